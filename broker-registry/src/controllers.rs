@@ -90,7 +90,7 @@ impl fmt::Display for UnreadyController {
 
 /// What every controller must agree with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ExpectedOfControllers {
+pub struct ControllerExpectations {
     /// This controller's id.
     pub id: NodeId,
     /// The log's metadata version.
@@ -104,7 +104,7 @@ pub struct ExpectedOfControllers {
 /// 3.9 takes it for ready, although quorums of KIP-853 have no static list.
 pub fn unready_controllers(
     voters: &BTreeMap<NodeId, Option<ControllerAnnouncement>>,
-    expected: &ExpectedOfControllers,
+    expected: &ControllerExpectations,
 ) -> Vec<UnreadyController> {
     let mut unready = Vec::new();
     if !voters.contains_key(&expected.id) {
@@ -145,7 +145,7 @@ pub fn controllers_with_other_settings(
 
 fn unready_reasons(
     announcement: &ControllerAnnouncement,
-    expected: &ExpectedOfControllers,
+    expected: &ControllerExpectations,
 ) -> Vec<UnreadyControllerReason> {
     let mut reasons = Vec::new();
     if !announcement.migration_enabled {
@@ -182,8 +182,8 @@ mod tests {
         }
     }
 
-    fn expected() -> ExpectedOfControllers {
-        ExpectedOfControllers {
+    fn expected() -> ControllerExpectations {
+        ControllerExpectations {
             id: NodeId(3000),
             metadata_version: MetadataVersion::V3_9_IV0,
             zookeeper_fingerprint: Some(ZooKeeperFingerprint::of_digest([1; 32])),
@@ -252,7 +252,7 @@ mod tests {
 
     #[test]
     fn settings_that_can_not_be_compared_are_not_compared() {
-        let expected = ExpectedOfControllers { zookeeper_fingerprint: None, ..expected() };
+        let expected = ControllerExpectations { zookeeper_fingerprint: None, ..expected() };
         assert_eq!(unready_controllers(&[(NodeId(3000), Some(announcement()))].into(), &expected), []);
     }
 

@@ -11,20 +11,20 @@ use crate::view::ClusterView;
 
 /// A fact and where it comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Known<T> {
+pub struct SourcedFact<T> {
     /// The fact.
     pub value: T,
     /// Where it comes from.
     pub source: BrokerSource,
 }
 
-impl<T> Known<T> {
+impl<T> SourcedFact<T> {
     fn of(value: T, source: BrokerSource) -> Self {
         Self { value, source }
     }
 }
 
-impl<T: fmt::Display> fmt::Display for Known<T> {
+impl<T: fmt::Display> fmt::Display for SourcedFact<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} (from {})", self.value, self.source)
     }
@@ -32,7 +32,7 @@ impl<T: fmt::Display> fmt::Display for Known<T> {
 
 /// The mode in which a broker runs, or last ran.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum BrokerMode {
+pub enum MetadataMode {
     /// ZooKeeper mode; a migration must register it.
     ZooKeeper,
     /// KRaft mode.
@@ -41,7 +41,7 @@ pub enum BrokerMode {
 
 /// A summary of a broker's registration in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RegisteredAs {
+pub struct RegistrationKind {
     /// The broker epoch: the offset of the registration's record.
     pub epoch: BrokerEpoch,
     /// Whether it is fenced: registered, but not allowed to lead.
@@ -55,28 +55,28 @@ pub struct RegisteredAs {
 /// What is known about one broker. A broker's own registration request takes precedence over its znode, and its znode
 /// over the operator's settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BrokerFacts {
+pub struct BrokerRecordFacts {
     /// The broker's id.
     pub id: NodeId,
     /// Its mode; `None` if it is known only from replica assignments.
-    pub mode: Option<Known<BrokerMode>>,
+    pub mode: Option<SourcedFact<MetadataMode>>,
     /// Whether it is in `/brokers/ids`.
     pub in_zookeeper: bool,
     /// Whether it has a session with this controller.
     pub has_session: bool,
     /// Its registration in the log.
-    pub registered: Option<RegisteredAs>,
+    pub registered: Option<RegistrationKind>,
     /// Its cluster id.
-    pub cluster_id: Option<Known<String>>,
+    pub cluster_id: Option<SourcedFact<String>>,
     /// The `metadata.version` range that it supports; in ZooKeeper mode its `inter.broker.protocol.version`.
-    pub metadata_versions: Option<Known<MetadataVersionRange>>,
+    pub metadata_versions: Option<SourcedFact<MetadataVersionRange>>,
     /// Whether it runs with `zookeeper.metadata.migration.enable`. Only a registration shows this.
-    pub migration_flag: Option<Known<bool>>,
+    pub migration_flag: Option<SourcedFact<bool>>,
     /// The number of its log directories. Only a registration shows this.
-    pub log_dirs: Option<Known<usize>>,
+    pub log_dirs: Option<SourcedFact<usize>>,
 }
 
-impl BrokerFacts {
+impl BrokerRecordFacts {
     /// Gathers what is known about broker `id`.
     pub fn gather(id: NodeId, view: &ClusterView<'_>) -> Self {
         let present = view.present(id);
@@ -93,7 +93,7 @@ impl BrokerFacts {
             mode: mode(id, view),
             in_zookeeper: present.is_some(),
             has_session: session.is_some(),
-            registered: registered.map(|it| RegisteredAs {
+            registered: registered.map(|it| RegistrationKind {
                 epoch: it.epoch,
                 fenced: it.fenced,
                 is_migrating_zk_broker: it.is_migrating_zk_broker,
@@ -103,42 +103,42 @@ impl BrokerFacts {
                 },
             }),
             cluster_id: asked
-                .map(|it| Known::of(it.cluster_id.clone(), BrokerSource::Registration))
-                .or_else(|| present?.cluster_id.clone().map(|it| Known::of(it, BrokerSource::ZooKeeper)))
-                .or_else(|| operator.cluster_id.clone().map(|it| Known::of(it, BrokerSource::OperatorsSettings))),
+                .map(|it| SourcedFact::of(it.cluster_id.clone(), BrokerSource::Registration))
+                .or_else(|| present?.cluster_id.clone().map(|it| SourcedFact::of(it, BrokerSource::ZooKeeper)))
+                .or_else(|| operator.cluster_id.clone().map(|it| SourcedFact::of(it, BrokerSource::OperatorsSettings))),
             metadata_versions: asked
                 .and_then(|it| it.metadata_versions())
-                .map(|it| Known::of(it, BrokerSource::Registration))
-                .or_else(|| Some(Known::of(present?.metadata_versions?, BrokerSource::ZooKeeper)))
+                .map(|it| SourcedFact::of(it, BrokerSource::Registration))
+                .or_else(|| Some(SourcedFact::of(present?.metadata_versions?, BrokerSource::ZooKeeper)))
                 .or_else(|| {
                     let settings = operator.inter_broker_protocol.filter(|_| in_zookeeper_mode)?;
-                    Some(Known::of(settings, BrokerSource::OperatorsSettings))
+                    Some(SourcedFact::of(settings, BrokerSource::OperatorsSettings))
                 }),
             migration_flag: asked
                 .map(|it| it.is_migrating_zk_broker)
                 .or_else(|| by_itself.map(|it| it.is_migrating_zk_broker))
-                .map(|it| Known::of(it, BrokerSource::Registration)),
+                .map(|it| SourcedFact::of(it, BrokerSource::Registration)),
             log_dirs: asked
                 .map(|it| it.log_dirs.len())
                 .or_else(|| by_itself.map(|it| it.directories.len()))
                 .filter(|count| *count > 0)
-                .map(|it| Known::of(it, BrokerSource::Registration)),
+                .map(|it| SourcedFact::of(it, BrokerSource::Registration)),
         }
     }
 }
 
-fn mode(id: NodeId, view: &ClusterView<'_>) -> Option<Known<BrokerMode>> {
-    let of = |migrating| if migrating { BrokerMode::ZooKeeper } else { BrokerMode::KRaft };
+fn mode(id: NodeId, view: &ClusterView<'_>) -> Option<SourcedFact<MetadataMode>> {
+    let of = |migrating| if migrating { MetadataMode::ZooKeeper } else { MetadataMode::KRaft };
     if let Some(session) = view.sessions.live(id) {
-        return Some(Known::of(of(session.request.is_migrating_zk_broker), BrokerSource::Registration));
+        return Some(SourcedFact::of(of(session.request.is_migrating_zk_broker), BrokerSource::Registration));
     }
     if view.present(id).is_some() {
-        return Some(Known::of(BrokerMode::ZooKeeper, BrokerSource::ZooKeeper));
+        return Some(SourcedFact::of(MetadataMode::ZooKeeper, BrokerSource::ZooKeeper));
     }
     let registered = view.registered(id)?;
     let source = match watched_czxid(registered.incarnation_id) {
         Some(_) => BrokerSource::ZooKeeper,
         None => BrokerSource::Registration,
     };
-    Some(Known::of(of(registered.is_migrating_zk_broker), source))
+    Some(SourcedFact::of(of(registered.is_migrating_zk_broker), source))
 }

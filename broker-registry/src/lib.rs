@@ -1,9 +1,9 @@
 //! Which brokers exist, and whether the migration may continue with them: pure rules. Facts come from two sources. One
 //! is the port [`BrokerIds`](metadata_core::brokers::BrokerIds), the watch on `/brokers/ids` (the watcher itself is in
 //! `store-zk`). The other is the requests that brokers send to the active controller; the embedding controller feeds
-//! them into [`BrokerSessions`]. Every fact names its source ([`BrokerFacts`]).
+//! them into [`BrokerSessions`]. Every fact names its source ([`BrokerRecordFacts`]).
 //!
-//! - [`Presence`] follows what the port reports and names each change.
+//! - [`PresenceTracker`] follows what the port reports and names each change.
 //! - [`check_registration`] judges registration requests, by Kafka's rules and a few that Kafka lacks.
 //! - [`registrations`] decides what the active controller writes about brokers; `migration::registrar` writes it.
 //! - [`RunState`] says whether a registration still belongs to the process that runs.
@@ -11,7 +11,6 @@
 //!   it waits. [`unready_controllers`] does the same for the controllers.
 
 mod controllers;
-mod departure;
 mod facts;
 mod incarnation;
 mod obstacles;
@@ -23,23 +22,24 @@ mod registration;
 mod run_state;
 mod sessions;
 mod settings;
+mod shutdown;
 mod view;
 
 pub use controllers::{
-    ExpectedOfControllers, UnreadyController, UnreadyControllerReason, controllers_with_other_settings,
+    ControllerExpectations, UnreadyController, UnreadyControllerReason, controllers_with_other_settings,
     unready_controllers,
 };
-pub use departure::Departure;
-pub use facts::{BrokerFacts, BrokerMode, Known, RegisteredAs};
+pub use facts::{BrokerRecordFacts, MetadataMode, RegistrationKind, SourcedFact};
 pub use incarnation::{watched_czxid, watched_incarnation};
 pub use plan::{
-    ChangeReason, PlannedChange, RegistrationChange, RegistrationEpoch, Registrations, records, registrations,
+    ChangeReason, PlannedChange, RegistrationChange, RegistrationEpoch, RegistrationPlan, records, registrations,
 };
-pub use presence::{Presence, PresenceChange};
-pub use readiness::{Assessment, BrokerStanding, ProbeResult, Readiness, Service, assess};
+pub use presence::{PresenceChange, PresenceTracker};
+pub use readiness::{BrokerReadiness, BrokerServiceKind, ClaimReadiness, ProbeResult, ReadinessAssessment, assess};
 pub use reasons::{BrokerWarning, UnreadyBroker, UnreadyReason};
 pub use registration::{RegistrationRefusal, RegistrationRequest, ResponseError, check_registration};
 pub use run_state::{RunState, has_run_ended, is_unheard};
-pub use sessions::{BrokerSession, BrokerSessions, Heartbeat, RefusedRequest};
-pub use settings::{OperatorsSettings, RESERVED_BROKER_MAX_ID, RegisterBy, RegistrySettings};
-pub use view::{ClusterView, Surroundings};
+pub use sessions::{BrokerHeartbeat, BrokerSession, BrokerSessions, RefusedRequest};
+pub use settings::{OperatorsSettings, RESERVED_BROKER_MAX_ID, RegistrationMethod, RegistrySettings};
+pub use shutdown::ShutdownProgress;
+pub use view::{ClusterContext, ClusterView};

@@ -2,18 +2,18 @@
 
 use metadata_core::brokers::{BrokerListener, BrokerPresence};
 use metadata_core::id::NodeId;
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 use metadata_core::metadata_version::MetadataVersion;
 
-use crate::facts::BrokerFacts;
+use crate::facts::BrokerRecordFacts;
 use crate::reasons::UnreadyReason;
-use crate::settings::RegisterBy;
+use crate::settings::RegistrationMethod;
 use crate::view::ClusterView;
 
 /// Every reason why the watch must not register broker `id`, which is in `/brokers/ids`, or unfence it if it is
 /// registered; empty if it may.
 pub(crate) fn obstacles(id: NodeId, presence: &BrokerPresence, view: &ClusterView<'_>) -> Vec<UnreadyReason> {
-    let facts = BrokerFacts::gather(id, view);
+    let facts = BrokerRecordFacts::gather(id, view);
     let mut reasons = Vec::new();
     if view.settings.controllers.contains(&id) {
         reasons.push(UnreadyReason::HasTheControllersId { replicas: 0 });
@@ -32,8 +32,8 @@ pub(crate) fn obstacles(id: NodeId, presence: &BrokerPresence, view: &ClusterVie
 }
 
 /// Whether a broker without a session was probably started without the migration flag.
-fn may_lack_the_flag(facts: &BrokerFacts, view: &ClusterView<'_>) -> bool {
-    let asks = view.settings.register_by == RegisterBy::Request;
+fn may_lack_the_flag(facts: &BrokerRecordFacts, view: &ClusterView<'_>) -> bool {
+    let asks = view.settings.register_by == RegistrationMethod::Request;
     match view.registered_by_itself(facts.id) {
         // It has registered before, so it can; after a failover, wait for it.
         Some(it) if it.is_migrating_zk_broker => view.sessions.has_expired(facts.id),
@@ -43,7 +43,11 @@ fn may_lack_the_flag(facts: &BrokerFacts, view: &ClusterView<'_>) -> bool {
 }
 
 /// What is incompatible about the broker itself.
-fn incompatibilities(presence: &BrokerPresence, facts: &BrokerFacts, view: &ClusterView<'_>) -> Vec<UnreadyReason> {
+fn incompatibilities(
+    presence: &BrokerPresence,
+    facts: &BrokerRecordFacts,
+    view: &ClusterView<'_>,
+) -> Vec<UnreadyReason> {
     if let Some(reason) = &presence.malformed {
         return vec![UnreadyReason::Malformed(reason.clone())];
     }
@@ -59,8 +63,10 @@ fn incompatibilities(presence: &BrokerPresence, facts: &BrokerFacts, view: &Clus
     if let Some(supported) = facts.metadata_versions.filter(|it| !it.value.contains(expected)) {
         let is_old = supported.value.max() < MetadataVersion::LOWEST.level();
         reasons.push(match settings.register_by {
-            RegisterBy::Presence if is_old => UnreadyReason::OldInterBrokerProtocol,
-            RegisterBy::Presence | RegisterBy::Request => UnreadyReason::OtherMetadataVersion { supported, expected },
+            RegistrationMethod::Presence if is_old => UnreadyReason::OldInterBrokerProtocol,
+            RegistrationMethod::Presence | RegistrationMethod::Request => {
+                UnreadyReason::OtherMetadataVersion { supported, expected }
+            }
         });
     }
     if let Some(wanted) = &settings.inter_broker_listener
@@ -88,7 +94,7 @@ pub(crate) fn id_was_generated(id: NodeId, view: &ClusterView<'_>) -> Option<boo
 ///
 /// # Errors
 /// A listener that can't be reached, or whose security protocol Kafka does not have.
-pub(crate) fn endpoints(presence: &BrokerPresence) -> Result<Vec<(String, Endpoint)>, String> {
+pub(crate) fn endpoints(presence: &BrokerPresence) -> Result<Vec<(String, ListenerEndpoint)>, String> {
     let endpoint = |(name, listener): (&String, &BrokerListener)| {
         let BrokerListener { host, port, security_protocol } = listener;
         let host = host.clone().ok_or_else(|| format!("listener {name} has no host"))?;
@@ -100,7 +106,7 @@ pub(crate) fn endpoints(presence: &BrokerPresence) -> Result<Vec<(String, Endpoi
             "SASL_SSL" => 3,
             unknown => return Err(format!("listener {name} has the unknown security protocol {unknown}")),
         };
-        Ok((name.clone(), Endpoint { host, port, security_protocol }))
+        Ok((name.clone(), ListenerEndpoint { host, port, security_protocol }))
     };
     presence.endpoints.iter().map(endpoint).collect()
 }

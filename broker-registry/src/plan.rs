@@ -12,12 +12,12 @@ use metadata_core::record::{
 };
 
 use crate::reasons::UnreadyBroker;
-use crate::settings::RegisterBy;
+use crate::settings::RegistrationMethod;
 use crate::view::ClusterView;
 
-mod by_itself;
-mod by_the_watch;
 mod restart;
+mod self_registered;
+mod znode_registered;
 
 /// The epoch that a registration gets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -114,7 +114,7 @@ pub struct PlannedChange {
 
 /// What has to be written, and which brokers are kept out.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Registrations {
+pub struct RegistrationPlan {
     /// At most one for each broker, in the order of their ids.
     pub changes: Vec<PlannedChange>,
     /// Brokers that are present but kept out of the log, or fenced in it, with every reason, in the order of their ids.
@@ -147,12 +147,12 @@ pub struct Registrations {
 /// ([`RegistrySettings::elects_leaders`](crate::RegistrySettings::elects_leaders)).
 ///
 /// A broker that has gone back from KRaft mode is registered by its znode again once its own registration is fenced and
-/// its session has expired, if that is how brokers are registered ([`RegisterBy::Presence`]).
+/// its session has expired, if that is how brokers are registered ([`RegistrationMethod::Presence`]).
 ///
 /// Applied to its own result it plans nothing more, except for a broker that is both registered and already caught up,
 /// and for one whose previous run it has just fenced.
-pub fn registrations(view: &ClusterView<'_>) -> Registrations {
-    let mut planned = Registrations::default();
+pub fn registrations(view: &ClusterView<'_>) -> RegistrationPlan {
+    let mut planned = RegistrationPlan::default();
     if view.image.features().metadata_version().is_none() {
         return planned;
     }
@@ -162,20 +162,20 @@ pub fn registrations(view: &ClusterView<'_>) -> Registrations {
     for id in ids {
         let by_itself = view.registered_by_itself(id).is_some_and(|registered| !has_gone_back(id, registered, view));
         if by_itself || view.sessions.live(id).is_some() {
-            by_itself::plan(id, view, &mut planned);
+            self_registered::plan(id, view, &mut planned);
         } else {
-            by_the_watch::plan(id, view, &mut planned);
+            znode_registered::plan(id, view, &mut planned);
         }
     }
     let changes = planned.changes.into_iter().filter_map(|change| restart::retire_previous_run(change, view));
-    Registrations { changes: changes.collect(), ..planned }
+    RegistrationPlan { changes: changes.collect(), ..planned }
 }
 
 /// Whether a broker was in KRaft mode and now runs without migration settings, so that it never sends a request. The znode
 /// alone does not show that, because after an outage of ZooKeeper it may be left from before the restart into KRaft mode.
 fn has_gone_back(id: NodeId, registered: &BrokerRegistration, view: &ClusterView<'_>) -> bool {
     let was_in_kraft_mode = registered.fenced && !registered.is_migrating_zk_broker && view.sessions.has_expired(id);
-    was_in_kraft_mode && view.settings.register_by == RegisterBy::Presence && view.present(id).is_some()
+    was_in_kraft_mode && view.settings.register_by == RegistrationMethod::Presence && view.present(id).is_some()
 }
 
 /// Whether brokers in ZooKeeper mode are registered at all.

@@ -20,11 +20,11 @@ pub enum PresenceChange {
 
 /// The brokers that are present, as last reported.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Presence {
+pub struct PresenceTracker {
     brokers: BTreeMap<NodeId, BrokerPresence>,
 }
 
-impl Presence {
+impl PresenceTracker {
     /// No broker is known yet.
     pub fn new() -> Self {
         Self::default()
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn each_kind_of_change_has_its_name() {
-        let mut presence = Presence::new();
+        let mut presence = PresenceTracker::new();
         let first = [(NodeId(1), broker(10, None)), (NodeId(2), broker(11, None)), (NodeId(3), broker(12, None))];
         assert_eq!(presence.update(first.into()), [1, 2, 3].map(|id| PresenceChange::Appeared(NodeId(id))).to_vec());
         let second = [(NodeId(1), broker(10, None)), (NodeId(2), broker(20, None)), (NodeId(4), broker(21, None))];
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn the_same_state_again_is_no_change() {
-        let mut presence = Presence::new();
+        let mut presence = PresenceTracker::new();
         let state = BTreeMap::from([(NodeId(1), broker(10, None))]);
         presence.update(state.clone());
         assert!(presence.update(state).is_empty());

@@ -13,7 +13,7 @@
 //! | one of another cluster, or two with one id | any | any | not ready |
 //! | one that does not accept the controller's requests | a channel | any | not ready |
 //!
-//! The operator may leave a broker out that is missing or can't be reached ([`Assessment::leaving_out`]). The
+//! The operator may leave a broker out that is missing or can't be reached ([`ReadinessAssessment::leaving_out`]). The
 //! operator's `go` itself is not judged here: it is a condition of the claim, in the table of `migration::driver`.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +22,7 @@ use metadata_core::brokers::{BrokerIncarnation, BrokerPresence};
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 
-use crate::facts::{BrokerFacts, BrokerMode};
+use crate::facts::{BrokerRecordFacts, MetadataMode};
 use crate::incarnation::watched_czxid;
 use crate::obstacles::{id_was_generated, obstacles};
 use crate::reasons::{BrokerWarning, UnreadyBroker, UnreadyReason};
@@ -30,11 +30,11 @@ use crate::view::ClusterView;
 
 /// What sends requests to the brokers in ZooKeeper mode once this controller holds the controller role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Service {
+pub enum BrokerServiceKind {
     /// Nothing. Brokers in the cluster would no longer get leaders elected, so their presence blocks the claim.
     None,
     /// Nothing, and the operator has confirmed that this is intended here (`--unserved-brokers`).
-    NoneByOperatorsWord,
+    UnservedAccepted,
     /// A broker channel. It sends to registered brokers only, so every broker that is present must be registered.
     Served,
 }
@@ -52,7 +52,7 @@ pub enum ProbeResult {
 
 /// The result of the assessment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Readiness {
+pub enum ClaimReadiness {
     /// The claim may go on.
     Ready {
         /// The number of brokers that are present and served.
@@ -64,19 +64,21 @@ pub enum Readiness {
     Waiting(Vec<UnreadyBroker>),
 }
 
-fn verdict(waiting: Vec<UnreadyBroker>, present: Vec<NodeId>, service: Service) -> Readiness {
+fn verdict(waiting: Vec<UnreadyBroker>, present: Vec<NodeId>, service: BrokerServiceKind) -> ClaimReadiness {
     match service {
-        _ if !waiting.is_empty() => Readiness::Waiting(waiting),
-        Service::Served => Readiness::Ready { served: present.len(), unserved: Vec::new() },
-        Service::None | Service::NoneByOperatorsWord => Readiness::Ready { served: 0, unserved: present },
+        _ if !waiting.is_empty() => ClaimReadiness::Waiting(waiting),
+        BrokerServiceKind::Served => ClaimReadiness::Ready { served: present.len(), unserved: Vec::new() },
+        BrokerServiceKind::None | BrokerServiceKind::UnservedAccepted => {
+            ClaimReadiness::Ready { served: 0, unserved: present }
+        }
     }
 }
 
 /// A broker and its readiness.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BrokerStanding {
+pub struct BrokerReadiness {
     /// What is known about it, with sources.
-    pub facts: BrokerFacts,
+    pub facts: BrokerRecordFacts,
     /// The number of its replicas in ZooKeeper's assignments.
     pub replicas: u64,
     /// Every reason why the migration waits for it.
@@ -87,15 +89,15 @@ pub struct BrokerStanding {
 
 /// All brokers and their readiness.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Assessment {
+pub struct ReadinessAssessment {
     /// Whether the claim may go on.
-    pub verdict: Readiness,
+    pub verdict: ClaimReadiness,
     /// Every broker that is present, registered, or has replicas, in the order of their ids.
-    pub brokers: Vec<BrokerStanding>,
-    service: Service,
+    pub brokers: Vec<BrokerReadiness>,
+    service: BrokerServiceKind,
 }
 
-impl Assessment {
+impl ReadinessAssessment {
     /// The same after the copy, with the reasons why brokers don't accept the controller's requests.
     #[must_use]
     pub fn with_untold(self, untold: &BTreeMap<NodeId, String>) -> Self {
@@ -131,22 +133,22 @@ impl Assessment {
             });
             it.warnings.extend(waived.map(BrokerWarning::LeftOut));
         }
-        self.judged_again()
+        self.reassess()
     }
 
     /// The same, with one more reason for each broker that has one.
-    fn held_back(mut self, reason: impl Fn(&BrokerStanding) -> Option<UnreadyReason>) -> Self {
+    fn held_back(mut self, reason: impl Fn(&BrokerReadiness) -> Option<UnreadyReason>) -> Self {
         for it in &mut self.brokers {
             it.unready.extend(reason(it));
         }
-        self.judged_again()
+        self.reassess()
     }
 
-    fn judged_again(self) -> Self {
+    fn reassess(self) -> Self {
         Self::of(self.brokers, self.service)
     }
 
-    fn of(brokers: Vec<BrokerStanding>, service: Service) -> Self {
+    fn of(brokers: Vec<BrokerReadiness>, service: BrokerServiceKind) -> Self {
         let waiting = brokers
             .iter()
             .flat_map(|it| it.unready.iter().map(|reason| UnreadyBroker { id: it.facts.id, reason: reason.clone() }))
@@ -158,7 +160,7 @@ impl Assessment {
     /// The brokers that still run in ZooKeeper mode, as far as is known, in the order of their ids: finalization must
     /// wait for them. Brokers that are known only by their replicas count too.
     pub fn in_zookeeper_mode(&self) -> Vec<NodeId> {
-        let kraft = |facts: &BrokerFacts| facts.mode.is_some_and(|mode| mode.value == BrokerMode::KRaft);
+        let kraft = |facts: &BrokerRecordFacts| facts.mode.is_some_and(|mode| mode.value == MetadataMode::KRaft);
         let brokers = self.brokers.iter().filter(|it| it.facts.in_zookeeper || !kraft(&it.facts));
         brokers.map(|it| it.facts.id).collect()
     }
@@ -169,18 +171,22 @@ impl Assessment {
 /// it while `/brokers/ids` can't be read.
 ///
 /// Every broker is listed with every reason; reasons that the operator has waived become warnings.
-pub fn assess(view: &ClusterView<'_>, assigned: &BTreeMap<NodeId, u64>, service: Service) -> Assessment {
+pub fn assess(
+    view: &ClusterView<'_>,
+    assigned: &BTreeMap<NodeId, u64>,
+    service: BrokerServiceKind,
+) -> ReadinessAssessment {
     let watched = view.watched.into_iter().flat_map(|brokers| brokers.keys().copied());
     let registered = view.image.cluster().brokers().map(|(id, _)| id);
     let ids: BTreeSet<_> =
         watched.chain(registered).chain(view.sessions.ids()).chain(assigned.keys().copied()).collect();
     let brokers: Vec<_> =
         ids.into_iter().map(|id| standing(id, view, assigned.get(&id).copied().unwrap_or_default(), service)).collect();
-    Assessment::of(brokers, service)
+    ReadinessAssessment::of(brokers, service)
 }
 
-fn standing(id: NodeId, view: &ClusterView<'_>, replicas: u64, service: Service) -> BrokerStanding {
-    let facts = BrokerFacts::gather(id, view);
+fn standing(id: NodeId, view: &ClusterView<'_>, replicas: u64, service: BrokerServiceKind) -> BrokerReadiness {
+    let facts = BrokerRecordFacts::gather(id, view);
     let mut reasons = match view.present(id) {
         Some(presence) => reasons_of_present(id, presence, view, service),
         None => reasons_of_absent(&facts, view, replicas),
@@ -190,7 +196,8 @@ fn standing(id: NodeId, view: &ClusterView<'_>, replicas: u64, service: Service)
     if controller && (facts.in_zookeeper || facts.registered.is_some() || replicas > 0) {
         reasons.push(UnreadyReason::HasTheControllersId { replicas });
     }
-    let waived = |reason: &UnreadyReason| service == Service::NoneByOperatorsWord && reason.is_waived_when_unserved();
+    let waived =
+        |reason: &UnreadyReason| service == BrokerServiceKind::UnservedAccepted && reason.is_waived_when_unserved();
     let (waived, mut unready): (Vec<_>, Vec<_>) = reasons.into_iter().partition(waived);
     let mut warnings: Vec<_> = waived.into_iter().map(BrokerWarning::Waived).collect();
     // Anybody can use a broker's id, so this may explain why a broker is not ready, but must never make it so.
@@ -204,17 +211,17 @@ fn standing(id: NodeId, view: &ClusterView<'_>, replicas: u64, service: Service)
     if facts.in_zookeeper {
         warnings.extend(doubts(&facts, view));
     }
-    BrokerStanding { facts, replicas, unready, warnings }
+    BrokerReadiness { facts, replicas, unready, warnings }
 }
 
 fn reasons_of_present(
     id: NodeId,
     presence: &BrokerPresence,
     view: &ClusterView<'_>,
-    service: Service,
+    service: BrokerServiceKind,
 ) -> Vec<UnreadyReason> {
     let mut reasons = obstacles(id, presence, view);
-    if service != Service::Served {
+    if service != BrokerServiceKind::Served {
         reasons.push(UnreadyReason::Unserved);
     } else if reasons.is_empty() && !is_registered(id, presence, view) {
         reasons.push(UnreadyReason::NotRegistered);
@@ -232,14 +239,14 @@ fn is_registered(id: NodeId, presence: &BrokerPresence, view: &ClusterView<'_>) 
 
 /// Kafka is content with a broker that was registered once. Before the copy we are not, because a broker that is down
 /// can't be probed. Afterwards it gets its requests when it returns.
-fn reasons_of_absent(facts: &BrokerFacts, view: &ClusterView<'_>, replicas: u64) -> Vec<UnreadyReason> {
+fn reasons_of_absent(facts: &BrokerRecordFacts, view: &ClusterView<'_>, replicas: u64) -> Vec<UnreadyReason> {
     let is_before_copy = view.image.zk_migration_state() == ZkMigrationState::PreMigration;
     let missing = replicas > 0 && (is_before_copy || facts.registered.is_none());
     missing.then_some(UnreadyReason::Missing { replicas }).into_iter().collect()
 }
 
 /// What can't be determined about a broker in `/brokers/ids`.
-fn doubts(facts: &BrokerFacts, view: &ClusterView<'_>) -> Vec<BrokerWarning> {
+fn doubts(facts: &BrokerRecordFacts, view: &ClusterView<'_>) -> Vec<BrokerWarning> {
     let metadata_version = view.metadata_version();
     let mut doubts = Vec::new();
     // A broker that sent a registration request has the flag set, and brokers refuse that combined with a generated id.

@@ -6,7 +6,7 @@ use metadata_core::brokers::BrokerSource;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 
-use crate::facts::Known;
+use crate::facts::SourcedFact;
 use crate::registration::RegistrationRefusal;
 use crate::settings::RESERVED_BROKER_MAX_ID;
 
@@ -38,14 +38,14 @@ pub enum UnreadyReason {
     /// It belongs to another cluster.
     OtherCluster {
         /// The broker's cluster.
-        broker: Known<String>,
+        broker: SourcedFact<String>,
         /// The quorum's.
         expected: String,
     },
     /// It does not support the log's metadata version.
     OtherMetadataVersion {
         /// The versions that it supports: its `inter.broker.protocol.version`.
-        supported: Known<MetadataVersionRange>,
+        supported: SourcedFact<MetadataVersionRange>,
         /// The log's metadata version.
         expected: MetadataVersion,
     },

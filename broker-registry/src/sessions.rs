@@ -6,13 +6,13 @@ use metadata_core::brokers::BrokerIncarnation;
 use metadata_core::id::{BrokerEpoch, DirectoryId, NodeId, Offset};
 use metadata_core::image::BrokerRegistration;
 
-use crate::departure::Departure;
 use crate::registration::{RegistrationRefusal, RegistrationRequest, ResponseError, check_registration};
-use crate::view::Surroundings;
+use crate::shutdown::ShutdownProgress;
+use crate::view::ClusterContext;
 
 /// A heartbeat (Kafka: `BrokerHeartbeatRequest`, API key 63).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Heartbeat {
+pub struct BrokerHeartbeat {
     /// The epoch of the registration that the broker knows.
     pub epoch: BrokerEpoch,
     /// The offset of the last record that the broker has read (inclusive).
@@ -23,7 +23,7 @@ pub struct Heartbeat {
     pub want_shutdown: bool,
 }
 
-impl Heartbeat {
+impl BrokerHeartbeat {
     /// Whether its sender has read the log up to its own registration. A broker in ZooKeeper mode has no use for the log,
     /// and is not given any, so it always has.
     pub fn has_caught_up(&self, registered: &BrokerRegistration) -> bool {
@@ -37,11 +37,11 @@ pub struct BrokerSession {
     /// The registration request.
     pub request: RegistrationRequest,
     /// Its last heartbeat in this session.
-    pub heartbeat: Option<Heartbeat>,
+    pub heartbeat: Option<BrokerHeartbeat>,
     /// The run that was in `/brokers/ids` at that heartbeat, and so is this one; `None` if none was known to be.
     pub znode: Option<BrokerIncarnation>,
     /// The progress of its shutdown, if it is shutting down.
-    pub departure: Option<Departure>,
+    pub departure: Option<ShutdownProgress>,
 }
 
 /// A refused request that its sender has not followed with a better one.
@@ -85,7 +85,7 @@ impl BrokerSessions {
     pub fn register(
         &mut self,
         request: RegistrationRequest,
-        around: Surroundings<'_>,
+        around: ClusterContext<'_>,
     ) -> Result<(), RegistrationRefusal> {
         let id = request.id;
         if let Err(refusal) = check_registration(&request, &around.with(self)) {
@@ -108,13 +108,13 @@ impl BrokerSessions {
 
     /// Whether a broker is in the log or in `/brokers/ids`. Any client can send requests under any number of other ids,
     /// which don't belong in the report.
-    fn is_known(&self, id: NodeId, around: Surroundings<'_>) -> bool {
+    fn is_known(&self, id: NodeId, around: ClusterContext<'_>) -> bool {
         let view = around.with(self);
         view.registered(id).is_some() || view.present(id).is_some()
     }
 
     /// Keeps a refusal for the report, if the broker is known.
-    fn refuse(&mut self, request: RegistrationRequest, refusal: RegistrationRefusal, around: Surroundings<'_>) {
+    fn refuse(&mut self, request: RegistrationRequest, refusal: RegistrationRefusal, around: ClusterContext<'_>) {
         if self.is_known(request.id, around) {
             self.refused.insert(request.id, RefusedRequest { request, refusal });
         }
@@ -122,7 +122,7 @@ impl BrokerSessions {
 
     /// Notes that `principal` has asked for the log or for a registration as broker `id`, and is not authorized. If the
     /// broker is known, this is shown beside its other troubles, which it may explain. It changes nothing else.
-    pub fn note_unauthorized(&mut self, id: NodeId, principal: String, around: Surroundings<'_>) {
+    pub fn note_unauthorized(&mut self, id: NodeId, principal: String, around: ClusterContext<'_>) {
         if self.is_known(id, around) {
             self.unauthorized.insert(id, principal);
         }
@@ -138,12 +138,12 @@ impl BrokerSessions {
     ///
     /// # Errors
     /// `STALE_BROKER_EPOCH`: the broker has no registration of its own with this epoch. It must register again.
-    pub fn heartbeat(
+    pub fn handle_heartbeat(
         &mut self,
         id: NodeId,
-        heartbeat: Heartbeat,
-        around: Surroundings<'_>,
-    ) -> Result<Option<Departure>, ResponseError> {
+        heartbeat: BrokerHeartbeat,
+        around: ClusterContext<'_>,
+    ) -> Result<Option<ShutdownProgress>, ResponseError> {
         let registered = around.with(self).registered_by_itself(id).cloned();
         let registered = registered.filter(|it| it.epoch == heartbeat.epoch).ok_or(ResponseError::StaleBrokerEpoch)?;
         let (request, before) = match self.live(id) {
@@ -155,7 +155,8 @@ impl BrokerSessions {
             // As in Kafka, a heartbeat revives an expired session while the registration still exists.
             None => (RegistrationRequest::of_registered(id, &registered, &around.settings.cluster_id), None),
         };
-        let departure = heartbeat.want_shutdown.then(|| Departure::next(id, &registered, before, &around.with(self)));
+        let departure =
+            heartbeat.want_shutdown.then(|| ShutdownProgress::next(id, &registered, before, &around.with(self)));
         let znode = around.with(self).present(id).map(|presence| presence.incarnation);
         self.sessions.insert(id, Some(BrokerSession { request, heartbeat: Some(heartbeat), znode, departure }));
         self.challenged.remove(&id);
@@ -164,7 +165,7 @@ impl BrokerSessions {
 
     /// Handles a broker's report that these log directories have failed (KIP-858). Its session covers only the others
     /// from now on, and so will its registration.
-    pub fn directories_failed(&mut self, id: NodeId, failed: &[DirectoryId]) {
+    pub fn handle_failed_directories(&mut self, id: NodeId, failed: &[DirectoryId]) {
         if let Some(Some(session)) = self.sessions.get_mut(&id) {
             session.request.log_dirs.retain(|directory| !failed.contains(directory));
         }

@@ -7,7 +7,7 @@ use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 
 /// Which brokers in ZooKeeper mode are registered in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum RegisterBy {
+pub enum RegistrationMethod {
     /// Every broker in `/brokers/ids`: the active controller registers it until it does so itself. A broker without
     /// migration settings never does.
     Presence,
@@ -55,7 +55,7 @@ pub struct RegistrySettings {
     /// All voters of the quorum, this controller included.
     pub controllers: BTreeSet<NodeId>,
     /// Which brokers in ZooKeeper mode are registered in the log.
-    pub register_by: RegisterBy,
+    pub register_by: RegistrationMethod,
     /// Whether this controller elects leaders. Then a new run of a broker is not registered before the previous one has
     /// lost its partitions ([`has_run_ended`](crate::has_run_ended)), because it may have lost messages.
     pub elects_leaders: bool,
@@ -74,7 +74,7 @@ impl RegistrySettings {
             migration_enabled: true,
             inter_broker_listener: None,
             controllers: [controller].into(),
-            register_by: RegisterBy::Presence,
+            register_by: RegistrationMethod::Presence,
             elects_leaders: true,
             holds_role: false,
             operator: OperatorsSettings::default(),

@@ -29,7 +29,7 @@ pub struct ClusterView<'a> {
 
 /// The same without the sessions, for code that changes them.
 #[derive(Debug, Clone, Copy)]
-pub struct Surroundings<'a> {
+pub struct ClusterContext<'a> {
     /// The log's image: the registered brokers.
     pub image: &'a MetadataImage,
     /// The brokers in `/brokers/ids`; `None` while that can't be read.
@@ -38,7 +38,7 @@ pub struct Surroundings<'a> {
     pub settings: &'a RegistrySettings,
 }
 
-impl<'a> Surroundings<'a> {
+impl<'a> ClusterContext<'a> {
     /// The full view, with these sessions.
     pub fn with(self, sessions: &'a BrokerSessions) -> ClusterView<'a> {
         let Self { image, watched, settings } = self;

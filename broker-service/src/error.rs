@@ -105,40 +105,40 @@ impl KafkaError {
 
 /// Why a client's request is refused: the error, and a sentence for the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refused {
+pub struct ApiError {
     /// Kafka's error.
     pub error: KafkaError,
     /// The reason, and what it concerns. It must not contain secrets, because clients show it.
     pub message: String,
 }
 
-impl Refused {
+impl ApiError {
     /// A refusal with this reason.
     pub fn new(error: KafkaError, message: impl Into<String>) -> Self {
         Self { error, message: message.into() }
     }
 }
 
-impl From<KafkaError> for Refused {
+impl From<KafkaError> for ApiError {
     /// A refusal without a further reason.
     fn from(error: KafkaError) -> Self {
         Self::new(error, error.name())
     }
 }
 
-impl From<PlacementError> for Refused {
+impl From<PlacementError> for ApiError {
     fn from(error: PlacementError) -> Self {
         Self::new(KafkaError::InvalidReplicationFactor, error.to_string())
     }
 }
 
-impl fmt::Display for Refused {
+impl fmt::Display for ApiError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.error, self.message)
     }
 }
 
-impl std::error::Error for Refused {}
+impl std::error::Error for ApiError {}
 
 impl fmt::Display for KafkaError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

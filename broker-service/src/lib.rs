@@ -44,9 +44,9 @@ pub mod settings;
 pub mod wire;
 pub mod write;
 
-pub use error::{KafkaError, Refused};
+pub use error::{ApiError, KafkaError};
 pub use metadata_core::secret::Secret;
-pub use principal::{NoPrincipal, Principal};
+pub use principal::{KafkaPrincipal, NoPrincipal};
 
 /// The error if TLS is requested but not compiled in.
 #[cfg(not(feature = "tls"))]

@@ -7,27 +7,27 @@ use std::net::SocketAddr;
 use async_trait::async_trait;
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::wire::Stream;
+use crate::wire::ConnectionStream;
 
-/// Opens and accepts connections. TLS and SASL run on top of them. [`Tcp`] is the real one; a simulator has its own.
+/// Opens and accepts connections. TLS and SASL run on top of them. [`TcpTransport`] is the real one; a simulator has its own.
 #[async_trait]
-pub trait Network: Debug + Send + Sync {
+pub trait NetworkTransport: Debug + Send + Sync {
     /// Opens a connection. There is no time limit.
     ///
     /// # Errors
     /// `ConnectionRefused` only if the machine says that no process listens there, because a broker then counts as down.
-    async fn connect(&self, host: &str, port: u16) -> io::Result<Box<dyn Stream>>;
+    async fn connect(&self, host: &str, port: u16) -> io::Result<Box<dyn ConnectionStream>>;
 
     /// Listens at `address` (`host:port`; port 0 for any free port), until the result is dropped.
     ///
     /// # Errors
     /// The address can't be resolved, or is in use.
-    async fn listen(&self, address: &str) -> io::Result<Box<dyn Listener>>;
+    async fn listen(&self, address: &str) -> io::Result<Box<dyn NetworkListener>>;
 }
 
 /// An address at which connections arrive.
 #[async_trait]
-pub trait Listener: Send {
+pub trait NetworkListener: Send {
     /// The address, with the port that was chosen.
     ///
     /// # Errors
@@ -38,37 +38,37 @@ pub trait Listener: Send {
     ///
     /// # Errors
     /// For example, the process has too many open files. A later call may succeed.
-    async fn accept(&mut self) -> io::Result<(Box<dyn Stream>, SocketAddr)>;
+    async fn accept(&mut self) -> io::Result<(Box<dyn ConnectionStream>, SocketAddr)>;
 }
 
 /// The operating system's network, without Nagle's algorithm.
 #[derive(Debug, Clone, Copy)]
-pub struct Tcp;
+pub struct TcpTransport;
 
-fn without_delay(stream: TcpStream) -> io::Result<Box<dyn Stream>> {
+fn disable_nagle(stream: TcpStream) -> io::Result<Box<dyn ConnectionStream>> {
     stream.set_nodelay(true)?;
     Ok(Box::new(stream))
 }
 
 #[async_trait]
-impl Network for Tcp {
-    async fn connect(&self, host: &str, port: u16) -> io::Result<Box<dyn Stream>> {
-        without_delay(TcpStream::connect((host, port)).await?)
+impl NetworkTransport for TcpTransport {
+    async fn connect(&self, host: &str, port: u16) -> io::Result<Box<dyn ConnectionStream>> {
+        disable_nagle(TcpStream::connect((host, port)).await?)
     }
 
-    async fn listen(&self, address: &str) -> io::Result<Box<dyn Listener>> {
+    async fn listen(&self, address: &str) -> io::Result<Box<dyn NetworkListener>> {
         Ok(Box::new(TcpListener::bind(address).await?))
     }
 }
 
 #[async_trait]
-impl Listener for TcpListener {
+impl NetworkListener for TcpListener {
     fn address(&self) -> io::Result<SocketAddr> {
         self.local_addr()
     }
 
-    async fn accept(&mut self) -> io::Result<(Box<dyn Stream>, SocketAddr)> {
+    async fn accept(&mut self) -> io::Result<(Box<dyn ConnectionStream>, SocketAddr)> {
         let (stream, address) = TcpListener::accept(self).await?;
-        Ok((without_delay(stream)?, address))
+        Ok((disable_nagle(stream)?, address))
     }
 }

@@ -8,14 +8,14 @@ const USER: &str = "User";
 
 /// A principal: `User:alice`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Principal {
+pub struct KafkaPrincipal {
     /// `User`, unless a custom principal builder uses other types.
     pub kind: String,
     /// The name.
     pub name: String,
 }
 
-impl Principal {
+impl KafkaPrincipal {
     /// A user.
     pub fn user(name: impl Into<String>) -> Self {
         Self { kind: USER.to_owned(), name: name.into() }
@@ -32,7 +32,7 @@ impl Principal {
     }
 }
 
-impl fmt::Display for Principal {
+impl fmt::Display for KafkaPrincipal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.kind, self.name)
     }
@@ -43,7 +43,7 @@ impl fmt::Display for Principal {
 #[error("{0:?} is not a principal; write it as User:alice")]
 pub struct NoPrincipal(String);
 
-impl FromStr for Principal {
+impl FromStr for KafkaPrincipal {
     type Err = NoPrincipal;
 
     fn from_str(text: &str) -> Result<Self, NoPrincipal> {
@@ -62,8 +62,8 @@ mod tests {
 
     #[test]
     fn a_name_may_have_colons_and_a_kind_may_not() {
-        let read = |text: &str| text.parse::<Principal>();
-        assert_eq!(read("User:alice"), Ok(Principal::user("alice")));
+        let read = |text: &str| text.parse::<KafkaPrincipal>();
+        assert_eq!(read("User:alice"), Ok(KafkaPrincipal::user("alice")));
         assert_eq!(read("User:CN=a:b,O=c").unwrap().to_string(), "User:CN=a:b,O=c");
         assert_eq!(read("Group:x").map(|it| it.is_user()), Ok(false));
         for none in ["", "alice", ":alice", "User:"] {

@@ -22,18 +22,18 @@ use metadata_core::id::NodeId;
 use metadata_core::image::{MetadataImage, TopicPartition};
 use tokio::time::Instant;
 
-use crate::channel::Delivery;
+use crate::channel::DeliveryState;
 
 /// A working broker answers within this time, even after a garbage collection pause.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(10);
 
 /// What one run of a broker has proved.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Evidence {
+pub struct BrokerEvidence {
     /// What it has accepted; `None` if it gets no requests.
-    pub delivery: Option<Delivery>,
+    pub delivery: Option<DeliveryState>,
     /// What else it needs a controller for; `None` for a broker with migration settings.
-    pub acts: Option<Acts>,
+    pub acts: Option<ObservedRequests>,
     /// If one of its log directories has failed: the names of the partitions whose replicas are known to be offline.
     pub failed_directory: Option<PartitionNames>,
 }
@@ -70,7 +70,7 @@ impl fmt::Display for PartitionNames {
 
 /// The requests that a broker without migration settings has sent, and what it tells its clients.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Acts {
+pub struct ObservedRequests {
     /// The controller that it names to clients; `None` until it was asked.
     pub names: Option<NodeId>,
     /// Whether it has asked for an ISR change, and got an answer.
@@ -85,7 +85,7 @@ pub struct Acts {
 
 /// Something that a broker has not proved. Its text is half a sentence that follows "broker 1".
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Lack {
+pub enum MissingEvidence {
     /// It gets no requests, because it is fenced in the log.
     Fenced,
     /// One of its log directories has failed, and its replicas of these partitions are offline.
@@ -110,7 +110,7 @@ pub enum Lack {
     ProducerIds,
 }
 
-impl fmt::Display for Lack {
+impl fmt::Display for MissingEvidence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Fenced => f.write_str("is alive in /brokers/ids, but fenced in the metadata log"),
@@ -148,42 +148,42 @@ impl fmt::Display for Lack {
     }
 }
 
-impl Evidence {
+impl BrokerEvidence {
     /// What is missing at the moment, for a broker that should use controller `own`. Empty if the broker works with it.
-    pub fn lacks(&self, own: NodeId, now: Instant) -> Vec<Lack> {
-        let Some(delivery) = &self.delivery else { return vec![Lack::Fenced] };
+    pub fn lacks(&self, own: NodeId, now: Instant) -> Vec<MissingEvidence> {
+        let Some(delivery) = &self.delivery else { return vec![MissingEvidence::Fenced] };
         if let Some(offline) = &self.failed_directory {
-            return vec![Lack::FailedDirectory(offline.clone())];
+            return vec![MissingEvidence::FailedDirectory(offline.clone())];
         }
         if let Some(why) = &delivery.trouble {
-            return vec![Lack::Unreached(why.clone())];
+            return vec![MissingEvidence::Unreached(why.clone())];
         }
         if !delivery.answered_everything {
-            return vec![Lack::Everything];
+            return vec![MissingEvidence::Everything];
         }
         let mut lacks = Vec::new();
         if !delivery.refused.is_empty() {
-            lacks.push(Lack::Refuses(delivery.refused.clone()));
+            lacks.push(MissingEvidence::Refuses(delivery.refused.clone()));
         }
         let waits = delivery.unanswered.map(|request| now.saturating_duration_since(request.since));
-        lacks.extend(waits.filter(|waits| *waits > ANSWERS_WITHIN).map(Lack::Unanswered));
+        lacks.extend(waits.filter(|waits| *waits > ANSWERS_WITHIN).map(MissingEvidence::Unanswered));
         let Some(acts) = self.acts else { return lacks };
         let missing = acts.lacks(own);
-        lacks.extend(if acts.is_left_out && !missing.is_empty() { vec![Lack::LeftOut] } else { missing });
+        lacks.extend(if acts.is_left_out && !missing.is_empty() { vec![MissingEvidence::LeftOut] } else { missing });
         lacks
     }
 }
 
-impl Acts {
-    fn lacks(self, own: NodeId) -> Vec<Lack> {
+impl ObservedRequests {
+    fn lacks(self, own: NodeId) -> Vec<MissingEvidence> {
         let name = match self.names {
-            None => Some(Lack::NamesNone),
-            Some(named) => (named != own).then_some(Lack::NamesAnother(named)),
+            None => Some(MissingEvidence::NamesNone),
+            Some(named) => (named != own).then_some(MissingEvidence::NamesAnother(named)),
         };
         // It is not prompted for an ISR before it has asked for producer ids.
         let request = match self.producer_ids {
-            false => Some(Lack::ProducerIds),
-            true => (!self.isr && !self.is_alone).then_some(Lack::Isr),
+            false => Some(MissingEvidence::ProducerIds),
+            true => (!self.isr && !self.is_alone).then_some(MissingEvidence::Isr),
         };
         name.into_iter().chain(request).collect()
     }
@@ -194,50 +194,71 @@ mod tests {
     use metadata_core::id::Offset;
 
     use super::*;
-    use crate::channel::Unanswered;
+    use crate::channel::UnansweredRequest;
 
     const OWN: NodeId = NodeId(3000);
 
     #[test]
     fn a_broker_works_with_this_controller_once_it_has_shown_each_act() {
         let now = Instant::now() + Duration::from_secs(3600);
-        let acts = Acts { names: Some(OWN), isr: true, producer_ids: true, ..Acts::default() };
-        let taken = Delivery { answered_everything: true, told: Some(Offset(9)), ..Delivery::default() };
-        let of = |delivery: Delivery, acts| Evidence { delivery: Some(delivery), acts, failed_directory: None };
+        let acts = ObservedRequests { names: Some(OWN), isr: true, producer_ids: true, ..ObservedRequests::default() };
+        let taken = DeliveryState { answered_everything: true, told: Some(Offset(9)), ..DeliveryState::default() };
+        let of =
+            |delivery: DeliveryState, acts| BrokerEvidence { delivery: Some(delivery), acts, failed_directory: None };
         let waits = |seconds| {
-            let unanswered = Some(Unanswered { since: now - Duration::from_secs(seconds), end: Offset(10) });
-            of(Delivery { unanswered, ..taken.clone() }, Some(acts))
+            let unanswered = Some(UnansweredRequest { since: now - Duration::from_secs(seconds), end: Offset(10) });
+            of(DeliveryState { unanswered, ..taken.clone() }, Some(acts))
         };
         let shown = |acts| of(taken.clone(), Some(acts));
         let refused = vec!["INCONSISTENT_TOPIC_ID".to_owned()];
         for (what, evidence, lacks) in [
             ("everything", shown(acts), vec![]),
             ("a request is under way", waits(10), vec![]),
-            ("or for too long", waits(11), vec![Lack::Unanswered(Duration::from_secs(11))]),
+            ("or for too long", waits(11), vec![MissingEvidence::Unanswered(Duration::from_secs(11))]),
             (
                 "a failed disk",
-                Evidence { failed_directory: Some(PartitionNames::default()), ..shown(acts) },
-                vec![Lack::FailedDirectory(PartitionNames::default())],
+                BrokerEvidence { failed_directory: Some(PartitionNames::default()), ..shown(acts) },
+                vec![MissingEvidence::FailedDirectory(PartitionNames::default())],
             ),
-            ("no queue", Evidence::default(), vec![Lack::Fenced]),
-            ("nothing yet", of(Delivery::default(), Some(Acts::default())), vec![Lack::Everything]),
+            ("no queue", BrokerEvidence::default(), vec![MissingEvidence::Fenced]),
+            (
+                "nothing yet",
+                of(DeliveryState::default(), Some(ObservedRequests::default())),
+                vec![MissingEvidence::Everything],
+            ),
             (
                 "it refuses a part",
-                of(Delivery { refused: refused.clone(), ..taken.clone() }, Some(acts)),
-                vec![Lack::Refuses(refused)],
+                of(DeliveryState { refused: refused.clone(), ..taken.clone() }, Some(acts)),
+                vec![MissingEvidence::Refuses(refused)],
             ),
             (
                 "it can't be reached",
-                of(Delivery { trouble: Some("x".into()), ..taken.clone() }, Some(acts)),
-                vec![Lack::Unreached("x".into())],
+                of(DeliveryState { trouble: Some("x".into()), ..taken.clone() }, Some(acts)),
+                vec![MissingEvidence::Unreached("x".into())],
             ),
-            ("another controller", shown(Acts { names: Some(NodeId(2)), ..acts }), vec![Lack::NamesAnother(NodeId(2))]),
-            ("no word on it", shown(Acts { names: None, ..acts }), vec![Lack::NamesNone]),
-            ("no ISR", shown(Acts { isr: false, ..acts }), vec![Lack::Isr]),
-            ("none to ask for", shown(Acts { isr: false, is_alone: true, ..acts }), vec![]),
-            ("no producer ids", shown(Acts { producer_ids: false, ..acts }), vec![Lack::ProducerIds]),
-            ("not asked yet", shown(Acts::default()), vec![Lack::NamesNone, Lack::ProducerIds]),
-            ("left out", shown(Acts { is_left_out: true, ..Acts::default() }), vec![Lack::LeftOut]),
+            (
+                "another controller",
+                shown(ObservedRequests { names: Some(NodeId(2)), ..acts }),
+                vec![MissingEvidence::NamesAnother(NodeId(2))],
+            ),
+            ("no word on it", shown(ObservedRequests { names: None, ..acts }), vec![MissingEvidence::NamesNone]),
+            ("no ISR", shown(ObservedRequests { isr: false, ..acts }), vec![MissingEvidence::Isr]),
+            ("none to ask for", shown(ObservedRequests { isr: false, is_alone: true, ..acts }), vec![]),
+            (
+                "no producer ids",
+                shown(ObservedRequests { producer_ids: false, ..acts }),
+                vec![MissingEvidence::ProducerIds],
+            ),
+            (
+                "not asked yet",
+                shown(ObservedRequests::default()),
+                vec![MissingEvidence::NamesNone, MissingEvidence::ProducerIds],
+            ),
+            (
+                "left out",
+                shown(ObservedRequests { is_left_out: true, ..ObservedRequests::default() }),
+                vec![MissingEvidence::LeftOut],
+            ),
             ("with migration settings", of(taken.clone(), None), vec![]),
         ] {
             assert_eq!(evidence.lacks(OWN, now), lacks, "{what}");

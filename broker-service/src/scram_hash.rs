@@ -6,12 +6,12 @@ use sha2::{Digest as _, Sha256, Sha512};
 
 /// The hash algorithm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Hash {
+pub(crate) enum ScramHash {
     Sha256,
     Sha512,
 }
 
-impl Hash {
+impl ScramHash {
     /// The password, salted and hashed `iterations` times.
     pub(crate) fn salted(self, password: &str, salt: &[u8], iterations: u32) -> Vec<u8> {
         match self {

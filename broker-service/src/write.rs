@@ -6,17 +6,17 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use metadata_core::error::{Error, ErrorKind, Outcome};
+use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position};
 use metadata_core::image::MetadataImage;
-use metadata_core::log::{Append, Gathered, LeaderAndEpoch, MetadataLog};
+use metadata_core::log::{AppendChunker, AppendRequest, LeaderAndEpoch, MetadataLog};
 use metadata_core::record::{MetadataRecord, VersionedRecord, ZkMigrationState};
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 use migration::gate::{Gate, GateError, WriteClass};
-use migration::{Authority, MigrationHandle, Status};
+use migration::{LeaderAuthority, MigrationHandle, MigrationStatus};
 use tokio::sync::Mutex;
 
-use crate::decide::{Decided, versioned};
+use crate::decide::{ControllerResult, versioned};
 use crate::error::KafkaError;
 
 /// How often a write is decided again because the log has grown in the meantime.
@@ -29,7 +29,7 @@ pub const GATE_WAIT_MAX: Duration = Duration::from_secs(30);
 /// example, a rollback does this, because afterwards nothing reaches ZooKeeper any more: if ZooKeeper missed an
 /// acknowledged change of an ISR, messages would be lost.
 #[derive(Debug, Clone, Default)]
-pub struct Turns {
+pub struct WriteLocks {
     /// Held while the log is written to.
     pub turn: Arc<Mutex<()>>,
     /// Held while settings are changed that brokers in ZooKeeper mode may change as well.
@@ -42,7 +42,7 @@ pub struct Turns {
 
 /// A decision that was written, if anything had to be.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Written<A> {
+pub struct CommittedWrite<A> {
     /// The response.
     pub answer: A,
     /// The number of records.
@@ -54,11 +54,11 @@ pub struct Written<A> {
 /// Why nothing was written; for [`Self::Log`], the outcome shows whether it was. A client gets the [`KafkaError`] that
 /// it is converted to.
 #[derive(Debug, thiserror::Error)]
-pub enum NotWritten {
+pub enum MetadataWriteError {
     /// Another controller is the leader, or there is none.
     #[error("this controller does not lead")]
     NotLeading,
-    /// The [`Turns`] were closed, for example by a rollback.
+    /// The [`WriteLocks`] were closed, for example by a rollback.
     #[error("this controller no longer writes to the log")]
     Closed,
     /// Another controller may be active in ZooKeeper.
@@ -79,17 +79,21 @@ pub enum NotWritten {
     Overtaken,
 }
 
-impl From<NotWritten> for KafkaError {
-    fn from(why: NotWritten) -> Self {
+impl From<MetadataWriteError> for KafkaError {
+    fn from(why: MetadataWriteError) -> Self {
         match why {
-            NotWritten::NotLeading | NotWritten::Closed | NotWritten::InDoubt => Self::NotController,
-            NotWritten::HeldBack(error) => Self::of_code(error.kafka_error_code()).unwrap_or(Self::NotController),
-            NotWritten::Undecided(error) => error,
-            NotWritten::Log(error) => match error.kind() {
+            MetadataWriteError::NotLeading | MetadataWriteError::Closed | MetadataWriteError::InDoubt => {
+                Self::NotController
+            }
+            MetadataWriteError::HeldBack(error) => {
+                Self::of_code(error.kafka_error_code()).unwrap_or(Self::NotController)
+            }
+            MetadataWriteError::Undecided(error) => error,
+            MetadataWriteError::Log(error) => match error.kind() {
                 ErrorKind::Invalid | ErrorKind::Unsupported => Self::UnknownServerError,
                 _ => Self::NotController,
             },
-            NotWritten::Overtaken => Self::RequestTimedOut,
+            MetadataWriteError::Overtaken => Self::RequestTimedOut,
         }
     }
 }
@@ -102,7 +106,7 @@ pub type WatermarkCommit = Arc<dyn Fn(Offset) -> BoxFuture<'static, Result<(), E
 pub struct MetadataWriter {
     log: Arc<dyn MetadataLog>,
     gate: Gate,
-    turns: Turns,
+    turns: WriteLocks,
     /// The migration, and whether brokers are known to write settings too even before dual-write begins.
     migration: Option<(MigrationHandle, bool)>,
     commit_watermark: Option<WatermarkCommit>,
@@ -110,7 +114,7 @@ pub struct MetadataWriter {
 
 impl MetadataWriter {
     /// A writer to `log`, behind `gate`, which takes its turn.
-    pub fn new(log: Arc<dyn MetadataLog>, gate: Gate, turns: Turns) -> Self {
+    pub fn new(log: Arc<dyn MetadataLog>, gate: Gate, turns: WriteLocks) -> Self {
         Self { log, gate, turns, migration: None, commit_watermark: None }
     }
 
@@ -141,32 +145,34 @@ impl MetadataWriter {
     /// Returns the leadership in which this controller may write.
     ///
     /// # Errors
-    /// NOT_CONTROLLER: another controller is the leader, or there is none, or the [`Turns`] are closed, or a broker may
+    /// NOT_CONTROLLER: another controller is the leader, or there is none, or the [`WriteLocks`] are closed, or a broker may
     /// be the controller in ZooKeeper.
-    pub async fn leads(&self) -> Result<LeaderAndEpoch, KafkaError> {
-        Ok(self.leadership().await?)
+    pub async fn check_leads(&self) -> Result<LeaderAndEpoch, KafkaError> {
+        Ok(self.check_leadership().await?)
     }
 
-    async fn leadership(&self) -> Result<LeaderAndEpoch, NotWritten> {
-        match self.log.leadership(None).await {
+    async fn check_leadership(&self) -> Result<LeaderAndEpoch, MetadataWriteError> {
+        match self.log.wait_for_leadership(None).await {
             // Checked before a write waits for its turn, because a rollback keeps the turn while ZooKeeper is silent.
-            _ if self.turns.closed.load(Ordering::SeqCst) => Err(NotWritten::Closed),
-            Ok(now) if now.active && self.is_in_doubt() => Err(NotWritten::InDoubt),
+            _ if self.turns.closed.load(Ordering::SeqCst) => Err(MetadataWriteError::Closed),
+            Ok(now) if now.active && self.is_in_doubt() => Err(MetadataWriteError::InDoubt),
             Ok(now) if now.active => Ok(now),
-            _ => Err(NotWritten::NotLeading),
+            _ => Err(MetadataWriteError::NotLeading),
         }
     }
 
     fn is_in_doubt(&self) -> bool {
-        self.migration.as_ref().is_some_and(|(migration, _)| migration.watch().borrow().authority == Authority::InDoubt)
+        self.migration
+            .as_ref()
+            .is_some_and(|(migration, _)| migration.watch().borrow().authority == LeaderAuthority::InDoubt)
     }
 
     /// Returns once the leader of `epoch` has looked whether a broker is the controller in ZooKeeper.
     async fn wait_for_authority(&self, epoch: KRaftLeaderEpoch) {
         let migrates = self.log.image().zk_migration_state() == ZkMigrationState::Migration;
         let Some((migration, _)) = self.migration.as_ref().filter(|_| migrates) else { return };
-        let is_checked = |status: &Status| {
-            status.leadership.is_some_and(|led| led.epoch >= epoch) && status.authority != Authority::Unchecked
+        let is_checked = |status: &MigrationStatus| {
+            status.leadership.is_some_and(|led| led.epoch >= epoch) && status.authority != LeaderAuthority::Unchecked
         };
         // A migration that was stopped has closed the turns.
         drop(migration.watch().wait_for(is_checked).await);
@@ -185,9 +191,9 @@ impl MetadataWriter {
     /// Applies the rules of [`DeletedTopics`](migration::propagate::DeletedTopics) to a decision, whoever has made it.
     fn keep_apart_from_deleted_topics<A>(
         &self,
-        mut decided: Decided<A>,
+        mut decided: ControllerResult<A>,
         image: &MetadataImage,
-    ) -> Result<Decided<A>, KafkaError> {
+    ) -> Result<ControllerResult<A>, KafkaError> {
         let Some((migration, _)) = &self.migration else { return Ok(decided) };
         let deleted = migration.deleted_topics();
         let is_too_early = |record: &MetadataRecord| matches!(record, MetadataRecord::Topic(it) if deleted.is_being_deleted(&it.name, image));
@@ -210,7 +216,7 @@ impl MetadataWriter {
     pub async fn write<A>(
         &self,
         class: WriteClass,
-        decide: impl Fn(&MetadataImage) -> Result<Decided<A>, KafkaError>,
+        decide: impl Fn(&MetadataImage) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<A, KafkaError> {
         self.write_within(class, GATE_WAIT_MAX, decide).await
     }
@@ -223,7 +229,7 @@ impl MetadataWriter {
         &self,
         class: WriteClass,
         wait_max: Duration,
-        decide: impl Fn(&MetadataImage) -> Result<Decided<A>, KafkaError>,
+        decide: impl Fn(&MetadataImage) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<A, KafkaError> {
         Ok(self.write_for_client(class, wait_max, decide).await?.answer)
     }
@@ -233,10 +239,10 @@ impl MetadataWriter {
         &self,
         class: WriteClass,
         wait_max: Duration,
-        decide: impl Fn(&MetadataImage) -> Result<Decided<A>, KafkaError>,
-    ) -> Result<Written<A>, KafkaError> {
+        decide: impl Fn(&MetadataImage) -> Result<ControllerResult<A>, KafkaError>,
+    ) -> Result<CommittedWrite<A>, KafkaError> {
         self.try_write(class, wait_max, decide).await.map_err(|why| {
-            if matches!(why, NotWritten::Log(_) | NotWritten::Overtaken) {
+            if matches!(why, MetadataWriteError::Log(_) | MetadataWriteError::Overtaken) {
                 tracing::warn!(error = migration::error_chain(&why), "a change was not written");
             }
             why.into()
@@ -246,39 +252,41 @@ impl MetadataWriter {
     /// [`Self::write_within`] for callers that need the position, or the exact reason for a failure.
     ///
     /// # Errors
-    /// See [`NotWritten`].
+    /// See [`MetadataWriteError`].
     pub async fn try_write<A>(
         &self,
         class: WriteClass,
         wait_max: Duration,
-        decide: impl Fn(&MetadataImage) -> Result<Decided<A>, KafkaError>,
-    ) -> Result<Written<A>, NotWritten> {
+        decide: impl Fn(&MetadataImage) -> Result<ControllerResult<A>, KafkaError>,
+    ) -> Result<CommittedWrite<A>, MetadataWriteError> {
         let decide = |image: &MetadataImage| {
-            decide(image).and_then(|it| self.keep_apart_from_deleted_topics(it, image)).map_err(NotWritten::Undecided)
+            decide(image)
+                .and_then(|it| self.keep_apart_from_deleted_topics(it, image))
+                .map_err(MetadataWriteError::Undecided)
         };
-        let led = self.leadership().await?;
+        let led = self.check_leadership().await?;
         tokio::select! {
             biased;
             () = async {
                 self.wait_for_authority(led.epoch).await;
                 self.wait_for_deleted_topics(class, led.epoch).await;
             } => {}
-            () = self.deposed(led) => return Err(NotWritten::NotLeading),
+            () = self.wait_until_deposed(led) => return Err(MetadataWriteError::NotLeading),
         }
         let shares_settings = self.shares_settings().filter(|_| class == WriteClass::Settings);
-        if self.gate.try_pass(class).map_err(NotWritten::HeldBack)?.is_none() {
+        if self.gate.try_pass(class).map_err(MetadataWriteError::HeldBack)?.is_none() {
             if shares_settings.is_none() {
                 // A broker forwards one request at a time: one that changes nothing must not delay those behind it.
                 let image = self.log.image();
-                let Decided { records, answer } = decide(&image)?;
+                let ControllerResult { records, answer } = decide(&image)?;
                 if records.is_empty() {
-                    return Ok(Written { answer, records: 0, end: image.position() });
+                    return Ok(CommittedWrite { answer, records: 0, end: image.position() });
                 }
             }
             tokio::select! {
                 biased;
-                passed = self.gate.pass(class, wait_max.min(GATE_WAIT_MAX)) => passed.map_err(NotWritten::HeldBack)?,
-                () = self.deposed(led) => return Err(NotWritten::NotLeading),
+                passed = self.gate.pass(class, wait_max.min(GATE_WAIT_MAX)) => passed.map_err(MetadataWriteError::HeldBack)?,
+                () = self.wait_until_deposed(led) => return Err(MetadataWriteError::NotLeading),
             };
         }
         if let Some(migration) = shares_settings {
@@ -286,15 +294,15 @@ impl MetadataWriter {
                 let written = self.change_settings(migration, &decide).await?;
                 let end_offset = written.as_ref().map(|written| written.end.end_offset);
                 if let Some((end_offset, commit)) = end_offset.zip(self.commit_watermark.as_ref()) {
-                    commit(end_offset).await.map_err(NotWritten::Log)?;
+                    commit(end_offset).await.map_err(MetadataWriteError::Log)?;
                 }
-                Ok::<_, NotWritten>(written)
+                Ok::<_, MetadataWriteError>(written)
             };
             let written = tokio::select! {
                 biased;
                 written = changed => written?,
-                () = self.deposed(led) => return Err(NotWritten::NotLeading),
-                () = tokio::time::sleep(wait_max.min(GATE_WAIT_MAX)) => return Err(NotWritten::Log(unanswered())),
+                () = self.wait_until_deposed(led) => return Err(MetadataWriteError::NotLeading),
+                () = tokio::time::sleep(wait_max.min(GATE_WAIT_MAX)) => return Err(MetadataWriteError::Log(unanswered())),
             };
             if let Some(written) = written {
                 return Ok(written);
@@ -302,29 +310,29 @@ impl MetadataWriter {
         }
         let _turn = self.turns.turn.lock().await;
         for _ in 0..ATTEMPTS_MAX {
-            let epoch = self.leadership().await?.epoch;
+            let epoch = self.check_leadership().await?.epoch;
             let image = self.log.image();
-            let Decided { records, answer } = decide(&image)?;
+            let ControllerResult { records, answer } = decide(&image)?;
             let (count, unclean) = (records.len(), unclean_elections(&records, &image));
             match self.append(epoch, image.position(), versioned(records, &image)).await {
                 Ok(end) => {
                     self.turns.unclean_elections.fetch_add(unclean, Ordering::Relaxed);
-                    return Ok(Written { answer, records: count, end });
+                    return Ok(CommittedWrite { answer, records: count, end });
                 }
-                Err(error) if error.kind() == ErrorKind::Conflict && error.outcome() == Outcome::NotApplied => {
+                Err(error) if error.kind() == ErrorKind::Conflict && error.outcome() == WriteOutcome::NotApplied => {
                     // Another writer's records came first. The image will soon contain them.
-                    self.log.end().await.map_err(NotWritten::Log)?;
+                    self.log.end().await.map_err(MetadataWriteError::Log)?;
                 }
-                Err(error) => return Err(NotWritten::Log(error)),
+                Err(error) => return Err(MetadataWriteError::Log(error)),
             }
         }
-        Err(NotWritten::Overtaken)
+        Err(MetadataWriteError::Overtaken)
     }
 
     /// Returns once this controller no longer leads in the epoch `led`: a waiting client then asks the next leader.
-    async fn deposed(&self, led: LeaderAndEpoch) {
+    async fn wait_until_deposed(&self, led: LeaderAndEpoch) {
         let mut known = led;
-        while let Ok(now) = self.log.leadership(Some(known)).await
+        while let Ok(now) = self.log.wait_for_leadership(Some(known)).await
             && now.active
             && now.epoch == led.epoch
         {
@@ -336,25 +344,25 @@ impl MetadataWriter {
     async fn change_settings<A>(
         &self,
         migration: &MigrationHandle,
-        decide: &impl Fn(&MetadataImage) -> Result<Decided<A>, NotWritten>,
-    ) -> Result<Option<Written<A>>, NotWritten> {
+        decide: &impl Fn(&MetadataImage) -> Result<ControllerResult<A>, MetadataWriteError>,
+    ) -> Result<Option<CommittedWrite<A>>, MetadataWriteError> {
         let _turn = self.turns.settings.lock().await;
         if self.log.image().zk_migration_state() != ZkMigrationState::Migration {
             return Ok(None);
         }
-        let mut turn = migration.settings_turn().await.map_err(NotWritten::Log)?;
+        let mut turn = migration.wait_for_settings_turn().await.map_err(MetadataWriteError::Log)?;
         for _ in 0..ATTEMPTS_MAX {
             if self.turns.closed.load(Ordering::SeqCst) {
-                return Err(NotWritten::Closed);
+                return Err(MetadataWriteError::Closed);
             }
             let image = self.log.image();
-            let Decided { records, answer } = decide(&image)?;
+            let ControllerResult { records, answer } = decide(&image)?;
             let count = records.len();
-            if let Some(end) = turn.change(versioned(records, &image)).await.map_err(NotWritten::Log)? {
-                return Ok(Some(Written { answer, records: count, end }));
+            if let Some(end) = turn.change(versioned(records, &image)).await.map_err(MetadataWriteError::Log)? {
+                return Ok(Some(CommittedWrite { answer, records: count, end }));
             }
         }
-        Err(NotWritten::Overtaken)
+        Err(MetadataWriteError::Overtaken)
     }
 
     /// Appends records at `end`, in several appends if they don't fit into one. Returns the new end of the log.
@@ -364,8 +372,8 @@ impl MetadataWriter {
         mut end: Position,
         records: Vec<VersionedRecord>,
     ) -> metadata_core::error::Result<Position> {
-        for records in Gathered::in_appends(records)? {
-            let append = Append { epoch, expected: Some(end.end_offset), txn: Txn::None, records };
+        for records in AppendChunker::in_appends(records)? {
+            let append = AppendRequest { epoch, expected: Some(end.end_offset), txn: TransactionPart::None, records };
             end = self.log.append(append).await?;
         }
         Ok(end)
@@ -401,14 +409,19 @@ mod tests {
     use super::*;
     use crate::decide::testkit;
 
-    async fn led() -> (MemLog, MetadataWriter, Turns) {
+    async fn led() -> (MemLog, MetadataWriter, WriteLocks) {
         let log = MemLog::new();
         let epoch = log.elect(NodeId(3000)).epoch;
         let image = testkit::image(metadata_core::record::ZkMigrationState::None, []);
         let records = image.to_records().unwrap().collect();
-        let append = Append { epoch, expected: Some(log.image().position().end_offset), txn: Txn::None, records };
+        let append = AppendRequest {
+            epoch,
+            expected: Some(log.image().position().end_offset),
+            txn: TransactionPart::None,
+            records,
+        };
         log.append(append).await.unwrap();
-        let turns = Turns::default();
+        let turns = WriteLocks::default();
         let gate = Gate::over(&log.image(), DivergenceBudget::default());
         (log.clone(), MetadataWriter::new(Arc::new(log), gate, turns.clone()), turns)
     }
@@ -433,7 +446,7 @@ mod tests {
     }
 
     async fn add(writer: &MetadataWriter, number: u64) -> Result<u64, KafkaError> {
-        let decide = |_: &MetadataImage| Ok(Decided { records: vec![topic(number)], answer: number });
+        let decide = |_: &MetadataImage| Ok(ControllerResult { records: vec![topic(number)], answer: number });
         writer.write(WriteClass::LeaderAndIsr, decide).await
     }
 
@@ -460,16 +473,16 @@ mod tests {
     #[tokio::test]
     async fn what_is_decided_on_an_old_image_is_decided_anew() {
         let (log, writer, _) = led().await;
-        let epoch = log.leadership(None).await.unwrap().epoch;
+        let epoch = log.wait_for_leadership(None).await.unwrap().epoch;
         let (first, other) = (std::sync::atomic::AtomicBool::new(true), log.clone());
         let decide = |image: &MetadataImage| {
             if first.swap(false, Ordering::SeqCst) {
                 // Another writer comes between the decision and its append.
                 let records = versioned(vec![topic(8)], image);
                 let expected = Some(image.position().end_offset);
-                drop(other.append(Append { epoch, expected, txn: Txn::None, records }));
+                drop(other.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }));
             }
-            Ok(Decided { records: vec![topic(9)], answer: image.topics().len() })
+            Ok(ControllerResult { records: vec![topic(9)], answer: image.topics().len() })
         };
         let seen = writer.write(WriteClass::LeaderAndIsr, decide).await.unwrap();
         assert_eq!(seen, 2, "the written decision was based on the other writer's topic");
@@ -481,7 +494,8 @@ mod tests {
         let (log, writer, _) = led().await;
         let before = log.image().topics().len();
         let count = 2 * RECORDS_PER_BATCH_MAX + 1;
-        let decide = |_: &MetadataImage| Ok(Decided { records: (0..count as u64).map(topic).collect(), answer: "all" });
+        let decide =
+            |_: &MetadataImage| Ok(ControllerResult { records: (0..count as u64).map(topic).collect(), answer: "all" });
         assert_eq!(writer.write(WriteClass::LeaderAndIsr, decide).await, Ok("all"));
         assert_eq!(log.image().topics().len(), before + count);
     }
@@ -492,14 +506,19 @@ mod tests {
         let epoch = log.elect(NodeId(3000)).epoch;
         let image = testkit::image(metadata_core::record::ZkMigrationState::Migration, []);
         let records = image.to_records().unwrap().collect();
-        let append = Append { epoch, expected: Some(log.image().position().end_offset), txn: Txn::None, records };
+        let append = AppendRequest {
+            epoch,
+            expected: Some(log.image().position().end_offset),
+            txn: TransactionPart::None,
+            records,
+        };
         log.append(append).await.unwrap();
         // It is unknown which position ZooKeeper has reached.
         let gate = Gate::over(&log.image(), DivergenceBudget::default());
-        let writer = MetadataWriter::new(Arc::new(log.clone()), gate, Turns::default());
+        let writer = MetadataWriter::new(Arc::new(log.clone()), gate, WriteLocks::default());
         let end = log.image().position();
         let write = async |records: Vec<MetadataRecord>, wait_max, answered_within| {
-            let decide = |_: &MetadataImage| Ok(Decided { records: records.clone(), answer: () });
+            let decide = |_: &MetadataImage| Ok(ControllerResult { records: records.clone(), answer: () });
             let writing = writer.write_within(WriteClass::Administrative, wait_max, decide);
             tokio::time::timeout(Duration::from_secs(answered_within), writing).await.ok()
         };
@@ -509,7 +528,7 @@ mod tests {
         assert_eq!((write(vec![topic(1)], client, 4).await, write(vec![topic(1)], client, 6).await), (None, timed_out));
         assert_eq!(write(vec![topic(1)], Duration::ZERO, 1).await, timed_out);
         assert_eq!(write(vec![topic(1)], Duration::MAX, GATE_WAIT_MAX.as_secs() + 1).await, timed_out);
-        let refuse = |_: &MetadataImage| Err::<Decided<()>, _>(KafkaError::InvalidRequest);
+        let refuse = |_: &MetadataImage| Err::<ControllerResult<()>, _>(KafkaError::InvalidRequest);
         assert_eq!(writer.write(WriteClass::Administrative, refuse).await, Err(KafkaError::InvalidRequest));
         assert_eq!(log.image().position(), end);
     }
@@ -518,11 +537,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_client_that_waits_for_zookeeper_hears_at_once_that_another_leads() {
         let (log, _, _) = led().await;
-        let lag = Some(migration::gate::Lag { records: u64::MAX, ms: 0 });
+        let lag = Some(migration::gate::ZooKeeperLag { records: u64::MAX, ms: 0 });
         let phase = migration::gate::LogPhase::Migration;
-        let gate = Gate::new(migration::gate::Observation { phase, lag }, DivergenceBudget::default());
-        let writer = MetadataWriter::new(Arc::new(log.clone()), gate.clone(), Turns::default());
-        let decide = |_: &MetadataImage| Ok(Decided { records: vec![topic(1)], answer: () });
+        let gate = Gate::new(migration::gate::GateObservation { phase, lag }, DivergenceBudget::default());
+        let writer = MetadataWriter::new(Arc::new(log.clone()), gate.clone(), WriteLocks::default());
+        let decide = |_: &MetadataImage| Ok(ControllerResult { records: vec![topic(1)], answer: () });
         let (refused, ()) = tokio::join!(writer.write(WriteClass::Administrative, decide), async {
             while gate.status().waiting == 0 {
                 tokio::task::yield_now().await;

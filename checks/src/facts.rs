@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use broker_service::Principal;
+use broker_service::KafkaPrincipal;
 use broker_service::channel::BrokerSettings;
-use broker_service::decide::authorize::Authorizer;
+use broker_service::decide::authorize::AclAuthorizer;
 use broker_service::kerberos::KerberosService;
 use broker_service::settings::ServingSettings;
 use kafka_config::cluster_settings::ClusterSettings;
@@ -19,13 +19,13 @@ use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
 use metadata_core::metadata_version::MetadataVersion;
 use store_zk::access_lists::AccessLists;
-use store_zk::import::{Problem, Warning};
+use store_zk::import::{ImportProblem, ImportWarning};
 
-use crate::{Code, Subject};
+use crate::{Code, FindingSubject};
 
 /// Everything that is known of a cluster and its controllers.
 #[derive(Debug, Clone, Default)]
-pub struct Facts {
+pub struct ClusterFacts {
     /// The controllers, which need not run yet.
     pub controllers: ControllerFacts,
     /// What ZooKeeper shows beside the metadata.
@@ -44,7 +44,7 @@ pub struct Facts {
 
 /// How the brokers get to KRaft mode.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Procedure {
+pub enum MigrationProcedure {
     /// They are taken over as they are, and restarted once.
     #[default]
     OneRestart,
@@ -63,7 +63,7 @@ pub struct ControllerFacts {
     /// Their ids.
     pub ids: BTreeSet<NodeId>,
     /// How they treat the brokers.
-    pub procedure: Procedure,
+    pub procedure: MigrationProcedure,
     /// The metadata version with which the migration begins.
     pub metadata_version: MetadataVersion,
     /// The release that the brokers will run.
@@ -73,7 +73,7 @@ pub struct ControllerFacts {
     /// The listener at which brokers reach them, in upper case; `None` while it is not chosen, and then each broker's own counts.
     pub inter_broker_listener: Option<String>,
     /// The protocols of their relays, by the name of the brokers' listener in upper case. While there are none,
-    /// [`Procedure::OneRestart`] is judged as if there were one for the listener between brokers.
+    /// [`MigrationProcedure::OneRestart`] is judged as if there were one for the listener between brokers.
     pub relays: BTreeMap<String, SecurityProtocol>,
     /// The name of their own listener, in upper case.
     pub own_listener: String,
@@ -102,11 +102,11 @@ pub struct ControllerFacts {
     /// Whether `User:ANONYMOUS` is a super user at the brokers, by that file or because the operator has accepted `super.users` by name.
     pub is_anonymous_super_user_at_brokers: bool,
     /// Their authorizer, if they have one.
-    pub authorizer: Option<Authorizer>,
+    pub authorizer: Option<AclAuthorizer>,
     /// Whether the file has `authorizer.class.name`, perhaps without a value.
     pub names_authorizer: bool,
     /// The user as which Kafka's controllers will log in at each other, or why there is none; `None` if that is not known.
-    pub principal: Option<Result<Principal, String>>,
+    pub principal: Option<Result<KafkaPrincipal, String>>,
     /// A host in `controller.quorum.voters` that the certificate at their own listener does not name, although Kafka will verify that.
     pub uncertified_host: Option<String>,
     /// The files that they need and only the operator can supply, each with how.
@@ -119,7 +119,7 @@ impl Default for ControllerFacts {
     fn default() -> Self {
         Self {
             ids: BTreeSet::new(),
-            procedure: Procedure::default(),
+            procedure: MigrationProcedure::default(),
             metadata_version: MetadataVersion::LATEST_PRODUCTION,
             target: TargetRelease::default(),
             broker_session: ServingSettings::default().broker_session,
@@ -171,9 +171,9 @@ pub struct ZooKeeperFacts {
     /// Any one resource that has Kafka's access control entries, if there is one.
     pub guarded_resource: Option<String>,
     /// The znodes that can't be copied, with the reasons.
-    pub problems: Vec<Problem>,
+    pub problems: Vec<ImportProblem>,
     /// What can't be copied exactly as it is.
-    pub warnings: Vec<Warning>,
+    pub warnings: Vec<ImportWarning>,
     /// Znodes that are not Kafka's, which means that other programs use this ZooKeeper.
     pub foreign_znodes: Vec<String>,
     /// The names of the znodes beside the cluster's chroot. They may belong to other clusters.
@@ -184,7 +184,7 @@ pub struct ZooKeeperFacts {
 
 /// The holder of the controller role in ZooKeeper.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ControllerRole {
+pub enum ControllerRoleHolder {
     /// A broker, as without a migration.
     Broker(NodeId),
     /// A KRaft controller, as during a migration.
@@ -212,7 +212,7 @@ pub enum MarkerState {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MigrationTraces {
     /// The holder of the controller role; `None` if there is none.
-    pub role: Option<ControllerRole>,
+    pub role: Option<ControllerRoleHolder>,
     /// The trace of a migration, past or under way.
     pub marker: MarkerState,
 }
@@ -233,7 +233,7 @@ pub enum BrokerMode {
 pub struct BrokerFacts {
     /// The brokers that run.
     pub running: BTreeSet<NodeId>,
-    /// Their modes, as far as the log or they themselves show them. Any other has the mode that the [`Procedure`] begins with.
+    /// Their modes, as far as the log or they themselves show them. Any other has the mode that the [`MigrationProcedure`] begins with.
     pub modes: BTreeMap<NodeId, BrokerMode>,
     /// The protocol of each listener that those in ZooKeeper mode have registered.
     pub listeners: BTreeMap<NodeId, BTreeMap<String, SecurityProtocol>>,
@@ -268,8 +268,10 @@ pub struct BrokerFile {
 
 impl BrokerFile {
     /// The file as something of its broker, if it has the id.
-    pub(crate) fn subject(&self) -> Subject {
-        self.config.id().map_or_else(|| Subject::File(self.name.clone()), |id| Subject::of_broker(id, &self.name))
+    pub(crate) fn subject(&self) -> FindingSubject {
+        self.config
+            .id()
+            .map_or_else(|| FindingSubject::File(self.name.clone()), |id| FindingSubject::of_broker(id, &self.name))
     }
 }
 
@@ -315,8 +317,8 @@ impl BrokerFacts {
     }
 
     /// The settings of each broker that has answered, and of each file that belongs to none of those.
-    pub(crate) fn known_settings(&self) -> impl Iterator<Item = (Subject, Option<NodeId>, BrokerSettings)> {
-        let live = self.settings.iter().map(|(id, settings)| (Subject::from(*id), Some(*id), settings.clone()));
+    pub(crate) fn known_settings(&self) -> impl Iterator<Item = (FindingSubject, Option<NodeId>, BrokerSettings)> {
+        let live = self.settings.iter().map(|(id, settings)| (FindingSubject::from(*id), Some(*id), settings.clone()));
         let others =
             self.files.iter().filter(|file| file.config.id().is_none_or(|id| !self.settings.contains_key(&id)));
         live.chain(others.map(|file| (file.subject(), file.config.id(), BrokerSettings::of(file.config.all()))))

@@ -1,14 +1,14 @@
 //! The rules that judge a cluster, and the controllers that are to take it over.
 //!
-//! They are pure functions from [`Facts`] to [`Finding`]s, in one table. [`check_all`] runs all of them, weeks before the migration.
-//! Each later step runs those of its [`Stage`] with [`check`], so it can't refuse anything that was not announced.
+//! They are pure functions from [`ClusterFacts`] to [`Finding`]s, in one table. [`check_all`] runs all of them, weeks before the migration.
+//! Each later step runs those of its [`CheckStage`] with [`check`], so it can't refuse anything that was not announced.
 //!
 //! ```
-//! use checks::{Code, Facts, Stage, check, check_all};
+//! use checks::{Code, ClusterFacts, CheckStage, check, check_all};
 //!
-//! let mut facts = Facts::default();
+//! let mut facts = ClusterFacts::default();
 //! facts.zookeeper.guarded_resource = Some("/kafka-acl/Topic/orders".to_owned());
-//! let refused = check(Stage::Start, &facts);
+//! let refused = check(CheckStage::Start, &facts);
 //! assert_eq!(refused[0].code, Code::AuthorizerMissing);
 //! assert!(check_all(&facts).contains(&refused[0]));
 //! ```
@@ -19,9 +19,10 @@ mod rules;
 mod spare_replicas;
 
 pub use self::facts::{
-    BrokerFacts, BrokerFile, BrokerMode, ControllerFacts, ControllerRole, Facts, LogDirectoryFacts, LoggingFile,
-    MachineFacts, MachineFault, MarkerState, MigrationTraces, Procedure, RequestCount, RequestCounts, ZooKeeperFacts,
+    BrokerFacts, BrokerFile, BrokerMode, ClusterFacts, ControllerFacts, ControllerRoleHolder, LogDirectoryFacts,
+    LoggingFile, MachineFacts, MachineFault, MarkerState, MigrationProcedure, MigrationTraces, RequestCount,
+    RequestCounts, ZooKeeperFacts,
 };
-pub use self::finding::{Code, Finding, Group, Severity, Subject, grouped, named};
-pub use self::rules::{HOW_TO_RESTORE, OLDEST_VERSIONS, Stage, check, check_all};
+pub use self::finding::{Code, Finding, FindingGroup, FindingSubject, Severity, grouped, named};
+pub use self::rules::{CheckStage, HOW_TO_RESTORE, OLDEST_VERSIONS, check, check_all};
 pub use self::spare_replicas::{MinInSync, without_spare_replica};

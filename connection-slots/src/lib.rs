@@ -5,9 +5,9 @@
 //! displaces itself. A connection that has proved to be important, such as a broker's, is never displaced.
 //!
 //! ```
-//! use connection_slots::Slots;
+//! use connection_slots::ConnectionSlots;
 //!
-//! let slots = Slots::new(1_000, 200);
+//! let slots = ConnectionSlots::new(1_000, 200);
 //! let (slot, _displaced) = slots.take([10, 0, 0, 1].into())?;
 //! // Serve the connection until `_displaced` resolves.
 //! slot.note_request();
@@ -24,16 +24,16 @@ use tokio::sync::oneshot;
 
 /// The slots of one port. Clones share them.
 #[derive(Debug, Clone)]
-pub struct Slots {
-    table: Arc<Mutex<Table>>,
+pub struct ConnectionSlots {
+    table: Arc<Mutex<SlotTable>>,
     max: usize,
     per_address_max: usize,
 }
 
 /// The slot of one connection. It is released when it is dropped.
 #[derive(Debug)]
-pub struct Slot {
-    slots: Slots,
+pub struct ConnectionSlot {
+    slots: ConnectionSlots,
     id: u64,
 }
 
@@ -49,14 +49,14 @@ pub enum SlotsFull {
 }
 
 #[derive(Debug, Default)]
-struct Table {
+struct SlotTable {
     /// Counts up with each connection and each request, because only their order matters.
     clock: u64,
-    occupants: BTreeMap<u64, Occupant>,
+    occupants: BTreeMap<u64, SlotOccupant>,
 }
 
 #[derive(Debug)]
-struct Occupant {
+struct SlotOccupant {
     address: IpAddr,
     last_request: u64,
     is_protected: bool,
@@ -64,7 +64,7 @@ struct Occupant {
     _lease: oneshot::Sender<Infallible>,
 }
 
-impl Table {
+impl SlotTable {
     fn tick(&mut self) -> u64 {
         self.clock += 1;
         self.clock
@@ -72,7 +72,7 @@ impl Table {
 
     /// Frees a slot of this address, or of any. `None` if all are protected.
     fn displace(&mut self, only: Option<IpAddr>) -> Option<()> {
-        let is_candidate = |it: &Occupant| !it.is_protected && only.is_none_or(|only| it.address == only);
+        let is_candidate = |it: &SlotOccupant| !it.is_protected && only.is_none_or(|only| it.address == only);
         let candidates = || self.occupants.iter().filter(|(_, it)| is_candidate(it));
         let mut counts = BTreeMap::<IpAddr, usize>::new();
         candidates().for_each(|(_, it)| *counts.entry(it.address).or_default() += 1);
@@ -81,13 +81,13 @@ impl Table {
     }
 }
 
-impl Slots {
+impl ConnectionSlots {
     /// Slots for `max` connections, of which `per_address_max` may come from one address. Both are inclusive.
     pub fn new(max: usize, per_address_max: usize) -> Self {
         Self { table: Arc::default(), max, per_address_max }
     }
 
-    fn table(&self) -> MutexGuard<'_, Table> {
+    fn table(&self) -> MutexGuard<'_, SlotTable> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -96,7 +96,10 @@ impl Slots {
     ///
     /// # Errors
     /// A limit is reached with protected connections alone.
-    pub fn take(&self, address: IpAddr) -> Result<(Slot, impl Future<Output = ()> + Send + use<>), SlotsFull> {
+    pub fn take(
+        &self,
+        address: IpAddr,
+    ) -> Result<(ConnectionSlot, impl Future<Output = ()> + Send + use<>), SlotsFull> {
         let mut table = self.table();
         if table.occupants.values().filter(|it| it.address == address).count() >= self.per_address_max {
             table.displace(Some(address)).ok_or(SlotsFull::Address(self.per_address_max))?;
@@ -106,12 +109,12 @@ impl Slots {
         }
         let id = table.tick();
         let (lease, ended) = oneshot::channel();
-        table.occupants.insert(id, Occupant { address, last_request: id, is_protected: false, _lease: lease });
-        Ok((Slot { slots: self.clone(), id }, async move { _ = ended.await }))
+        table.occupants.insert(id, SlotOccupant { address, last_request: id, is_protected: false, _lease: lease });
+        Ok((ConnectionSlot { slots: self.clone(), id }, async move { _ = ended.await }))
     }
 }
 
-impl Slot {
+impl ConnectionSlot {
     /// Notes that the connection is not idle.
     pub fn note_request(&self) {
         let mut table = self.slots.table();
@@ -130,7 +133,7 @@ impl Slot {
     }
 }
 
-impl Drop for Slot {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         self.slots.table().occupants.remove(&self.id);
     }

@@ -1,6 +1,6 @@
 //! Which connection makes room for a new one.
 
-use connection_slots::{Slots, SlotsFull};
+use connection_slots::{ConnectionSlots, SlotsFull};
 use futures::FutureExt as _;
 
 #[test]
@@ -19,7 +19,7 @@ fn the_longest_idle_connection_of_the_busiest_address_makes_room_unless_it_is_pr
         ("a B B", 'b', Err(SlotsFull::Address(2))),
         ("A B C D", 'e', Err(SlotsFull::Port(4))),
     ] {
-        let slots = Slots::new(4, 2);
+        let slots = ConnectionSlots::new(4, 2);
         let take = |name: char| slots.take([10, 0, 0, name.to_ascii_lowercase() as u8].into());
         let connect = |word: &'static str| (word, take(word.chars().next().unwrap()).unwrap());
         let connections: Vec<_> = present.split(' ').map(connect).collect();
@@ -36,7 +36,7 @@ fn the_longest_idle_connection_of_the_busiest_address_makes_room_unless_it_is_pr
 
 #[test]
 fn a_displaced_connection_can_neither_keep_its_slot_nor_free_its_successors() {
-    let (slots, address) = (Slots::new(1, 1), [10, 0, 0, 1].into());
+    let (slots, address) = (ConnectionSlots::new(1, 1), [10, 0, 0, 1].into());
     let (first, _) = slots.take(address).unwrap();
     let (second, _) = slots.take(address).unwrap();
     second.protect();

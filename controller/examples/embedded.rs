@@ -6,7 +6,7 @@ use controller::failure::Failure;
 use controller::{Controller, ControllerOptions, DataDir, StatusReport, look_first};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
-use migration::State;
+use migration::DriverState;
 use store_zk::client::config::ZkSettings;
 
 /// Migrates the cluster that a Kafka configuration names up to dual-write, and stops.
@@ -14,15 +14,15 @@ pub(crate) async fn migrate(config: &Path, data_dir: PathBuf) -> Result<StatusRe
     let settings = ZkSettings::load(config)?;
     let connector = settings.client.connector()?;
     let seen = look_first(connector.as_ref()).await?;
-    let data_dir = DataDir::prepared(data_dir, NodeId(3000), seen.cluster_id, MetadataVersion::V3_9_IV0).await?;
+    let data_dir = DataDir::prepare_async(data_dir, NodeId(3000), seen.cluster_id, MetadataVersion::V3_9_IV0).await?;
     // This is a rehearsal. For brokers that are in use, set `brokers` to how they are served.
     let options = ControllerOptions { unserved_brokers: true, ..ControllerOptions::new(connector, settings) };
     let controller = Controller::start(options, data_dir).await?;
     let mut status = controller.watch();
-    if status.wait_for(|status| status.state == State::DualWrite).await.is_err() {
-        return Err(controller.ended().await);
+    if status.wait_for(|status| status.state == DriverState::DualWrite).await.is_err() {
+        return Err(controller.wait_until_ended().await);
     }
-    let report = controller.status().await;
+    let report = controller.read_status().await;
     controller.stop().await?;
     Ok(report)
 }

@@ -13,8 +13,8 @@ use std::time::SystemTime;
 use metadata_core::id::TimestampMs;
 use serde::{Deserialize, Serialize};
 
-use crate::control::Request;
-use crate::failure::{Failure, blocking};
+use crate::control::ControlRequest;
+use crate::failure::{Failure, run_blocking};
 use crate::hand_over::APART;
 
 /// The audit log's name in a data directory.
@@ -22,7 +22,7 @@ pub(crate) const FILE: &str = "audit.jsonl";
 
 /// A step that an operator asked for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entry {
+pub struct AuditEntry {
     /// When it was asked for, in milliseconds since 1970, by the controller's clock.
     pub at_ms: i64,
     /// Who asked, for example `root@ops1`.
@@ -54,7 +54,7 @@ pub fn file_in(data_dir: &Path) -> PathBuf {
 ///
 /// # Errors
 /// A file can't be read, or is not an audit log.
-pub fn read(files: &[PathBuf]) -> Result<Vec<Entry>, Failure> {
+pub fn read(files: &[PathBuf]) -> Result<Vec<AuditEntry>, Failure> {
     let mut entries = BTreeMap::new();
     for file in files {
         let unread = || {
@@ -63,7 +63,7 @@ pub fn read(files: &[PathBuf]) -> Result<Vec<Entry>, Failure> {
         };
         let bytes = fs::read(file).map_err(|error| unread().because(&error))?;
         for line in bytes.split(|byte| *byte == b'\n') {
-            match serde_json::from_slice::<Entry>(line) {
+            match serde_json::from_slice::<AuditEntry>(line) {
                 Ok(entry) => {
                     let step = (entry.at_ms, entry.operator.clone(), entry.command.clone());
                     let known = entries.entry(step).or_insert_with(|| entry.clone());
@@ -79,44 +79,46 @@ pub fn read(files: &[PathBuf]) -> Result<Vec<Entry>, Failure> {
 }
 
 /// A request in words, without any value that could be a secret; `None` if it is not recorded.
-fn command(request: &Request) -> Option<String> {
+fn command(request: &ControlRequest) -> Option<String> {
     let flag = |is_set: bool, name: &str| if is_set { format!(", {name}") } else { String::new() };
     Some(match request {
-        Request::Go { order } => {
+        ControlRequest::Go { order } => {
             let without: String = order.without.iter().map(|id| format!(", without broker {id}")).collect();
             format!("take over{}{without}", flag(order.trial_seconds.is_some(), "on trial"))
         }
-        Request::AllowRestart { question, .. } => format!(
+        ControlRequest::AllowRestart { question, .. } => format!(
             "restart{}{}{}",
             flag(question.despite_partitions, "despite partitions"),
             flag(question.despite_listeners, "despite listeners"),
             flag(question.despite_loss, "despite loss")
         ),
-        Request::Finalize { despite_brokers } => format!("finalize{}", flag(*despite_brokers, "despite brokers")),
-        Request::Rollback { dry_run: false, despite_brokers, .. } => {
+        ControlRequest::Finalize { despite_brokers } => {
+            format!("finalize{}", flag(*despite_brokers, "despite brokers"))
+        }
+        ControlRequest::Rollback { dry_run: false, despite_brokers, .. } => {
             format!("rollback{}", flag(*despite_brokers, "despite brokers"))
         }
-        Request::HandOver { dry_run: false, release, despite_brokers } => {
+        ControlRequest::HandOver { dry_run: false, release, despite_brokers } => {
             format!("hand over to Kafka {release}{}", flag(*despite_brokers, "despite brokers"))
         }
-        Request::CallOffHandOver => "call off the hand-over".to_owned(),
-        Request::Mend => "mend ZooKeeper".to_owned(),
-        Request::AddVoter { id, .. } => format!("add voter {id}"),
-        Request::RemoveVoter { id } => format!("remove voter {id}"),
-        Request::Verify { show_secrets: true, .. } => "verify, with secrets".to_owned(),
+        ControlRequest::CallOffHandOver => "call off the hand-over".to_owned(),
+        ControlRequest::Mend => "mend ZooKeeper".to_owned(),
+        ControlRequest::AddVoter { id, .. } => format!("add voter {id}"),
+        ControlRequest::RemoveVoter { id } => format!("remove voter {id}"),
+        ControlRequest::Verify { show_secrets: true, .. } => "verify, with secrets".to_owned(),
         // The installed program does not have these.
         #[cfg(feature = "test-requests")]
-        Request::Change { .. } | Request::Random { .. } => return None,
-        Request::Status
-        | Request::Health
-        | Request::CheckGo { .. }
-        | Request::CheckFinalize { .. }
-        | Request::Roll(_)
-        | Request::ReturnPermits { .. }
-        | Request::BeforeRestart { .. }
-        | Request::Verify { show_secrets: false, .. }
-        | Request::Rollback { dry_run: true, .. }
-        | Request::HandOver { dry_run: true, .. } => return None,
+        ControlRequest::Change { .. } | ControlRequest::Random { .. } => return None,
+        ControlRequest::Status
+        | ControlRequest::Health
+        | ControlRequest::CheckGo { .. }
+        | ControlRequest::CheckFinalize { .. }
+        | ControlRequest::Roll(_)
+        | ControlRequest::ReturnPermits { .. }
+        | ControlRequest::BeforeRestart { .. }
+        | ControlRequest::Verify { show_secrets: false, .. }
+        | ControlRequest::Rollback { dry_run: true, .. }
+        | ControlRequest::HandOver { dry_run: true, .. } => return None,
     })
 }
 
@@ -134,35 +136,35 @@ impl AuditLog {
     ///
     /// # Errors
     /// Those of `work`. An entry that can't be written is only logged, because a full disk must not prevent a rollback.
-    pub async fn around<T>(
+    pub async fn record_around<T>(
         &self,
         operator: Option<String>,
-        request: &Request,
+        request: &ControlRequest,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
         let Some(command) = command(request) else { return work.await };
         let (at_ms, operator) =
             (TimestampMs::from(SystemTime::now()).0, operator.unwrap_or_else(|| "unknown".to_owned()));
-        let entry = Entry { at_ms, operator, command, brokers: Vec::new(), result: None };
-        if let Request::AllowRestart { question, .. } = request {
+        let entry = AuditEntry { at_ms, operator, command, brokers: Vec::new(), result: None };
+        if let ControlRequest::AllowRestart { question, .. } = request {
             // Refusals are left out, because `roll` asks twice a second until it may.
             let permit = work.await?;
             let brokers = question.among.iter().copied().collect();
-            self.append(&Entry { brokers, result: Some("permitted".to_owned()), ..entry }).await;
+            self.append(&AuditEntry { brokers, result: Some("permitted".to_owned()), ..entry }).await;
             return Ok(permit);
         }
         // The step may take effect even if this controller dies before it has a result.
         self.append(&entry).await;
         let ended = work.await;
         let result = ended.as_ref().map_or_else(Failure::what, |_| "done").to_owned();
-        self.append(&Entry { result: Some(result), ..entry }).await;
+        self.append(&AuditEntry { result: Some(result), ..entry }).await;
         ended
     }
 
-    async fn append(&self, entry: &Entry) {
+    async fn append(&self, entry: &AuditEntry) {
         // The first line break ends a line that was cut off.
         let (path, line) = (self.0.clone(), format!("\n{}\n", serde_json::json!(entry)));
-        let written = blocking("the audit log was not written", move || {
+        let written = run_blocking("the audit log was not written", move || {
             let file = OpenOptions::new().create(true).append(true).mode(0o600).open(&path);
             file.and_then(|mut file| file.write_all(line.as_bytes()).and_then(|()| file.sync_data()))
                 .map_err(Failure::unwritten(&path))
@@ -179,7 +181,7 @@ mod on_files {
 
     #[test]
     fn a_comparison_is_recorded_if_it_shows_secrets() {
-        let recorded = |show_secrets| command(&Request::Verify { differences_max: 9, show_secrets });
+        let recorded = |show_secrets| command(&ControlRequest::Verify { differences_max: 9, show_secrets });
         assert_eq!((recorded(false), recorded(true)), (None, Some("verify, with secrets".to_owned())));
     }
 
@@ -194,7 +196,10 @@ mod on_files {
             assert_eq!(results(), [(command(), None)]);
             Err::<(), _>(Failure::blocked("not yet"))
         };
-        AuditLog::of(dir.path()).around(None, &Request::Finalize { despite_brokers: true }, work).await.unwrap_err();
+        AuditLog::of(dir.path())
+            .record_around(None, &ControlRequest::Finalize { despite_brokers: true }, work)
+            .await
+            .unwrap_err();
         assert_eq!(results(), [(command(), Some("not yet".to_owned()))]);
         fs::write(&files[0], "broker.id=1").unwrap();
         read(&files).unwrap_err();

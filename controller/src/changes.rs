@@ -5,22 +5,22 @@ use std::time::Instant;
 
 use broker_service::decide::elections::ClusterFitness;
 use broker_service::serve::AdminOptions;
-use broker_service::write::{GATE_WAIT_MAX, MetadataWriter, NotWritten};
-use broker_service::{KafkaError, Refused};
-use metadata_core::error::{Error, Outcome};
+use broker_service::write::{GATE_WAIT_MAX, MetadataWriteError, MetadataWriter};
+use broker_service::{ApiError, KafkaError};
+use metadata_core::error::{Error, WriteOutcome};
 use metadata_core::id::{KRaftLeaderEpoch, NodeId};
 use metadata_core::image::MetadataImage;
 use metadata_core::log::MetadataLog;
 use migration::gate::{GateError, LogPhase};
 
-use crate::change::{Change, Ground, decide, with_all_brokers};
-use crate::control::ChangesMade;
-use crate::directory::fresh::fresh_uuid;
-use crate::failure::{Action, Failure};
+use crate::change::{ChangeContext, MetadataChange, decide, with_all_brokers};
+use crate::control::ChangeReport;
+use crate::directory::random_ids::generate_uuid;
+use crate::failure::{Failure, OperatorAction};
 
 /// The epoch in which this controller may append, provided that the log may be changed.
-pub(crate) async fn ready(log: &dyn MetadataLog) -> Result<KRaftLeaderEpoch, Failure> {
-    let leader = log.leadership(None).await?;
+pub(crate) async fn check_ready(log: &dyn MetadataLog) -> Result<KRaftLeaderEpoch, Failure> {
+    let leader = log.wait_for_leadership(None).await?;
     if !leader.active {
         let who = leader.leader.map_or_else(|| "no controller".to_owned(), |id| format!("controller {id}"));
         return Err(Failure::failed("this controller can't make changes")
@@ -31,13 +31,13 @@ pub(crate) async fn ready(log: &dyn MetadataLog) -> Result<KRaftLeaderEpoch, Fai
         LogPhase::None | LogPhase::Migration | LogPhase::PostMigration => Ok(leader.epoch),
         LogPhase::Empty | LogPhase::PreMigration => Err(Failure::blocked("no change can be made yet")
             .why("ZooKeeper's metadata is not copied yet, and the brokers' controller is still the one in ZooKeeper")
-            .next_by(Action::ShowStatus, "wait until the log is in state MIGRATION")),
+            .next_by(OperatorAction::ShowStatus, "wait until the log is in state MIGRATION")),
     }
 }
 
 /// The rules for changes, besides the log.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Rules {
+pub(crate) struct ChangeRules {
     /// The settings by which clients' requests are answered.
     pub(crate) admin: AdminOptions,
     /// Whether brokers are served here. In a rehearsal none are, and all known ones count as registered.
@@ -47,28 +47,31 @@ pub(crate) struct Rules {
 pub(crate) fn held_back(error: GateError) -> Failure {
     let failure = Failure::blocked("no change can be made now").why(error.to_string());
     match error {
-        GateError::Refused { .. } => failure.next_by(Action::ShowStatus, "wait until the log is in state MIGRATION"),
-        _ => failure.next_by(Action::ShowStatus, "see why ZooKeeper is behind, and try again when it has caught up"),
+        GateError::Refused { .. } => {
+            failure.next_by(OperatorAction::ShowStatus, "wait until the log is in state MIGRATION")
+        }
+        _ => failure
+            .next_by(OperatorAction::ShowStatus, "see why ZooKeeper is behind, and try again when it has caught up"),
     }
 }
 
 /// Makes one change. Returns when it is committed. `alive` returns the live brokers in ZooKeeper mode.
 pub(crate) async fn make(
     writer: &MetadataWriter,
-    rules: &Rules,
+    rules: &ChangeRules,
     alive: impl Fn(&MetadataImage) -> BTreeSet<NodeId>,
-    change: &Change,
-) -> Result<ChangesMade, Failure> {
-    let fresh_id = fresh_uuid()?;
+    change: &MetadataChange,
+) -> Result<ChangeReport, Failure> {
+    let fresh_id = generate_uuid()?;
     let start = Instant::now();
     let decide = |image: &MetadataImage| {
         let there = alive(image);
         let known = if rules.serves { image.clone() } else { with_all_brokers(image, &there) };
         let fitness = ClusterFitness { image: &known, in_zookeeper: Some(&there) };
-        Ok(decide(change, &Ground { fitness, rules: &rules.admin, serves: rules.serves, fresh_id }))
+        Ok(decide(change, &ChangeContext { fitness, rules: &rules.admin, serves: rules.serves, fresh_id }))
     };
     let written = writer.try_write(change.write_class(), GATE_WAIT_MAX, decide).await.map_err(not_written)?;
-    Ok(ChangesMade {
+    Ok(ChangeReport {
         changes: u64::from(written.records > 0),
         records: written.records as u64,
         last_offset: written.end.end_offset.0 - 1,
@@ -78,7 +81,7 @@ pub(crate) async fn make(
 }
 
 /// The failure for a change that the rules refuse, with the next step.
-fn refused(refused: Refused) -> Failure {
+fn refused(refused: ApiError) -> Failure {
     let next = match refused.error {
         KafkaError::UnknownTopicOrPartition | KafkaError::ResourceNotFound => "check the names",
         KafkaError::TopicAlreadyExists | KafkaError::InvalidTopicException => "choose another name",
@@ -98,16 +101,17 @@ fn refused(refused: Refused) -> Failure {
     Failure::failed("the change is refused").why(refused.message).next(next).field("kafka_error", refused.error.name())
 }
 
-fn not_written(why: NotWritten) -> Failure {
+fn not_written(why: MetadataWriteError) -> Failure {
     match why {
-        NotWritten::HeldBack(error) => held_back(error),
-        NotWritten::Log(error) => not_made(error),
-        NotWritten::Closed => closed(),
-        NotWritten::NotLeading | NotWritten::InDoubt | NotWritten::Undecided(_) | NotWritten::Overtaken => {
-            Failure::failed("the change was not made")
-                .because(&why)
-                .next_by(Action::ShowStatus, "find the leader, and try again there")
-        }
+        MetadataWriteError::HeldBack(error) => held_back(error),
+        MetadataWriteError::Log(error) => not_made(error),
+        MetadataWriteError::Closed => closed(),
+        MetadataWriteError::NotLeading
+        | MetadataWriteError::InDoubt
+        | MetadataWriteError::Undecided(_)
+        | MetadataWriteError::Overtaken => Failure::failed("the change was not made")
+            .because(&why)
+            .next_by(OperatorAction::ShowStatus, "find the leader, and try again there"),
     }
 }
 
@@ -119,14 +123,16 @@ pub(crate) fn closed() -> Failure {
 }
 
 pub(crate) fn not_made(error: Error) -> Failure {
-    let unknown = error.outcome() == Outcome::Unknown;
+    let unknown = error.outcome() == WriteOutcome::Unknown;
     let failure = Failure::from(error);
     if unknown {
         failure
             .while_doing("it is not known whether the change was made")
             .next("check whether it is there before you try again")
     } else {
-        failure.while_doing("the change was not made").next_by(Action::ShowStatus, "try again once you know the reason")
+        failure
+            .while_doing("the change was not made")
+            .next_by(OperatorAction::ShowStatus, "try again once you know the reason")
     }
 }
 
@@ -135,17 +141,17 @@ pub(crate) mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use broker_service::write::Turns;
+    use broker_service::write::WriteLocks;
     use metadata_core::contract::MemLog;
-    use metadata_core::log::Append;
+    use metadata_core::log::AppendRequest;
     use metadata_core::metadata_version::MetadataVersion;
     use metadata_core::record::{FeatureLevelRecord, VersionedRecord, ZkMigrationState};
-    use metadata_core::store::Txn;
-    use migration::gate::{DivergenceBudget, Gate, Lag, LogPhase, Observation};
+    use metadata_core::store::TransactionPart;
+    use migration::gate::{DivergenceBudget, Gate, GateObservation, LogPhase, ZooKeeperLag};
 
     use super::*;
     use crate::change::QuotaOwner;
-    use crate::failure::Exit;
+    use crate::failure::ExitStatus;
 
     pub(crate) async fn log(state: ZkMigrationState, version: MetadataVersion) -> MemLog {
         let log = MemLog::new();
@@ -157,25 +163,32 @@ pub(crate) mod tests {
         };
         let records = vec![VersionedRecord::new(level, 0), VersionedRecord::new(state.to_record(), 0)];
         let expected = log.end().await.unwrap().end_offset;
-        log.append(Append { epoch, expected: Some(expected), txn: Txn::None, records }).await.unwrap();
+        log.append(AppendRequest { epoch, expected: Some(expected), txn: TransactionPart::None, records })
+            .await
+            .unwrap();
         log
     }
 
     /// A gate before this log, with ZooKeeper `records` records behind it.
     pub(crate) fn gate(log: &MemLog, records: u64) -> Gate {
-        let lag = Some(Lag { records, ms: 0 });
-        let seen = Observation { phase: LogPhase::of(&log.image()), lag };
+        let lag = Some(ZooKeeperLag { records, ms: 0 });
+        let seen = GateObservation { phase: LogPhase::of(&log.image()), lag };
         Gate::new(seen, DivergenceBudget { lag_records_max: 100, lag_ms_max: 1000 })
     }
 
-    pub(crate) fn create(name: &str) -> Change {
-        Change::CreateTopic { name: name.into(), partitions: 2, replication_factor: 1, configs: Default::default() }
+    pub(crate) fn create(name: &str) -> MetadataChange {
+        MetadataChange::CreateTopic {
+            name: name.into(),
+            partitions: 2,
+            replication_factor: 1,
+            configs: Default::default(),
+        }
     }
 
     /// Makes a change in a rehearsal where broker 1 is alive.
-    pub(crate) async fn make_past(gate: &Gate, log: &MemLog, change: &Change) -> Result<ChangesMade, Failure> {
-        let writer = MetadataWriter::new(Arc::new(log.clone()), gate.clone(), Turns::default());
-        make(&writer, &Rules::default(), |_| BTreeSet::from([NodeId(1)]), change).await
+    pub(crate) async fn make_past(gate: &Gate, log: &MemLog, change: &MetadataChange) -> Result<ChangeReport, Failure> {
+        let writer = MetadataWriter::new(Arc::new(log.clone()), gate.clone(), WriteLocks::default());
+        make(&writer, &ChangeRules::default(), |_| BTreeSet::from([NodeId(1)]), change).await
     }
 
     #[tokio::test]
@@ -197,7 +210,7 @@ pub(crate) mod tests {
         let log = log(ZkMigrationState::Migration, MetadataVersion::V3_9_IV0).await;
         let gate = gate(&log, 0);
         let owner = QuotaOwner { user: Some(Some("ann".to_owned())), ..QuotaOwner::default() };
-        let set = Change::SetQuotas { owner, values: [("producer_byte_rate".to_owned(), 7.0)].into() };
+        let set = MetadataChange::SetQuotas { owner, values: [("producer_byte_rate".to_owned(), 7.0)].into() };
         let first = make_past(&gate, &log, &set).await.unwrap();
         let again = make_past(&gate, &log, &set).await.unwrap();
         assert_eq!((first.changes, first.records), (1, 1));
@@ -212,11 +225,11 @@ pub(crate) mod tests {
         let empty = MemLog::new();
         empty.elect(NodeId(3000));
         for early in [bootstrapped, empty] {
-            assert_eq!(ready(&early).await.unwrap_err().exit(), Exit::Blocked);
+            assert_eq!(check_ready(&early).await.unwrap_err().exit(), ExitStatus::Blocked);
         }
         let deposed = log(ZkMigrationState::Migration, MetadataVersion::V3_9_IV0).await;
         deposed.resign();
-        let failure = ready(&deposed).await.unwrap_err();
+        let failure = check_ready(&deposed).await.unwrap_err();
         assert!(failure.to_string().contains("leads the metadata quorum"), "{failure}");
         let failure = make_past(&gate(&deposed, 0), &deposed, &create("t")).await.unwrap_err();
         assert!(failure.to_string().contains("does not lead"), "{failure}");
@@ -228,22 +241,22 @@ pub(crate) mod tests {
         make_past(&gate(&log, 100), &log, &create("orders")).await.unwrap();
         let end = log.end().await.unwrap();
         let behind = gate(&log, 101);
-        let elect = Change::ElectPreferredLeader { name: "orders".into(), partition: 0 };
+        let elect = MetadataChange::ElectPreferredLeader { name: "orders".into(), partition: 0 };
 
         // An election is decided at once, though another change waits: this one finds that the preferred leader leads already.
         let topic = create("late");
         let (held, ()) = tokio::join!(make_past(&behind, &log, &topic), async {
             let decided = make_past(&behind, &log, &elect).await;
-            assert_eq!(decided.unwrap_err().exit(), Exit::Failed, "decided, hence past the gate");
+            assert_eq!(decided.unwrap_err().exit(), ExitStatus::Failed, "decided, hence past the gate");
             assert_eq!(behind.status().waiting, 1);
-            behind.update(Observation { phase: LogPhase::PreMigration, lag: None });
+            behind.update(GateObservation { phase: LogPhase::PreMigration, lag: None });
         });
-        assert_eq!(held.unwrap_err().exit(), Exit::Blocked);
+        assert_eq!(held.unwrap_err().exit(), ExitStatus::Blocked);
 
         // Out of time, they say by how much ZooKeeper is behind.
         let (behind, start) = (gate(&log, 101), tokio::time::Instant::now());
         let held = make_past(&behind, &log, &topic).await.unwrap_err();
-        assert_eq!((held.exit(), start.elapsed() >= GATE_WAIT_MAX), (Exit::Blocked, true));
+        assert_eq!((held.exit(), start.elapsed() >= GATE_WAIT_MAX), (ExitStatus::Blocked, true));
         assert!(held.to_string().contains("101 records"), "{held}");
         assert!(start.elapsed() < GATE_WAIT_MAX + Duration::from_secs(1));
         assert_eq!(log.end().await.unwrap(), end, "nothing was written");

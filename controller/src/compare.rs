@@ -5,22 +5,22 @@ use std::time::Duration;
 
 use metadata_core::id::ZkControllerEpoch;
 use metadata_core::image::MetadataImage;
-use metadata_core::projection::Projection as _;
+use metadata_core::projection::StoreProjection as _;
 use store_zk::ZkStore;
 use store_zk::client::config::ZkSettings;
 use store_zk::client::{ReadOutcome, ZkConnector, ZkRead};
-use store_zk::project::{Entity, ProjectionContext, Projector, Settings};
+use store_zk::project::{ImageProjector, ProjectedEntity, ProjectionContext, SettingsAuthority};
 use store_zk::znode::path;
 use tokio::time::interval;
 
-use crate::before::secret::secret_of;
-use crate::control::Reporter;
+use crate::control::ProgressReporter;
 use crate::failure::Failure;
 use crate::report::VerifyReport;
+use crate::startup::secret::secret_of;
 
 /// What a comparison shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Showing {
+pub struct ComparisonDetail {
     /// How many differences to list; all are counted.
     pub differences_max: usize,
     /// Whether to show passwords and keys in clear text.
@@ -29,7 +29,7 @@ pub struct Showing {
 
 /// A ZooKeeper to compare with.
 #[derive(Clone, Copy)]
-pub struct Compared<'a> {
+pub struct ComparisonTarget<'a> {
     /// ZooKeeper as a store.
     pub store: &'a ZkStore,
     /// The connector with which single znodes are read.
@@ -44,11 +44,11 @@ pub struct Compared<'a> {
 /// # Errors
 /// ZooKeeper can't be read. A difference is not an error.
 pub async fn compare(
-    zookeeper: Compared<'_>,
+    zookeeper: ComparisonTarget<'_>,
     image: &MetadataImage,
     log_end_offset: i64,
-    showing: Showing,
-    reporter: &Reporter,
+    showing: ComparisonDetail,
+    reporter: &ProgressReporter,
 ) -> Result<VerifyReport, Failure> {
     let store = zookeeper.store;
     let before = store.read_totals().znodes;
@@ -65,7 +65,7 @@ pub async fn compare(
     let compared = compared.map_err(|error| Failure::from(error).while_doing("can't compare"))?;
     let context = context(zookeeper.settings);
     let mut report = VerifyReport::of(compared, image, log_end_offset);
-    let unrepresentable = Projector::new(image, &context).unrepresentable();
+    let unrepresentable = ImageProjector::new(image, &context).unrepresentable();
     report.unrepresentable = unrepresentable.iter().map(|it| format!("{}: {}", it.entity, it.reason)).collect();
     if showing.secrets && !report.differences.is_empty() {
         show_as_it_is(zookeeper.connector, image, context, &mut report).await?;
@@ -86,7 +86,7 @@ pub(crate) fn context(settings: &ZkSettings) -> ProjectionContext {
         secret: secret_of(settings),
         secure: settings.secure_acls,
         notify: false,
-        settings: Settings::FromTheLog,
+        settings: SettingsAuthority::FromTheLog,
     }
 }
 
@@ -108,13 +108,13 @@ async fn show_as_it_is(
     };
     let epoch = data().and_then(|text| text.parse().ok()).unwrap_or_default();
     context.zk_epoch = ZkControllerEpoch(epoch);
-    let projector = Projector::new(image, &context);
+    let projector = ImageProjector::new(image, &context);
     // Neighbours in the list often belong to one entity.
     let mut expected: BTreeMap<String, Option<String>> = BTreeMap::new();
     for difference in &mut report.differences {
         difference.found = data();
         if !expected.contains_key(&difference.path)
-            && let Some(entity) = Entity::at(&difference.path)
+            && let Some(entity) = ProjectedEntity::at(&difference.path)
         {
             expected.extend(projector.expected(&entity).into_iter().map(|znode| {
                 let data = znode.data.as_deref().map(|data| String::from_utf8_lossy(data).into_owned());

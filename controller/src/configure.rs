@@ -5,25 +5,25 @@ use std::fmt::Display;
 use std::net::{IpAddr, ToSocketAddrs as _};
 use std::path::Path;
 
-use broker_service::Principal;
+use broker_service::KafkaPrincipal;
 use broker_service::channel::{BrokerSettings, ChannelSecurity};
 use broker_service::kerberos::KerberosService;
-use broker_service::serve::{AdvertisedListener, AmongBrokers, ListenerAmongBrokers};
+use broker_service::serve::{AdvertisedListener, BrokerPresenceOptions, RelayListener};
 use broker_service::settings::{
     BrokersListener, ListenerSettings, ServingSettings, client_security, kerberos_listeners, listener_files,
 };
 use broker_service::wire::ListenerSecurity;
-use checks::{ControllerFacts, Procedure};
+use checks::{ControllerFacts, MigrationProcedure};
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::controller_config::{ControllerConfig, PeerProtocol, QuorumConfig, keys};
-use kafka_config::{BrokerConfig, ConfigError, SecurityProtocol, Voters, split_address};
-use metadata_core::image::Endpoint;
+use kafka_config::{BrokerConfig, ConfigError, QuorumVoters, SecurityProtocol, split_address};
+use metadata_core::image::ListenerEndpoint;
 use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::{PeerOptions, PeerSecurity};
 use store_zk::client::config::ZkSettings;
 
-use crate::hand_over::{OwnPrincipal, Successor, find_own_principal, find_uncertified_host};
-use crate::options::{ControllerOptions, ServeBrokers};
+use crate::hand_over::{OwnPrincipal, SuccessorConfig, find_own_principal, find_uncertified_host};
+use crate::options::{BrokerServiceOptions, ControllerOptions};
 
 /// The share of ZooKeeper's topics that a full sync may delete by default.
 const DELETED_TOPICS_SHARE: f64 = 0.2;
@@ -46,7 +46,7 @@ impl ControllerOptions {
             inter_broker_protocol: quorum.broker_protocol_version,
             deletions_share_max: Some(quorum.deleted_topics_share.unwrap_or(DELETED_TOPICS_SHARE)),
             peers: config.peer_listener.as_ref().map(|address| configure_peers(quorum, address)).transpose()?,
-            successor: brokers.as_ref().map(|_| Successor::of(config)).transpose()?,
+            successor: brokers.as_ref().map(|_| SuccessorConfig::of(config)).transpose()?,
             brokers,
             serving: ServingSettings::of(&quorum.properties)?,
             ..Self::new(settings.client.connector()?, settings)
@@ -81,12 +81,12 @@ pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, Co
     let file = BrokerSettings::of(quorum.properties.iter());
     let broker_file = quorum.broker_file.as_deref().map(read_broker_file).transpose()?.unwrap_or_default();
     let firewalled = quorum.properties.get(keys::FIREWALLED_LISTENERS).unwrap_or_default();
-    let with_bound_host = |(name, voters): (&String, &Voters)| {
+    let with_bound_host = |(name, voters): (&String, &QuorumVoters)| {
         (name.clone(), resolve_hosts(voters.0.values().chain(quorum.bound_addresses.get(name))))
     };
     Ok(ControllerFacts {
         ids: peers().chain(quorum.voters.iter().flat_map(|voters| &voters.0)).map(|(id, _)| *id).collect(),
-        procedure: Procedure::OneRestart,
+        procedure: MigrationProcedure::OneRestart,
         metadata_version: quorum.metadata_version.unwrap_or(MetadataVersion::LATEST_PRODUCTION),
         target: serving.admin.topics.target,
         broker_session: serving.broker_session,
@@ -107,7 +107,7 @@ pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, Co
         firewalled: firewalled.split(',').map(|name| name.trim().to_uppercase()).collect(),
         unprotected_peer_addresses: peers().filter(|_| is_unprotected).map(|(_, address)| address.clone()).collect(),
         is_anonymous_super_user_at_brokers: file.cluster.accepts_super_users()
-            || broker_file.has_super_user(&Principal::anonymous().to_string()),
+            || broker_file.has_super_user(&KafkaPrincipal::anonymous().to_string()),
         file,
         broker_file,
         authorizer: serving.admin.authorizer,
@@ -131,9 +131,9 @@ pub fn describe_controller(config: &ControllerConfig) -> Result<ControllerFacts,
         .unprotected_peer_addresses
         .extend(config.peer_listener.clone().filter(|_| config.quorum.peer_protocol == PeerProtocol::Unset));
     facts.procedure = match (&config.listener, facts.relays.is_empty()) {
-        (None, _) => Procedure::Unserved { is_accepted: false },
-        (Some(_), true) => Procedure::MigrationMode,
-        (Some(_), false) => Procedure::OneRestart,
+        (None, _) => MigrationProcedure::Unserved { is_accepted: false },
+        (Some(_), true) => MigrationProcedure::MigrationMode,
+        (Some(_), false) => MigrationProcedure::OneRestart,
     };
     Ok(facts)
 }
@@ -196,7 +196,7 @@ fn configure_peers(quorum: &QuorumConfig, address: &str) -> Result<PeerOptions, 
     Ok(peers)
 }
 
-fn configure_serving(config: &ControllerConfig, address: &str) -> Result<ServeBrokers, ConfigError> {
+fn configure_serving(config: &ControllerConfig, address: &str) -> Result<BrokerServiceOptions, ConfigError> {
     let (quorum, name) = (&config.quorum, &config.quorum.listener_name);
     let voters = quorum.voters.iter().flat_map(|voters| &voters.0);
     let advertised: BTreeMap<_, _> = voters
@@ -213,9 +213,12 @@ fn configure_serving(config: &ControllerConfig, address: &str) -> Result<ServeBr
     let relays = quorum.relays.iter().map(|(name, voters)| Ok((name.clone(), configure_relay(config, name, voters)?)));
     let listeners: BTreeMap<_, _> = relays.collect::<Result<_, ConfigError>>()?;
     let inter_broker_listener = quorum.inter_broker_listener().to_owned();
-    let among_brokers =
-        AmongBrokers { inter_broker_listener: inter_broker_listener.clone(), listeners, channel: channel.clone() };
-    Ok(ServeBrokers {
+    let among_brokers = BrokerPresenceOptions {
+        inter_broker_listener: inter_broker_listener.clone(),
+        listeners,
+        channel: channel.clone(),
+    };
+    Ok(BrokerServiceOptions {
         listen: address.to_owned(),
         security: users.into_iter().fold(security, ListenerSecurity::with_users),
         advertised,
@@ -227,19 +230,15 @@ fn configure_serving(config: &ControllerConfig, address: &str) -> Result<ServeBr
 }
 
 /// The listener at which this controller stands in for the brokers' listener `name`.
-fn configure_relay(
-    config: &ControllerConfig,
-    name: &str,
-    voters: &Voters,
-) -> Result<ListenerAmongBrokers, ConfigError> {
+fn configure_relay(config: &ControllerConfig, name: &str, voters: &QuorumVoters) -> Result<RelayListener, ConfigError> {
     let (quorum, key) = (&config.quorum, keys::relay(name));
     let BrokersListener { protocol, by_certificate, kerberos, .. } =
         BrokersListener::read(&quorum.properties, name).map_err(unusable)?;
     let own = voters.0.get(&config.node_id).and_then(|address| split_address(address));
     let (host, port) = own.ok_or_else(|| unusable(format!("{key}: it does not name controller {}", config.node_id)))?;
     let security_protocol = protocol.unwrap_or(SecurityProtocol::PLAINTEXT).number();
-    Ok(ListenerAmongBrokers {
-        endpoint: Endpoint { host: host.to_owned(), port, security_protocol },
+    Ok(RelayListener {
+        endpoint: ListenerEndpoint { host: host.to_owned(), port, security_protocol },
         bound_address: quorum.bound_addresses.get(name).cloned(),
         has_foreign_builder: BrokerSettings::of(quorum.properties.iter()).foreign_builder_at(name).is_some(),
         security: secure_listener(quorum, name, host, kerberos.as_ref())?,
@@ -285,7 +284,7 @@ mod tests {
         controller.quorum.voters=1@a:3,2@[::1]:3\nzk2kraft.quorum.voters=1@a:9,2@b:9\ninter.broker.listener.name=inside\n\
         zk2kraft.relay.inside=1@localhost:1,2@localhost:2\n";
 
-    fn serve(more: &str) -> Result<ServeBrokers, ConfigError> {
+    fn serve(more: &str) -> Result<BrokerServiceOptions, ConfigError> {
         let config = ControllerConfig::of(Properties::parse(&[FILE, more].concat()).unwrap()).unwrap();
         Ok(ControllerOptions::from_config(&config)?.brokers.unwrap())
     }
@@ -294,7 +293,7 @@ mod tests {
     fn a_controller_is_found_at_each_listener_that_its_file_names() {
         let brokers =
             serve("zk2kraft.relay.outside=1@a:4,2@b:4\nlistener.security.protocol.map=OUTSIDE:SASL_PLAINTEXT").unwrap();
-        let at = |host: &str, port, security_protocol| Endpoint { host: host.into(), port, security_protocol };
+        let at = |host: &str, port, security_protocol| ListenerEndpoint { host: host.into(), port, security_protocol };
         let expected = [("INSIDE".to_owned(), at("localhost", 1, 0)), ("OUTSIDE".to_owned(), at("a", 4, 2))];
         assert_eq!(brokers.among_brokers.unwrap().endpoints(), expected.into());
         assert_eq!(brokers.advertised.values().map(|it| it.host.as_str()).collect::<Vec<_>>(), ["a", "::1"]);

@@ -8,8 +8,8 @@ use migration::finalization::{FinalizationCheck, FinalizeOptions};
 use store_kraft::QuorumLog;
 use store_zk::ZkStore;
 
-use crate::failure::Remedy;
-use crate::roll::Restarts;
+use crate::failure::NextStep;
+use crate::roll::RestartTracker;
 use crate::settings::{SettingsCheck, sentences};
 
 /// The controllers have the brokers' settings, every restarted broker has shown that it still has its messages, and no setting that a
@@ -17,8 +17,8 @@ use crate::settings::{SettingsCheck, sentences};
 pub(crate) struct EndConditions {
     log: Arc<dyn QuorumLog>,
     store: Arc<ZkStore>,
-    brokers: Option<(Arc<SettingsCheck>, Arc<Restarts>)>,
-    remedies: Mutex<Vec<Remedy>>,
+    brokers: Option<(Arc<SettingsCheck>, Arc<RestartTracker>)>,
+    remedies: Mutex<Vec<NextStep>>,
 }
 
 impl EndConditions {
@@ -26,25 +26,25 @@ impl EndConditions {
     pub(crate) fn new(
         log: Arc<dyn QuorumLog>,
         store: Arc<ZkStore>,
-        brokers: Option<(Arc<SettingsCheck>, Arc<Restarts>)>,
+        brokers: Option<(Arc<SettingsCheck>, Arc<RestartTracker>)>,
     ) -> Self {
         Self { log, store, brokers, remedies: Mutex::default() }
     }
 
     /// The ways past the last objections. They are kept here because `migration` knows objections only as texts.
-    pub(crate) fn remedies(&self) -> Vec<Remedy> {
+    pub(crate) fn remedies(&self) -> Vec<NextStep> {
         self.remedies.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
 #[async_trait]
 impl FinalizationCheck for EndConditions {
-    async fn objections(&self, FinalizeOptions { despite_brokers, .. }: FinalizeOptions) -> Vec<String> {
+    async fn find_objections(&self, FinalizeOptions { despite_brokers, .. }: FinalizeOptions) -> Vec<String> {
         let image = self.log.image();
         let Some((settings, restarts)) = &self.brokers else {
             return cannot_ask(&image).filter(|_| !despite_brokers).into_iter().collect();
         };
-        let mut objections = settings.blockers(&*self.log, despite_brokers).await;
+        let mut objections = settings.find_blockers(&*self.log, despite_brokers).await;
         let mut remedies = Vec::from_iter(settings.remedy_for_silence(&image).filter(|_| !despite_brokers));
         if let Err(loss) = restarts.compare_end_offsets(&image).await.check(despite_brokers) {
             objections.push(loss.to_string());

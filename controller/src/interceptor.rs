@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
-use migration::Ports;
+use migration::MigrationPorts;
 use migration::rollback::RollbackPorts;
 use store_zk::client::ZkConnector;
 
 /// Stands between a controller and its ports, for example to trace it, or to kill it at a chosen moment. A method that
 /// is not overridden changes nothing.
-pub trait Interceptor: Send + Sync {
+pub trait PortInterceptor: Send + Sync {
     /// Wraps the connector to ZooKeeper.
     fn connector(&self, inner: Arc<dyn ZkConnector>) -> Arc<dyn ZkConnector> {
         inner
     }
 
     /// Wraps the ports of the migration.
-    fn ports(&self, ports: Ports) -> Ports {
+    fn ports(&self, ports: MigrationPorts) -> MigrationPorts {
         ports
     }
 

@@ -14,9 +14,7 @@
 //!
 //! It prints nothing, and knows no command line: where an operator has to ask for something, it names a [`failure::Action`].
 
-mod assigned;
 pub mod audit;
-mod before;
 pub mod change;
 mod changes;
 mod compare;
@@ -33,43 +31,45 @@ mod process;
 mod quorum;
 #[cfg(feature = "test-requests")]
 mod random_changes;
+mod replica_counter;
 mod report;
 pub mod roll;
 mod rollback;
 mod settings;
+mod startup;
 mod takeover;
 mod zookeeper_store;
 
-pub use self::before::look::{ClusterSummary, look_first, look_if_reachable};
-pub use self::before::secret::secret_of;
-pub use self::before::start::{gather_start_facts, refuse_start};
-pub use self::compare::{Compared, Showing, compare};
+pub use self::compare::{ComparisonDetail, ComparisonTarget, compare};
 pub use self::configure::{describe_controller, describe_controllers, read_client_security};
 pub use self::directory::at_rest::LogAtRest;
-pub use self::directory::data_dir::{DataDir, DirectoryHold, create_private_dir, not_running, who_holds};
-pub use self::directory::fresh::{fresh_bytes, fresh_uuid};
+pub use self::directory::data_dir::{DataDir, DirectoryHold, create_private_dir, describe_holder, not_running};
 pub use self::directory::on_disk::{LogOnDisk, PARTITION_DIR, is_torn_end};
-pub use self::interceptor::Interceptor;
-pub use self::options::{ControllerOptions, ServeBrokers};
-pub use self::process::{Controller, GoReport, HandOverOptions, HandOverReport, MonitoringServer, rollback_on_disk};
+pub use self::directory::random_ids::{generate_bytes, generate_uuid};
+pub use self::interceptor::PortInterceptor;
+pub use self::options::{BrokerServiceOptions, ControllerOptions};
+pub use self::process::{Controller, GoReport, HandOverOptions, HandOverReport, MonitoringServer, roll_back_on_disk};
 pub use self::quorum::{MemberReport, QuorumReport, SILENT_MS};
 #[cfg(feature = "test-requests")]
 pub use self::random_changes::random_changes_need;
-pub use self::report::by_name::NOT_RUNNING;
 pub use self::report::health::HealthReport;
-pub use self::report::measured::CopyTimes;
+pub use self::report::measured_store::CopyTimes;
 pub use self::report::modes::BrokerModes;
-pub use self::report::refusal::{reasons_of, why_it_stopped};
-pub use self::report::served::ServedReport;
+pub use self::report::refusal::{explain_stop, reasons_of};
+pub use self::report::served_brokers::ServedReport;
+pub use self::report::state_names::NOT_RUNNING;
 pub use self::report::tool_requests::IgnoredRequestReport;
 pub use self::report::{
     BrokerReport, ClaimReport, ControllerReport, CopyReport, DifferenceReport, FamilyReport, FinalizeChecks,
     FinalizeReport, GateReport, HeldBackReport, StatusReport, SyncedReport, UnreadyReport, VerifyReport,
     peak_resident_bytes, peak_resident_bytes_of,
 };
-pub use self::rollback::another_try::set_aside;
+pub use self::rollback::next_migration::set_aside;
 pub use self::rollback::report::{RollbackReport, RollbackStep};
-pub use self::rollback::seal::{ROLLBACK_FILE, Seal};
-pub use self::rollback::{Ending, RollbackOrder, nothing_to_roll_back, rollback_for_others, sealed};
+pub use self::rollback::seal::{ROLLBACK_FILE, RollbackSeal};
+pub use self::rollback::{RollbackOrder, ShutdownReason, check_nothing_to_roll_back, roll_back_for_others, sealed};
+pub use self::startup::inspection::{ClusterSummary, look_first, look_if_reachable};
+pub use self::startup::secret::secret_of;
+pub use self::startup::start::{gather_start_facts, refuse_start};
 pub use self::takeover::GoOrder;
 pub use self::zookeeper_store::{check_topic_config, zk_store};

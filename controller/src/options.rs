@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use broker_service::channel::ChannelSecurity;
-use broker_service::serve::{Advertised, AmongBrokers};
+use broker_service::serve::{AdvertisedVoters, BrokerPresenceOptions};
 use broker_service::settings::ServingSettings;
 use broker_service::wire::ListenerSecurity;
 use checks::ControllerFacts;
@@ -14,8 +14,8 @@ use store_zk::client::ZkConnector;
 use store_zk::client::config::ZkSettings;
 
 use crate::DataDir;
-use crate::hand_over::Successor;
-use crate::interceptor::Interceptor;
+use crate::hand_over::SuccessorConfig;
+use crate::interceptor::PortInterceptor;
 use crate::zookeeper_store::enabled;
 
 /// The options of a controller, besides its directory.
@@ -43,13 +43,13 @@ pub struct ControllerOptions {
     /// How to reach the other controllers; `None` for a quorum of one.
     pub peers: Option<PeerOptions>,
     /// How brokers are served; `None` if they are not.
-    pub brokers: Option<ServeBrokers>,
+    pub brokers: Option<BrokerServiceOptions>,
     /// How requests of brokers and their clients are answered.
     pub serving: ServingSettings,
     /// The Apache Kafka controller that would replace this one; `None` if that is not known.
-    pub successor: Option<Successor>,
+    pub successor: Option<SuccessorConfig>,
     /// What stands between the controller and its ports, if anything does.
-    pub interceptor: Option<Arc<dyn Interceptor>>,
+    pub interceptor: Option<Arc<dyn PortInterceptor>>,
 }
 
 impl ControllerOptions {
@@ -95,11 +95,11 @@ impl ControllerOptions {
 
 /// How a controller serves brokers.
 #[derive(Debug, Clone)]
-pub struct ServeBrokers {
+pub struct BrokerServiceOptions {
     /// The address that the controller listens on: `host:port`.
     pub listen: String,
     /// All controllers, as brokers reach them.
-    pub advertised: Advertised,
+    pub advertised: AdvertisedVoters,
     /// How that listener is secured.
     pub security: ListenerSecurity,
     /// The listener at which brokers in ZooKeeper mode get requests from the controller.
@@ -107,7 +107,7 @@ pub struct ServeBrokers {
     /// How connections to that listener are secured.
     pub channel: ChannelSecurity,
     /// Where brokers without migration settings find this controller, if they are to be taken over.
-    pub among_brokers: Option<AmongBrokers>,
+    pub among_brokers: Option<BrokerPresenceOptions>,
     /// What the rules of the crate `checks` need to know of the controllers.
     pub facts: ControllerFacts,
 }

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use fencing::{FixedQuorum, Quorum, QuorumIdentity};
-use metadata_core::error::{Error, ErrorKind, Outcome};
+use fencing::{FixedQuorum, QuorumIdentity, QuorumMembership};
+use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::NodeId;
 use serde::{Deserialize, Serialize};
 use store_kraft::{QuorumLog, QuorumMember, QuorumSeal, QuorumStatus};
 use tokio::time::timeout;
 
 use crate::directory::data_dir::DataDir;
-use crate::failure::{Action, Failure};
+use crate::failure::{Failure, OperatorAction};
 
 /// How long a command waits for a leader: as long as at the gate.
 const LEADER_WITHIN: Duration = Duration::from_secs(30);
@@ -23,7 +23,7 @@ pub const SILENT_MS: u64 = 15_000;
 
 impl DataDir {
     /// The quorum of a directory that is not open: enough to compare, not to claim.
-    pub fn quorum(&self) -> Arc<dyn Quorum> {
+    pub fn quorum(&self) -> Arc<dyn QuorumMembership> {
         let identity = QuorumIdentity { cluster_id: self.cluster_id.clone(), log_id: self.log_id.clone() };
         Arc::new(FixedQuorum::new(identity, BTreeSet::from([self.node_id])))
     }
@@ -147,7 +147,7 @@ pub(crate) fn why_nobody_leads(status: &QuorumStatus) -> Option<String> {
 /// Another controller leads, which is named, or there has been no leader for too long, with the reason.
 pub(crate) async fn lead(log: &dyn QuorumLog) -> Result<(), Failure> {
     let waiting = async {
-        let mut now = log.leadership(None).await?;
+        let mut now = log.wait_for_leadership(None).await?;
         loop {
             if now.active {
                 return Ok(());
@@ -156,7 +156,7 @@ pub(crate) async fn lead(log: &dyn QuorumLog) -> Result<(), Failure> {
             if let Some(leader) = now.leader.filter(|leader| *leader != log.node_id()) {
                 return Err(led_by(leader, &log.quorum()));
             }
-            now = log.leadership(Some(now)).await?;
+            now = log.wait_for_leadership(Some(now)).await?;
         }
     };
     match timeout(LEADER_WITHIN, waiting).await {
@@ -173,8 +173,8 @@ pub(crate) async fn lead(log: &dyn QuorumLog) -> Result<(), Failure> {
 ///
 /// # Errors
 /// As [`lead`].
-pub(crate) async fn leads(log: &dyn QuorumLog) -> Result<bool, Failure> {
-    let now = log.leadership(None).await?;
+pub(crate) async fn wait_until_leading(log: &dyn QuorumLog) -> Result<bool, Failure> {
+    let now = log.wait_for_leadership(None).await?;
     if log.is_sealed() && now.leader == Some(log.node_id()) {
         return Ok(now.active);
     }
@@ -193,15 +193,16 @@ fn led_by(leader: NodeId, quorum: &QuorumStatus) -> Failure {
 pub(crate) fn members_unchanged(error: Error) -> Failure {
     let (kind, outcome) = (error.kind(), error.outcome());
     let failure = Failure::from(error);
-    if outcome == Outcome::Unknown {
-        return failure
-            .while_doing("it is not known whether the members were changed")
-            .next_by(Action::ShowStatus, "look at the members, and run the same command again if it did not happen");
+    if outcome == WriteOutcome::Unknown {
+        return failure.while_doing("it is not known whether the members were changed").next_by(
+            OperatorAction::ShowStatus,
+            "look at the members, and run the same command again if it did not happen",
+        );
     }
     let failure = failure.while_doing("the members of the quorum were not changed");
     match kind {
         ErrorKind::ControllerFenced => failure.next("run this on the controller that leads"),
-        ErrorKind::Conflict => failure.next_by(Action::ShowStatus, "look at the members"),
+        ErrorKind::Conflict => failure.next_by(OperatorAction::ShowStatus, "look at the members"),
         ErrorKind::Unavailable => failure.next(
             "start that controller first, with a new directory, its address in zk2kraft.quorum.listener, and \
              the present voters in zk2kraft.quorum.voters; then run this again",

@@ -4,20 +4,20 @@ use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use broker_service::write::{GATE_WAIT_MAX, Turns};
-use metadata_core::contract::Workload;
+use broker_service::write::{GATE_WAIT_MAX, WriteLocks};
+use metadata_core::contract::ChangeWorkload;
 use metadata_core::error::Error;
 use metadata_core::id::Offset;
 use metadata_core::image::{MetadataDelta, MetadataImage};
-use metadata_core::log::{Append, MetadataLog};
+use metadata_core::log::{AppendRequest, MetadataLog};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{VersionedRecord, record_version};
-use metadata_core::store::{Receipt, Txn};
+use metadata_core::store::{TransactionPart, WriteReceipt};
 use migration::gate::{Gate, WriteClass};
 use tokio::sync::MutexGuard;
 
-use crate::changes::{closed, held_back, not_made, ready};
-use crate::control::{ChangesMade, Reporter};
+use crate::changes::{check_ready, closed, held_back, not_made};
+use crate::control::{ChangeReport, ProgressReporter};
 use crate::failure::Failure;
 
 /// How many changes may wait for their answer.
@@ -33,14 +33,14 @@ pub const fn random_changes_need() -> MetadataVersion {
 /// The way into the log. The turn is held for many changes, so that their offsets can be predicted. It is never held
 /// while something waits at the gate, because changes that need not wait must get past it.
 #[derive(Debug)]
-pub(crate) struct Entrance {
+pub(crate) struct LogEntrance {
     /// Decides what may be written now.
     pub(crate) gate: Gate,
     /// Lets one writer in at a time.
-    pub(crate) turns: Turns,
+    pub(crate) turns: WriteLocks,
 }
 
-impl Entrance {
+impl LogEntrance {
     async fn turn(&self) -> Result<MutexGuard<'_, ()>, Failure> {
         let turn = self.turns.turn.lock().await;
         if self.turns.closed.load(Ordering::SeqCst) { Err(closed()) } else { Ok(turn) }
@@ -52,8 +52,8 @@ impl Entrance {
 }
 
 /// A change in flight.
-struct Sent {
-    receipt: Receipt,
+struct PendingChange {
+    receipt: WriteReceipt,
     records: u64,
 }
 
@@ -64,12 +64,12 @@ struct Sent {
 /// The first change that failed, with what was made before it.
 pub(crate) async fn make_random(
     log: &dyn MetadataLog,
-    entrance: &Entrance,
+    entrance: &LogEntrance,
     count: u64,
     seed: u64,
-    reporter: &Reporter,
-) -> Result<ChangesMade, Failure> {
-    let epoch = ready(log).await?;
+    reporter: &ProgressReporter,
+) -> Result<ChangeReport, Failure> {
+    let epoch = check_ready(log).await?;
     entrance.wait().await?;
     let mut one_at_a_time = entrance.turn().await?;
     let image = log.image();
@@ -79,7 +79,7 @@ pub(crate) async fn make_random(
             .why(format!("they contain delegation tokens, and the log is at metadata version {version}"))
             .next(format!("start a migration with zk2kraft.metadata.version={} or newer", random_changes_need())));
     }
-    let mut made = ChangesMade {
+    let mut made = ChangeReport {
         changes: 0,
         records: 0,
         last_offset: image.position().end_offset.0 - 1,
@@ -87,8 +87,8 @@ pub(crate) async fn make_random(
         append_seconds: 0.0,
     };
     let start = Instant::now();
-    let mut source = Source::new(image, seed);
-    let mut sent: VecDeque<Sent> = VecDeque::new();
+    let mut source = ChangeSource::new(image, seed);
+    let mut sent: VecDeque<PendingChange> = VecDeque::new();
     let mut failed = None;
     let mut asked = 0;
     while failed.is_none() && (asked < count || !sent.is_empty()) {
@@ -102,10 +102,11 @@ pub(crate) async fn make_random(
             continue;
         }
         if asked < count && sent.len() < IN_FLIGHT_MAX && open {
-            let (expected, records) = source.next(version)?;
+            let (expected, records) = source.draw_change(version)?;
             let number = records.len() as u64;
-            let receipt = log.append(Append { epoch, expected: Some(expected), txn: Txn::None, records });
-            sent.push_back(Sent { receipt, records: number });
+            let receipt =
+                log.append(AppendRequest { epoch, expected: Some(expected), txn: TransactionPart::None, records });
+            sent.push_back(PendingChange { receipt, records: number });
             asked += 1;
             continue;
         }
@@ -125,12 +126,12 @@ pub(crate) async fn make_random(
 }
 
 /// A failure after some changes.
-fn of_random(failure: Failure, made: &ChangesMade) -> Failure {
+fn of_random(failure: Failure, made: &ChangeReport) -> Failure {
     failure.field("made", serde_json::to_value(made).unwrap_or_default())
 }
 
-async fn settle_first(sent: &mut VecDeque<Sent>, made: &mut ChangesMade) -> Option<Error> {
-    let Sent { receipt, records } = sent.pop_front()?;
+async fn settle_first(sent: &mut VecDeque<PendingChange>, made: &mut ChangeReport) -> Option<Error> {
+    let PendingChange { receipt, records } = sent.pop_front()?;
     match receipt.await {
         Ok(position) => {
             made.changes += 1;
@@ -143,16 +144,16 @@ async fn settle_first(sent: &mut VecDeque<Sent>, made: &mut ChangesMade) -> Opti
 }
 
 /// The stream of random changes.
-struct Source {
-    workload: Workload,
+struct ChangeSource {
+    workload: ChangeWorkload,
     image: MetadataDelta,
     end: Offset,
 }
 
-impl Source {
+impl ChangeSource {
     fn new(image: MetadataImage, seed: u64) -> Self {
         let end = image.position().end_offset;
-        Self { workload: Workload::new(seed).at(end), image: MetadataDelta::new(&image), end }
+        Self { workload: ChangeWorkload::new(seed).at(end), image: MetadataDelta::new(&image), end }
     }
 
     /// Goes on from this image, if other writers have changed the log meanwhile. Everything sent so far has been
@@ -165,10 +166,10 @@ impl Source {
     }
 
     /// The next change and the offset at which it must land (inclusive).
-    fn next(&mut self, version: MetadataVersion) -> Result<(Offset, Vec<VersionedRecord>), Failure> {
+    fn draw_change(&mut self, version: MetadataVersion) -> Result<(Offset, Vec<VersionedRecord>), Failure> {
         let change: Vec<_> = self
             .workload
-            .next_change(self.image.image())
+            .draw_change(self.image.image())
             .into_iter()
             .map(|VersionedRecord { record, .. }| VersionedRecord { version: record_version(&record, version), record })
             .collect();
@@ -190,23 +191,23 @@ mod tests {
     use metadata_core::contract::MemLog;
     use metadata_core::id::NodeId;
     use metadata_core::record::{MetadataRecord, ZkMigrationState};
-    use migration::gate::{Lag, LogPhase, Observation};
+    use migration::gate::{GateObservation, LogPhase, ZooKeeperLag};
 
     use super::*;
     use crate::changes::tests::{create, gate, log, make_past};
-    use crate::failure::Exit;
+    use crate::failure::ExitStatus;
 
-    fn entrance(log: &MemLog, records: u64) -> Entrance {
-        Entrance { gate: gate(log, records), turns: Turns::default() }
+    fn entrance(log: &MemLog, records: u64) -> LogEntrance {
+        LogEntrance { gate: gate(log, records), turns: WriteLocks::default() }
     }
 
     #[tokio::test]
     async fn none_is_made_before_the_copy_or_while_zookeeper_is_too_far_behind() {
-        let (reporter, _reports) = Reporter::new();
+        let (reporter, _reports) = ProgressReporter::new();
         let empty = MemLog::new();
         empty.elect(NodeId(3000));
         let early = make_random(&empty, &entrance(&empty, 0), 1, 1, &reporter).await.unwrap_err();
-        assert_eq!(early.exit(), Exit::Blocked);
+        assert_eq!(early.exit(), ExitStatus::Blocked);
         assert!(empty.image().topics().is_empty());
 
         let log = log(ZkMigrationState::Migration, MetadataVersion::V3_9_IV0).await;
@@ -215,14 +216,14 @@ mod tests {
             while behind.gate.status().waiting == 0 {
                 tokio::task::yield_now().await;
             }
-            behind.gate.update(Observation { phase: LogPhase::PreMigration, lag: None });
+            behind.gate.update(GateObservation { phase: LogPhase::PreMigration, lag: None });
         });
-        assert_eq!(held.unwrap_err().exit(), Exit::Blocked);
+        assert_eq!(held.unwrap_err().exit(), ExitStatus::Blocked);
     }
 
     #[tokio::test]
     async fn they_follow_from_the_seed() {
-        let (reporter, _reports) = Reporter::new();
+        let (reporter, _reports) = ProgressReporter::new();
         let mut images = Vec::new();
         for _ in 0..2 {
             let log = log(ZkMigrationState::Migration, MetadataVersion::V3_9_IV0).await;
@@ -248,7 +249,7 @@ mod tests {
 
     #[tokio::test]
     async fn they_need_a_log_that_can_hold_them() {
-        let (reporter, _reports) = Reporter::new();
+        let (reporter, _reports) = ProgressReporter::new();
         let old = log(ZkMigrationState::Migration, MetadataVersion::V3_6_IV1).await;
         let failure = make_random(&old, &entrance(&old, 0), 1, 1, &reporter).await.unwrap_err();
         assert!(failure.to_string().contains("3.6-IV1"), "{failure}");
@@ -261,8 +262,8 @@ mod tests {
         let log = log(ZkMigrationState::Migration, MetadataVersion::V3_9_IV0).await;
         make_past(&gate(&log, 0), &log, &create("orders")).await.unwrap();
         let entrance = entrance(&log, 0);
-        let lag = |records| Observation { phase: LogPhase::Migration, lag: Some(Lag { records, ms: 0 }) };
-        let (reporter, mut reports) = Reporter::new();
+        let lag = |records| GateObservation { phase: LogPhase::Migration, lag: Some(ZooKeeperLag { records, ms: 0 }) };
+        let (reporter, mut reports) = ProgressReporter::new();
         let (made, ()) = tokio::join!(make_random(&log, &entrance, 1000, 1, &reporter), async {
             // Some are made; then ZooKeeper is too far behind.
             reports.recv().await.unwrap();
@@ -272,10 +273,10 @@ mod tests {
             }
             // Another writer appends, without the gate.
             let image = log.image();
-            let epoch = log.leadership(None).await.unwrap().epoch;
-            let records = Workload::new(99).next_change(&image);
+            let epoch = log.wait_for_leadership(None).await.unwrap().epoch;
+            let records = ChangeWorkload::new(99).draw_change(&image);
             let expected = Some(image.position().end_offset);
-            log.append(Append { epoch, expected, txn: Txn::None, records }).await.unwrap();
+            log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }).await.unwrap();
             entrance.gate.update(lag(100));
         });
         let made = made.unwrap();

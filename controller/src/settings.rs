@@ -13,7 +13,7 @@ use broker_registry::{controllers_with_other_settings, watched_czxid};
 use broker_service::channel::{
     BrokerSettings, ChannelSecurity, SettingsRules, describe_broker, describe_broker_at, pause_after_refusals,
 };
-use checks::{BrokerMode, Code, ControllerFacts, Facts, Finding, Severity, Stage, check, grouped};
+use checks::{BrokerMode, CheckStage, ClusterFacts, Code, ControllerFacts, Finding, Severity, check, grouped};
 use futures::future::join_all;
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::{BrokerRelease, ProtocolVersion};
@@ -21,13 +21,13 @@ use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::image::{BrokerRegistration, MetadataImage};
 use migration::gate::LogPhase;
-use migration::propagate::{ControllerMode, Receiver};
+use migration::propagate::{ControllerMode, RequestReceiver};
 use store_kraft::QuorumLog;
-use store_zk::import::Problem;
+use store_zk::import::ImportProblem;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::failure::{Action, Failure, Remedy, refuse};
-use crate::options::ServeBrokers;
+use crate::failure::{Failure, NextStep, OperatorAction, refuse};
+use crate::options::BrokerServiceOptions;
 
 /// How often the leader looks for brokers that were restarted.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -46,14 +46,14 @@ const DIFFERENCES: [Code; 4] =
 const ANSWERED_AT_START_WITHIN: Duration = Duration::from_secs(3);
 
 /// A broker's settings, or why they are unknown.
-type Answer = Result<BrokerSettings, String>;
+type SettingsAnswer = Result<BrokerSettings, String>;
 
 /// The last answer of a broker's process.
 #[derive(Debug)]
 struct CachedAnswer {
     incarnation_id: IncarnationId,
     expires: Instant,
-    answer: Answer,
+    answer: SettingsAnswer,
     /// How many questions in a row this process has not answered.
     failures: u32,
 }
@@ -70,11 +70,11 @@ pub(crate) struct SettingsCheck {
     own: ControllerFacts,
     answers: tokio::sync::Mutex<BTreeMap<NodeId, CachedAnswer>>,
     /// The result of the last comparison; empty while this controller does not lead.
-    found: Mutex<Comparison>,
+    found: Mutex<SettingsComparison>,
 }
 
 #[derive(Debug, Default)]
-struct Comparison {
+struct SettingsComparison {
     /// In the settings that controllers share with the brokers.
     differences: Vec<Finding>,
     /// What would have blocked the takeover, such as a broker that keeps failing to answer.
@@ -83,7 +83,7 @@ struct Comparison {
 }
 
 impl SettingsCheck {
-    pub(crate) fn new(brokers: &ServeBrokers) -> Self {
+    pub(crate) fn new(brokers: &BrokerServiceOptions) -> Self {
         Self {
             security: brokers.channel.clone(),
             inter_broker_listener: brokers.inter_broker_listener.clone(),
@@ -93,12 +93,12 @@ impl SettingsCheck {
         }
     }
 
-    fn found(&self) -> MutexGuard<'_, Comparison> {
+    fn found(&self) -> MutexGuard<'_, SettingsComparison> {
         self.found.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Asks the brokers for a controller that starts after the takeover, before it can become the leader.
-    pub(crate) async fn add_answers_at_start(&self, facts: &mut Facts, image: &MetadataImage) {
+    pub(crate) async fn add_answers_at_start(&self, facts: &mut ClusterFacts, image: &MetadataImage) {
         let asked =
             running_brokers(image).map(|(id, broker)| timeout(ANSWERED_AT_START_WITHIN, self.ask(id, broker, 0)));
         join_all(asked)
@@ -109,13 +109,13 @@ impl SettingsCheck {
         facts.controllers.broker_file = ClusterSettings::default();
     }
 
-    fn facts_for_takeover(&self) -> Facts {
-        Facts { controllers: self.own.clone(), ..Facts::default() }
+    fn facts_for_takeover(&self) -> ClusterFacts {
+        ClusterFacts { controllers: self.own.clone(), ..ClusterFacts::default() }
     }
 
     /// Asks every running broker, and returns what keeps a migration from ending: settings that differ between them and
     /// the controllers, or that could not be compared. With `despite_brokers` no broker needs to answer.
-    pub(crate) async fn blockers(&self, log: &dyn QuorumLog, despite_brokers: bool) -> Vec<String> {
+    pub(crate) async fn find_blockers(&self, log: &dyn QuorumLog, despite_brokers: bool) -> Vec<String> {
         let image = log.image();
         let mut found = self.compare(&image, true).await;
         found.extend(none_to_compare_with(&image));
@@ -144,7 +144,7 @@ impl SettingsCheck {
         });
         let mut facts = self.facts_for_takeover();
         join_all(asked).await.into_iter().for_each(|(id, answer)| facts.brokers.add_answer(id, answer));
-        let mut found = check(Stage::Takeover, &facts);
+        let mut found = check(CheckStage::Takeover, &facts);
         found.retain(|it| it.severity == Severity::Blocker);
         refuse(&found, REFUSED).map_err(|failure| {
             failure.next("restart the controllers if you have changed their file, then run the same command again")
@@ -169,21 +169,24 @@ impl SettingsCheck {
     }
 
     /// What would keep a broker from starting in KRaft mode, or be lost to it there. Brokers in ZooKeeper mode can write that at any time.
-    pub(crate) fn find_restart_blockers(&self, image: &MetadataImage, held_back: Vec<Problem>) -> Vec<Finding> {
-        let mut facts = Facts { image: Some(image.clone()), ..Facts::default() };
+    pub(crate) fn find_restart_blockers(&self, image: &MetadataImage, held_back: Vec<ImportProblem>) -> Vec<Finding> {
+        let mut facts = ClusterFacts { image: Some(image.clone()), ..ClusterFacts::default() };
         facts.zookeeper.problems = held_back;
         facts.controllers.target = self.own.target;
         let on_zookeeper = running_brokers(image).filter(|(_, broker)| mode_of(broker) != BrokerMode::KRaft);
         facts.brokers.running = on_zookeeper.map(|(id, _)| id).collect();
         facts.brokers.protocols = self.found().protocols.clone();
-        check(Stage::Restart, &facts)
+        check(CheckStage::Restart, &facts)
     }
 
     /// The way past brokers that it could not ask, if there were any.
-    pub(crate) fn remedy_for_silence(&self, image: &MetadataImage) -> Option<Remedy> {
+    pub(crate) fn remedy_for_silence(&self, image: &MetadataImage) -> Option<NextStep> {
         let is_silent = self.found().differences.iter().any(|it| it.code == Code::BrokerNotAsked);
         (is_silent || !none_to_compare_with(image).is_empty()).then(|| {
-            Remedy::by(Action::SkipBrokers, "if brokers can't be made to answer, go on without their settings")
+            NextStep::by(
+                OperatorAction::SkipBrokers,
+                "if brokers can't be made to answer, go on without their settings",
+            )
         })
     }
 
@@ -194,7 +197,7 @@ impl SettingsCheck {
             if log.quorum().leader == Some(log.node_id()) {
                 self.compare(&log.image(), false).await;
             } else {
-                *self.found() = Comparison::default();
+                *self.found() = SettingsComparison::default();
             }
         }
     }
@@ -217,7 +220,7 @@ impl SettingsCheck {
         facts.brokers.modes = image.cluster().brokers().map(|(id, broker)| (id, mode_of(broker))).collect();
         answers.iter().for_each(|(id, cached)| facts.brokers.add_answer(*id, cached.answer.clone().map(Ok)));
         let (found, mut objections): (Vec<_>, Vec<_>) =
-            check(Stage::InCharge, &facts).into_iter().partition(|it| DIFFERENCES.contains(&it.code));
+            check(CheckStage::InCharge, &facts).into_iter().partition(|it| DIFFERENCES.contains(&it.code));
         let keeps_failing = |it: &&Finding| {
             answers.iter().any(|(id, cached)| cached.failures >= FAILURES_REPORTED && it.subject == (*id).into())
         };
@@ -226,7 +229,7 @@ impl SettingsCheck {
         if objections != last.objections {
             sentences(&objections).iter().for_each(|sentence| tracing::warn!("{sentence}"));
         }
-        *last = Comparison { differences: found.clone(), objections, protocols: facts.brokers.protocols };
+        *last = SettingsComparison { differences: found.clone(), objections, protocols: facts.brokers.protocols };
         found
     }
 
@@ -264,12 +267,12 @@ fn mode_of(broker: &BrokerRegistration) -> BrokerMode {
 }
 
 impl SettingsRules for SettingsCheck {
-    fn find_objections(&self, broker: &Receiver, settings: Result<BrokerSettings, String>) -> Vec<String> {
+    fn find_objections(&self, broker: &RequestReceiver, settings: Result<BrokerSettings, String>) -> Vec<String> {
         let mut facts = self.facts_for_takeover();
         let mode = if broker.mode == ControllerMode::ZooKeeper { BrokerMode::ZooKeeper } else { BrokerMode::Migration };
         facts.brokers.modes.insert(broker.id, mode);
         facts.brokers.add_answer(broker.id, Ok(settings));
-        check(Stage::Takeover, &facts).iter().map(Finding::sentence).collect()
+        check(CheckStage::Takeover, &facts).iter().map(Finding::sentence).collect()
     }
 }
 

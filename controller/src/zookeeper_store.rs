@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use fencing::Quorum;
+use fencing::QuorumMembership;
 use kafka_config::definitions::ConfigDefs;
 use metadata_core::metadata_version::MetadataVersion;
 use store_zk::client::ZkConnector;
 use store_zk::client::config::ZkSettings;
 use store_zk::{ZkStore, ZkStoreOptions};
 
-use crate::before::secret::secret_of;
+use crate::startup::secret::secret_of;
 
 /// Checks the value of a topic's config as brokers do, for imports.
 pub fn check_topic_config(name: &str, value: &str) -> Result<(), String> {
@@ -20,7 +20,7 @@ pub fn check_topic_config(name: &str, value: &str) -> Result<(), String> {
 pub fn zk_store(
     connector: Arc<dyn ZkConnector>,
     settings: &ZkSettings,
-    quorum: Arc<dyn Quorum>,
+    quorum: Arc<dyn QuorumMembership>,
     metadata_version: MetadataVersion,
     deletions_share_max: Option<f64>,
 ) -> ZkStore {
@@ -29,7 +29,7 @@ pub fn zk_store(
 
 pub(crate) fn store_options(
     settings: &ZkSettings,
-    quorum: Arc<dyn Quorum>,
+    quorum: Arc<dyn QuorumMembership>,
     metadata_version: MetadataVersion,
     deletions_share_max: Option<f64>,
 ) -> ZkStoreOptions {

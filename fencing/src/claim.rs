@@ -28,14 +28,14 @@
 //! | as the marker says | any | ours, sync running or other planning code | MIGRATION | claim, full sync |
 //! | as the marker says | any | ours, in our log | MIGRATION | claim, resume |
 //!
-//! If the operator overrules ([`Expected::LogOverruling`]), the rows that end with "governed elsewhere", and "claim,
+//! If the operator overrules ([`ExpectedContent::LogOverruling`]), the rows that end with "governed elsewhere", and "claim,
 //! resume", end with "claim, full sync" instead; all others stay as they are.
 
 use std::collections::BTreeSet;
 
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, Position, TimestampMs, ZkControllerEpoch, ZkVersion};
-use metadata_core::leadership::{AfterClaim, Expected, KraftLeadership};
+use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership};
 
 /// The content of `/controller_epoch`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -106,7 +106,7 @@ pub struct MarkerWriter {
 
 /// The content of `/migration`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Marker {
+pub struct ObservedMarker {
     /// The znode's version.
     pub zk_version: ZkVersion,
     /// The quorum that wrote it; `None` for a marker of Kafka's own controllers.
@@ -127,7 +127,7 @@ pub struct Marker {
     pub projection: u32,
 }
 
-impl Marker {
+impl ObservedMarker {
     /// Whether a copy into a log was ever completed. As in Kafka, that takes an offset above 0, because every log
     /// begins with offset 0.
     pub(crate) fn copy_is_complete(&self) -> bool {
@@ -143,7 +143,7 @@ pub struct ZkFacts {
     /// `/controller`, if it exists.
     pub controller: Option<ObservedController>,
     /// `/migration`, if it exists.
-    pub marker: Option<Marker>,
+    pub marker: Option<ObservedMarker>,
 }
 
 impl ZkFacts {
@@ -185,8 +185,8 @@ pub struct ClaimPlan {
     pub controller: ControllerStep,
     /// What to do with `/migration`.
     pub marker: MarkerStep,
-    /// What must follow the claim. Unless it is [`AfterClaim::Resume`], the marker says that a sync is running.
-    pub next: AfterClaim,
+    /// What must follow the claim. Unless it is [`ClaimFollowUp::Resume`], the marker says that a sync is running.
+    pub next: ClaimFollowUp,
     /// How far ZooKeeper is written (exclusive end).
     pub position: Position,
     /// Whether another controller was active whose changes the log lacks. The operator's permission alone does not make
@@ -349,7 +349,7 @@ impl From<ClaimRefusal> for Error {
 pub fn decide_claim(
     facts: &ZkFacts,
     own: &KraftLeadership,
-    expected: &Expected,
+    expected: &ExpectedContent,
     quorum: &QuorumIdentity,
     voters: &BTreeSet<NodeId>,
     projection: u32,
@@ -359,45 +359,49 @@ pub fn decide_claim(
         return Err(ClaimRefusal::EpochOutOfRange { epoch: controller_epoch.epoch });
     }
     if let Some(marker) = &facts.marker {
-        own_marker(marker, quorum)?;
+        check_own_marker(marker, quorum)?;
     }
-    newest_log(facts, own, expected)?;
+    check_newest_log(facts, own, expected)?;
     let writer = facts.marker.as_ref().and_then(|marker| marker.writer);
-    same_log(writer, own, expected)?;
+    check_same_log(writer, own, expected)?;
     // A controller of our quorum claims and creates the marker in one multi.
-    if let (Expected::Nothing, None, Some(holder)) = (expected, &facts.marker, facts.controller)
+    if let (ExpectedContent::Nothing, None, Some(holder)) = (expected, &facts.marker, facts.controller)
         && let Some(holder_epoch) = holder.kraft_epoch
     {
         return Err(ClaimRefusal::ControllerWithoutMarker { holder: holder.id, holder_epoch });
     }
     let controller = controller_step(facts.controller, own)?;
-    newest_leader(writer, own)?;
-    let ours = governed_by_us(facts, controller_epoch, own, voters);
+    check_newest_leader(writer, own)?;
+    let ours = check_governed_by_us(facts, controller_epoch, own, voters);
     let is_resumed = facts.marker.as_ref().is_some_and(|marker| marker.sync == SyncState::Overruling);
     let overrules = match expected {
-        Expected::Nothing => false,
-        Expected::Log(_) => ours.map(|()| is_resumed)?,
-        Expected::LogOverruling(_) => ours.is_err() || is_resumed,
+        ExpectedContent::Nothing => false,
+        ExpectedContent::Log(_) => ours.map(|()| is_resumed)?,
+        ExpectedContent::LogOverruling(_) => ours.is_err() || is_resumed,
     };
     let (next, position) = match (expected, &facts.marker) {
-        (Expected::Nothing, None) => (AfterClaim::Copy, Position::START),
-        (Expected::Nothing, Some(marker)) if !marker.copy_is_complete() => (AfterClaim::Copy, Position::START),
-        (Expected::Nothing, Some(marker)) => {
+        (ExpectedContent::Nothing, None) => (ClaimFollowUp::Copy, Position::START),
+        (ExpectedContent::Nothing, Some(marker)) if !marker.copy_is_complete() => {
+            (ClaimFollowUp::Copy, Position::START)
+        }
+        (ExpectedContent::Nothing, Some(marker)) => {
             return Err(ClaimRefusal::AheadOfLog {
                 marker: marker.position,
                 reason: "but this log has copied nothing yet".to_owned(),
             });
         }
-        (Expected::Log(_) | Expected::LogOverruling(_), None) => (AfterClaim::FullSync, Position::START),
-        (Expected::LogOverruling(extent), Some(marker)) => {
-            in_log(marker, extent)?;
-            (AfterClaim::FullSync, marker.position)
+        (ExpectedContent::Log(_) | ExpectedContent::LogOverruling(_), None) => {
+            (ClaimFollowUp::FullSync, Position::START)
         }
-        (Expected::Log(extent), Some(marker)) => {
-            in_log(marker, extent)?;
+        (ExpectedContent::LogOverruling(extent), Some(marker)) => {
+            check_in_log(marker, extent)?;
+            (ClaimFollowUp::FullSync, marker.position)
+        }
+        (ExpectedContent::Log(extent), Some(marker)) => {
+            check_in_log(marker, extent)?;
             let resumable =
                 marker.sync == SyncState::Done && marker.projection == projection && marker.position != Position::START;
-            (if resumable { AfterClaim::Resume } else { AfterClaim::FullSync }, marker.position)
+            (if resumable { ClaimFollowUp::Resume } else { ClaimFollowUp::FullSync }, marker.position)
         }
     };
     let marker = facts.marker.as_ref().map_or(MarkerStep::Create, |marker| MarkerStep::Set(marker.zk_version));
@@ -405,13 +409,13 @@ pub fn decide_claim(
 }
 
 /// Refuses a ZooKeeper that may have changes of another controller.
-fn governed_by_us(
+fn check_governed_by_us(
     facts: &ZkFacts,
     controller_epoch: ObservedControllerEpoch,
     own: &KraftLeadership,
     voters: &BTreeSet<NodeId>,
 ) -> Result<(), ClaimRefusal> {
-    let Some(marker) = &facts.marker else { return held_by_us(facts.controller, voters) };
+    let Some(marker) = &facts.marker else { return check_held_by_us(facts.controller, voters) };
     // The leader that has the operator's permission claims again without it after a lost session.
     let is_own = marker.writer.is_some_and(|writer| (writer.id, writer.epoch) == (own.id, own.epoch));
     let reason = if marker.epoch_zk_version != Some(controller_epoch.zk_version) {
@@ -430,7 +434,7 @@ fn governed_by_us(
 
 /// The epochs of a log only rise, and each start of this controller begins a new one. So our own id with an epoch that
 /// our log does not know was written by a later state of this same log.
-fn newest_log(facts: &ZkFacts, own: &KraftLeadership, expected: &Expected) -> Result<(), ClaimRefusal> {
+fn check_newest_log(facts: &ZkFacts, own: &KraftLeadership, expected: &ExpectedContent) -> Result<(), ClaimRefusal> {
     let Some(ObservedController { id, kraft_epoch: Some(holder_epoch), .. }) = facts.controller else { return Ok(()) };
     // A marker at this point is ours. Without one, only a log that metadata was copied into can have claimed before.
     let of_this_log = facts.marker.is_some() || expected.extent().is_some();
@@ -442,7 +446,11 @@ fn newest_log(facts: &ZkFacts, own: &KraftLeadership, expected: &Expected) -> Re
 
 /// A data directory can be copied, and both copies be used. From then on each has its own epochs under the same
 /// numbers.
-fn same_log(writer: Option<MarkerWriter>, own: &KraftLeadership, expected: &Expected) -> Result<(), ClaimRefusal> {
+fn check_same_log(
+    writer: Option<MarkerWriter>,
+    own: &KraftLeadership,
+    expected: &ExpectedContent,
+) -> Result<(), ClaimRefusal> {
     let Some(MarkerWriter { id, epoch, began }) = writer else { return Ok(()) };
     if id == own.id && epoch > own.epoch {
         return Err(ClaimRefusal::OldCopy { id, holder_epoch: epoch, own_epoch: own.epoch });
@@ -457,7 +465,7 @@ fn same_log(writer: Option<MarkerWriter>, own: &KraftLeadership, expected: &Expe
 }
 
 /// `/controller` names the leader, but it can be deleted by hand; a claim always writes the marker as well.
-fn newest_leader(writer: Option<MarkerWriter>, own: &KraftLeadership) -> Result<(), ClaimRefusal> {
+fn check_newest_leader(writer: Option<MarkerWriter>, own: &KraftLeadership) -> Result<(), ClaimRefusal> {
     match writer {
         Some(MarkerWriter { id, epoch, .. }) if epoch > own.epoch || (epoch == own.epoch && id != own.id) => {
             Err(ClaimRefusal::NewerMarker { writer: id, writer_epoch: epoch, own_epoch: own.epoch })
@@ -478,7 +486,7 @@ fn controller_step(holder: Option<ObservedController>, own: &KraftLeadership) ->
     }
 }
 
-pub(crate) fn own_marker(marker: &Marker, ours: &QuorumIdentity) -> Result<(), ClaimRefusal> {
+pub(crate) fn check_own_marker(marker: &ObservedMarker, ours: &QuorumIdentity) -> Result<(), ClaimRefusal> {
     let writer = match &marker.quorum {
         Some(quorum) if quorum == ours => return Ok(()),
         Some(other) => format!("cluster {}, log {}", other.cluster_id, other.log_id),
@@ -487,7 +495,7 @@ pub(crate) fn own_marker(marker: &Marker, ours: &QuorumIdentity) -> Result<(), C
     Err(ClaimRefusal::ForeignMarker { writer, ours: ours.clone() })
 }
 
-fn held_by_us(holder: Option<ObservedController>, voters: &BTreeSet<NodeId>) -> Result<(), ClaimRefusal> {
+fn check_held_by_us(holder: Option<ObservedController>, voters: &BTreeSet<NodeId>) -> Result<(), ClaimRefusal> {
     let reason = match holder {
         Some(ObservedController { id, kraft_epoch: Some(_), .. }) if voters.contains(&id) => return Ok(()),
         Some(ObservedController { id, .. }) => format!("/migration is gone and node {id} holds /controller"),
@@ -496,7 +504,10 @@ fn held_by_us(holder: Option<ObservedController>, voters: &BTreeSet<NodeId>) -> 
     Err(ClaimRefusal::GovernedElsewhere { reason })
 }
 
-pub(crate) fn in_log(marker: &Marker, extent: &metadata_core::leadership::LogExtent) -> Result<(), ClaimRefusal> {
+pub(crate) fn check_in_log(
+    marker: &ObservedMarker,
+    extent: &metadata_core::leadership::LogExtent,
+) -> Result<(), ClaimRefusal> {
     let ahead = |reason: String| ClaimRefusal::AheadOfLog { marker: marker.position, reason };
     if let Some(last) = marker.position.last() {
         match extent.epoch_at(last) {

@@ -18,13 +18,13 @@
 
 mod claim;
 mod epoch;
-mod give_back;
 mod quorum;
+mod rollback;
 
 pub use claim::{
-    ClaimPlan, ClaimRefusal, ControllerStep, Marker, MarkerStep, MarkerWriter, ObservedController,
-    ObservedControllerEpoch, QuorumIdentity, SyncState, ZkFacts, decide_claim,
+    ClaimPlan, ClaimRefusal, ControllerStep, MarkerStep, MarkerWriter, ObservedController, ObservedControllerEpoch,
+    ObservedMarker, QuorumIdentity, SyncState, ZkFacts, decide_claim,
 };
 pub use epoch::ControllerEpoch;
-pub use give_back::{GiveBackDecision, GiveBackRefusal, decide_give_back};
-pub use quorum::{FixedQuorum, Quorum};
+pub use quorum::{FixedQuorum, QuorumMembership};
+pub use rollback::{RollbackDecision, RollbackRefusal, decide_rollback};

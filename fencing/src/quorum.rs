@@ -9,7 +9,7 @@ use crate::QuorumIdentity;
 
 /// The current identity and voters of this quorum. Both can change: a new log gets its identity when its first leader
 /// is elected, and voters come and go. The leader knows both.
-pub trait Quorum: fmt::Debug + Send + Sync {
+pub trait QuorumMembership: fmt::Debug + Send + Sync {
     /// The quorum's identity, as it is written to the marker.
     fn identity(&self) -> QuorumIdentity;
 
@@ -31,7 +31,7 @@ impl FixedQuorum {
     }
 }
 
-impl Quorum for FixedQuorum {
+impl QuorumMembership for FixedQuorum {
     fn identity(&self) -> QuorumIdentity {
         self.identity.clone()
     }

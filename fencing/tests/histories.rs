@@ -6,11 +6,11 @@
 use std::collections::BTreeSet;
 
 use fencing::{
-    ClaimPlan, ControllerStep, Marker, MarkerStep, MarkerWriter, ObservedController, ObservedControllerEpoch,
+    ClaimPlan, ControllerStep, MarkerStep, MarkerWriter, ObservedController, ObservedControllerEpoch, ObservedMarker,
     QuorumIdentity, SyncState, ZkFacts, decide_claim,
 };
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Position, ZkControllerEpoch, ZkVersion};
-use metadata_core::leadership::{Expected, KraftLeadership};
+use metadata_core::leadership::{ExpectedContent, KraftLeadership};
 use proptest::prelude::*;
 
 const CONTROLLERS: usize = 3;
@@ -41,7 +41,7 @@ impl ZooKeeper {
             self.0.controller_epoch = Some(ObservedControllerEpoch { epoch, zk_version: epoch_zk_version });
             let zk_version = ZkVersion(0);
             self.0.controller = Some(ObservedController { id: own.id, kraft_epoch: Some(own.epoch), zk_version });
-            self.0.marker = Some(Marker {
+            self.0.marker = Some(ObservedMarker {
                 zk_version: ZkVersion(self.0.marker.as_ref().map_or(0, |marker| marker.zk_version.0 + 1)),
                 quorum: Some(quorum.clone()),
                 writer: Some(MarkerWriter { id: own.id, epoch: own.epoch, began: None }),
@@ -119,7 +119,7 @@ proptest! {
                 Event::Looks(at) => contenders[at].saw = Some(zookeeper.0.clone()),
                 Event::Claims(at) => {
                     let Contender { leads: Some(own), saw: Some(saw), .. } = &contenders[at] else { continue };
-                    let plan = decide_claim(saw, own, &Expected::Nothing, &quorum, &voters, 1);
+                    let plan = decide_claim(saw, own, &ExpectedContent::Nothing, &quorum, &voters, 1);
                     if plan.is_ok_and(|plan| zookeeper.claim(&plan, *own, &quorum)) {
                         prop_assert!(own.epoch >= newest, "{own:?} claimed after {newest}");
                         newest = own.epoch;

@@ -3,9 +3,9 @@
 use std::fs;
 
 use crate::captures::read_base64_lines;
-use crate::{Target, in_repository};
+use crate::{FuzzTarget, in_repository};
 
-impl Target {
+impl FuzzTarget {
     fn corpus(&self) -> Vec<Vec<u8>> {
         let mut inputs = (self.seeds)();
         assert!(!inputs.is_empty(), "{} has no seeds", self.name);
@@ -49,7 +49,7 @@ mod tests {
         let files = fs::read_dir(in_repository("fuzz/fuzz_targets")).unwrap();
         let programs: BTreeSet<_> = files.map(|file| file.unwrap().file_name().into_string().unwrap()).collect();
         assert_eq!(programs, TARGETS.iter().map(|target| format!("{}.rs", target.name)).collect());
-        for Target { name, .. } in TARGETS {
+        for FuzzTarget { name, .. } in TARGETS {
             assert!(include_str!("../Cargo.toml").contains(&format!("name = \"{name}\"")), "{name}");
             assert!(include_str!("../README.md").contains(&format!("| `{name}` |")), "{name}");
         }
@@ -59,6 +59,6 @@ mod tests {
     #[should_panic = "has allocated"]
     fn a_decoder_that_copies_every_prefix_fails() {
         let decode = |input: &[u8]| (0..input.len()).for_each(|end| drop(std::hint::black_box(input[..end].to_vec())));
-        Target { name: "quadratic", decode, seeds: Vec::new }.run(&[0; 8 << 10]);
+        FuzzTarget { name: "quadratic", decode, seeds: Vec::new }.run(&[0; 8 << 10]);
     }
 }

@@ -3,9 +3,9 @@
 use kafka_config::kraft_mode::{in_kraft_mode, refusals};
 use kafka_config::{BrokerConfig, Properties, jaas};
 use metadata_core::id::NodeId;
-use store_zk::backup::Backup;
+use store_zk::backup::ZkBackup;
 
-use crate::Target;
+use crate::FuzzTarget;
 use crate::captures::read_files;
 
 fn configurations() -> Vec<Vec<u8>> {
@@ -13,7 +13,7 @@ fn configurations() -> Vec<Vec<u8>> {
 }
 
 /// The input is a broker's configuration, which is also converted to KRaft mode.
-pub(crate) const PROPERTIES: Target = Target {
+pub(crate) const PROPERTIES: FuzzTarget = FuzzTarget {
     name: "properties",
     decode: |input| {
         let Ok(properties) = Properties::from_latin1(input) else { return };
@@ -35,7 +35,7 @@ pub(crate) const PROPERTIES: Target = Target {
 };
 
 /// The input is a value of `sasl.jaas.config`.
-pub(crate) const JAAS: Target = Target {
+pub(crate) const JAAS: FuzzTarget = FuzzTarget {
     name: "jaas",
     decode: |input| drop(str::from_utf8(input).map(jaas::parse)),
     seeds: || {
@@ -48,12 +48,12 @@ pub(crate) const JAAS: Target = Target {
 };
 
 /// The input is a file of `zk2kraft tool backup`.
-pub(crate) const BACKUPS: Target = Target {
+pub(crate) const BACKUPS: FuzzTarget = FuzzTarget {
     name: "backups",
     decode: |input| {
-        let Some(backup) = str::from_utf8(input).ok().and_then(|text| Backup::parse(text).ok()) else { return };
-        assert!(Backup::parse(&backup.to_text()).is_ok_and(|again| again == backup), "the backup has changed");
-        let empty = Backup { origin: backup.origin.clone(), znodes: Default::default() };
+        let Some(backup) = str::from_utf8(input).ok().and_then(|text| ZkBackup::parse(text).ok()) else { return };
+        assert!(ZkBackup::parse(&backup.to_text()).is_ok_and(|again| again == backup), "the backup has changed");
+        let empty = ZkBackup { origin: backup.origin.clone(), znodes: Default::default() };
         drop((backup.restoration(&empty, &[]), empty.restoration(&backup, &[])));
         drop(backup.without_secrets());
     },

@@ -1,6 +1,6 @@
 //! Feeds arbitrary bytes to every decoder of bytes that other programs write. `README.md` says how to run the fuzzers.
 //!
-//! A [`Target`] is one decoder with its seeds. It must not panic, and its allocations must be in proportion to the input. The
+//! A [`FuzzTarget`] is one decoder with its seeds. It must not panic, and its allocations must be in proportion to the input. The
 //! same targets run under libFuzzer (`fuzz_targets/`) and in the tests, which replay the seeds and what libFuzzer has found.
 
 #![expect(clippy::expect_used, reason = "a panic is how a fuzzer learns of a failure")]
@@ -26,7 +26,7 @@ const BYTES_PER_INPUT_BYTE_MAX: u64 = 2 << 10;
 
 /// One decoder.
 #[derive(Debug)]
-pub struct Target {
+pub struct FuzzTarget {
     /// The name by which `cargo fuzz` knows it.
     pub name: &'static str,
     /// Decodes an input, and panics if a law is broken, such as that of a round trip.
@@ -36,7 +36,7 @@ pub struct Target {
 }
 
 /// Every target.
-pub const TARGETS: &[Target] = &[
+pub const TARGETS: &[FuzzTarget] = &[
     requests::REQUESTS,
     requests::RESPONSES,
     logins::SASL_SERVER,
@@ -61,7 +61,7 @@ pub const TARGETS: &[Target] = &[
     files::BACKUPS,
 ];
 
-impl Target {
+impl FuzzTarget {
     /// The target with this name.
     ///
     /// # Panics
@@ -94,13 +94,13 @@ macro_rules! program {
     () => {
         #[cfg(fuzzing)]
         libfuzzer_sys::fuzz_target!(
-            init: $crate::Target::named(env!("CARGO_BIN_NAME")).unpack_corpus(),
-            |input: &[u8]| $crate::Target::named(env!("CARGO_BIN_NAME")).run(input)
+            init: $crate::FuzzTarget::named(env!("CARGO_BIN_NAME")).unpack_corpus(),
+            |input: &[u8]| $crate::FuzzTarget::named(env!("CARGO_BIN_NAME")).run(input)
         );
 
         #[cfg(not(fuzzing))]
         fn main() -> std::io::Result<()> {
-            let target = $crate::Target::named(env!("CARGO_BIN_NAME"));
+            let target = $crate::FuzzTarget::named(env!("CARGO_BIN_NAME"));
             std::env::args_os().skip(1).try_for_each(|file| std::fs::read(file).map(|input| target.run(&input)))
         }
     };

@@ -11,12 +11,12 @@ use kafka_protocol::messages::ApiKey;
 use crate::captures::read_base64_lines;
 use crate::requests::{compact, golden, request, response};
 use crate::script::{asks_for_many_iterations, complete, frame_all, join, split};
-use crate::{Target, in_repository};
+use crate::{FuzzTarget, in_repository};
 
 const PLAIN_MESSAGE: &[u8] = b"\0alice\0secret";
 
 /// Each part of the input is a request to a listener that requires PLAIN.
-pub(crate) const SASL_SERVER: Target = Target {
+pub(crate) const SASL_SERVER: FuzzTarget = FuzzTarget {
     name: "sasl_server",
     decode: |input| complete(serve_connection(&frame_all(split(input)), true)),
     seeds: || {
@@ -30,7 +30,7 @@ pub(crate) const SASL_SERVER: Target = Target {
 };
 
 /// The parts are a broker's responses to a login with PLAIN, and also its two messages of SCRAM.
-pub(crate) const SASL_CLIENT: Target = Target {
+pub(crate) const SASL_CLIENT: FuzzTarget = FuzzTarget {
     name: "sasl_client",
     decode: |input| {
         let parts = split(input);
@@ -50,7 +50,7 @@ pub(crate) const SASL_CLIENT: Target = Target {
 
 /// Each part begins with its sender: `c` for the client, `b` for the broker, and `o` for the broker when it is asked for the owner
 /// of an OAuth token.
-pub(crate) const RELAY: Target = Target {
+pub(crate) const RELAY: FuzzTarget = FuzzTarget {
     name: "relay",
     decode: |input| {
         let parts = split(input);
@@ -119,7 +119,7 @@ static KERBEROS: LazyLock<CapturedLogin> = LazyLock::new(|| {
 });
 
 /// One part is a first or a last message as it is sent. Two parts are a ticket and an authenticator, which are encrypted first.
-pub(crate) const KERBEROS_TICKETS: Target = Target {
+pub(crate) const KERBEROS_TICKETS: FuzzTarget = FuzzTarget {
     name: "kerberos_tickets",
     decode: |input| match split(input)[..] {
         [ticket, authenticator] => drop(KERBEROS.encrypt(ticket, authenticator).map(|it| KERBEROS.accepts(&it))),
@@ -134,7 +134,7 @@ pub(crate) const KERBEROS_TICKETS: Target = Target {
 };
 
 /// The input is a certificate in DER.
-pub(crate) const CERTIFICATE_SUBJECTS: Target = Target {
+pub(crate) const CERTIFICATE_SUBJECTS: FuzzTarget = FuzzTarget {
     name: "certificate_subjects",
     decode: |input| drop(map_certificate(input)),
     seeds: || {

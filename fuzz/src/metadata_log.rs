@@ -4,11 +4,11 @@ use std::io::{Seek as _, Write as _};
 
 use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::record::{ControlRecord, VersionedRecord};
-use store_kraft::batch::{Batch, HEADER_LEN};
+use store_kraft::batch::{HEADER_LEN, RecordBatch};
 use store_kraft::fuzzing::{load_snapshot, read_peer_frames, read_peer_message};
 use tempfile::NamedTempFile;
 
-use crate::Target;
+use crate::FuzzTarget;
 use crate::captures::{read_base64_lines, read_files};
 use crate::script::{complete, join, split};
 
@@ -19,7 +19,7 @@ const LENGTH: std::ops::Range<usize> = 8..12;
 const CHECKSUM: std::ops::Range<usize> = 17..21;
 
 /// The input is a message, and also the bytes of a connection.
-pub(crate) const QUORUM_MESSAGES: Target = Target {
+pub(crate) const QUORUM_MESSAGES: FuzzTarget = FuzzTarget {
     name: "quorum_messages",
     decode: |input| {
         read_peer_message(input);
@@ -29,7 +29,7 @@ pub(crate) const QUORUM_MESSAGES: Target = Target {
 };
 
 /// Each part of the input is a record. Those that are valid are replayed. A part may also be a control record with its key.
-pub(crate) const RECORDS: Target = Target {
+pub(crate) const RECORDS: FuzzTarget = FuzzTarget {
     name: "records",
     decode: |input| {
         let mut delta = MetadataDelta::new(&MetadataImage::empty());
@@ -45,7 +45,7 @@ pub(crate) const RECORDS: Target = Target {
     },
     seeds: || {
         let values = |batch: Vec<u8>| {
-            let records = Batch::parse(&batch).expect("the capture is valid").records().flatten().take(8);
+            let records = RecordBatch::parse(&batch).expect("the capture is valid").records().flatten().take(8);
             join(&records.map(|it| [it.key.unwrap_or_default(), it.value].concat()).collect::<Vec<_>>())
         };
         captured_batches().into_iter().map(values).collect()
@@ -59,11 +59,11 @@ fn encode(record: &VersionedRecord) -> Vec<u8> {
 }
 
 /// The input is a batch, as it is and with its length and checksum put right.
-pub(crate) const BATCHES: Target = Target {
+pub(crate) const BATCHES: FuzzTarget = FuzzTarget {
     name: "batches",
     decode: |input| {
         for bytes in [input, &seal(input)] {
-            let records = Batch::parse(bytes).into_iter().flat_map(|batch| batch.records()).flatten();
+            let records = RecordBatch::parse(bytes).into_iter().flat_map(|batch| batch.records()).flatten();
             records.for_each(|record| drop(record.control()));
         }
     },
@@ -71,7 +71,7 @@ pub(crate) const BATCHES: Target = Target {
 };
 
 /// Each part of the input is a batch, whose length and checksum are put right.
-pub(crate) const SNAPSHOTS: Target = Target {
+pub(crate) const SNAPSHOTS: FuzzTarget = FuzzTarget {
     name: "snapshots",
     decode: |input| {
         thread_local! {
@@ -101,7 +101,7 @@ fn seal(batch: &[u8]) -> Vec<u8> {
 
 fn batches_of(mut file: &[u8]) -> Vec<Vec<u8>> {
     let mut batches = Vec::new();
-    while let Ok(batch) = Batch::parse(file) {
+    while let Ok(batch) = RecordBatch::parse(file) {
         batches.push(batch.bytes().to_vec());
         file = &file[batch.bytes().len()..];
     }

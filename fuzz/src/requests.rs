@@ -3,12 +3,12 @@
 use broker_service::fuzzing::{read_response, serve_connection};
 use kafka_protocol::messages::ApiKey;
 
-use crate::Target;
+use crate::FuzzTarget;
 use crate::captures::{GoldenMessage, read_golden_messages};
 use crate::script::{complete, frame_all, join, split, unframed};
 
 /// Each part of the input is a request.
-pub(crate) const REQUESTS: Target = Target {
+pub(crate) const REQUESTS: FuzzTarget = FuzzTarget {
     name: "requests",
     decode: |input| complete(serve_connection(&frame_all(split(input)), false)),
     seeds: || {
@@ -21,7 +21,7 @@ pub(crate) const REQUESTS: Target = Target {
 };
 
 /// The input is an API key and a version, a byte each, and a response.
-pub(crate) const RESPONSES: Target = Target {
+pub(crate) const RESPONSES: FuzzTarget = FuzzTarget {
     name: "responses",
     decode: |input| {
         if let [key, version, response @ ..] = input {

@@ -5,16 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use metadata_core::id::ZkVersion;
 use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::metadata_version::MetadataVersion;
-use store_zk::backup::Backup;
+use store_zk::backup::ZkBackup;
 use store_zk::import::{ImportContext, import_tree};
 use store_zk::znode::password::PasswordSecret;
-use store_zk::znode::path::{Family, Place};
+use store_zk::znode::path::{ZnodeFamily, ZnodeKind};
 use store_zk::znode::{
-    Malformed, Znode, acl, broker, cluster, config, controller, marker, notification, partition, producer_ids, token,
-    topic,
+    MalformedData, Znode, acl, broker, cluster, config, controller, marker, notification, partition, producer_ids,
+    token, topic,
 };
 
-use crate::Target;
+use crate::FuzzTarget;
 use crate::captures::read_files;
 use crate::script::asks_for_many_iterations;
 
@@ -23,8 +23,8 @@ const SECRET: &str = "encoders-secret";
 
 macro_rules! targets {
     ($($target:ident $name:literal),+) => {
-        $(pub(crate) const $target: Target =
-            Target { name: $name, decode: |input| decode_tree($name, input), seeds: || captured_trees($name) };)+
+        $(pub(crate) const $target: FuzzTarget =
+            FuzzTarget { name: $name, decode: |input| decode_tree($name, input), seeds: || captured_trees($name) };)+
     };
 }
 
@@ -41,16 +41,19 @@ targets!(
 
 /// The name of the target for the znode at `path`; `None` if its data is never read. A new family does not compile until it has one.
 fn target_of(path: &str) -> Option<&'static str> {
-    let target = match Place::of(path).family() {
-        Family::Topics | Family::PartitionStates | Family::PendingDeletions | Family::AdminRequests => TOPICS,
-        Family::TopicConfigs | Family::BrokerConfigs => CONFIGS,
-        Family::Users | Family::Clients | Family::Ips => USERS_AND_QUOTAS,
-        Family::Acls => ACLS,
-        Family::DelegationTokens => TOKENS,
-        Family::BrokerIds | Family::Features | Family::ClusterId => BROKERS,
-        Family::Controller | Family::Migration | Family::ProducerIds => CONTROLLER,
-        Family::Notifications | Family::BrokerEvents => NOTIFICATIONS,
-        Family::Containers | Family::OldConsumers | Family::Unknown => return None,
+    let target = match ZnodeKind::of(path).family() {
+        ZnodeFamily::Topics
+        | ZnodeFamily::PartitionStates
+        | ZnodeFamily::PendingDeletions
+        | ZnodeFamily::AdminRequests => TOPICS,
+        ZnodeFamily::TopicConfigs | ZnodeFamily::BrokerConfigs => CONFIGS,
+        ZnodeFamily::Users | ZnodeFamily::Clients | ZnodeFamily::Ips => USERS_AND_QUOTAS,
+        ZnodeFamily::Acls => ACLS,
+        ZnodeFamily::DelegationTokens => TOKENS,
+        ZnodeFamily::BrokerIds | ZnodeFamily::Features | ZnodeFamily::ClusterId => BROKERS,
+        ZnodeFamily::Controller | ZnodeFamily::Migration | ZnodeFamily::ProducerIds => CONTROLLER,
+        ZnodeFamily::Notifications | ZnodeFamily::BrokerEvents => NOTIFICATIONS,
+        ZnodeFamily::Containers | ZnodeFamily::OldConsumers | ZnodeFamily::Unknown => return None,
     };
     Some(target.name)
 }
@@ -88,37 +91,43 @@ fn decode_znode(path: &str, data: &[u8]) {
             check_round_trip(data, |data| <$znode>::decode($($wrap)?(data)), |it| it.encode().to_vec())
         };
     }
-    match Place::of(path) {
-        Place::Topic(_) => round_trip!(topic::TopicZnode),
-        Place::PartitionState(..) => round_trip!(partition::PartitionState),
-        Place::TopicConfig(_)
-        | Place::BrokerConfig(_)
-        | Place::User(_)
-        | Place::UserClient(..)
-        | Place::Client(_)
-        | Place::Ip(_) => {
+    match ZnodeKind::of(path) {
+        ZnodeKind::Topic(_) => round_trip!(topic::TopicZnode),
+        ZnodeKind::PartitionState(..) => round_trip!(partition::PartitionState),
+        ZnodeKind::TopicConfig(_)
+        | ZnodeKind::BrokerConfig(_)
+        | ZnodeKind::User(_)
+        | ZnodeKind::UserClient(..)
+        | ZnodeKind::Client(_)
+        | ZnodeKind::Ip(_) => {
             round_trip!(config::ConfigZnode, Some);
         }
-        Place::Acl(..) => round_trip!(acl::AclZnode, Some),
-        Place::Token(_) => round_trip!(token::TokenZnode),
-        Place::Controller => round_trip!(controller::ControllerZnode),
-        Place::Migration => round_trip!(marker::Marker, Some),
-        Place::ControllerEpoch => drop(controller::decode_epoch(data)),
-        Place::ProducerIds => drop(producer_ids::ProducerIdBlock::decode(Some(data)).map(|it| it.map(|it| it.next()))),
-        Place::BrokerId(_) => drop(broker::BrokerIdZnode::decode(data).map(|it| it.metadata_versions())),
-        Place::Feature => drop(cluster::FeatureZnode::decode(data)),
-        Place::ClusterId => drop(cluster::decode_cluster_id(data)),
-        Place::ConfigChange => drop(notification::decode_config_change(data)),
-        Place::AclChange => {
+        ZnodeKind::Acl(..) => round_trip!(acl::AclZnode, Some),
+        ZnodeKind::Token(_) => round_trip!(token::TokenZnode),
+        ZnodeKind::Controller => round_trip!(controller::ControllerZnode),
+        ZnodeKind::Migration => round_trip!(marker::MigrationMarker, Some),
+        ZnodeKind::ControllerEpoch => drop(controller::decode_epoch(data)),
+        ZnodeKind::ProducerIds => {
+            drop(producer_ids::ProducerIdBlock::decode(Some(data)).map(|it| it.map(|it| it.next())))
+        }
+        ZnodeKind::BrokerId(_) => drop(broker::BrokerIdZnode::decode(data).map(|it| it.metadata_versions())),
+        ZnodeKind::Feature => drop(cluster::FeatureZnode::decode(data)),
+        ZnodeKind::ClusterId => drop(cluster::decode_cluster_id(data)),
+        ZnodeKind::ConfigChange => drop(notification::decode_config_change(data)),
+        ZnodeKind::AclChange => {
             drop((notification::decode_acl_change(data), notification::decode_extended_acl_change(data)))
         }
-        Place::LogDirEvent => drop(notification::decode_log_dir_event(data)),
+        ZnodeKind::LogDirEvent => drop(notification::decode_log_dir_event(data)),
         _ => {}
     }
 }
 
 /// What we write must be readable, and be written in the same way again. The first decoding may keep more, for warnings.
-fn check_round_trip<T>(data: &[u8], decode: impl Fn(&[u8]) -> Result<T, Malformed>, encode: impl Fn(&T) -> Vec<u8>) {
+fn check_round_trip<T>(
+    data: &[u8],
+    decode: impl Fn(&[u8]) -> Result<T, MalformedData>,
+    encode: impl Fn(&T) -> Vec<u8>,
+) {
     if let Ok(written) = decode(data).map(|value| encode(&value)) {
         let again = encode(&decode(&written).expect("a znode that we write can be read"));
         assert_eq!(String::from_utf8_lossy(&again), String::from_utf8_lossy(&written));
@@ -131,11 +140,13 @@ fn captured_trees(target: &str) -> Vec<Vec<u8>> {
         BTreeSet::from_iter(UNCAPTURED.iter().filter(|it| is_in(target, it.0)).map(|it| line(it.0, it.1.as_bytes())));
     for file in read_files("store-zk/testdata/captured", "jsonl") {
         let mut groups: BTreeMap<String, Vec<u8>> = BTreeMap::new();
-        let tree = Backup::parse(&String::from_utf8_lossy(&file)).expect("the capture is valid").znodes;
+        let tree = ZkBackup::parse(&String::from_utf8_lossy(&file)).expect("the capture is valid").znodes;
         for (path, znode) in tree.iter().filter(|(path, _)| is_in(target, path)) {
-            let group = match Place::of(path) {
-                Place::Partition(_, partition) | Place::PartitionState(_, partition) if partition.0 > 1 => continue,
-                Place::Topic(name) | Place::PartitionState(name, _) | Place::TopicConfig(name) => name,
+            let group = match ZnodeKind::of(path) {
+                ZnodeKind::Partition(_, partition) | ZnodeKind::PartitionState(_, partition) if partition.0 > 1 => {
+                    continue;
+                }
+                ZnodeKind::Topic(name) | ZnodeKind::PartitionState(name, _) | ZnodeKind::TopicConfig(name) => name,
                 _ => path,
             };
             groups.entry(group.to_owned()).or_default().extend(line(path, &znode.data));

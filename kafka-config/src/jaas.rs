@@ -46,7 +46,7 @@ impl LoginModule {
     }
 }
 
-enum Token {
+enum JaasToken {
     Word(String),
     /// A value in quotation marks.
     Quoted(String),
@@ -61,30 +61,34 @@ const CONTROL_FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "option
 /// # Errors
 /// What is wrong, without any value.
 pub fn parse(text: &str) -> Result<LoginModule, String> {
-    let mut tokens = Tokens(text.chars().peekable());
-    let Some(Token::Word(class)) = tokens.next()? else { return Err("it does not begin with a class".to_owned()) };
+    let mut tokens = JaasLexer(text.chars().peekable());
+    let Some(JaasToken::Word(class)) = tokens.read_token()? else {
+        return Err("it does not begin with a class".to_owned());
+    };
     let module = parse_module(class, &mut tokens)?;
-    tokens.next()?.map_or(Ok(module), |_| Err("there is more than one login module".to_owned()))
+    tokens.read_token()?.map_or(Ok(module), |_| Err("there is more than one login module".to_owned()))
 }
 
 /// The login modules of a JAAS file, by the name of their section.
-pub type Sections = BTreeMap<String, Vec<LoginModule>>;
+pub type JaasSections = BTreeMap<String, Vec<LoginModule>>;
 
 /// Parses `NAME { MODULE.. };` any number of times.
 ///
 /// # Errors
 /// As [`parse`].
-pub fn parse_file(text: &str) -> Result<Sections, String> {
-    let (mut tokens, mut sections) = (Tokens(text.chars().peekable()), Sections::new());
-    while let Some(first) = tokens.next()? {
-        let (Token::Word(name) | Token::Quoted(name), Some(Token::Sign('{'))) = (first, tokens.next()?) else {
+pub fn parse_file(text: &str) -> Result<JaasSections, String> {
+    let (mut tokens, mut sections) = (JaasLexer(text.chars().peekable()), JaasSections::new());
+    while let Some(first) = tokens.read_token()? {
+        let (JaasToken::Word(name) | JaasToken::Quoted(name), Some(JaasToken::Sign('{'))) =
+            (first, tokens.read_token()?)
+        else {
             return Err("a section does not begin with its name and {".to_owned());
         };
         let modules = sections.entry(name).or_default();
         loop {
-            match tokens.next()? {
-                Some(Token::Word(class)) => modules.push(parse_module(class, &mut tokens)?),
-                Some(Token::Sign('}')) if matches!(tokens.next()?, Some(Token::Sign(';'))) => break,
+            match tokens.read_token()? {
+                Some(JaasToken::Word(class)) => modules.push(parse_module(class, &mut tokens)?),
+                Some(JaasToken::Sign('}')) if matches!(tokens.read_token()?, Some(JaasToken::Sign(';'))) => break,
                 _ => return Err("a section does not end with };".to_owned()),
             }
         }
@@ -93,21 +97,21 @@ pub fn parse_file(text: &str) -> Result<Sections, String> {
 }
 
 /// What follows the class, up to the semicolon.
-fn parse_module(class: String, tokens: &mut Tokens<'_>) -> Result<LoginModule, String> {
-    match tokens.next()? {
-        Some(Token::Word(flag)) if CONTROL_FLAGS.contains(&flag.to_ascii_lowercase().as_str()) => {}
+fn parse_module(class: String, tokens: &mut JaasLexer<'_>) -> Result<LoginModule, String> {
+    match tokens.read_token()? {
+        Some(JaasToken::Word(flag)) if CONTROL_FLAGS.contains(&flag.to_ascii_lowercase().as_str()) => {}
         _ => return Err(format!("the class is followed by none of {}", CONTROL_FLAGS.join(", "))),
     }
     let mut options = BTreeMap::new();
     loop {
-        let name = match tokens.next()? {
-            Some(Token::Sign(';')) => break,
-            Some(Token::Word(name)) => name,
+        let name = match tokens.read_token()? {
+            Some(JaasToken::Sign(';')) => break,
+            Some(JaasToken::Word(name)) => name,
             Some(_) => return Err("there is something else where an option's name belongs".to_owned()),
             None => return Err("there is no ; at its end".to_owned()),
         };
-        let (Some(Token::Sign('=')), Some(Token::Word(value) | Token::Quoted(value))) =
-            (tokens.next()?, tokens.next()?)
+        let (Some(JaasToken::Sign('=')), Some(JaasToken::Word(value) | JaasToken::Quoted(value))) =
+            (tokens.read_token()?, tokens.read_token()?)
         else {
             // Without the name: it may be the second word of a password.
             return Err("an option has no value: write NAME=\"VALUE\", with quotation marks around spaces".to_owned());
@@ -117,22 +121,22 @@ fn parse_module(class: String, tokens: &mut Tokens<'_>) -> Result<LoginModule, S
     Ok(LoginModule { class, options })
 }
 
-struct Tokens<'a>(Peekable<Chars<'a>>);
+struct JaasLexer<'a>(Peekable<Chars<'a>>);
 
-impl Tokens<'_> {
-    fn next(&mut self) -> Result<Option<Token>, String> {
+impl JaasLexer<'_> {
+    fn read_token(&mut self) -> Result<Option<JaasToken>, String> {
         let part_of_word = |c: &char| c.is_alphanumeric() || "._-$".contains(*c);
         self.skip_blanks_and_comments();
         match self.0.next() {
             None => Ok(None),
-            Some(quote @ ('"' | '\'')) => self.quoted(quote).map(|text| Some(Token::Quoted(text))),
-            Some(sign @ ('=' | ';' | '{' | '}')) => Ok(Some(Token::Sign(sign))),
+            Some(quote @ ('"' | '\'')) => self.read_quoted(quote).map(|text| Some(JaasToken::Quoted(text))),
+            Some(sign @ ('=' | ';' | '{' | '}')) => Ok(Some(JaasToken::Sign(sign))),
             Some(first) if part_of_word(&first) => {
                 let mut word = String::from(first);
                 while let Some(c) = self.0.next_if(part_of_word) {
                     word.push(c);
                 }
-                Ok(Some(Token::Word(word)))
+                Ok(Some(JaasToken::Word(word)))
             }
             Some(_) => Err("a value with special characters must be in quotation marks".to_owned()),
         }
@@ -153,7 +157,7 @@ impl Tokens<'_> {
         }
     }
 
-    fn quoted(&mut self, quote: char) -> Result<String, String> {
+    fn read_quoted(&mut self, quote: char) -> Result<String, String> {
         let mut text = String::new();
         loop {
             let c = match self.0.next() {

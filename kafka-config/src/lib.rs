@@ -3,7 +3,7 @@
 //! - [`Properties`]: reads and writes Java's property files; [`load`] also follows references to config providers;
 //! - [`definitions`]: every setting of topics and brokers, with its type, default and allowed values, as printed by
 //!   Kafka's own classes;
-//! - [`BrokerConfig`]: a broker's file; [`Voters`], [`SecurityProtocol`], [`jaas`]: the formats of single settings;
+//! - [`BrokerConfig`]: a broker's file; [`QuorumVoters`], [`SecurityProtocol`], [`jaas`]: the formats of single settings;
 //! - [`BrokerRelease`], [`ProtocolVersion`]: how old a broker is;
 //! - [`controller_config`]: the file from which a controller is started;
 //! - [`differences`]: whether a running broker was started with its file;
@@ -29,7 +29,7 @@ mod passwords;
 pub mod private_file;
 mod properties;
 mod providers;
-mod running;
+mod running_config;
 mod security_protocol;
 mod voters;
 
@@ -38,7 +38,7 @@ pub use self::broker_release::{BrokerRelease, OldestRelease, ProtocolVersion};
 pub use self::error::ConfigError;
 pub use self::passwords::{is_password_key, is_secret};
 pub use self::properties::Properties;
-pub use self::providers::{ReferencedFiles, Resolved, list_files, list_variables, load, resolve};
-pub use self::running::{Difference, differences};
+pub use self::providers::{ReferencedFiles, ResolvedConfig, list_files, list_variables, load, resolve};
+pub use self::running_config::{RunningDifference, differences};
 pub use self::security_protocol::SecurityProtocol;
-pub use self::voters::{Voters, address_of, split_address};
+pub use self::voters::{QuorumVoters, address_of, split_address};

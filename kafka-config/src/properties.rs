@@ -65,8 +65,8 @@ impl Properties {
     /// A malformed `\u` escape, or one that is half of a character, with its line.
     pub fn parse(text: &str) -> Result<Self, ConfigError> {
         let mut properties = Self::new();
-        let mut lines = Lines { chars: text.chars().peekable(), number: 0 };
-        while let Some((number, line)) = lines.next_logical() {
+        let mut lines = LogicalLines { chars: text.chars().peekable(), number: 0 };
+        while let Some((number, line)) = lines.read_logical_line() {
             let (key, value) = split(&line);
             let plain = |text| unescaped(text).map_err(|why| ConfigError::new(format!("line {number}: {why}")));
             properties.values.insert(plain(key)?, plain(value)?);
@@ -140,19 +140,19 @@ fn is_white(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\u{c}')
 }
 
-struct Lines<I: Iterator<Item = char>> {
+struct LogicalLines<I: Iterator<Item = char>> {
     chars: Peekable<I>,
     number: usize,
 }
 
-impl<I: Iterator<Item = char>> Lines<I> {
+impl<I: Iterator<Item = char>> LogicalLines<I> {
     /// The next line, joined with its continuation lines and still escaped, and the number of its first line. Comments
     /// and empty lines are skipped.
-    fn next_logical(&mut self) -> Option<(usize, String)> {
+    fn read_logical_line(&mut self) -> Option<(usize, String)> {
         let mut logical = String::new();
         let mut first = 0;
         let mut is_continued = false;
-        while let Some(line) = self.next_natural() {
+        while let Some(line) = self.read_natural_line() {
             let line = line.trim_start_matches(is_white);
             if logical.is_empty() {
                 first = self.number;
@@ -173,7 +173,7 @@ impl<I: Iterator<Item = char>> Lines<I> {
     }
 
     /// The next line of the file. It ends with `\n`, `\r`, or both.
-    fn next_natural(&mut self) -> Option<String> {
+    fn read_natural_line(&mut self) -> Option<String> {
         self.chars.peek()?;
         self.number += 1;
         let mut line = String::new();

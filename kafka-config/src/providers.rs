@@ -28,13 +28,13 @@ const NAMES: &str = "config.providers";
 
 /// One of Kafka's own providers.
 #[derive(Debug, Clone, Copy)]
-enum Provider {
+enum ConfigProvider {
     File,
     Directory,
     Environment,
 }
 
-impl Provider {
+impl ConfigProvider {
     fn of_class(class: &str) -> Option<Self> {
         match class.strip_prefix("org.apache.kafka.common.config.provider.")? {
             "FileConfigProvider" => Some(Self::File),
@@ -45,7 +45,7 @@ impl Provider {
     }
 
     /// The file that has the value.
-    fn find_file(self, Reference { path, key, .. }: &Reference<'_>) -> Option<PathBuf> {
+    fn find_file(self, ProviderReference { path, key, .. }: &ProviderReference<'_>) -> Option<PathBuf> {
         match self {
             _ if path.is_empty() => None,
             Self::File => Some(path.into()),
@@ -72,7 +72,7 @@ impl Provider {
 
 /// A configuration with its references resolved.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Resolved {
+pub struct ResolvedConfig {
     /// All keys. A reference that could not be resolved is left in its value.
     pub properties: Properties,
     /// Keys that refer to files that can't be read, with the reason. Kafka does not start in this case.
@@ -112,7 +112,7 @@ pub(crate) fn has_reference(value: &str) -> bool {
 
 /// Resolves every reference to one of Kafka's own providers, in a configuration of this machine. `variable` returns the value of an
 /// environment variable.
-pub fn resolve(properties: &Properties, variable: impl Fn(&str) -> Option<String>) -> Resolved {
+pub fn resolve(properties: &Properties, variable: impl Fn(&str) -> Option<String>) -> ResolvedConfig {
     // Reading a named pipe would wait for a writer.
     let read = |path: &Path| match fs::metadata(path)?.is_file() {
         true => fs::read(path),
@@ -151,20 +151,20 @@ fn resolve_with(
     properties: &Properties,
     read: impl Fn(&Path) -> io::Result<Vec<u8>>,
     variable: impl Fn(&str) -> Option<String>,
-) -> Resolved {
+) -> ResolvedConfig {
     let providers = named(properties);
-    let mut resolved = Resolved { properties: properties.clone(), unread: BTreeMap::new() };
+    let mut resolved = ResolvedConfig { properties: properties.clone(), unread: BTreeMap::new() };
     if providers.is_empty() {
         return resolved;
     }
     for (key, value) in properties.iter().filter(|(_, value)| value.contains("${")) {
-        let stands_for = |reference: &Reference<'_>| match providers.get(reference.provider) {
-            Some(provider @ (Provider::File | Provider::Directory)) => {
+        let stands_for = |reference: &ProviderReference<'_>| match providers.get(reference.provider) {
+            Some(provider @ (ConfigProvider::File | ConfigProvider::Directory)) => {
                 let Some(file) = provider.find_file(reference) else { return Ok(None) };
                 provider.find_value(read(&file), reference.key).map_err(|why| format!("{}: {why}", file.display()))
             }
-            Some(Provider::Environment) if reference.path.is_empty() => Ok(variable(reference.key)),
-            Some(Provider::Environment) => Err("an environment variable has no path before its name".to_owned()),
+            Some(ConfigProvider::Environment) if reference.path.is_empty() => Ok(variable(reference.key)),
+            Some(ConfigProvider::Environment) => Err("an environment variable has no path before its name".to_owned()),
             None => Ok(None),
         };
         match replaced(value, stands_for) {
@@ -177,8 +177,9 @@ fn resolve_with(
 
 /// The environment variables that a configuration refers to.
 pub fn list_variables(properties: &Properties) -> BTreeSet<String> {
-    let is_variable =
-        |(provider, it): &(_, Reference<'_>)| matches!(provider, Provider::Environment) && it.path.is_empty();
+    let is_variable = |(provider, it): &(_, ProviderReference<'_>)| {
+        matches!(provider, ConfigProvider::Environment) && it.path.is_empty()
+    };
     list_references(properties).filter(is_variable).map(|(_, it)| it.key.to_owned()).collect()
 }
 
@@ -187,7 +188,7 @@ pub fn list_files(properties: &Properties) -> BTreeSet<PathBuf> {
     list_references(properties).filter_map(|(provider, it)| provider.find_file(&it)).collect()
 }
 
-fn list_references(properties: &Properties) -> impl Iterator<Item = (Provider, Reference<'_>)> {
+fn list_references(properties: &Properties) -> impl Iterator<Item = (ConfigProvider, ProviderReference<'_>)> {
     let providers = named(properties);
     let in_value = |value| std::iter::successors(next_reference(value, 0), move |it| next_reference(value, it.at.end));
     properties
@@ -197,15 +198,15 @@ fn list_references(properties: &Properties) -> impl Iterator<Item = (Provider, R
 }
 
 /// The providers in the configuration that are Kafka's own, by name.
-fn named(properties: &Properties) -> BTreeMap<&str, Provider> {
+fn named(properties: &Properties) -> BTreeMap<&str, ConfigProvider> {
     let names = properties.get(NAMES).unwrap_or_default().split(',');
     let class = |name: &str| properties.get(&format!("{NAMES}.{name}.class"));
-    names.filter_map(|name| Some((name, Provider::of_class(class(name)?.trim())?))).collect()
+    names.filter_map(|name| Some((name, ConfigProvider::of_class(class(name)?.trim())?))).collect()
 }
 
 /// `${provider:path:key}`, or `${provider:key}` with an empty path.
 #[derive(Debug, PartialEq, Eq)]
-struct Reference<'a> {
+struct ProviderReference<'a> {
     at: Range<usize>,
     provider: &'a str,
     path: &'a str,
@@ -213,14 +214,14 @@ struct Reference<'a> {
 }
 
 /// The next reference at or after `from`.
-fn next_reference(value: &str, mut from: usize) -> Option<Reference<'_>> {
+fn next_reference(value: &str, mut from: usize) -> Option<ProviderReference<'_>> {
     loop {
         let start = from + value[from..].find("${")?;
         let end = start + value[start..].find('}')?;
         let inner = &value[start + 2..end];
         if let Some((provider, rest)) = inner.split_once(':') {
             let (path, key) = rest.split_once(':').unwrap_or(("", rest));
-            return Some(Reference { at: start..end + 1, provider, path, key });
+            return Some(ProviderReference { at: start..end + 1, provider, path, key });
         }
         from = end + 1;
     }
@@ -228,7 +229,7 @@ fn next_reference(value: &str, mut from: usize) -> Option<Reference<'_>> {
 
 fn replaced(
     value: &str,
-    stands_for: impl Fn(&Reference<'_>) -> Result<Option<String>, String>,
+    stands_for: impl Fn(&ProviderReference<'_>) -> Result<Option<String>, String>,
 ) -> Result<String, String> {
     let mut text = String::with_capacity(value.len());
     let mut done = 0;

@@ -8,9 +8,9 @@ use metadata_core::id::NodeId;
 
 /// Voters by id, with their addresses, in the format of Kafka's `controller.quorum.voters`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Voters(pub BTreeMap<NodeId, String>);
+pub struct QuorumVoters(pub BTreeMap<NodeId, String>);
 
-impl FromStr for Voters {
+impl FromStr for QuorumVoters {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -27,7 +27,7 @@ impl FromStr for Voters {
     }
 }
 
-impl fmt::Display for Voters {
+impl fmt::Display for QuorumVoters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (number, (id, address)) in self.0.iter().enumerate() {
             write!(f, "{}{id}@{address}", if number > 0 { "," } else { "" })?;
@@ -63,12 +63,12 @@ mod tests {
 
     #[test]
     fn voters_are_ids_with_addresses() {
-        let voters: Voters = "3000@a:9093, 3001@[::1]:9094".parse().unwrap();
+        let voters: QuorumVoters = "3000@a:9093, 3001@[::1]:9094".parse().unwrap();
         assert_eq!(voters.to_string(), "3000@a:9093,3001@[::1]:9094");
         for wrong in
             ["", "3000", "x@a:1", "-1@a:1", "1@a", "1@:1", "1@a:70000", "1@a:1,1@b:2", "1@a:b:1", "1@a:1/x", "1@a b:1"]
         {
-            assert!(wrong.parse::<Voters>().is_err(), "{wrong:?}");
+            assert!(wrong.parse::<QuorumVoters>().is_err(), "{wrong:?}");
         }
     }
 }

@@ -19,14 +19,14 @@ const BLOCK_COUNT: u16 = PORT_COUNT / BLOCK_SIZE;
 const BLOCKS_KEPT: usize = 40;
 
 /// The blocks of this process.
-struct Reservation {
+struct PortReservation {
     /// The listeners at their first ports, oldest first.
     locks: VecDeque<TcpListener>,
     /// The ports of the newest block that were not handed out yet.
     unused: Range<u16>,
 }
 
-impl Reservation {
+impl PortReservation {
     /// Reserves the next block that no process has. Each process starts at another one.
     fn reserve_block(&mut self) -> Option<()> {
         let last = match self.unused.end {
@@ -62,7 +62,7 @@ pub fn free_port() -> io::Result<u16> {
 /// # Errors
 /// As [`free_port`].
 pub fn take_port() -> io::Result<(u16, TcpListener)> {
-    static RESERVATION: Mutex<Reservation> = Mutex::new(Reservation { locks: VecDeque::new(), unused: 0..0 });
+    static RESERVATION: Mutex<PortReservation> = Mutex::new(PortReservation { locks: VecDeque::new(), unused: 0..0 });
     let mut reservation = RESERVATION.lock().unwrap_or_else(PoisonError::into_inner);
     for _ in 0..BLOCK_COUNT {
         if let Some(taken) = reservation.unused.find_map(listen) {
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn two_reservations_that_start_at_the_same_block_share_no_port() {
-        let mut both = [(); 2].map(|()| Reservation { locks: VecDeque::new(), unused: 0..0 });
+        let mut both = [(); 2].map(|()| PortReservation { locks: VecDeque::new(), unused: 0..0 });
         both.iter_mut().for_each(|reservation| reservation.reserve_block().unwrap());
         assert_ne!(both[0].unused, both[1].unused);
     }

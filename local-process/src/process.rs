@@ -9,7 +9,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 /// What the thread that owns the child is asked to do.
-enum Order {
+enum ChildCommand {
     /// Return the exit status if the child has ended by itself.
     Poll(Sender<Option<ExitStatus>>),
 }
@@ -18,14 +18,14 @@ enum Order {
 ///
 /// The child is started by a thread that lives as long as this value, because the kernel sends the parent-death signal,
 /// where there is one, when the *thread* that started the child ends.
-pub struct Process {
+pub struct ChildProcess {
     pid: u32,
     /// `None` once stopped; closing the channel kills the child.
-    orders: Option<Sender<Order>>,
+    orders: Option<Sender<ChildCommand>>,
     owner: Option<JoinHandle<()>>,
 }
 
-impl Process {
+impl ChildProcess {
     /// Starts a program. On Linux with `setpriv`, it is also killed if our process dies.
     ///
     /// # Errors
@@ -44,7 +44,7 @@ impl Process {
         let (started, start) = mpsc::channel();
         let owner = std::thread::Builder::new()
             .name("server-process".to_owned())
-            .spawn(move || own(command, &started, &received))?;
+            .spawn(move || own_child(command, &started, &received))?;
         match start.recv() {
             Ok(Ok(pid)) => Ok(Self { pid, orders: Some(orders), owner: Some(owner) }),
             Ok(Err(error)) => Err(error),
@@ -60,7 +60,7 @@ impl Process {
     /// The exit status, if the child has ended by itself.
     pub fn ended(&self) -> Option<ExitStatus> {
         let (answer, answered) = mpsc::channel();
-        self.orders.as_ref()?.send(Order::Poll(answer)).ok()?;
+        self.orders.as_ref()?.send(ChildCommand::Poll(answer)).ok()?;
         answered.recv().ok().flatten()
     }
 
@@ -75,7 +75,7 @@ impl Process {
     }
 }
 
-impl Drop for Process {
+impl Drop for ChildProcess {
     /// Kills the child (SIGKILL) and waits until it has ended, which takes a few milliseconds.
     fn drop(&mut self) {
         self.orders.take();
@@ -86,7 +86,7 @@ impl Drop for Process {
     }
 }
 
-fn own(mut command: Command, started: &Sender<io::Result<u32>>, orders: &Receiver<Order>) {
+fn own_child(mut command: Command, started: &Sender<io::Result<u32>>, orders: &Receiver<ChildCommand>) {
     let mut child = match command.spawn() {
         Ok(child) => child,
         Err(error) => {
@@ -95,7 +95,7 @@ fn own(mut command: Command, started: &Sender<io::Result<u32>>, orders: &Receive
         }
     };
     if started.send(Ok(child.id())).is_ok() {
-        while let Ok(Order::Poll(answer)) = orders.recv() {
+        while let Ok(ChildCommand::Poll(answer)) = orders.recv() {
             _ = answer.send(child.try_wait().ok().flatten());
         }
     }

@@ -109,7 +109,7 @@ pub trait BrokerIds: Send {
     ///
     /// # Errors
     /// `Unavailable` or `Unauthorized`; calling again continues, starting with the present state.
-    async fn next(&mut self) -> Result<BTreeMap<NodeId, BrokerPresence>>;
+    async fn next_brokers(&mut self) -> Result<BTreeMap<NodeId, BrokerPresence>>;
 }
 
 /// The brokers that have replicas, whether or not they are alive.
@@ -119,7 +119,7 @@ pub trait AssignedReplicas: Send + Sync {
     ///
     /// # Errors
     /// `Invalid` names a topic that can't be parsed; `Unavailable`, `Unauthorized`.
-    async fn assigned_replicas(&self) -> Result<BTreeMap<NodeId, u64>>;
+    async fn count_assigned_replicas(&self) -> Result<BTreeMap<NodeId, u64>>;
 }
 
 /// A topic, and which brokers have its replicas.
@@ -140,5 +140,5 @@ pub trait AssignedTopics: Send + Sync {
     ///
     /// # Errors
     /// `Invalid` names a topic that can't be parsed; `Unavailable`, `Unauthorized`.
-    async fn assigned_topics(&self) -> Result<Vec<AssignedTopic>>;
+    async fn list_assigned_topics(&self) -> Result<Vec<AssignedTopic>>;
 }

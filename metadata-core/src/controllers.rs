@@ -62,7 +62,7 @@ pub struct ControllerAnnouncement {
 
 /// How much brokers in ZooKeeper mode have taken of what the active controller sends them.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Taken {
+pub struct PropagationProgress {
     /// The controller epoch in ZooKeeper under which it was sent.
     pub zk_epoch: ZkControllerEpoch,
     /// For each broker, with the epoch of its registration: up to where it has taken the log (exclusive).
@@ -70,26 +70,26 @@ pub struct Taken {
 }
 
 /// Informs the other controllers of changes while this one runs.
-pub trait Announcer: Send + Sync {
+pub trait PeerAnnouncer: Send + Sync {
     /// Announces whether this controller reaches ZooKeeper.
-    fn zookeeper_reachable(&self, reachable: bool);
+    fn announce_zookeeper_reachable(&self, reachable: bool);
 
     /// Announces how much brokers have taken of what this controller sends them, so that the next active controller can
     /// send them only what they lack.
-    fn brokers_have_taken(&self, taken: Taken) {
+    fn announce_progress(&self, taken: PropagationProgress) {
         let _ = taken;
     }
 
     /// The last such announcement of the previous active controller, as far as it was received here. It may be
     /// outdated: brokers may have taken more since.
-    fn taken_before(&self) -> Option<Taken> {
+    fn taken_before(&self) -> Option<PropagationProgress> {
         None
     }
 }
 
 /// A stream of what the voters announce.
 #[async_trait]
-pub trait Controllers: Send {
+pub trait ControllerWatch: Send {
     /// Every voter of the quorum, including this process, with its announcement: at once on the first call, then after
     /// each change. A voter that has announced nothing, or can't be reached, is listed with `None`, which counts as not
     /// ready. The voters are those of the log itself, never a list in a configuration. States in between may be
@@ -99,10 +99,10 @@ pub trait Controllers: Send {
     ///
     /// # Errors
     /// `Unavailable`; calling again continues, starting with the present state.
-    async fn next(&mut self) -> Result<BTreeMap<NodeId, Option<ControllerAnnouncement>>>;
+    async fn next_announcements(&mut self) -> Result<BTreeMap<NodeId, Option<ControllerAnnouncement>>>;
 
     /// Where this controller makes its own announcements; `None` if there are no listeners, as in a quorum of one.
-    fn announcer(&self) -> Option<Arc<dyn Announcer>> {
+    fn announcer(&self) -> Option<Arc<dyn PeerAnnouncer>> {
         None
     }
 }

@@ -1,5 +1,5 @@
 //! The error type of all ports. It tells the caller what to do ([`ErrorKind`]) and, for a write, whether it happened
-//! ([`Outcome`]).
+//! ([`WriteOutcome`]).
 
 use std::error::Error as StdError;
 use std::fmt;
@@ -22,7 +22,7 @@ pub enum ErrorKind {
     /// The input breaks a rule, for example a malformed znode, a wrong argument, or another cluster's data. Retrying
     /// won't help.
     Invalid,
-    /// This backend does not support it, see its [`Capability`](crate::store::Capability).
+    /// This backend does not support it, see its [`StoreCapability`](crate::store::StoreCapability).
     Unsupported,
     /// Stored data is damaged or breaks an invariant. Stop; an operator must investigate.
     Corrupt,
@@ -30,7 +30,7 @@ pub enum ErrorKind {
 
 /// Whether a failed write happened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Outcome {
+pub enum WriteOutcome {
     /// Certainly not: nothing of it is stored, nor ever will be.
     NotApplied,
     /// It may be stored, or still be on its way. Never retry blindly: read after a barrier, compare, decide.
@@ -42,7 +42,7 @@ pub enum Outcome {
 #[derive(Debug)]
 pub struct Error {
     kind: ErrorKind,
-    outcome: Outcome,
+    outcome: WriteOutcome,
     message: String,
     source: Option<Box<dyn StdError + Send + Sync>>,
 }
@@ -53,12 +53,12 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 impl Error {
     /// An error for a write that certainly did not happen.
     pub fn not_applied(kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, outcome: Outcome::NotApplied, message: message.into(), source: None }
+        Self { kind, outcome: WriteOutcome::NotApplied, message: message.into(), source: None }
     }
 
     /// An error for a write that may have happened.
     pub fn unknown(kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, outcome: Outcome::Unknown, message: message.into(), source: None }
+        Self { kind, outcome: WriteOutcome::Unknown, message: message.into(), source: None }
     }
 
     /// The same error with its cause.
@@ -73,8 +73,8 @@ impl Error {
         self.kind
     }
 
-    /// Whether the failed write happened. For a read it is [`Outcome::NotApplied`].
-    pub fn outcome(&self) -> Outcome {
+    /// Whether the failed write happened. For a read it is [`WriteOutcome::NotApplied`].
+    pub fn outcome(&self) -> WriteOutcome {
         self.outcome
     }
 }

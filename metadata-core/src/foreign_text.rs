@@ -22,17 +22,17 @@ pub fn excerpt(text: &str) -> &str {
 /// Shows a value on one line, without any character that a terminal would act on. Escapes are written as in JSON, for
 /// example `\n` and `\u001b`, so compact JSON keeps its meaning.
 #[derive(Debug, Clone, Copy)]
-pub struct Printable<T>(pub T);
+pub struct PrintableText<T>(pub T);
 
-impl<T: Display> Display for Printable<T> {
+impl<T: Display> Display for PrintableText<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(Escaper(f), "{}", self.0)
+        write!(EscapingWriter(f), "{}", self.0)
     }
 }
 
-struct Escaper<'a, 'f>(&'a mut fmt::Formatter<'f>);
+struct EscapingWriter<'a, 'f>(&'a mut fmt::Formatter<'f>);
 
-impl fmt::Write for Escaper<'_, '_> {
+impl fmt::Write for EscapingWriter<'_, '_> {
     fn write_str(&mut self, mut text: &str) -> fmt::Result {
         while let Some((at, character)) = text.char_indices().find(|(_, it)| is_unprintable(*it)) {
             let (plain, rest) = text.split_at(at);
@@ -119,7 +119,7 @@ impl ShellArgument for str {
             return self.to_owned();
         }
         // A command must stay on one line to be copied, so a name with control characters is given up.
-        format!("'{}'", Printable(self).to_string().replace('\'', r"'\''"))
+        format!("'{}'", PrintableText(self).to_string().replace('\'', r"'\''"))
     }
 }
 
@@ -168,7 +168,7 @@ mod tests {
             ("\u{9b}2K\x7f", r"\u009b2K\u007f"),
             ("a\u{202e}b\u{2028}", r"a\u202eb\u2028"),
         ] {
-            assert_eq!(Printable(text).to_string(), shown);
+            assert_eq!(PrintableText(text).to_string(), shown);
         }
     }
 

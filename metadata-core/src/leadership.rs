@@ -46,7 +46,7 @@ impl ZkWatermark {
 /// What makes a store refuse the writes of earlier leaders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
-pub enum Fence {
+pub enum StoreFence {
     /// The log's own epoch: an append under an older one is refused.
     KraftEpoch,
     /// ZooKeeper's version check of `/controller_epoch`.
@@ -58,29 +58,29 @@ pub enum Fence {
 
 /// Both halves: the leadership of the quorum, and the fence that the store returned for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Leadership {
+pub struct StoreLeadership {
     /// The leadership of the quorum.
     pub kraft: KraftLeadership,
     /// What fences the leader's predecessors in this store.
-    pub fence: Fence,
+    pub fence: StoreFence,
 }
 
 /// What a candidate for leadership of a store knows from its own log. The store compares this with its own state.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Expected {
+pub enum ExpectedContent {
     /// Nothing was copied yet (log state PRE_MIGRATION). A store that was already written from a log is refused,
     /// because that must have been another log.
     Nothing,
     /// The log has the metadata (log state MIGRATION) and ends as given. A store that is ahead of it, or on another
     /// branch of it, is refused.
     Log(LogExtent),
-    /// As [`Expected::Log`], but with the operator's permission to claim a store in which another controller was active
+    /// As [`ExpectedContent::Log`], but with the operator's permission to claim a store in which another controller was active
     /// since. The full sync that follows reports that controller's leaders, ISRs and new topics as
     /// [`ahead`](crate::store::SyncReport::ahead), and discards its other changes.
     LogOverruling(LogExtent),
 }
 
-impl Expected {
+impl ExpectedContent {
     /// The extent of the log, if it has the metadata.
     pub fn extent(&self) -> Option<&LogExtent> {
         match self {
@@ -124,7 +124,7 @@ impl LogExtent {
 
 /// What must follow a successful claim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AfterClaim {
+pub enum ClaimFollowUp {
     /// The store was never written from a log: copy its metadata into the log.
     Copy,
     /// Continue with the changes after the store's position. A batch may be half written, which the writer handles.

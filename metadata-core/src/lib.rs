@@ -7,7 +7,7 @@
 //!   that writing requires; [`brokers`], [`controllers`], [`projection`]: the ports to broker ids, to the voters'
 //!   announcements, and to a projection's content.
 //! - [`placement`]: which brokers get the replicas of a new partition.
-//! - [`give_back`]: the ports of a rollback.
+//! - [`rollback`]: the ports of a rollback.
 //! - [`error`]: one error type for all ports. It tells whether a failed write happened.
 //! - `contract` (feature `contract`): the suite that any store can run, with the in-memory store and its deliberately
 //!   broken variants.
@@ -45,7 +45,6 @@ pub mod contract;
 pub mod controllers;
 pub mod error;
 pub mod foreign_text;
-pub mod give_back;
 pub mod id;
 pub mod image;
 pub mod leadership;
@@ -55,6 +54,7 @@ pub mod placement;
 pub mod producer_ids;
 pub mod projection;
 pub mod record;
+pub mod rollback;
 pub mod secret;
 pub mod store;
 pub mod uuid;

@@ -25,7 +25,7 @@ pub enum PlacementError {
 
 /// A broker that can get replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Seat {
+struct PlacementCandidate {
     id: NodeId,
     rack: Option<Arc<str>>,
 }
@@ -33,17 +33,17 @@ struct Seat {
 /// Places replicas on brokers: leaders evenly, followers in other racks than their leader as far as possible, and
 /// fenced brokers only if there are not enough others, and never first.
 #[derive(Debug, Clone)]
-pub struct Placer {
+pub struct ReplicaPlacer {
     /// The live brokers; neighbours are in different racks.
-    ring: Vec<Seat>,
+    ring: Vec<PlacementCandidate>,
     /// The fenced brokers.
-    fenced: Vec<Seat>,
+    fenced: Vec<PlacementCandidate>,
     /// Every registered broker, even one that shuts down.
     all: Vec<NodeId>,
     racks: usize,
 }
 
-impl Placer {
+impl ReplicaPlacer {
     /// Uses the brokers of this image. A broker gets no new replicas while it shuts down. Afterwards it counts like any
     /// other fenced one (`BrokerHeartbeatManager`). Otherwise topics with a replica on every broker could not be
     /// created while a broker restarts.
@@ -66,8 +66,10 @@ impl Placer {
     }
 
     fn of(image: &MetadataImage, live: &[NodeId], fenced: &[NodeId]) -> Self {
-        let seat =
-            |&id| Seat { id, rack: image.cluster().broker(id).and_then(|it| it.rack.as_deref()).map(Into::into) };
+        let seat = |&id| PlacementCandidate {
+            id,
+            rack: image.cluster().broker(id).and_then(|it| it.rack.as_deref()).map(Into::into),
+        };
         let (ring, fenced): (Vec<_>, _) = (live.iter().map(seat).collect(), fenced.iter().map(seat).collect());
         let racks = ring.iter().map(|seat| &seat.rack).collect::<BTreeSet<_>>().len();
         Self { ring: by_turns(ring), fenced, all: image.cluster().brokers().map(|(id, _)| id).collect(), racks }
@@ -91,9 +93,10 @@ impl Placer {
         // The distance between leader and followers grows with each round. Otherwise all followers of one broker's
         // partitions would be on the next broker. Within a round it is the same, so that followers are even too.
         let shift = if alive > 1 { (start / alive).wrapping_add(number / alive) % (alive - 1) } else { 0 };
-        let mut rest: VecDeque<&Seat> = (1..alive).filter_map(|step| self.ring.get((first + step) % alive)).collect();
+        let mut rest: VecDeque<&PlacementCandidate> =
+            (1..alive).filter_map(|step| self.ring.get((first + step) % alive)).collect();
         rest.rotate_left(if rest.is_empty() { 0 } else { shift % rest.len() });
-        let mut chosen: Vec<&Seat> = self.ring.get(first).into_iter().collect();
+        let mut chosen: Vec<&PlacementCandidate> = self.ring.get(first).into_iter().collect();
         let mut racks: BTreeSet<&Option<Arc<str>>> = chosen.iter().map(|seat| &seat.rack).collect();
         while chosen.len() < replicas {
             let elsewhere = rest.iter().position(|seat| racks.len() < self.racks && !racks.contains(&seat.rack));
@@ -126,9 +129,9 @@ pub fn start(topic_id: TopicId) -> usize {
 }
 
 /// The same brokers, alternating between racks.
-fn by_turns(brokers: Vec<Seat>) -> Vec<Seat> {
+fn by_turns(brokers: Vec<PlacementCandidate>) -> Vec<PlacementCandidate> {
     let count = brokers.len();
-    let mut racks: BTreeMap<Option<Arc<str>>, VecDeque<Seat>> = BTreeMap::new();
+    let mut racks: BTreeMap<Option<Arc<str>>, VecDeque<PlacementCandidate>> = BTreeMap::new();
     for seat in brokers {
         racks.entry(seat.rack.clone()).or_default().push_back(seat);
     }
@@ -150,10 +153,12 @@ mod tests {
     use crate::image::MetadataDelta;
     use crate::record::RegisterBrokerRecord;
 
-    fn placer(brokers: impl IntoIterator<Item = RegisterBrokerRecord>) -> Placer {
+    fn placer(brokers: impl IntoIterator<Item = RegisterBrokerRecord>) -> ReplicaPlacer {
         let mut delta = MetadataDelta::new(&MetadataImage::empty());
         brokers.into_iter().for_each(|broker| delta.replay(&broker.into()).unwrap());
-        Placer::over(&delta.apply(Position { epoch: KRaftLeaderEpoch(1), end_offset: Offset(1) }, TimestampMs(0)))
+        ReplicaPlacer::over(
+            &delta.apply(Position { epoch: KRaftLeaderEpoch(1), end_offset: Offset(1) }, TimestampMs(0)),
+        )
     }
 
     fn broker(id: i32) -> RegisterBrokerRecord {
@@ -170,7 +175,7 @@ mod tests {
 
     #[test]
     fn what_can_not_be_placed_is_refused_by_name() {
-        let place = |placer: Placer, replicas| placer.place(PartitionId(0), 0, replicas);
+        let place = |placer: ReplicaPlacer, replicas| placer.place(PartitionId(0), 0, replicas);
         let too_few = PlacementError::TooFewBrokers { replicas: 3, brokers: 2 };
         assert_eq!(place(placer([1, 2].map(broker)), 3), Err(too_few));
         assert_eq!(place(placer([1, 2].map(fenced)), 1), Err(PlacementError::AllFenced));

@@ -22,7 +22,7 @@ pub struct FamilyCounts {
 
 /// One entity that differs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Difference {
+pub struct EntityDifference {
     /// The path of the znode.
     pub entity: String,
     /// The expected value, with secrets redacted; `None` if the entity should not exist.
@@ -33,18 +33,18 @@ pub struct Difference {
 
 /// The result of a comparison. "Divergent 0" is meaningless without the other counts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Comparison {
+pub struct StoreComparison {
     /// Counts by family.
     pub families: BTreeMap<String, FamilyCounts>,
     /// The first differences, in the order of their paths; at most the limit asked for.
-    pub differences: Vec<Difference>,
+    pub differences: Vec<EntityDifference>,
     /// Paths under the roots that are not understood, and were therefore not compared.
     pub unknown: Vec<String>,
     /// Paths of requests that a tool has left in the store for its controller, and that are not carried out.
     pub ignored_requests: Vec<String>,
 }
 
-impl Comparison {
+impl StoreComparison {
     /// The counts of all families together.
     pub fn total(&self) -> FamilyCounts {
         self.families.values().fold(FamilyCounts::default(), |sum, family| FamilyCounts {
@@ -58,12 +58,12 @@ impl Comparison {
 
 /// A store whose content is determined by the image.
 #[async_trait]
-pub trait Projection: Send + Sync {
+pub trait StoreProjection: Send + Sync {
     /// Walks **everything** under the projection's roots and compares it with `image`. Reads only. At most
     /// `differences_max` differences are listed; all are counted. A migration is not finalized after a comparison that
     /// has counted nothing as compared, unless the image is empty.
     ///
     /// # Errors
     /// `Unavailable`, `Unauthorized`. A malformed entity is a difference, not an error.
-    async fn compare(&self, image: &MetadataImage, differences_max: usize) -> Result<Comparison>;
+    async fn compare(&self, image: &MetadataImage, differences_max: usize) -> Result<StoreComparison>;
 }

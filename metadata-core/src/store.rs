@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use crate::error::{Error, Result};
 use crate::id::{Offset, Position, ProducerId};
 use crate::image::MetadataImage;
-use crate::leadership::{AfterClaim, Expected, KraftLeadership, Leadership};
+use crate::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership, StoreLeadership};
 use crate::producer_ids::ReservedRange;
 use crate::record::VersionedRecord;
 
@@ -22,7 +22,7 @@ use crate::record::VersionedRecord;
 /// a store without [`Self::full_sync`] before it claims it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Capability {
+pub struct StoreCapability {
     /// Name for reports, for example `zookeeper`.
     pub name: &'static str,
     /// Whether [`StoreWriter::full_sync`] is supported.
@@ -35,7 +35,7 @@ pub struct Capability {
     pub batches_in_flight_max: usize,
 }
 
-impl Capability {
+impl StoreCapability {
     /// A lossless backend that supports everything, with one batch in flight.
     pub fn new(name: &'static str) -> Self {
         Self { name, full_sync: true, transactions: true, lossless: true, batches_in_flight_max: 1 }
@@ -88,7 +88,7 @@ impl RecordSink for Vec<VersionedRecord> {
 /// The position of a batch within a metadata transaction (KIP-868). The Begin and End records themselves are among the
 /// batch's records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-pub enum Txn {
+pub enum TransactionPart {
     /// Outside any transaction: the batch is visible once it is written, whole.
     #[default]
     None,
@@ -96,7 +96,7 @@ pub enum Txn {
     Begin,
     /// Within the open transaction: not visible yet.
     In,
-    /// Ends with an `EndTransactionRecord`: all batches since [`Txn::Begin`] become visible at once, or none ever.
+    /// Ends with an `EndTransactionRecord`: all batches since [`TransactionPart::Begin`] become visible at once, or none ever.
     End {
         /// How many batches the transaction has, counting those of Begin and End. A mismatch aborts it.
         batches: u32,
@@ -111,12 +111,12 @@ pub enum Txn {
 ///
 /// A batch is atomic in a log. A projection may need several writes for it, each of them checked. Readers can then see
 /// part of it for a while, and the store's position moves with the last write. If a writer stops in the middle of a
-/// batch, [`Claimed::batch_end`] reports it and the next writer finishes it. A batch never stays incomplete for good,
+/// batch, [`ClaimGrant::batch_end`] reports it and the next writer finishes it. A batch never stays incomplete for good,
 /// nor is it overtaken by a later one.
 #[derive(Debug, Clone)]
 pub struct MetadataBatch {
     /// The position within a transaction.
-    pub txn: Txn,
+    pub txn: TransactionPart,
     /// The records, in order. A projection may look at the images alone.
     pub records: Arc<[VersionedRecord]>,
     /// The image that the change is based on. The store must be exactly there.
@@ -141,9 +141,9 @@ impl MetadataBatch {
 ///
 /// Dropping it cancels nothing: the write continues. Receipts of one writer resolve in the order of the calls.
 #[must_use = "the write goes on without it, but its outcome is lost"]
-pub struct Receipt(Pin<Box<dyn Future<Output = Result<Position>> + Send>>);
+pub struct WriteReceipt(Pin<Box<dyn Future<Output = Result<Position>> + Send>>);
 
-impl Receipt {
+impl WriteReceipt {
     /// A receipt that resolves like `answer`.
     pub fn new(answer: impl Future<Output = Result<Position>> + Send + 'static) -> Self {
         Self(Box::pin(answer))
@@ -160,7 +160,7 @@ impl Receipt {
     }
 }
 
-impl Future for Receipt {
+impl Future for WriteReceipt {
     type Output = Result<Position>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
@@ -170,33 +170,33 @@ impl Future for Receipt {
 
 /// The result of a claim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Claimed {
-    /// The proof that [`MetadataStore::writer`] requires.
-    pub leadership: Leadership,
+pub struct ClaimGrant {
+    /// The proof that [`MetadataStore::open_writer`] requires.
+    pub leadership: StoreLeadership,
     /// The store's position: the end of the last complete batch in it (exclusive).
     pub position: Position,
     /// End of a batch that a predecessor had begun and not finished (exclusive). The first batch submitted must end
     /// there; the writer continues in the middle of it.
     pub batch_end: Option<Offset>,
     /// What must follow the claim.
-    pub next: AfterClaim,
+    pub next: ClaimFollowUp,
 }
 
 /// The expected result of a claim: a look at the store, before anything is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Survey {
+pub struct ClaimSurvey {
     /// Whether our quorum has the controller role: one of its controllers has claimed the store, and no other
     /// controller has been active since.
     pub holds_role: bool,
     /// The store's position: the end of the last complete batch in it (exclusive).
     pub position: Position,
     /// What would follow the claim.
-    pub next: AfterClaim,
+    pub next: ClaimFollowUp,
 }
 
 /// Metadata in an image that the store can't hold.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Unrepresentable {
+pub struct UnrepresentableEntity {
     /// Its kind and name, never a secret.
     pub entity: String,
     /// Why the store can't hold it.
@@ -218,7 +218,7 @@ pub struct SyncReport {
     /// epoch never goes back. The store is in step only once the log has these records and another sync finds none.
     pub ahead: Vec<VersionedRecord>,
     /// Metadata that the store can't hold. It never blocks the sync.
-    pub unrepresentable: Vec<Unrepresentable>,
+    pub unrepresentable: Vec<UnrepresentableEntity>,
     /// What an operator must know before a rollback to ZooKeeper, a sentence each.
     pub warnings: Vec<String>,
 }
@@ -229,7 +229,7 @@ pub struct SyncReport {
 #[async_trait]
 pub trait MetadataStore: Send + Sync {
     /// Limits and supported features. Constant.
-    fn capability(&self) -> Capability;
+    fn capability(&self) -> StoreCapability;
 
     /// Streams the whole content as records that can be replayed on an empty image, and returns their position. An
     /// empty store gives no records, and one that was never written from a log is at [`Position::START`].
@@ -250,14 +250,14 @@ pub trait MetadataStore: Send + Sync {
     ///
     /// # Errors
     /// `Unavailable`, `Unauthorized`; `Invalid` or `Corrupt` if the recorded position can't be read.
-    async fn position(&self) -> Result<Position>;
+    async fn read_position(&self) -> Result<Position>;
 
     /// What [`Self::claim`] with the same arguments would find. Nothing is written, and no writer is fenced.
     /// Linearizable, like [`Self::position`]. The result may be outdated a moment later, so the claim decides again.
     ///
     /// # Errors
     /// Those of [`Self::claim`], for the same reasons; the outcome is always `NotApplied`.
-    async fn survey(&self, leadership: &KraftLeadership, expected: &Expected) -> Result<Survey>;
+    async fn survey(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimSurvey>;
 
     /// Takes over the right to write, for a leader of the quorum, and fences every earlier holder: once this returns,
     /// none of their writes can take effect any more, not even those under way.
@@ -265,11 +265,11 @@ pub trait MetadataStore: Send + Sync {
     /// Claiming again with the same leadership succeeds (for example, after a lost answer or in a new session) and
     /// fences our own late writes.
     ///
-    /// [`Claimed::next`] is [`AfterClaim::Copy`] exactly if `expected` is [`Expected::Nothing`]; the migration refuses
+    /// [`ClaimGrant::next`] is [`ClaimFollowUp::Copy`] exactly if `expected` is [`ExpectedContent::Nothing`]; the migration refuses
     /// any other answer. Only a log differs: it always resumes.
     ///
     /// The claim is a single durable write: a claimant that dies right after it remains the holder until a newer leader
-    /// claims. From then on only the writer of this claim moves [`Claimed::position`]. A store that was never claimed
+    /// claims. From then on only the writer of this claim moves [`ClaimGrant::position`]. A store that was never claimed
     /// can be claimed too. In a log the election is the claim, and nothing is written. Kafka:
     /// `KafkaZkClient.tryRegisterKRaftControllerAsActiveController`.
     ///
@@ -279,8 +279,8 @@ pub trait MetadataStore: Send + Sync {
     /// [`LogExtent::began`](crate::leadership::LogExtent::began)). `Invalid`: it was written from another cluster's
     /// log, or its content can't be parsed. `GovernedElsewhere`: a controller that is not a leader of our quorum was
     /// active in it since. `Unauthorized` as usual. Nothing is written in these cases. `Unavailable` with
-    /// `Outcome::Unknown`: the claim may hold; claim again.
-    async fn claim(&self, leadership: &KraftLeadership, expected: &Expected) -> Result<Claimed>;
+    /// `WriteOutcome::Unknown`: the claim may hold; claim again.
+    async fn claim(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimGrant>;
 
     /// The writer for a claim. It claims again automatically, as the same leader, if its session is lost. Nothing is
     /// written yet. Dropping the writer gives up nothing: the claim and everything submitted remain.
@@ -288,7 +288,7 @@ pub trait MetadataStore: Send + Sync {
     /// # Errors
     /// `Invalid`: the claim does not belong to this store, or is not the last one made on it. If a claim was fenced
     /// meanwhile, this may become apparent only at the first write.
-    async fn writer(&self, claimed: Claimed) -> Result<Box<dyn StoreWriter>>;
+    async fn open_writer(&self, claimed: ClaimGrant) -> Result<Box<dyn StoreWriter>>;
 }
 
 /// Writes batches, in order, many in flight.
@@ -302,7 +302,7 @@ pub trait StoreWriter: Send {
     ///
     /// # Errors
     /// The error that stopped the writer, if it stopped.
-    async fn ready(&mut self) -> Result<()>;
+    async fn wait_until_ready(&mut self) -> Result<()>;
 
     /// Submits one batch. Deliberately not async: the order of writes is the order of the calls, no matter in which
     /// order the receipts are awaited. Call [`Self::ready`] first; without it the queue may grow.
@@ -316,9 +316,9 @@ pub trait StoreWriter: Send {
     /// # Errors
     /// Returned by the receipt. `Conflict`, not applied: the store is not at `batch.expected()`, an earlier batch
     /// failed, or the transaction lacks batches or was discarded. `ControllerFenced`, not applied: there is a newer
-    /// claim. `Invalid`, not applied: the batch breaks a rule. `Unavailable` with `Outcome::Unknown`: call
+    /// claim. `Invalid`, not applied: the batch breaks a rule. `Unavailable` with `WriteOutcome::Unknown`: call
     /// [`Self::barrier`].
-    fn submit(&mut self, batch: MetadataBatch) -> Receipt;
+    fn submit(&mut self, batch: MetadataBatch) -> WriteReceipt;
 
     /// Waits for everything submitted, makes sure that the claim still holds, and returns the position. After that, no
     /// outcome is unknown: everything up to the position happened and is durable, and nothing else that this writer
@@ -334,7 +334,7 @@ pub trait StoreWriter: Send {
     /// `KRaftMigrationZkWriter.handleSnapshot`. One exception: what [`SyncReport::ahead`] lists is left as it is.
     ///
     /// Everything is durable on return. The sync is not atomic: if it is interrupted, part of it is in the store, whose
-    /// position then indicates that it can't be resumed batch by batch ([`AfterClaim::FullSync`]); run the sync again
+    /// position then indicates that it can't be resumed batch by batch ([`ClaimFollowUp::FullSync`]); run the sync again
     /// to finish it. Into an empty store it writes everything.
     ///
     /// # Errors
@@ -342,7 +342,7 @@ pub trait StoreWriter: Send {
     /// as for [`Self::submit`].
     async fn full_sync(&mut self, image: &MetadataImage) -> Result<SyncReport>;
 
-    /// The full sync after a claim with [`Expected::LogOverruling`]. `base` is the log's image at the claimed position,
+    /// The full sync after a claim with [`ExpectedContent::LogOverruling`]. `base` is the log's image at the claimed position,
     /// the last state that both sides had; `None` if the log no longer has it. With it a store can tell which partitions
     /// both sides have changed since. By default it is ignored.
     ///
@@ -380,14 +380,14 @@ pub trait StoreWriter: Send {
 /// and delegation tokens. Brokers without migration settings do this, and also create topics.
 ///
 /// With two writers, one place must define which change came last. Here it is the store: a change is made there first,
-/// on top of its present content, and the log follows ([`Self::change`], [`Self::lacking`]). [`StoreWriter::submit`]
+/// on top of its present content, and the log follows ([`Self::change`], [`Self::read_missing_records`]). [`StoreWriter::submit`]
 /// and [`StoreWriter::full_sync`] don't touch these settings, except for the configs of a topic that is created or
 /// deleted.
 #[async_trait]
 pub trait SharedSettings: Send {
     /// Resolves once others may have written something since the last call, and at once after the claim. Dropping the
     /// future loses nothing.
-    async fn noticed(&mut self);
+    async fn wait_for_foreign_write(&mut self);
 
     /// The records that a log at `image`, where the store must be, needs in order to match the store: the settings, and
     /// topics that others have created. Only entities with a notification since the last call are checked, or all of
@@ -398,7 +398,7 @@ pub trait SharedSettings: Send {
     /// # Errors
     /// `Conflict`: the store is at another position, or a predecessor's batch is half written. Otherwise as for
     /// [`StoreWriter::barrier`].
-    async fn lacking(&mut self, image: &MetadataImage, everything: bool) -> Result<Vec<VersionedRecord>>;
+    async fn read_missing_records(&mut self, image: &MetadataImage, everything: bool) -> Result<Vec<VersionedRecord>>;
 
     /// Changes the settings from `before`, where the store must be, to `after`. Returns no records once the store is
     /// confirmed to hold the change; then write it to the log, too. If the store differs from `before` in the settings
@@ -406,22 +406,22 @@ pub trait SharedSettings: Send {
     /// the change again.
     ///
     /// # Errors
-    /// `Invalid`, not applied: the store can't hold the change. `Conflict` as for [`Self::lacking`]. If the outcome is
-    /// unknown, the store may have the change, which the log then gets through [`Self::lacking`].
+    /// `Invalid`, not applied: the store can't hold the change. `Conflict` as for [`Self::read_missing_records`]. If the outcome is
+    /// unknown, the store may have the change, which the log then gets through [`Self::read_missing_records`].
     async fn change(&mut self, before: &MetadataImage, after: &MetadataImage) -> Result<Vec<VersionedRecord>>;
 
     /// Those of `topics` whose configs are empty in the store, which must be at `image`. A broker empties them without
     /// a notification if it tries to create a topic that has just been created.
     ///
     /// # Errors
-    /// As for [`Self::lacking`].
+    /// As for [`Self::read_missing_records`].
     async fn find_empty_configs(&mut self, image: &MetadataImage, topics: Vec<Arc<str>>) -> Result<Vec<EmptyConfigs>>;
 
     /// Tries once to write the configs that `image` has for these topics, each only if nothing was written there since
     /// it was found. Call [`Self::find_empty_configs`] again to see the result.
     ///
     /// # Errors
-    /// As for [`Self::lacking`].
+    /// As for [`Self::read_missing_records`].
     async fn restore_configs(&mut self, image: &MetadataImage, empty: Vec<EmptyConfigs>) -> Result<()>;
 }
 

@@ -4,7 +4,9 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use metadata_core::contract::{CASES, CaseOutcome, MemLog, MemStore, Mutant, StoreHarness, check_case, leadership};
+use metadata_core::contract::{
+    CASES, CaseOutcome, MemLog, MemStore, StoreHarness, StoreMutant, check_case, leadership,
+};
 use metadata_core::contract::{LogHarness, LogMutant, check_log_case, log_case_names};
 use metadata_core::contract_tests;
 use metadata_core::id::NodeId;
@@ -12,7 +14,7 @@ use metadata_core::image::MetadataImage;
 use metadata_core::leadership::KraftLeadership;
 use metadata_core::log::{LeaderAndEpoch, LogStore, MetadataLog};
 use metadata_core::log_contract_tests;
-use metadata_core::projection::Projection;
+use metadata_core::projection::StoreProjection;
 use metadata_core::store::MetadataStore;
 
 struct Memory {
@@ -32,7 +34,7 @@ impl StoreHarness for Memory {
         Arc::new(self.store.clone())
     }
 
-    async fn next_leadership(&mut self) -> KraftLeadership {
+    async fn elect_next_leader(&mut self) -> KraftLeadership {
         self.epoch += 1;
         leadership(3000 + self.epoch, self.epoch)
     }
@@ -42,7 +44,7 @@ impl StoreHarness for Memory {
         true
     }
 
-    async fn fill(&mut self, metadata: &MetadataImage) -> Option<Arc<dyn Projection>> {
+    async fn fill(&mut self, metadata: &MetadataImage) -> Option<Arc<dyn StoreProjection>> {
         self.store.fill(metadata);
         Some(Arc::new(self.store.clone()))
     }
@@ -60,7 +62,7 @@ impl StoreHarness for Log {
         Arc::new(LogStore::new(Arc::new(self.log.clone())))
     }
 
-    async fn next_leadership(&mut self) -> KraftLeadership {
+    async fn elect_next_leader(&mut self) -> KraftLeadership {
         self.elected += 1;
         let leader = self.log.elect(NodeId(3000 + self.elected));
         leadership(3000 + self.elected, leader.epoch.0)
@@ -95,7 +97,7 @@ fn every_case_fails_on_the_bugs_that_it_is_about() {
 
 #[test]
 fn every_bug_is_the_concern_of_a_case() {
-    for mutant in Mutant::ALL {
+    for mutant in StoreMutant::ALL {
         assert!(CASES.iter().any(|case| case.kills.contains(&mutant)), "no case is about {mutant:?}");
     }
 }
@@ -114,7 +116,7 @@ impl LogHarness for Log {
         Arc::new(self.log.clone())
     }
 
-    async fn next_leader(&mut self) -> LeaderAndEpoch {
+    async fn elect_next_leader(&mut self) -> LeaderAndEpoch {
         self.elected += 1;
         self.log.elect(NodeId(3000 + self.elected))
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use metadata_core::codec::Reader;
+use metadata_core::codec::SliceReader;
 use metadata_core::id::{
     AclId, BrokerEpoch, DirectoryId, IncarnationId, LeaderEpoch, NodeId, PartitionEpoch, PartitionId, ProducerId,
     TimestampMs, TopicId,
@@ -31,8 +31,8 @@ fn hex(bytes: &[u8]) -> String {
 
 /// One captured body, decoded and encoded by this crate.
 struct Attempt {
-    fields: Fields,
-    defaults: Fields,
+    fields: NamedFields,
+    defaults: NamedFields,
     encoded: Vec<u8>,
 }
 
@@ -46,7 +46,7 @@ macro_rules! every_message {
         }
 
         fn attempt(name: &str, version: i16, body: &[u8]) -> Attempt {
-            let mut reader = Reader::new(body);
+            let mut reader = SliceReader::new(body);
             let mut encoded = Vec::new();
             match name {
                 $(stringify!($record) => {

@@ -2,7 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use metadata_core::codec::{DecodeReason, EncodeReason, Reader, put_uvarint};
+use metadata_core::codec::{DecodeReason, EncodeReason, SliceReader, put_uvarint};
 use metadata_core::id::{
     AclId, BrokerEpoch, DirectoryId, IncarnationId, LeaderEpoch, NodeId, PartitionEpoch, PartitionId, ProducerId,
     TimestampMs, TopicId,
@@ -737,7 +737,7 @@ fn the_body_ends_where_it_ends() {
     let mut out = Vec::new();
     RemoveTopicRecord::default().encode_body(0, &mut out).unwrap();
     put_uvarint(&mut out, 5);
-    let mut reader = Reader::new(&out);
+    let mut reader = SliceReader::new(&out);
     assert_eq!(RemoveTopicRecord::decode_body(&mut reader, 0), Ok(RemoveTopicRecord::default()));
     assert_eq!(reader.uvarint(), Ok(5));
 }

@@ -8,7 +8,7 @@ use metadata_core::id::{
     PartitionId, Position, ProducerId, TimestampMs, TopicId,
 };
 use metadata_core::image::{
-    Endpoint, FeatureRange, ImageLoader, LeaderRecoveryState, MetadataDelta, MetadataImage, ReplayError,
+    FeatureRange, ImageLoader, LeaderRecoveryState, ListenerEndpoint, MetadataDelta, MetadataImage, ReplayError,
 };
 use metadata_core::record::*;
 use metadata_core::uuid::Uuid;
@@ -253,7 +253,7 @@ fn every_field_of_a_registration_and_a_partition_is_in_the_image() {
 
     let broker = image.cluster().broker(NodeId(1)).unwrap();
     assert_eq!((broker.epoch, broker.incarnation_id.0), (BrokerEpoch(70), Uuid::from_u64_pair(6, 1)));
-    let plain = Endpoint { host: "host1".into(), port: 9092, security_protocol: 0 };
+    let plain = ListenerEndpoint { host: "host1".into(), port: 9092, security_protocol: 0 };
     assert_eq!(broker.endpoints, [("PLAINTEXT".to_owned(), plain)].into());
     assert_eq!(broker.features, [("metadata.version".to_owned(), FeatureRange { min: 1, max: 21 })].into());
     assert_eq!(broker.rack.as_deref(), Some("r1"));
@@ -262,7 +262,7 @@ fn every_field_of_a_registration_and_a_partition_is_in_the_image() {
 
     let controller = image.cluster().controller(NodeId(3000)).unwrap();
     assert_eq!((controller.incarnation_id.0, controller.zk_migration_ready), (Uuid::from_u64_pair(6, 2), true));
-    let ssl = Endpoint { host: "host3".into(), port: 9093, security_protocol: 1 };
+    let ssl = ListenerEndpoint { host: "host3".into(), port: 9093, security_protocol: 1 };
     assert_eq!(controller.endpoints, [("CONTROLLER".to_owned(), ssl)].into());
     assert_eq!(controller.features, [("kraft.version".to_owned(), FeatureRange { min: 0, max: 1 })].into());
 

@@ -12,11 +12,11 @@
 
 use metadata_core::error::ErrorKind;
 
-use crate::driver::{Event, MarkerFinding};
+use crate::driver::{DriverEvent, MarkerFinding};
 
 /// What a leader knows about its right to serve brokers while the log is in state MIGRATION.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Authority {
+pub enum LeaderAuthority {
     /// It has not looked at ZooKeeper yet, which takes a few seconds at most. Changes wait.
     #[default]
     Unchecked,
@@ -27,18 +27,18 @@ pub enum Authority {
     InDoubt,
 }
 
-impl Authority {
+impl LeaderAuthority {
     /// The authority after an event, by the table above.
-    pub(crate) fn after(self, event: &Event) -> Self {
+    pub(crate) fn after(self, event: &DriverEvent) -> Self {
         match event {
-            Event::LeadershipGained(_) | Event::LeadershipLost => Self::Unchecked,
-            Event::Claimed(_) => Self::Assumed,
-            Event::Failed(error)
+            DriverEvent::LeadershipGained(_) | DriverEvent::LeadershipLost => Self::Unchecked,
+            DriverEvent::Claimed(_) => Self::Assumed,
+            DriverEvent::Failed(error)
                 if matches!(error.kind(), ErrorKind::ControllerFenced | ErrorKind::GovernedElsewhere) =>
             {
                 Self::InDoubt
             }
-            Event::Surveyed(facts)
+            DriverEvent::Surveyed(facts)
                 if matches!(
                     facts.marker,
                     MarkerFinding::Governed | MarkerFinding::Newer | MarkerFinding::Ahead | MarkerFinding::Refused
@@ -46,7 +46,7 @@ impl Authority {
             {
                 Self::InDoubt
             }
-            Event::Surveyed(_) | Event::Failed(_) if self == Self::Unchecked => Self::Assumed,
+            DriverEvent::Surveyed(_) | DriverEvent::Failed(_) if self == Self::Unchecked => Self::Assumed,
             _ => self,
         }
     }
@@ -56,16 +56,16 @@ impl Authority {
 mod tests {
     use metadata_core::error::Error;
 
-    use super::Authority::{Assumed, InDoubt, Unchecked};
+    use super::LeaderAuthority::{Assumed, InDoubt, Unchecked};
     use super::*;
-    use crate::driver::{Facts, LogFinding, Peers};
+    use crate::driver::{DecisionFacts, LogFinding, PeerSummary};
 
     #[test]
     fn a_doubt_begins_with_any_sign_of_another_controller_and_outlasts_an_outage() {
-        let failed = |kind| Event::Failed(Error::not_applied(kind, "no"));
+        let failed = |kind| DriverEvent::Failed(Error::not_applied(kind, "no"));
         let found = |marker| {
-            let (log, peers) = (LogFinding::Migration, Peers::none(true));
-            Event::Surveyed(Facts { log, own: true, peers, marker, refusal: None })
+            let (log, peers) = (LogFinding::Migration, PeerSummary::none(true));
+            DriverEvent::Surveyed(DecisionFacts { log, own: true, peers, marker, refusal: None })
         };
         for (before, event, after) in [
             (Unchecked, found(MarkerFinding::Written), Assumed),
@@ -77,7 +77,7 @@ mod tests {
             (Assumed, failed(ErrorKind::GovernedElsewhere), InDoubt),
             (InDoubt, failed(ErrorKind::Unavailable), InDoubt),
             (InDoubt, found(MarkerFinding::Written), InDoubt),
-            (Assumed, Event::LeadershipLost, Unchecked),
+            (Assumed, DriverEvent::LeadershipLost, Unchecked),
         ] {
             assert_eq!(before.after(&event), after, "{before:?}, {event:?}");
         }

@@ -11,12 +11,12 @@ use async_trait::async_trait;
 use metadata_core::codec::EncodeError;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{KRaftLeaderEpoch, Position};
-use metadata_core::log::{Append, Gathered, MetadataLog};
+use metadata_core::log::{AppendChunker, AppendRequest, MetadataLog};
 use metadata_core::producer_ids::ReservedRange;
 use metadata_core::record::{
     BeginTransactionRecord, EndTransactionRecord, MetadataRecord, VersionedRecord, ZkMigrationState,
 };
-use metadata_core::store::{MetadataStore, Receipt, RecordSink, StoreWriter, Txn};
+use metadata_core::store::{MetadataStore, RecordSink, StoreWriter, TransactionPart, WriteReceipt};
 use tokio::sync::watch;
 
 /// The most appends that may be unanswered while the next records are read.
@@ -50,10 +50,16 @@ pub async fn copy(
     progress: &watch::Sender<CopyProgress>,
 ) -> Result<Position> {
     progress.send_replace(CopyProgress::default());
-    let mut sink =
-        Appender { log, epoch, gathered: Gathered::default(), in_flight: VecDeque::new(), batches: 0, progress };
+    let mut sink = LogAppender {
+        log,
+        epoch,
+        gathered: AppendChunker::default(),
+        in_flight: VecDeque::new(),
+        batches: 0,
+        progress,
+    };
     let begin = BeginTransactionRecord { name: Some(TRANSACTION_NAME.to_owned()), ..Default::default() };
-    sink.append(vec![VersionedRecord::new(begin, 0)], Txn::Begin).await?;
+    sink.append(vec![VersionedRecord::new(begin, 0)], TransactionPart::Begin).await?;
     zookeeper.load(&mut sink).await?;
     // In the same transaction, so that the log never hands out an id before it has its own.
     let reserved = writer.reserve_producer_ids(None).await?;
@@ -67,7 +73,7 @@ pub async fn copy(
         VersionedRecord::new(EndTransactionRecord::default(), 0),
     ];
     let batches = sink.batches + 1;
-    sink.append(end, Txn::End { batches }).await?;
+    sink.append(end, TransactionPart::End { batches }).await?;
     sink.settle(0)
         .await?
         .ok_or_else(|| Error::unknown(ErrorKind::Unavailable, "the log did not answer the append that ends the copy"))
@@ -79,14 +85,14 @@ pub async fn copy(
 /// # Errors
 /// What the copy would fail with; `Invalid` lists everything that can't be copied.
 pub async fn rehearse(zookeeper: &dyn MetadataStore) -> Result<()> {
-    zookeeper.load(&mut Forgets).await.map(drop)
+    zookeeper.load(&mut DiscardingSink).await.map(drop)
 }
 
 /// Accepts what the log would accept, and discards it.
-struct Forgets;
+struct DiscardingSink;
 
 #[async_trait]
-impl RecordSink for Forgets {
+impl RecordSink for DiscardingSink {
     async fn accept(&mut self, records: Vec<VersionedRecord>) -> Result<()> {
         let mut scratch = Vec::new();
         records.iter().try_for_each(|record| {
@@ -96,17 +102,17 @@ impl RecordSink for Forgets {
     }
 }
 
-struct Appender<'a> {
+struct LogAppender<'a> {
     log: &'a dyn MetadataLog,
     epoch: KRaftLeaderEpoch,
-    gathered: Gathered,
-    in_flight: VecDeque<Receipt>,
+    gathered: AppendChunker,
+    in_flight: VecDeque<WriteReceipt>,
     batches: u32,
     progress: &'a watch::Sender<CopyProgress>,
 }
 
-impl Appender<'_> {
-    async fn append(&mut self, records: Vec<VersionedRecord>, txn: Txn) -> Result<()> {
+impl LogAppender<'_> {
+    async fn append(&mut self, records: Vec<VersionedRecord>, txn: TransactionPart) -> Result<()> {
         self.settle(APPENDS_IN_FLIGHT_MAX - 1).await?;
         self.batches += 1;
         let batches = self.batches;
@@ -119,7 +125,7 @@ impl Appender<'_> {
                 }
             }
         });
-        self.in_flight.push_back(self.log.append(Append { epoch: self.epoch, expected: None, txn, records }));
+        self.in_flight.push_back(self.log.append(AppendRequest { epoch: self.epoch, expected: None, txn, records }));
         Ok(())
     }
 
@@ -136,7 +142,7 @@ impl Appender<'_> {
 
     async fn flush(&mut self) -> Result<()> {
         let records = self.gathered.take();
-        if records.is_empty() { Ok(()) } else { self.append(records, Txn::In).await }
+        if records.is_empty() { Ok(()) } else { self.append(records, TransactionPart::In).await }
     }
 }
 
@@ -152,12 +158,12 @@ pub(crate) fn is_transaction_record(record: &MetadataRecord) -> bool {
 }
 
 #[async_trait]
-impl RecordSink for Appender<'_> {
+impl RecordSink for LogAppender<'_> {
     async fn accept(&mut self, records: Vec<VersionedRecord>) -> Result<()> {
         for record in records {
             let name = record.record.name();
             if let Some(full) = self.gathered.add(record).map_err(unwritable(name))? {
-                self.append(full, Txn::In).await?;
+                self.append(full, TransactionPart::In).await?;
             }
         }
         Ok(())

@@ -11,21 +11,21 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use metadata_core::error::{Error, ErrorKind, Outcome, Result};
+use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position};
 use metadata_core::image::{ImageLoader, MetadataDelta, MetadataImage};
-use metadata_core::log::{Append, Gathered, LogBatch, MetadataLog, in_transaction};
+use metadata_core::log::{AppendChunker, AppendRequest, LogBatch, MetadataLog, in_transaction};
 use metadata_core::producer_ids::ReservedRange;
-use metadata_core::projection::Projection;
+use metadata_core::projection::StoreProjection;
 use metadata_core::record::{VersionedRecord, ZkMigrationState};
-use metadata_core::store::{MetadataBatch, Receipt, StoreWriter, Txn};
+use metadata_core::store::{MetadataBatch, StoreWriter, TransactionPart, WriteReceipt};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::copy::is_transaction_record;
-use crate::finalization::{Blocker, DIFFERENCES_NAMED, Finalization, blockers_in_store};
-use crate::first_configs::{Disclosure, FirstConfigs};
+use crate::finalization::{DIFFERENCES_NAMED, FinalizationBlocker, FinalizationOutcome, blockers_in_store};
+use crate::first_configs::{FirstConfigs, TopicDisclosure};
 use crate::propagate::DeletedTopics;
-use crate::shared;
+use crate::shared_settings;
 
 /// Records that are merged into one batch for ZooKeeper when the log is ahead. Larger batches fill the multi requests
 /// better, and ZooKeeper catches up with this many records in a moment.
@@ -57,9 +57,9 @@ pub struct DualWriteProgress {
 /// The newest image that ZooKeeper is known to hold. It outlasts claims, so that resuming after a failure needs no
 /// replay.
 #[derive(Clone, Default)]
-pub(crate) struct Acknowledged(Arc<Mutex<Option<MetadataImage>>>);
+pub(crate) struct AcknowledgedImage(Arc<Mutex<Option<MetadataImage>>>);
 
-impl Acknowledged {
+impl AcknowledgedImage {
     pub(crate) fn keep(&self, image: MetadataImage) {
         *self.lock() = Some(image);
     }
@@ -87,7 +87,7 @@ pub(crate) struct HoldRequest {
 }
 
 /// A request to the dual writer.
-pub(crate) enum Request {
+pub(crate) enum DualWriteRequest {
     /// Pause.
     Hold(HoldRequest),
     /// Stop, so that ZooKeeper is claimed again.
@@ -140,23 +140,23 @@ impl SettingsTurn {
 }
 
 /// The guards that don't need the writer.
-pub(crate) type Guard = Box<dyn Fn(&MetadataImage) -> Vec<Blocker> + Send + Sync>;
+pub(crate) type FinalizationGuard = Box<dyn Fn(&MetadataImage) -> Vec<FinalizationBlocker> + Send + Sync>;
 
 /// A request to end dual-write for good.
 pub(crate) struct FinalizeRequest {
     /// The guards that don't need the writer, judged on the image that ZooKeeper holds.
-    pub(crate) guard: Guard,
+    pub(crate) guard: FinalizationGuard,
     /// Compares ZooKeeper with that image.
-    pub(crate) projection: Arc<dyn Projection>,
+    pub(crate) projection: Arc<dyn StoreProjection>,
     /// The epoch under which the last record is appended.
     pub(crate) epoch: KRaftLeaderEpoch,
     /// Whether to stop before that record.
     pub(crate) dry_run: bool,
-    pub(crate) answer: oneshot::Sender<Result<Finalization>>,
+    pub(crate) answer: oneshot::Sender<Result<FinalizationOutcome>>,
 }
 
 /// Why dual-write ended.
-pub(crate) enum Ended {
+pub(crate) enum DualWriteEnd {
     /// An error stopped it.
     Failed(Error),
     /// It is no longer needed: the log is in state POST_MIGRATION.
@@ -184,17 +184,17 @@ pub(crate) struct DualWriter {
     records: Vec<VersionedRecord>,
     /// End of the batch that a predecessor had begun (exclusive). The first batch must end there.
     batch_end: Option<Offset>,
-    in_flight: VecDeque<InFlight>,
+    in_flight: VecDeque<InFlightBatch>,
     progress: Arc<watch::Sender<DualWriteProgress>>,
-    kept: Acknowledged,
+    kept: AcknowledgedImage,
     first_configs: Option<FirstConfigs>,
     deleted_topics: DeletedTopics,
     /// Topics that brokers have created, and that stay out of the log while a deleted one of that name may still be served.
     postponed_topics: BTreeSet<String>,
 }
 
-struct InFlight {
-    receipt: Receipt,
+struct InFlightBatch {
+    receipt: WriteReceipt,
     records: u64,
     after: MetadataImage,
 }
@@ -209,7 +209,7 @@ impl DualWriter {
         image: MetadataImage,
         batch_end: Option<Offset>,
         progress: Arc<watch::Sender<DualWriteProgress>>,
-        kept: Acknowledged,
+        kept: AcknowledgedImage,
     ) -> Self {
         let (acknowledged, shares_settings) = (image.position(), writer.shared_settings().is_some());
         progress.send_replace(DualWriteProgress { acknowledged, shares_settings, ..DualWriteProgress::default() });
@@ -238,7 +238,7 @@ impl DualWriter {
     }
 
     /// Protects the configs of new topics, if brokers write settings too.
-    pub(crate) fn protecting_first_configs(mut self, disclosure: Disclosure) -> Self {
+    pub(crate) fn protecting_first_configs(mut self, disclosure: TopicDisclosure) -> Self {
         if self.writer.shared_settings().is_some() {
             self.first_configs = Some(FirstConfigs::new(disclosure, self.before.clone(), &self.log.image()));
         }
@@ -249,14 +249,14 @@ impl DualWriter {
     /// stopped it.
     pub(crate) async fn run(
         mut self,
-        mut requests: mpsc::Receiver<Request>,
+        mut requests: mpsc::Receiver<DualWriteRequest>,
         turns: &mut mpsc::Receiver<TurnRequest>,
-    ) -> Ended {
+    ) -> DualWriteEnd {
         loop {
             match self.turn(&mut requests, turns).await {
                 Ok(ControlFlow::Continue(())) => {}
                 Ok(ControlFlow::Break(ended)) => return ended,
-                Err(error) => return Ended::Failed(error),
+                Err(error) => return DualWriteEnd::Failed(error),
             }
         }
     }
@@ -266,9 +266,9 @@ impl DualWriter {
     /// steady load both the log and the brokers always have something.
     async fn turn(
         &mut self,
-        requests: &mut mpsc::Receiver<Request>,
+        requests: &mut mpsc::Receiver<DualWriteRequest>,
         turns: &mut mpsc::Receiver<TurnRequest>,
-    ) -> Result<ControlFlow<Ended>> {
+    ) -> Result<ControlFlow<DualWriteEnd>> {
         if let Ok(request) = requests.try_recv() {
             return self.serve(request).await;
         }
@@ -282,7 +282,7 @@ impl DualWriter {
             return Ok(ControlFlow::Continue(()));
         }
         let has_new_topics = self.first_configs.as_ref().is_some_and(FirstConfigs::has_unchecked);
-        if noticed(&mut *self.writer).now_or_never().is_some() || has_new_topics {
+        if wait_for_foreign_write(&mut *self.writer).now_or_never().is_some() || has_new_topics {
             self.take_over(false).await?;
             return Ok(ControlFlow::Continue(()));
         }
@@ -301,11 +301,11 @@ impl DualWriter {
         // hold.
         tokio::select! {
             biased;
-            answer = next_answer(&mut self.in_flight) => self.acknowledge(answer)?,
+            answer = wait_for_answer(&mut self.in_flight) => self.acknowledge(answer)?,
             Some(request) = requests.recv() => return self.serve(request).await,
             Some(turn) = turns.recv() => self.let_change(turn).await?,
-            () = noticed(&mut *self.writer) => self.take_over(false).await?,
-            grown = self.log.committed(at) => drop(grown?),
+            () = wait_for_foreign_write(&mut *self.writer) => self.take_over(false).await?,
+            grown = self.log.wait_for_commit(at) => drop(grown?),
             () = tokio::time::sleep(CONFIRM_EVERY), if self.in_flight.is_empty() => self.settle().await?,
         }
         Ok(ControlFlow::Continue(()))
@@ -313,18 +313,18 @@ impl DualWriter {
 
     /// Serves a request. Before a comparison or the finalization, anything that brokers wrote without a notification is
     /// taken over too.
-    async fn serve(&mut self, request: Request) -> Result<ControlFlow<Ended>> {
+    async fn serve(&mut self, request: DualWriteRequest) -> Result<ControlFlow<DualWriteEnd>> {
         match request {
-            Request::Hold(hold) if hold.answer.is_closed() => Ok(ControlFlow::Continue(())),
-            Request::Hold(hold) => {
+            DualWriteRequest::Hold(hold) if hold.answer.is_closed() => Ok(ControlFlow::Continue(())),
+            DualWriteRequest::Hold(hold) => {
                 self.take_over(true).await?;
-                self.stand_still(hold).await.map(ControlFlow::Continue)
+                self.pause(hold).await.map(ControlFlow::Continue)
             }
-            Request::Mend => {
+            DualWriteRequest::Mend => {
                 self.catch_up().await?;
-                Ok(ControlFlow::Break(Ended::ToMend))
+                Ok(ControlFlow::Break(DualWriteEnd::ToMend))
             }
-            Request::Finalize(finalize) => {
+            DualWriteRequest::Finalize(finalize) => {
                 self.take_over(true).await?;
                 self.finalize(finalize).await
             }
@@ -372,7 +372,7 @@ impl DualWriter {
             return Ok(false);
         }
         for batch in self.merge(batches)? {
-            self.writer.ready().await?;
+            self.writer.wait_until_ready().await?;
             self.submit(batch);
         }
         Ok(true)
@@ -380,7 +380,7 @@ impl DualWriter {
 
     /// Ends dual-write for good if nothing prevents it: checks the guards, compares, and appends POST_MIGRATION at
     /// exactly the offset that ZooKeeper confirmed. Until then it goes on writing.
-    async fn finalize(&mut self, request: FinalizeRequest) -> Result<ControlFlow<Ended>> {
+    async fn finalize(&mut self, request: FinalizeRequest) -> Result<ControlFlow<DualWriteEnd>> {
         let FinalizeRequest { guard, projection, epoch, dry_run, answer } = request;
         self.settle().await?;
         let mut blockers = guard(&self.before);
@@ -389,7 +389,8 @@ impl DualWriter {
                 Ok(comparison) => {
                     blockers = blockers_in_store(&comparison, &self.before);
                     if blockers.is_empty() && dry_run {
-                        let _ = answer.send(Ok(Finalization::Possible { compared: comparison.total().compared }));
+                        let _ =
+                            answer.send(Ok(FinalizationOutcome::Possible { compared: comparison.total().compared }));
                         return Ok(ControlFlow::Continue(()));
                     }
                 }
@@ -403,8 +404,8 @@ impl DualWriter {
             match self.append_the_end(&guard, epoch).await {
                 Ok(Ok(end)) => {
                     // The caller may be gone; the migration is finalized all the same.
-                    let _ = answer.send(Ok(Finalization::Done(end)));
-                    return Ok(ControlFlow::Break(Ended::Finalized));
+                    let _ = answer.send(Ok(FinalizationOutcome::Done(end)));
+                    return Ok(ControlFlow::Break(DualWriteEnd::Finalized));
                 }
                 Ok(Err(reasons)) => blockers = reasons,
                 Err(error) => {
@@ -418,7 +419,7 @@ impl DualWriter {
                 }
             }
         }
-        let _ = answer.send(Ok(Finalization::Refused(blockers)));
+        let _ = answer.send(Ok(FinalizationOutcome::Refused(blockers)));
         Ok(ControlFlow::Continue(()))
     }
 
@@ -427,10 +428,10 @@ impl DualWriter {
     /// was compared.
     async fn append_the_end(
         &mut self,
-        guard: &Guard,
+        guard: &FinalizationGuard,
         epoch: KRaftLeaderEpoch,
-    ) -> Result<std::result::Result<Position, Vec<Blocker>>> {
-        let growing = Err(vec![Blocker::LogKeepsGrowing { attempts: APPEND_ATTEMPTS_MAX }]);
+    ) -> Result<std::result::Result<Position, Vec<FinalizationBlocker>>> {
+        let growing = Err(vec![FinalizationBlocker::LogKeepsGrowing { attempts: APPEND_ATTEMPTS_MAX }]);
         for _ in 0..APPEND_ATTEMPTS_MAX {
             self.catch_up().await?;
             if self.loader.in_transaction() {
@@ -450,10 +451,14 @@ impl DualWriter {
             let record = VersionedRecord::new(ZkMigrationState::PostMigration.to_record(), 0);
             let unlisted = self.before.cluster().unlist_controllers().map(|it| VersionedRecord::new(it, 0));
             let records = in_transaction("Finalization", unlisted.chain(reserved).chain([record]).collect());
-            match self.log.append(Append { epoch, expected: Some(expected), txn: Txn::None, records }).await {
+            match self
+                .log
+                .append(AppendRequest { epoch, expected: Some(expected), txn: TransactionPart::None, records })
+                .await
+            {
                 Ok(end) => return Ok(Ok(end)),
-                Err(error) if error.kind() == ErrorKind::Conflict && error.outcome() == Outcome::NotApplied => {
-                    self.log.committed(expected).await?;
+                Err(error) if error.kind() == ErrorKind::Conflict && error.outcome() == WriteOutcome::NotApplied => {
+                    self.log.wait_for_commit(expected).await?;
                 }
                 Err(error) => return Err(error),
             }
@@ -466,8 +471,8 @@ impl DualWriter {
         self.catch_up().await?;
         self.check_first_configs().await?;
         let Some(settings) = self.writer.shared_settings() else { return Ok(()) };
-        let lacking = settings.lacking(&self.before, everything).await?;
-        let topics = shared::topic_ids(&lacking);
+        let lacking = settings.read_missing_records(&self.before, everything).await?;
+        let topics = shared_settings::topic_ids(&lacking);
         if self.append_settings(lacking).await? {
             self.catch_up().await?;
         }
@@ -487,11 +492,11 @@ impl DualWriter {
 
     /// Appends what ZooKeeper has and the log lacks. Returns whether there was anything.
     async fn append_settings(&mut self, lacking: Vec<VersionedRecord>) -> Result<bool> {
-        self.postpone_namesakes(shared::topic_names(&lacking)).await;
+        self.postpone_namesakes(shared_settings::topic_names(&lacking)).await;
         let mut appended = false;
-        for records in shared::appends(lacking) {
+        for records in shared_settings::appends(lacking) {
             let fitting = |image: &MetadataImage| {
-                let mut fitting = shared::fitting(&records, image, &self.postponed_topics);
+                let mut fitting = shared_settings::fitting(&records, image, &self.postponed_topics);
                 self.deleted_topics.raise_leader_epochs(fitting.iter_mut().map(|it| &mut it.record), image);
                 fitting
             };
@@ -521,7 +526,7 @@ impl DualWriter {
         }
         let after = delta.apply(self.before.position(), self.before.timestamp());
         // Records that don't fit into a log must not be written into ZooKeeper.
-        let appends = Gathered::in_appends(records)?;
+        let appends = AppendChunker::in_appends(records)?;
         if let Some(settings) = self.writer.shared_settings() {
             let lacking = settings.change(&self.before, &after).await?;
             if !lacking.is_empty() {
@@ -536,7 +541,7 @@ impl DualWriter {
         for records in appends {
             // The log may refuse some of them only because their topic was deleted in the meantime.
             let all_or_nothing = |image: &MetadataImage| {
-                let fitting = shared::fitting(&records, image, &self.postponed_topics);
+                let fitting = shared_settings::fitting(&records, image, &self.postponed_topics);
                 if fitting.len() == records.len() { fitting } else { Vec::new() }
             };
             end = append_at_the_end(&*self.log, self.epoch, all_or_nothing).await?;
@@ -548,7 +553,7 @@ impl DualWriter {
     }
 
     /// Settles everything, hands out the image, and waits for the release.
-    async fn stand_still(&mut self, request: HoldRequest) -> Result<()> {
+    async fn pause(&mut self, request: HoldRequest) -> Result<()> {
         self.settle().await?;
         if request.answer.send(Ok(self.before.clone())).is_ok() {
             // An error means that the guard was dropped, which releases the pause all the same.
@@ -560,7 +565,7 @@ impl DualWriter {
     /// Waits for all answers, and makes sure that the claim holds and ZooKeeper is at the expected position.
     async fn settle(&mut self) -> Result<()> {
         while !self.in_flight.is_empty() {
-            let answer = next_answer(&mut self.in_flight).await;
+            let answer = wait_for_answer(&mut self.in_flight).await;
             self.acknowledge(answer)?;
         }
         let position = self.writer.barrier().await?;
@@ -582,7 +587,7 @@ impl DualWriter {
         for (index, batch) in batches.into_iter().enumerate() {
             // A topic that a broker created exists in ZooKeeper, but neither image has it if it was created and deleted
             // within one batch.
-            if self.batch_end.is_none() && shared::removes_what_was_made(&batch.records, &self.records) {
+            if self.batch_end.is_none() && shared_settings::removes_what_was_made(&batch.records, &self.records) {
                 merged.extend(self.cut());
             }
             replay(&mut self.loader, &batch)?;
@@ -607,20 +612,20 @@ impl DualWriter {
         let after = self.loader.image().clone();
         let before = std::mem::replace(&mut self.before, after.clone());
         let records = std::mem::take(&mut self.records).into();
-        Some(MetadataBatch { txn: Txn::None, records, before, after })
+        Some(MetadataBatch { txn: TransactionPart::None, records, before, after })
     }
 
     fn submit(&mut self, batch: MetadataBatch) {
         let (records, after) = (batch.records.len() as u64, batch.after.clone());
         let receipt = self.writer.submit(batch);
-        self.in_flight.push_back(InFlight { receipt, records, after });
+        self.in_flight.push_back(InFlightBatch { receipt, records, after });
     }
 
     async fn take_answers_at_hand(&mut self) -> Result<()> {
         loop {
             let at_hand = tokio::select! {
                 biased;
-                answer = next_answer(&mut self.in_flight) => Some(answer),
+                answer = wait_for_answer(&mut self.in_flight) => Some(answer),
                 () = std::future::ready(()) => None,
             };
             match at_hand {
@@ -630,7 +635,7 @@ impl DualWriter {
         }
     }
 
-    fn acknowledge(&mut self, answer: Answer) -> Result<()> {
+    fn acknowledge(&mut self, answer: BatchAnswer) -> Result<()> {
         let position = answer.position?;
         self.progress.send_modify(|progress| {
             progress.acknowledged = position;
@@ -660,18 +665,18 @@ pub(crate) fn led_by_another(newer: KRaftLeaderEpoch, ours: KRaftLeaderEpoch) ->
     )
 }
 
-struct Answer {
+struct BatchAnswer {
     position: Result<Position>,
     records: u64,
     after: MetadataImage,
 }
 
 /// The answer to the oldest batch in flight. Never resolves while there is none.
-async fn next_answer(in_flight: &mut VecDeque<InFlight>) -> Answer {
+async fn wait_for_answer(in_flight: &mut VecDeque<InFlightBatch>) -> BatchAnswer {
     let Some(oldest) = in_flight.front_mut() else { return std::future::pending().await };
     let position = (&mut oldest.receipt).await;
     let after = oldest.after.clone();
-    let answer = Answer { position, records: oldest.records, after };
+    let answer = BatchAnswer { position, records: oldest.records, after };
     in_flight.pop_front();
     answer
 }
@@ -690,11 +695,11 @@ pub(crate) async fn append_at_the_end(
             return Ok(None);
         }
         let end = image.position().end_offset;
-        match log.append(Append { epoch, expected: Some(end), txn: Txn::None, records }).await {
+        match log.append(AppendRequest { epoch, expected: Some(end), txn: TransactionPart::None, records }).await {
             Ok(end) => return Ok(Some(end)),
-            Err(error) if error.kind() == ErrorKind::Conflict && error.outcome() == Outcome::NotApplied => {
+            Err(error) if error.kind() == ErrorKind::Conflict && error.outcome() == WriteOutcome::NotApplied => {
                 // Other records came first. Wait until they are in the image, then try again.
-                log.committed(end).await?;
+                log.wait_for_commit(end).await?;
             }
             Err(error) => return Err(error),
         }
@@ -704,9 +709,9 @@ pub(crate) async fn append_at_the_end(
 }
 
 /// Resolves once others may have written settings into the store. Never resolves if only this writer does.
-async fn noticed(writer: &mut dyn StoreWriter) {
+async fn wait_for_foreign_write(writer: &mut dyn StoreWriter) {
     match writer.shared_settings() {
-        Some(settings) => settings.noticed().await,
+        Some(settings) => settings.wait_for_foreign_write().await,
         None => std::future::pending().await,
     }
 }
@@ -725,7 +730,7 @@ pub(crate) fn replay(loader: &mut ImageLoader, batch: &LogBatch) -> Result<()> {
 
 /// Whether the log still has the records after this position. A controller that was behind and received a snapshot has
 /// a log that begins later.
-pub(crate) async fn goes_on_from(log: &dyn MetadataLog, position: Position) -> Result<bool> {
+pub(crate) async fn has_records_after(log: &dyn MetadataLog, position: Position) -> Result<bool> {
     match log.read(position.end_offset, 1).await {
         Ok(_) => Ok(true),
         Err(error) if error.kind() == ErrorKind::Conflict => Ok(false),
@@ -734,8 +739,8 @@ pub(crate) async fn goes_on_from(log: &dyn MetadataLog, position: Position) -> R
 }
 
 /// The image at exactly `position`, rebuilt from the nearest older one; `None` if the log no longer has one.
-pub(crate) async fn image_at(log: &dyn MetadataLog, position: Position) -> Result<Option<MetadataImage>> {
-    let Some(below) = log.image_at_most(position.end_offset).await? else { return Ok(None) };
+pub(crate) async fn rebuild_image_at(log: &dyn MetadataLog, position: Position) -> Result<Option<MetadataImage>> {
+    let Some(below) = log.read_image_at_most(position.end_offset).await? else { return Ok(None) };
     let mut loader = ImageLoader::new(below);
     while loader.replayed_end() < position.end_offset {
         let batches = log.read(loader.replayed_end(), RECORDS_PER_BATCH).await?;

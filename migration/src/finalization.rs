@@ -18,9 +18,9 @@ use metadata_core::brokers::BrokerPresence;
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::{NodeId, Position};
 use metadata_core::image::MetadataImage;
-use metadata_core::projection::{Comparison, FamilyCounts};
+use metadata_core::projection::{FamilyCounts, StoreComparison};
 
-use crate::driver::{PeerFlags, Peers};
+use crate::driver::{PeerFlags, PeerSummary};
 
 /// How many znodes a refusal names; all are counted.
 pub(crate) const DIFFERENCES_NAMED: usize = 10;
@@ -28,7 +28,7 @@ pub(crate) const DIFFERENCES_NAMED: usize = 10;
 /// Something that prevents finalization.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Blocker {
+pub enum FinalizationBlocker {
     /// A ZooKeeper-mode broker is alive: it would no longer get any metadata (KAFKA-20960).
     AliveInZooKeeper(NodeId),
     /// A broker is registered as a ZooKeeper-mode broker.
@@ -78,7 +78,7 @@ pub enum Blocker {
     Objection(String),
 }
 
-impl fmt::Display for Blocker {
+impl fmt::Display for FinalizationBlocker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::AliveInZooKeeper(id) => {
@@ -127,12 +127,12 @@ impl fmt::Display for Blocker {
 
 /// The result of a request to finalize.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Finalization {
+pub enum FinalizationOutcome {
     /// The log is in state POST_MIGRATION, up to here (exclusive end). ZooKeeper is no longer written to and can be
     /// shut down.
     Done(Position),
     /// Nothing was written, for these reasons; never empty. Dual-write goes on.
-    Refused(Vec<Blocker>),
+    Refused(Vec<FinalizationBlocker>),
     /// A dry run found nothing in the way. Dual-write goes on.
     Possible {
         /// How many znodes were compared with the log; none differs.
@@ -157,16 +157,17 @@ pub struct FinalizeOptions {
 pub trait FinalizationCheck: Send + Sync {
     /// What prevents the finalization: a text for each reason, with the way to remove it. A condition that can't be
     /// checked now is a reason too.
-    async fn objections(&self, options: FinalizeOptions) -> Vec<String>;
+    async fn find_objections(&self, options: FinalizeOptions) -> Vec<String>;
 }
 
 /// The refusal, if there is a check and it objects.
-pub(crate) async fn refusal_by(
+pub(crate) async fn run_finalization_check(
     check: Option<&dyn FinalizationCheck>,
     options: FinalizeOptions,
-) -> Option<Finalization> {
-    let blockers: Vec<_> = check?.objections(options).await.into_iter().map(Blocker::Objection).collect();
-    (!blockers.is_empty()).then_some(Finalization::Refused(blockers))
+) -> Option<FinalizationOutcome> {
+    let blockers: Vec<_> =
+        check?.find_objections(options).await.into_iter().map(FinalizationBlocker::Objection).collect();
+    (!blockers.is_empty()).then_some(FinalizationOutcome::Refused(blockers))
 }
 
 /// The guards that need no look at ZooKeeper. `present` are the brokers in `/brokers/ids`, if known. `peers` are given
@@ -174,22 +175,26 @@ pub(crate) async fn refusal_by(
 pub(crate) fn blockers(
     image: &MetadataImage,
     present: Option<&BTreeMap<NodeId, BrokerPresence>>,
-    peers: Option<&Peers>,
+    peers: Option<&PeerSummary>,
     options: FinalizeOptions,
-) -> Vec<Blocker> {
+) -> Vec<FinalizationBlocker> {
     let mut blockers = Vec::new();
     match present {
         _ if options.despite_brokers => {}
-        Some(present) => brokers_left(image, present, &mut blockers),
-        None => blockers.push(Blocker::BrokersUnknown),
+        Some(present) => add_remaining_brokers(image, present, &mut blockers),
+        None => blockers.push(FinalizationBlocker::BrokersUnknown),
     }
     if let Some(peers) = peers.filter(|peers| peers.flags != PeerFlags::Nowhere) {
-        blockers.extend(peers.disagreeing.iter().cloned().map(Blocker::Controller));
+        blockers.extend(peers.disagreeing.iter().cloned().map(FinalizationBlocker::Controller));
     }
     blockers
 }
 
-fn brokers_left(image: &MetadataImage, present: &BTreeMap<NodeId, BrokerPresence>, blockers: &mut Vec<Blocker>) {
+fn add_remaining_brokers(
+    image: &MetadataImage,
+    present: &BTreeMap<NodeId, BrokerPresence>,
+    blockers: &mut Vec<FinalizationBlocker>,
+) {
     let mut replicas: BTreeMap<NodeId, u64> = BTreeMap::new();
     for (_, partition) in image.topics().all_partitions() {
         for id in &partition.replicas {
@@ -197,34 +202,38 @@ fn brokers_left(image: &MetadataImage, present: &BTreeMap<NodeId, BrokerPresence
         }
     }
     let registered = |id: &NodeId| image.cluster().broker(*id);
-    blockers.extend(present.keys().copied().map(Blocker::AliveInZooKeeper));
+    blockers.extend(present.keys().copied().map(FinalizationBlocker::AliveInZooKeeper));
     let in_zookeeper_mode =
         image.cluster().brokers().filter(|(id, broker)| broker.is_migrating_zk_broker && !present.contains_key(id));
-    blockers
-        .extend(in_zookeeper_mode.map(|(id, broker)| Blocker::RegisteredInZooKeeperMode { id, fenced: broker.fenced }));
+    blockers.extend(
+        in_zookeeper_mode
+            .map(|(id, broker)| FinalizationBlocker::RegisteredInZooKeeperMode { id, fenced: broker.fenced }),
+    );
     // There is no list of all brokers, so the replica assignments serve as one (KIP-866, S48).
     let absent = replicas.into_iter().filter(|(id, _)| !present.contains_key(id));
     blockers.extend(absent.filter_map(|(id, replicas)| match registered(&id) {
-        None => Some(Blocker::NotMigrated { id, replicas }),
-        Some(broker) => (broker.fenced && !broker.is_migrating_zk_broker).then_some(Blocker::Fenced { id, replicas }),
+        None => Some(FinalizationBlocker::NotMigrated { id, replicas }),
+        Some(broker) => {
+            (broker.fenced && !broker.is_migrating_zk_broker).then_some(FinalizationBlocker::Fenced { id, replicas })
+        }
     }));
 }
 
 /// The guards on the content of ZooKeeper, which was compared with `image`.
-pub(crate) fn blockers_in_store(comparison: &Comparison, image: &MetadataImage) -> Vec<Blocker> {
+pub(crate) fn blockers_in_store(comparison: &StoreComparison, image: &MetadataImage) -> Vec<FinalizationBlocker> {
     let FamilyCounts { compared, divergent: znodes, .. } = comparison.total();
     let first = comparison.differences.iter().take(DIFFERENCES_NAMED).map(|difference| difference.entity.clone());
     let requests = comparison.ignored_requests.iter().take(DIFFERENCES_NAMED).cloned().collect::<Vec<_>>();
     let blockers = [
-        (compared == 0 && !image.is_free_of_cluster_metadata()).then_some(Blocker::NothingCompared),
-        (znodes > 0).then(|| Blocker::Divergent { znodes, first: first.collect() }),
-        (!requests.is_empty()).then_some(Blocker::IgnoredRequests(requests)),
+        (compared == 0 && !image.is_free_of_cluster_metadata()).then_some(FinalizationBlocker::NothingCompared),
+        (znodes > 0).then(|| FinalizationBlocker::Divergent { znodes, first: first.collect() }),
+        (!requests.is_empty()).then_some(FinalizationBlocker::IgnoredRequests(requests)),
     ];
     blockers.into_iter().flatten().collect()
 }
 
 /// The error for a request to finalize outside dual-write.
-pub(crate) fn not_dual_writing(state: crate::State) -> Error {
+pub(crate) fn not_dual_writing(state: crate::DriverState) -> Error {
     Error::not_applied(
         ErrorKind::Unavailable,
         format!("the migration is in state {state}; it can be finalized only in DUAL_WRITE"),
@@ -235,7 +244,7 @@ pub(crate) fn not_dual_writing(state: crate::State) -> Error {
 mod tests {
     use metadata_core::id::TimestampMs;
     use metadata_core::image::MetadataDelta;
-    use metadata_core::projection::{Difference, FamilyCounts};
+    use metadata_core::projection::{EntityDifference, FamilyCounts};
     use metadata_core::record::{PartitionRecord, RegisterBrokerRecord, TopicRecord};
     use metadata_core::uuid::Uuid;
 
@@ -269,9 +278,9 @@ mod tests {
 
     #[test]
     fn every_broker_that_would_be_left_behind_is_named() {
-        let alive = |id| Blocker::AliveInZooKeeper(NodeId(id));
-        let old = |id| Blocker::RegisteredInZooKeeperMode { id: NodeId(id), fenced: true };
-        let missing = |id| Blocker::NotMigrated { id: NodeId(id), replicas: 1 };
+        let alive = |id| FinalizationBlocker::AliveInZooKeeper(NodeId(id));
+        let old = |id| FinalizationBlocker::RegisteredInZooKeeperMode { id: NodeId(id), fenced: true };
+        let missing = |id| FinalizationBlocker::NotMigrated { id: NodeId(id), replicas: 1 };
         let table = [
             (&[(1, false), (2, false)][..], &[][..], vec![]),
             (&[(1, false), (2, false)], &[1], vec![alive(1)]),
@@ -292,7 +301,7 @@ mod tests {
             );
         }
         let unknown = blockers(&image(&[]), None, None, FinalizeOptions::default());
-        assert_eq!(unknown, vec![Blocker::BrokersUnknown]);
+        assert_eq!(unknown, vec![FinalizationBlocker::BrokersUnknown]);
     }
 
     #[test]
@@ -302,14 +311,14 @@ mod tests {
             .replay(&RegisterBrokerRecord { broker_id: NodeId(2), fenced: true, ..Default::default() }.into())
             .unwrap();
         let found = blockers(delta.image(), Some(&present(&[])), None, FinalizeOptions::default());
-        assert_eq!(found, [Blocker::Fenced { id: NodeId(2), replicas: 1 }]);
+        assert_eq!(found, [FinalizationBlocker::Fenced { id: NodeId(2), replicas: 1 }]);
     }
 
     #[test]
     fn a_controller_that_has_the_flag_or_tells_nothing_keeps_it_from_ending_by_itself() {
         let disagreeing = vec!["controller 3001 has the flag".to_owned()];
         for (flags, refused) in [(PeerFlags::Everywhere, true), (PeerFlags::Mixed, true), (PeerFlags::Nowhere, false)] {
-            let peers = Peers { flags, disagreeing: disagreeing.clone() };
+            let peers = PeerSummary { flags, disagreeing: disagreeing.clone() };
             let image = image(&[(1, false), (2, false)]);
             let found = |peers| blockers(&image, Some(&present(&[])), peers, FinalizeOptions::default());
             assert_eq!(!found(Some(&peers)).is_empty(), refused, "{flags:?}");
@@ -319,14 +328,16 @@ mod tests {
 
     #[test]
     fn a_divergence_is_counted_whole_and_named_in_part() {
-        let difference = |name: &str| Difference { entity: name.into(), oracle: None, candidate: None };
-        let mut comparison = Comparison::default();
+        let difference = |name: &str| EntityDifference { entity: name.into(), oracle: None, candidate: None };
+        let mut comparison = StoreComparison::default();
         assert_eq!(blockers_in_store(&comparison, &MetadataImage::empty()), [], "an empty log needs no comparison");
         comparison.families.insert("topics".into(), FamilyCounts { compared: 50, divergent: 12, ..Default::default() });
         comparison.differences = (0..12).map(|n| difference(&format!("/t/{n:02}"))).collect();
         comparison.ignored_requests = vec!["/admin/reassign_partitions".into()];
         let blockers = blockers_in_store(&comparison, &MetadataImage::empty());
-        let [Blocker::Divergent { znodes: 12, first }, Blocker::IgnoredRequests(_)] = &blockers[..] else {
+        let [FinalizationBlocker::Divergent { znodes: 12, first }, FinalizationBlocker::IgnoredRequests(_)] =
+            &blockers[..]
+        else {
             panic!("{blockers:?}")
         };
         assert_eq!((first.len(), first[0].as_str()), (10, "/t/00"));

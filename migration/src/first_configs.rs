@@ -39,26 +39,30 @@ const ATTEMPTS_MAX: usize = 10;
 
 /// What brokers in ZooKeeper mode may know. The task that sends them metadata shares it with the dual writer.
 #[derive(Clone)]
-pub(crate) struct Disclosure(Arc<watch::Sender<Progress>>);
+pub(crate) struct TopicDisclosure(Arc<watch::Sender<DisclosureProgress>>);
 
-struct Progress {
+struct DisclosureProgress {
     /// Brokers know no topic that is newer than this image.
     disclosed: MetadataImage,
     /// The new topics up to here were looked at; `None` while no dual writer looks.
     checked_exclusive: Option<Offset>,
 }
 
-impl Default for Disclosure {
+impl Default for TopicDisclosure {
     fn default() -> Self {
-        Self(Arc::new(watch::Sender::new(Progress { disclosed: MetadataImage::empty(), checked_exclusive: None })))
+        Self(Arc::new(watch::Sender::new(DisclosureProgress {
+            disclosed: MetadataImage::empty(),
+            checked_exclusive: None,
+        })))
     }
 }
 
-impl Disclosure {
+impl TopicDisclosure {
     /// Returns once `image` may be sent to brokers, which is at once unless it has a new topic with configs.
     pub(crate) async fn disclose(&self, image: &MetadataImage) {
         let end = image.position().end_offset;
-        let is_checked = |progress: &Progress| progress.checked_exclusive.is_none_or(|checked| checked >= end);
+        let is_checked =
+            |progress: &DisclosureProgress| progress.checked_exclusive.is_none_or(|checked| checked >= end);
         let mut progress = self.0.subscribe();
         let must_wait = {
             let now = progress.borrow();
@@ -105,7 +109,7 @@ fn has_configs(image: &MetadataImage, topic: &Arc<str>) -> bool {
 
 /// The dual writer's part, if brokers write settings too. Brokers wait for nothing once it is dropped.
 pub(crate) struct FirstConfigs {
-    disclosure: Disclosure,
+    disclosure: TopicDisclosure,
     /// What ZooKeeper has acknowledged.
     written: MetadataImage,
     unchecked: BTreeMap<TopicId, Arc<str>>,
@@ -115,7 +119,7 @@ pub(crate) struct FirstConfigs {
 
 impl FirstConfigs {
     /// Starts at `written`, which ZooKeeper holds. Another leader may have sent brokers everything in `newest`.
-    pub(crate) fn new(disclosure: Disclosure, written: MetadataImage, newest: &MetadataImage) -> Self {
+    pub(crate) fn new(disclosure: TopicDisclosure, written: MetadataImage, newest: &MetadataImage) -> Self {
         disclosure.note_disclosed(newest);
         let this = Self { disclosure, written, unchecked: BTreeMap::new(), due: Instant::now() };
         this.publish();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
-use metadata_core::controllers::{ControllerAnnouncement, Controllers};
+use metadata_core::controllers::{ControllerAnnouncement, ControllerWatch};
 use metadata_core::error::Result;
 use metadata_core::id::NodeId;
 
@@ -26,8 +26,8 @@ impl FixedVoters {
 }
 
 #[async_trait]
-impl Controllers for FixedVoters {
-    async fn next(&mut self) -> Result<BTreeMap<NodeId, Option<ControllerAnnouncement>>> {
+impl ControllerWatch for FixedVoters {
+    async fn next_announcements(&mut self) -> Result<BTreeMap<NodeId, Option<ControllerAnnouncement>>> {
         match self.voters.take() {
             Some(voters) => Ok(voters),
             None => std::future::pending().await,

@@ -50,25 +50,26 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 pub use admission::{
-    Admission, DivergenceBudget, Lag, LogPhase, Observation, Refusal, WaitReason, WriteClass, admission, as_markdown,
+    DivergenceBudget, GateObservation, GateRefusal, GateVerdict, LogPhase, WaitReason, WriteClass, ZooKeeperLag,
+    admission, as_markdown,
 };
 pub use error::GateError;
 pub use meter::LagMeter;
-use meter::{Alarm, News, millis};
+use meter::{AlarmEvent, LagAlarm, millis};
 
-use crate::status::Status;
+use crate::status::MigrationStatus;
 
 /// How often to look while ZooKeeper is behind, because its lag in time grows even without an update.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 /// Permission for a write, which may have had to wait. Decide on the image as it is now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Passed {
+pub struct GatePass {
     class: WriteClass,
     waited: Duration,
 }
 
-impl Passed {
+impl GatePass {
     /// The class of the write.
     pub fn class(&self) -> WriteClass {
         self.class
@@ -86,7 +87,7 @@ pub struct GateStatus {
     /// The phase of the migration, according to the log.
     pub phase: LogPhase,
     /// How far ZooKeeper is behind; `None` while that is unknown.
-    pub lag: Option<Lag>,
+    pub lag: Option<ZooKeeperLag>,
     /// How far ZooKeeper may be behind.
     pub budget: DivergenceBudget,
     /// How long administrative writes have had to wait, in milliseconds; `None` while they need not.
@@ -105,21 +106,21 @@ pub struct GateStatus {
 /// The gate. Clones are the same gate.
 #[derive(Debug, Clone)]
 pub struct Gate {
-    shared: Arc<Shared>,
+    shared: Arc<GateState>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct GateState {
     budget: DivergenceBudget,
-    seen: watch::Sender<Observation>,
-    books: Mutex<Books>,
+    seen: watch::Sender<GateObservation>,
+    books: Mutex<GateCounters>,
     /// The moment that times are counted from.
     start: Instant,
 }
 
 #[derive(Debug, Default)]
-struct Books {
-    alarm: Alarm,
+struct GateCounters {
+    alarm: LagAlarm,
     waiting: u64,
     waiting_since: Duration,
     blocked: Duration,
@@ -127,8 +128,8 @@ struct Books {
     timed_out: u64,
 }
 
-impl Shared {
-    fn books(&self) -> MutexGuard<'_, Books> {
+impl GateState {
+    fn books(&self) -> MutexGuard<'_, GateCounters> {
         self.books.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -139,9 +140,9 @@ impl Shared {
 
 impl Gate {
     /// A gate that knows only this observation.
-    pub fn new(first: Observation, budget: DivergenceBudget) -> Self {
+    pub fn new(first: GateObservation, budget: DivergenceBudget) -> Self {
         let (seen, _) = watch::channel(first);
-        let shared = Shared { budget, seen, books: Mutex::default(), start: Instant::now() };
+        let shared = GateState { budget, seen, books: Mutex::default(), start: Instant::now() };
         let gate = Self { shared: Arc::new(shared) };
         gate.update(first);
         gate
@@ -149,12 +150,12 @@ impl Gate {
 
     /// A gate over a log that ends with this image, before ZooKeeper's position is known.
     pub fn over(image: &MetadataImage, budget: DivergenceBudget) -> Self {
-        Self::new(Observation { phase: LogPhase::of(image), lag: None }, budget)
+        Self::new(GateObservation { phase: LogPhase::of(image), lag: None }, budget)
     }
 
     /// Takes a new observation, and lets through the writes that waited for it. Call it when the log or ZooKeeper's
     /// position has moved, and at intervals while ZooKeeper is behind; [`Self::follow`] does both.
-    pub fn update(&self, seen: Observation) {
+    pub fn update(&self, seen: GateObservation) {
         let budget = self.shared.budget;
         let now = self.shared.now();
         let news = {
@@ -169,16 +170,16 @@ impl Gate {
             books.alarm.observe(seen, budget, waits, now)
         };
         match news {
-            Some(News::Exceeded(lag)) => {
+            Some(AlarmEvent::Exceeded(lag)) => {
                 tracing::warn!(
                     "ZooKeeper is {lag} behind the metadata log, more than {budget}: administrative writes wait"
                 );
             }
-            Some(News::LagUnknown(lasted)) => tracing::warn!(
+            Some(AlarmEvent::LagUnknown(lasted)) => tracing::warn!(
                 "ZooKeeper's position has been unknown for {} ms: administrative writes wait",
                 millis(lasted)
             ),
-            Some(News::Back { after, worst }) => tracing::warn!(
+            Some(AlarmEvent::Back { after, worst }) => tracing::warn!(
                 "ZooKeeper is within {budget} of the metadata log again, after {} ms; it was up to {worst} behind",
                 millis(after)
             ),
@@ -192,14 +193,14 @@ impl Gate {
     /// # Errors
     /// `Refused` in a phase that does not allow the write, even if the phase begins while it waits. `TimedOut` after
     /// `wait_max`.
-    pub async fn pass(&self, class: WriteClass, wait_max: Duration) -> Result<Passed, GateError> {
+    pub async fn pass(&self, class: WriteClass, wait_max: Duration) -> Result<GatePass, GateError> {
         let mut updates = self.shared.seen.subscribe();
         // Reading holds a lock, so it must end before anything else happens.
         let seen = *updates.borrow_and_update();
         if let Some(answer) = self.answer(seen, class, Duration::ZERO) {
             return answer;
         }
-        let place = Place::take(&self.shared);
+        let place = WaitTicket::take(&self.shared);
         let deadline = sleep(wait_max);
         tokio::pin!(deadline);
         loop {
@@ -223,20 +224,25 @@ impl Gate {
     ///
     /// # Errors
     /// `Refused`, as [`Self::pass`].
-    pub fn try_pass(&self, class: WriteClass) -> Result<Option<Passed>, GateError> {
+    pub fn try_pass(&self, class: WriteClass) -> Result<Option<GatePass>, GateError> {
         let seen = *self.shared.seen.borrow();
         self.answer(seen, class, Duration::ZERO).transpose()
     }
 
-    fn answer(&self, seen: Observation, class: WriteClass, waited: Duration) -> Option<Result<Passed, GateError>> {
+    fn answer(
+        &self,
+        seen: GateObservation,
+        class: WriteClass,
+        waited: Duration,
+    ) -> Option<Result<GatePass, GateError>> {
         match admission(seen, class, self.shared.budget) {
-            Admission::Pass => Some(Ok(Passed { class, waited })),
-            Admission::Refuse(refusal) => Some(Err(GateError::Refused { class, phase: seen.phase, refusal })),
-            Admission::Wait(_) => None,
+            GateVerdict::Pass => Some(Ok(GatePass { class, waited })),
+            GateVerdict::Refuse(refusal) => Some(Err(GateError::Refused { class, phase: seen.phase, refusal })),
+            GateVerdict::Wait(_) => None,
         }
     }
 
-    fn timed_out(&self, seen: Observation, class: WriteClass, place: &Place<'_>) -> GateError {
+    fn timed_out(&self, seen: GateObservation, class: WriteClass, place: &WaitTicket<'_>) -> GateError {
         let now = self.shared.now();
         let mut books = self.shared.books();
         books.timed_out += 1;
@@ -252,7 +258,7 @@ impl Gate {
 
     /// The figures.
     pub fn status(&self) -> GateStatus {
-        let Observation { phase, lag } = *self.shared.seen.borrow();
+        let GateObservation { phase, lag } = *self.shared.seen.borrow();
         let now = self.shared.now();
         let books = self.shared.books();
         let present = if books.waiting > 0 { now.saturating_sub(books.waiting_since) } else { Duration::ZERO };
@@ -272,7 +278,7 @@ impl Gate {
     ///
     /// # Errors
     /// The log's error, or `Unavailable` when the migration is gone. The gate keeps its last verdict.
-    pub async fn follow(&self, status: watch::Receiver<Status>, log: Arc<dyn MetadataLog>) -> Error {
+    pub async fn follow(&self, status: watch::Receiver<MigrationStatus>, log: Arc<dyn MetadataLog>) -> Error {
         self.follow_position(status, |status| status.zookeeper_at, log).await
     }
 
@@ -289,12 +295,12 @@ impl Gate {
             let image = log.image();
             let log_end = image.position().end_offset;
             let lag = meter.observe(log_end, at, self.shared.now());
-            self.update(Observation { phase: LogPhase::of(&image), lag });
+            self.update(GateObservation { phase: LogPhase::of(&image), lag });
             tokio::select! {
                 changed = status.changed() => if changed.is_err() {
                     return Error::not_applied(ErrorKind::Unavailable, "the migration has ended");
                 },
-                grown = log.committed(log_end) => if let Err(error) = grown {
+                grown = log.wait_for_commit(log_end) => if let Err(error) = grown {
                     return error;
                 },
                 () = sleep(LOOK_EVERY), if lag.is_none_or(|lag| lag.records > 0) => {}
@@ -304,13 +310,13 @@ impl Gate {
 }
 
 /// A place among the waiting writes, given up when dropped.
-struct Place<'a> {
-    shared: &'a Shared,
+struct WaitTicket<'a> {
+    shared: &'a GateState,
     since: Duration,
 }
 
-impl<'a> Place<'a> {
-    fn take(shared: &'a Shared) -> Self {
+impl<'a> WaitTicket<'a> {
+    fn take(shared: &'a GateState) -> Self {
         let since = shared.now();
         let mut books = shared.books();
         if books.waiting == 0 {
@@ -326,7 +332,7 @@ impl<'a> Place<'a> {
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for WaitTicket<'_> {
     fn drop(&mut self) {
         let now = self.shared.now();
         let mut books = self.shared.books();

@@ -4,24 +4,24 @@
 use std::sync::Arc;
 
 use metadata_core::brokers::{AssignedReplicas, BrokerIds};
-use metadata_core::controllers::Controllers;
+use metadata_core::controllers::ControllerWatch;
 use metadata_core::log::MetadataLog;
-use metadata_core::projection::Projection;
+use metadata_core::projection::StoreProjection;
 use metadata_core::store::MetadataStore;
 
 use crate::finalization::FinalizationCheck;
 use crate::propagate::BrokerChannel;
 
 /// The implementations that carry out the orders.
-pub struct Ports {
+pub struct MigrationPorts {
     /// The metadata log: the truth.
     pub log: Arc<dyn MetadataLog>,
     /// ZooKeeper: read for the rehearsal and the copy, and then kept in step.
     pub zookeeper: Arc<dyn MetadataStore>,
     /// ZooKeeper again, for the comparison with the log before the migration is finalized.
-    pub projection: Arc<dyn Projection>,
+    pub projection: Arc<dyn StoreProjection>,
     /// The voters of the quorum, and what they announce.
-    pub controllers: Box<dyn Controllers>,
+    pub controllers: Box<dyn ControllerWatch>,
     /// The brokers in `/brokers/ids`.
     pub broker_ids: Box<dyn BrokerIds>,
     /// The brokers that have replicas.

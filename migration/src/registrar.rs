@@ -16,15 +16,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_registry::{
-    BrokerSessions, ClusterView, PlannedChange, Registrations, RegistrySettings, UnreadyBroker, records, registrations,
+    BrokerSessions, ClusterView, PlannedChange, RegistrationPlan, RegistrySettings, UnreadyBroker, records,
+    registrations,
 };
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, Position};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::KraftLeadership;
-use metadata_core::log::{Append, LeaderAndEpoch, MetadataLog};
-use metadata_core::store::Txn;
+use metadata_core::log::{AppendRequest, LeaderAndEpoch, MetadataLog};
+use metadata_core::store::TransactionPart;
 use tokio::sync::watch;
 
 #[cfg(test)]
@@ -61,7 +62,7 @@ pub struct RegistrarReport {
 }
 
 /// Registers brokers in the log during one leadership.
-pub struct Registrar {
+pub struct BrokerRegistrar {
     log: Arc<dyn MetadataLog>,
     leadership: KraftLeadership,
     inputs: RegistrarInputs,
@@ -69,7 +70,7 @@ pub struct Registrar {
 }
 
 /// What to do after an append.
-enum Next {
+enum RegistrarStep {
     /// Decide again.
     Decide,
     /// Wait a little first.
@@ -78,7 +79,7 @@ enum Next {
     Wait,
 }
 
-impl Registrar {
+impl BrokerRegistrar {
     /// A registrar for this leadership, and its report. Nothing is read or written before [`Self::run`].
     pub fn new(
         log: Arc<dyn MetadataLog>,
@@ -94,24 +95,24 @@ impl Registrar {
     /// the log's own error for the latter. Dropping the future loses nothing: an append under way happens or not, and
     /// the next registrar finds out.
     pub async fn run(mut self) -> Error {
-        match self.work().await {
+        match self.run_rounds().await {
             Ok(never) => match never {},
             Err(error) => error,
         }
     }
 
-    async fn work(&mut self) -> Result<std::convert::Infallible> {
+    async fn run_rounds(&mut self) -> Result<std::convert::Infallible> {
         // Appends of a predecessor, or of this leader before an interruption, may still be under way.
         let mut next = self.settle().await;
         loop {
-            let known = self.leads().await?;
+            let known = self.check_leads().await?;
             match next {
-                Next::Decide => {}
-                Next::Pause => self.paused(known).await?,
-                Next::Wait => self.news(known).await?,
+                RegistrarStep::Decide => {}
+                RegistrarStep::Pause => self.pause(known).await?,
+                RegistrarStep::Wait => self.wait_for_input(known).await?,
             }
             let image = self.log.image();
-            let Registrations { mut changes, kept_out } = self.decide(&image);
+            let RegistrationPlan { mut changes, kept_out } = self.decide(&image);
             let at = image.position();
             self.report.send_if_modified(|report| {
                 let news = report.kept_out != kept_out;
@@ -123,12 +124,12 @@ impl Registrar {
                 news || moved
             });
             changes.truncate(CHANGES_PER_APPEND);
-            next = if changes.is_empty() { Next::Wait } else { self.write(&changes, &image).await };
+            next = if changes.is_empty() { RegistrarStep::Wait } else { self.write(&changes, &image).await };
         }
     }
 
     /// Decides on the newest inputs, and marks them as seen.
-    fn decide(&mut self, image: &MetadataImage) -> Registrations {
+    fn decide(&mut self, image: &MetadataImage) -> RegistrationPlan {
         let RegistrarInputs { watched, sessions, settings } = &mut self.inputs;
         let (watched, sessions, settings) =
             (watched.borrow_and_update(), sessions.borrow_and_update(), settings.borrow_and_update());
@@ -137,12 +138,12 @@ impl Registrar {
     }
 
     /// Writes what was decided on `image`, at its end and nowhere else.
-    async fn write(&self, changes: &[PlannedChange], image: &MetadataImage) -> Next {
+    async fn write(&self, changes: &[PlannedChange], image: &MetadataImage) -> RegistrarStep {
         let base = image.position().end_offset;
-        let append = Append {
+        let append = AppendRequest {
             epoch: self.leadership.epoch,
             expected: Some(base),
-            txn: Txn::None,
+            txn: TransactionPart::None,
             records: records(changes, base, image.metadata_version_or_lowest()),
         };
         let error = match self.log.append(append).await {
@@ -154,7 +155,7 @@ impl Registrar {
                     report.written += changes.len() as u64;
                     report.failure = None;
                 });
-                return Next::Decide;
+                return RegistrarStep::Decide;
             }
             Err(error) => error,
         };
@@ -167,29 +168,29 @@ impl Registrar {
                 self.report.send_modify(|report| report.failure = Some(text));
                 match (kind, self.settle().await) {
                     // The log refuses the records themselves.
-                    (ErrorKind::Invalid | ErrorKind::Unsupported, _) => Next::Wait,
+                    (ErrorKind::Invalid | ErrorKind::Unsupported, _) => RegistrarStep::Wait,
                     // Whether the append happened shows in the image; a loss of leadership shows next.
-                    _ => Next::Pause,
+                    _ => RegistrarStep::Pause,
                 }
             }
         }
     }
 
     /// Waits until the outcome of every append so far is decided, so that the image shows it.
-    async fn settle(&self) -> Next {
+    async fn settle(&self) -> RegistrarStep {
         match self.log.end().await {
-            Ok(_) => Next::Decide,
-            Err(_) => Next::Pause,
+            Ok(_) => RegistrarStep::Decide,
+            Err(_) => RegistrarStep::Pause,
         }
     }
 
     /// The leadership, as long as this controller holds it.
-    async fn leads(&self) -> Result<LeaderAndEpoch> {
-        let now = self.log.leadership(None).await?;
-        self.still_leads(now).map(|()| now)
+    async fn check_leads(&self) -> Result<LeaderAndEpoch> {
+        let now = self.log.wait_for_leadership(None).await?;
+        self.check_still_leads(now).map(|()| now)
     }
 
-    fn still_leads(&self, now: LeaderAndEpoch) -> Result<()> {
+    fn check_still_leads(&self, now: LeaderAndEpoch) -> Result<()> {
         let KraftLeadership { id, epoch } = self.leadership;
         if now.epoch == epoch && now.leader == Some(id) && now.active {
             return Ok(());
@@ -199,34 +200,34 @@ impl Registrar {
     }
 
     /// Waits for a new input. Returns at once if there is one that was not looked at yet.
-    async fn news(&mut self, known: LeaderAndEpoch) -> Result<()> {
+    async fn wait_for_input(&mut self, known: LeaderAndEpoch) -> Result<()> {
         let RegistrarInputs { watched, sessions, settings } = &mut self.inputs;
         let seen = self.report.borrow().at.end_offset;
         tokio::select! {
             biased;
-            () = changed(watched) => Ok(()),
-            () = changed(sessions) => Ok(()),
-            () = changed(settings) => Ok(()),
-            end = self.log.committed(seen) => end.map(drop),
-            now = self.log.leadership(Some(known)) => self.still_leads(now?),
+            () = wait_for_change(watched) => Ok(()),
+            () = wait_for_change(sessions) => Ok(()),
+            () = wait_for_change(settings) => Ok(()),
+            end = self.log.wait_for_commit(seen) => end.map(drop),
+            now = self.log.wait_for_leadership(Some(known)) => self.check_still_leads(now?),
         }
     }
 
     /// Pauses, but not for longer than the leadership lasts.
-    async fn paused(&self, known: LeaderAndEpoch) -> Result<()> {
+    async fn pause(&self, known: LeaderAndEpoch) -> Result<()> {
         tokio::select! {
             biased;
             () = tokio::time::sleep(PAUSE) => self.log.end().await.map(drop).or_else(|error| match error.kind() {
                 ErrorKind::Corrupt => Err(error),
                 _ => Ok(()),
             }),
-            now = self.log.leadership(Some(known)) => self.still_leads(now?),
+            now = self.log.wait_for_leadership(Some(known)) => self.check_still_leads(now?),
         }
     }
 }
 
 /// Waits for something new; forever, once all senders are gone.
-async fn changed<T>(receiver: &mut watch::Receiver<T>) {
+async fn wait_for_change<T>(receiver: &mut watch::Receiver<T>) {
     if receiver.changed().await.is_err() {
         std::future::pending::<()>().await;
     }

@@ -39,16 +39,18 @@ use std::time::Duration;
 
 use broker_registry::{BrokerSessions, RunState};
 use metadata_core::brokers::BrokerIncarnation;
-use metadata_core::error::{Error, ErrorKind, Outcome, Result};
-use metadata_core::give_back::{BrokerRestart, ControllerRole, GiveBackPlan, OwnLog, RollbackKeeper, RollbackProgress};
+use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{NodeId, Position, ZkControllerEpoch};
 use metadata_core::image::{BrokerRegistration, MetadataImage};
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
+use metadata_core::rollback::{
+    BrokerRestart, ControllerRole, OwnLogState, RollbackKeeper, RollbackPlan, RollbackProgress,
+};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::driver::{LogFinding, State};
-use crate::runner::{Held, MigrationHandle};
+use crate::driver::{DriverState, LogFinding};
+use crate::runner::{DualWritePause, MigrationHandle};
 
 /// The pause between two looks, and between two attempts.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -88,10 +90,10 @@ impl Default for RollbackOptions {
 
 /// A finished rollback: nothing of this log is left in ZooKeeper, and the log is sealed.
 #[derive(Debug, Clone)]
-pub struct RolledBack {
+pub struct RollbackOutcome {
     /// The plan that was carried out. Its stage is `GivenBack` if everything was done before, and `NothingTaken` if
     /// there was nothing to do.
-    pub plan: GiveBackPlan,
+    pub plan: RollbackPlan,
     /// Whether this call wrote to ZooKeeper.
     pub wrote: bool,
     /// What `/controller_epoch` holds now.
@@ -108,7 +110,7 @@ pub struct RolledBack {
     pub waited: Duration,
 }
 
-impl RolledBack {
+impl RollbackOutcome {
     /// What keeps partitions from being served, a sentence each; empty if all is well. With brokers alive and no
     /// controller elected, the cluster has no controller.
     pub fn troubles(&self) -> Vec<String> {
@@ -136,8 +138,8 @@ impl RolledBack {
 /// it.
 ///
 /// # Errors
-/// Those of [`ControllerRole::plan_give_back`] and of the log.
-pub async fn plan_rollback(ports: &RollbackPorts) -> Result<GiveBackPlan> {
+/// Those of [`ControllerRole::plan_rollback`] and of the log.
+pub async fn plan_rollback(ports: &RollbackPorts) -> Result<RollbackPlan> {
     ports.log.end().await?;
     plan(ports, &ports.log.image(), None).await
 }
@@ -158,22 +160,22 @@ pub fn brokers_in_kraft_mode(image: &MetadataImage, present: &[NodeId]) -> Vec<N
 /// migration settings that takes a heartbeat, which only the migration behind `handle` can have had.
 ///
 /// # Errors
-/// Those of [`RollbackKeeper::progress`].
+/// Those of [`RollbackKeeper::read_progress`].
 pub async fn find_unseen_restarts(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,
-    plan: &GiveBackPlan,
+    plan: &RollbackPlan,
 ) -> Result<Vec<NodeId>> {
-    Ok(unseen_restarts(plan, image_to_judge(ports).await?.as_ref(), handle))
+    Ok(unseen_restarts(plan, read_image_to_check(ports).await?.as_ref(), handle))
 }
 
 /// The log's image; `None` if an interrupted rollback has judged it already, because nothing has been written since.
-async fn image_to_judge(ports: &RollbackPorts) -> Result<Option<MetadataImage>> {
-    Ok((ports.keeper.progress().await? != RollbackProgress::Begun).then(|| ports.log.image()))
+async fn read_image_to_check(ports: &RollbackPorts) -> Result<Option<MetadataImage>> {
+    Ok((ports.keeper.read_progress().await? != RollbackProgress::Begun).then(|| ports.log.image()))
 }
 
 fn unseen_restarts(
-    plan: &GiveBackPlan,
+    plan: &RollbackPlan,
     image: Option<&MetadataImage>,
     handle: Option<&MigrationHandle>,
 ) -> Vec<NodeId> {
@@ -194,11 +196,11 @@ fn is_unseen_by_log(restart: &BrokerRestart, image: &MetadataImage, sessions: &B
 ///
 /// # Errors
 /// `Unsupported`: a broker runs in KRaft mode, or no controller has seen the restart of one. The error has every reason,
-/// because one option overrides all of them. Those of [`ControllerRole::governance`] and [`RollbackKeeper::progress`].
+/// because one option overrides all of them. Those of [`ControllerRole::read_active_controller`] and [`RollbackKeeper::read_progress`].
 pub async fn check_rollback(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,
-    plan: &GiveBackPlan,
+    plan: &RollbackPlan,
     options: RollbackOptions,
 ) -> Result<()> {
     // A rollback that is already finished is only reported again.
@@ -208,10 +210,10 @@ pub async fn check_rollback(
     let listed = |ids: &[NodeId]| {
         Some(ids.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")).filter(|list| !list.is_empty())
     };
-    let image = image_to_judge(ports).await?;
+    let image = read_image_to_check(ports).await?;
     let left = match &image {
         Some(image) if !brokers_in_kraft_mode(image, &[]).is_empty() => {
-            brokers_in_kraft_mode(image, &ports.role.governance().await?.brokers)
+            brokers_in_kraft_mode(image, &ports.role.read_active_controller().await?.brokers)
         }
         _ => Vec::new(),
     };
@@ -238,7 +240,7 @@ pub async fn check_rollback(
 /// dual-write can't be paused, and a ZooKeeper in the middle of a batch is refused. On return the migration is stopped.
 ///
 /// # Errors
-/// Those of [`ControllerRole::plan_give_back`] and [`ControllerRole::give_back`]. If the outcome is `NotApplied`,
+/// Those of [`ControllerRole::plan_rollback`] and [`ControllerRole::give_back`]. If the outcome is `NotApplied`,
 /// nothing was given back, and the migration goes on unless it had copied nothing yet. If the outcome is unknown, or
 /// the keeper failed, call this again. `Unavailable`: dual-write was not reached within the limit. `Unsupported`: a
 /// broker runs in KRaft mode, no controller has seen the restart of one, or the migration is finalized.
@@ -246,7 +248,7 @@ pub async fn roll_back(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,
     options: RollbackOptions,
-) -> Result<RolledBack> {
+) -> Result<RollbackOutcome> {
     ports.log.end().await?;
     let before = ports.log.image().zk_migration_state();
     if let Some(handle) = handle.filter(|_| before != ZkMigrationState::Migration) {
@@ -265,18 +267,18 @@ pub async fn roll_back(
             ),
         ));
     }
-    let Done { plan, wrote, since, held } = given_back(ports, handle, options, &image).await?;
+    let CompletedRollback { plan, wrote, since, held } = return_role(ports, handle, options, &image).await?;
     ports.keeper.seal(&plan).await?;
     if let Some(handle) = handle {
         stop(handle).await;
     }
     drop(held);
-    verified(ports, plan, wrote, since, options).await
+    verify_election(ports, plan, wrote, since, options).await
 }
 
 /// Makes a plan. While a migration runs, ZooKeeper may get records between the look at the log and the look at the
 /// marker. That does not mean that the log is behind, as long as it has grown.
-async fn plan(ports: &RollbackPorts, image: &MetadataImage, drained: Option<Position>) -> Result<GiveBackPlan> {
+async fn plan(ports: &RollbackPorts, image: &MetadataImage, drained: Option<Position>) -> Result<RollbackPlan> {
     for _ in 1..ATTEMPTS_MAX {
         let end = ports.log.extent().end_offset;
         match plan_once(ports, image, drained).await {
@@ -287,43 +289,43 @@ async fn plan(ports: &RollbackPorts, image: &MetadataImage, drained: Option<Posi
     plan_once(ports, image, drained).await
 }
 
-async fn plan_once(ports: &RollbackPorts, image: &MetadataImage, drained: Option<Position>) -> Result<GiveBackPlan> {
+async fn plan_once(ports: &RollbackPorts, image: &MetadataImage, drained: Option<Position>) -> Result<RollbackPlan> {
     let extent = ports.log.extent();
-    let led = ports.log.leadership(None).await?.epoch;
-    let own = OwnLog {
+    let led = ports.log.wait_for_leadership(None).await?.epoch;
+    let own = OwnLogState {
         state: image.zk_migration_state(),
         empty: LogFinding::of(image) == LogFinding::Empty,
         epoch: extent.epochs.last().map_or(led, |(newest, _)| led.max(*newest)),
         extent,
         drained,
-        sealed: ports.keeper.progress().await? == RollbackProgress::Sealed,
+        sealed: ports.keeper.read_progress().await? == RollbackProgress::Sealed,
     };
-    ports.role.plan_give_back(&own, image).await
+    ports.role.plan_rollback(&own, image).await
 }
 
 /// The role was given back.
-struct Done {
-    plan: GiveBackPlan,
+struct CompletedRollback {
+    plan: RollbackPlan,
     wrote: bool,
     /// Since when no controller of ours has held the role, as far as this call knows.
     since: Instant,
     /// Keeps dual-write paused until the migration is stopped.
-    held: Option<Held>,
+    held: Option<DualWritePause>,
 }
 
 /// Pauses dual-write, plans and writes, until the role is given back.
-async fn given_back(
+async fn return_role(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,
     options: RollbackOptions,
     image: &MetadataImage,
-) -> Result<Done> {
-    let mut last: Option<(GiveBackPlan, Error)> = None;
+) -> Result<CompletedRollback> {
+    let mut last: Option<(RollbackPlan, Error)> = None;
     for attempt in 0..ATTEMPTS_MAX {
         if attempt > 0 {
             sleep(PAUSE).await;
         }
-        let (held, planned) = match drained_plan(ports, handle, options, image).await {
+        let (held, planned) = match drain_and_plan(ports, handle, options, image).await {
             Ok(planned) => planned,
             // The outcome of the write is still unknown, and there is no answer yet.
             Err(error) if last.is_some() && error.kind() == ErrorKind::Unavailable => continue,
@@ -338,17 +340,17 @@ async fn given_back(
         if !planned.writes() {
             // A write without an answer was applied, or everything was done before.
             return Ok(match last {
-                Some((tried, _)) => Done { plan: tried, wrote: true, since: Instant::now(), held },
-                None => Done { plan: planned, wrote: false, since: Instant::now(), held },
+                Some((tried, _)) => CompletedRollback { plan: tried, wrote: true, since: Instant::now(), held },
+                None => CompletedRollback { plan: planned, wrote: false, since: Instant::now(), held },
             });
         }
         ports.keeper.begin(&planned).await?;
-        let error = match ports.role.give_back(&planned).await {
-            Ok(()) => return Ok(Done { plan: planned, wrote: true, since: Instant::now(), held }),
+        let error = match ports.role.roll_back(&planned).await {
+            Ok(()) => return Ok(CompletedRollback { plan: planned, wrote: true, since: Instant::now(), held }),
             Err(error) => error,
         };
         drop(held);
-        let may_have_happened = error.outcome() == Outcome::Unknown || last.is_some();
+        let may_have_happened = error.outcome() == WriteOutcome::Unknown || last.is_some();
         if may_have_happened {
             last = Some((planned, error));
         } else if error.kind() != ErrorKind::Conflict {
@@ -373,12 +375,12 @@ async fn given_back(
 
 /// A plan that can be carried out now, and the guard that keeps it valid. If ZooKeeper holds what was copied,
 /// dual-write must pause first.
-async fn drained_plan(
+async fn drain_and_plan(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,
     options: RollbackOptions,
     image: &MetadataImage,
-) -> Result<(Option<Held>, GiveBackPlan)> {
+) -> Result<(Option<DualWritePause>, RollbackPlan)> {
     let found = plan(ports, image, None).await?;
     check_rollback(ports, handle, &found, options).await?;
     let Some(handle) = handle.filter(|_| found.must_drain(image.zk_migration_state())) else {
@@ -391,7 +393,7 @@ async fn drained_plan(
 }
 
 /// Pauses dual-write, retrying within the limit until it is reached.
-async fn hold(ports: &RollbackPorts, handle: &MigrationHandle, drain_max: Duration) -> Result<Held> {
+async fn hold(ports: &RollbackPorts, handle: &MigrationHandle, drain_max: Duration) -> Result<DualWritePause> {
     let began = Instant::now();
     let deadline = began + drain_max;
     loop {
@@ -408,7 +410,7 @@ async fn hold(ports: &RollbackPorts, handle: &MigrationHandle, drain_max: Durati
             plan(ports, &image, None).await?;
         }
         let status = handle.watch().borrow().clone();
-        let for_good = matches!(status.state, State::Blocked | State::ZkGoverned);
+        let for_good = matches!(status.state, DriverState::Blocked | DriverState::ZkGoverned);
         if for_good || Instant::now() >= deadline {
             let reason = status.reason.map_or(why_not, |reason| reason.to_string());
             return Err(Error::not_applied(
@@ -434,21 +436,21 @@ async fn stop(handle: &MigrationHandle) {
 }
 
 /// Checks whether a controller can be elected and, if brokers are alive, waits until one is.
-async fn verified(
+async fn verify_election(
     ports: &RollbackPorts,
-    plan: GiveBackPlan,
+    plan: RollbackPlan,
     wrote: bool,
     began: Instant,
     options: RollbackOptions,
-) -> Result<RolledBack> {
+) -> Result<RollbackOutcome> {
     loop {
-        let governance = ports.role.governance().await;
+        let governance = ports.role.read_active_controller().await;
         let waited = began.elapsed();
         let over = waited >= options.election_max;
         match governance {
             Ok(now) if over || now.brokers.is_empty() || now.controller.is_some() => {
-                let partition_epoch_max = ports.role.partition_epoch_max().await?;
-                return Ok(RolledBack {
+                let partition_epoch_max = ports.role.read_partition_epoch_max().await?;
+                return Ok(RollbackOutcome {
                     elected: now.elected_broker(),
                     migrating_anew: now.controller.and_then(|(id, kraft)| kraft.map(|_| id)),
                     epoch: now.epoch,

@@ -3,32 +3,32 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use broker_registry::Assessment;
+use broker_registry::ReadinessAssessment;
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::controllers::ControllerAnnouncement;
 use metadata_core::id::{NodeId, Position};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::KraftLeadership;
 use metadata_core::record::ZkMigrationState;
-use metadata_core::store::{Claimed, SyncReport};
+use metadata_core::store::{ClaimGrant, SyncReport};
 use tokio::time::Instant;
 
-use crate::authority::Authority;
+use crate::authority::LeaderAuthority;
 use crate::copy::CopyProgress;
-use crate::driver::{Decision, State};
+use crate::driver::{DriverDecision, DriverState};
 use crate::dual_write::DualWriteProgress;
 use crate::registrar::RegistrarReport;
 
 /// The state of the migration at one moment. Published on every change; a reader sees the newest.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
-pub struct Status {
+pub struct MigrationStatus {
     /// The driver's state.
-    pub state: State,
+    pub state: DriverState,
     /// Since when the driver has been in this state.
     pub since: Instant,
     /// The last decision under this leadership; `None` before the first.
-    pub decision: Option<Decision>,
+    pub decision: Option<DriverDecision>,
     /// The migration state in the log.
     pub log_state: ZkMigrationState,
     /// End of the committed log (exclusive).
@@ -38,15 +38,15 @@ pub struct Status {
     /// This controller's leadership, while it leads.
     pub leadership: Option<KraftLeadership>,
     /// Whether the leader may serve brokers. It is always assumed unless the log is in state MIGRATION.
-    pub authority: Authority,
+    pub authority: LeaderAuthority,
     /// Whether the brokers' own controller is known to be deposed, even if this leader has no claim at the moment.
     pub holds_role: bool,
     /// The present claim of ZooKeeper.
-    pub claimed: Option<Claimed>,
+    pub claimed: Option<ClaimGrant>,
     /// Why nothing goes on; `None` while something does.
-    pub reason: Option<Reasons>,
+    pub reason: Option<WaitReasons>,
     /// The same reason, with its times.
-    pub waiting: Option<Waiting>,
+    pub waiting: Option<WaitCause>,
     /// What an operator should fix although the migration goes on, a sentence each.
     pub warnings: Vec<String>,
     /// The kind of the failure in `reason`; `None` when the reason is a verdict on what was found.
@@ -65,7 +65,7 @@ pub struct Status {
     /// The brokers in `/brokers/ids`.
     pub brokers: BTreeMap<NodeId, BrokerPresence>,
     /// The state of each broker, judged by everything that is known of it; `None` while the brokers are unknown.
-    pub assessment: Option<Assessment>,
+    pub assessment: Option<ReadinessAssessment>,
     /// What the registrar has done under this leadership, and which brokers it keeps out; `None` without a registrar.
     pub registrar: Option<RegistrarReport>,
     /// The voters of the quorum, each with its announcement; empty while they are unknown.
@@ -79,9 +79,9 @@ pub struct Status {
 /// Why something does not go on: one or more sentences. They are joined only where they are printed, because a sentence
 /// may contain a semicolon.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reasons(Vec<String>);
+pub struct WaitReasons(Vec<String>);
 
-impl Reasons {
+impl WaitReasons {
     /// The given reasons; `None` if there are none.
     pub fn of(reasons: impl IntoIterator<Item = String>) -> Option<Self> {
         let reasons: Vec<_> = reasons.into_iter().collect();
@@ -99,13 +99,13 @@ impl Reasons {
     }
 }
 
-impl From<String> for Reasons {
+impl From<String> for WaitReasons {
     fn from(reason: String) -> Self {
         Self(vec![reason])
     }
 }
 
-impl fmt::Display for Reasons {
+impl fmt::Display for WaitReasons {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0.join("; "))
     }
@@ -113,9 +113,9 @@ impl fmt::Display for Reasons {
 
 /// What the migration is waiting for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Waiting {
+pub struct WaitCause {
     /// Why it is waiting.
-    pub reason: Reasons,
+    pub reason: WaitReasons,
     /// Since when it has been waiting, even if the reason has changed in the meantime. Monotonic time, so that a wall
     /// clock that jumps has no effect.
     pub since: Instant,
@@ -124,18 +124,18 @@ pub struct Waiting {
     pub next_attempt: Option<Instant>,
 }
 
-impl Status {
+impl MigrationStatus {
     /// The status of a migration that has not begun to run.
     pub(crate) fn first(image: &MetadataImage, now: Instant) -> Self {
         Self {
-            state: State::Inactive,
+            state: DriverState::Inactive,
             since: now,
             decision: None,
             log_state: image.zk_migration_state(),
             log_end: image.position(),
             zookeeper_at: None,
             leadership: None,
-            authority: Authority::Unchecked,
+            authority: LeaderAuthority::Unchecked,
             claimed: None,
             reason: None,
             waiting: None,
@@ -177,7 +177,7 @@ mod tests {
     async fn a_controller_that_no_longer_leads_does_not_know_how_far_zookeeper_is() {
         let at = |end_offset| Position { end_offset: Offset(end_offset), epoch: KRaftLeaderEpoch(1) };
         let leadership = Some(KraftLeadership { id: NodeId(1), epoch: KRaftLeaderEpoch(1) });
-        let mut status = Status::first(&MetadataImage::empty(), Instant::now());
+        let mut status = MigrationStatus::first(&MetadataImage::empty(), Instant::now());
         (status.log_state, status.log_end, status.zookeeper_at) = (ZkMigrationState::Migration, at(9), Some(at(4)));
         for (leadership, lag) in [(leadership, Some(5)), (None, None)] {
             status.leadership = leadership;

@@ -2,14 +2,14 @@
 //! can't be undone: a full sync from a log that has copied nothing would delete all of its metadata.
 
 use metadata_core::error::{Error, ErrorKind, Result};
-use metadata_core::leadership::{AfterClaim, Expected};
-use metadata_core::store::Capability;
+use metadata_core::leadership::{ClaimFollowUp, ExpectedContent};
+use metadata_core::store::StoreCapability;
 
 /// Checks that the store supports everything that a migration needs.
 ///
 /// # Errors
 /// `Unsupported`: it has no full sync, which follows every copy.
-pub(crate) fn check_capability(store: &Capability) -> Result<()> {
+pub(crate) fn check_capability(store: &StoreCapability) -> Result<()> {
     if store.full_sync {
         return Ok(());
     }
@@ -25,13 +25,13 @@ pub(crate) fn check_capability(store: &Capability) -> Result<()> {
 ///
 /// # Errors
 /// `Invalid`: the store breaks the contract of `MetadataStore::claim`.
-pub(crate) fn check_next(expected: &Expected, next: AfterClaim) -> Result<()> {
+pub(crate) fn check_next(expected: &ExpectedContent, next: ClaimFollowUp) -> Result<()> {
     let contradiction = match (expected.extent(), next) {
-        (None, AfterClaim::Copy) | (Some(_), AfterClaim::Resume | AfterClaim::FullSync) => return Ok(()),
-        (None, AfterClaim::Resume | AfterClaim::FullSync) => {
+        (None, ClaimFollowUp::Copy) | (Some(_), ClaimFollowUp::Resume | ClaimFollowUp::FullSync) => return Ok(()),
+        (None, ClaimFollowUp::Resume | ClaimFollowUp::FullSync) => {
             "the log has copied nothing yet, so this would delete the store's metadata"
         }
-        (Some(_), AfterClaim::Copy) => "the log already has everything, so this would undo its newer changes",
+        (Some(_), ClaimFollowUp::Copy) => "the log already has everything, so this would undo its newer changes",
     };
     let message = format!(
         "the store asks for {next:?} after the claim, but {contradiction}. Its metadata is unchanged. The store is \
@@ -48,18 +48,19 @@ mod tests {
 
     #[test]
     fn the_copy_follows_exactly_the_claim_of_a_log_that_has_copied_nothing() {
-        let allowed = |expected: Expected| {
-            [AfterClaim::Copy, AfterClaim::Resume, AfterClaim::FullSync].map(|next| check_next(&expected, next).is_ok())
+        let allowed = |expected: ExpectedContent| {
+            [ClaimFollowUp::Copy, ClaimFollowUp::Resume, ClaimFollowUp::FullSync]
+                .map(|next| check_next(&expected, next).is_ok())
         };
-        assert_eq!(allowed(Expected::Nothing), [true, false, false]);
-        assert_eq!(allowed(Expected::Log(LogExtent::default())), [false, true, true]);
-        assert_eq!(allowed(Expected::LogOverruling(LogExtent::default())), [false, true, true]);
+        assert_eq!(allowed(ExpectedContent::Nothing), [true, false, false]);
+        assert_eq!(allowed(ExpectedContent::Log(LogExtent::default())), [false, true, true]);
+        assert_eq!(allowed(ExpectedContent::LogOverruling(LogExtent::default())), [false, true, true]);
     }
 
     #[test]
     fn a_store_without_full_syncs_is_named() {
-        assert!(check_capability(&Capability::new("etcd")).is_ok());
-        let refused = check_capability(&Capability::new("etcd").with_full_sync(false)).unwrap_err();
+        assert!(check_capability(&StoreCapability::new("etcd")).is_ok());
+        let refused = check_capability(&StoreCapability::new("etcd").with_full_sync(false)).unwrap_err();
         assert!(refused.to_string().contains("`etcd`"), "{refused}");
     }
 }

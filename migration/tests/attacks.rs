@@ -10,27 +10,28 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
-use broker_registry::Service;
-use metadata_core::contract::{MemStore, Mutant};
+use broker_registry::BrokerServiceKind;
+use metadata_core::contract::{MemStore, StoreMutant};
 use metadata_core::error::{Error, ErrorKind, Result};
-use metadata_core::give_back::{
-    ControllerRole, GiveBackPlan, GiveBackStage, Governance, OwnLog, PartitionsSeen, RollbackKeeper, RollbackProgress,
-};
 use metadata_core::id::{BrokerEpoch, NodeId, ZkControllerEpoch};
 use metadata_core::image::MetadataImage;
-use metadata_core::log::{Append, MetadataLog};
+use metadata_core::log::{AppendRequest, MetadataLog};
 use metadata_core::record::{RegisterBrokerRecord, VersionedRecord, ZkMigrationState};
-use metadata_core::store::Txn;
-use migration::finalization::{Blocker, Finalization, FinalizeOptions};
+use metadata_core::rollback::{
+    ActiveZkController, ControllerRole, OwnLogState, PartitionSurvey, RollbackKeeper, RollbackPlan, RollbackProgress,
+    RollbackStage,
+};
+use metadata_core::store::TransactionPart;
+use migration::finalization::{FinalizationBlocker, FinalizationOutcome, FinalizeOptions};
 use migration::rollback::{RollbackOptions, RollbackPorts, roll_back};
-use migration::{Decision, State};
+use migration::{DriverDecision, DriverState};
 
 use crate::cluster::{CONTROLLER, Cluster, end, reach, voter, zookeeper_content};
 
 /// A cluster in dual-write whose brokers all run in KRaft mode, with this controller restarted without the flag.
 async fn leaving() -> Cluster {
     let mut cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     cluster.brokers_register().await;
@@ -47,9 +48,9 @@ async fn leaving() -> Cluster {
 async fn the_last_flag_that_goes_during_the_claim_is_not_missed() {
     let cluster = leaving().await;
     cluster.calls.claiming.send_replace(false);
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
-    reach(&handle, |status| status.decision == Some(Decision::DualWriteDisagreed)).await;
+    reach(&handle, |status| status.decision == Some(DriverDecision::DualWriteDisagreed)).await;
     cluster.voters.send_replace([voter(3000, Some(false)), voter(3001, Some(false))].into());
     let gone = (NodeId(3001), voter(3001, Some(false)).1);
     reach(&handle, |status| status.voters.get(&gone.0) == Some(&gone.1)).await;
@@ -62,7 +63,7 @@ async fn the_last_flag_that_goes_during_the_claim_is_not_missed() {
 #[tokio::test(start_paused = true)]
 async fn a_request_to_finalize_that_finds_no_room_is_made_again() {
     let cluster = leaving().await;
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     let held = handle.hold().await.expect("it stands still");
@@ -78,7 +79,7 @@ async fn a_request_to_finalize_that_finds_no_room_is_made_again() {
         more = waiting;
     }
     cluster.voters.send_replace([voter(3000, Some(false)), voter(3001, Some(false))].into());
-    reach(&handle, |status| status.decision == Some(Decision::DualWriteToFinalize)).await;
+    reach(&handle, |status| status.decision == Some(DriverDecision::DualWriteToFinalize)).await;
     drop(held);
     for waiting in more {
         drop(waiting.await.expect("no panic"));
@@ -91,7 +92,7 @@ async fn a_request_to_finalize_that_finds_no_room_is_made_again() {
 #[tokio::test(start_paused = true)]
 async fn a_broker_that_registers_during_the_comparison_forbids_finalization() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     cluster.brokers_register().await;
@@ -102,7 +103,7 @@ async fn a_broker_that_registers_during_the_comparison_forbids_finalization() {
     cluster.calls.called("compare").await;
 
     let end_offset = cluster.log.image().position().end_offset;
-    let epoch = cluster.log.leadership(None).await.expect("the log runs").epoch;
+    let epoch = cluster.log.wait_for_leadership(None).await.expect("the log runs").epoch;
     let broker = RegisterBrokerRecord {
         broker_id: NodeId(77),
         broker_epoch: BrokerEpoch(end_offset.0),
@@ -111,13 +112,13 @@ async fn a_broker_that_registers_during_the_comparison_forbids_finalization() {
         ..Default::default()
     };
     let records = vec![VersionedRecord::new(broker, 2)];
-    let append = Append { epoch, expected: Some(end_offset), txn: Txn::None, records };
+    let append = AppendRequest { epoch, expected: Some(end_offset), txn: TransactionPart::None, records };
     cluster.log.append(append).await.expect("registered");
     cluster.calls.comparing.send_replace(true);
 
     let answer = asked.await.expect("no panic").expect("an answer");
-    let left = Blocker::RegisteredInZooKeeperMode { id: NodeId(77), fenced: false };
-    assert_eq!(answer, Finalization::Refused(vec![left]));
+    let left = FinalizationBlocker::RegisteredInZooKeeperMode { id: NodeId(77), fenced: false };
+    assert_eq!(answer, FinalizationOutcome::Refused(vec![left]));
     assert_eq!(cluster.log.image().zk_migration_state(), ZkMigrationState::Migration);
     end(handle, task).await;
 }
@@ -129,7 +130,7 @@ async fn a_flag_that_goes_before_the_claim_keeps_it_from_being_made() {
     let cluster = Cluster::new();
     cluster.voters.send_replace([voter(3000, Some(true)), voter(3001, Some(true))].into());
     cluster.calls.loading.send_replace(false);
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.calls.called("load").await;
     let gone = voter(3001, Some(false));
@@ -137,7 +138,10 @@ async fn a_flag_that_goes_before_the_claim_keeps_it_from_being_made() {
     reach(&handle, |status| status.voters.get(&gone.0) == Some(&gone.1)).await;
     cluster.calls.loading.send_replace(true);
     let status = reach(&handle, |status| status.reason.is_some()).await;
-    assert_eq!((status.state, status.decision), (State::WaitForControllerQuorum, Some(Decision::WaitForControllers)));
+    assert_eq!(
+        (status.state, status.decision),
+        (DriverState::WaitForControllerQuorum, Some(DriverDecision::WaitForControllers))
+    );
     assert_eq!(cluster.calls.count("claim"), 0);
 
     cluster.voters.send_replace([voter(3000, Some(true)), voter(3001, Some(true))].into());
@@ -150,10 +154,13 @@ async fn a_flag_that_goes_before_the_claim_keeps_it_from_being_made() {
 async fn voters_that_nobody_can_tell_keep_a_migration_from_starting_and_not_from_going_on() {
     let cluster = Cluster::new();
     cluster.calls.voters_failing.store(usize::MAX, Ordering::SeqCst);
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     let status = reach(&handle, |status| status.waiting.as_ref().is_some_and(|it| it.next_attempt.is_some())).await;
-    assert_eq!((status.state, status.decision), (State::WaitForControllerQuorum, Some(Decision::WaitForControllers)));
+    assert_eq!(
+        (status.state, status.decision),
+        (DriverState::WaitForControllerQuorum, Some(DriverDecision::WaitForControllers))
+    );
     assert!(status.reason.as_ref().is_some_and(|reason| reason.contains("not available")), "{:?}", status.reason);
     assert_eq!(cluster.calls.count("claim"), 0);
     cluster.calls.voters_failing.store(0, Ordering::SeqCst);
@@ -163,11 +170,11 @@ async fn voters_that_nobody_can_tell_keep_a_migration_from_starting_and_not_from
     cluster.log.resign();
 
     cluster.calls.voters_failing.store(usize::MAX, Ordering::SeqCst);
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     let status = handle.watch().borrow().clone();
-    assert_eq!(status.decision, Some(Decision::DualWriteDisagreed));
+    assert_eq!(status.decision, Some(DriverDecision::DualWriteDisagreed));
     assert!(status.warnings.iter().any(|warning| warning.contains("not available")), "{:?}", status.warnings);
     end(handle, task).await;
 }
@@ -177,17 +184,17 @@ async fn voters_that_nobody_can_tell_keep_a_migration_from_starting_and_not_from
 async fn a_warning_about_the_flags_comes_and_goes_with_them() {
     let cluster = Cluster::new();
     cluster.voters.send_replace([voter(3000, Some(true)), voter(3001, Some(true))].into());
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     for _ in 0..2 {
         cluster.voters.send_replace([voter(3000, Some(true)), voter(3001, Some(false))].into());
         let status = reach(&handle, |status| !status.warnings.is_empty()).await;
-        assert_eq!(status.decision, Some(Decision::DualWriteDisagreed));
+        assert_eq!(status.decision, Some(DriverDecision::DualWriteDisagreed));
         assert!(status.warnings[0].contains("controller 3001"), "{:?}", status.warnings);
         cluster.voters.send_replace([voter(3000, Some(true)), voter(3001, Some(true))].into());
         let status = reach(&handle, |status| status.warnings.is_empty()).await;
-        assert_eq!((status.state, status.decision), (State::DualWrite, Some(Decision::DualWrite)));
+        assert_eq!((status.state, status.decision), (DriverState::DualWrite, Some(DriverDecision::DualWrite)));
     }
     assert_eq!(cluster.calls.count("claim"), 1);
     end(handle, task).await;
@@ -198,44 +205,44 @@ struct Role;
 
 #[async_trait]
 impl ControllerRole for Role {
-    async fn plan_give_back(&self, own: &OwnLog, _: &MetadataImage) -> Result<GiveBackPlan> {
+    async fn plan_rollback(&self, own: &OwnLogState, _: &MetadataImage) -> Result<RollbackPlan> {
         if own.state == ZkMigrationState::PostMigration {
             return Err(Error::not_applied(ErrorKind::Unsupported, "there is no way back"));
         }
-        Ok(GiveBackPlan {
-            stage: GiveBackStage::Migrating,
+        Ok(RollbackPlan {
+            stage: RollbackStage::Migrating,
             raise: None,
             epoch_zk_version: None,
             deleted: Vec::new(),
             epoch_entry: None,
             unfinished: None,
             position: None,
-            partitions: PartitionsSeen::default(),
+            partitions: PartitionSurvey::default(),
             restarts: Vec::new(),
             marked_for_deletion: Vec::new(),
         })
     }
 
-    async fn give_back(&self, _: &GiveBackPlan) -> Result<()> {
+    async fn roll_back(&self, _: &RollbackPlan) -> Result<()> {
         Err(Error::not_applied(ErrorKind::Invalid, "nothing may be given back after the end"))
     }
 
-    async fn governance(&self) -> Result<Governance> {
+    async fn read_active_controller(&self) -> Result<ActiveZkController> {
         Err(Error::not_applied(ErrorKind::Invalid, "this must not be called"))
     }
 
-    async fn partition_epoch_max(&self) -> Result<Option<ZkControllerEpoch>> {
+    async fn read_partition_epoch_max(&self) -> Result<Option<ZkControllerEpoch>> {
         Ok(None)
     }
 }
 
 #[async_trait]
 impl RollbackKeeper for Role {
-    async fn progress(&self) -> Result<RollbackProgress> {
+    async fn read_progress(&self) -> Result<RollbackProgress> {
         Ok(RollbackProgress::NotBegun)
     }
 
-    async fn begin(&self, _: &GiveBackPlan) -> Result<()> {
+    async fn begin(&self, _: &RollbackPlan) -> Result<()> {
         Ok(())
     }
 
@@ -243,7 +250,7 @@ impl RollbackKeeper for Role {
         Ok(())
     }
 
-    async fn seal(&self, _: &GiveBackPlan) -> Result<()> {
+    async fn seal(&self, _: &RollbackPlan) -> Result<()> {
         Err(Error::not_applied(ErrorKind::Invalid, "nothing may be sealed"))
     }
 }
@@ -252,7 +259,7 @@ impl RollbackKeeper for Role {
 #[tokio::test(start_paused = true)]
 async fn a_rollback_behind_a_finalization_is_refused_as_such() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     cluster.calls.comparing.send_replace(false);
@@ -269,7 +276,7 @@ async fn a_rollback_behind_a_finalization_is_refused_as_such() {
         tokio::task::yield_now().await;
     }
     cluster.calls.comparing.send_replace(true);
-    assert!(matches!(finalizing.await.expect("no panic"), Ok(Finalization::Done(_))));
+    assert!(matches!(finalizing.await.expect("no panic"), Ok(FinalizationOutcome::Done(_))));
     let refused = going_back.await.expect("no panic").expect_err("it is over");
     assert_eq!(refused.kind(), ErrorKind::Unsupported, "{refused}");
     end(handle, task).await;
@@ -279,18 +286,18 @@ async fn a_rollback_behind_a_finalization_is_refused_as_such() {
 #[tokio::test(start_paused = true)]
 async fn two_who_finalize_at_once_are_both_told_that_it_is_done() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     let finalize = || handle.finalize(FinalizeOptions { despite_brokers: true, dry_run: false });
     let (one, other) = tokio::join!(finalize(), finalize());
     for answer in [one, other] {
-        assert!(matches!(answer, Ok(Finalization::Done(_))), "{answer:?}");
+        assert!(matches!(answer, Ok(FinalizationOutcome::Done(_))), "{answer:?}");
     }
     end(handle, task).await;
 }
 
-fn over_a_broken_store(mutant: Mutant) -> Cluster {
+fn over_a_broken_store(mutant: StoreMutant) -> Cluster {
     let store = MemStore::broken(mutant);
     store.fill(&zookeeper_content());
     Cluster { store, ..Cluster::new() }
@@ -298,13 +305,14 @@ fn over_a_broken_store(mutant: Mutant) -> Cluster {
 
 #[tokio::test(start_paused = true)]
 async fn a_store_that_asks_to_skip_the_copy_is_not_claimed_and_keeps_its_metadata() {
-    for mutant in [Mutant::FirstClaimSyncs, Mutant::FirstClaimResumes] {
+    for mutant in [StoreMutant::FirstClaimSyncs, StoreMutant::FirstClaimResumes] {
         let cluster = over_a_broken_store(mutant);
-        let (handle, task) = cluster.start(Service::None);
+        let (handle, task) = cluster.start(BrokerServiceKind::None);
         cluster.log.elect(CONTROLLER);
-        let status = reach(&handle, |status| matches!(status.state, State::Blocked | State::DualWrite)).await;
+        let status =
+            reach(&handle, |status| matches!(status.state, DriverState::Blocked | DriverState::DualWrite)).await;
         assert!(cluster.store.image().same_metadata(&zookeeper_content()), "{mutant:?}");
-        assert_eq!((status.state, cluster.calls.count("claim")), (State::Blocked, 0), "{mutant:?}");
+        assert_eq!((status.state, cluster.calls.count("claim")), (DriverState::Blocked, 0), "{mutant:?}");
         assert!(status.reason.is_some_and(|reason| reason.to_string().contains("has copied nothing")));
         end(handle, task).await;
     }
@@ -312,13 +320,13 @@ async fn a_store_that_asks_to_skip_the_copy_is_not_claimed_and_keeps_its_metadat
 
 #[tokio::test(start_paused = true)]
 async fn a_comparison_of_nothing_does_not_let_the_migration_be_finalized() {
-    let cluster = over_a_broken_store(Mutant::ComparesNothing);
-    let (handle, task) = cluster.start(Service::None);
+    let cluster = over_a_broken_store(StoreMutant::ComparesNothing);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     for dry_run in [true, false] {
         let answer = handle.finalize(FinalizeOptions { despite_brokers: true, dry_run }).await.expect("an answer");
-        assert_eq!(answer, Finalization::Refused(vec![Blocker::NothingCompared]));
+        assert_eq!(answer, FinalizationOutcome::Refused(vec![FinalizationBlocker::NothingCompared]));
     }
     end(handle, task).await;
 }

@@ -10,15 +10,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
-use broker_registry::Service;
+use broker_registry::BrokerServiceKind;
 use metadata_core::error::ErrorKind;
 use metadata_core::id::{NodeId, Position};
 use metadata_core::image::LISTED_CONTROLLER_EPOCH;
-use metadata_core::log::{Append, MetadataLog};
+use metadata_core::log::{AppendRequest, MetadataLog};
 use metadata_core::record::{RegisterBrokerRecord, VersionedRecord, ZkMigrationState};
-use metadata_core::store::Txn;
-use migration::finalization::{Blocker, Finalization, FinalizationCheck, FinalizeOptions};
-use migration::{Decision, MigrationOptions, State};
+use metadata_core::store::TransactionPart;
+use migration::finalization::{FinalizationBlocker, FinalizationCheck, FinalizationOutcome, FinalizeOptions};
+use migration::{DriverDecision, DriverState, MigrationOptions};
 
 use crate::cluster::{CONTROLLER, Cluster, broker, end, reach, voter};
 use crate::ports::Calls;
@@ -28,10 +28,13 @@ async fn a_migration_starts_only_once_every_controller_has_the_flag() {
     let cluster = Cluster::new();
     for told in [None, Some(false)] {
         cluster.voters.send_replace([voter(3000, Some(true)), voter(3001, Some(true)), voter(3002, told)].into());
-        let (handle, task) = cluster.start(Service::None);
+        let (handle, task) = cluster.start(BrokerServiceKind::None);
         cluster.log.elect(CONTROLLER);
         let status = reach(&handle, |status| status.reason.is_some()).await;
-        assert_eq!((status.state, status.log_state), (State::WaitForControllerQuorum, ZkMigrationState::PreMigration));
+        assert_eq!(
+            (status.state, status.log_state),
+            (DriverState::WaitForControllerQuorum, ZkMigrationState::PreMigration)
+        );
         let waiting = status.waiting.expect("it waits");
         assert!(waiting.reason.contains("controller 3002"), "{}", waiting.reason);
         let next = reach(&handle, |status| status.waiting.as_ref().is_some_and(|it| it.next_attempt.is_some())).await;
@@ -41,7 +44,7 @@ async fn a_migration_starts_only_once_every_controller_has_the_flag() {
         cluster.log.resign();
     }
     cluster.voters.send_replace([voter(3000, Some(true)), voter(3001, Some(true))].into());
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     end(handle, task).await;
@@ -52,7 +55,7 @@ async fn a_migration_starts_only_once_every_controller_has_the_flag() {
 async fn a_flag_that_arrives_starts_it() {
     let cluster = Cluster::new();
     cluster.voters.send_replace([voter(3000, Some(true)), voter(3001, None)].into());
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     reach(&handle, |status| status.reason.is_some()).await;
     cluster.voters.send_replace([voter(3000, Some(true)), voter(3001, Some(true))].into());
@@ -66,13 +69,13 @@ async fn an_election_without_the_flag_neither_finalizes_nor_stops_dual_writing_w
     cluster.migrated().await;
     cluster.options.migration_enable = false;
     cluster.voters.send_replace([voter(3000, Some(false)), voter(3001, Some(true))].into());
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     cluster.change(5, 20).await;
     cluster.in_step(&handle).await;
     let status = handle.watch().borrow().clone();
-    assert_eq!(status.decision, Some(Decision::DualWriteDisagreed));
+    assert_eq!(status.decision, Some(DriverDecision::DualWriteDisagreed));
     assert!(status.warnings.iter().any(|warning| warning.contains("controller 3001 has")), "{:?}", status.warnings);
     assert_eq!(status.log_state, ZkMigrationState::Migration);
 
@@ -80,11 +83,11 @@ async fn an_election_without_the_flag_neither_finalizes_nor_stops_dual_writing_w
     cluster.voters.send_replace([voter(3000, Some(false)), voter(3001, Some(false))].into());
     let status = reach(&handle, |status| status.reason.is_some()).await;
     assert!(status.reason.is_some_and(|reason| reason.contains("not registered in KRaft mode")));
-    assert_eq!((status.state, status.log_state), (State::DualWrite, ZkMigrationState::Migration));
+    assert_eq!((status.state, status.log_state), (DriverState::DualWrite, ZkMigrationState::Migration));
     cluster.brokers_register().await;
     let status = reach(&handle, |status| status.log_state == ZkMigrationState::PostMigration).await;
     assert!(status.warnings.is_empty());
-    reach(&handle, |status| status.state == State::Inactive).await;
+    reach(&handle, |status| status.state == DriverState::Inactive).await;
     end(handle, task).await;
 }
 
@@ -96,7 +99,7 @@ async fn a_finalization_that_nobody_asked_for_is_announced_and_a_flag_calls_it_o
     cluster.options.migration_enable = false;
     let without = || [voter(3000, Some(false)), voter(3001, Some(false))].into();
     cluster.voters.send_replace([voter(3000, Some(false)), voter(3001, Some(true))].into());
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     cluster.brokers_register().await;
@@ -122,7 +125,7 @@ struct Objector(AtomicBool);
 
 #[async_trait]
 impl FinalizationCheck for Objector {
-    async fn objections(&self, _: FinalizeOptions) -> Vec<String> {
+    async fn find_objections(&self, _: FinalizeOptions) -> Vec<String> {
         self.0.load(Ordering::SeqCst).then(|| "not yet".to_owned()).into_iter().collect()
     }
 }
@@ -135,11 +138,11 @@ async fn the_applications_check_holds_for_an_operator_and_for_the_removal_of_the
     cluster.finalization_check = Some(Arc::<Objector>::clone(&objector));
     cluster.options.migration_enable = false;
     cluster.voters.send_replace([voter(3000, Some(false))].into());
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     cluster.brokers_register().await;
-    let refusal = Finalization::Refused(vec![Blocker::Objection("not yet".to_owned())]);
+    let refusal = FinalizationOutcome::Refused(vec![FinalizationBlocker::Objection("not yet".to_owned())]);
     assert_eq!(handle.finalize(FinalizeOptions::default()).await.unwrap(), refusal);
     tokio::time::sleep(cluster.options.finalize_after * 10).await;
     let status = handle.watch().borrow().clone();
@@ -156,7 +159,7 @@ struct Witness(AtomicBool);
 
 #[async_trait]
 impl FinalizationCheck for Witness {
-    async fn objections(&self, _: FinalizeOptions) -> Vec<String> {
+    async fn find_objections(&self, _: FinalizeOptions) -> Vec<String> {
         self.0.store(true, Ordering::SeqCst);
         vec!["not yet".to_owned()]
     }
@@ -171,7 +174,7 @@ async fn the_applications_check_waits_for_a_look_at_what_brokers_have_written() 
         cluster.finalization_check = Some(Arc::<Witness>::clone(&witness));
         cluster.options.migration_enable = has_flag;
         cluster.voters.send_replace([voter(3000, Some(has_flag))].into());
-        let (handle, task) = cluster.start(Service::None);
+        let (handle, task) = cluster.start(BrokerServiceKind::None);
         cluster.log.elect(CONTROLLER);
         cluster.in_step(&handle).await;
         cluster.brokers_register().await;
@@ -192,15 +195,15 @@ async fn the_applications_check_waits_for_a_look_at_what_brokers_have_written() 
 #[tokio::test(start_paused = true)]
 async fn by_the_operators_word_it_is_finalized_and_zookeeper_is_written_no_more() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     cluster.change(1, 30).await;
     cluster.brokers_register().await;
     let done = handle.finalize(FinalizeOptions::default()).await.expect("it is finalized");
-    let Finalization::Done(end_position) = done else { panic!("refused: {done:?}") };
-    let status = reach(&handle, |status| status.state == State::Inactive).await;
-    assert_eq!((status.log_state, status.decision), (ZkMigrationState::PostMigration, Some(Decision::Finalized)));
+    let FinalizationOutcome::Done(end_position) = done else { panic!("refused: {done:?}") };
+    let status = reach(&handle, |status| status.state == DriverState::Inactive).await;
+    assert_eq!((status.log_state, status.decision), (ZkMigrationState::PostMigration, Some(DriverDecision::Finalized)));
     assert_eq!(status.unserved, vec![], "no broker counts as unserved once ZooKeeper is not needed");
     // ZooKeeper lacks only POST_MIGRATION, with the Begin and the End of its transaction.
     let zookeeper = cluster.store.image();
@@ -210,7 +213,7 @@ async fn by_the_operators_word_it_is_finalized_and_zookeeper_is_written_no_more(
     cluster.change(2, 30).await;
     // A second request is not an error, and does nothing.
     let again = handle.finalize(FinalizeOptions::default()).await.expect("it is");
-    assert!(matches!(again, Finalization::Done(_)), "{again:?}");
+    assert!(matches!(again, FinalizationOutcome::Done(_)), "{again:?}");
     end(handle, task).await;
 
     // After a restart nothing happens either, whatever the settings are, even if ZooKeeper is gone for good.
@@ -219,10 +222,10 @@ async fn by_the_operators_word_it_is_finalized_and_zookeeper_is_written_no_more(
     for flag in [true, false] {
         cluster.voters.send_replace([voter(3000, Some(flag))].into());
         let options = MigrationOptions { migration_enable: flag, ..MigrationOptions::new("cluster") };
-        let (handle, task) = Cluster { options, ..cluster.clone() }.start(Service::None);
+        let (handle, task) = Cluster { options, ..cluster.clone() }.start(BrokerServiceKind::None);
         cluster.log.elect(CONTROLLER);
         let status = reach(&handle, |status| status.decision.is_some()).await;
-        assert_eq!((status.state, status.reason), (State::Inactive, None), "flag {flag}");
+        assert_eq!((status.state, status.reason), (DriverState::Inactive, None), "flag {flag}");
         assert!(matches!(&*status.warnings, [one] if one.contains("finalized")), "{:?}", status.warnings);
         end(handle, task).await;
         cluster.log.resign();
@@ -237,17 +240,17 @@ async fn by_the_operators_word_it_is_finalized_and_zookeeper_is_written_no_more(
 async fn finalization_is_refused_with_every_reason_and_dual_writing_goes_on() {
     let cluster = Cluster::new();
     cluster.watch_reports(broker(4));
-    let (handle, task) = cluster.start(Service::NoneByOperatorsWord);
+    let (handle, task) = cluster.start(BrokerServiceKind::UnservedAccepted);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     cluster.voters.send_replace([voter(3000, Some(true)), voter(3001, Some(true)), voter(3002, None)].into());
     reach(&handle, |status| status.voters.len() == 3).await;
     let asked = handle.finalize(FinalizeOptions::default()).await.expect("an answer");
-    let Finalization::Refused(blockers) = asked else { panic!("finalized") };
-    assert!(blockers.contains(&Blocker::AliveInZooKeeper(NodeId(4))), "{blockers:?}");
+    let FinalizationOutcome::Refused(blockers) = asked else { panic!("finalized") };
+    assert!(blockers.contains(&FinalizationBlocker::AliveInZooKeeper(NodeId(4))), "{blockers:?}");
     // Other controllers may keep the flag: the operator's request is enough.
-    assert!(!blockers.iter().any(|blocker| matches!(blocker, Blocker::Controller(_))), "{blockers:?}");
-    assert!(blockers.iter().any(|it| matches!(it, Blocker::NotMigrated { .. })), "{blockers:?}");
+    assert!(!blockers.iter().any(|blocker| matches!(blocker, FinalizationBlocker::Controller(_))), "{blockers:?}");
+    assert!(blockers.iter().any(|it| matches!(it, FinalizationBlocker::NotMigrated { .. })), "{blockers:?}");
 
     // The guard on brokers can be overruled, the one on divergence can't.
     cluster.voters.send_replace([voter(3000, Some(true))].into());
@@ -255,21 +258,21 @@ async fn finalization_is_refused_with_every_reason_and_dual_writing_goes_on() {
     cluster.calls.differing.store(1, Ordering::SeqCst);
     let despite_brokers = FinalizeOptions { despite_brokers: true, dry_run: false };
     let asked = handle.finalize(despite_brokers).await.expect("an answer");
-    let divergent = Blocker::Divergent { znodes: 1, first: vec![] };
-    assert_eq!(asked, Finalization::Refused(vec![divergent]));
+    let divergent = FinalizationBlocker::Divergent { znodes: 1, first: vec![] };
+    assert_eq!(asked, FinalizationOutcome::Refused(vec![divergent]));
 
     // A dry run has the same guards, and dual-write goes on after it.
     let dry_run = FinalizeOptions { dry_run: true, ..despite_brokers };
     cluster.calls.differing.store(1, Ordering::SeqCst);
     assert_eq!(handle.finalize(dry_run).await.expect("an answer"), asked);
     let asked = handle.finalize(dry_run).await.expect("an answer");
-    assert!(matches!(asked, Finalization::Possible { .. }), "{asked:?}");
+    assert!(matches!(asked, FinalizationOutcome::Possible { .. }), "{asked:?}");
     cluster.change(3, 20).await;
     cluster.in_step(&handle).await;
     assert_eq!(cluster.log.image().zk_migration_state(), ZkMigrationState::Migration);
 
     let done = handle.finalize(despite_brokers).await.expect("an answer");
-    assert!(matches!(done, Finalization::Done(_)), "{done:?}");
+    assert!(matches!(done, FinalizationOutcome::Done(_)), "{done:?}");
     // Nothing would show when broker 4 leaves ZooKeeper, and it could never register in KRaft mode.
     let mut present = handle.brokers_in_zookeeper();
     let is_forgotten =
@@ -281,18 +284,22 @@ async fn finalization_is_refused_with_every_reason_and_dual_writing_goes_on() {
 #[tokio::test(start_paused = true)]
 async fn no_controller_is_listed_as_a_broker_after_the_finalization() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::NoneByOperatorsWord);
+    let (handle, task) = cluster.start(BrokerServiceKind::UnservedAccepted);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     let listed =
         RegisterBrokerRecord { broker_id: NodeId(3000), broker_epoch: LISTED_CONTROLLER_EPOCH, ..Default::default() };
     let Position { epoch, end_offset } = cluster.log.image().position();
-    let append =
-        Append { epoch, expected: Some(end_offset), txn: Txn::None, records: vec![VersionedRecord::new(listed, 0)] };
+    let append = AppendRequest {
+        epoch,
+        expected: Some(end_offset),
+        txn: TransactionPart::None,
+        records: vec![VersionedRecord::new(listed, 0)],
+    };
     cluster.log.append(append).await.expect("it is appended");
     assert_eq!(cluster.log.image().cluster().listed_controllers().count(), 1);
     let done = handle.finalize(FinalizeOptions { despite_brokers: true, dry_run: false }).await.expect("an answer");
-    assert!(matches!(done, Finalization::Done(_)), "{done:?}");
+    assert!(matches!(done, FinalizationOutcome::Done(_)), "{done:?}");
     assert_eq!(cluster.log.image().cluster().listed_controllers().count(), 0);
     end(handle, task).await;
 }
@@ -300,12 +307,12 @@ async fn no_controller_is_listed_as_a_broker_after_the_finalization() {
 #[tokio::test(start_paused = true)]
 async fn it_is_finalized_at_exactly_what_zookeeper_has_however_much_the_log_grows() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     cluster.calls.growing.store(40, Ordering::SeqCst);
     let done = handle.finalize(FinalizeOptions { despite_brokers: true, dry_run: false }).await.expect("an answer");
-    let Finalization::Done(position) = done else { panic!("{done:?}") };
+    let FinalizationOutcome::Done(position) = done else { panic!("{done:?}") };
     assert_eq!(cluster.store.image().position().end_offset.plus(3), position.end_offset);
     let image = cluster.log.image();
     assert!(cluster.store.image().topics() == image.topics() && cluster.store.image().configs() == image.configs());
@@ -317,9 +324,9 @@ async fn it_is_finalized_at_exactly_what_zookeeper_has_however_much_the_log_grow
 async fn a_log_that_holds_metadata_already_is_never_copied_into() {
     let cluster = Cluster::new();
     cluster.watch_reports(broker(1));
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
-    reach(&handle, |status| status.state == State::WaitForBrokers && status.reason.is_some()).await;
+    reach(&handle, |status| status.state == DriverState::WaitForBrokers && status.reason.is_some()).await;
     end(handle, task).await;
     cluster.change(4, 30).await;
     let before = cluster.log.image();
@@ -327,10 +334,13 @@ async fn a_log_that_holds_metadata_already_is_never_copied_into() {
     cluster.log.resign();
 
     cluster.watch_reports(Ok(Default::default()));
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
-    let status = reach(&handle, |status| status.state == State::Blocked).await;
-    assert_eq!((status.decision, status.log_state), (Some(Decision::RefuseFilledLog), ZkMigrationState::PreMigration));
+    let status = reach(&handle, |status| status.state == DriverState::Blocked).await;
+    assert_eq!(
+        (status.decision, status.log_state),
+        (Some(DriverDecision::RefuseFilledLog), ZkMigrationState::PreMigration)
+    );
     assert!(status.reason.is_some_and(|reason| reason.contains("freshly formatted directory")));
     end(handle, task).await;
     assert!(cluster.log.image().same_metadata(&before));
@@ -343,10 +353,13 @@ async fn a_zookeeper_that_cannot_be_asked_is_asked_again() {
     for kind in [1, 7] {
         let cluster = Cluster::new();
         cluster.calls.surveys_failing.store(kind, Ordering::SeqCst);
-        let (handle, task) = cluster.start(Service::None);
+        let (handle, task) = cluster.start(BrokerServiceKind::None);
         cluster.log.elect(CONTROLLER);
         let status = reach(&handle, |status| status.attempt == u32::try_from(kind).expect("small")).await;
-        assert_eq!((status.state, status.blocked_by), (State::WaitForControllerQuorum, Some(ErrorKind::Unavailable)));
+        assert_eq!(
+            (status.state, status.blocked_by),
+            (DriverState::WaitForControllerQuorum, Some(ErrorKind::Unavailable))
+        );
         cluster.in_step(&handle).await;
         end(handle, task).await;
     }
@@ -357,7 +370,7 @@ async fn a_zookeeper_that_cannot_be_asked_is_asked_again() {
 #[tokio::test(start_paused = true)]
 async fn a_finalization_whose_answer_is_lost_is_known_by_the_log() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     cluster.log.lose_replies(1);
@@ -365,9 +378,9 @@ async fn a_finalization_whose_answer_is_lost_is_known_by_the_log() {
         .finalize(FinalizeOptions { despite_brokers: true, dry_run: false })
         .await
         .expect_err("the answer was lost");
-    assert_eq!(lost.outcome(), metadata_core::error::Outcome::Unknown, "{lost}");
-    let status = reach(&handle, |status| status.state == State::Inactive).await;
-    assert_eq!((status.decision, status.log_state), (Some(Decision::Finalized), ZkMigrationState::PostMigration));
+    assert_eq!(lost.outcome(), metadata_core::error::WriteOutcome::Unknown, "{lost}");
+    let status = reach(&handle, |status| status.state == DriverState::Inactive).await;
+    assert_eq!((status.decision, status.log_state), (Some(DriverDecision::Finalized), ZkMigrationState::PostMigration));
     end(handle, task).await;
 }
 
@@ -375,7 +388,7 @@ async fn a_finalization_whose_answer_is_lost_is_known_by_the_log() {
 async fn nothing_is_finalized_from_any_other_state() {
     let cluster = Cluster::new();
     cluster.watch_reports(broker(1));
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     for _ in 0..2 {
         let refused = handle
             .finalize(FinalizeOptions { despite_brokers: true, dry_run: false })
@@ -383,7 +396,7 @@ async fn nothing_is_finalized_from_any_other_state() {
             .expect_err("nothing is copied");
         assert_eq!(refused.kind(), ErrorKind::Unavailable, "{refused}");
         cluster.log.elect(CONTROLLER);
-        reach(&handle, |status| status.state == State::WaitForBrokers && status.reason.is_some()).await;
+        reach(&handle, |status| status.state == DriverState::WaitForBrokers && status.reason.is_some()).await;
     }
     assert_eq!(cluster.log.image().zk_migration_state(), ZkMigrationState::PreMigration);
     end(handle, task).await;
@@ -395,10 +408,10 @@ async fn a_new_cluster_without_the_flag_becomes_a_plain_one_and_asks_no_zookeepe
     cluster.options.migration_enable = false;
     cluster.voters.send_replace([voter(3000, Some(false))].into());
     cluster.calls.surveys_failing.store(usize::MAX, Ordering::SeqCst);
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
-    let status = reach(&handle, |status| status.decision == Some(Decision::PlainKRaft)).await;
-    assert_eq!((status.state, status.reason, status.log_state), (State::Inactive, None, ZkMigrationState::None));
+    let status = reach(&handle, |status| status.decision == Some(DriverDecision::PlainKRaft)).await;
+    assert_eq!((status.state, status.reason, status.log_state), (DriverState::Inactive, None, ZkMigrationState::None));
     assert!(matches!(&*status.warnings, [one] if one.contains("created in KRaft mode")), "{:?}", status.warnings);
     assert!(cluster.log.image().features().metadata_version().is_some(), "it was bootstrapped");
     end(handle, task).await;
@@ -408,9 +421,9 @@ async fn a_new_cluster_without_the_flag_becomes_a_plain_one_and_asks_no_zookeepe
     cluster.log.resign();
     cluster.voters.send_replace([voter(3000, Some(true))].into());
     let cluster = Cluster { calls: Calls::new(), options: MigrationOptions::new("cluster"), ..cluster };
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
-    let status = reach(&handle, |status| status.state == State::Blocked).await;
+    let status = reach(&handle, |status| status.state == DriverState::Blocked).await;
     assert!(status.reason.is_some_and(|reason| reason.contains("created in KRaft mode")));
     assert_eq!(cluster.calls.count("survey"), 0);
     end(handle, task).await;

@@ -12,12 +12,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use broker_registry::Service;
+use broker_registry::BrokerServiceKind;
 use metadata_core::id::{BrokerEpoch, NodeId, TopicId};
 use metadata_core::image::{ConfigResource, MetadataImage};
-use metadata_core::log::{Append, MetadataLog};
+use metadata_core::log::{AppendRequest, MetadataLog};
 use metadata_core::record::{PartitionRecord, RegisterBrokerRecord, TopicRecord, VersionedRecord};
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 use metadata_core::uuid::Uuid;
 use migration::MigrationHandle;
 use tokio::time::sleep;
@@ -46,7 +46,7 @@ impl MigratingCluster {
         let channel = Arc::new(Channel::default());
         cluster.channel = Some(Arc::clone(&channel));
         cluster.calls.shared.send_replace(Some(BTreeMap::new()));
-        let (handle, _) = cluster.start(Service::None);
+        let (handle, _) = cluster.start(BrokerServiceKind::None);
         cluster.log.elect(CONTROLLER);
         cluster.in_step(&handle).await;
         let this = Self { cluster, channel, handle };
@@ -64,9 +64,13 @@ impl MigratingCluster {
     }
 
     async fn append(&self, records: Vec<VersionedRecord>) {
-        let epoch = self.cluster.log.leadership(None).await.expect("the log runs").epoch;
+        let epoch = self.cluster.log.wait_for_leadership(None).await.expect("the log runs").epoch;
         let expected = Some(self.cluster.log.image().position().end_offset);
-        self.cluster.log.append(Append { epoch, expected, txn: Txn::None, records }).await.expect("an append");
+        self.cluster
+            .log
+            .append(AppendRequest { epoch, expected, txn: TransactionPart::None, records })
+            .await
+            .expect("an append");
     }
 
     fn empty_configs(&self) {
@@ -117,7 +121,7 @@ async fn configs_that_are_emptied_before_any_broker_knows_the_topic_come_back() 
 #[tokio::test(start_paused = true)]
 async fn a_client_that_has_the_turn_to_change_settings_does_not_make_the_log_take_the_accident_over() {
     let migration = MigratingCluster::new().await;
-    let mut turn = migration.handle.settings_turn().await.expect("the turn");
+    let mut turn = migration.handle.wait_for_settings_turn().await.expect("the turn");
     migration.append(creation(Some("-1"))).await;
     migration.empty_configs();
     assert!(turn.change(vec![shared("1", Some("7"))]).await.expect("a change").is_some());
@@ -147,7 +151,7 @@ async fn a_new_leader_puts_nothing_back_because_the_last_one_may_have_told_the_b
     migration.append(creation(Some("60000"))).await;
     migration.empty_configs();
     let cluster = Cluster { channel: None, ..migration.cluster };
-    let (handle, _) = cluster.start(Service::None);
+    let (handle, _) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     assert!(!MigratingCluster { cluster, handle, channel: migration.channel }.keeps_configs().await);
 }

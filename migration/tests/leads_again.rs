@@ -11,14 +11,14 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use broker_registry::{Heartbeat, RegistrationRequest, ResponseError, Service};
-use metadata_core::contract::Workload;
+use broker_registry::{BrokerHeartbeat, BrokerServiceKind, RegistrationRequest, ResponseError};
+use metadata_core::contract::ChangeWorkload;
 use metadata_core::id::{BrokerEpoch, DirectoryId, IncarnationId, NodeId};
 use metadata_core::image::{BrokerRegistration, FeatureRange};
-use metadata_core::log::{Append, MetadataLog};
+use metadata_core::log::{AppendRequest, MetadataLog};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{BrokerRegistrationChangeRecord, MetadataRecord, VersionedRecord};
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 use metadata_core::uuid::Uuid;
 use migration::MigrationHandle;
 
@@ -44,16 +44,16 @@ fn registered(cluster: &Cluster) -> BrokerRegistration {
     cluster.log.image().cluster().broker(BROKER).expect("it is registered").as_ref().clone()
 }
 
-fn heartbeat(cluster: &Cluster, epoch: BrokerEpoch) -> Heartbeat {
+fn heartbeat(cluster: &Cluster, epoch: BrokerEpoch) -> BrokerHeartbeat {
     let metadata_offset = cluster.log.image().position().end_offset;
-    Heartbeat { epoch, metadata_offset, want_fence: false, want_shutdown: false }
+    BrokerHeartbeat { epoch, metadata_offset, want_fence: false, want_shutdown: false }
 }
 
 /// The controller leads, and the broker's first process is registered with it and unfenced.
 async fn leads(cluster: &Cluster, handle: &MigrationHandle) {
     cluster.log.elect(CONTROLLER);
     cluster.in_step(handle).await;
-    handle.broker_registers(asks(1)).expect("it may");
+    handle.register_broker(asks(1)).expect("it may");
     let log = cluster.log.clone();
     reach(handle, move |_| log.image().cluster().broker(BROKER).is_some()).await;
     handle.broker_heartbeats(BROKER, heartbeat(cluster, registered(cluster).epoch)).expect("its epoch is the log's");
@@ -72,7 +72,8 @@ async fn another_leads(
     let epoch = cluster.log.elect(NodeId(3001)).epoch;
     let end = cluster.log.image().position().end_offset;
     let records = vec![VersionedRecord::new(record(registered(cluster), BrokerEpoch(end.0)), 2)];
-    let appended = cluster.log.append(Append { epoch, expected: Some(end), txn: Txn::None, records });
+    let appended =
+        cluster.log.append(AppendRequest { epoch, expected: Some(end), txn: TransactionPart::None, records });
     // The test log has a single member, so any leader in it is this controller, which must not notice.
     cluster.log.resign();
     appended.await.expect("the other leads");
@@ -83,7 +84,7 @@ async fn another_leads(
 async fn a_broker_that_was_restarted_under_another_leader_stays_registered() {
     let cluster = Cluster::new();
     cluster.migrated().await;
-    let (handle, task) = cluster.start(Service::Served);
+    let (handle, task) = cluster.start(BrokerServiceKind::Served);
     leads(&cluster, &handle).await;
     another_leads(&cluster, &handle, |_, epoch| asks(2).to_registration(epoch, false).to_record(BROKER, 2).into())
         .await;
@@ -102,9 +103,9 @@ async fn a_broker_that_was_restarted_under_another_leader_stays_registered() {
 async fn a_session_that_ended_in_an_earlier_leadership_says_nothing_now() {
     let cluster = Cluster::new();
     cluster.migrated().await;
-    let (handle, task) = cluster.start(Service::Served);
+    let (handle, task) = cluster.start(BrokerServiceKind::Served);
     leads(&cluster, &handle).await;
-    handle.broker_session_ended(BROKER);
+    handle.note_session_ended(BROKER);
     let log = cluster.log.clone();
     reach(&handle, move |_| log.image().cluster().broker(BROKER).is_some_and(|it| it.fenced)).await;
     assert!(handle.ended_broker_runs(&cluster.log.image()).contains(&BROKER));
@@ -134,13 +135,13 @@ async fn a_session_that_ended_in_an_earlier_leadership_says_nothing_now() {
 async fn whoever_does_not_lead_keeps_no_sessions() {
     let cluster = Cluster::new();
     cluster.migrated().await;
-    let (handle, task) = cluster.start(Service::Served);
+    let (handle, task) = cluster.start(BrokerServiceKind::Served);
     leads(&cluster, &handle).await;
     cluster.log.resign();
     reach(&handle, |status| status.leadership.is_none()).await;
     let beat = handle.broker_heartbeats(BROKER, heartbeat(&cluster, registered(&cluster).epoch));
     assert_eq!(beat, Err(ResponseError::NotController));
-    assert_eq!(handle.broker_registers(asks(2)).map_err(|it| it.error()), Err(ResponseError::NotController));
+    assert_eq!(handle.register_broker(asks(2)).map_err(|it| it.error()), Err(ResponseError::NotController));
     end(handle, task).await;
 }
 
@@ -149,7 +150,7 @@ async fn whoever_does_not_lead_keeps_no_sessions() {
 #[tokio::test(start_paused = true)]
 async fn whose_log_begins_behind_what_zookeeper_has_makes_them_equal() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     cluster.log.resign();
@@ -157,8 +158,8 @@ async fn whose_log_begins_behind_what_zookeeper_has_makes_them_equal() {
 
     let epoch = cluster.log.elect(NodeId(3001)).epoch;
     let image = cluster.log.image();
-    let (expected, records) = (Some(image.position().end_offset), Workload::new(5).next_change(&image));
-    let appended = cluster.log.append(Append { epoch, expected, txn: Txn::None, records });
+    let (expected, records) = (Some(image.position().end_offset), ChangeWorkload::new(5).draw_change(&image));
+    let appended = cluster.log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records });
     cluster.log.resign();
     appended.await.expect("the other leads");
     cluster.calls.begins_at.store(cluster.log.image().position().end_offset.0, Ordering::SeqCst);

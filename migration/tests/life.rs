@@ -11,20 +11,22 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use broker_registry::{Heartbeat, RegistrationRequest, ResponseError, Service};
+use broker_registry::{BrokerHeartbeat, BrokerServiceKind, RegistrationRequest, ResponseError};
 use metadata_core::contract::{MemLog, leadership};
 use metadata_core::error::ErrorKind;
 use metadata_core::id::{DirectoryId, IncarnationId, NodeId, Offset, Position, ProducerId, TimestampMs};
-use metadata_core::image::{ConfigResource, ConfigResourceType, Endpoint, FeatureRange, MetadataDelta, MetadataImage};
-use metadata_core::leadership::Expected;
-use metadata_core::log::{Append, MetadataLog};
+use metadata_core::image::{
+    ConfigResource, ConfigResourceType, FeatureRange, ListenerEndpoint, MetadataDelta, MetadataImage,
+};
+use metadata_core::leadership::ExpectedContent;
+use metadata_core::log::{AppendRequest, MetadataLog};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{
     ConfigRecord, MetadataRecord, PartitionChangeRecord, ProducerIdsRecord, VersionedRecord, ZkMigrationState,
 };
-use metadata_core::store::{MetadataStore, Txn};
+use metadata_core::store::{MetadataStore, TransactionPart};
 use metadata_core::uuid::Uuid;
-use migration::{Authority, MigrationHandle, State};
+use migration::{DriverState, LeaderAuthority, MigrationHandle};
 
 use crate::cluster::{CONTROLLER, Channel, Cluster, broker, end, reach, zookeeper_content};
 use crate::ports::{Calls, shared, shared_in};
@@ -33,9 +35,9 @@ use crate::ports::{Calls, shared, shared_in};
 async fn everything_is_copied_in_one_transaction_and_later_changes_follow() {
     let cluster = Cluster::new();
     let before = cluster.store.image();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
-    reach(&handle, |status| status.state == State::DualWrite).await;
+    reach(&handle, |status| status.state == DriverState::DualWrite).await;
     let image = cluster.log.image();
     assert_eq!(image.zk_migration_state(), ZkMigrationState::Migration);
     assert_eq!(image.topics(), before.topics());
@@ -48,16 +50,16 @@ async fn everything_is_copied_in_one_transaction_and_later_changes_follow() {
 #[tokio::test(start_paused = true)]
 async fn a_restarted_controller_goes_on_without_copying_again() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
-    reach(&handle, |status| status.state == State::DualWrite).await;
+    reach(&handle, |status| status.state == DriverState::DualWrite).await;
     cluster.change(1, 50).await;
     end(handle, task).await;
     // Changes without a dual-write, as if the process had died right after its last append.
     cluster.change(2, 50).await;
     cluster.log.resign();
 
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     assert_eq!(handle.watch().borrow().copy.records, 0, "a restart must not copy");
@@ -79,10 +81,10 @@ async fn whatever_happens_at_whichever_call_the_migration_ends_in_step() {
         let mut interrupted = Vec::new();
         for number in 1.. {
             let mut cluster = Cluster { calls: Calls::stopping_at(number), ..Cluster::new() };
-            let (mut handle, mut task) = cluster.start(Service::None);
+            let (mut handle, mut task) = cluster.start(BrokerServiceKind::None);
             cluster.log.elect(CONTROLLER);
             let undisturbed = async {
-                reach(&handle, |status| status.state == State::DualWrite).await;
+                reach(&handle, |status| status.state == DriverState::DualWrite).await;
                 cluster.change(1, 5).await;
                 cluster.in_step(&handle).await;
             };
@@ -99,13 +101,13 @@ async fn whatever_happens_at_whichever_call_the_migration_ends_in_step() {
                 Interruption::NewEpoch => {}
                 Interruption::LeadershipLost => {
                     cluster.log.resign();
-                    reach(&handle, |status| status.state == State::Inactive).await;
+                    reach(&handle, |status| status.state == DriverState::Inactive).await;
                 }
                 Interruption::Killed => {
                     task.abort();
                     assert!(task.await.is_err_and(|error| error.is_cancelled()));
                     cluster.calls = Calls::new();
-                    (handle, task) = cluster.start(Service::None);
+                    (handle, task) = cluster.start(BrokerServiceKind::None);
                 }
             }
             cluster.log.elect(CONTROLLER);
@@ -131,7 +133,7 @@ async fn lost_answers_of_the_log_never_lose_a_change_or_copy_half() {
     for lost in 1..8 {
         let cluster = Cluster::new();
         cluster.log.lose_replies(lost);
-        let (handle, task) = cluster.start(Service::None);
+        let (handle, task) = cluster.start(BrokerServiceKind::None);
         cluster.log.elect(CONTROLLER);
         cluster.in_step(&handle).await;
         assert_eq!(cluster.log.image().topics(), zookeeper_content().topics(), "{lost} answers lost");
@@ -142,9 +144,9 @@ async fn lost_answers_of_the_log_never_lose_a_change_or_copy_half() {
 #[tokio::test(start_paused = true)]
 async fn batches_that_zookeeper_did_not_answer_are_written_after_a_new_claim() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
-    reach(&handle, |status| status.state == State::DualWrite).await;
+    reach(&handle, |status| status.state == DriverState::DualWrite).await;
     for failures in 1..5 {
         cluster.store.fail_batches(failures);
         cluster.change(100 + failures as u64, 20).await;
@@ -177,7 +179,7 @@ async fn is_one_transaction(cluster: &Cluster) {
 #[tokio::test(start_paused = true)]
 async fn the_copy_and_the_mark_that_it_is_complete_are_one_transaction() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     is_one_transaction(&cluster).await;
@@ -192,7 +194,7 @@ async fn whichever_append_is_refused_nothing_is_copied_outside_the_transaction()
         number += 1;
         let cluster = Cluster::new();
         cluster.calls.append_refused.store(number, Ordering::SeqCst);
-        let (handle, task) = cluster.start(Service::None);
+        let (handle, task) = cluster.start(BrokerServiceKind::None);
         cluster.log.elect(CONTROLLER);
         cluster.in_step(&handle).await;
         assert_eq!(cluster.log.image().topics(), zookeeper_content().topics(), "append {number} was refused");
@@ -208,7 +210,7 @@ async fn whichever_append_is_refused_nothing_is_copied_outside_the_transaction()
 #[tokio::test(start_paused = true)]
 async fn what_is_copied_is_read_after_the_claim() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     let journal = cluster.calls.journal();
@@ -222,15 +224,15 @@ async fn what_is_copied_is_read_after_the_claim() {
 #[tokio::test(start_paused = true)]
 async fn a_leader_elected_while_zookeeper_is_away_goes_on_once_it_is_back() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     cluster.calls.claims_failing.store(usize::MAX, Ordering::SeqCst);
     for _ in 0..3 {
         cluster.log.resign();
-        reach(&handle, |status| status.state == State::Inactive).await;
+        reach(&handle, |status| status.state == DriverState::Inactive).await;
         let epoch = cluster.log.elect(CONTROLLER).epoch;
-        let elected = |status: &migration::Status| status.leadership.is_some_and(|it| it.epoch == epoch);
+        let elected = |status: &migration::MigrationStatus| status.leadership.is_some_and(|it| it.epoch == epoch);
         let status = reach(&handle, |status| elected(status) && status.attempt >= 4).await;
         assert_eq!((status.blocked_by, status.claimed), (Some(ErrorKind::Unavailable), None));
     }
@@ -244,10 +246,10 @@ async fn a_leader_elected_while_zookeeper_is_away_goes_on_once_it_is_back() {
 async fn live_brokers_that_nobody_serves_hold_the_claim_back_until_they_leave() {
     let cluster = Cluster::new();
     cluster.watch_reports(broker(1));
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     let status = reach(&handle, |status| status.reason.is_some()).await;
-    assert_eq!(status.state, State::WaitForBrokers);
+    assert_eq!(status.state, DriverState::WaitForBrokers);
     assert!(status.reason.is_some_and(|reason| reason.contains("broker 1")), "the broker is named");
     assert_eq!(status.claimed, None);
     cluster.watch_reports(Ok(BTreeMap::new()));
@@ -259,7 +261,7 @@ async fn live_brokers_that_nobody_serves_hold_the_claim_back_until_they_leave() 
 async fn by_the_operators_word_unserved_brokers_are_named_and_do_not_block() {
     let cluster = Cluster::new();
     cluster.watch_reports(broker(4));
-    let (handle, task) = cluster.start(Service::NoneByOperatorsWord);
+    let (handle, task) = cluster.start(BrokerServiceKind::UnservedAccepted);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     assert_eq!(handle.watch().borrow().unserved, vec![NodeId(4)]);
@@ -269,9 +271,9 @@ async fn by_the_operators_word_unserved_brokers_are_named_and_do_not_block() {
 #[tokio::test(start_paused = true)]
 async fn a_store_that_another_log_has_written_blocks_and_says_why() {
     let first = Cluster::new();
-    let (handle, task) = first.start(Service::None);
+    let (handle, task) = first.start(BrokerServiceKind::None);
     first.log.elect(CONTROLLER);
-    reach(&handle, |status| status.state == State::DualWrite).await;
+    reach(&handle, |status| status.state == DriverState::DualWrite).await;
     end(handle, task).await;
 
     // A freshly formatted log over the same store, which still has the first log's marker (G9).
@@ -279,9 +281,9 @@ async fn a_store_that_another_log_has_written_blocks_and_says_why() {
     let second = Cluster { log: MemLog::new(), ..first };
     second.log.elect(NodeId(1));
     second.log.elect(NodeId(1));
-    let (handle, task) = second.start(Service::None);
+    let (handle, task) = second.start(BrokerServiceKind::None);
     second.log.elect(CONTROLLER);
-    let status = reach(&handle, |status| status.state == State::Blocked).await;
+    let status = reach(&handle, |status| status.state == DriverState::Blocked).await;
     assert!(status.reason.is_some_and(|reason| reason.contains("not in the log")));
     let after = second.store.image();
     assert!(after.same_metadata(&before) && after.position() == before.position(), "the store was written");
@@ -293,11 +295,11 @@ async fn a_store_that_another_log_has_written_blocks_and_says_why() {
 async fn a_controller_that_is_deposed_while_it_is_idle_does_not_go_on_as_one() {
     let cluster = Cluster::new();
     cluster.log.elect(CONTROLLER);
-    let (handle, task) = cluster.start(Service::None);
-    reach(&handle, |status| status.state == State::DualWrite && status.lag_records() == Some(0)).await;
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
+    reach(&handle, |status| status.state == DriverState::DualWrite && status.lag_records() == Some(0)).await;
     let rival = leadership(4000, 99);
-    cluster.store.claim(&rival, &Expected::Log(cluster.log.extent())).await.expect("a rival claims");
-    let status = reach(&handle, |status| status.state != State::DualWrite).await;
+    cluster.store.claim(&rival, &ExpectedContent::Log(cluster.log.extent())).await.expect("a rival claims");
+    let status = reach(&handle, |status| status.state != DriverState::DualWrite).await;
     assert!(status.claimed.is_none(), "{status:?}");
     end(handle, task).await;
 }
@@ -306,9 +308,9 @@ async fn a_controller_that_is_deposed_while_it_is_idle_does_not_go_on_as_one() {
 async fn what_cannot_be_copied_is_found_before_anything_is_claimed() {
     let cluster = Cluster::new();
     cluster.calls.loads_refused.store(1, Ordering::SeqCst);
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
-    let status = reach(&handle, |status| status.state == State::Blocked).await;
+    let status = reach(&handle, |status| status.state == DriverState::Blocked).await;
     assert!(status.reason.is_some_and(|reason| reason.contains("/brokers/topics/odd")));
     assert_eq!(cluster.calls.count("claim"), 0);
     end(handle, task).await;
@@ -318,10 +320,10 @@ async fn what_cannot_be_copied_is_found_before_anything_is_claimed() {
 async fn a_watch_that_fails_is_the_reason_and_nobody_is_taken_for_absent() {
     let cluster = Cluster::new();
     cluster.watch_reports(Err(ErrorKind::Unauthorized));
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     let status = reach(&handle, |status| status.reason.is_some()).await;
-    assert_eq!((status.state, status.blocked_by), (State::WaitForBrokers, Some(ErrorKind::Unauthorized)));
+    assert_eq!((status.state, status.blocked_by), (DriverState::WaitForBrokers, Some(ErrorKind::Unauthorized)));
     assert!(status.reason.is_some_and(|reason| reason.contains("/brokers/ids") && reason.contains("the watch failed")));
     assert_eq!(cluster.calls.count("claim"), 0);
     cluster.watch_reports(Ok(BTreeMap::new()));
@@ -334,7 +336,7 @@ async fn a_watch_that_fails_is_the_reason_and_nobody_is_taken_for_absent() {
 async fn brokers_that_come_during_an_outage_hold_the_claim_back() {
     let cluster = Cluster::new();
     cluster.calls.claims_failing.store(1, Ordering::SeqCst);
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     reach(&handle, |status| status.attempt > 0).await;
     // After the outage, the brokers' earlier state is not trusted.
@@ -342,7 +344,7 @@ async fn brokers_that_come_during_an_outage_hold_the_claim_back() {
     reach(&handle, |status| status.reason.as_ref().is_some_and(|reason| reason.contains("the watch failed"))).await;
     cluster.watch_reports(broker(1));
     let status = reach(&handle, |status| status.reason.as_ref().is_some_and(|it| it.contains("broker 1"))).await;
-    assert_eq!((status.state, status.claimed), (State::WaitForBrokers, None));
+    assert_eq!((status.state, status.claimed), (DriverState::WaitForBrokers, None));
     assert_eq!(cluster.calls.count("claim"), 1, "only the one before the outage");
     cluster.watch_reports(Ok(BTreeMap::new()));
     cluster.in_step(&handle).await;
@@ -353,7 +355,7 @@ async fn brokers_that_come_during_an_outage_hold_the_claim_back() {
 async fn brokers_that_come_while_everything_is_looked_at_hold_the_claim_back() {
     let cluster = Cluster::new();
     cluster.calls.loading.send_replace(false);
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     while cluster.calls.count("load") == 0 {
         tokio::task::yield_now().await;
@@ -363,7 +365,7 @@ async fn brokers_that_come_while_everything_is_looked_at_hold_the_claim_back() {
     cluster.calls.loading.send_replace(true);
     let status = reach(&handle, |status| status.reason.is_some()).await;
     assert!(status.reason.is_some_and(|reason| reason.contains("broker 1")));
-    assert_eq!((status.state, cluster.calls.count("claim")), (State::WaitForBrokers, 0));
+    assert_eq!((status.state, cluster.calls.count("claim")), (DriverState::WaitForBrokers, 0));
     cluster.watch_reports(Ok(BTreeMap::new()));
     cluster.in_step(&handle).await;
     end(handle, task).await;
@@ -373,7 +375,7 @@ async fn brokers_that_come_while_everything_is_looked_at_hold_the_claim_back() {
 async fn what_zookeeper_lacks_and_whom_nobody_serves_is_told_while_it_cannot_be_written() {
     let cluster = Cluster::new();
     cluster.watch_reports(broker(4));
-    let (handle, task) = cluster.start(Service::NoneByOperatorsWord);
+    let (handle, task) = cluster.start(BrokerServiceKind::UnservedAccepted);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     assert_eq!(handle.watch().borrow().lag_records(), Some(0));
@@ -381,11 +383,11 @@ async fn what_zookeeper_lacks_and_whom_nobody_serves_is_told_while_it_cannot_be_
     cluster.store.fail_batches(usize::MAX);
     cluster.change(3, 20).await;
     let lacking = cluster.log.image().position().end_offset.0 - before.0;
-    let told = |status: &migration::Status| {
+    let told = |status: &migration::MigrationStatus| {
         assert_eq!((status.lag_records(), &status.unserved), (Some(lacking), &vec![NodeId(4)]), "{}", status.state);
     };
     // Claims succeed but batches fail: that is not progress, and the pauses grow.
-    told(&reach(&handle, |status| status.attempt == 4 && status.state == State::BecomeController).await);
+    told(&reach(&handle, |status| status.attempt == 4 && status.state == DriverState::BecomeController).await);
     cluster.calls.claims_failing.store(usize::MAX, Ordering::SeqCst);
     let status = reach(&handle, |status| status.attempt == 8 && status.claimed.is_none()).await;
     assert_eq!(status.blocked_by, Some(ErrorKind::Unavailable));
@@ -401,7 +403,7 @@ async fn what_zookeeper_lacks_and_whom_nobody_serves_is_told_while_it_cannot_be_
 #[tokio::test(start_paused = true)]
 async fn a_failure_is_forgotten_when_zookeeper_confirms_that_it_has_everything() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     cluster.store.fail_batches(1);
@@ -409,14 +411,14 @@ async fn a_failure_is_forgotten_when_zookeeper_confirms_that_it_has_everything()
     cluster.change(3, 1).await;
     reach(&handle, |status| status.attempt == 3).await;
     let status = reach(&handle, |status| status.reason.is_none()).await;
-    assert_eq!((status.state, status.attempt), (State::DualWrite, 0));
+    assert_eq!((status.state, status.attempt), (DriverState::DualWrite, 0));
     end(handle, task).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn going_on_after_a_failure_uses_the_image_at_hand() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     for seed in 0..5 {
@@ -430,7 +432,7 @@ async fn going_on_after_a_failure_uses_the_image_at_hand() {
     // A new process has no image. The batches that it replays must not be purged meanwhile.
     cluster.log.resign();
     let cluster = Cluster { calls: Calls::new(), ..cluster };
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     let journal = cluster.calls.journal();
@@ -443,7 +445,7 @@ async fn going_on_after_a_failure_uses_the_image_at_hand() {
 #[tokio::test(start_paused = true)]
 async fn dual_writing_stands_still_when_asked_however_much_the_log_has() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     cluster.change(1, 20).await;
@@ -472,10 +474,10 @@ async fn large_records_are_copied_in_appends_that_the_log_takes() {
         delta.replay(&config.into()).expect("the record fits");
     }
     let cluster = Cluster::holding(&delta.apply(Position::START, TimestampMs(0)));
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
-    let reached = reach(&handle, |status| matches!(status.state, State::DualWrite | State::Blocked)).await;
-    assert_eq!((reached.state, reached.reason), (State::DualWrite, None));
+    let reached = reach(&handle, |status| matches!(status.state, DriverState::DualWrite | DriverState::Blocked)).await;
+    assert_eq!((reached.state, reached.reason), (DriverState::DualWrite, None));
     assert_eq!(reached.copy.by_type.get("CONFIG_RECORD"), Some(&2_000));
     end(handle, task).await;
 }
@@ -484,11 +486,11 @@ async fn large_records_are_copied_in_appends_that_the_log_takes() {
 async fn a_broker_in_zookeeper_is_in_the_log_while_it_is_there_and_fenced_when_it_goes() {
     let cluster = Cluster::new();
     cluster.watch_reports(broker(4));
-    let (handle, task) = cluster.start(Service::NoneByOperatorsWord);
+    let (handle, task) = cluster.start(BrokerServiceKind::UnservedAccepted);
     cluster.log.elect(CONTROLLER);
     let registered = |fenced| {
         let log = cluster.log.clone();
-        move |_: &migration::Status| {
+        move |_: &migration::MigrationStatus| {
             log.image().cluster().broker(NodeId(4)).is_some_and(|it| it.is_migrating_zk_broker && it.fenced == fenced)
         }
     };
@@ -515,7 +517,7 @@ async fn a_controller_that_only_runs_for_a_rollback_registers_no_broker() {
     let mut cluster = Cluster::new();
     cluster.options.registers_brokers = false;
     cluster.watch_reports(broker(4));
-    let (handle, task) = cluster.start(Service::NoneByOperatorsWord);
+    let (handle, task) = cluster.start(BrokerServiceKind::UnservedAccepted);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     assert_eq!(cluster.log.image().cluster().broker(NodeId(4)), None);
@@ -551,23 +553,25 @@ async fn come_and_go_without_zookeeper(failing: usize, surveying: bool) {
     cluster.calls.surveys_failing.store(failing, Ordering::SeqCst);
     cluster.calls.surveying.send_replace(surveying);
     cluster.watch_reports(Err(ErrorKind::Unavailable));
-    let (handle, task) = cluster.start(Service::Served);
+    let (handle, task) = cluster.start(BrokerServiceKind::Served);
     cluster.log.elect(CONTROLLER);
     let registered = |fenced| {
         let log = cluster.log.clone();
-        move |_: &migration::Status| log.image().cluster().broker(NodeId(4)).is_some_and(|it| it.fenced == fenced)
+        move |_: &migration::MigrationStatus| {
+            log.image().cluster().broker(NodeId(4)).is_some_and(|it| it.fenced == fenced)
+        }
     };
     reach(&handle, |status| status.leadership.is_some()).await;
-    handle.broker_registers(RegistrationRequest { is_migrating_zk_broker: false, ..asks(4) }).expect("it may");
+    handle.register_broker(RegistrationRequest { is_migrating_zk_broker: false, ..asks(4) }).expect("it may");
     reach(&handle, registered(true)).await;
     let epoch = cluster.log.image().cluster().broker(NodeId(4)).expect("it is registered").epoch;
     let metadata_offset = cluster.log.image().position().end_offset;
-    let heartbeat = Heartbeat { epoch, metadata_offset, want_fence: false, want_shutdown: false };
+    let heartbeat = BrokerHeartbeat { epoch, metadata_offset, want_fence: false, want_shutdown: false };
     handle.broker_heartbeats(NodeId(4), heartbeat).expect("its epoch is the log's");
     reach(&handle, registered(false)).await;
-    handle.broker_session_ended(NodeId(4));
+    handle.note_session_ended(NodeId(4));
     let status = reach(&handle, registered(true)).await;
-    assert_eq!((status.decision, status.state), (None, State::WaitForControllerQuorum));
+    assert_eq!((status.decision, status.state), (None, DriverState::WaitForControllerQuorum));
     cluster.watch_reports(Ok(BTreeMap::new()));
     cluster.calls.surveys_failing.store(0, Ordering::SeqCst);
     cluster.calls.surveying.send_replace(true);
@@ -589,7 +593,7 @@ async fn what_others_have_changed_in_zookeeper_since_the_copy_is_in_the_log_befo
     let ids = ProducerIdsRecord { next_producer_id, ..Default::default() };
     *cluster.calls.ahead.lock().expect("no panic") =
         vec![VersionedRecord::new(ids, 0), VersionedRecord::new(config.clone(), 0)];
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     for image in [cluster.log.image(), cluster.store.image()] {
@@ -610,14 +614,14 @@ async fn brokers_are_told_while_zookeeper_is_compared_with_the_copy() {
     cluster.channel = Some(Arc::clone(&channel));
     cluster.watch_reports(broker(4));
     cluster.calls.syncing.send_replace(false);
-    let (handle, task) = cluster.start(Service::Served);
+    let (handle, task) = cluster.start(BrokerServiceKind::Served);
     cluster.log.elect(CONTROLLER);
     reach(&handle, |status| status.reason.is_some()).await;
-    handle.broker_registers(asks(4)).expect("it may");
-    reach(&handle, |status| status.state == State::SyncKRaftToZk).await;
+    handle.register_broker(asks(4)).expect("it may");
+    reach(&handle, |status| status.state == DriverState::SyncKRaftToZk).await;
     let image = cluster.log.image();
     let registered = image.cluster().broker(NodeId(4)).expect("it is registered");
-    let heartbeat = Heartbeat {
+    let heartbeat = BrokerHeartbeat {
         epoch: registered.epoch,
         metadata_offset: image.position().end_offset,
         want_fence: false,
@@ -627,7 +631,7 @@ async fn brokers_are_told_while_zookeeper_is_compared_with_the_copy() {
     let mut sent = channel.sent.subscribe();
     let told = tokio::time::timeout(Duration::from_secs(60), sent.wait_for(|sent| *sent > 0)).await;
     drop(told.expect("it is told").expect("the sender is ours"));
-    assert_eq!(handle.watch().borrow().state, State::SyncKRaftToZk);
+    assert_eq!(handle.watch().borrow().state, DriverState::SyncKRaftToZk);
     // Ids that the previous controller may still hand out are skipped.
     assert!(cluster.log.image().producer_id() >= Some(ProducerId(1_000_000)));
     tokio::time::sleep(Duration::from_secs(60)).await;
@@ -649,16 +653,17 @@ async fn while_another_controller_is_overruled_no_broker_is_served_before_the_en
     cluster.options.overrule_zk_governed = true;
     cluster.watch_reports(broker(4));
     cluster.calls.syncing.send_replace(false);
-    let (handle, task) = cluster.start(Service::Served);
+    let (handle, task) = cluster.start(BrokerServiceKind::Served);
     cluster.log.elect(CONTROLLER);
-    reach(&handle, |status| status.state == State::SyncKRaftToZk).await;
-    handle.broker_registers(asks(4)).expect("it may");
+    reach(&handle, |status| status.state == DriverState::SyncKRaftToZk).await;
+    handle.register_broker(asks(4)).expect("it may");
     tokio::time::sleep(Duration::from_secs(60)).await;
-    assert_eq!(handle.watch().borrow().authority, Authority::InDoubt);
+    assert_eq!(handle.watch().borrow().authority, LeaderAuthority::InDoubt);
     assert_eq!(cluster.log.image().cluster().broker(NodeId(4)), None);
 
     cluster.calls.syncing.send_replace(true);
-    reach(&handle, |status| status.authority == Authority::Assumed && status.state == State::DualWrite).await;
+    reach(&handle, |status| status.authority == LeaderAuthority::Assumed && status.state == DriverState::DualWrite)
+        .await;
     reach(&handle, |_| cluster.log.image().cluster().broker(NodeId(4)).is_some()).await;
     assert!(cluster.log.image().producer_id() >= Some(ProducerId(1_000_000)));
     end(handle, task).await;
@@ -669,11 +674,11 @@ async fn a_follower_does_not_keep_its_permission_to_overrule_for_days() {
     let mut cluster = Cluster::holding(&MetadataImage::empty());
     cluster.migrated().await;
     cluster.options.overrule_zk_governed = true;
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     tokio::time::sleep(Duration::from_secs(2 * 3600)).await;
     let syncs = cluster.calls.count("full_sync");
     cluster.log.elect(CONTROLLER);
-    reach(&handle, |status| status.state == State::DualWrite).await;
+    reach(&handle, |status| status.state == DriverState::DualWrite).await;
     assert_eq!(cluster.calls.count("full_sync"), syncs, "it has only resumed");
     end(handle, task).await;
 }
@@ -686,10 +691,10 @@ async fn what_others_have_changed_is_taken_over_although_leaders_change_meanwhil
     let ids = ProducerIdsRecord { next_producer_id, ..Default::default() };
     *cluster.calls.ahead.lock().expect("no panic") = vec![VersionedRecord::new(ids, 0)];
     cluster.calls.syncing.send_replace(false);
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.calls.called("full_sync").await;
-    let epoch = cluster.log.leadership(None).await.expect("the log runs").epoch;
+    let epoch = cluster.log.wait_for_leadership(None).await.expect("the log runs").epoch;
     for _ in 0..3 {
         let image = cluster.log.image();
         let (key, is) = image.topics().all_partitions().next().expect("there are some");
@@ -700,7 +705,11 @@ async fn what_others_have_changed_is_taken_over_although_leaders_change_meanwhil
             ..Default::default()
         };
         let (expected, records) = (Some(image.position().end_offset), vec![VersionedRecord::new(change, 0)]);
-        cluster.log.append(Append { epoch, expected, txn: Txn::None, records }).await.expect("it is appended");
+        cluster
+            .log
+            .append(AppendRequest { epoch, expected, txn: TransactionPart::None, records })
+            .await
+            .expect("it is appended");
     }
     cluster.calls.syncing.send_replace(true);
     cluster.in_step(&handle).await;
@@ -712,7 +721,7 @@ async fn what_others_have_changed_is_taken_over_although_leaders_change_meanwhil
 /// Changes a shared setting as a client does: it retries until the change is confirmed.
 async fn changed(handle: &MigrationHandle, value: &str) {
     loop {
-        match handle.settings_turn().await {
+        match handle.wait_for_settings_turn().await {
             Ok(mut turn) => {
                 while let Ok(answer) = turn.change(vec![shared("1", Some(value))]).await {
                     if answer.is_some() {
@@ -735,7 +744,7 @@ async fn what_brokers_and_clients_change_is_in_the_log_in_the_order_of_zookeeper
         cluster.migrated().await;
         cluster.calls = Calls::stopping_at(number);
         cluster.calls.shared.send_replace(Some([("1".to_owned(), "7".to_owned())].into()));
-        let (mut handle, mut task) = cluster.start(Service::None);
+        let (mut handle, mut task) = cluster.start(BrokerServiceKind::None);
         cluster.log.elect(CONTROLLER);
         let mut is_changed = false;
         let stopped = {
@@ -756,7 +765,7 @@ async fn what_brokers_and_clients_change_is_in_the_log_in_the_order_of_zookeeper
             let there = cluster.calls.shared.borrow().clone();
             cluster.calls = Calls::new();
             cluster.calls.shared.send_replace(there);
-            (handle, task) = cluster.start(Service::None);
+            (handle, task) = cluster.start(BrokerServiceKind::None);
             cluster.log.elect(CONTROLLER);
             cluster.in_step(&handle).await;
             drop(handle.hold().await.expect("dual writing stands still"));
@@ -791,15 +800,15 @@ async fn more_changes_of_brokers_than_one_append_holds_leave_the_controller_dual
         } else {
             cluster.calls.shared.send_replace(Some(there.clone()));
         }
-        let (handle, task) = cluster.start(Service::None);
+        let (handle, task) = cluster.start(BrokerServiceKind::None);
         cluster.log.elect(CONTROLLER);
         let mut image = cluster.log.image();
         while shared_in(&image).len() < there.len() {
-            cluster.log.committed(image.position().end_offset).await.expect("the log runs");
+            cluster.log.wait_for_commit(image.position().end_offset).await.expect("the log runs");
             image = cluster.log.image();
         }
         cluster.in_step(&handle).await;
-        assert_eq!(handle.watch().borrow().state, State::DualWrite);
+        assert_eq!(handle.watch().borrow().state, DriverState::DualWrite);
         assert_eq!(shared_in(&cluster.store.image()), there);
         end(handle, task).await;
     }
@@ -810,7 +819,7 @@ async fn more_changes_of_brokers_than_one_append_holds_leave_the_controller_dual
 async fn brokers_that_write_all_the_time_keep_no_comparison_waiting() {
     let cluster = Cluster::new();
     cluster.calls.shared.send_replace(Some(BTreeMap::new()));
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     let calls = Arc::clone(&cluster.calls);
@@ -831,24 +840,24 @@ async fn brokers_that_write_all_the_time_keep_no_comparison_waiting() {
 async fn where_brokers_are_served_each_must_ask_to_be_registered_before_anything_is_claimed() {
     let cluster = Cluster::holding(&MetadataImage::empty());
     cluster.watch_reports(broker(4));
-    let (handle, task) = cluster.start(Service::Served);
+    let (handle, task) = cluster.start(BrokerServiceKind::Served);
     cluster.log.elect(CONTROLLER);
     let status = reach(&handle, |status| status.reason.is_some()).await;
-    assert_eq!(status.state, State::WaitForBrokers);
+    assert_eq!(status.state, DriverState::WaitForBrokers);
     assert!(status.reason.is_some_and(|reason| reason.contains("broker 4") && reason.contains("does not ask")));
 
     let mut request = RegistrationRequest { cluster_id: "another".into(), ..asks(4) };
     assert_eq!(
-        handle.broker_registers(request.clone()).map_err(|it| it.error()),
+        handle.register_broker(request.clone()).map_err(|it| it.error()),
         Err(ResponseError::InconsistentClusterId)
     );
     request.cluster_id = "cluster".into();
-    handle.broker_registers(request.clone()).expect("it may");
+    handle.register_broker(request.clone()).expect("it may");
     cluster.in_step(&handle).await;
     let registered = cluster.log.image().cluster().broker(NodeId(4)).cloned().expect("it is in the log");
     assert_eq!(registered.incarnation_id, request.incarnation_id);
     assert!(registered.is_migrating_zk_broker && registered.fenced, "until its heartbeat asks for more");
-    let heartbeat = Heartbeat {
+    let heartbeat = BrokerHeartbeat {
         epoch: registered.epoch,
         metadata_offset: cluster.log.image().position().end_offset,
         want_fence: false,
@@ -857,7 +866,7 @@ async fn where_brokers_are_served_each_must_ask_to_be_registered_before_anything
     handle.broker_heartbeats(NodeId(4), heartbeat).expect("its epoch is the log's");
     let log = cluster.log.clone();
     reach(&handle, move |_| log.image().cluster().broker(NodeId(4)).is_some_and(|it| !it.fenced)).await;
-    handle.broker_session_ended(NodeId(4));
+    handle.note_session_ended(NodeId(4));
     let log = cluster.log.clone();
     reach(&handle, move |_| log.image().cluster().broker(NodeId(4)).is_some_and(|it| it.fenced)).await;
     end(handle, task).await;
@@ -871,13 +880,13 @@ async fn nothing_is_claimed_before_every_broker_has_taken_a_request_over_the_way
     channel.deaf.lock().expect("no panic").insert(NodeId(4), why.to_owned());
     cluster.channel = Some(Arc::clone(&channel));
     cluster.watch_reports(broker(4));
-    let (handle, task) = cluster.start(Service::Served);
+    let (handle, task) = cluster.start(BrokerServiceKind::Served);
     cluster.log.elect(CONTROLLER);
     reach(&handle, |status| status.reason.is_some()).await;
-    handle.broker_registers(asks(4)).expect("it may");
-    let told = |status: &migration::Status| status.reason.as_ref().is_some_and(|reason| reason.contains(why));
+    handle.register_broker(asks(4)).expect("it may");
+    let told = |status: &migration::MigrationStatus| status.reason.as_ref().is_some_and(|reason| reason.contains(why));
     let status = reach(&handle, told).await;
-    assert_eq!((status.state, cluster.calls.count("claim")), (State::WaitForBrokers, 0));
+    assert_eq!((status.state, cluster.calls.count("claim")), (DriverState::WaitForBrokers, 0));
     let standing = &status.assessment.expect("the brokers are known").brokers[0];
     assert!(standing.unready.iter().any(|reason| reason.to_string().contains(why)), "{standing:?}");
 
@@ -890,16 +899,17 @@ async fn nothing_is_claimed_before_every_broker_has_taken_a_request_over_the_way
 async fn a_broker_that_may_not_read_the_log_is_named_with_whom_it_asks_as() {
     let cluster = Cluster::holding(&MetadataImage::empty());
     cluster.watch_reports(broker(4));
-    let (handle, task) = cluster.start(Service::Served);
+    let (handle, task) = cluster.start(BrokerServiceKind::Served);
     cluster.log.elect(CONTROLLER);
     reach(&handle, |status| status.reason.is_some()).await;
     // A broker that is otherwise unknown is not kept in the report.
     handle.note_unauthorized(NodeId(5), "User:mallory".to_owned());
     handle.note_unauthorized(NodeId(4), "User:ANONYMOUS".to_owned());
-    let says = |status: &migration::Status, text| status.reason.as_ref().is_some_and(|reason| reason.contains(text));
+    let says =
+        |status: &migration::MigrationStatus, text| status.reason.as_ref().is_some_and(|reason| reason.contains(text));
     let status = reach(&handle, |status| says(status, "User:ANONYMOUS")).await;
     assert!(says(&status, "super.users") && !says(&status, "mallory"), "{:?}", status.reason);
-    handle.broker_registers(asks(4)).expect("it may now");
+    handle.register_broker(asks(4)).expect("it may now");
     cluster.in_step(&handle).await;
     end(handle, task).await;
 }
@@ -908,15 +918,15 @@ async fn a_broker_that_may_not_read_the_log_is_named_with_whom_it_asks_as() {
 #[tokio::test(start_paused = true)]
 async fn what_a_newer_leader_wrote_is_not_written_by_one_that_has_not_heard_of_it() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::None);
+    let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     let before = cluster.store.image().position();
     cluster.calls.news.send_replace(false);
     cluster.log.elect(NodeId(3001));
     cluster.change(5, 20).await;
-    let status = reach(&handle, |status| status.state != State::DualWrite).await;
-    assert_eq!((status.state, status.blocked_by), (State::BecomeController, Some(ErrorKind::ControllerFenced)));
+    let status = reach(&handle, |status| status.state != DriverState::DualWrite).await;
+    assert_eq!((status.state, status.blocked_by), (DriverState::BecomeController, Some(ErrorKind::ControllerFenced)));
     reach(&handle, |status| status.attempt >= 3).await;
     assert_eq!(cluster.store.image().position(), before, "the newer leader's to write");
     cluster.log.elect(CONTROLLER);
@@ -929,16 +939,17 @@ async fn what_a_newer_leader_wrote_is_not_written_by_one_that_has_not_heard_of_i
 async fn the_word_to_take_brokers_over_holds_until_it_is_taken_back_or_the_claim_is_made() {
     let mut cluster = Cluster::holding(&MetadataImage::empty());
     cluster.channel = Some(Arc::new(Channel::default()));
-    let at = Endpoint { host: "h".to_owned(), port: 9092, security_protocol: 0 };
+    let at = ListenerEndpoint { host: "h".to_owned(), port: 9092, security_protocol: 0 };
     cluster.options.among_brokers = [("PLAINTEXT".to_owned(), at)].into();
     let channel = cluster.channel.clone().expect("it is there");
     channel.deaf.lock().expect("no panic").insert(NodeId(4), "it is asleep".to_owned());
     cluster.watch_reports(broker(4));
-    let (handle, task) = cluster.start(Service::Served);
+    let (handle, task) = cluster.start(BrokerServiceKind::Served);
     cluster.log.elect(CONTROLLER);
     let waits_for = async |what: &str| {
         reach(&handle, |status| {
-            status.state == State::WaitForBrokers && status.reason.as_ref().is_some_and(|reason| reason.contains(what))
+            status.state == DriverState::WaitForBrokers
+                && status.reason.as_ref().is_some_and(|reason| reason.contains(what))
         })
         .await;
     };
@@ -948,17 +959,17 @@ async fn the_word_to_take_brokers_over_holds_until_it_is_taken_back_or_the_claim
     };
     waits_for("asleep").await;
     go().await.expect("it runs");
-    assert_eq!(handle.not_now().await.expect("it runs"), State::WaitForBrokers);
+    assert_eq!(handle.withdraw_go().await.expect("it runs"), DriverState::WaitForBrokers);
 
     // The obstacle is gone, but nothing happens without the operator's go.
     channel.deaf.lock().expect("no panic").clear();
     waits_for("zk2kraft step go").await;
     tokio::time::sleep(std::time::Duration::from_secs(3600)).await;
-    assert_eq!(handle.watch().borrow().state, State::WaitForBrokers);
+    assert_eq!(handle.watch().borrow().state, DriverState::WaitForBrokers);
 
     go().await.expect("it runs");
-    reach(&handle, |status| status.state == State::DualWrite).await;
-    assert_eq!(handle.not_now().await.expect("it runs"), State::DualWrite, "too late");
+    reach(&handle, |status| status.state == DriverState::DualWrite).await;
+    assert_eq!(handle.withdraw_go().await.expect("it runs"), DriverState::DualWrite, "too late");
     end(handle, task).await;
 }
 
@@ -966,14 +977,14 @@ async fn the_word_to_take_brokers_over_holds_until_it_is_taken_back_or_the_claim
 async fn brokers_that_leave_zookeeper_are_not_taken_over_without_the_operators_go() {
     let mut cluster = Cluster::holding(&MetadataImage::empty());
     cluster.channel = Some(Arc::new(Channel::default()));
-    let at = Endpoint { host: "h".to_owned(), port: 9092, security_protocol: 0 };
+    let at = ListenerEndpoint { host: "h".to_owned(), port: 9092, security_protocol: 0 };
     cluster.options.among_brokers = [("PLAINTEXT".to_owned(), at)].into();
     cluster.watch_reports(broker(4));
-    let (handle, task) = cluster.start(Service::Served);
+    let (handle, task) = cluster.start(BrokerServiceKind::Served);
     cluster.log.elect(CONTROLLER);
     reach(&handle, |status| status.reason.as_ref().is_some_and(|reason| reason.contains("zk2kraft step go"))).await;
     cluster.watch_reports(Ok(BTreeMap::new()));
     tokio::time::sleep(std::time::Duration::from_secs(600)).await;
-    assert_eq!((handle.watch().borrow().state, cluster.calls.count("claim")), (State::WaitForBrokers, 0));
+    assert_eq!((handle.watch().borrow().state, cluster.calls.count("claim")), (DriverState::WaitForBrokers, 0));
     end(handle, task).await;
 }

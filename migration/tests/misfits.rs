@@ -8,7 +8,7 @@ mod ports;
 
 use std::collections::BTreeMap;
 
-use broker_registry::{Heartbeat, RegistrationRequest, Service};
+use broker_registry::{BrokerHeartbeat, BrokerServiceKind, RegistrationRequest};
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::{BrokerEpoch, DirectoryId, IncarnationId, NodeId};
 use metadata_core::image::FeatureRange;
@@ -16,7 +16,7 @@ use metadata_core::log::MetadataLog;
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 use metadata_core::record::ZkMigrationState;
 use metadata_core::uuid::Uuid;
-use migration::{MigrationHandle, State};
+use migration::{DriverState, MigrationHandle};
 
 use crate::cluster::{CONTROLLER, Cluster, end, reach};
 
@@ -44,13 +44,13 @@ async fn nothing_is_claimed_while_a_broker_would_mix_up_clusters_versions_or_ids
     ] {
         let cluster = Cluster::new();
         cluster.watch_reports(Ok([(NodeId(1), znode()), (NodeId(id), presence)].into()));
-        let (handle, task) = cluster.start(Service::NoneByOperatorsWord);
+        let (handle, task) = cluster.start(BrokerServiceKind::UnservedAccepted);
         cluster.log.elect(CONTROLLER);
         let status = reach(&handle, |status| status.reason.is_some()).await;
         let reason = status.reason.map(|reason| reason.to_string()).unwrap_or_default();
         assert!(texts.iter().all(|text| reason.contains(text)), "{reason}");
         assert!(!reason.contains("broker 1 "), "the broker that fits is not named: {reason}");
-        assert_eq!((status.state, status.log_state), (State::WaitForBrokers, ZkMigrationState::PreMigration));
+        assert_eq!((status.state, status.log_state), (DriverState::WaitForBrokers, ZkMigrationState::PreMigration));
         assert_eq!(cluster.calls.count("claim"), 0);
         cluster.watch_reports(Ok([(NodeId(1), znode())].into()));
         cluster.in_step(&handle).await;
@@ -74,14 +74,14 @@ fn asks(id: i32) -> RegistrationRequest {
 
 /// Registers a broker that fits, and sends its heartbeat. Returns its epoch.
 async fn joins(cluster: &Cluster, handle: &MigrationHandle, id: i32) -> BrokerEpoch {
-    handle.broker_registers(asks(id)).expect("it fits");
+    handle.register_broker(asks(id)).expect("it fits");
     let (log, registered) = (cluster.log.clone(), move |log: &metadata_core::contract::MemLog| {
         log.image().cluster().broker(NodeId(id)).map(|it| (it.epoch, it.fenced))
     });
     reach(handle, move |_| registered(&log).is_some()).await;
     let (epoch, _) = registered(&cluster.log).expect("it is registered");
     let metadata_offset = cluster.log.image().position().end_offset;
-    let heartbeat = Heartbeat { epoch, metadata_offset, want_fence: false, want_shutdown: false };
+    let heartbeat = BrokerHeartbeat { epoch, metadata_offset, want_fence: false, want_shutdown: false };
     handle.broker_heartbeats(NodeId(id), heartbeat).expect("its epoch is the log's");
     let log = cluster.log.clone();
     reach(handle, move |_| registered(&log) == Some((epoch, false))).await;
@@ -92,7 +92,7 @@ async fn joins(cluster: &Cluster, handle: &MigrationHandle, id: i32) -> BrokerEp
 #[tokio::test(start_paused = true)]
 async fn whoever_joins_late_and_does_not_fit_leads_nothing_stops_nothing_and_is_named() {
     let cluster = Cluster::new();
-    let (handle, task) = cluster.start(Service::Served);
+    let (handle, task) = cluster.start(BrokerServiceKind::Served);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
     cluster.watch_reports(Ok([(NodeId(11), znode())].into()));
@@ -102,10 +102,10 @@ async fn whoever_joins_late_and_does_not_fit_leads_nothing_stops_nothing_and_is_
     cluster.watch_reports(Ok(late.map(|(id, presence)| (NodeId(id), presence)).into()));
     // It sends a request, and has several directories, one of which belongs to another broker.
     let copied = RegistrationRequest { id: NodeId(15), ..asks(11) };
-    let refused = handle.broker_registers(copied).expect_err("a copied disk");
+    let refused = handle.register_broker(copied).expect_err("a copied disk");
     assert!(refused.to_string().contains("which belongs to broker 11"), "{refused}");
 
-    let named = |status: &migration::Status, id: i32| {
+    let named = |status: &migration::MigrationStatus, id: i32| {
         let brokers = status.assessment.iter().flat_map(|assessment| &assessment.brokers);
         let standing = brokers.filter(|it| it.facts.id == NodeId(id)).flat_map(|it| &it.unready);
         standing.map(ToString::to_string).collect::<Vec<_>>().join("; ")
@@ -125,7 +125,7 @@ async fn whoever_joins_late_and_does_not_fit_leads_nothing_stops_nothing_and_is_
     cluster.change(3, 50).await;
     cluster.in_step(&handle).await;
     let status = handle.watch().borrow().clone();
-    assert_eq!((status.state, status.reason, status.attempt), (State::DualWrite, None, 0));
+    assert_eq!((status.state, status.reason, status.attempt), (DriverState::DualWrite, None, 0));
     let image = cluster.log.image();
     let first = image.cluster().broker(NodeId(11)).expect("it stays registered");
     assert_eq!((first.epoch, first.fenced), (epoch, false));

@@ -8,16 +8,16 @@ use std::time::Duration;
 use async_trait::async_trait;
 use broker_registry::watched_incarnation;
 use metadata_core::contract::MemLog;
-use metadata_core::error::{Error, ErrorKind, Outcome, Result};
-use metadata_core::give_back::{
-    BrokerRestart, ControllerRole, GiveBackPlan, GiveBackStage, Governance, OwnLog, PartitionsSeen, RaisedEpoch,
-    RollbackKeeper, RollbackProgress,
-};
+use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{IncarnationId, NodeId, TopicId, ZkControllerEpoch, ZkVersion};
 use metadata_core::image::MetadataImage;
-use metadata_core::log::{Append, MetadataLog as _};
+use metadata_core::log::{AppendRequest, MetadataLog as _};
 use metadata_core::record::{PartitionRecord, RegisterBrokerRecord, TopicRecord, VersionedRecord};
-use metadata_core::store::Txn;
+use metadata_core::rollback::{
+    ActiveZkController, BrokerRestart, ControllerRole, OwnLogState, PartitionSurvey, RaisedEpoch, RollbackKeeper,
+    RollbackPlan, RollbackProgress, RollbackStage,
+};
+use metadata_core::store::TransactionPart;
 use metadata_core::uuid::Uuid;
 use migration::rollback::{RollbackOptions, RollbackPorts, roll_back};
 
@@ -65,7 +65,7 @@ impl Script {
 
 #[async_trait]
 impl ControllerRole for Script {
-    async fn plan_give_back(&self, _: &OwnLog, _: &MetadataImage) -> Result<GiveBackPlan> {
+    async fn plan_rollback(&self, _: &OwnLogState, _: &MetadataImage) -> Result<RollbackPlan> {
         {
             let mut ahead = self.ahead.lock().unwrap();
             if *ahead > 0 {
@@ -79,21 +79,21 @@ impl ControllerRole for Script {
         let held = !*self.given_back.lock().unwrap();
         let raise =
             RaisedEpoch { present: ZkControllerEpoch(7), zk_version: ZkVersion(9), raised: ZkControllerEpoch(8) };
-        Ok(GiveBackPlan {
-            stage: if held { GiveBackStage::RoleHeld } else { GiveBackStage::NothingTaken },
+        Ok(RollbackPlan {
+            stage: if held { RollbackStage::RoleHeld } else { RollbackStage::NothingTaken },
             raise: held.then_some(raise),
             epoch_zk_version: Some(ZkVersion(9)),
             deleted: Vec::new(),
             epoch_entry: None,
             unfinished: None,
             position: None,
-            partitions: PartitionsSeen::default(),
+            partitions: PartitionSurvey::default(),
             restarts: self.restarts.clone(),
             marked_for_deletion: Vec::new(),
         })
     }
 
-    async fn give_back(&self, _: &GiveBackPlan) -> Result<()> {
+    async fn roll_back(&self, _: &RollbackPlan) -> Result<()> {
         self.tell("write");
         let answer = self.answers.lock().unwrap().pop().unwrap_or(Answer::Done);
         if matches!(answer, Answer::Done | Answer::LostDone) {
@@ -107,11 +107,11 @@ impl ControllerRole for Script {
         }
     }
 
-    async fn governance(&self) -> Result<Governance> {
+    async fn read_active_controller(&self) -> Result<ActiveZkController> {
         let mut left = self.elected_after.lock().unwrap();
         let elected = *left == 0;
         *left = left.saturating_sub(1);
-        Ok(Governance {
+        Ok(ActiveZkController {
             controller: elected.then_some((NodeId(2), None)),
             epoch: Some(ZkControllerEpoch(9)),
             marker: false,
@@ -119,14 +119,14 @@ impl ControllerRole for Script {
         })
     }
 
-    async fn partition_epoch_max(&self) -> Result<Option<ZkControllerEpoch>> {
+    async fn read_partition_epoch_max(&self) -> Result<Option<ZkControllerEpoch>> {
         Ok(Some(ZkControllerEpoch(7)))
     }
 }
 
 #[async_trait]
 impl RollbackKeeper for Script {
-    async fn progress(&self) -> Result<RollbackProgress> {
+    async fn read_progress(&self) -> Result<RollbackProgress> {
         Ok(match self.told().last() {
             None | Some(&"abandon") => RollbackProgress::NotBegun,
             Some(&"seal") => RollbackProgress::Sealed,
@@ -134,7 +134,7 @@ impl RollbackKeeper for Script {
         })
     }
 
-    async fn begin(&self, _: &GiveBackPlan) -> Result<()> {
+    async fn begin(&self, _: &RollbackPlan) -> Result<()> {
         self.tell("begin");
         Ok(())
     }
@@ -144,7 +144,7 @@ impl RollbackKeeper for Script {
         Ok(())
     }
 
-    async fn seal(&self, _: &GiveBackPlan) -> Result<()> {
+    async fn seal(&self, _: &RollbackPlan) -> Result<()> {
         self.tell("seal");
         Ok(())
     }
@@ -176,11 +176,11 @@ async fn a_copy_is_kept_before_the_write_and_the_log_is_sealed_after_it() {
         let script = Script::new(answers, 3);
         let done = roll_back(&ports(&script), None, options()).await.unwrap();
         assert_eq!(script.told(), expected, "{answers:?}");
-        assert_eq!((done.wrote, done.elected, done.plan.stage), (true, Some(NodeId(2)), GiveBackStage::RoleHeld));
+        assert_eq!((done.wrote, done.elected, done.plan.stage), (true, Some(NodeId(2)), RollbackStage::RoleHeld));
         assert_eq!(done.troubles(), [] as [String; 0]);
         // A second run finds nothing to write.
         let again = roll_back(&ports(&script), None, options()).await.unwrap();
-        assert_eq!((again.wrote, again.plan.stage), (false, GiveBackStage::NothingTaken), "{answers:?}");
+        assert_eq!((again.wrote, again.plan.stage), (false, RollbackStage::NothingTaken), "{answers:?}");
         assert_eq!(script.told().iter().filter(|it| **it == "write").count(), answers.len());
     }
 }
@@ -189,17 +189,17 @@ async fn a_copy_is_kept_before_the_write_and_the_log_is_sealed_after_it() {
 async fn what_was_certainly_not_written_is_abandoned_and_what_may_have_been_is_not() {
     let refused = Script::new(&[Answer::Refused], 0);
     let error = roll_back(&ports(&refused), None, options()).await.unwrap_err();
-    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Unauthorized, Outcome::NotApplied));
+    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Unauthorized, WriteOutcome::NotApplied));
     assert_eq!(refused.told(), ["begin", "write", "abandon"]);
 
     let silent = Script::new(&[Answer::LostUndone; 20], 0);
     let error = roll_back(&ports(&silent), None, options()).await.unwrap_err();
-    assert_eq!(error.outcome(), Outcome::Unknown, "{error}");
+    assert_eq!(error.outcome(), WriteOutcome::Unknown, "{error}");
     assert!(!silent.told().contains(&"abandon") && !silent.told().contains(&"seal"), "{:?}", silent.told());
 
     let moving = Script::new(&[Answer::Moved; 20], 0);
     let error = roll_back(&ports(&moving), None, options()).await.unwrap_err();
-    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Unavailable, Outcome::NotApplied), "{error}");
+    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Unavailable, WriteOutcome::NotApplied), "{error}");
     assert_eq!(moving.told().last(), Some(&"abandon"));
 }
 
@@ -237,7 +237,7 @@ async fn no_broker_in_kraft_mode_is_left_behind() {
         let epoch = log.elect(NodeId(3000)).epoch;
         let (expected, records) =
             (Some(log.end().await.unwrap().end_offset), vec![VersionedRecord::new(registered, 2)]);
-        log.append(Append { epoch, expected, txn: Txn::None, records }).await.unwrap();
+        log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }).await.unwrap();
         let script = Script::new(&[Answer::Done], 0);
         let ports = RollbackPorts { log: Arc::new(log), ..ports(&script) };
         let options = RollbackOptions { despite_brokers, ..options() };
@@ -305,7 +305,7 @@ async fn a_restart_is_also_unseen_if_the_log_has_an_isr_of_another_run() {
         let log = MemLog::new();
         let epoch = log.elect(NodeId(3000)).epoch;
         let expected = Some(log.end().await.unwrap().end_offset);
-        log.append(Append { epoch, expected, txn: Txn::None, records }).await.unwrap();
+        log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }).await.unwrap();
         let restart = BrokerRestart { id: NodeId(2), czxid: 50, shares_older_isr: false };
         let script = Arc::new(Script { restarts: vec![restart], ..Script::default() });
         if has_begun {

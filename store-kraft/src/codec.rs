@@ -20,7 +20,7 @@ pub(crate) const BYTES_MAX: usize = 16 * 1024 * 1024;
 /// The kind of a value. The numbers are on disk, so they are never reused for another kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub(crate) enum Kind {
+pub(crate) enum ValueKind {
     /// An entry of Raft's log.
     Entry = 1,
     /// Raft's vote.
@@ -53,7 +53,7 @@ const VERSION: u8 = 1;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CodecError {
     #[error("it is not of format {FORMAT}, kind {expected:?}, version {VERSION}, but starts with {found:02x?}")]
-    Header { expected: Kind, found: Vec<u8> },
+    Header { expected: ValueKind, found: Vec<u8> },
     #[error("it has {0} bytes too many")]
     Trailing(usize),
     #[error("it has {0} bytes, at most {BYTES_MAX} are allowed")]
@@ -69,7 +69,7 @@ fn config<const LIMIT: usize>() -> impl bincode::config::Config {
 }
 
 /// Encodes a value.
-pub(crate) fn encode<T: Serialize>(kind: Kind, value: &T) -> Result<Vec<u8>, CodecError> {
+pub(crate) fn encode<T: Serialize>(kind: ValueKind, value: &T) -> Result<Vec<u8>, CodecError> {
     let mut bytes = vec![FORMAT, kind as u8, VERSION];
     let mut writer = VecWriter(&mut bytes);
     bincode::serde::encode_into_writer(value, &mut writer, config::<BYTES_MAX>())?;
@@ -89,7 +89,7 @@ impl bincode::enc::write::Writer for VecWriter<'_> {
 }
 
 /// Decodes a value.
-pub(crate) fn decode<T: DeserializeOwned>(kind: Kind, bytes: &[u8]) -> Result<T, CodecError> {
+pub(crate) fn decode<T: DeserializeOwned>(kind: ValueKind, bytes: &[u8]) -> Result<T, CodecError> {
     if bytes.len() > BYTES_MAX {
         return Err(CodecError::TooLarge(bytes.len()));
     }
@@ -112,36 +112,36 @@ pub(crate) fn decode<T: DeserializeOwned>(kind: Kind, bytes: &[u8]) -> Result<T,
 /// Bytes that are encoded as a whole, not one by one. `Debug` shows only their number, because they may contain
 /// secrets.
 #[derive(Clone, PartialEq, Eq, Default)]
-pub(crate) struct Blob(pub(crate) Bytes);
+pub(crate) struct ByteBlob(pub(crate) Bytes);
 
-impl fmt::Debug for Blob {
+impl fmt::Debug for ByteBlob {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} bytes", self.0.len())
     }
 }
 
-impl Serialize for Blob {
+impl Serialize for ByteBlob {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_bytes(&self.0)
     }
 }
 
-impl<'de> Deserialize<'de> for Blob {
+impl<'de> Deserialize<'de> for ByteBlob {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct BlobVisitor;
         impl Visitor<'_> for BlobVisitor {
-            type Value = Blob;
+            type Value = ByteBlob;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str("bytes")
             }
 
-            fn visit_bytes<E: serde::de::Error>(self, bytes: &[u8]) -> Result<Blob, E> {
-                Ok(Blob(Bytes::copy_from_slice(bytes)))
+            fn visit_bytes<E: serde::de::Error>(self, bytes: &[u8]) -> Result<ByteBlob, E> {
+                Ok(ByteBlob(Bytes::copy_from_slice(bytes)))
             }
 
-            fn visit_byte_buf<E: serde::de::Error>(self, bytes: Vec<u8>) -> Result<Blob, E> {
-                Ok(Blob(bytes.into()))
+            fn visit_byte_buf<E: serde::de::Error>(self, bytes: Vec<u8>) -> Result<ByteBlob, E> {
+                Ok(ByteBlob(bytes.into()))
             }
         }
         deserializer.deserialize_byte_buf(BlobVisitor).map_err(D::Error::custom)
@@ -158,35 +158,35 @@ mod tests {
         number: u64,
         text: String,
         maybe: Option<i32>,
-        blob: Blob,
+        blob: ByteBlob,
     }
 
     fn sample() -> Sample {
-        Sample { number: 300, text: "kraft".into(), maybe: Some(-2), blob: Blob(Bytes::from_static(&[7, 8])) }
+        Sample { number: 300, text: "kraft".into(), maybe: Some(-2), blob: ByteBlob(Bytes::from_static(&[7, 8])) }
     }
 
     #[test]
     fn the_bytes_stay_what_they_are() {
-        let bytes = encode(Kind::Vote, &sample()).unwrap();
+        let bytes = encode(ValueKind::Vote, &sample()).unwrap();
         let golden = [1, 2, 1, 0xfb, 0x2c, 0x01, 5, b'k', b'r', b'a', b'f', b't', 1, 3, 2, 7, 8];
         assert_eq!(bytes, golden);
-        assert_eq!(decode::<Sample>(Kind::Vote, &golden).unwrap(), sample());
+        assert_eq!(decode::<Sample>(ValueKind::Vote, &golden).unwrap(), sample());
     }
 
     #[test]
     fn another_kind_format_version_or_length_is_refused() {
-        let bytes = encode(Kind::Vote, &sample()).unwrap();
-        assert!(matches!(decode::<Sample>(Kind::Entry, &bytes), Err(CodecError::Header { .. })));
+        let bytes = encode(ValueKind::Vote, &sample()).unwrap();
+        assert!(matches!(decode::<Sample>(ValueKind::Entry, &bytes), Err(CodecError::Header { .. })));
         for at in 0..3 {
             let mut other = bytes.clone();
             other[at] += 1;
-            assert!(matches!(decode::<Sample>(Kind::Vote, &other), Err(CodecError::Header { .. })));
+            assert!(matches!(decode::<Sample>(ValueKind::Vote, &other), Err(CodecError::Header { .. })));
         }
         let mut longer = bytes.clone();
         longer.push(0);
-        assert!(matches!(decode::<Sample>(Kind::Vote, &longer), Err(CodecError::Trailing(1))));
+        assert!(matches!(decode::<Sample>(ValueKind::Vote, &longer), Err(CodecError::Trailing(1))));
         for cut in 0..bytes.len() {
-            assert!(decode::<Sample>(Kind::Vote, &bytes[..cut]).is_err(), "cut at {cut}");
+            assert!(decode::<Sample>(ValueKind::Vote, &bytes[..cut]).is_err(), "cut at {cut}");
         }
     }
 
@@ -195,12 +195,12 @@ mod tests {
         // A blob that claims to have 2^60 bytes.
         let mut bytes = vec![1, 2, 1, 0, 0, 0, 0xfd];
         bytes.extend((1u64 << 60).to_le_bytes());
-        assert!(decode::<Sample>(Kind::Vote, &bytes).is_err());
+        assert!(decode::<Sample>(ValueKind::Vote, &bytes).is_err());
     }
 
     #[test]
     fn debug_output_hides_the_bytes() {
-        assert_eq!(format!("{:?}", Blob(Bytes::from_static(b"secret"))), "6 bytes");
+        assert_eq!(format!("{:?}", ByteBlob(Bytes::from_static(b"secret"))), "6 bytes");
     }
 
     proptest! {
@@ -208,7 +208,7 @@ mod tests {
         fn garbage_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..80)) {
             let mut headed = vec![1, 2, 1];
             headed.extend(bytes);
-            let _ = decode::<Sample>(Kind::Vote, &headed);
+            let _ = decode::<Sample>(ValueKind::Vote, &headed);
         }
     }
 }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use metadata_core::error::{Error, ErrorKind};
 
 #[cfg(test)]
-use crate::power_failure::{Journal, Operation};
+use crate::power_failure::{DiskJournal, DiskOperation};
 
 /// Only the owner has access to what is created, because logs and snapshots hold credentials.
 pub(crate) const PRIVATE_FILE: u32 = 0o600;
@@ -54,28 +54,28 @@ impl From<DiskError> for Error {
 pub(crate) type DiskResult<T> = Result<T, DiskError>;
 
 /// Adds the operation and the file to an error.
-pub(crate) trait During<T> {
-    fn during(self, operation: &'static str, path: &Path) -> DiskResult<T>;
+pub(crate) trait DiskContext<T> {
+    fn context(self, operation: &'static str, path: &Path) -> DiskResult<T>;
 }
 
-impl<T> During<T> for io::Result<T> {
-    fn during(self, operation: &'static str, path: &Path) -> DiskResult<T> {
+impl<T> DiskContext<T> for io::Result<T> {
+    fn context(self, operation: &'static str, path: &Path) -> DiskResult<T> {
         self.map_err(|source| DiskError { operation, path: path.to_owned(), source })
     }
 }
 
 /// Access to the file system. Clones refer to the same disk.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Disk {
+pub(crate) struct FileSystem {
     #[cfg(test)]
     room: Option<Arc<std::sync::atomic::AtomicU64>>,
     #[cfg(test)]
-    journal: Option<Journal>,
+    journal: Option<DiskJournal>,
     #[cfg(test)]
     sync_takes: std::time::Duration,
 }
 
-impl Disk {
+impl FileSystem {
     /// A disk on which this many more bytes can be written.
     #[cfg(test)]
     pub(crate) fn with_room(bytes: u64) -> Self {
@@ -84,7 +84,7 @@ impl Disk {
 
     /// A disk that records its operations.
     #[cfg(test)]
-    pub(crate) fn noted_in(journal: Journal) -> Self {
+    pub(crate) fn noted_in(journal: DiskJournal) -> Self {
         Self { journal: Some(journal), ..Self::default() }
     }
 
@@ -102,7 +102,7 @@ impl Disk {
 
     /// Records a successful operation.
     #[cfg(test)]
-    fn note(&self, operation: impl FnOnce() -> Operation) {
+    fn note(&self, operation: impl FnOnce() -> DiskOperation) {
         if let Some(journal) = &self.journal {
             journal.note(operation());
         }
@@ -128,7 +128,7 @@ impl Disk {
             OpenOptions::new().read(true).write(true).create(true).truncate(true).mode(PRIVATE_FILE).to_owned();
         let file = self.open_with(&options, "create", path)?;
         #[cfg(test)]
-        self.note(|| Operation::Create(path.to_owned()));
+        self.note(|| DiskOperation::Create(path.to_owned()));
         Ok(file)
     }
 
@@ -138,7 +138,7 @@ impl Disk {
     }
 
     fn open_with(&self, options: &OpenOptions, operation: &'static str, path: &Path) -> DiskResult<DiskFile> {
-        let file = options.open(path).during(operation, path)?;
+        let file = options.open(path).context(operation, path)?;
         Ok(DiskFile { file: Arc::new(file), path: path.to_owned(), disk: self.clone() })
     }
 
@@ -157,9 +157,9 @@ impl Disk {
 
     /// Renames a file within its directory, durably.
     pub(crate) fn rename(&self, source: &Path, target: &Path) -> DiskResult<()> {
-        fs::rename(source, target).during("rename", source)?;
+        fs::rename(source, target).context("rename", source)?;
         #[cfg(test)]
-        self.note(|| Operation::Rename(source.to_owned(), target.to_owned()));
+        self.note(|| DiskOperation::Rename(source.to_owned(), target.to_owned()));
         self.sync_parent(target)
     }
 
@@ -187,10 +187,10 @@ impl Disk {
         self.give_room(path);
         match fs::remove_file(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            other => other.during("remove", path),
+            other => other.context("remove", path),
         }?;
         #[cfg(test)]
-        self.note(|| Operation::Remove(path.to_owned()));
+        self.note(|| DiskOperation::Remove(path.to_owned()));
         Ok(())
     }
 
@@ -204,18 +204,18 @@ impl Disk {
         }
         match DirBuilder::new().mode(PRIVATE_DIRECTORY).create(path) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists && path.is_dir() => Ok(()),
-            other => other.during("create the directory", path),
+            other => other.context("create the directory", path),
         }?;
         self.sync_parent(path)
     }
 
     /// Makes changes to a directory's names durable.
     pub(crate) fn sync_dir(&self, path: &Path) -> DiskResult<()> {
-        File::open(path).and_then(|dir| dir.sync_all()).during("sync the directory", path)?;
+        File::open(path).and_then(|dir| dir.sync_all()).context("sync the directory", path)?;
         #[cfg(test)]
         self.spend_time();
         #[cfg(test)]
-        self.note(|| Operation::SyncDir(path.to_owned()));
+        self.note(|| DiskOperation::SyncDir(path.to_owned()));
         Ok(())
     }
 
@@ -232,7 +232,7 @@ impl Disk {
 pub(crate) struct DiskFile {
     file: Arc<File>,
     path: PathBuf,
-    disk: Disk,
+    disk: FileSystem,
 }
 
 impl DiskFile {
@@ -242,7 +242,7 @@ impl DiskFile {
 
     /// The current size in bytes.
     pub(crate) fn len(&self) -> DiskResult<u64> {
-        Ok(self.file.metadata().during("look at", &self.path)?.len())
+        Ok(self.file.metadata().context("look at", &self.path)?.len())
     }
 
     /// Writes all of `bytes` at `position`. After an error, some of them may have been written.
@@ -251,33 +251,33 @@ impl DiskFile {
         let (fits, rest) = bytes.split_at_checked(fitting).unwrap_or((bytes, &[]));
         let written = self.file.write_all_at(fits, position);
         let written = if rest.is_empty() { written } else { Err(io::ErrorKind::StorageFull.into()) };
-        written.during("write to", &self.path)?;
+        written.context("write to", &self.path)?;
         #[cfg(test)]
-        self.disk.note(|| Operation::Write(self.path.clone(), position, bytes.to_vec()));
+        self.disk.note(|| DiskOperation::Write(self.path.clone(), position, bytes.to_vec()));
         Ok(())
     }
 
     /// Fills `buffer` from `position` on.
     pub(crate) fn read_at(&self, buffer: &mut [u8], position: u64) -> DiskResult<()> {
-        self.file.read_exact_at(buffer, position).during("read", &self.path)
+        self.file.read_exact_at(buffer, position).context("read", &self.path)
     }
 
     /// Makes everything written so far durable. After an error, the content on disk is unknown, and the file must not
     /// be written to again, because a second sync may succeed although pages were lost.
     pub(crate) fn sync(&self) -> DiskResult<()> {
-        self.file.sync_data().during("sync", &self.path)?;
+        self.file.sync_data().context("sync", &self.path)?;
         #[cfg(test)]
         self.disk.spend_time();
         #[cfg(test)]
-        self.disk.note(|| Operation::Sync(self.path.clone()));
+        self.disk.note(|| DiskOperation::Sync(self.path.clone()));
         Ok(())
     }
 
     /// Truncates the file to `length` bytes. Durable after [`Self::sync`].
     pub(crate) fn set_len(&self, length: u64) -> DiskResult<()> {
-        self.file.set_len(length).during("cut", &self.path)?;
+        self.file.set_len(length).context("cut", &self.path)?;
         #[cfg(test)]
-        self.disk.note(|| Operation::SetLen(self.path.clone(), length));
+        self.disk.note(|| DiskOperation::SetLen(self.path.clone(), length));
         Ok(())
     }
 }
@@ -290,7 +290,7 @@ mod tests {
     fn a_replaced_file_has_the_new_content_and_leaves_no_other() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a");
-        let disk = Disk::default();
+        let disk = FileSystem::default();
         disk.replace(&path, b"one").unwrap();
         disk.replace(&path, b"two").unwrap();
         assert_eq!(fs::read(&path).unwrap(), b"two");
@@ -301,7 +301,7 @@ mod tests {
     fn a_full_disk_names_the_file_and_keeps_the_old_content() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a");
-        let disk = Disk::with_room(5);
+        let disk = FileSystem::with_room(5);
         disk.replace(&path, b"one").unwrap();
         let error = disk.replace(&path, b"three").unwrap_err();
         assert!(error.to_string().contains("a.tmp"), "{error}");
@@ -312,7 +312,7 @@ mod tests {
     #[test]
     fn directories_are_created_with_their_parents() {
         let dir = tempfile::tempdir().unwrap();
-        let disk = Disk::default();
+        let disk = FileSystem::default();
         let deep = dir.path().join("a/b/c");
         disk.create_dir(&deep).unwrap();
         disk.create_dir(&deep).unwrap();

@@ -17,12 +17,12 @@ use crate::log::SnapshotId;
 /// Any member can answer. Whether it must be the leader is up to the caller.
 #[async_trait]
 pub trait ObservedLog: MetadataLog {
-    /// What a follower gets if its log ends at `follower`: see [`Fetched`]. If there are batches, it gets at least one,
+    /// What a follower gets if its log ends at `follower`: see [`FetchOutcome`]. If there are batches, it gets at least one,
     /// and as many as fit into `bytes_max`. Uncommitted batches are never returned.
     ///
     /// # Errors
     /// `Corrupt`: damage, with the place. `Unavailable`: the log can't be read, or was stopped.
-    async fn fetch(&self, follower: FollowerEnd, bytes_max: usize) -> Result<Fetched>;
+    async fn fetch(&self, follower: FollowerEnd, bytes_max: usize) -> Result<FetchOutcome>;
 
     /// A piece of a snapshot: at most `bytes_max` bytes from byte `position` (inclusive) on. `None` if the snapshot
     /// does not exist, or no longer exists. A position at or after the end returns no bytes.
@@ -66,7 +66,7 @@ pub struct FollowerEnd {
 
 /// What a follower gets.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Fetched {
+pub enum FetchOutcome {
     /// The follower's log is a prefix of ours. It gets whole batches, byte for byte, starting with the one that
     /// contains the offset; none at the end of the log.
     Batches {
@@ -100,12 +100,12 @@ pub struct SnapshotPiece {
 
 /// How a follower's log relates to ours.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum FollowerPosition {
     /// It is a prefix of ours.
     Within,
-    /// See [`Fetched::Diverging`].
+    /// See [`FetchOutcome::Diverging`].
     Diverging { epoch: KRaftLeaderEpoch, end_offset: Offset },
-    /// See [`Fetched::Snapshot`].
+    /// See [`FetchOutcome::Snapshot`].
     Behind(SnapshotId),
 }
 
@@ -120,26 +120,33 @@ pub(crate) fn is_within(extent: &LogExtent, start: Offset, FollowerEnd { offset,
 /// are ascending.
 ///
 /// Source: `KafkaRaftClient.validateFetchOffsetAndEpoch`, `ReplicatedLog.validateOffsetAndEpoch`.
-pub(crate) fn standing(extent: &LogExtent, start: Offset, snapshots: &[SnapshotId], follower: FollowerEnd) -> Standing {
+pub(crate) fn standing(
+    extent: &LogExtent,
+    start: Offset,
+    snapshots: &[SnapshotId],
+    follower: FollowerEnd,
+) -> FollowerPosition {
     if is_within(extent, start, follower) {
-        return Standing::Within;
+        return FollowerPosition::Within;
     }
     let FollowerEnd { offset, epoch } = follower;
     let newest = snapshots.last().copied();
     match newest {
-        Some(newest) if offset <= Offset::ZERO || offset < start => return Standing::Behind(newest),
-        None if offset <= Offset::ZERO => return Standing::Within,
+        Some(newest) if offset <= Offset::ZERO || offset < start => return FollowerPosition::Behind(newest),
+        None if offset <= Offset::ZERO => return FollowerPosition::Within,
         _ => {}
     }
     // The follower started from a snapshot of ours, and our log no longer reaches back to that epoch.
     if offset >= start && snapshots.contains(&SnapshotId { end_offset: offset, epoch }) {
-        return Standing::Within;
+        return FollowerPosition::Within;
     }
     match end_of_epoch(extent, epoch) {
-        Some((epoch, end_offset)) => Standing::Diverging { epoch, end_offset },
+        Some((epoch, end_offset)) => FollowerPosition::Diverging { epoch, end_offset },
         // All of our epochs are newer than the follower's last one, so none of its records are ours.
-        None => newest
-            .map_or(Standing::Diverging { epoch: KRaftLeaderEpoch(0), end_offset: Offset::ZERO }, Standing::Behind),
+        None => newest.map_or(
+            FollowerPosition::Diverging { epoch: KRaftLeaderEpoch(0), end_offset: Offset::ZERO },
+            FollowerPosition::Behind,
+        ),
     }
 }
 
@@ -163,11 +170,11 @@ mod tests {
         SnapshotId { end_offset: Offset(end_offset), epoch: KRaftLeaderEpoch(epoch) }
     }
 
-    fn diverging(epoch: i32, end_offset: i64) -> Standing {
-        Standing::Diverging { epoch: KRaftLeaderEpoch(epoch), end_offset: Offset(end_offset) }
+    fn diverging(epoch: i32, end_offset: i64) -> FollowerPosition {
+        FollowerPosition::Diverging { epoch: KRaftLeaderEpoch(epoch), end_offset: Offset(end_offset) }
     }
 
-    fn table(extent: &LogExtent, start: i64, snapshots: &[SnapshotId], cases: &[(i64, i32, Standing)]) {
+    fn table(extent: &LogExtent, start: i64, snapshots: &[SnapshotId], cases: &[(i64, i32, FollowerPosition)]) {
         for (offset, epoch, expected) in cases {
             let follower = FollowerEnd { offset: Offset(*offset), epoch: KRaftLeaderEpoch(*epoch) };
             assert_eq!(
@@ -186,14 +193,14 @@ mod tests {
             0,
             &[],
             &[
-                (0, 0, Standing::Within),
-                (1, 2, Standing::Within),
-                (10, 2, Standing::Within),
+                (0, 0, FollowerPosition::Within),
+                (1, 2, FollowerPosition::Within),
+                (10, 2, FollowerPosition::Within),
                 (11, 2, diverging(2, 10)),
                 (10, 3, diverging(2, 10)),
                 (12, 4, diverging(2, 10)),
-                (11, 5, Standing::Within),
-                (20, 5, Standing::Within),
+                (11, 5, FollowerPosition::Within),
+                (20, 5, FollowerPosition::Within),
                 (21, 5, diverging(5, 20)),
                 (5, 9, diverging(5, 20)),
                 (5, 1, diverging(0, 0)),
@@ -210,17 +217,17 @@ mod tests {
             10,
             &[old, new],
             &[
-                (0, 0, Standing::Behind(new)),
-                (9, 2, Standing::Behind(new)),
+                (0, 0, FollowerPosition::Behind(new)),
+                (9, 2, FollowerPosition::Behind(new)),
                 // The log begins right after the old snapshot, and no longer contains its epoch.
-                (10, 2, Standing::Within),
-                (10, 3, Standing::Behind(new)),
-                (10, 1, Standing::Behind(new)),
-                (25, 5, Standing::Within),
-                (11, 5, Standing::Within),
+                (10, 2, FollowerPosition::Within),
+                (10, 3, FollowerPosition::Behind(new)),
+                (10, 1, FollowerPosition::Behind(new)),
+                (25, 5, FollowerPosition::Within),
+                (11, 5, FollowerPosition::Within),
                 (31, 5, diverging(5, 30)),
                 (31, 6, diverging(5, 30)),
-                (40, 7, Standing::Within),
+                (40, 7, FollowerPosition::Within),
                 (41, 7, diverging(7, 40)),
             ],
         );
@@ -232,7 +239,7 @@ mod tests {
             &extent(&[(1, 0)], 20),
             0,
             &[snapshot(15, 1)],
-            &[(0, 0, Standing::Behind(snapshot(15, 1))), (1, 1, Standing::Within)],
+            &[(0, 0, FollowerPosition::Behind(snapshot(15, 1))), (1, 1, FollowerPosition::Within)],
         );
     }
 
@@ -242,7 +249,7 @@ mod tests {
             &extent(&[], 0),
             0,
             &[],
-            &[(0, 0, Standing::Within), (-1, -1, Standing::Within), (5, 3, diverging(0, 0))],
+            &[(0, 0, FollowerPosition::Within), (-1, -1, FollowerPosition::Within), (5, 3, diverging(0, 0))],
         );
     }
 }

@@ -5,16 +5,16 @@ use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{FeatureLevelRecord, VersionedRecord};
 
-use crate::disk::Disk;
+use crate::disk::FileSystem;
 use crate::log::MetaProperties;
 use crate::log::layout::{
-    BOOTSTRAP_CHECKPOINT, CACHE_DIR, Layout, META_PROPERTIES, PARTITION_DIR, RAFT_DIR, ROLLED_BACK_DIR, content,
-    finished_name,
+    BOOTSTRAP_CHECKPOINT, CACHE_DIR, DirectoryLayout, META_PROPERTIES, PARTITION_DIR, RAFT_DIR, ROLLED_BACK_DIR,
+    finished_name, list_names,
 };
 use crate::log::lock::DirectoryLock;
 use crate::log::properties::random_directory_id;
 use crate::log::snapshot::SnapshotWriter;
-use crate::log::writer::segment_names;
+use crate::log::writer::list_segments;
 use crate::quorum::propose::now;
 use crate::sidecar::Sidecar;
 
@@ -23,8 +23,8 @@ use crate::sidecar::Sidecar;
 const OURS: [&str; 6] = [PARTITION_DIR, RAFT_DIR, CACHE_DIR, BOOTSTRAP_CHECKPOINT, META_PROPERTIES, ROLLED_BACK_DIR];
 
 /// The name of something in a directory that we did not create, if there is anything.
-pub(crate) fn foreign_content(layout: &Layout) -> Result<Option<String>> {
-    Ok(content(layout.root())?.into_iter().find(|name| !OURS.contains(&finished_name(name))))
+pub(crate) fn foreign_content(layout: &DirectoryLayout) -> Result<Option<String>> {
+    Ok(list_names(layout.root())?.into_iter().find(|name| !OURS.contains(&finished_name(name))))
 }
 
 /// The records with which Kafka's tool formats a directory: the metadata version (`BootstrapMetadata.java`).
@@ -38,8 +38,8 @@ pub(crate) fn bootstrap_records(metadata_version: MetadataVersion) -> Vec<Versio
 }
 
 pub(crate) fn format(
-    disk: &Disk,
-    layout: &Layout,
+    disk: &FileSystem,
+    layout: &DirectoryLayout,
     node_id: NodeId,
     cluster_id: &str,
     metadata_version: MetadataVersion,
@@ -82,7 +82,7 @@ pub(crate) fn format(
     Ok(properties)
 }
 
-fn write_bootstrap(disk: &Disk, layout: &Layout, metadata_version: MetadataVersion) -> Result<()> {
+fn write_bootstrap(disk: &FileSystem, layout: &DirectoryLayout, metadata_version: MetadataVersion) -> Result<()> {
     let write = || {
         let mut writer = SnapshotWriter::create_bootstrap(disk, layout.bootstrap_checkpoint(), now())?;
         for record in bootstrap_records(metadata_version) {
@@ -94,17 +94,17 @@ fn write_bootstrap(disk: &Disk, layout: &Layout, metadata_version: MetadataVersi
 }
 
 /// Writes a sidecar without any applied entries.
-pub(crate) fn write_sidecar(disk: &Disk, layout: &Layout) -> Result<()> {
+pub(crate) fn write_sidecar(disk: &FileSystem, layout: &DirectoryLayout) -> Result<()> {
     let written = Sidecar::default().write(disk, &layout.raft());
     written.map_err(|error| Error::not_applied(ErrorKind::Unavailable, error.to_string()))
 }
 
 /// Whether there are segments or snapshots.
-pub(crate) fn holds_a_log(layout: &Layout) -> Result<bool> {
+pub(crate) fn holds_a_log(layout: &DirectoryLayout) -> Result<bool> {
     let dir = layout.partition();
     if !dir.is_dir() {
         return Ok(false);
     }
     let snapshots = crate::log::snapshot::list_snapshots(&dir)?;
-    Ok(!snapshots.is_empty() || !segment_names(&dir)?.is_empty())
+    Ok(!snapshots.is_empty() || !list_segments(&dir)?.is_empty())
 }

@@ -5,17 +5,17 @@ use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use fencing::Quorum as _;
-use metadata_core::error::{Error, ErrorKind, Outcome};
+use fencing::QuorumMembership as _;
+use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::ConfigResource;
-use metadata_core::log::{Append, MetadataLog};
+use metadata_core::log::{AppendRequest, MetadataLog};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{ConfigRecord, VersionedRecord};
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 
-use crate::disk::Disk;
-use crate::log::layout::Layout;
+use crate::disk::FileSystem;
+use crate::log::layout::DirectoryLayout;
 use crate::log::lock::DirectoryLock;
 use crate::{KraftLog, KraftLogOptions, PeerOptions, QuorumTimeouts};
 
@@ -47,7 +47,7 @@ fn resource(number: i64) -> ConfigResource {
 }
 
 /// What was acknowledged before the failure, and how it was reported.
-struct Failure {
+struct ReportedFailure {
     acknowledged: Offset,
     /// The offset at which the first failed append would have been written.
     attempted: Offset,
@@ -55,30 +55,35 @@ struct Failure {
 }
 
 /// Appends until an append fails.
-async fn append_until_full(disk: Disk, dir: &Path) -> Failure {
+async fn append_until_full(disk: FileSystem, dir: &Path) -> ReportedFailure {
     let none = Offset(0);
     let log = match KraftLog::open_on(disk, options(dir)).await {
         Ok(log) => log,
         // Everything that was started has ended.
         Err(error) => {
-            DirectoryLock::acquire(&Layout::new(dir).lock()).unwrap();
-            return Failure { acknowledged: none, attempted: none, error };
+            DirectoryLock::acquire(&DirectoryLayout::new(dir).lock()).unwrap();
+            return ReportedFailure { acknowledged: none, attempted: none, error };
         }
     };
     let mut acknowledged = none;
     let epoch = log.extent().epochs.last().unwrap().0;
     let (attempted, error) = loop {
         let expected = log.extent().end_offset;
-        let append = Append { epoch, expected: Some(expected), txn: Txn::None, records: vec![config(expected.0)] };
+        let append = AppendRequest {
+            epoch,
+            expected: Some(expected),
+            txn: TransactionPart::None,
+            records: vec![config(expected.0)],
+        };
         match log.append(append).await {
             Ok(position) => acknowledged = position.end_offset,
             Err(error) => break (expected, error),
         }
     };
     // Every caller learns that the log has stopped, and a shutdown afterwards does not hang.
-    assert!(log.leadership(None).await.is_err());
+    assert!(log.wait_for_leadership(None).await.is_err());
     assert!(log.shutdown().await.is_err());
-    Failure { acknowledged, attempted, error }
+    ReportedFailure { acknowledged, attempted, error }
 }
 
 #[tokio::test]
@@ -87,7 +92,8 @@ async fn a_full_disk_is_told_by_file_and_loses_nothing_that_was_acknowledged() {
     for room in (0..14_000).step_by(487) {
         let dir = tempfile::tempdir().unwrap();
         KraftLog::format(dir.path(), NODE, "cluster", MetadataVersion::V3_9_IV0).unwrap();
-        let Failure { acknowledged, attempted, error } = append_until_full(Disk::with_room(room), dir.path()).await;
+        let ReportedFailure { acknowledged, attempted, error } =
+            append_until_full(FileSystem::with_room(room), dir.path()).await;
         assert_eq!(error.kind(), ErrorKind::Unavailable, "room {room}: {error}");
         assert!(error.to_string().contains("make room"), "room {room}: {error}");
         assert!(error.to_string().contains(&dir.path().display().to_string()), "room {room}: {error}");
@@ -98,7 +104,7 @@ async fn a_full_disk_is_told_by_file_and_loses_nothing_that_was_acknowledged() {
         }
         if attempted > Offset(0) {
             let applied = log.image().config(&resource(attempted.0)).is_some();
-            assert!(!applied || error.outcome() == Outcome::Unknown, "room {room}: {error}");
+            assert!(!applied || error.outcome() == WriteOutcome::Unknown, "room {room}: {error}");
             *outcomes.entry(format!("{:?}", error.outcome())).or_insert(0) += 1;
         }
         log.shutdown().await.unwrap();
@@ -114,27 +120,32 @@ async fn a_snapshot_without_room_is_refused_by_file_and_the_log_goes_on() {
     options.snapshot_every = u64::MAX;
     options.sidecar_every = u64::MAX;
     // A snapshot repeats the records of the log, after a header.
-    let disk = Disk::with_room(9_000);
+    let disk = FileSystem::with_room(9_000);
     let log = KraftLog::open_on(disk, options.clone()).await.unwrap();
     let epoch = log.extent().epochs.last().unwrap().0;
     let append = |expected: i64| {
-        log.append(Append {
+        log.append(AppendRequest {
             epoch,
             expected: Some(Offset(expected)),
-            txn: Txn::None,
+            txn: TransactionPart::None,
             records: (0..20).map(|number| config(expected + number)).collect(),
         })
     };
     append(1).await.unwrap();
-    let error = log.snapshot().await.unwrap_err();
+    let error = log.take_snapshot().await.unwrap_err();
     assert!(error.to_string().contains(".checkpoint.part") && error.to_string().contains("make room"), "{error}");
     assert_eq!(error.kind(), ErrorKind::Unavailable);
-    assert!(log.leadership(None).await.unwrap().active);
+    assert!(log.wait_for_leadership(None).await.unwrap().active);
     // The partly written snapshot is deleted, so there is room again.
     let partition = dir.path().join("__cluster_metadata-0");
     let names = std::fs::read_dir(partition).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
     assert_eq!(names.filter(|name| name.ends_with(".part")).collect::<Vec<_>>(), [""; 0]);
-    let position = log.append(Append { epoch, expected: Some(Offset(21)), txn: Txn::None, records: vec![config(21)] });
+    let position = log.append(AppendRequest {
+        epoch,
+        expected: Some(Offset(21)),
+        txn: TransactionPart::None,
+        records: vec![config(21)],
+    });
     assert_eq!(position.await.unwrap().end_offset, Offset(22));
     let _ = log.shutdown().await;
 }
@@ -144,7 +155,7 @@ async fn a_snapshot_without_room_is_refused_by_file_and_the_log_goes_on() {
 async fn a_last_sync_that_fails_is_told_by_file() {
     let dir = tempfile::tempdir().unwrap();
     KraftLog::format(dir.path(), NODE, "cluster", MetadataVersion::V3_9_IV0).unwrap();
-    let disk = Disk::with_room(1 << 20);
+    let disk = FileSystem::with_room(1 << 20);
     let log = KraftLog::open_on(disk.clone(), options(dir.path())).await.unwrap();
     disk.fill();
     let error = log.shutdown().await.unwrap_err();
@@ -188,10 +199,10 @@ async fn a_voter_with_a_full_disk_stops_and_the_others_go_on() {
         let dir = tempfile::tempdir().unwrap();
         let mut members = BTreeMap::new();
         for (id, options) in three_voters(dir.path()) {
-            let disk = Disk::with_room(1 << 30);
+            let disk = FileSystem::with_room(1 << 30);
             members.insert(id, (disk.clone(), KraftLog::open_on(disk, options).await.unwrap()));
         }
-        let leads = |members: &BTreeMap<NodeId, (Disk, KraftLog)>| {
+        let leads = |members: &BTreeMap<NodeId, (FileSystem, KraftLog)>| {
             members.iter().find(|(_, (_, log))| log.voters().len() == 3 && log.active().is_some()).map(|(id, _)| *id)
         };
         let leader = wait_for(|| leads(&members)).await;
@@ -200,12 +211,17 @@ async fn a_voter_with_a_full_disk_stops_and_the_others_go_on() {
         members[&full].0.fill();
         // Append until it stops.
         let (mut number, mut acknowledged) = (0, Vec::new());
-        while members[&full].1.leadership(None).await.is_ok() {
+        while members[&full].1.wait_for_leadership(None).await.is_ok() {
             let Some(leader) = leads(&members) else { continue };
             let log = &members[&leader].1;
             let (Some(epoch), expected) = (log.active(), log.extent().end_offset) else { continue };
             number += 1;
-            let append = Append { epoch, expected: Some(expected), txn: Txn::None, records: vec![config(number)] };
+            let append = AppendRequest {
+                epoch,
+                expected: Some(expected),
+                txn: TransactionPart::None,
+                records: vec![config(number)],
+            };
             if log.append(append).await.is_ok() {
                 acknowledged.push(number);
             }
@@ -216,10 +232,10 @@ async fn a_voter_with_a_full_disk_stops_and_the_others_go_on() {
 
         let next = wait_for(|| leads(&members)).await;
         let log = &members[&next].1;
-        let append = Append {
+        let append = AppendRequest {
             epoch: log.active().unwrap(),
             expected: Some(log.extent().end_offset),
-            txn: Txn::None,
+            txn: TransactionPart::None,
             records: vec![config(10_000)],
         };
         log.append(append).await.unwrap();

@@ -7,48 +7,48 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use fencing::{Quorum, QuorumIdentity};
-use metadata_core::controllers::Controllers;
-use metadata_core::error::{Error, ErrorKind, Outcome, Result};
+use fencing::{QuorumIdentity, QuorumMembership};
+use metadata_core::controllers::ControllerWatch;
+use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset, Position};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{LogExtent, ZkWatermark};
-use metadata_core::log::{Append, LeaderAndEpoch, LogBatch, MetadataLog, RECORDS_PER_BATCH_MAX, in_transaction};
+use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog, RECORDS_PER_BATCH_MAX, in_transaction};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{VersionedRecord, ZkMigrationState};
-use metadata_core::store::{Receipt, Txn};
+use metadata_core::store::{TransactionPart, WriteReceipt};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use crate::attended::{Attendant, Attended};
 use crate::batch::BatchBuilder;
-use crate::codec::Blob;
-use crate::disk::Disk;
+use crate::codec::ByteBlob;
+use crate::disk::FileSystem;
 use crate::format;
-use crate::health::Health;
+use crate::health::LogHealth;
 use crate::log::MetaProperties;
-use crate::log::layout::Layout;
+use crate::log::layout::DirectoryLayout;
 use crate::log::read::{below_start, read_batches};
 use crate::log::snapshot::{SnapshotReader, list_snapshots};
-use crate::log::writer::Segments;
-use crate::open::{self, Peers, Threads};
+use crate::log::writer::LogSegments;
+use crate::open::{self, LogThreads, PeerServices};
 use crate::options::KraftLogOptions;
 use crate::own_threads::OwnThreads;
 use crate::peer::announcer::{OwnAnnouncement, QuorumControllers};
-use crate::peer::message::{Announced, Request};
-use crate::quorum::change::{Changing, MemberChanges, not_leader};
-use crate::quorum::machine::{Failed, Machine};
-use crate::quorum::members::Members;
+use crate::peer::message::{PeerAnnouncement, PeerRequest};
+use crate::quorum::change::{MemberChanges, MembershipChanger, not_leader};
+use crate::quorum::machine::{MachineError, MachineHandle};
+use crate::quorum::members::QuorumMembers;
 use crate::quorum::proposal::{ProposedBatch, ProposedTxn};
-use crate::quorum::propose::{Arriving, CommitTimes, Commits, Waiting, active_epoch, fenced, now};
+use crate::quorum::propose::{CommitCounter, CommitTimes, ProposerMessage, QueuedAppend, active_epoch, fenced, now};
 use crate::quorum::recent::RecentImages;
 use crate::quorum::status::{QuorumMember, QuorumStatus};
 use crate::quorum::types::{QuorumSeal, Raft, RaftMetrics, StandingOrder, StoredMembership, node_id};
-use crate::quorum::view::View;
+use crate::quorum::view::AppliedView;
 use crate::sidecar::Sidecar;
+use crate::supervision::{SupervisedTask, TaskSupervisor};
 use crate::watermark::WatermarkCommitter;
 
-pub use crate::open::Recovery;
+pub use crate::open::RecoveryReport;
 
 mod serve;
 
@@ -67,29 +67,29 @@ mod serve;
 pub struct KraftLog {
     pub(crate) options: KraftLogOptions,
     pub(crate) directory_id: DirectoryId,
-    pub(crate) layout: Layout,
-    pub(crate) health: Health,
-    pub(crate) recovery: Recovery,
-    pub(crate) segments: Arc<Segments>,
-    pub(crate) view: watch::Receiver<View>,
+    pub(crate) layout: DirectoryLayout,
+    pub(crate) health: LogHealth,
+    pub(crate) recovery: RecoveryReport,
+    pub(crate) segments: Arc<LogSegments>,
+    pub(crate) view: watch::Receiver<AppliedView>,
     pub(crate) recent: Arc<RecentImages>,
     pub(crate) leadership: watch::Receiver<LeaderAndEpoch>,
     /// `None` once the log is shut down.
-    pub(crate) appends: Mutex<Option<mpsc::UnboundedSender<Arriving>>>,
+    pub(crate) appends: Mutex<Option<mpsc::UnboundedSender<ProposerMessage>>>,
     pub(crate) commits: Arc<CommitTimes>,
     pub(crate) raft: Raft,
-    pub(crate) machine: Machine,
-    pub(crate) members: watch::Receiver<Members>,
+    pub(crate) machine: MachineHandle,
+    pub(crate) members: watch::Receiver<QuorumMembers>,
     pub(crate) announcement: OwnAnnouncement,
     /// The term in which this member is to resign its leadership.
     pub(crate) resigning: watch::Sender<Option<u64>>,
     pub(crate) changes: MemberChanges,
     pub(crate) held: watch::Sender<Option<Offset>>,
     pub(crate) watermark: WatermarkCommitter,
-    pub(crate) peers: Option<Peers>,
-    pub(crate) attendant: Attendant,
-    pub(crate) tasks: Vec<Attended>,
-    pub(crate) ending: Mutex<Option<Ending>>,
+    pub(crate) peers: Option<PeerServices>,
+    pub(crate) attendant: TaskSupervisor,
+    pub(crate) tasks: Vec<SupervisedTask>,
+    pub(crate) ending: Mutex<Option<ShutdownHandles>>,
     /// The threads that Raft's tasks run on, once the log is open.
     pub(crate) threads: Option<OwnThreads>,
 }
@@ -98,9 +98,9 @@ pub struct KraftLog {
 const SNAPSHOT_RETRY: Duration = Duration::from_millis(100);
 
 /// What [`KraftLog::shutdown`] waits for.
-pub(crate) struct Ending {
+pub(crate) struct ShutdownHandles {
     pub(crate) proposer: tokio::task::JoinHandle<()>,
-    pub(crate) threads: Threads,
+    pub(crate) threads: LogThreads,
 }
 
 impl std::fmt::Debug for KraftLog {
@@ -124,8 +124,8 @@ impl KraftLog {
         cluster_id: &str,
         metadata_version: MetadataVersion,
     ) -> Result<MetaProperties> {
-        let layout = Layout::new(data_dir.as_ref());
-        format::format(&Disk::default(), &layout, node_id, cluster_id, metadata_version)
+        let layout = DirectoryLayout::new(data_dir.as_ref());
+        format::format(&FileSystem::default(), &layout, node_id, cluster_id, metadata_version)
     }
 
     /// The name of a file or folder that prevents a directory from being formatted, because neither we nor the file
@@ -134,7 +134,7 @@ impl KraftLog {
     /// # Errors
     /// `Unavailable`: the directory can't be read.
     pub fn foreign_content(data_dir: impl AsRef<Path>) -> Result<Option<String>> {
-        format::foreign_content(&Layout::new(data_dir.as_ref()))
+        format::foreign_content(&DirectoryLayout::new(data_dir.as_ref()))
     }
 
     /// The content of a data directory's `meta.properties`, or `None` if it is not formatted.
@@ -142,7 +142,7 @@ impl KraftLog {
     /// # Errors
     /// `Invalid`: the `meta.properties` is malformed. `Unavailable`: it can't be read.
     pub fn properties(data_dir: impl AsRef<Path>) -> Result<Option<MetaProperties>> {
-        MetaProperties::read(&Layout::new(data_dir.as_ref()).meta_properties())
+        MetaProperties::read(&DirectoryLayout::new(data_dir.as_ref()).meta_properties())
     }
 
     /// Opens a formatted data directory. If this is the only voter, it is the leader when this returns, and everything
@@ -155,10 +155,10 @@ impl KraftLog {
     /// formatted, belongs to another node or cluster, or belongs to a quorum of several voters while the options have
     /// no peers. `Corrupt`: damage, with the place; nothing was changed, except that torn ends from a crash were cut.
     pub async fn open(options: KraftLogOptions) -> Result<Self> {
-        Self::open_on(Disk::default(), options).await
+        Self::open_on(FileSystem::default(), options).await
     }
 
-    pub(crate) async fn open_on(disk: Disk, options: KraftLogOptions) -> Result<Self> {
+    pub(crate) async fn open_on(disk: FileSystem, options: KraftLogOptions) -> Result<Self> {
         let threads = OwnThreads::start(options.node_id).map_err(open::unavailable)?;
         let (mut log, is_only_voter) = threads.run(open::open(disk, options)).await.map_err(open::unavailable)??;
         log.threads = Some(threads);
@@ -182,13 +182,13 @@ impl KraftLog {
         let leads = |present: &LeaderAndEpoch| present.leader == Some(own) && self.is_sealed();
         let waited = leadership.wait_for(|present| present.active || leads(present));
         tokio::select! {
-            waited = waited => waited.map(drop).map_err(|_| self.health.error(Outcome::NotApplied)),
-            stopped = self.health.wait() => Err(stopped.error(Outcome::NotApplied)),
+            waited = waited => waited.map(drop).map_err(|_| self.health.error(WriteOutcome::NotApplied)),
+            stopped = self.health.wait() => Err(stopped.error(WriteOutcome::NotApplied)),
         }
     }
 
     /// What was repaired when the log was opened.
-    pub fn recovery(&self) -> &Recovery {
+    pub fn recovery(&self) -> &RecoveryReport {
         &self.recovery
     }
 
@@ -251,12 +251,18 @@ impl KraftLog {
         if metadata_version.supports_zk_migration_start() {
             records = in_transaction("Bootstrap records", records);
         }
-        self.append(Append { epoch: start, expected: Some(position.end_offset), txn: Txn::None, records }).await
+        self.append(AppendRequest {
+            epoch: start,
+            expected: Some(position.end_offset),
+            txn: TransactionPart::None,
+            records,
+        })
+        .await
     }
 
     /// What all voters announce about themselves: the port through which a migration waits for controllers. The voters
     /// are those of Raft.
-    pub fn controllers(&self) -> impl Controllers + use<> {
+    pub fn controllers(&self) -> impl ControllerWatch + use<> {
         QuorumControllers {
             own: self.options.node_id,
             announcement: self.announcement.clone(),
@@ -271,7 +277,7 @@ impl KraftLog {
     pub fn quorum(&self) -> QuorumStatus {
         let LeaderAndEpoch { leader, epoch, .. } = *self.leadership.borrow();
         let members = self.members.borrow().clone();
-        let mut news = self.peers.as_ref().map(|peers| peers.roster.look()).unwrap_or_default();
+        let mut news = self.peers.as_ref().map(|peers| peers.roster.describe_members()).unwrap_or_default();
         let own = self.options.node_id;
         let described = members.all.iter().map(|(id, member)| {
             let heard = if *id == own { None } else { news.remove(id).flatten() };
@@ -305,7 +311,7 @@ impl KraftLog {
     }
 
     /// Counts the appends of this member that were committed since it was opened.
-    pub fn commits(&self) -> Commits {
+    pub fn commits(&self) -> CommitCounter {
         self.commits.so_far()
     }
 
@@ -321,8 +327,9 @@ impl KraftLog {
     /// # Errors
     /// `Corrupt`: the file is damaged, with the place. `Unavailable`: it can't be read.
     pub fn log_id_in(data_dir: impl AsRef<Path>) -> Result<Option<DirectoryId>> {
-        let sidecar = Sidecar::read(&Layout::new(data_dir.as_ref()).raft())?;
-        let members = sidecar.map(|sidecar| Members::from(StoredMembership::from(sidecar.membership).membership()));
+        let sidecar = Sidecar::read(&DirectoryLayout::new(data_dir.as_ref()).raft())?;
+        let members =
+            sidecar.map(|sidecar| QuorumMembers::from(StoredMembership::from(sidecar.membership).membership()));
         Ok(members.and_then(|members| members.log_id()))
     }
 
@@ -343,9 +350,9 @@ impl KraftLog {
     pub async fn add_voter(&self, id: NodeId, address: &str) -> Result<()> {
         let probe = match &self.peers {
             Some(peers) => peers.announcing.now(),
-            None => Announced::new(&self.announcement.now(), self.image().position(), None, None),
+            None => PeerAnnouncement::new(&self.announcement.now(), self.image().position(), None, None),
         };
-        self.changing()?.add(id, address, Request::Announce(probe)).await
+        self.changing()?.add(id, address, PeerRequest::Announce(probe)).await
     }
 
     /// Removes a member while the quorum is running. It must not be restarted with its old data directory; the same id
@@ -360,7 +367,7 @@ impl KraftLog {
     /// Runs a task that this controller needs as long as it may lead. If the task panics, the log stops as if its disk
     /// had failed, and another controller takes over. `what` describes the task's purpose. Dropping the returned value
     /// aborts it.
-    pub fn attend(&self, what: &'static str, task: impl Future<Output = ()> + Send + 'static) -> Attended {
+    pub fn attend(&self, what: &'static str, task: impl Future<Output = ()> + Send + 'static) -> SupervisedTask {
         self.attendant.attend(what, task)
     }
 
@@ -387,9 +394,9 @@ impl KraftLog {
         let mut members = self.members.clone();
         tokio::select! {
             waited = members.wait_for(|members| members.seal() != known) => {
-                waited.map(|members| members.seal()).map_err(|_| self.health.error(Outcome::NotApplied))
+                waited.map(|members| members.seal()).map_err(|_| self.health.error(WriteOutcome::NotApplied))
             }
-            stopped = self.health.wait() => Err(stopped.error(Outcome::NotApplied)),
+            stopped = self.health.wait() => Err(stopped.error(WriteOutcome::NotApplied)),
         }
     }
 
@@ -418,7 +425,7 @@ impl KraftLog {
 
     /// Waits for at most `within` until these members have everything in this leader's Raft log. Returns those that
     /// have, including this one.
-    pub async fn replicated(&self, of: &BTreeSet<NodeId>, within: Duration) -> BTreeSet<NodeId> {
+    pub async fn wait_until_replicated(&self, of: &BTreeSet<NodeId>, within: Duration) -> BTreeSet<NodeId> {
         let mut metrics = self.raft.metrics();
         let wanted = metrics.borrow().last_log_index;
         let own = self.options.node_id;
@@ -433,7 +440,7 @@ impl KraftLog {
         have(&now)
     }
 
-    fn changing(&self) -> Result<Changing<'_>> {
+    fn changing(&self) -> Result<MembershipChanger<'_>> {
         let own = self.options.node_id;
         let LeaderAndEpoch { leader, active, .. } = *self.leadership.borrow();
         let leads_a_sealed_one = leader == Some(own) && self.is_sealed();
@@ -442,7 +449,7 @@ impl KraftLog {
         }
         let configured = self.options.peers.as_ref().and_then(|peers| peers.voters.get(&own).cloned());
         let listens_at = self.listens_at().map(|at| at.to_string());
-        Ok(Changing {
+        Ok(MembershipChanger {
             raft: &self.raft,
             own,
             own_address: configured.or(listens_at).unwrap_or_default(),
@@ -475,16 +482,16 @@ impl KraftLog {
     /// # Errors
     /// `Unavailable`: the snapshot can't be written, and the log goes on without it. `Unavailable` or `Corrupt`: the
     /// log has stopped, now or earlier.
-    pub async fn snapshot(&self) -> Result<Position> {
-        let failed = || self.health.error(Outcome::NotApplied);
+    pub async fn take_snapshot(&self) -> Result<Position> {
+        let failed = || self.health.error(WriteOutcome::NotApplied);
         let mut view = self.view.clone();
-        let wanted = self.machine.snapshot_base().await.map_err(|_| failed())?.base.applied;
+        let wanted = self.machine.read_snapshot_source().await.map_err(|_| failed())?.base.applied;
         loop {
             let (finished, failures) = {
                 let view = view.borrow_and_update();
                 (view.snapshots_finished, view.snapshots_failed.0)
             };
-            let newest = self.machine.current_snapshot().await.map_err(|_| failed())?;
+            let newest = self.machine.read_current_snapshot().await.map_err(|_| failed())?;
             if let Some(newest) = newest.filter(|newest| newest.base.applied >= wanted) {
                 return Ok(newest.id().position());
             }
@@ -496,7 +503,7 @@ impl KraftLog {
                         return Err(Error::not_applied(ErrorKind::Unavailable, view.snapshots_failed.1.clone()));
                     }
                 }
-                stopped = self.health.wait() => return Err(stopped.error(Outcome::NotApplied)),
+                stopped = self.health.wait() => return Err(stopped.error(WriteOutcome::NotApplied)),
                 // openraft ignores a trigger while it is still processing the previous snapshot.
                 () = tokio::time::sleep(SNAPSHOT_RETRY) => {}
             }
@@ -511,7 +518,7 @@ impl KraftLog {
     /// acknowledged record is lost.
     pub async fn shutdown(&self) -> Result<()> {
         let ending = self.ending.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let Some(Ending { proposer, threads }) = ending else { return Ok(()) };
+        let Some(ShutdownHandles { proposer, threads }) = ending else { return Ok(()) };
         // Without a sender, the proposer ends once all appends are answered.
         self.appends.lock().unwrap_or_else(PoisonError::into_inner).take();
         let _ = proposer.await;
@@ -531,17 +538,17 @@ impl KraftLog {
         let segments = Arc::clone(&self.segments);
         threads.join(move |cache| open::store_image(cache, &segments, start, image)).await;
         match (stopped_before, closed) {
-            (Some(stopped), _) => Err(stopped.error(Outcome::NotApplied)),
-            (None, Err(Failed(stopped))) => Err(stopped.error(Outcome::NotApplied)),
+            (Some(stopped), _) => Err(stopped.error(WriteOutcome::NotApplied)),
+            (None, Err(MachineError(stopped))) => Err(stopped.error(WriteOutcome::NotApplied)),
             (None, Ok(())) => Ok(()),
         }
     }
 
     /// Converts an append to a batch, or returns why that is impossible.
-    fn prepare(append: Append) -> Result<(KRaftLeaderEpoch, usize, ProposedBatch)> {
+    fn prepare(append: AppendRequest) -> Result<(KRaftLeaderEpoch, usize, ProposedBatch)> {
         let invalid = |message: String| Error::not_applied(ErrorKind::Invalid, message);
         append.check()?;
-        let Append { epoch, expected, txn, records } = append;
+        let AppendRequest { epoch, expected, txn, records } = append;
         let mut builder = BatchBuilder::data(now());
         let mut frame = Vec::new();
         for record in &records {
@@ -552,7 +559,7 @@ impl KraftLog {
         }
         let batch = builder.finish(Offset::ZERO, KRaftLeaderEpoch(0));
         let expected = expected.map(|offset| offset.0);
-        let batch = ProposedBatch { expected, txn: ProposedTxn::from(txn), batch: Blob(batch.into()) };
+        let batch = ProposedBatch { expected, txn: ProposedTxn::from(txn), batch: ByteBlob(batch.into()) };
         Ok((epoch, records.len(), batch))
     }
 
@@ -562,14 +569,14 @@ impl KraftLog {
         active_epoch(*self.leadership.borrow())
     }
 
-    fn submit(&self, arriving: Arriving) -> Result<()> {
+    fn submit(&self, arriving: ProposerMessage) -> Result<()> {
         let appends = self.appends.lock().unwrap_or_else(PoisonError::into_inner);
         let sent = appends.as_ref().is_some_and(|appends| appends.send(arriving).is_ok());
-        if sent { Ok(()) } else { Err(self.health.error(Outcome::NotApplied)) }
+        if sent { Ok(()) } else { Err(self.health.error(WriteOutcome::NotApplied)) }
     }
 }
 
-impl Quorum for KraftLog {
+impl QuorumMembership for KraftLog {
     /// The log's id: see [`KraftLog::log_id`]. A leader always has one; until then, the id of this data directory is
     /// used.
     fn identity(&self) -> QuorumIdentity {
@@ -584,45 +591,45 @@ impl Quorum for KraftLog {
 
 #[async_trait]
 impl MetadataLog for KraftLog {
-    async fn leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
+    async fn wait_for_leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
         if let Some(stopped) = self.health.stopped() {
-            return Err(stopped.error(Outcome::NotApplied));
+            return Err(stopped.error(WriteOutcome::NotApplied));
         }
         let mut leadership = self.leadership.clone();
         tokio::select! {
             waited = leadership.wait_for(|present| known != Some(*present)) => {
-                waited.map(|present| *present).map_err(|_| self.health.error(Outcome::NotApplied))
+                waited.map(|present| *present).map_err(|_| self.health.error(WriteOutcome::NotApplied))
             }
-            stopped = self.health.wait() => Err(stopped.error(Outcome::NotApplied)),
+            stopped = self.health.wait() => Err(stopped.error(WriteOutcome::NotApplied)),
         }
     }
 
-    fn append(&self, append: Append) -> Receipt {
+    fn append(&self, append: AppendRequest) -> WriteReceipt {
         if let Some(stopped) = self.health.stopped() {
-            return Receipt::refused(stopped.error(Outcome::NotApplied));
+            return WriteReceipt::refused(stopped.error(WriteOutcome::NotApplied));
         }
         let active = active_epoch(*self.leadership.borrow());
         if active.is_some_and(|active| active != append.epoch) {
-            return Receipt::refused(fenced(append.epoch, active));
+            return WriteReceipt::refused(fenced(append.epoch, active));
         }
         let (epoch, records, batch) = match Self::prepare(append) {
             Ok(prepared) => prepared,
-            Err(error) => return Receipt::refused(error),
+            Err(error) => return WriteReceipt::refused(error),
         };
         let (answer, answered) = oneshot::channel();
         if let Err(error) =
-            self.submit(Arriving::Append(Waiting { epoch, records, batch, since: Instant::now(), answer }))
+            self.submit(ProposerMessage::Append(QueuedAppend { epoch, records, batch, since: Instant::now(), answer }))
         {
-            return Receipt::refused(error);
+            return WriteReceipt::refused(error);
         }
         let health = self.health.clone();
-        Receipt::new(async move { answered.await.unwrap_or_else(|_| Err(health.error(Outcome::Unknown))) })
+        WriteReceipt::new(async move { answered.await.unwrap_or_else(|_| Err(health.error(WriteOutcome::Unknown))) })
     }
 
     async fn end(&self) -> Result<Position> {
         let (answer, answered) = oneshot::channel();
-        self.submit(Arriving::Barrier(answer))?;
-        answered.await.map_err(|_| self.health.error(Outcome::NotApplied))?;
+        self.submit(ProposerMessage::Barrier(answer))?;
+        answered.await.map_err(|_| self.health.error(WriteOutcome::NotApplied))?;
         if self.leadership.borrow().active {
             let confirmed = self.raft.ensure_linearizable().await;
             confirmed.map_err(|error| {
@@ -630,7 +637,7 @@ impl MetadataLog for KraftLog {
                     let message = format!("this controller can't confirm that it still leads: {error}");
                     Error::not_applied(ErrorKind::Unavailable, message)
                 };
-                self.health.stopped().map_or_else(unconfirmed, |stopped| stopped.error(Outcome::NotApplied))
+                self.health.stopped().map_or_else(unconfirmed, |stopped| stopped.error(WriteOutcome::NotApplied))
             })?;
         }
         Ok(self.image().position())
@@ -640,13 +647,13 @@ impl MetadataLog for KraftLog {
         self.view.borrow().extent.clone()
     }
 
-    async fn committed(&self, end_offset: Offset) -> Result<Offset> {
+    async fn wait_for_commit(&self, end_offset: Offset) -> Result<Offset> {
         let mut view = self.view.clone();
         tokio::select! {
             waited = view.wait_for(|view| view.extent.end_offset > end_offset) => {
-                waited.map(|view| view.extent.end_offset).map_err(|_| self.health.error(Outcome::NotApplied))
+                waited.map(|view| view.extent.end_offset).map_err(|_| self.health.error(WriteOutcome::NotApplied))
             }
-            stopped = self.health.wait() => Err(stopped.error(Outcome::NotApplied)),
+            stopped = self.health.wait() => Err(stopped.error(WriteOutcome::NotApplied)),
         }
     }
 
@@ -669,7 +676,7 @@ impl MetadataLog for KraftLog {
         Ok(read?)
     }
 
-    async fn image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
+    async fn read_image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
         let (image, start) = {
             let view = self.view.borrow();
             (view.image.clone(), view.start)

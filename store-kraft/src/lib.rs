@@ -6,10 +6,10 @@
 //!
 //! ```no_run
 //! use metadata_core::id::NodeId;
-//! use metadata_core::log::{Append, MetadataLog};
+//! use metadata_core::log::{AppendRequest, MetadataLog};
 //! use metadata_core::metadata_version::MetadataVersion;
 //! use metadata_core::record::{NoOpRecord, VersionedRecord, ZkMigrationState};
-//! use metadata_core::store::Txn;
+//! use metadata_core::store::TransactionPart;
 //! use store_kraft::{KraftLog, KraftLogOptions};
 //!
 //! # async fn example() -> metadata_core::error::Result<()> {
@@ -20,7 +20,7 @@
 //! let position = log.bootstrap(MetadataVersion::V3_9_IV0, ZkMigrationState::PreMigration).await?;
 //! let records = vec![VersionedRecord::new(NoOpRecord::default(), 0)];
 //! let expected = Some(position.end_offset);
-//! log.append(Append { epoch: position.epoch, expected, txn: Txn::None, records }).await?;
+//! log.append(AppendRequest { epoch: position.epoch, expected, txn: TransactionPart::None, records }).await?;
 //! log.shutdown().await
 //! # }
 //! ```
@@ -40,17 +40,16 @@
 //! # Modules
 //!
 //! - [`batch`]: builds and reads Kafka's record batches.
-//! - [`log`]: the files of a controller's `metadata.log.dir`, and [`log::Dump`] to inspect them.
+//! - [`log`]: the files of a controller's `metadata.log.dir`, and [`log::LogDump`] to inspect them.
 //! - `raftlog`: Raft's own log. `sidecar`: connects the two logs.
 //! - [`fetch`]: what brokers get from the log.
 //! - `peer`: communication between controllers. `pem` (feature `tls`): their certificates and keys.
 //! - `quorum`: openraft's types, group commit, and the state machine that derives the Kafka log from Raft's.
 //! - `watermark`: what ZooKeeper has confirmed, as entries of Raft's log.
 //! - `cache`: the image in sled, never the only copy.
-//! - `attended`: tasks that must not fail unnoticed. `own_threads`: the threads that only Raft uses.
+//! - `supervision`: tasks that must not fail unnoticed. `own_threads`: the threads that only Raft uses.
 //! - `codec`: the only module that uses bincode. `disk`: all writes.
 
-mod attended;
 pub mod batch;
 mod cache;
 mod codec;
@@ -71,22 +70,23 @@ pub mod pem;
 mod quorum;
 mod quorum_log;
 mod raftlog;
-mod sealed;
+mod sealed_file;
 mod sidecar;
+mod supervision;
 mod watermark;
 
-pub use attended::Attended;
-pub use kraft_log::{KraftLog, Recovery};
+pub use kraft_log::{KraftLog, RecoveryReport};
 #[cfg(feature = "tls")]
 pub use options::PeerTls;
 pub use options::{
     KraftLogOptions, PeerOptions, PeerSecurity, QuorumTimeouts, SEGMENT_BYTES_DEFAULT, SEGMENT_BYTES_MAX,
     SEGMENT_BYTES_MIN,
 };
-pub use quorum::propose::Commits;
+pub use quorum::propose::CommitCounter;
 pub use quorum::status::{QuorumMember, QuorumStatus};
 pub use quorum::types::{QuorumSeal, StandingOrder};
-pub use quorum_log::{QuorumLog, Task};
+pub use quorum_log::{BoxedTask, QuorumLog};
+pub use supervision::SupervisedTask;
 
 #[cfg(test)]
 mod full_disk;

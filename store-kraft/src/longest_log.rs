@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use fencing::Quorum as _;
+use fencing::QuorumMembership as _;
 use metadata_core::id::NodeId;
-use metadata_core::log::{Append, MetadataLog as _};
-use metadata_core::store::Txn;
+use metadata_core::log::{AppendRequest, MetadataLog as _};
+use metadata_core::store::TransactionPart;
 
 use crate::full_disk::{config, three_voters, wait_for};
 use crate::{KraftLog, KraftLogOptions};
@@ -24,7 +24,7 @@ fn leads(logs: &BTreeMap<NodeId, KraftLog>) -> Option<NodeId> {
 
 async fn append_one(log: &KraftLog) {
     let (epoch, expected) = (log.active().unwrap(), Some(log.extent().end_offset));
-    log.append(Append { epoch, expected, txn: Txn::None, records: vec![config(1)] }).await.unwrap();
+    log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records: vec![config(1)] }).await.unwrap();
 }
 
 /// The leader dies, and the first candidate lacks its last entries. In this test, the other voter's election timeout is

@@ -6,48 +6,48 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use metadata_core::error::{Error, ErrorKind, Outcome, Result};
+use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset};
 use metadata_core::image::MetadataImage;
 use metadata_core::log::LeaderAndEpoch;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 
-use crate::attended::Attendant;
 use crate::cache::ImageCache;
-use crate::disk::Disk;
+use crate::disk::FileSystem;
 use crate::format;
-use crate::health::Health;
-use crate::kraft_log::{Ending, KraftLog};
+use crate::health::LogHealth;
+use crate::kraft_log::{KraftLog, ShutdownHandles};
 use crate::log::damage::LogError;
-use crate::log::layout::{Layout, SnapshotId, partition_metadata};
+use crate::log::layout::{DirectoryLayout, SnapshotId, partition_metadata};
 use crate::log::lock::DirectoryLock;
 use crate::log::properties::random_directory_id;
 use crate::log::quorum_state::QuorumState;
 use crate::log::read::{batch_ending_at, replay};
 use crate::log::snapshot::{SnapshotReader, list_snapshots, remove_unfinished, write_snapshot};
-use crate::log::writer::{Kept, LogWriter, Segments};
-use crate::log::{Damage, MetaProperties};
+use crate::log::writer::{KnownLogState, LogSegments, SegmentWriter};
+use crate::log::{FileDamage, MetaProperties};
 use crate::options::{KraftLogOptions, PeerOptions, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
-use crate::peer::announcer::{Announcing, OwnAnnouncement, announce};
-use crate::peer::dialer::Dialer;
-use crate::peer::network::Network;
-use crate::peer::roster::{Own, Roster};
-use crate::peer::security::Security;
-use crate::peer::server::{Answering, serve};
-use crate::quorum::apply::{Images, StateMachine, epoch_of};
+use crate::peer::announcer::{AnnouncementSource, OwnAnnouncement, announce};
+use crate::peer::dialer::PeerDialer;
+use crate::peer::network::PeerNetwork;
+use crate::peer::roster::{OwnIdentity, PeerRoster};
+use crate::peer::security::TransportSecurity;
+use crate::peer::server::{PeerServer, serve};
+use crate::quorum::apply::{SidecarImages, StateMachine, epoch_of};
 use crate::quorum::back_off::back_off;
 use crate::quorum::change::MemberChanges;
 use crate::quorum::config::raft_config;
-use crate::quorum::lead::Leading;
-use crate::quorum::machine::{Limits, Machine, MachineParts};
-use crate::quorum::members::Members;
-use crate::quorum::propose::{CommitTimes, Proposer};
+use crate::quorum::lead::LeadershipTracker;
+use crate::quorum::machine::{MachineHandle, MachineLimits, MachineParts};
+use crate::quorum::members::QuorumMembers;
+use crate::quorum::propose::{AppendProposer, CommitTimes};
 use crate::quorum::recent::RecentImages;
 use crate::quorum::types::{MemberAddress, Raft, RaftNodeId, StoredMembership, raft_id};
-use crate::quorum::view::View;
-use crate::raftlog::{self, Opened, RaftLogStore};
+use crate::quorum::view::AppliedView;
+use crate::raftlog::{self, OpenedRaftLog, RaftLogStore};
 use crate::sidecar::{Sidecar, StoredSnapshot};
+use crate::supervision::TaskSupervisor;
 use crate::watermark::WatermarkCommitter;
 
 /// The size at which a segment of Raft's log is closed.
@@ -56,11 +56,11 @@ const RAFT_SEGMENT_BYTES: u64 = 64 << 20;
 /// What was found and repaired when the log was opened.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Recovery {
+pub struct RecoveryReport {
     /// The end of Raft's log was torn by an interrupted append that was never acknowledged. It was cut.
-    pub torn_raft_log: Option<Damage>,
+    pub torn_raft_log: Option<FileDamage>,
     /// The end of the Kafka log was torn. It was cut and rewritten from Raft's log.
-    pub torn_kafka_log: Option<Damage>,
+    pub torn_kafka_log: Option<FileDamage>,
     /// What was wrong with the newest snapshot, if it was written again from the log.
     pub rebuilt_snapshot: Option<String>,
     /// How many bytes of the Kafka log were cut, torn or not, and rewritten from Raft's log.
@@ -72,34 +72,34 @@ pub struct Recovery {
 }
 
 /// Communication with the other controllers.
-pub(crate) struct Peers {
+pub(crate) struct PeerServices {
     /// The address where this controller listens.
     pub(crate) listens_at: SocketAddr,
-    pub(crate) dialer: Arc<Dialer>,
-    pub(crate) roster: Arc<Roster>,
-    pub(crate) announcing: Arc<Announcing>,
+    pub(crate) dialer: Arc<PeerDialer>,
+    pub(crate) roster: Arc<PeerRoster>,
+    pub(crate) announcing: Arc<AnnouncementSource>,
 }
 
 /// The parts that communicate with peers, before Raft is started.
-struct Meeting {
+struct PeerSetup {
     listener: TcpListener,
     listens_at: SocketAddr,
-    security: Security,
-    dialer: Arc<Dialer>,
-    roster: Arc<Roster>,
+    security: TransportSecurity,
+    dialer: Arc<PeerDialer>,
+    roster: Arc<PeerRoster>,
 }
 
 /// The content of the directory, verified and repaired.
 struct RecoveredDirectory {
-    layout: Layout,
+    layout: DirectoryLayout,
     directory_id: DirectoryId,
     lock: Arc<DirectoryLock>,
-    raft_log: Opened,
+    raft_log: OpenedRaftLog,
     sidecar: Sidecar,
-    log: LogWriter,
-    images: Images,
+    log: SegmentWriter,
+    images: SidecarImages,
     cache: Option<Arc<ImageCache>>,
-    recovery: Recovery,
+    recovery: RecoveryReport,
 }
 
 pub(crate) fn unavailable(error: impl std::fmt::Display) -> Error {
@@ -107,7 +107,7 @@ pub(crate) fn unavailable(error: impl std::fmt::Display) -> Error {
 }
 
 /// Opens the log. Also returns whether this is the only voter, now or once the quorum is formed.
-pub(crate) async fn open(disk: Disk, options: KraftLogOptions) -> Result<(KraftLog, bool)> {
+pub(crate) async fn open(disk: FileSystem, options: KraftLogOptions) -> Result<(KraftLog, bool)> {
     // Listen first: if that fails, nothing has been changed.
     let listener = match &options.peers {
         Some(peers) => Some((listen(peers).await?, security(peers)?)),
@@ -126,7 +126,7 @@ fn how_to_rebuild(error: Error, options: &KraftLogOptions) -> Error {
         return error;
     }
     let (id, dir) = (options.node_id, options.data_dir.display());
-    let damage = std::error::Error::source(&error).and_then(|source| source.downcast_ref::<Damage>());
+    let damage = std::error::Error::source(&error).and_then(|source| source.downcast_ref::<FileDamage>());
     let what = damage.map_or_else(|| error.to_string(), ToString::to_string);
     let message = format!(
         "{what}; the other controllers go on without this one. To rebuild it, remove controller {id} from the quorum, set \
@@ -146,16 +146,18 @@ async fn listen(peers: &PeerOptions) -> Result<TcpListener> {
     })
 }
 
-fn security(peers: &PeerOptions) -> Result<Security> {
+fn security(peers: &PeerOptions) -> Result<TransportSecurity> {
     match &peers.security {
-        crate::options::PeerSecurity::Plaintext => Ok(Security::Plaintext),
+        crate::options::PeerSecurity::Plaintext => Ok(TransportSecurity::Plaintext),
         #[cfg(feature = "tls")]
-        crate::options::PeerSecurity::Tls(files) => Ok(Security::Tls(crate::peer::tls::PeerIdentity::read(files)?)),
+        crate::options::PeerSecurity::Tls(files) => {
+            Ok(TransportSecurity::Tls(crate::peer::tls::PeerIdentity::read(files)?))
+        }
     }
 }
 
-fn find(disk: &Disk, options: &KraftLogOptions) -> Result<RecoveredDirectory> {
-    let layout = Layout::new(&options.data_dir);
+fn find(disk: &FileSystem, options: &KraftLogOptions) -> Result<RecoveredDirectory> {
+    let layout = DirectoryLayout::new(&options.data_dir);
     let path = layout.meta_properties();
     let not_formatted = || {
         let message =
@@ -181,14 +183,15 @@ fn find(disk: &Disk, options: &KraftLogOptions) -> Result<RecoveredDirectory> {
 
     let segment_bytes = options.segment_bytes.clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX);
     let epochs = sidecar.epochs();
-    let mut raft_log = Opened::open(disk, &layout.raft(), RAFT_SEGMENT_BYTES)?;
+    let mut raft_log = OpenedRaftLog::open(disk, &layout.raft(), RAFT_SEGMENT_BYTES)?;
     check_reaches_applied(&layout, &sidecar, &raft_log)?;
     check_vote(&layout, &raft_log, options.peers.is_some())?;
     check_nobody_else_led(&layout, &raft_log)?;
-    let kept = Kept { end: Offset(sidecar.end_offset), epochs: &epochs, restarted_at: Offset(sidecar.restarted_at) };
-    let (log, cut) = LogWriter::open(disk, &layout.partition(), segment_bytes, kept)?;
+    let kept =
+        KnownLogState { end: Offset(sidecar.end_offset), epochs: &epochs, restarted_at: Offset(sidecar.restarted_at) };
+    let (log, cut) = SegmentWriter::open(disk, &layout.partition(), segment_bytes, kept)?;
 
-    let mut recovery = Recovery::default();
+    let mut recovery = RecoveryReport::default();
     if let Some(torn) = raft_log.torn.take() {
         tracing::warn!(bytes = torn.bytes, "Raft's log was torn and is cut: {}", torn.place);
         recovery.torn_raft_log = Some(torn.place);
@@ -204,7 +207,7 @@ fn find(disk: &Disk, options: &KraftLogOptions) -> Result<RecoveredDirectory> {
         recovery.rebuilt_snapshot = rebuild_if_damaged(disk, &layout, &log, snapshot.id())?;
     }
     let cache = open_cache(options, &layout, &lock, &mut recovery);
-    let images = images(&layout, &sidecar, &log, cache.as_deref(), &mut recovery).inspect_err(|_| {
+    let images = rebuild_images(&layout, &sidecar, &log, cache.as_deref(), &mut recovery).inspect_err(|_| {
         // The cache's thread keeps the directory locked.
         if let Some(cache) = &cache {
             cache.close();
@@ -224,7 +227,7 @@ fn find(disk: &Disk, options: &KraftLogOptions) -> Result<RecoveredDirectory> {
 }
 
 /// Kafka refuses the directory of another topic, so we must not write to one.
-fn check_topic_id(disk: &Disk, layout: &Layout) -> Result<()> {
+fn check_topic_id(disk: &FileSystem, layout: &DirectoryLayout) -> Result<()> {
     let path = layout.partition_metadata();
     let expected = partition_metadata();
     match std::fs::read_to_string(&path) {
@@ -239,7 +242,7 @@ fn check_topic_id(disk: &Disk, layout: &Layout) -> Result<()> {
 }
 
 /// A log without a sidecar was not written by this program, so nothing is written to its directory.
-fn refuse_anothers_log(layout: &Layout) -> Result<()> {
+fn refuse_anothers_log(layout: &DirectoryLayout) -> Result<()> {
     if Sidecar::read(&layout.raft())?.is_some() || !format::holds_a_log(layout)? {
         return Ok(());
     }
@@ -254,7 +257,7 @@ fn refuse_anothers_log(layout: &Layout) -> Result<()> {
 }
 
 /// Reads the sidecar. A directory that was formatted by Kafka's own tool does not have one yet.
-fn read_sidecar(disk: &Disk, layout: &Layout) -> Result<Sidecar> {
+fn read_sidecar(disk: &FileSystem, layout: &DirectoryLayout) -> Result<Sidecar> {
     if let Some(sidecar) = Sidecar::read(&layout.raft())? {
         return Ok(sidecar);
     }
@@ -265,7 +268,11 @@ fn read_sidecar(disk: &Disk, layout: &Layout) -> Result<Sidecar> {
 /// Whatever was applied was committed, and therefore synced, so a Raft log that ends before it has lost acknowledged
 /// entries. The exception is a log that was replaced by a snapshot, if the process was stopped before the log was
 /// purged: openraft purges the rest now.
-pub(crate) fn check_reaches_applied(layout: &Layout, sidecar: &Sidecar, raft_log: &Opened) -> Result<()> {
+pub(crate) fn check_reaches_applied(
+    layout: &DirectoryLayout,
+    sidecar: &Sidecar,
+    raft_log: &OpenedRaftLog,
+) -> Result<()> {
     let last = raft_log.last().map(|last| last.index);
     let installed = sidecar.snapshot.as_ref().is_some_and(|StoredSnapshot { base }| {
         base.applied == sidecar.applied && base.position.end_offset == sidecar.restarted_at
@@ -275,7 +282,7 @@ pub(crate) fn check_reaches_applied(layout: &Layout, sidecar: &Sidecar, raft_log
         Some(applied) if last.is_none_or(|last| last < applied.index) => {
             let last = last.map_or_else(|| "it is empty".to_owned(), |last| format!("it ends with entry {last}"));
             let reason = format!("entry {} of Raft's log was applied, but {last}", applied.index);
-            Err(Damage { file: layout.raft(), position: 0, offset: None, reason }.into())
+            Err(FileDamage { file: layout.raft(), position: 0, offset: None, reason }.into())
         }
         _ => Ok(()),
     }
@@ -286,7 +293,7 @@ pub(crate) fn check_reaches_applied(layout: &Layout, sidecar: &Sidecar, raft_log
 ///
 /// In a quorum of one, the first entry exists before the first vote: without it there are no members, and the election
 /// would never end. With peers, a node that was not a member yet may have voted for another.
-fn check_vote(layout: &Layout, raft_log: &Opened, has_peers: bool) -> Result<()> {
+fn check_vote(layout: &DirectoryLayout, raft_log: &OpenedRaftLog, has_peers: bool) -> Result<()> {
     let voted = raft_log.term();
     let (file, reason) = match raft_log.last().map(|last| last.leader_id.term) {
         None if voted > 0 && !has_peers => {
@@ -298,12 +305,12 @@ fn check_vote(layout: &Layout, raft_log: &Opened, has_peers: bool) -> Result<()>
         }
         _ => return Ok(()),
     };
-    Err(Damage { file, position: 0, offset: None, reason }.into())
+    Err(FileDamage { file, position: 0, offset: None, reason }.into())
 }
 
 /// If one of Kafka's KRaft controllers took over the directory, it may have written records that Raft's log does not
 /// contain, and that would be cut. It stores its epoch in `quorum-state` before it writes any record.
-fn check_nobody_else_led(layout: &Layout, raft_log: &Opened) -> Result<()> {
+fn check_nobody_else_led(layout: &DirectoryLayout, raft_log: &OpenedRaftLog) -> Result<()> {
     let path = layout.quorum_state();
     let Some(epoch) = QuorumState::read_epoch(&path)? else { return Ok(()) };
     let known = epoch_of(raft_log.term());
@@ -320,9 +327,9 @@ fn check_nobody_else_led(layout: &Layout, raft_log: &Opened) -> Result<()> {
 
 fn open_cache(
     options: &KraftLogOptions,
-    layout: &Layout,
+    layout: &DirectoryLayout,
     lock: &Arc<DirectoryLock>,
-    recovery: &mut Recovery,
+    recovery: &mut RecoveryReport,
 ) -> Option<Arc<ImageCache>> {
     if !options.cache {
         return None;
@@ -334,16 +341,16 @@ fn open_cache(
 
 /// The image at the log's end, and the one before an open transaction. Both are replayed from the newest suitable
 /// snapshot or cached image.
-fn images(
-    layout: &Layout,
+fn rebuild_images(
+    layout: &DirectoryLayout,
     sidecar: &Sidecar,
-    log: &LogWriter,
+    log: &SegmentWriter,
     cache: Option<&ImageCache>,
-    recovery: &mut Recovery,
-) -> Result<Images> {
+    recovery: &mut RecoveryReport,
+) -> Result<SidecarImages> {
     let before = sidecar.staged.as_ref().map(|staged| Offset(staged.before.position.end_offset));
     let latest = before.unwrap_or(log.end());
-    let base = match cached(log, cache, latest, recovery) {
+    let base = match load_cached(log, cache, latest, recovery) {
         Some(image) => image,
         None => from_snapshot(layout, log, latest)?,
     };
@@ -354,15 +361,15 @@ fn images(
             at_begin = image.clone();
         }
     })?;
-    Ok(Images { end, before: at_begin })
+    Ok(SidecarImages { end, before: at_begin })
 }
 
 /// The cached image, if it belongs to this log and does not end after `latest` (exclusive end).
-fn cached(
-    log: &LogWriter,
+fn load_cached(
+    log: &SegmentWriter,
     cache: Option<&ImageCache>,
     latest: Offset,
-    recovery: &mut Recovery,
+    recovery: &mut RecoveryReport,
 ) -> Option<MetadataImage> {
     let cache = cache?;
     let mark_of = |position| batch_ending_at(&log.segments(), log.start(), position);
@@ -378,7 +385,12 @@ fn cached(
 
 /// Writes a snapshot again from the log if its file is damaged or missing, and returns what was wrong. The cache would be enough
 /// to start, but brokers and other controllers get this file, and would fail on it while this controller seems healthy.
-fn rebuild_if_damaged(disk: &Disk, layout: &Layout, log: &LogWriter, id: SnapshotId) -> Result<Option<String>> {
+fn rebuild_if_damaged(
+    disk: &FileSystem,
+    layout: &DirectoryLayout,
+    log: &SegmentWriter,
+    id: SnapshotId,
+) -> Result<Option<String>> {
     // That of an empty log has no content.
     if id.end_offset == Offset::ZERO {
         return Ok(None);
@@ -400,7 +412,7 @@ fn rebuild_if_damaged(disk: &Disk, layout: &Layout, log: &LogWriter, id: Snapsho
     Ok(Some(damage.to_string()))
 }
 
-fn from_snapshot(layout: &Layout, log: &LogWriter, latest: Offset) -> Result<MetadataImage> {
+fn from_snapshot(layout: &DirectoryLayout, log: &SegmentWriter, latest: Offset) -> Result<MetadataImage> {
     let dir = layout.partition();
     let usable = |end: Offset| end >= log.start() && end <= latest;
     let newest = list_snapshots(&dir)?.into_iter().rev().find(|id| usable(id.end_offset));
@@ -412,7 +424,7 @@ fn from_snapshot(layout: &Layout, log: &LogWriter, latest: Offset) -> Result<Met
         return Ok(MetadataImage::empty());
     }
     let reason = format!("the log starts here, and there is no snapshot to begin with up to offset {latest}");
-    Err(LogError::from(Damage { file: dir, position: 0, offset: Some(log.start()), reason }).into())
+    Err(LogError::from(FileDamage { file: dir, position: 0, offset: Some(log.start()), reason }).into())
 }
 
 /// A random number by which others distinguish this process from its predecessor.
@@ -423,14 +435,14 @@ fn incarnation() -> Result<u64> {
 }
 
 async fn meet(
-    disk: &Disk,
+    disk: &FileSystem,
     options: &KraftLogOptions,
-    layout: &Layout,
+    layout: &DirectoryLayout,
     directory_id: DirectoryId,
-    (listener, security): (TcpListener, Security),
-) -> Result<Meeting> {
+    (listener, security): (TcpListener, TransportSecurity),
+) -> Result<PeerSetup> {
     let listens_at = listener.local_addr().map_err(unavailable)?;
-    let own = Own {
+    let own = OwnIdentity {
         cluster_id: options.cluster_id.clone(),
         node_id: options.node_id,
         directory_id: Some(directory_id),
@@ -439,26 +451,26 @@ async fn meet(
     };
     let (disk, raft_dir) = (disk.clone(), layout.raft());
     let roster =
-        tokio::task::spawn_blocking(move || Roster::open(&disk, &raft_dir, own)).await.map_err(unavailable)??;
+        tokio::task::spawn_blocking(move || PeerRoster::open(&disk, &raft_dir, own)).await.map_err(unavailable)??;
     let roster = Arc::new(roster);
     let configured = options.peers.as_ref().map(|peers| peers.voters.clone()).unwrap_or_default();
-    let dialer = Arc::new(Dialer::new(Arc::clone(&roster), security.clone(), configured));
-    Ok(Meeting { listener, listens_at, security, dialer, roster })
+    let dialer = Arc::new(PeerDialer::new(Arc::clone(&roster), security.clone(), configured));
+    Ok(PeerSetup { listener, listens_at, security, dialer, roster })
 }
 
 async fn start(
-    disk: Disk,
+    disk: FileSystem,
     options: KraftLogOptions,
-    listener: Option<(TcpListener, Security)>,
+    listener: Option<(TcpListener, TransportSecurity)>,
     found: RecoveredDirectory,
 ) -> Result<(KraftLog, bool)> {
     let RecoveredDirectory { layout, directory_id, lock, raft_log, sidecar, log, images, cache, recovery } = found;
     let own = raft_id(options.node_id);
-    let health = Health::new();
+    let health = LogHealth::new();
     let segments = log.segments();
-    let mut threads = Threads { cache: cache.clone(), ..Threads::default() };
+    let mut threads = LogThreads { cache: cache.clone(), ..LogThreads::default() };
     let timeouts = options.peers.as_ref().map(|peers| peers.timeouts).unwrap_or_default();
-    let decided_members = Members::from(StoredMembership::from(sidecar.membership.clone()).membership());
+    let decided_members = QuorumMembers::from(StoredMembership::from(sidecar.membership.clone()).membership());
     let config = match raft_config(&options, &decided_members.voters) {
         Ok(config) => Arc::new(config),
         Err(error) => return Err(threads.end(error).await),
@@ -482,9 +494,9 @@ async fn start(
     let held = watch::Sender::new(sidecar.hold.map(Offset));
     let watermark = watch::Sender::new(None);
     let state = StateMachine::new(sidecar, log, images, raft_log.table());
-    let view = watch::Sender::new(View::default());
+    let view = watch::Sender::new(AppliedView::default());
     let view_receiver = view.subscribe();
-    let limits = Limits {
+    let limits = MachineLimits {
         sidecar_every: options.sidecar_every,
         snapshot_every: options.snapshot_every,
         retention: options.retention_bytes,
@@ -504,7 +516,7 @@ async fn start(
         durable,
         lock,
     };
-    let (machine, thread) = match Machine::start(parts) {
+    let (machine, thread) = match MachineHandle::start(parts) {
         Ok(started) => started,
         Err(error) => {
             drop(raft_log);
@@ -513,13 +525,13 @@ async fn start(
     };
     threads.applying = Some(thread);
     let configured = configured_members(&options);
-    let network = Network(meeting.as_ref().map(|meeting| Arc::clone(&meeting.dialer)));
+    let network = PeerNetwork(meeting.as_ref().map(|meeting| Arc::clone(&meeting.dialer)));
     let election_timeout = Duration::from_millis(config.election_timeout_max);
     let raft = match start_raft(own, config, network, raft_log, machine.clone(), &configured).await {
         Ok(raft) => raft,
         Err(error) => {
             // The error of the thread that failed has more details than Raft's.
-            let error = health.stopped().map_or(error, |stopped| stopped.error(Outcome::NotApplied));
+            let error = health.stopped().map_or(error, |stopped| stopped.error(WriteOutcome::NotApplied));
             drop(machine);
             return Err(threads.end(error).await);
         }
@@ -527,7 +539,7 @@ async fn start(
 
     let initial = LeaderAndEpoch { leader: None, epoch: KRaftLeaderEpoch(0), active: false };
     let (leadership, leadership_receiver) = watch::channel(initial);
-    let members = Members::from(raft.metrics().borrow().membership_config.membership());
+    let members = QuorumMembers::from(raft.metrics().borrow().membership_config.membership());
     let (members, members_receiver) = watch::channel(members);
     let is_only_voter = {
         let now = members_receiver.borrow();
@@ -536,11 +548,11 @@ async fn start(
     };
     if let Some(meeting) = &meeting {
         let now = members_receiver.borrow();
-        meeting.roster.members_changed(if now.all.is_empty() { &configured } else { &now.all }, decided_name);
+        meeting.roster.set_members(if now.all.is_empty() { &configured } else { &now.all }, decided_name);
     }
     let resigning = watch::Sender::new(None);
     let changes = MemberChanges::new(raft.clone());
-    let leading = Leading {
+    let leading = LeadershipTracker {
         raft: raft.clone(),
         own: options.node_id,
         health: health.clone(),
@@ -557,7 +569,7 @@ async fn start(
     };
     let (appends, arriving) = mpsc::unbounded_channel();
     let commits = Arc::new(CommitTimes::default());
-    let proposer = Proposer {
+    let proposer = AppendProposer {
         raft: raft.clone(),
         health: health.clone(),
         leadership: leadership_receiver.clone(),
@@ -565,7 +577,7 @@ async fn start(
         commits: Arc::clone(&commits),
     };
     let announcement = OwnAnnouncement::new(options.announcement.clone());
-    let attendant = Attendant { health: health.clone(), raft: raft.clone() };
+    let attendant = TaskSupervisor { health: health.clone(), raft: raft.clone() };
     let watermark = WatermarkCommitter { raft: raft.clone(), view: view_receiver.clone(), known: watermark };
     let mut tasks = vec![
         attendant.attend("following who leads", leading.run()),
@@ -573,12 +585,12 @@ async fn start(
         attendant.attend("spacing elections", back_off(raft.clone(), election_timeout)),
     ];
     if let Some(cache) = cache.clone() {
-        let follow = cache_after_snapshots(cache, Arc::clone(&segments), view_receiver.clone());
+        let follow = update_cache_after_snapshots(cache, Arc::clone(&segments), view_receiver.clone());
         tasks.push(attendant.attend("caching the image", follow));
     }
     let peers = meeting.map(|meeting| {
-        let Meeting { listener, listens_at, security, dialer, roster } = meeting;
-        let announcing = Arc::new(Announcing {
+        let PeerSetup { listener, listens_at, security, dialer, roster } = meeting;
+        let announcing = Arc::new(AnnouncementSource {
             announcement: announcement.clone(),
             view: view_receiver.clone(),
             leadership: leadership_receiver.clone(),
@@ -586,7 +598,7 @@ async fn start(
             machine: machine.clone(),
         });
         let (raft, roster_there) = (raft.clone(), Arc::clone(&roster));
-        let answering = Answering {
+        let answering = PeerServer {
             raft,
             roster: roster_there,
             dialer: Arc::clone(&dialer),
@@ -596,10 +608,10 @@ async fn start(
         tasks.push(attendant.attend("answering other controllers", serve(listener, Arc::new(answering))));
         let announce = announce(Arc::clone(&dialer), Arc::clone(&announcing));
         tasks.push(attendant.attend("speaking with other controllers", announce));
-        Peers { listens_at, dialer, roster, announcing }
+        PeerServices { listens_at, dialer, roster, announcing }
     });
     let proposer = tokio::spawn(proposer.run());
-    let ending = Ending { proposer, threads };
+    let ending = ShutdownHandles { proposer, threads };
     let log = KraftLog {
         options,
         directory_id,
@@ -638,7 +650,11 @@ fn configured_members(options: &KraftLogOptions) -> BTreeMap<NodeId, MemberAddre
 }
 
 /// Stores the image after each snapshot.
-async fn cache_after_snapshots(cache: Arc<ImageCache>, segments: Arc<Segments>, mut view: watch::Receiver<View>) {
+async fn update_cache_after_snapshots(
+    cache: Arc<ImageCache>,
+    segments: Arc<LogSegments>,
+    mut view: watch::Receiver<AppliedView>,
+) {
     let mut finished = view.borrow().snapshots_finished;
     while view.wait_for(|view| view.snapshots_finished > finished).await.is_ok() {
         let (image, start) = {
@@ -653,7 +669,7 @@ async fn cache_after_snapshots(cache: Arc<ImageCache>, segments: Arc<Segments>, 
 }
 
 /// Stores an image if its last batch is in the log.
-pub(crate) fn store_image(cache: &ImageCache, segments: &Arc<Segments>, start: Offset, image: MetadataImage) {
+pub(crate) fn store_image(cache: &ImageCache, segments: &Arc<LogSegments>, start: Offset, image: MetadataImage) {
     if let Some(mark) = batch_ending_at(segments, start, image.position()) {
         cache.store(image, mark);
     }
@@ -663,9 +679,9 @@ pub(crate) fn store_image(cache: &ImageCache, segments: &Arc<Segments>, start: O
 async fn start_raft(
     own: RaftNodeId,
     config: Arc<openraft::Config>,
-    network: Network,
+    network: PeerNetwork,
     raft_log: RaftLogStore,
-    machine: Machine,
+    machine: MachineHandle,
     configured: &BTreeMap<NodeId, MemberAddress>,
 ) -> Result<Raft> {
     let has_peers = network.0.is_some();
@@ -723,13 +739,13 @@ async fn start_voting(
 
 /// The threads of a log. They hold the directory's lock, so stopping the log must wait for them.
 #[derive(Default)]
-pub(crate) struct Threads {
+pub(crate) struct LogThreads {
     raft_log: Option<JoinHandle<()>>,
     applying: Option<JoinHandle<()>>,
     cache: Option<Arc<ImageCache>>,
 }
 
-impl Threads {
+impl LogThreads {
     /// Waits until all threads have ended. Nothing else may still hold a handle to the first two. `last` may store an
     /// image.
     pub(crate) async fn join(self, last: impl FnOnce(&ImageCache) + Send + 'static) {

@@ -72,23 +72,23 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// A value that is created from files, and again when they change, because certificates are renewed while a controller
 /// is running. Open connections are not affected.
-pub struct FromFiles<T> {
+pub struct ReloadingValue<T> {
     files: Vec<PathBuf>,
     read: Box<dyn Fn() -> Result<T> + Send + Sync>,
-    present: Mutex<Present<T>>,
+    present: Mutex<LoadedValue<T>>,
 }
 
-struct Present<T> {
+struct LoadedValue<T> {
     value: T,
     /// The state of the files when they were last read, successfully or not.
-    stamps: Vec<Stamp>,
+    stamps: Vec<FileStamp>,
     looked: Instant,
 }
 
 /// Modification time and size, which show that a file has changed. `None`: the file's metadata can't be read.
-type Stamp = Option<(SystemTime, u64)>;
+type FileStamp = Option<(SystemTime, u64)>;
 
-fn stamps(files: &[PathBuf]) -> Vec<Stamp> {
+fn stamps(files: &[PathBuf]) -> Vec<FileStamp> {
     let stamp = |file: &PathBuf| {
         let metadata = std::fs::metadata(file).ok()?;
         Some((metadata.modified().ok()?, metadata.len()))
@@ -96,14 +96,14 @@ fn stamps(files: &[PathBuf]) -> Vec<Stamp> {
     files.iter().map(stamp).collect()
 }
 
-impl<T: Clone> FromFiles<T> {
+impl<T: Clone> ReloadingValue<T> {
     /// Reads the files for the first time.
     ///
     /// # Errors
     /// Those of `read`.
     pub fn new(files: Vec<PathBuf>, read: impl Fn() -> Result<T> + Send + Sync + 'static) -> Result<Self> {
         let stamps = stamps(&files);
-        let present = Present { value: read()?, stamps, looked: Instant::now() };
+        let present = LoadedValue { value: read()?, stamps, looked: Instant::now() };
         Ok(Self { files, read: Box::new(read), present: Mutex::new(present) })
     }
 
@@ -111,12 +111,12 @@ impl<T: Clone> FromFiles<T> {
     pub fn now(&self) -> T {
         let mut present = self.present.lock().unwrap_or_else(PoisonError::into_inner);
         if present.looked.elapsed() >= LOOK_EVERY {
-            self.look(&mut present);
+            self.reload_if_changed(&mut present);
         }
         present.value.clone()
     }
 
-    fn look(&self, present: &mut Present<T>) {
+    fn reload_if_changed(&self, present: &mut LoadedValue<T>) {
         present.looked = Instant::now();
         let stamps = stamps(&self.files);
         if stamps == present.stamps {
@@ -147,10 +147,10 @@ mod tests {
             Ok(text) if text != "broken" => Ok(text),
             _ => Err(unusable(&path, "it is broken")),
         };
-        let made = FromFiles::new(vec![file.clone()], read).unwrap();
+        let made = ReloadingValue::new(vec![file.clone()], read).unwrap();
         let look = || {
             let mut present = made.present.lock().unwrap();
-            made.look(&mut present);
+            made.reload_if_changed(&mut present);
             present.value.clone()
         };
         assert_eq!(look(), "one");

@@ -10,19 +10,19 @@ use std::time::Duration;
 
 use metadata_core::id::Offset;
 use metadata_core::image::ConfigResource;
-use metadata_core::log::{Append, MetadataLog};
+use metadata_core::log::{AppendRequest, MetadataLog};
 use metadata_core::metadata_version::MetadataVersion;
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 
 use crate::KraftLog;
-use crate::disk::Disk;
+use crate::disk::FileSystem;
 use crate::format::format;
 use crate::full_disk::{NODE, config, options};
-use crate::log::layout::Layout;
+use crate::log::layout::DirectoryLayout;
 
 /// A successful disk operation.
 #[derive(Debug, Clone)]
-pub(crate) enum Operation {
+pub(crate) enum DiskOperation {
     /// The file was created or truncated.
     Create(PathBuf),
     Write(PathBuf, u64, Vec<u8>),
@@ -35,10 +35,10 @@ pub(crate) enum Operation {
 
 /// The operations of a disk, in order.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Journal(Arc<Mutex<Vec<Operation>>>);
+pub(crate) struct DiskJournal(Arc<Mutex<Vec<DiskOperation>>>);
 
-impl Journal {
-    pub(crate) fn note(&self, operation: Operation) {
+impl DiskJournal {
+    pub(crate) fn note(&self, operation: DiskOperation) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).push(operation);
     }
 
@@ -46,20 +46,20 @@ impl Journal {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).len()
     }
 
-    fn operations(&self) -> Vec<Operation> {
+    fn operations(&self) -> Vec<DiskOperation> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
 /// Files by number and names by path, each as written and as synced.
 #[derive(Default)]
-struct Platters {
+struct DiskModel {
     files: Vec<(Vec<u8>, Vec<u8>)>,
     names: BTreeMap<PathBuf, usize>,
     synced_names: BTreeMap<PathBuf, usize>,
 }
 
-impl Platters {
+impl DiskModel {
     /// The current content of a directory, all of it synced.
     fn of(dir: &Path) -> Self {
         let mut platters = Self::default();
@@ -80,38 +80,38 @@ impl Platters {
         }
     }
 
-    fn written(&mut self, path: &Path) -> &mut Vec<u8> {
+    fn written_bytes(&mut self, path: &Path) -> &mut Vec<u8> {
         &mut self.files[self.names[path]].0
     }
 
-    fn carry_out(&mut self, operation: Operation) {
+    fn carry_out(&mut self, operation: DiskOperation) {
         match operation {
-            Operation::Create(path) => match self.names.get(&path) {
+            DiskOperation::Create(path) => match self.names.get(&path) {
                 Some(file) => self.files[*file].0.clear(),
                 None => {
                     self.names.insert(path, self.files.len());
                     self.files.push(Default::default());
                 }
             },
-            Operation::Write(path, position, bytes) => {
-                let file = self.written(&path);
+            DiskOperation::Write(path, position, bytes) => {
+                let file = self.written_bytes(&path);
                 let start = position as usize;
                 file.resize(file.len().max(start + bytes.len()), 0);
                 file[start..start + bytes.len()].copy_from_slice(&bytes);
             }
-            Operation::SetLen(path, length) => self.written(&path).resize(length as usize, 0),
-            Operation::Sync(path) => {
+            DiskOperation::SetLen(path, length) => self.written_bytes(&path).resize(length as usize, 0),
+            DiskOperation::Sync(path) => {
                 let (written, synced) = &mut self.files[self.names[&path]];
                 synced.clone_from(written);
             }
-            Operation::Rename(source, target) => {
+            DiskOperation::Rename(source, target) => {
                 let file = self.names.remove(&source).unwrap();
                 self.names.insert(target, file);
             }
-            Operation::Remove(path) => {
+            DiskOperation::Remove(path) => {
                 self.names.remove(&path);
             }
-            Operation::SyncDir(dir) => {
+            DiskOperation::SyncDir(dir) => {
                 self.synced_names.retain(|path, _| path.parent() != Some(&dir));
                 let names = self.names.iter().filter(|(path, _)| path.parent() == Some(&dir));
                 self.synced_names.extend(names.map(|(path, file)| (path.clone(), *file)));
@@ -143,13 +143,18 @@ fn make<'a>(of: &Path, target: &Path, files: impl Iterator<Item = (&'a PathBuf, 
 const OPEN_MAX: Duration = Duration::from_secs(30);
 
 /// Appends, and returns the first offset of each append with the number of disk operations before it was acknowledged.
-async fn appended(disk: Disk, journal: &Journal, dir: &Path) -> Vec<(i64, usize)> {
+async fn append_all(disk: FileSystem, journal: &DiskJournal, dir: &Path) -> Vec<(i64, usize)> {
     let log = KraftLog::open_on(disk, options(dir)).await.unwrap();
     let epoch = log.extent().epochs.last().unwrap().0;
     let mut acknowledged = Vec::new();
     for _ in 0..20 {
         let expected = log.extent().end_offset;
-        let append = Append { epoch, expected: Some(expected), txn: Txn::None, records: vec![config(expected.0)] };
+        let append = AppendRequest {
+            epoch,
+            expected: Some(expected),
+            txn: TransactionPart::None,
+            records: vec![config(expected.0)],
+        };
         log.append(append).await.unwrap();
         acknowledged.push((expected.0, journal.len()));
     }
@@ -160,15 +165,16 @@ async fn appended(disk: Disk, journal: &Journal, dir: &Path) -> Vec<(i64, usize)
 #[test]
 fn a_format_that_ended_anywhere_is_done_again() {
     let dir = tempfile::tempdir().unwrap();
-    let journal = Journal::default();
-    let layout = Layout::new(dir.path());
-    let made = format(&Disk::noted_in(journal.clone()), &layout, NODE, "cluster", MetadataVersion::V3_9_IV0).unwrap();
-    let mut platters = Platters::default();
+    let journal = DiskJournal::default();
+    let layout = DirectoryLayout::new(dir.path());
+    let made =
+        format(&FileSystem::noted_in(journal.clone()), &layout, NODE, "cluster", MetadataVersion::V3_9_IV0).unwrap();
+    let mut platters = DiskModel::default();
     let mut begun = 0;
     for operation in journal.operations() {
         let said = format!("{operation:?}").chars().take(120).collect::<String>();
         platters.carry_out(operation);
-        for leave in [Platters::leave, Platters::leave_by_kill] {
+        for leave in [DiskModel::leave, DiskModel::leave_by_kill] {
             let left = tempfile::tempdir().unwrap();
             leave(&platters, dir.path(), left.path());
             match KraftLog::properties(left.path()).unwrap() {
@@ -188,12 +194,12 @@ fn a_format_that_ended_anywhere_is_done_again() {
 async fn what_was_acknowledged_is_there_when_only_what_was_synced_is() {
     let dir = tempfile::tempdir().unwrap();
     KraftLog::format(dir.path(), NODE, "cluster", MetadataVersion::V3_9_IV0).unwrap();
-    let mut platters = Platters::of(dir.path());
-    let journal = Journal::default();
-    let disk = Disk::noted_in(journal.clone());
-    let mut acknowledged = appended(disk.clone(), &journal, dir.path()).await;
+    let mut platters = DiskModel::of(dir.path());
+    let journal = DiskJournal::default();
+    let disk = FileSystem::noted_in(journal.clone());
+    let mut acknowledged = append_all(disk.clone(), &journal, dir.path()).await;
     // Start again, with what the first run left.
-    acknowledged.extend(appended(disk, &journal, dir.path()).await);
+    acknowledged.extend(append_all(disk, &journal, dir.path()).await);
 
     for (number, operation) in journal.operations().into_iter().enumerate() {
         let said = format!("{operation:?}").chars().take(120).collect::<String>();

@@ -7,24 +7,24 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use fencing::Quorum;
-use metadata_core::controllers::Controllers;
+use fencing::QuorumMembership;
+use metadata_core::controllers::ControllerWatch;
 use metadata_core::error::Result;
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::leadership::ZkWatermark;
 use tokio::sync::watch;
 
 use crate::fetch::ObservedLog;
-use crate::{Attended, Commits, KraftLog, QuorumSeal, QuorumStatus, StandingOrder};
+use crate::{CommitCounter, KraftLog, QuorumSeal, QuorumStatus, StandingOrder, SupervisedTask};
 
 /// The task of [`QuorumLog::attend_boxed`].
-pub type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
+pub type BoxedTask = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// A metadata log, and what its quorum agrees on beside the records: members, seal, standing order and watermark.
 ///
 /// [`KraftLog`] is the real one, and its methods of the same names state the contract. A simulator has its own.
 #[async_trait]
-pub trait QuorumLog: ObservedLog + Quorum {
+pub trait QuorumLog: ObservedLog + QuorumMembership {
     /// This member's id.
     fn node_id(&self) -> NodeId;
 
@@ -32,7 +32,7 @@ pub trait QuorumLog: ObservedLog + Quorum {
     fn quorum(&self) -> QuorumStatus;
 
     /// See [`KraftLog::controllers`].
-    fn controllers(&self) -> Box<dyn Controllers>;
+    fn controllers(&self) -> Box<dyn ControllerWatch>;
 
     /// See [`KraftLog::add_voter`].
     async fn add_voter(&self, id: NodeId, address: &str) -> Result<()>;
@@ -40,8 +40,8 @@ pub trait QuorumLog: ObservedLog + Quorum {
     /// See [`KraftLog::remove_voter`].
     async fn remove_voter(&self, id: NodeId) -> Result<()>;
 
-    /// See [`KraftLog::replicated`].
-    async fn replicated(&self, of: &BTreeSet<NodeId>, within: Duration) -> BTreeSet<NodeId>;
+    /// See [`KraftLog::wait_until_replicated`].
+    async fn wait_until_replicated(&self, of: &BTreeSet<NodeId>, within: Duration) -> BTreeSet<NodeId>;
 
     /// See [`KraftLog::seal`].
     fn seal(&self) -> Option<QuorumSeal>;
@@ -73,13 +73,13 @@ pub trait QuorumLog: ObservedLog + Quorum {
     fn hold_given_up(&self) -> bool;
 
     /// See [`KraftLog::commits`].
-    fn commits(&self) -> Commits;
+    fn commits(&self) -> CommitCounter;
 
     /// See [`KraftLog::raft_dir`].
     fn raft_dir(&self) -> PathBuf;
 
     /// See [`KraftLog::attend`]. Callers use `attend`, which boxes the task.
-    fn attend_boxed(&self, what: &'static str, task: Task) -> Attended;
+    fn attend_boxed(&self, what: &'static str, task: BoxedTask) -> SupervisedTask;
 
     /// See [`KraftLog::shutdown`].
     async fn shutdown(&self) -> Result<()>;
@@ -87,7 +87,7 @@ pub trait QuorumLog: ObservedLog + Quorum {
 
 impl dyn QuorumLog {
     /// See [`KraftLog::attend`].
-    pub fn attend(&self, what: &'static str, task: impl Future<Output = ()> + Send + 'static) -> Attended {
+    pub fn attend(&self, what: &'static str, task: impl Future<Output = ()> + Send + 'static) -> SupervisedTask {
         self.attend_boxed(what, Box::pin(task))
     }
 }
@@ -102,7 +102,7 @@ impl QuorumLog for KraftLog {
         Self::quorum(self)
     }
 
-    fn controllers(&self) -> Box<dyn Controllers> {
+    fn controllers(&self) -> Box<dyn ControllerWatch> {
         Box::new(Self::controllers(self))
     }
 
@@ -114,8 +114,8 @@ impl QuorumLog for KraftLog {
         Self::remove_voter(self, id).await
     }
 
-    async fn replicated(&self, of: &BTreeSet<NodeId>, within: Duration) -> BTreeSet<NodeId> {
-        Self::replicated(self, of, within).await
+    async fn wait_until_replicated(&self, of: &BTreeSet<NodeId>, within: Duration) -> BTreeSet<NodeId> {
+        Self::wait_until_replicated(self, of, within).await
     }
 
     fn seal(&self) -> Option<QuorumSeal> {
@@ -150,7 +150,7 @@ impl QuorumLog for KraftLog {
         Self::hold_given_up(self)
     }
 
-    fn commits(&self) -> Commits {
+    fn commits(&self) -> CommitCounter {
         Self::commits(self)
     }
 
@@ -158,7 +158,7 @@ impl QuorumLog for KraftLog {
         Self::raft_dir(self)
     }
 
-    fn attend_boxed(&self, what: &'static str, task: Task) -> Attended {
+    fn attend_boxed(&self, what: &'static str, task: BoxedTask) -> SupervisedTask {
         Self::attend(self, what, task)
     }
 

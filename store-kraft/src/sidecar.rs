@@ -15,14 +15,14 @@ use std::path::{Path, PathBuf};
 use metadata_core::id::{KRaftLeaderEpoch, Offset};
 use serde::{Deserialize, Serialize};
 
-use crate::codec::Kind;
-use crate::disk::Disk;
+use crate::codec::ValueKind;
+use crate::disk::FileSystem;
 use crate::log::SnapshotId;
 use crate::log::damage::LogError;
-use crate::log::epochs::Epochs;
+use crate::log::epochs::EpochCheckpoint;
 use crate::quorum::proposal::StoredPosition;
 use crate::raftlog::{StoredLastMembership, StoredLogId};
-use crate::sealed::{self, SealError};
+use crate::sealed_file::{self, SealError};
 use crate::watermark::StoredWatermark;
 
 /// The sidecar's content: see the module.
@@ -40,7 +40,7 @@ pub(crate) struct Sidecar {
     /// the old log and are removed.
     pub(crate) restarted_at: i64,
     /// The transaction that was open as of `applied`.
-    pub(crate) staged: Option<Staged>,
+    pub(crate) staged: Option<StagedTransaction>,
     /// The newest snapshot.
     pub(crate) snapshot: Option<StoredSnapshot>,
     /// The offset (inclusive) from which the log was last kept for a store that lags behind, because after a restart it
@@ -52,19 +52,19 @@ pub(crate) struct Sidecar {
 
 /// An open transaction. Its records are only in Raft's log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Staged {
+pub(crate) struct StagedTransaction {
     /// The entry that starts with the transaction's Begin.
     pub(crate) begin: StoredLogId,
     /// The number of its batches so far, including the Begin.
     pub(crate) batches: u32,
     /// The state before the Begin, which is also that of any snapshot. So Raft's log stays complete from the Begin on,
     /// and the snapshot does not have to contain the open transaction.
-    pub(crate) before: Base,
+    pub(crate) before: SnapshotSource,
 }
 
 /// A state that can be written as a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub(crate) struct Base {
+pub(crate) struct SnapshotSource {
     /// The last entry that it includes.
     pub(crate) applied: Option<StoredLogId>,
     /// The membership as of `applied`.
@@ -79,7 +79,7 @@ pub(crate) struct Base {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct StoredSnapshot {
     /// The state that it contains.
-    pub(crate) base: Base,
+    pub(crate) base: SnapshotSource,
 }
 
 impl StoredSnapshot {
@@ -97,17 +97,17 @@ impl Sidecar {
 
     /// Reads the sidecar; `None` if none was ever written.
     pub(crate) fn read(raft_dir: &Path) -> Result<Option<Self>, LogError> {
-        sealed::read(&Self::path(raft_dir), Kind::Sidecar)
+        sealed_file::read(&Self::path(raft_dir), ValueKind::Sidecar)
     }
 
     /// Writes the sidecar durably. The Kafka log must be synced up to `end_offset`.
-    pub(crate) fn write(&self, disk: &Disk, raft_dir: &Path) -> Result<(), SealError> {
-        sealed::write(disk, &Self::path(raft_dir), Kind::Sidecar, self)
+    pub(crate) fn write(&self, disk: &FileSystem, raft_dir: &Path) -> Result<(), SealError> {
+        sealed_file::write(disk, &Self::path(raft_dir), ValueKind::Sidecar, self)
     }
 
     /// The epochs of the Kafka log.
-    pub(crate) fn epochs(&self) -> Epochs {
-        let mut epochs = Epochs::default();
+    pub(crate) fn epochs(&self) -> EpochCheckpoint {
+        let mut epochs = EpochCheckpoint::default();
         for (epoch, start) in &self.epochs {
             epochs.observe(KRaftLeaderEpoch(*epoch), Offset(*start));
         }
@@ -123,7 +123,7 @@ mod tests {
     #[test]
     fn the_bytes_stay_what_they_are() {
         let applied = Some(StoredLogId { term: 2, index: 9 });
-        let base = Base {
+        let base = SnapshotSource {
             applied,
             membership: StoredLastMembership::default(),
             position: StoredPosition { epoch: 2, end_offset: 40 },
@@ -135,7 +135,11 @@ mod tests {
             end_offset: 41,
             epochs: vec![(1, 0), (2, 30)],
             restarted_at: 3,
-            staged: Some(Staged { begin: StoredLogId { term: 2, index: 7 }, batches: 3, before: base.clone() }),
+            staged: Some(StagedTransaction {
+                begin: StoredLogId { term: 2, index: 7 },
+                batches: 3,
+                before: base.clone(),
+            }),
             snapshot: Some(StoredSnapshot { base }),
             hold: Some(38),
             watermark: Some(StoredWatermark { epoch: 5, end_offset: 39 }),
@@ -150,7 +154,7 @@ mod tests {
             1, 76, // hold
             1, 10, 78, // watermark
         ];
-        assert_eq!(codec::encode(Kind::Sidecar, &sidecar).unwrap(), golden);
-        assert_eq!(codec::decode::<Sidecar>(Kind::Sidecar, &golden).unwrap(), sidecar);
+        assert_eq!(codec::encode(ValueKind::Sidecar, &sidecar).unwrap(), golden);
+        assert_eq!(codec::decode::<Sidecar>(ValueKind::Sidecar, &golden).unwrap(), sidecar);
     }
 }

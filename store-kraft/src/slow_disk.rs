@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use fencing::Quorum as _;
+use fencing::QuorumMembership as _;
 use metadata_core::id::NodeId;
 
 use crate::KraftLog;
-use crate::disk::Disk;
+use crate::disk::FileSystem;
 use crate::full_disk::{three_voters, wait_for};
 
 /// A vote takes four syncs, which is longer than the time after which the first voter becomes a candidate again.
@@ -16,7 +16,7 @@ async fn voters_whose_votes_take_longer_than_an_election_wait_for_them() {
     let dir = tempfile::tempdir().unwrap();
     let mut logs = BTreeMap::new();
     for (id, options) in three_voters(dir.path()) {
-        let slow = Disk::slow(Duration::from_millis(100));
+        let slow = FileSystem::slow(Duration::from_millis(100));
         logs.insert(id, KraftLog::open_on(slow, options).await.unwrap());
     }
     let leads = |logs: &BTreeMap<NodeId, KraftLog>| {

@@ -9,9 +9,9 @@ use metadata_core::leadership::ZkWatermark;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-use crate::quorum::proposal::Proposal;
+use crate::quorum::proposal::RaftProposal;
 use crate::quorum::types::Raft;
-use crate::quorum::view::View;
+use crate::quorum::view::AppliedView;
 
 /// The pause between two entries that no client waits for, because under load the watermark rises with every batch.
 const COMMIT_PAUSE: Duration = Duration::from_millis(250);
@@ -39,7 +39,7 @@ impl From<StoredWatermark> for ZkWatermark {
 #[derive(Clone)]
 pub(crate) struct WatermarkCommitter {
     pub(crate) raft: Raft,
-    pub(crate) view: watch::Receiver<View>,
+    pub(crate) view: watch::Receiver<AppliedView>,
     /// Raised by the store, and by every applied entry.
     pub(crate) known: watch::Sender<Option<ZkWatermark>>,
 }
@@ -70,7 +70,7 @@ impl WatermarkCommitter {
     async fn commit(&self) -> Result<()> {
         let committed = self.view.borrow().watermark;
         let Some(known) = (*self.known.borrow()).filter(|known| Some(*known) != committed) else { return Ok(()) };
-        let written = self.raft.client_write(Proposal::Watermark(known.into())).await;
+        let written = self.raft.client_write(RaftProposal::Watermark(known.into())).await;
         written.map(drop).map_err(|error| {
             Error::unknown(ErrorKind::Unavailable, format!("ZooKeeper's position was not committed: {error}"))
         })

@@ -12,12 +12,12 @@ use std::sync::Arc;
 
 use metadata_core::error::Result;
 
-use crate::backup::{Backup, with_list};
+use crate::backup::{ZkBackup, with_list};
 use crate::client::config::ZkClientConfig;
-use crate::client::{AclEntry, Permissions, ZkAcl, ZkConnector, ZkSession};
+use crate::client::{ZkAcl, ZkAclEntry, ZkConnector, ZkPermissions, ZkSession};
 use crate::error::connect_error;
 use crate::read::{BulkReader, ReadCounters};
-use crate::znode::path::{self, BROKER_IDS, Place, ROOTS};
+use crate::znode::path::{self, BROKER_IDS, ROOTS, ZnodeKind};
 
 /// How many topics, users and so on have their znodes listed together.
 const TREES_AT_ONCE: usize = 100;
@@ -38,14 +38,14 @@ const NOT_WRITTEN: [&str; 7] = [
 
 /// A group of znodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Znodes {
+pub struct ZnodeGroup {
     /// The path of the first one.
     pub first: String,
     /// How many there are, at least one.
     pub count: usize,
 }
 
-impl fmt::Display for Znodes {
+impl fmt::Display for ZnodeGroup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.count {
             0 | 1 => f.write_str(&self.first),
@@ -58,9 +58,9 @@ impl fmt::Display for Znodes {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AccessLists {
     /// The znodes that this client may not write, by the identity that may, for example `sasl:kafka`.
-    pub locked: BTreeMap<String, Znodes>,
+    pub locked: BTreeMap<String, ZnodeGroup>,
     /// The znodes that only an authenticated identity may write, as brokers create them with `zookeeper.set.acl`.
-    pub owned: Option<Znodes>,
+    pub owned: Option<ZnodeGroup>,
     /// Whether every client of ZooKeeper may register a broker in `/brokers/ids`.
     pub anyone_may_register: bool,
 }
@@ -79,7 +79,7 @@ impl AccessLists {
     ///
     /// # Errors
     /// As [`Self::read`].
-    pub async fn of_containers(connector: &dyn ZkConnector, client: &ZkClientConfig) -> Result<Self> {
+    pub async fn read_containers(connector: &dyn ZkConnector, client: &ZkClientConfig) -> Result<Self> {
         Self::read_some(connector, client, false).await
     }
 
@@ -99,7 +99,7 @@ impl AccessLists {
     async fn add_containers(&mut self, session: &Arc<dyn ZkSession>, client: &ZkClientConfig) -> Result<()> {
         let known = known(client);
         let containers = path::containers().map(|path| (path, ())).collect();
-        with_list(session.as_ref(), containers, |path, (), acl| self.judge(&path, &acl, &known)).await
+        with_list(session.as_ref(), containers, |path, (), acl| self.check_znode(&path, &acl, &known)).await
     }
 
     async fn add_contained(
@@ -120,32 +120,34 @@ impl AccessLists {
         // Containers are judged one by one, everything else together with what is below it.
         let trees: BTreeSet<String> = within.chain(roots).filter(|path| !containers.contains(path)).collect();
         let (topics, trees): (Vec<_>, Vec<_>) =
-            trees.into_iter().partition(|path| matches!(Place::of(path), Place::Topic(_)));
+            trees.into_iter().partition(|path| matches!(ZnodeKind::of(path), ZnodeKind::Topic(_)));
         let partitions = reader.children_of(topics.iter().map(|topic| format!("{topic}/partitions")).collect()).await?;
         let reads_all = partitions.iter().flatten().map(Vec::len).sum::<usize>() <= partitions_max;
         let of_topics = topics.into_iter().zip(partitions);
         let of_topics =
             of_topics.flat_map(|(topic, names)| znodes_of_topic(topic, names.unwrap_or_default(), reads_all));
         let of_topics = of_topics.map(|path| (path, ())).collect();
-        with_list(session.as_ref(), of_topics, |path, (), acl| self.judge(&path, &acl, &known)).await?;
+        with_list(session.as_ref(), of_topics, |path, (), acl| self.check_znode(&path, &acl, &known)).await?;
         for some in trees.chunks(TREES_AT_ONCE) {
             let found = reader.walk(some.to_vec(), |_| true).await?;
             let written = found.into_keys().filter(|path| is_written(path)).map(|path| (path, ()));
-            with_list(session.as_ref(), written.collect(), |path, (), acl| self.judge(&path, &acl, &known)).await?;
+            with_list(session.as_ref(), written.collect(), |path, (), acl| self.check_znode(&path, &acl, &known))
+                .await?;
         }
         Ok(())
     }
 
     /// The same for a backup that was already read, access lists included.
-    pub fn of(backup: &Backup, client: &ZkClientConfig) -> Self {
+    pub fn of(backup: &ZkBackup, client: &ZkClientConfig) -> Self {
         let (mut lists, known) = (Self::default(), known(client));
-        backup.znodes.iter().for_each(|(path, znode)| lists.judge(path, &znode.acl, &known));
+        backup.znodes.iter().for_each(|(path, znode)| lists.check_znode(path, &znode.acl, &known));
         lists
     }
 
-    fn judge(&mut self, path: &str, acl: &ZkAcl, known: &[(&str, &str)]) {
+    fn check_znode(&mut self, path: &str, acl: &ZkAcl, known: &[(&str, &str)]) {
         if path == BROKER_IDS {
-            let is_open = |entry: &AclEntry| entry.scheme == "world" && entry.permissions.contains(Permissions::CREATE);
+            let is_open =
+                |entry: &ZkAclEntry| entry.scheme == "world" && entry.permissions.contains(ZkPermissions::CREATE);
             self.anyone_may_register = acl.entries().iter().any(is_open);
         }
         if !is_written(path) {
@@ -153,15 +155,15 @@ impl AccessLists {
         }
         if !may_write(acl, known) {
             let writers = writers(acl).map(name).collect::<Vec<_>>().join(", ");
-            self.locked.entry(writers).or_insert_with(Znodes::none).add(path);
+            self.locked.entry(writers).or_insert_with(ZnodeGroup::none).add(path);
         }
         if is_owned(acl) {
-            self.owned.get_or_insert_with(Znodes::none).add(path);
+            self.owned.get_or_insert_with(ZnodeGroup::none).add(path);
         }
     }
 }
 
-impl Znodes {
+impl ZnodeGroup {
     fn none() -> Self {
         Self { first: String::new(), count: 0 }
     }
@@ -193,53 +195,53 @@ fn known(client: &ZkClientConfig) -> Vec<(&str, &str)> {
 
 /// Whether controllers set this znode's data, or create or delete children of it.
 fn is_written(path: &str) -> bool {
-    match Place::of(path) {
-        Place::Container => !NOT_WRITTEN.contains(&path),
+    match ZnodeKind::of(path) {
+        ZnodeKind::Container => !NOT_WRITTEN.contains(&path),
         // Either it disappears with its session, or controllers only read it.
-        Place::Controller
-        | Place::ControllerGuard
-        | Place::ClusterId
-        | Place::BrokerId(_)
-        | Place::ConfigChange
-        | Place::Reassignment
-        | Place::PreferredElection
-        | Place::IsrChange
-        | Place::LogDirEvent
-        | Place::AclChange
-        | Place::TokenChange
-        | Place::Feature
-        | Place::OldConsumer
-        | Place::Unknown => false,
-        Place::ControllerEpoch
-        | Place::Migration
-        | Place::Topic(_)
-        | Place::Partitions(_)
-        | Place::Partition(..)
-        | Place::PartitionState(..)
-        | Place::TopicConfig(_)
-        | Place::BrokerConfig(_)
-        | Place::User(_)
-        | Place::UserClients(_)
-        | Place::UserClient(..)
-        | Place::Client(_)
-        | Place::Ip(_)
-        | Place::PendingDeletion(_)
-        | Place::ProducerIds
-        | Place::Acl(..)
-        | Place::Token(_) => true,
+        ZnodeKind::Controller
+        | ZnodeKind::ControllerGuard
+        | ZnodeKind::ClusterId
+        | ZnodeKind::BrokerId(_)
+        | ZnodeKind::ConfigChange
+        | ZnodeKind::Reassignment
+        | ZnodeKind::PreferredElection
+        | ZnodeKind::IsrChange
+        | ZnodeKind::LogDirEvent
+        | ZnodeKind::AclChange
+        | ZnodeKind::TokenChange
+        | ZnodeKind::Feature
+        | ZnodeKind::OldConsumer
+        | ZnodeKind::Unknown => false,
+        ZnodeKind::ControllerEpoch
+        | ZnodeKind::Migration
+        | ZnodeKind::Topic(_)
+        | ZnodeKind::Partitions(_)
+        | ZnodeKind::Partition(..)
+        | ZnodeKind::PartitionState(..)
+        | ZnodeKind::TopicConfig(_)
+        | ZnodeKind::BrokerConfig(_)
+        | ZnodeKind::User(_)
+        | ZnodeKind::UserClients(_)
+        | ZnodeKind::UserClient(..)
+        | ZnodeKind::Client(_)
+        | ZnodeKind::Ip(_)
+        | ZnodeKind::PendingDeletion(_)
+        | ZnodeKind::ProducerIds
+        | ZnodeKind::Acl(..)
+        | ZnodeKind::Token(_) => true,
     }
 }
 
-fn writers(acl: &ZkAcl) -> impl Iterator<Item = &AclEntry> {
-    acl.entries().iter().filter(|entry| entry.permissions.contains(Permissions::WRITE))
+fn writers(acl: &ZkAcl) -> impl Iterator<Item = &ZkAclEntry> {
+    acl.entries().iter().filter(|entry| entry.permissions.contains(ZkPermissions::WRITE))
 }
 
 /// The user of an entry. The id of a digest ends in a hash of the password, which is cut off.
-fn user(entry: &AclEntry) -> &str {
+fn user(entry: &ZkAclEntry) -> &str {
     entry.id.split(':').next().unwrap_or_default()
 }
 
-fn name(entry: &AclEntry) -> String {
+fn name(entry: &ZkAclEntry) -> String {
     format!("{}:{}", entry.scheme, user(entry))
 }
 
@@ -263,35 +265,36 @@ mod tests {
     use kafka_config::Properties;
 
     use super::*;
-    use crate::backup::{KeptZnode, Origin};
+    use crate::backup::{BackupOrigin, BackupZnode};
     use crate::client::config::ZkSettings;
     use crate::fake::FakeZooKeeper;
 
-    fn entry(permissions: Permissions, scheme: &'static str, id: &'static str) -> AclEntry {
-        AclEntry { permissions, scheme: scheme.into(), id: id.into() }
+    fn entry(permissions: ZkPermissions, scheme: &'static str, id: &'static str) -> ZkAclEntry {
+        ZkAclEntry { permissions, scheme: scheme.into(), id: id.into() }
     }
 
-    fn znode(path: &str, acl: ZkAcl) -> (String, KeptZnode) {
+    fn znode(path: &str, acl: ZkAcl) -> (String, BackupZnode) {
         let (data, version) = (Default::default(), 0);
-        (path.to_owned(), KeptZnode { data, version, cversion: 0, czxid: None, ephemeral: false, acl })
+        (path.to_owned(), BackupZnode { data, version, cversion: 0, czxid: None, ephemeral: false, acl })
     }
 
     #[test]
     fn the_list_of_brokers_is_open_if_the_world_may_create_children() {
         for (permissions, is_open) in
-            [(Permissions::ALL, true), (Permissions::CREATE, true), (Permissions::READ, false)]
+            [(ZkPermissions::ALL, true), (ZkPermissions::CREATE, true), (ZkPermissions::READ, false)]
         {
             let mut lists = AccessLists::default();
-            let acl = ZkAcl::new(vec![entry(Permissions::ALL, "sasl", "kafka"), entry(permissions, "world", "anyone")]);
-            lists.judge(BROKER_IDS, &acl, &[]);
+            let acl =
+                ZkAcl::new(vec![entry(ZkPermissions::ALL, "sasl", "kafka"), entry(permissions, "world", "anyone")]);
+            lists.check_znode(BROKER_IDS, &acl, &[]);
             assert_eq!(lists.anyone_may_register, is_open, "{permissions:?}");
         }
     }
 
     #[test]
     fn who_may_write_is_read_from_the_list() {
-        let all = |scheme, id| entry(Permissions::ALL, scheme, id);
-        let read = entry(Permissions::READ, "world", "anyone");
+        let all = |scheme, id| entry(ZkPermissions::ALL, scheme, id);
+        let read = entry(ZkPermissions::READ, "world", "anyone");
         let kafka: &[(&str, &str)] = &[("sasl", "kafka")];
         for (entries, known, writes, owned) in [
             (vec![all("world", "anyone")], &[][..], true, false),
@@ -311,7 +314,7 @@ mod tests {
 
     #[test]
     fn a_single_znode_that_is_locked_is_found_below_open_ones() {
-        let owned = || ZkAcl::new(vec![entry(Permissions::ALL, "sasl", "kafka")]);
+        let owned = || ZkAcl::new(vec![entry(ZkPermissions::ALL, "sasl", "kafka")]);
         let open = ["/brokers/topics", "/brokers/topics/old", "/config/topics", "/config/topics/old"];
         let mut znodes: BTreeMap<_, _> = open.iter().map(|path| znode(path, ZkAcl::world_all())).collect();
         // A broker's registration, which no controller writes.
@@ -323,11 +326,11 @@ mod tests {
         };
         let (stranger, kafka) = (settings(""), settings("zookeeper.auth.sasl.file=f"));
         let judged = |znodes: &BTreeMap<_, _>, client| {
-            AccessLists::of(&Backup { origin: Origin::live("x"), znodes: znodes.clone() }, client)
+            AccessLists::of(&ZkBackup { origin: BackupOrigin::live("x"), znodes: znodes.clone() }, client)
         };
         assert_eq!(judged(&znodes, &stranger), AccessLists::default());
         znodes.extend(["/brokers/topics/new", "/config/topics/new"].map(|path| znode(path, owned())));
-        let found = Znodes { first: "/brokers/topics/new".to_owned(), count: 2 };
+        let found = ZnodeGroup { first: "/brokers/topics/new".to_owned(), count: 2 };
         assert_eq!(found.to_string(), "/brokers/topics/new and 1 more znodes");
         let locked = BTreeMap::from([("sasl:kafka".to_owned(), found.clone())]);
         assert_eq!(
@@ -350,9 +353,10 @@ mod tests {
                 (0..11).flat_map(|partition| [format!("/brokers/topics/t/partitions/{partition}"), state(partition)]);
             let mut znodes: BTreeMap<_, _> =
                 above.into_iter().chain(below).map(|path| znode(&path, ZkAcl::world_all())).collect();
-            znodes.extend([znode(&state(locked), ZkAcl::new(vec![entry(Permissions::ALL, "sasl", "kafka")]))]);
-            let connector =
-                FakeZooKeeper::holding(&Backup { origin: Origin::live("x"), znodes }).connector().as_superuser();
+            znodes.extend([znode(&state(locked), ZkAcl::new(vec![entry(ZkPermissions::ALL, "sasl", "kafka")]))]);
+            let connector = FakeZooKeeper::holding(&ZkBackup { origin: BackupOrigin::live("x"), znodes })
+                .connector()
+                .as_superuser();
             let mut lists = AccessLists::default();
             lists.add_contained(&connector.connect().await.unwrap(), &client, partitions_max).await.unwrap();
             assert_eq!(lists.owned.map(|znodes| znodes.first), is_found.then(|| state(locked)), "{partitions_max}");
@@ -366,7 +370,7 @@ mod tests {
             include_str!("../testdata/captured/kafka-3.9.2.jsonl"),
             include_str!("../testdata/captured/kafka-3.9.2-secure.jsonl"),
         ] {
-            let backup = Backup::parse(captured).unwrap();
+            let backup = ZkBackup::parse(captured).unwrap();
             let client = ZkClientConfig::from_connect_string("z:1").unwrap();
             let connector = FakeZooKeeper::holding(&backup).connector().as_superuser();
             assert_eq!(AccessLists::read(&connector, &client).await.unwrap(), AccessLists::of(&backup, &client));

@@ -42,7 +42,7 @@ impl ZkBrokerIds {
         Self { connector, session: None, watch: None, last: None }
     }
 
-    async fn session(&mut self) -> Result<Arc<dyn ZkSession>> {
+    async fn ensure_session(&mut self) -> Result<Arc<dyn ZkSession>> {
         if let Some(session) = &self.session {
             return Ok(Arc::clone(session));
         }
@@ -52,8 +52,8 @@ impl ZkBrokerIds {
     }
 
     /// Reads the current state and sets a watch for the next change.
-    async fn look(&mut self) -> Result<BTreeMap<NodeId, BrokerPresence>> {
-        let session = self.session().await?;
+    async fn read_and_watch(&mut self) -> Result<BTreeMap<NodeId, BrokerPresence>> {
+        let session = self.ensure_session().await?;
         let result = read_and_watch(&session).await;
         match result {
             Ok((brokers, watch)) => {
@@ -77,7 +77,7 @@ async fn read_and_watch(
     session: &Arc<dyn ZkSession>,
 ) -> std::result::Result<(BTreeMap<NodeId, BrokerPresence>, WatchFuture), ZkError> {
     let (ids, ids_watch) = watch_children(session, path::BROKER_IDS).await?;
-    let (mut brokers, mut watches) = registrations(session, &ids).await?;
+    let (mut brokers, mut watches) = read_registrations(session, &ids).await?;
     let (events, events_watch) = watch_children(session, path::LOG_DIR_EVENTS).await?;
     count_log_dir_failures(session, &events, &mut brokers).await?;
     watches.extend([ids_watch, events_watch]);
@@ -113,7 +113,7 @@ async fn count_log_dir_failures(
 }
 
 /// The registration in each child, and a watch on each.
-async fn registrations(
+async fn read_registrations(
     session: &Arc<dyn ZkSession>,
     names: &[String],
 ) -> std::result::Result<(BTreeMap<NodeId, BrokerPresence>, Vec<WatchFuture>), ZkError> {
@@ -165,14 +165,14 @@ fn presence(data: &[u8], czxid: i64) -> BrokerPresence {
 
 #[async_trait]
 impl BrokerIds for ZkBrokerIds {
-    async fn next(&mut self) -> Result<BTreeMap<NodeId, BrokerPresence>> {
+    async fn next_brokers(&mut self) -> Result<BTreeMap<NodeId, BrokerPresence>> {
         loop {
             if let Some(watch) = &mut self.watch {
                 watch.await;
                 self.watch = None;
             }
             let first = self.last.is_none();
-            match self.look().await {
+            match self.read_and_watch().await {
                 Ok(now) if first || self.last.as_ref() != Some(&now) => {
                     self.last = Some(now.clone());
                     return Ok(now);

@@ -7,7 +7,7 @@
 //! - [`client`]: the interface to ZooKeeper, one small trait; [`fake`]: a ZooKeeper in memory; `testkit` (feature):
 //!   real servers and faults.
 //! - [`backup`]: Kafka's part of a ZooKeeper as a file. [`access_lists`]: which clients may write there.
-//! - `give_back`: the rollback, in one multi ([`ControllerRole`](metadata_core::give_back::ControllerRole)).
+//! - `rollback`: the rollback, in one multi ([`ControllerRole`](metadata_core::rollback::ControllerRole)).
 //! - [`ZkStore`] combines them; [`ZkBrokerIds`] watches `/brokers/ids`.
 //!
 //! ```no_run
@@ -40,11 +40,11 @@ pub mod client;
 pub mod compare;
 mod error;
 pub mod fake;
-mod give_back;
 pub mod import;
 pub mod project;
 mod read;
-mod restored;
+mod restore_detection;
+mod rollback;
 mod store;
 #[cfg(feature = "testkit")]
 pub mod testkit;
@@ -53,8 +53,8 @@ mod verify;
 pub mod znode;
 
 pub use broker_ids::ZkBrokerIds;
-pub use chain::ControllerRegistration;
+pub use chain::ControllerZnodeRegistration;
 pub use read::{ReadCounters, ReadTotals};
-pub use restored::RESTORED;
+pub use restore_detection::RESTORED;
 pub use store::{ZkStore, ZkStoreOptions};
 pub use tool_requests::ToolRequest;

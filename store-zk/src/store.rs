@@ -6,26 +6,30 @@ use std::sync::{Arc, PoisonError};
 use std::time::SystemTime;
 
 use async_trait::async_trait;
-use fencing::{FixedQuorum, Quorum, QuorumIdentity};
+use fencing::{FixedQuorum, QuorumIdentity, QuorumMembership};
 use metadata_core::brokers::{AssignedReplicas, AssignedTopic, AssignedTopics};
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, Position, TimestampMs, TopicId};
 use metadata_core::image::MetadataImage;
-use metadata_core::leadership::{AfterClaim, Expected, Fence, KraftLeadership, Leadership, ZkWatermark};
+use metadata_core::leadership::{
+    ClaimFollowUp, ExpectedContent, KraftLeadership, StoreFence, StoreLeadership, ZkWatermark,
+};
 use metadata_core::metadata_version::MetadataVersion;
-use metadata_core::projection::{Comparison, Projection};
-use metadata_core::store::{Capability, Claimed, MetadataStore, RecordSink, StoreWriter, Survey, Unrepresentable};
+use metadata_core::projection::{StoreComparison, StoreProjection};
+use metadata_core::store::{
+    ClaimGrant, ClaimSurvey, MetadataStore, RecordSink, StoreCapability, StoreWriter, UnrepresentableEntity,
+};
 use tokio::sync::{Mutex, Notify, watch};
 
 use crate::broker_ids::ZkBrokerIds;
-use crate::chain::claim::{Claimant, HeldClaim, claim, position, survey};
-use crate::chain::{ActorOptions, ChainWriter, ControllerRegistration, start};
+use crate::chain::claim::{HeldClaim, RoleClaimant, claim, parse_position, survey};
+use crate::chain::{ActorOptions, ChainWriter, ControllerZnodeRegistration, start};
 use crate::client::{REQUEST_SIZE_MAX_DEFAULT, SessionState, ZkConnector, ZkSession};
 use crate::error::connect_error;
-use crate::import::{ImportContext, Imported, Importer, Problem, TopicConfigCheck};
-use crate::project::Settings;
-use crate::read::{BulkReader, ReadCounters, ReadTotals, assigned_replicas, assigned_topics, load};
-use crate::restored::RestoreFlags;
+use crate::import::{ImportContext, ImportProblem, ImportResult, TopicConfigCheck, ZnodeImporter};
+use crate::project::SettingsAuthority;
+use crate::read::{BulkReader, ReadCounters, ReadTotals, count_assigned_replicas, list_assigned_topics, load};
+use crate::restore_detection::RestoreFlags;
 use crate::verify;
 use crate::znode::password::PasswordSecret;
 
@@ -36,27 +40,27 @@ const BATCHES_IN_FLIGHT_MAX: usize = 64;
 #[derive(Debug, Clone)]
 pub struct ZkStoreOptions {
     /// Our quorum.
-    pub quorum: Arc<dyn Quorum>,
+    pub quorum: Arc<dyn QuorumMembership>,
     /// The log's metadata version, which determines what it can hold of ZooKeeper's content.
     pub metadata_version: MetadataVersion,
     /// `password.encoder.secret` of the brokers.
     pub secret: Option<PasswordSecret>,
-    /// Whether a load gives an id to topics without one instead of refusing them: see [`Importer::with_topic_ids_of`].
+    /// Whether a load gives an id to topics without one instead of refusing them: see [`ZnodeImporter::with_topic_ids_of`].
     /// Only valid while no broker runs.
     pub derives_topic_ids: bool,
-    /// Ids of topics without an id in their znode: see [`Importer::with_known_topic_ids`].
+    /// Ids of topics without an id in their znode: see [`ZnodeImporter::with_known_topic_ids`].
     pub known_topic_ids: Arc<BTreeMap<String, TopicId>>,
-    /// Which values of topic configs brokers refuse: see [`Importer::with_topic_configs_checked_by`]. By default
+    /// Which values of topic configs brokers refuse: see [`ZnodeImporter::with_topic_configs_checked_by`]. By default
     /// nothing is checked.
     pub check_topic_config: TopicConfigCheck,
-    /// `delete.topic.enable`: see [`Importer::with_topics_deleted`].
+    /// `delete.topic.enable`: see [`ZnodeImporter::with_topics_deleted`].
     pub delete_topics: bool,
     /// Whether brokers keep writing settings themselves after the claim, as brokers without migration settings do,
     /// because they take the claiming controller for one of them. Then ZooKeeper decides the order of changes, and
     /// writers have [`SharedSettings`](metadata_core::store::SharedSettings).
     pub brokers_write: bool,
     /// How the claiming controller appears in `/brokers/ids`.
-    pub registration: ControllerRegistration,
+    pub registration: ControllerZnodeRegistration,
     /// `zookeeper.set.acl`: whether new znodes get access lists.
     pub secure: bool,
     /// The largest request that the servers accept, in bytes: their `jute.maxbuffer` minus a margin.
@@ -82,7 +86,7 @@ impl ZkStoreOptions {
     }
 
     /// The same, for a quorum whose members may change.
-    pub fn of(quorum: Arc<dyn Quorum>) -> Self {
+    pub fn of(quorum: Arc<dyn QuorumMembership>) -> Self {
         Self {
             quorum,
             metadata_version: MetadataVersion::LATEST_PRODUCTION,
@@ -92,7 +96,7 @@ impl ZkStoreOptions {
             check_topic_config: |_, _| Ok(()),
             delete_topics: true,
             brokers_write: false,
-            registration: ControllerRegistration::default(),
+            registration: ControllerZnodeRegistration::default(),
             secure: false,
             request_size_max: REQUEST_SIZE_MAX_DEFAULT,
             deletions_share_max: 0.2,
@@ -105,16 +109,16 @@ impl ZkStoreOptions {
 
 impl ZkStoreOptions {
     /// Who decides the settings in ZooKeeper.
-    pub fn settings(&self) -> Settings {
-        if self.brokers_write { Settings::InZooKeeper } else { Settings::FromTheLog }
+    pub fn settings(&self) -> SettingsAuthority {
+        if self.brokers_write { SettingsAuthority::InZooKeeper } else { SettingsAuthority::FromTheLog }
     }
 }
 
 /// The most recent claim, until a writer takes it over.
-struct Waiting {
+struct PendingClaim {
     session: Arc<dyn ZkSession>,
-    claimant: Claimant,
-    expected: Expected,
+    claimant: RoleClaimant,
+    expected: ExpectedContent,
     held: HeldClaim,
 }
 
@@ -124,12 +128,12 @@ pub struct ZkStore {
     options: ZkStoreOptions,
     counters: Arc<ReadCounters>,
     foreign_writes: Arc<AtomicU64>,
-    left_out: Arc<std::sync::Mutex<Vec<Unrepresentable>>>,
-    held_back: Arc<std::sync::Mutex<Vec<Problem>>>,
+    left_out: Arc<std::sync::Mutex<Vec<UnrepresentableEntity>>>,
+    held_back: Arc<std::sync::Mutex<Vec<ImportProblem>>>,
     /// A session for reading and claiming. A writer takes over the session of its claim, and a new one is opened here.
     session: Mutex<Option<Arc<dyn ZkSession>>>,
-    waiting: Mutex<Option<Waiting>>,
-    imported: std::sync::Mutex<Option<Imported>>,
+    waiting: Mutex<Option<PendingClaim>>,
+    imported: std::sync::Mutex<Option<ImportResult>>,
     /// Whether the store was loaded since the last claim.
     loaded: Arc<AtomicBool>,
     restore: Arc<RestoreFlags>,
@@ -170,13 +174,13 @@ impl ZkStore {
 
     /// What the last writer of this store left as it is in ZooKeeper because it is too large for a request. It is
     /// synchronized once it fits.
-    pub fn left_out(&self) -> Vec<Unrepresentable> {
+    pub fn left_out(&self) -> Vec<UnrepresentableEntity> {
         self.left_out.lock().map(|told| told.clone()).unwrap_or_default()
     }
 
     /// What brokers have written into ZooKeeper while the last writer of this store was active and the log can't hold,
     /// with the reason and the remedy. It stays as it is in ZooKeeper, and is listed here for as long as it exists.
-    pub fn held_back(&self) -> Vec<Problem> {
+    pub fn held_back(&self) -> Vec<ImportProblem> {
         self.held_back.lock().map(|told| told.clone()).unwrap_or_default()
     }
 
@@ -196,16 +200,17 @@ impl ZkStore {
     ///
     /// # Errors
     /// `Unavailable`, `Unauthorized`.
-    pub async fn settings_that_differ(
+    pub async fn find_differing_settings(
         &self,
         image: &MetadataImage,
         paths: &BTreeSet<String>,
     ) -> Result<BTreeSet<String>> {
-        verify::settings_that_differ(&self.session().await?, &self.counters, &self.options, image, paths).await
+        verify::find_differing_settings(&self.ensure_session().await?, &self.counters, &self.options, image, paths)
+            .await
     }
 
     /// The findings of the last completed load: counts and warnings.
-    pub fn last_import(&self) -> Option<Imported> {
+    pub fn last_import(&self) -> Option<ImportResult> {
         self.imported.lock().ok().and_then(|imported| imported.clone())
     }
 
@@ -214,7 +219,7 @@ impl ZkStore {
         &self.options
     }
 
-    pub(crate) async fn session(&self) -> Result<Arc<dyn ZkSession>> {
+    pub(crate) async fn ensure_session(&self) -> Result<Arc<dyn ZkSession>> {
         let mut session = self.session.lock().await;
         if let Some(open) = session.as_ref().filter(|open| *open.state().borrow() == SessionState::Connected) {
             return Ok(Arc::clone(open));
@@ -224,8 +229,8 @@ impl ZkStore {
         Ok(new)
     }
 
-    fn claimant(&self, leadership: &KraftLeadership) -> Claimant {
-        Claimant {
+    fn claimant(&self, leadership: &KraftLeadership) -> RoleClaimant {
+        RoleClaimant {
             leadership: *leadership,
             quorum: self.options.quorum.identity(),
             voters: self.options.quorum.voters(),
@@ -236,8 +241,8 @@ impl ZkStore {
         }
     }
 
-    pub(crate) async fn reader(&self) -> Result<BulkReader> {
-        Ok(BulkReader::new(self.session().await?, Arc::clone(&self.counters)))
+    pub(crate) async fn open_reader(&self) -> Result<BulkReader> {
+        Ok(BulkReader::new(self.ensure_session().await?, Arc::clone(&self.counters)))
     }
 }
 
@@ -248,22 +253,22 @@ fn system_time() -> TimestampMs {
 
 #[async_trait]
 impl MetadataStore for ZkStore {
-    fn capability(&self) -> Capability {
-        Capability::new("zookeeper")
+    fn capability(&self) -> StoreCapability {
+        StoreCapability::new("zookeeper")
             .with_transactions(false)
             .with_lossless(false)
             .with_batches_in_flight_max(BATCHES_IN_FLIGHT_MAX)
     }
 
     async fn load(&self, sink: &mut (dyn RecordSink + Send)) -> Result<Position> {
-        let session = self.session().await?;
+        let session = self.ensure_session().await?;
         // Read behind everything that this session or an earlier one wrote, because a follower that lags must not
         // answer.
-        let position = position(&session).await?;
+        let position = parse_position(&session).await?;
         let reader = BulkReader::new(session, Arc::clone(&self.counters));
         let context =
             ImportContext { secret: self.options.secret.clone(), metadata_version: self.options.metadata_version };
-        let mut importer = Importer::new(context)
+        let mut importer = ZnodeImporter::new(context)
             .with_known_topic_ids(Arc::clone(&self.options.known_topic_ids))
             .with_topic_configs_checked_by(self.options.check_topic_config)
             .with_topics_deleted(self.options.delete_topics)
@@ -279,32 +284,32 @@ impl MetadataStore for ZkStore {
         Ok(position)
     }
 
-    async fn position(&self) -> Result<Position> {
-        position(&self.session().await?).await
+    async fn read_position(&self) -> Result<Position> {
+        parse_position(&self.ensure_session().await?).await
     }
 
-    async fn survey(&self, leadership: &KraftLeadership, expected: &Expected) -> Result<Survey> {
-        survey(&self.session().await?, &self.claimant(leadership), expected).await
+    async fn survey(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimSurvey> {
+        survey(&self.ensure_session().await?, &self.claimant(leadership), expected).await
     }
 
-    async fn claim(&self, leadership: &KraftLeadership, expected: &Expected) -> Result<Claimed> {
-        let session = self.session().await?;
+    async fn claim(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimGrant> {
+        let session = self.ensure_session().await?;
         let mut claimant = self.claimant(leadership);
         let held = claim(&session, &claimant, expected, (self.options.now)()).await?;
         claimant.settings = held.settings;
         self.loaded.store(false, Ordering::Relaxed);
-        let claimed = Claimed {
-            leadership: Leadership { kraft: *leadership, fence: Fence::ZooKeeper(held.zk) },
+        let claimed = ClaimGrant {
+            leadership: StoreLeadership { kraft: *leadership, fence: StoreFence::ZooKeeper(held.zk) },
             position: held.marker.position,
             batch_end: held.chain().and_then(|chain| chain.batch_end),
             next: held.next,
         };
         self.restore.publish(held.chain().is_some_and(|chain| chain.restored));
-        *self.waiting.lock().await = Some(Waiting { session, claimant, expected: expected.clone(), held });
+        *self.waiting.lock().await = Some(PendingClaim { session, claimant, expected: expected.clone(), held });
         Ok(claimed)
     }
 
-    async fn writer(&self, claimed: Claimed) -> Result<Box<dyn StoreWriter>> {
+    async fn open_writer(&self, claimed: ClaimGrant) -> Result<Box<dyn StoreWriter>> {
         let stale = || {
             Error::not_applied(
                 ErrorKind::Invalid,
@@ -313,17 +318,18 @@ impl MetadataStore for ZkStore {
         };
         let waiting = {
             let mut slot = self.waiting.lock().await;
-            let claimed_last = slot.take_if(|waiting| claimed.leadership.fence == Fence::ZooKeeper(waiting.held.zk));
+            let claimed_last =
+                slot.take_if(|waiting| claimed.leadership.fence == StoreFence::ZooKeeper(waiting.held.zk));
             claimed_last.ok_or_else(stale)?
         };
         // The chain's requests must be the only ones on their connection.
         self.session.lock().await.take_if(|session| Arc::ptr_eq(session, &waiting.session));
         let mut held = waiting.held;
-        if claimed.next == AfterClaim::FullSync {
+        if claimed.next == ClaimFollowUp::FullSync {
             // The caller knows what changed since the marker was written, which the marker itself can't show.
-            held.next = AfterClaim::FullSync;
+            held.next = ClaimFollowUp::FullSync;
         }
-        let noticed = (held.settings == Settings::InZooKeeper).then(Arc::<Notify>::default);
+        let noticed = (held.settings == SettingsAuthority::InZooKeeper).then(Arc::<Notify>::default);
         // The new writer compares everything again.
         self.held_back.lock().unwrap_or_else(PoisonError::into_inner).clear();
         let options = ActorOptions {
@@ -350,22 +356,22 @@ impl MetadataStore for ZkStore {
 
 #[async_trait]
 impl AssignedReplicas for ZkStore {
-    async fn assigned_replicas(&self) -> Result<BTreeMap<NodeId, u64>> {
-        assigned_replicas(&self.reader().await?, self.options.delete_topics).await
+    async fn count_assigned_replicas(&self) -> Result<BTreeMap<NodeId, u64>> {
+        count_assigned_replicas(&self.open_reader().await?, self.options.delete_topics).await
     }
 }
 
 #[async_trait]
 impl AssignedTopics for ZkStore {
-    async fn assigned_topics(&self) -> Result<Vec<AssignedTopic>> {
-        assigned_topics(&self.reader().await?, self.options.delete_topics).await
+    async fn list_assigned_topics(&self) -> Result<Vec<AssignedTopic>> {
+        list_assigned_topics(&self.open_reader().await?, self.options.delete_topics).await
     }
 }
 
 #[async_trait]
-impl Projection for ZkStore {
-    async fn compare(&self, image: &MetadataImage, differences_max: usize) -> Result<Comparison> {
-        let session = self.session().await?;
+impl StoreProjection for ZkStore {
+    async fn compare(&self, image: &MetadataImage, differences_max: usize) -> Result<StoreComparison> {
+        let session = self.ensure_session().await?;
         verify::compare(&session, &self.counters, &self.options, image, differences_max).await
     }
 }

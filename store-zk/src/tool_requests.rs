@@ -47,8 +47,8 @@ impl ZkStore {
     ///
     /// # Errors
     /// `Unavailable`, `Unauthorized`.
-    pub async fn admin_requests(&self) -> Result<Vec<ToolRequest>> {
-        admin_requests(&self.reader().await?).await
+    pub async fn read_admin_requests(&self) -> Result<Vec<ToolRequest>> {
+        read_admin_requests(&self.open_reader().await?).await
     }
 
     /// The topics whose znodes list more partitions than the log has. This reads the znode of every topic.
@@ -56,13 +56,16 @@ impl ZkStore {
     ///
     /// # Errors
     /// `Invalid` names a topic that can't be parsed; `Unavailable`, `Unauthorized`.
-    pub async fn added_partitions(&self, newest_image: impl FnOnce() -> MetadataImage) -> Result<Vec<ToolRequest>> {
-        let topics = self.assigned_topics().await?;
+    pub async fn find_added_partitions(
+        &self,
+        newest_image: impl FnOnce() -> MetadataImage,
+    ) -> Result<Vec<ToolRequest>> {
+        let topics = self.list_assigned_topics().await?;
         Ok(added_partitions(topics, &newest_image()))
     }
 }
 
-pub(crate) async fn admin_requests(reader: &BulkReader) -> Result<Vec<ToolRequest>> {
+pub(crate) async fn read_admin_requests(reader: &BulkReader) -> Result<Vec<ToolRequest>> {
     let deletions = reader.children(path::PENDING_DELETIONS).await?.into_iter().map(ToolRequest::DeleteTopic);
     let single = [ToolRequest::ReassignPartitions, ToolRequest::ElectPreferredLeaders];
     let znodes = reader.nodes(single.iter().map(ToolRequest::path).collect()).await?;

@@ -7,7 +7,7 @@
 //! FILE is a Kafka configuration file with `zookeeper.connect` and related settings. Encrypted passwords can be copied
 //! only if it also has `password.encoder.secret`.
 //!
-//! The example stands for an application that has its own consensus: [`OwnLog`] is the metadata log that such an
+//! The example stands for an application that has its own consensus: [`ApplicationLog`] is the metadata log that such an
 //! application would replicate, and the migration only needs it to implement the port `MetadataLog`. The other side,
 //! ZooKeeper, is this project's store. The example uses the crates as any dependent would.
 //!
@@ -21,7 +21,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use async_trait::async_trait;
-use broker_registry::Service;
+use broker_registry::BrokerServiceKind;
 use fencing::{FixedQuorum, QuorumIdentity};
 use metadata_core::controllers::ControllerAnnouncement;
 use metadata_core::error::{Error, ErrorKind, Result};
@@ -30,12 +30,12 @@ use metadata_core::id::{
 };
 use metadata_core::image::{ImageLoader, MetadataImage};
 use metadata_core::leadership::LogExtent;
-use metadata_core::log::{Append, LeaderAndEpoch, LogBatch, MetadataLog};
+use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog};
 use metadata_core::metadata_version::MetadataVersionRange;
 use metadata_core::record::{PartitionRecord, TopicRecord, VersionedRecord};
-use metadata_core::store::{Receipt, Txn};
+use metadata_core::store::{TransactionPart, WriteReceipt};
 use metadata_core::uuid::Uuid;
-use migration::{FixedVoters, Migration, MigrationHandle, MigrationOptions, Ports, State};
+use migration::{DriverState, FixedVoters, Migration, MigrationHandle, MigrationOptions, MigrationPorts};
 use store_zk::client::ZkConnector;
 use store_zk::client::config::{ZkClientConfig, ZkSettings};
 use store_zk::znode::cluster::decode_cluster_id;
@@ -50,7 +50,7 @@ const CONTROLLER: NodeId = NodeId(3000);
 const EPOCH: KRaftLeaderEpoch = KRaftLeaderEpoch(1);
 
 /// The application's log. A real application puts its consensus here.
-struct OwnLog {
+struct ApplicationLog {
     state: Mutex<LogState>,
     /// Wakes the readers that wait for more records.
     end: watch::Sender<Offset>,
@@ -99,7 +99,7 @@ impl LogState {
         Ok(self.image().position())
     }
 
-    fn append(&mut self, append: Append) -> Result<Position> {
+    fn append(&mut self, append: AppendRequest) -> Result<Position> {
         // A caller that decided under another epoch decided on the basis of another log.
         if append.epoch != EPOCH {
             return Err(Error::not_applied(ErrorKind::ControllerFenced, "decided under another epoch"));
@@ -111,17 +111,17 @@ impl LogState {
         }
         let gone = || Error::not_applied(ErrorKind::Conflict, "no such transaction is open; begin again");
         match append.txn {
-            Txn::None => self.commit(vec![append.records]),
+            TransactionPart::None => self.commit(vec![append.records]),
             // A Begin discards a transaction that is still open, because its owner has abandoned it.
-            Txn::Begin => {
+            TransactionPart::Begin => {
                 self.open = Some(vec![append.records]);
                 Ok(self.image().position())
             }
-            Txn::In => {
+            TransactionPart::In => {
                 self.open.as_mut().ok_or_else(gone)?.push(append.records);
                 Ok(self.image().position())
             }
-            Txn::End { batches } => {
+            TransactionPart::End { batches } => {
                 let mut whole = self.open.take().ok_or_else(gone)?;
                 whole.push(append.records);
                 // If a batch was lost on the way, half a transaction must not be committed.
@@ -134,7 +134,7 @@ impl LogState {
     }
 }
 
-impl OwnLog {
+impl ApplicationLog {
     fn new() -> Self {
         Self { state: Mutex::default(), end: watch::Sender::new(Offset::ZERO) }
     }
@@ -145,8 +145,8 @@ impl OwnLog {
 }
 
 #[async_trait]
-impl MetadataLog for OwnLog {
-    async fn leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
+impl MetadataLog for ApplicationLog {
+    async fn wait_for_leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
         let now = LeaderAndEpoch { leader: Some(CONTROLLER), epoch: EPOCH, active: true };
         if known == Some(now) {
             // This returns when another member becomes the leader, which never happens here.
@@ -155,13 +155,13 @@ impl MetadataLog for OwnLog {
         Ok(now)
     }
 
-    fn append(&self, append: Append) -> Receipt {
+    fn append(&self, append: AppendRequest) -> WriteReceipt {
         // With a consensus, the append is proposed here, in the order of the calls, and the receipt resolves once a
-        // majority has it. If leadership is lost before that, the receipt resolves to `Outcome::Unknown`.
+        // majority has it. If leadership is lost before that, the receipt resolves to `WriteOutcome::Unknown`.
         let appended = self.state().append(append);
         let end = self.state().end();
         self.end.send_replace(end);
-        Receipt::ready(appended)
+        WriteReceipt::ready(appended)
     }
 
     async fn end(&self) -> Result<Position> {
@@ -175,7 +175,7 @@ impl MetadataLog for OwnLog {
         LogExtent { epochs: vec![(EPOCH, Offset::ZERO)], end_offset: self.state().end(), ..LogExtent::default() }
     }
 
-    async fn committed(&self, end_offset: Offset) -> Result<Offset> {
+    async fn wait_for_commit(&self, end_offset: Offset) -> Result<Offset> {
         let mut end = self.end.subscribe();
         let reached = end.wait_for(|end| *end > end_offset).await;
         reached.map(|end| *end).map_err(|_| Error::not_applied(ErrorKind::Unavailable, "the log has stopped"))
@@ -195,7 +195,7 @@ impl MetadataLog for OwnLog {
         Ok(read)
     }
 
-    async fn image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
+    async fn read_image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
         let state = self.state();
         let old_enough = state.images.iter().rfind(|image| image.position().end_offset <= end_offset);
         Ok(Some(old_enough.cloned().unwrap_or_default()))
@@ -211,7 +211,7 @@ impl MetadataLog for OwnLog {
 }
 
 /// A change as an application makes it: decided on an image, and appended only if the log still ends there.
-async fn create_topic(log: &OwnLog, name: &str) -> Result<Position> {
+async fn create_topic(log: &ApplicationLog, name: &str) -> Result<Position> {
     let image = log.image();
     // Fixed, to keep the example short; an application generates a random one.
     let topic_id = TopicId(Uuid::from_u64_pair(0x6375_7374_6f6d, 1));
@@ -229,16 +229,16 @@ async fn create_topic(log: &OwnLog, name: &str) -> Result<Position> {
     };
     let records = vec![VersionedRecord::new(topic, 0), VersionedRecord::new(partition, 0)];
     let expected = Some(image.position().end_offset);
-    log.append(Append { epoch: EPOCH, expected, txn: Txn::None, records }).await
+    log.append(AppendRequest { epoch: EPOCH, expected, txn: TransactionPart::None, records }).await
 }
 
 /// Waits until the migration is in dual-write and ZooKeeper has the log up to `end`. Gives up at the first obstacle:
 /// the migration would keep retrying, but an example should not.
-async fn in_step(handle: &MigrationHandle, end: Position) -> std::result::Result<(), Box<dyn StdError>> {
+async fn wait_until_in_step(handle: &MigrationHandle, end: Position) -> std::result::Result<(), Box<dyn StdError>> {
     let mut status = handle.watch();
     let reached = status.wait_for(|status| {
         let has_all = status.zookeeper_at.is_some_and(|at| at.end_offset >= end.end_offset);
-        (status.state == State::DualWrite && has_all) || status.reason.is_some()
+        (status.state == DriverState::DualWrite && has_all) || status.reason.is_some()
     });
     let reached = reached.await?.clone();
     match reached.reason {
@@ -248,12 +248,12 @@ async fn in_step(handle: &MigrationHandle, end: Position) -> std::result::Result
 }
 
 /// The connection to ZooKeeper, and the settings that the store needs to read and write there as the brokers do.
-struct ZooKeeper {
+struct ZooKeeperSetup {
     connector: Arc<dyn ZkConnector>,
     options: ZkStoreOptions,
 }
 
-impl ZooKeeper {
+impl ZooKeeperSetup {
     /// `place` is an address or a Kafka configuration file.
     fn at(place: &str) -> std::result::Result<Self, Box<dyn StdError>> {
         let unknown = QuorumIdentity { cluster_id: String::new(), log_id: String::new() };
@@ -289,11 +289,11 @@ fn announcement() -> ControllerAnnouncement {
 /// contains the reason and what to do.
 pub(crate) async fn run(
     place: &str,
-    service: Service,
+    service: BrokerServiceKind,
     out: &mut (dyn Write + Send),
 ) -> std::result::Result<(), Box<dyn StdError>> {
     // 1. Connect to ZooKeeper.
-    let ZooKeeper { connector, mut options } = ZooKeeper::at(place)?;
+    let ZooKeeperSetup { connector, mut options } = ZooKeeperSetup::at(place)?;
 
     // 2. Find out which cluster it is.
     let session = connector.connect().await?;
@@ -305,10 +305,10 @@ pub(crate) async fn run(
     options.quorum = Arc::new(FixedQuorum::new(quorum, [CONTROLLER].into()));
 
     // 3. Create the two sides and the two views of the brokers, each behind its port.
-    let log = Arc::new(OwnLog::new());
+    let log = Arc::new(ApplicationLog::new());
     let store = Arc::new(ZkStore::new(connector, options));
-    let ports = Ports {
-        log: Arc::<OwnLog>::clone(&log),
+    let ports = MigrationPorts {
+        log: Arc::<ApplicationLog>::clone(&log),
         zookeeper: Arc::<ZkStore>::clone(&store),
         projection: Arc::<ZkStore>::clone(&store),
         controllers: Box::new(FixedVoters::sole(CONTROLLER, announcement())),
@@ -318,12 +318,12 @@ pub(crate) async fn run(
         finalization_check: None,
     };
 
-    // 4. Run the migration as a task. With `Service::None`, live brokers block it, because this program can't serve
+    // 4. Run the migration as a task. With `BrokerServiceKind::None`, live brokers block it, because this program can't serve
     //    them.
     let options = MigrationOptions { service, ..MigrationOptions::new(&cluster_id) };
     let (migration, handle) = Migration::new(ports, options);
     let running = tokio::task::spawn(migration.run());
-    let told = story(&log, &handle, &cluster_id, out).await;
+    let told = run_story(&log, &handle, &cluster_id, out).await;
 
     // 5. Stop. This releases nothing: the claim stays, and a log that outlives its process continues with it.
     handle.stop();
@@ -331,19 +331,19 @@ pub(crate) async fn run(
     told
 }
 
-async fn story(
-    log: &OwnLog,
+async fn run_story(
+    log: &ApplicationLog,
     handle: &MigrationHandle,
     cluster_id: &str,
     out: &mut (dyn Write + Send),
 ) -> std::result::Result<(), Box<dyn StdError>> {
-    in_step(handle, Position::START).await?;
+    wait_until_in_step(handle, Position::START).await?;
     let status = handle.watch().borrow().clone();
     writeln!(out, "cluster {cluster_id}: {}, {} records copied", status.state, status.copy.records)?;
 
     // From now on, changes are made in the log, and ZooKeeper follows.
     let end = create_topic(log, "made-by-a-custom-controller").await?;
-    in_step(handle, end).await?;
+    wait_until_in_step(handle, end).await?;
     let status = handle.watch().borrow().clone();
     let lag = status.lag_records().unwrap_or_default();
     writeln!(out, "log at {}, of which ZooKeeper is {lag} records behind; {}", status.log_end, status.log_state)?;
@@ -354,8 +354,8 @@ async fn story(
 async fn main() -> std::result::Result<(), Box<dyn StdError>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let (place, service) = match arguments.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
-        [place] if !place.starts_with('-') => ((*place).to_owned(), Service::None),
-        ["--unserved-brokers", place] => ((*place).to_owned(), Service::NoneByOperatorsWord),
+        [place] if !place.starts_with('-') => ((*place).to_owned(), BrokerServiceKind::None),
+        ["--unserved-brokers", place] => ((*place).to_owned(), BrokerServiceKind::UnservedAccepted),
         _ => return Err("usage: custom_controller [--unserved-brokers] HOST:PORT[/chroot]|FILE".into()),
     };
     run(&place, service, &mut std::io::stdout()).await

@@ -2,27 +2,27 @@
 
 use clap::Subcommand;
 use zk2kraft::cli::{Shell, VerbResult};
-use zk2kraft::program::{Verbs, on_tokio};
+use zk2kraft::program::{VerbSet, on_tokio};
 
 #[cfg(feature = "trials")]
-use crate::trial::{self, Trial};
+use crate::trial::{self, TrialVerb};
 use crate::verb::{demo, seed};
 
 /// The verbs of `cargo xtask`, except for the tools in `xtask`.
 #[derive(Subcommand)]
-pub(crate) enum Verb {
+pub(crate) enum TestbenchVerb {
     /// Migrate a generated cluster from start to dual-write, and check every znode of it
-    Demo(demo::Args),
+    Demo(demo::DemoArgs),
     #[command(flatten)]
-    Operators(zk2kraft::Verb),
+    Operators(zk2kraft::ProgramVerb),
     /// Write a realistic ZooKeeper-mode cluster into an empty ZooKeeper path
-    Seed(seed::Args),
+    Seed(seed::SeedArgs),
     #[cfg(feature = "trials")]
     #[command(flatten)]
-    Trial(Trial),
+    Trial(TrialVerb),
 }
 
-impl Verbs for Verb {
+impl VerbSet for TestbenchVerb {
     const ABOUT: &str = "Runs, tries and proves the migration from ZooKeeper to KRaft. For work on the repository there are also \
                          `cargo xtask test`, `ci`, `prove`, `fix` and `codegen`";
 
@@ -51,6 +51,6 @@ mod tests {
 
     #[test]
     fn the_command_line_is_consistent() {
-        command_line::<Verb>(NAME).debug_assert();
+        command_line::<TestbenchVerb>(NAME).debug_assert();
     }
 }

@@ -6,8 +6,8 @@ use std::fs;
 use clap::ValueEnum as _;
 use zk2kraft::program::{all_verbs, command_line};
 
-use crate::dispatch::{NAME, Verb};
-use crate::interop::Part;
+use crate::dispatch::{NAME, TestbenchVerb};
+use crate::interop::InteropPart;
 use crate::repository_root;
 
 /// Each document, by name, with its text.
@@ -26,7 +26,7 @@ fn documents() -> Vec<(String, String)> {
 
 /// All verbs, of both programs.
 fn verbs() -> impl Iterator<Item = clap::Command> {
-    all_verbs(&command_line::<Verb>(NAME)).map(|(_, verb)| verb.clone()).collect::<Vec<_>>().into_iter()
+    all_verbs(&command_line::<TestbenchVerb>(NAME)).map(|(_, verb)| verb.clone()).collect::<Vec<_>>().into_iter()
 }
 
 /// The words that follow `cargo xtask` and `zk2kraft` in the text.
@@ -57,7 +57,7 @@ fn files_named(text: &str) -> impl Iterator<Item = &str> {
 #[test]
 fn every_verb_that_the_documents_name_exists() {
     let mut known: BTreeSet<String> =
-        command_line::<Verb>(NAME).get_subcommands().map(|verb| verb.get_name().to_owned()).collect();
+        command_line::<TestbenchVerb>(NAME).get_subcommands().map(|verb| verb.get_name().to_owned()).collect();
     // Package `xtask` checks its own verbs against that table.
     let tools = reference().into_iter().find(|(heading, _)| heading == "For developers").unwrap().1;
     let rows = tools.lines().filter_map(|line| line.strip_prefix("| `")?.split(['`', ' ']).next());
@@ -75,7 +75,7 @@ fn every_run_that_proves_a_promise_exists() {
     let text = read("docs/promises.md") + &read("docs/duties.md");
     let rows = text.lines().filter(|line| line.starts_with('|'));
     let parts = rows.flat_map(|row| row.split("`interop ").skip(1)).filter_map(|rest| rest.split('`').next());
-    let known: Vec<&str> = Part::value_variants().iter().map(|part| part.name()).collect();
+    let known: Vec<&str> = InteropPart::value_variants().iter().map(|part| part.name()).collect();
     assert!(parts.clone().count() > 0);
     for part in parts {
         assert!(known.contains(&part), "a promise or a duty names `interop {part}`, which does not exist");

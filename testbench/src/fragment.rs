@@ -4,29 +4,29 @@ use std::fs;
 use std::path::Path;
 
 use clap::Arg;
-use controller::monitoring::{Family, Reading};
-use kafka_config::cluster_settings::{Role, SettingRole, roles};
+use controller::monitoring::{MetricFamily, MetricsReading};
+use kafka_config::cluster_settings::{SettingOwner, SettingRole, roles};
 use zk2kraft::program::{all_verbs, command_line};
 
-use crate::interop::{Shape, shapes};
+use crate::interop::{SampleConfiguration, load_configurations};
 
 /// Steps without flags, which the page of `migrate` describes.
 pub(crate) const SINGLE_STAGES: [&str; 3] = ["start-controllers", "start-kafka", "finish"];
 
 /// A part of a document that is generated from code.
-pub(crate) struct Fragment {
+pub(crate) struct GeneratedFragment {
     /// The document's path, relative to the root of the repository.
     pub(crate) document: String,
     /// The name in the markers.
     pub(crate) name: &'static str,
     /// Generates the content, given the root of the repository.
-    content: Content,
+    content: FragmentGenerator,
 }
 
-type Content = Box<dyn Fn(&Path) -> Result<String, String>>;
+type FragmentGenerator = Box<dyn Fn(&Path) -> Result<String, String>>;
 
-pub(crate) fn fragments() -> Vec<Fragment> {
-    let fragment = |document: &str, name, content: fn(&Path) -> Result<String, String>| Fragment {
+pub(crate) fn fragments() -> Vec<GeneratedFragment> {
+    let fragment = |document: &str, name, content: fn(&Path) -> Result<String, String>| GeneratedFragment {
         document: document.to_owned(),
         name,
         content: Box::new(content),
@@ -35,19 +35,19 @@ pub(crate) fn fragments() -> Vec<Fragment> {
         fragment("docs/driver.md", "driver-table", |_| Ok(migration::driver::as_markdown())),
         fragment("docs/driver.md", "decision-table", |_| Ok(migration::driver::decisions_as_markdown())),
         fragment("docs/driver.md", "gate-table", |_| Ok(migration::gate::as_markdown())),
-        fragment("docs/claim.md", "give-back-table", |root| table_of(root, "fencing/src/give_back.rs")),
+        fragment("docs/claim.md", "give-back-table", |root| table_of(root, "fencing/src/rollback.rs")),
         fragment("docs/claim.md", "claim-table", |root| table_of(root, "fencing/src/claim.rs")),
         fragment("docs/configurations.md", "configurations", |_| configurations()),
         fragment("docs/what-changes.md", "differences", |_| Ok(crate::twin::differences_as_markdown())),
         fragment("docs/monitoring.md", "metrics", |_| Ok(metrics())),
         fragment("docs/settings.md", "decisive-settings", |_| Ok(decisive_settings())),
-        fragment("docs/settings.md", "topic-defaults", |_| Ok(settings_with(Role::TopicDefault))),
-        fragment("docs/settings.md", "kafka-4-settings", |_| Ok(settings_with(Role::Kafka4))),
-        fragment("docs/settings.md", "own-settings", |_| Ok(settings_with(Role::Own))),
+        fragment("docs/settings.md", "topic-defaults", |_| Ok(settings_with(SettingOwner::TopicDefault))),
+        fragment("docs/settings.md", "kafka-4-settings", |_| Ok(settings_with(SettingOwner::Kafka4))),
+        fragment("docs/settings.md", "own-settings", |_| Ok(settings_with(SettingOwner::Own))),
     ];
-    let program = command_line::<zk2kraft::Verb>("zk2kraft");
+    let program = command_line::<zk2kraft::ProgramVerb>("zk2kraft");
     let shared = flags(program.get_arguments());
-    fragments.push(Fragment {
+    fragments.push(GeneratedFragment {
         document: "docs/cli.md".to_owned(),
         name: "shared-flags",
         content: Box::new(move |_| Ok(shared.clone())),
@@ -57,7 +57,7 @@ pub(crate) fn fragments() -> Vec<Fragment> {
         let usage = verb.clone().bin_name(format!("zk2kraft {}", words.join(" "))).render_usage().to_string();
         let usage = usage.trim_start_matches("Usage: ").trim();
         let content = format!("```text\n{usage}\n```\n\n{}", flags(verb.get_arguments()));
-        fragments.push(Fragment {
+        fragments.push(GeneratedFragment {
             document: format!("docs/cli/{}.md", verb.get_name()),
             name: "flags",
             content: Box::new(move |_| Ok(content.clone())),
@@ -89,8 +89,8 @@ fn flags<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
 }
 
 fn configurations() -> Result<String, String> {
-    let shapes = shapes().map_err(|failure| failure.to_string())?;
-    let row = |shape: &Shape| {
+    let shapes = load_configurations().map_err(|failure| failure.to_string())?;
+    let row = |shape: &SampleConfiguration| {
         let (what, source) = (shape.what.replace('|', "\\|"), shape.source.replace('|', "\\|"));
         format!("| `{}` | {what} | {source} |\n", shape.name)
     };
@@ -103,9 +103,9 @@ fn configurations() -> Result<String, String> {
 fn decisive_settings() -> String {
     let rows = roles().filter_map(|SettingRole { name, role, decides }| {
         let remark = match role {
-            Role::Controller => "",
-            Role::Hidden => "[hidden](#values-that-brokers-hide)",
-            Role::Plugin => "[Java class](#policies)",
+            SettingOwner::Controller => "",
+            SettingOwner::Hidden => "[hidden](#values-that-brokers-hide)",
+            SettingOwner::Plugin => "[Java class](#policies)",
             _ => return None,
         };
         Some(format!("| `{name}` | {decides} | {remark} |\n"))
@@ -113,21 +113,21 @@ fn decisive_settings() -> String {
     format!("| setting | what it decides | |\n| --- | --- | --- |\n{}", rows.collect::<String>())
 }
 
-fn settings_with(role: Role) -> String {
+fn settings_with(role: SettingOwner) -> String {
     let names: Vec<_> = roles().filter(|row| row.role == role).map(|row| format!("`{}`", row.name)).collect();
     format!("{}.\n", names.join(",\n"))
 }
 
 fn metrics() -> String {
-    let row = |family: &Family| {
+    let row = |family: &MetricFamily| {
         let total = if family.counts { "_total" } else { "" };
         format!("| `{}{total}` | {} |\n", family.name, family.help)
     };
-    let rows: String = Reading::default().families().iter().map(row).collect();
+    let rows: String = MetricsReading::default().families().iter().map(row).collect();
     format!("| metric | |\n| --- | --- |\n{rows}")
 }
 
-impl Fragment {
+impl GeneratedFragment {
     /// Reads the document and returns it as it is and as it should be.
     ///
     /// # Errors
@@ -172,7 +172,7 @@ mod tests {
     fn the_documents_hold_what_the_code_says() {
         for fragment in fragments() {
             let (present, fresh) = fragment.present_and_fresh(&repository_root()).unwrap();
-            let Fragment { document, name, .. } = fragment;
+            let GeneratedFragment { document, name, .. } = fragment;
             assert!(present == fresh, "{name} in {document} is stale: run `cargo xtask bless`");
         }
     }

@@ -11,7 +11,7 @@
 //! - `fate` makes a controller kill itself at a chosen step;
 //! - `bench` measures the log and the failover;
 //! - `fleet` takes a hundred stand-in brokers from ZooKeeper mode to KRaft mode;
-//! - [`governed`] is an in-memory cluster whose active controller is ours;
+//! - [`in_memory_cluster`] is an in-memory cluster whose active controller is ours;
 //! - [`zk_history`] finds out from ZooKeeper's own transaction log whether only one controller wrote at a time;
 //! - `fragment` generates parts of the documents;
 //! - [`stand_in`] has brokers that talk to controllers as Kafka's do, and misbehave on request;
@@ -23,52 +23,52 @@ use std::process::ExitCode;
 
 #[cfg(feature = "trials")]
 mod bench;
+#[cfg(feature = "trials")]
+mod crash_points;
 mod dispatch;
 #[cfg(test)]
 mod documents;
-#[cfg(feature = "trials")]
-mod fate;
 pub mod files;
 #[cfg(feature = "trials")]
 mod fleet;
 #[cfg(feature = "trials")]
 mod fragment;
 #[cfg(feature = "trials")]
-pub mod governed;
-#[cfg(feature = "trials")]
 mod harness;
+#[cfg(feature = "trials")]
+pub mod in_memory_cluster;
 #[cfg(feature = "trials")]
 pub mod interop;
 #[cfg(feature = "trials")]
 pub mod kafka;
 pub mod local_quorum;
-#[cfg(feature = "trials")]
-mod order;
-#[cfg_attr(not(feature = "trials"), expect(dead_code, reason = "`demo` uses a part of it"))]
-mod own;
 pub mod seed;
 #[cfg(feature = "trials")]
 mod sim;
 #[cfg(feature = "trials")]
 pub mod stand_in;
+#[cfg_attr(not(feature = "trials"), expect(dead_code, reason = "`demo` uses a part of it"))]
+mod subprocess;
 #[cfg(feature = "trials")]
 mod trial;
 #[cfg(feature = "trials")]
 mod twin;
 mod verb;
 #[cfg(feature = "trials")]
+mod write_order;
+#[cfg(feature = "trials")]
 pub mod zk_history;
 mod zookeeper;
 
 /// Runs the program, and returns its exit code.
 pub fn main() -> ExitCode {
-    zk2kraft::program::run::<dispatch::Verb>(dispatch::NAME)
+    zk2kraft::program::run::<dispatch::TestbenchVerb>(dispatch::NAME)
 }
 
 /// A command line whose first word is the name of a verb, with `step` or `tool` before it if that is its home.
 pub fn typed<T: AsRef<str>>(arguments: &[T]) -> Vec<String> {
     let (program, first) =
-        (zk2kraft::program::command_line::<zk2kraft::Verb>("zk2kraft"), arguments.first().map(AsRef::as_ref));
+        (zk2kraft::program::command_line::<zk2kraft::ProgramVerb>("zk2kraft"), arguments.first().map(AsRef::as_ref));
     let mut homes = zk2kraft::program::all_verbs(&program)
         .filter(|(words, _)| words.get(1).copied() == first)
         .map(|(words, _)| words[0]);

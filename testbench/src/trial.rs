@@ -3,40 +3,40 @@
 use std::sync::Arc;
 
 use clap::Subcommand;
-use controller::Interceptor;
+use controller::PortInterceptor;
 use zk2kraft::cli::{Shell, VerbResult};
 use zk2kraft::program::on_tokio;
 
-use crate::fate::{Fate, Fated};
+use crate::crash_points::{CrashInterceptor, CrashPlan};
 use crate::verb::{bench, bless, change, chaos, fetch, fleet, interop, kraft_controller, sim, twin, zookeeper};
 
 #[derive(Subcommand)]
-pub(crate) enum Trial {
+pub(crate) enum TrialVerb {
     /// Kill migrate at random moments, run it again, and compare the result
-    Chaos(chaos::Args),
+    Chaos(chaos::ChaosArgs),
     /// Simulate the whole migration in virtual time, inject every kind of fault, and check the invariants
-    Sim(sim::Args),
+    Sim(sim::SimArgs),
     /// Have Apache Kafka check what we write, and read what it wrote
-    Interop(interop::Args),
+    Interop(interop::InteropArgs),
     /// Migrate a real cluster while its twin stays on ZooKeeper, do the same to both, and compare what clients see
-    Twin(twin::Args),
+    Twin(twin::TwinArgs),
     /// Compare the log with the bare disk, and a failover in a large cluster with one in a small cluster
-    Bench(bench::Args),
+    Bench(bench::BenchArgs),
     /// Take a large cluster of stand-in brokers all the way to KRaft mode, and measure it
     Fleet(fleet::Args),
     /// Change metadata through a running controller
-    Change(Box<change::Args>),
+    Change(Box<change::ChangeArgs>),
     /// Regenerate the files that tests compare with
-    Bless(bless::Args),
+    Bless(bless::BlessArgs),
     /// Find or download what the tests need
-    Fetch(fetch::Args),
+    Fetch(fetch::FetchArgs),
     /// Run a controller for a cluster that was created in KRaft mode, without any ZooKeeper, until Ctrl-C
-    KraftController(kraft_controller::Args),
+    KraftController(kraft_controller::KraftControllerArgs),
     /// Run a real ZooKeeper in the foreground, until Ctrl-C
-    Zookeeper(zookeeper::Args),
+    Zookeeper(zookeeper::ServerArgs),
 }
 
-impl Trial {
+impl TrialVerb {
     pub(crate) fn run(self, shell: &Shell) -> VerbResult {
         match self {
             Self::Chaos(args) => on_tokio(chaos::run(args, shell)),
@@ -55,7 +55,7 @@ impl Trial {
 }
 
 /// Runs one of the operators' verbs. The process may have been told to kill itself at a certain step.
-pub(crate) fn fated(verb: zk2kraft::Verb, shell: &Shell) -> VerbResult {
-    let fate = Fate::from_environment()?;
-    verb.run_with(fate.map(|fate| Arc::new(Fated(fate)) as Arc<dyn Interceptor>), shell)
+pub(crate) fn fated(verb: zk2kraft::ProgramVerb, shell: &Shell) -> VerbResult {
+    let fate = CrashPlan::from_environment()?;
+    verb.run_with(fate.map(|fate| Arc::new(CrashInterceptor(fate)) as Arc<dyn PortInterceptor>), shell)
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use controller::failure::Failure;
 use store_zk::client::config::ConnectString;
 use store_zk::testkit::server::{ServerError, ServerOptions, ZkServer};
-use zk2kraft::cli::{Shell, ZooKeeper, ZooKeeperArgs};
+use zk2kraft::cli::{Shell, ZooKeeperArgs, ZooKeeperTarget};
 
 /// Largest Java heap of a server that we start: a million partitions take half of it. Memory that is not used is not
 /// taken from the machine.
@@ -19,12 +19,12 @@ const LARGE_WORK_SESSION: Duration = Duration::from_secs(60);
 /// is dropped.
 ///
 /// # Errors
-/// As [`ZooKeeperArgs::named`] and [`start_zookeeper`].
-pub(crate) async fn named_or_started(
+/// As [`ZooKeeperArgs::resolve`] and [`start_zookeeper`].
+pub(crate) async fn open_or_start(
     args: &ZooKeeperArgs,
     shell: &Shell,
-) -> Result<(ZooKeeper, Option<ZkServer>), Failure> {
-    if let Some(named) = args.named(shell)? {
+) -> Result<(ZooKeeperTarget, Option<ZkServer>), Failure> {
+    if let Some(named) = args.resolve(shell)? {
         return Ok((named, None));
     }
     let options = ServerOptions { heap: HEAP.to_owned(), tick: TICK, ..ServerOptions::default() };
@@ -36,22 +36,22 @@ pub(crate) async fn named_or_started(
 /// The same ZooKeeper, with sessions that outlive the longest pause of a busy server.
 ///
 /// # Errors
-/// As [`ZooKeeper::new`].
-pub(crate) fn for_large_work(zookeeper: ZooKeeper) -> Result<ZooKeeper, Failure> {
+/// As [`ZooKeeperTarget::new`].
+pub(crate) fn for_large_work(zookeeper: ZooKeeperTarget) -> Result<ZooKeeperTarget, Failure> {
     let mut settings = zookeeper.settings;
     settings.client.session_timeout = settings.client.session_timeout.max(LARGE_WORK_SESSION);
-    ZooKeeper::new(settings)
+    ZooKeeperTarget::new(settings)
 }
 
 /// A path below this one, on the same servers. Nothing is opened, and the path may not exist yet.
 ///
 /// # Errors
 /// The name can't be part of a path.
-pub(crate) fn within(zookeeper: &ZooKeeper, name: &str) -> Result<ZooKeeper, Failure> {
+pub(crate) fn within(zookeeper: &ZooKeeperTarget, name: &str) -> Result<ZooKeeperTarget, Failure> {
     let mut settings = zookeeper.settings.clone();
     let chroot = format!("{}/{name}", settings.client.connect.chroot());
     settings.client.connect = settings.client.connect.with_chroot(&chroot)?;
-    ZooKeeper::new(settings)
+    ZooKeeperTarget::new(settings)
 }
 
 /// Starts a real ZooKeeper on a loopback port, and prints its address to stderr. It ends when the value is dropped.
@@ -60,7 +60,7 @@ pub(crate) fn within(zookeeper: &ZooKeeper, name: &str) -> Result<ZooKeeper, Fai
 /// No ZooKeeper can be found or installed, or it doesn't start.
 pub(crate) async fn start_zookeeper(options: ServerOptions, shell: &Shell) -> Result<ZkServer, Failure> {
     let temporary = options.folder.is_none();
-    let server = unblocked(ZkServer::start(options)).await?;
+    let server = start_in_task(ZkServer::start(options)).await?;
     let folder = server.folder().display();
     if temporary {
         shell.note(format_args!("started a temporary ZooKeeper at {}, in {folder}", server.address()));
@@ -75,7 +75,7 @@ pub(crate) async fn start_zookeeper(options: ServerOptions, shell: &Shell) -> Re
 ///
 /// # Errors
 /// The error of the start, as a failure.
-pub(crate) async fn unblocked<T: Send + 'static>(
+pub(crate) async fn start_in_task<T: Send + 'static>(
     start: impl Future<Output = Result<T, ServerError>> + Send + 'static,
 ) -> Result<T, Failure> {
     let failure = || Failure::failed("can't start a ZooKeeper");

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use checks::OLDEST_VERSIONS;
 use kafka_config::kraft_mode::changed_defaults::CHANGED_DEFAULTS;
 use kafka_config::kraft_mode::removed::{REMOVED, advice};
-use testbench::kafka::{Kafka, Program, Release};
+use testbench::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
 
 const TABLE: &str = include_str!("../../kafka-config/data/config-defs.tsv");
 
@@ -18,13 +18,14 @@ const ROW_END: &str = "</td></tr>";
 /// A config in the documentation: name, type, default, valid values, and the first synonym.
 type DocumentedConfig = [String; 5];
 
-async fn print_documentation(release: Release, program: Program) -> String {
-    let kafka = tokio::task::spawn_blocking(move || Kafka::find(release, &|line| eprintln!("{line}")).unwrap());
+async fn print_documentation(release: TestedRelease, program: KafkaProgram) -> String {
+    let kafka =
+        tokio::task::spawn_blocking(move || KafkaInstallation::find(release, &|line| eprintln!("{line}")).unwrap());
     kafka.await.unwrap().run::<&str>(program, &[], "").await.unwrap()
 }
 
 /// The configs in the documentation of this program, sorted by name.
-async fn documented(release: Release, program: Program) -> Vec<DocumentedConfig> {
+async fn documented(release: TestedRelease, program: KafkaProgram) -> Vec<DocumentedConfig> {
     let printed = print_documentation(release, program).await;
     // Each config has a heading, and a table with a row for each property.
     let mut told: Vec<DocumentedConfig> = printed.split("<h4><a id=\"").skip(1).map(config).collect();
@@ -71,14 +72,14 @@ fn assert_same(documented: &[DocumentedConfig], in_table: &[DocumentedConfig]) {
 
 #[tokio::test]
 async fn configs_of_topics_are_those_that_kafka_documents() {
-    let documented = documented(Release::V3_9, Program::TopicConfigs).await;
+    let documented = documented(TestedRelease::V3_9, KafkaProgram::TopicConfigs).await;
     assert_eq!(documented.len(), 36);
     assert_same(&documented, &in_table("topic"));
 }
 
 #[tokio::test]
 async fn configs_of_brokers_are_those_that_kafka_documents() {
-    let documented = documented(Release::V3_9, Program::BrokerConfigs).await;
+    let documented = documented(TestedRelease::V3_9, KafkaProgram::BrokerConfigs).await;
     assert_eq!(documented.len(), 315);
     assert_same(&documented, &in_table("broker"));
 }
@@ -87,7 +88,8 @@ async fn configs_of_brokers_are_those_that_kafka_documents() {
 /// table.
 #[tokio::test]
 async fn what_kafka_4_no_longer_knows_is_named_with_what_takes_its_place() {
-    let [old, new] = [Release::V3_9, Release::V4].map(|release| documented(release, Program::BrokerConfigs));
+    let [old, new] =
+        [TestedRelease::V3_9, TestedRelease::V4].map(|release| documented(release, KafkaProgram::BrokerConfigs));
     let names = |configs: Vec<DocumentedConfig>| configs.into_iter().map(|[name, ..]| name).collect::<BTreeSet<_>>();
     let (old, new) = (names(old.await), names(new.await));
     let unnamed: Vec<_> = old.difference(&new).filter(|name| advice(name, "").is_none()).collect();
@@ -101,7 +103,8 @@ async fn what_kafka_4_no_longer_knows_is_named_with_what_takes_its_place() {
 /// If this fails for a new release, decide whether the new default takes anything away, and add it to the table.
 #[tokio::test]
 async fn every_default_that_kafka_4_has_changed_is_kept_or_explained() {
-    let [old, new] = [Release::V3_9, Release::V4].map(|release| documented(release, Program::BrokerConfigs));
+    let [old, new] =
+        [TestedRelease::V3_9, TestedRelease::V4].map(|release| documented(release, KafkaProgram::BrokerConfigs));
     let (old, new) = tokio::join!(old, new);
     let changed = old.iter().filter_map(|[name, _, before, ..]| {
         let [_, _, now, ..] = new.iter().find(|it| it[0] == *name)?;
@@ -113,14 +116,14 @@ async fn every_default_that_kafka_4_has_changed_is_kept_or_explained() {
 #[tokio::test]
 async fn the_versions_that_kafka_4_refuses_are_those_that_it_no_longer_documents() {
     let oldest_versions = async |release| {
-        let (printed, mut oldest) = (print_documentation(release, Program::Protocol).await, BTreeMap::new());
+        let (printed, mut oldest) = (print_documentation(release, KafkaProgram::Protocol).await, BTreeMap::new());
         for (before, after) in printed.lines().filter_map(|line| line.split_once(" Request (Version: ")) {
             let version: i16 = after.split(')').next().unwrap().parse().unwrap();
             oldest.entry(before.rsplit('>').next().unwrap().to_owned()).or_insert(version);
         }
         oldest
     };
-    let (old, new) = tokio::join!(oldest_versions(Release::V3_9), oldest_versions(Release::V4));
+    let (old, new) = tokio::join!(oldest_versions(TestedRelease::V3_9), oldest_versions(TestedRelease::V4));
     // Share groups were a preview in 3.9, which brokers on ZooKeeper never served.
     let raised = new
         .iter()

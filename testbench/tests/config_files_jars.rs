@@ -13,8 +13,8 @@ use proptest::collection::vec;
 use proptest::sample::select;
 use proptest::strategy::{Strategy as _, ValueTree as _};
 use proptest::test_runner::TestRunner;
-use store_zk::testkit::{Artifact, class_path, find_java, maven_jars};
-use testbench::kafka::Release;
+use store_zk::testkit::{MavenArtifact, class_path, find_java, maven_jars};
+use testbench::kafka::TestedRelease;
 
 const SOURCE: &str = include_str!("../java/configuration/Reads.java");
 
@@ -53,12 +53,12 @@ const PIECES: [&str; 24] = [
 /// Kafka's interpretation of each file; `None` if it rejects it.
 type Read = BTreeMap<String, Option<BTreeMap<String, String>>>;
 
-fn jars(name: &str, artifacts: &[Artifact]) -> String {
+fn jars(name: &str, artifacts: &[MavenArtifact]) -> String {
     class_path(&maven_jars(name, artifacts, &|line| eprintln!("{line}")).unwrap())
 }
 
-fn clients(version: &'static str) -> Artifact {
-    Artifact::new("org.apache.kafka", "kafka-clients", version)
+fn clients(version: &'static str) -> MavenArtifact {
+    MavenArtifact::new("org.apache.kafka", "kafka-clients", version)
 }
 
 fn run(java: &str, arguments: &[&str]) -> String {
@@ -115,15 +115,17 @@ fn files_are_read_as_every_release_reads_them() {
     let java = find_java().unwrap();
     let source = folder.path().join("Reads.java");
     fs::write(&source, SOURCE).unwrap();
-    let compiler =
-        jars("compiler", &[Artifact::new("org.eclipse.jdt", "ecj", "3.36.0"), clients(Release::V3_9.version())]);
+    let compiler = jars(
+        "compiler",
+        &[MavenArtifact::new("org.eclipse.jdt", "ecj", "3.36.0"), clients(TestedRelease::V3_9.version())],
+    );
     let [source, classes, files_name] = [&source, &classes, &files].map(|path| path.to_str().unwrap());
     let main = "org.eclipse.jdt.internal.compiler.batch.Main";
     run(&java, &["-cp", &compiler, main, "-17", "-proc:none", "-cp", &compiler, "-d", classes, source]);
 
     let ours: Read = by_kafka("", &files).into_keys().map(|name| (name.clone(), by_us(&files.join(name)))).collect();
     assert!(ours.values().any(Option::is_none) && ours.values().flatten().any(|read| read.len() > 2));
-    for release in Release::WITH_MIGRATION.into_iter().chain([Release::V4]) {
+    for release in TestedRelease::WITH_MIGRATION.into_iter().chain([TestedRelease::V4]) {
         let kafkas = jars(&format!("kafka-clients-{release}"), &[clients(release.version())]);
         let printed = run(&java, &["-cp", &format!("{classes}:{kafkas}"), "configuration.Reads", files_name]);
         let theirs = by_kafka(&printed, &files);

@@ -11,12 +11,12 @@ use controller::failure::Failure;
 use controller::hand_over::{KAFKA_PROPERTIES, may_follow};
 use local_process::free_port;
 use metadata_core::id::NodeId;
-use metadata_core::log::{Append, MetadataLog as _};
+use metadata_core::log::{AppendRequest, MetadataLog as _};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{ConfigRecord, VersionedRecord, ZkMigrationState, ZkMigrationStateRecord};
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 use store_kraft::{KraftLog, KraftLogOptions};
-use testbench::kafka::{Kafka, KafkaServer, Properties, Release, ServerSpec};
+use testbench::kafka::{KafkaInstallation, KafkaServer, Properties, ServerSpec, TestedRelease};
 
 const IDS: [NodeId; 3] = [NodeId(3000), NodeId(3001), NodeId(3002)];
 const LEFT_BEHIND: NodeId = IDS[2];
@@ -36,10 +36,10 @@ async fn go_on(dir: &Path, id: NodeId, cluster: &str, changes: Vec<VersionedReco
     if is_new {
         log.bootstrap(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration).await.unwrap();
     }
-    let epoch = log.leadership(None).await.unwrap().epoch;
+    let epoch = log.wait_for_leadership(None).await.unwrap().epoch;
     for record in changes {
         let expected = Some(log.image().position().end_offset);
-        log.append(Append { epoch, expected, txn: Txn::None, records: vec![record] }).await.unwrap();
+        log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records: vec![record] }).await.unwrap();
     }
     log.shutdown().await.unwrap();
 }
@@ -73,13 +73,13 @@ async fn may_join(dir: &Path, file: &Properties) -> Result<(), Failure> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_controller_that_was_left_behind_joins_kafkas_own_once_they_have_all_of_its_log() {
-    for release in [Release::V3_9, Release::V4] {
+    for release in [TestedRelease::V3_9, TestedRelease::V4] {
         it_joins_those_of(release).await;
     }
 }
 
-async fn it_joins_those_of(release: Release) {
-    let find = move || Kafka::find(release, &|line| eprintln!("{line}")).unwrap();
+async fn it_joins_those_of(release: TestedRelease) {
+    let find = move || KafkaInstallation::find(release, &|line| eprintln!("{line}")).unwrap();
     let kafka = tokio::task::spawn_blocking(find).await.unwrap();
     let folder = tempfile::tempdir().unwrap();
     let [first, second, behind, ahead, stranger]: [PathBuf; 5] =
@@ -123,7 +123,7 @@ async fn it_joins_those_of(release: Release) {
         servers.push(KafkaServer::launch(spec).unwrap());
     }
     for server in &mut servers {
-        server.started().await.unwrap();
+        server.wait_until_started().await.unwrap();
     }
     may_join(&behind, &its_own).await.unwrap();
     for (dir, part) in [(&ahead, "lacks what is here"), (&stranger, "leads another cluster")] {

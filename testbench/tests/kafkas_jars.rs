@@ -12,21 +12,23 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use metadata_core::id::NodeId;
-use metadata_core::log::{Append, MetadataLog as _};
+use metadata_core::log::{AppendRequest, MetadataLog as _};
 use metadata_core::record::{ConfigRecord, VersionedRecord};
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 use store_kraft::{KraftLog, KraftLogOptions, SEGMENT_BYTES_MIN};
-use testbench::kafka::agree::{DumpSummary, TYPES_OF_OURS, differences, kafkas, ours};
-use testbench::kafka::{Kafka, Release};
+use testbench::kafka::dump_comparison::{DumpSummary, TYPES_OF_OURS, differences, kafkas, ours};
+use testbench::kafka::{KafkaInstallation, TestedRelease};
 
 use self::harness::{Cluster, Running, xtask};
 
-async fn kafka() -> Kafka {
-    tokio::task::spawn_blocking(|| Kafka::find(Release::V3_9, &|line| eprintln!("{line}")).unwrap()).await.unwrap()
+async fn kafka() -> KafkaInstallation {
+    tokio::task::spawn_blocking(|| KafkaInstallation::find(TestedRelease::V3_9, &|line| eprintln!("{line}")).unwrap())
+        .await
+        .unwrap()
 }
 
 /// The summaries of a file by both tools.
-async fn told(kafka: &Kafka, file: &Path) -> [DumpSummary; 2] {
+async fn told(kafka: &KafkaInstallation, file: &Path) -> [DumpSummary; 2] {
     let dump = kafka.dump_files(&[file.to_owned()]).await.unwrap().remove(0);
     let lines = xtask(&["dump-log", "--show-secrets", file.to_str().unwrap()]).await.stdout;
     let size = fs::metadata(file).unwrap().len();
@@ -34,7 +36,7 @@ async fn told(kafka: &Kafka, file: &Path) -> [DumpSummary; 2] {
 }
 
 /// Checks that both tools read the whole file and agree on it. Returns the summary.
-async fn both_agree(kafka: &Kafka, file: &Path) -> DumpSummary {
+async fn both_agree(kafka: &KafkaInstallation, file: &Path) -> DumpSummary {
     let [kafkas, ours] = told(kafka, file).await;
     assert_eq!(differences(&kafkas, &ours), Vec::<String>::new(), "{}", file.display());
     assert_eq!((kafkas.torn_bytes, ours.unknown), (0, 0), "{}", file.display());
@@ -60,7 +62,7 @@ async fn grow(cluster: &Cluster) {
     let mut options = options(cluster);
     options.segment_bytes = SEGMENT_BYTES_MIN;
     let log = KraftLog::open(options).await.unwrap();
-    let epoch = log.leadership(None).await.unwrap().epoch;
+    let epoch = log.wait_for_leadership(None).await.unwrap().epoch;
     // Long values fill a segment with few records; a string has at most 32 KiB.
     for i in 0.. {
         if files(Path::new(&cluster.data_dir()), ".log").len() > 1 {
@@ -75,9 +77,9 @@ async fn grow(cluster: &Cluster) {
         };
         let records = (0..20).map(|j| VersionedRecord::new(record(j), 0)).collect();
         let expected = Some(log.image().position().end_offset);
-        log.append(Append { epoch, expected, txn: Txn::None, records }).await.unwrap();
+        log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }).await.unwrap();
     }
-    log.snapshot().await.unwrap();
+    log.take_snapshot().await.unwrap();
     log.shutdown().await.unwrap();
 }
 

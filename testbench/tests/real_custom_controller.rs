@@ -7,25 +7,25 @@ mod custom_controller;
 #[expect(dead_code, reason = "its main function is for the command line")]
 mod embedded;
 
-use broker_registry::Service;
+use broker_registry::BrokerServiceKind;
 use store_zk::client::config::ZkClientConfig;
-use store_zk::testkit::{shared_server, unique_path};
-use testbench::seed::{self, Blueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
-use zk2kraft::cli::{Interrupt, Progress};
+use store_zk::testkit::{start_shared_server, unique_path};
+use testbench::seed::{self, ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
+use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 
 #[tokio::test]
 async fn it_moves_a_cluster_and_a_second_log_is_refused() {
-    let place = format!("{}{}", shared_server().await.unwrap().address(), unique_path());
+    let place = format!("{}{}", start_shared_server().await.unwrap().address(), unique_path());
     let client = ZkClientConfig::from_connect_string(&place).unwrap();
     let options = SeedOptions { topics: 20, partitions_per_topic: 3, awkward: false, ..SeedOptions::default() };
-    let blueprint = Blueprint::new(options).unwrap();
+    let blueprint = ClusterBlueprint::new(options).unwrap();
     seed::ensure_chroot(&client, false).await.unwrap();
     let session = client.connector().unwrap().connect().await.unwrap();
-    let (hidden, never) = (Progress::hidden(), Interrupt::never());
+    let (hidden, never) = (ProgressDisplay::hidden(), InterruptSignal::never());
     let manifest = seed::write(session.as_ref(), &blueprint, false, &hidden, &never).await.unwrap();
 
     // Without the secret, encrypted passwords can't be copied, so nothing is claimed.
-    let error = custom_controller::run(&place, Service::NoneByOperatorsWord, &mut Vec::new()).await.unwrap_err();
+    let error = custom_controller::run(&place, BrokerServiceKind::UnservedAccepted, &mut Vec::new()).await.unwrap_err();
     assert!(error.to_string().contains("password.encoder.secret"), "{error}");
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("kafka.properties");
@@ -34,12 +34,12 @@ async fn it_moves_a_cluster_and_a_second_log_is_refused() {
     let place = file.to_str().unwrap().to_owned();
 
     // The replicas show that there are brokers, and no controller would serve them.
-    let error = custom_controller::run(&place, Service::None, &mut Vec::new()).await.unwrap_err().to_string();
+    let error = custom_controller::run(&place, BrokerServiceKind::None, &mut Vec::new()).await.unwrap_err().to_string();
     assert!(error.contains("broker 1"), "{error}");
     assert_eq!(session.exists("/migration").await.unwrap(), None, "nothing was claimed");
 
     let mut said = Vec::new();
-    custom_controller::run(&place, Service::NoneByOperatorsWord, &mut said).await.unwrap();
+    custom_controller::run(&place, BrokerServiceKind::UnservedAccepted, &mut said).await.unwrap();
     let said = String::from_utf8(said).unwrap();
     assert!(said.contains(&format!("cluster {}: DUAL_WRITE", manifest.cluster_id)), "{said}");
     assert!(said.contains("ZooKeeper is 0 records behind; MIGRATION"), "{said}");
@@ -48,7 +48,7 @@ async fn it_moves_a_cluster_and_a_second_log_is_refused() {
     let marker = session.get_data("/migration").await.unwrap();
 
     // The log is gone. A new one has copied nothing, whatever its name.
-    let again = custom_controller::run(&place, Service::NoneByOperatorsWord, &mut Vec::new()).await;
+    let again = custom_controller::run(&place, BrokerServiceKind::UnservedAccepted, &mut Vec::new()).await;
     let error = again.unwrap_err().to_string();
     assert!(error.contains("/migration"), "{error}");
     assert_eq!(session.get_data("/migration").await.unwrap().stat.version, marker.stat.version);
@@ -56,13 +56,13 @@ async fn it_moves_a_cluster_and_a_second_log_is_refused() {
 
 #[tokio::test]
 async fn a_whole_controller_is_embedded_in_a_few_lines() {
-    let place = format!("{}{}", shared_server().await.unwrap().address(), unique_path());
+    let place = format!("{}{}", start_shared_server().await.unwrap().address(), unique_path());
     let client = ZkClientConfig::from_connect_string(&place).unwrap();
     let options = SeedOptions { topics: 20, partitions_per_topic: 3, seed: 7, ..SeedOptions::default() };
-    let blueprint = Blueprint::new(options).unwrap();
+    let blueprint = ClusterBlueprint::new(options).unwrap();
     seed::ensure_chroot(&client, false).await.unwrap();
     let session = client.connector().unwrap().connect().await.unwrap();
-    let (hidden, never) = (Progress::hidden(), Interrupt::never());
+    let (hidden, never) = (ProgressDisplay::hidden(), InterruptSignal::never());
     seed::write(session.as_ref(), &blueprint, false, &hidden, &never).await.unwrap();
     let folder = tempfile::tempdir().unwrap();
     let config = folder.path().join("kafka.properties");
@@ -75,8 +75,12 @@ async fn a_whole_controller_is_embedded_in_a_few_lines() {
 
 #[tokio::test]
 async fn what_keeps_it_from_beginning_is_said() {
-    let nowhere = custom_controller::run("127.0.0.1:1", Service::None, &mut Vec::new()).await.unwrap_err().to_string();
+    let nowhere =
+        custom_controller::run("127.0.0.1:1", BrokerServiceKind::None, &mut Vec::new()).await.unwrap_err().to_string();
     assert!(nowhere.contains("127.0.0.1:1"), "{nowhere}");
-    let wrong = custom_controller::run("127.0.0.1:port", Service::None, &mut Vec::new()).await.unwrap_err().to_string();
+    let wrong = custom_controller::run("127.0.0.1:port", BrokerServiceKind::None, &mut Vec::new())
+        .await
+        .unwrap_err()
+        .to_string();
     assert!(wrong.contains("port"), "{wrong}");
 }

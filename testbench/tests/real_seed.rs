@@ -9,19 +9,19 @@ use std::sync::Arc;
 use serde_json::Value;
 use store_zk::client::ZkSession;
 use store_zk::client::config::ZkClientConfig;
-use store_zk::testkit::{shared_server, unique_path};
-use testbench::seed::{self, Blueprint, HeldBrokers, Manifest, SeedOptions};
-use zk2kraft::cli::{Interrupt, Progress};
+use store_zk::testkit::{start_shared_server, unique_path};
+use testbench::seed::{self, ClusterBlueprint, HeldBrokers, SeedManifest, SeedOptions};
+use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 
 const SMALL: [&str; 4] = ["--topics", "20", "--partitions-per-topic", "3"];
 
-fn small() -> Blueprint {
-    Blueprint::new(SeedOptions { topics: 20, partitions_per_topic: 3, ..SeedOptions::default() }).unwrap()
+fn small() -> ClusterBlueprint {
+    ClusterBlueprint::new(SeedOptions { topics: 20, partitions_per_topic: 3, ..SeedOptions::default() }).unwrap()
 }
 
 /// An unused path in the shared ZooKeeper, which does not exist yet: servers and chroot.
 async fn place() -> String {
-    format!("{}{}", shared_server().await.unwrap().address(), unique_path())
+    format!("{}{}", start_shared_server().await.unwrap().address(), unique_path())
 }
 
 async fn session(place: &str) -> Arc<dyn ZkSession> {
@@ -46,7 +46,7 @@ fn last_object(output: &Output) -> Value {
 }
 
 /// Checks that everything that the seed generates exists, at its version, and nothing else.
-async fn assert_there(session: &dyn ZkSession, blueprint: &Blueprint) {
+async fn assert_there(session: &dyn ZkSession, blueprint: &ClusterBlueprint) {
     let mut count = 0;
     for node in blueprint.nodes() {
         let found = session.get_data(&node.path).await.unwrap();
@@ -81,9 +81,9 @@ async fn a_seed_is_written_as_generated_and_not_written_twice() {
     assert_eq!(first.status.code(), Some(0), "{object}");
     assert_eq!((&object["ok"], &object["verb"]), (&true.into(), &"seed".into()));
     assert_eq!(String::from_utf8_lossy(&first.stdout).lines().count(), 1);
-    let written: Manifest = serde_json::from_slice(&std::fs::read(&manifest).unwrap()).unwrap();
+    let written: SeedManifest = serde_json::from_slice(&std::fs::read(&manifest).unwrap()).unwrap();
     assert_eq!(written, small().manifest());
-    assert_eq!(serde_json::from_value::<Manifest>(object["manifest"].clone()).unwrap(), written);
+    assert_eq!(serde_json::from_value::<SeedManifest>(object["manifest"].clone()).unwrap(), written);
     assert!(std::fs::read_to_string(&config).unwrap().contains(&format!("zookeeper.connect={nested}")));
     assert_there(session(&nested).await.as_ref(), &small()).await;
 
@@ -134,7 +134,9 @@ async fn the_library_seeds_and_holds_the_brokers() {
     let session = session(&place).await;
     let blueprint = small();
     let manifest =
-        seed::write(session.as_ref(), &blueprint, false, &Progress::hidden(), &Interrupt::never()).await.unwrap();
+        seed::write(session.as_ref(), &blueprint, false, &ProgressDisplay::hidden(), &InterruptSignal::never())
+            .await
+            .unwrap();
     assert_eq!(manifest, blueprint.manifest());
 
     let connector = config.connector().unwrap();

@@ -16,12 +16,12 @@ use metadata_core::leadership::KraftLeadership;
 use metadata_core::log::MetadataLog;
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 use metadata_core::record::{MetadataRecord, ZkMigrationState};
-use migration::registrar::{Registrar, RegistrarInputs};
+use migration::registrar::{BrokerRegistrar, RegistrarInputs};
 use store_kraft::{KraftLog, KraftLogOptions};
 use store_zk::ZkBrokerIds;
 use store_zk::client::{ZkAcl, ZkOp};
 use store_zk::fake::FakeZooKeeper;
-use testbench::kafka::{Kafka, KafkaServer, Properties, RecordText, Release, ServerSpec};
+use testbench::kafka::{KafkaInstallation, KafkaServer, Properties, RecordText, ServerSpec, TestedRelease};
 use tokio::sync::watch;
 
 const NODE: NodeId = NodeId(3000);
@@ -48,7 +48,7 @@ async fn until(log: &KraftLog, id: i32, wanted: impl Fn(&BrokerRegistration) -> 
             if image.cluster().broker(NodeId(id)).is_some_and(|it| wanted(it)) {
                 return;
             }
-            log.committed(image.position().end_offset).await.unwrap();
+            log.wait_for_commit(image.position().end_offset).await.unwrap();
         }
     };
     tokio::time::timeout(LIMIT, reached).await.unwrap_or_else(|_| panic!("broker {id}: {:?}", log.image().cluster()));
@@ -68,11 +68,11 @@ async fn write_registrations(dir: &Path) -> Offset {
     let mut broker_ids = ZkBrokerIds::new(Arc::new(zookeeper.connector()));
     let watching = tokio::spawn(async move {
         loop {
-            let now = broker_ids.next().await.ok();
+            let now = broker_ids.next_brokers().await.ok();
             watched.send_replace(now);
         }
     });
-    let leader = log.leadership(None).await.unwrap();
+    let leader = log.wait_for_leadership(None).await.unwrap();
     let (_sessions, sessions) = watch::channel(BrokerSessions::new());
     let ibp = Some(MetadataVersionRange::only(MetadataVersion::V3_9_IV0));
     let settings = RegistrySettings {
@@ -82,7 +82,7 @@ async fn write_registrations(dir: &Path) -> Offset {
     let (_settings, settings) = watch::channel(settings);
     let inputs = RegistrarInputs { watched: seen, sessions, settings };
     let leadership = KraftLeadership { id: NODE, epoch: leader.epoch };
-    let (registrar, _report) = Registrar::new(Arc::<KraftLog>::clone(&log), leadership, inputs);
+    let (registrar, _report) = BrokerRegistrar::new(Arc::<KraftLog>::clone(&log), leadership, inputs);
     let registering = tokio::spawn(registrar.run());
 
     let ids = ["/brokers/ids/1", "/brokers/ids/2", "/brokers/ids/3"];
@@ -122,7 +122,7 @@ fn segment(dir: &Path) -> PathBuf {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kafkas_controller_goes_on_with_our_registrations() {
-    let find = || Kafka::find(Release::V3_9, &|line| eprintln!("{line}")).unwrap();
+    let find = || KafkaInstallation::find(TestedRelease::V3_9, &|line| eprintln!("{line}")).unwrap();
     let kafka = tokio::task::spawn_blocking(find).await.unwrap();
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path().join("controller");

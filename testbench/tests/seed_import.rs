@@ -7,14 +7,14 @@ use metadata_core::metadata_version::MetadataVersion;
 use store_zk::import::{ImportContext, import_tree};
 use store_zk::znode::Znode;
 use store_zk::znode::password::PasswordSecret;
-use testbench::seed::{Blueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
+use testbench::seed::{ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
 
 #[test]
 fn the_importer_makes_what_the_manifest_expects() {
     let sizes = [(1, 6, 3, true), (2, 1, 1, true), (3, 2, 1, true), (4, 4, 4, true), (5, 6, 3, false)];
     for (seed, brokers, replication_factor, awkward) in sizes {
         let options = SeedOptions { topics: 200, brokers, replication_factor, seed, awkward, ..SeedOptions::default() };
-        let blueprint = Blueprint::new(options).unwrap();
+        let blueprint = ClusterBlueprint::new(options).unwrap();
         let tree: BTreeMap<String, Znode> =
             blueprint.nodes().map(|node| (node.path, Znode::new(node.data, ZkVersion(node.version)))).collect();
         let secret = Some(PasswordSecret::new(PASSWORD_ENCODER_SECRET));

@@ -3,7 +3,7 @@
 use futures::{StreamExt as _, stream};
 use kafka_config::Properties;
 use kafka_config::kraft_mode::refusals;
-use testbench::kafka::{Kafka, Release};
+use testbench::kafka::{KafkaInstallation, TestedRelease};
 use zk2kraft::restart::ask_kafka;
 
 /// A configuration that every release accepts.
@@ -29,8 +29,9 @@ const AT_ONCE: usize = 2;
 
 #[tokio::test]
 async fn kafka_refuses_what_we_refuse() {
-    for release in [Release::V3_9, Release::V4] {
-        let kafka = tokio::task::spawn_blocking(move || Kafka::find(release, &|line| eprintln!("{line}")).unwrap());
+    for release in [TestedRelease::V3_9, TestedRelease::V4] {
+        let kafka =
+            tokio::task::spawn_blocking(move || KafkaInstallation::find(release, &|line| eprintln!("{line}")).unwrap());
         let kafka = kafka.await.unwrap();
         let judged = stream::iter(ROWS).map(|(key, value, accepted)| {
             let folder = kafka.folder().to_owned();

@@ -8,19 +8,19 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::decide::Decided;
+use broker_service::decide::ControllerResult;
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::TopicId;
 use metadata_core::image::{ConfigResource, MetadataImage};
 use metadata_core::log::MetadataLog;
-use metadata_core::projection::Projection;
+use metadata_core::projection::StoreProjection;
 use metadata_core::record::{
     ClientQuotaRecord, ConfigRecord, MetadataRecord, QuotaEntityData, RemoveAccessControlEntryRecord, RemoveTopicRecord,
 };
 use migration::gate::WriteClass;
-use store_zk::client::{AclEntry, Permissions, SessionId, ZkAcl, ZkOp};
+use store_zk::client::{SessionId, ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
 use store_zk::fake::FakeZooKeeper;
-use testbench::governed::{A_WHILE, Governed, Led, announce, create};
+use testbench::in_memory_cluster::{A_WHILE, InMemoryCluster, LeadingController, announce, create};
 
 fn retention(ms: u32) -> ConfigRecord {
     let (name, value) = ("retention.ms".to_owned(), Some(ms.to_string()));
@@ -98,12 +98,12 @@ impl Fault {
 }
 
 /// The cluster, with helpers for the tests.
-struct Cluster(Governed);
+struct Cluster(InMemoryCluster);
 
 impl Deref for Cluster {
-    type Target = Governed;
+    type Target = InMemoryCluster;
 
-    fn deref(&self) -> &Governed {
+    fn deref(&self) -> &InMemoryCluster {
         &self.0
     }
 }
@@ -115,7 +115,7 @@ impl Cluster {
     }
 
     async fn with(more: Vec<ZkOp>, brokers_write: bool) -> Self {
-        Self(Governed::with(more, brokers_write).await.expect("a governed cluster"))
+        Self(InMemoryCluster::with(more, brokers_write).await.expect("a governed cluster"))
     }
 
     async fn lead(&mut self) {
@@ -126,16 +126,16 @@ impl Cluster {
         self.0.die().await.expect("the leader dies");
     }
 
-    fn led(&self) -> &Led {
-        self.0.led().expect("a controller leads")
+    fn led(&self) -> &LeadingController {
+        self.0.find_leader().expect("a controller leads")
     }
 
     async fn in_step(&self) {
-        self.0.in_step().await.expect("both sides are equal");
+        self.0.wait_until_in_step().await.expect("both sides are equal");
     }
 
     async fn image(&self) -> MetadataImage {
-        self.0.image().await.expect("both sides agree")
+        self.0.read_image().await.expect("both sides agree")
     }
 
     async fn suffer(&mut self, fault: Fault) {
@@ -241,7 +241,7 @@ async fn a_topic_of_a_broker_that_a_client_has_deleted_stays_deleted() {
         let decide = |image: &MetadataImage| {
             let removed =
                 image.topics().id("made").map(|topic_id| RemoveTopicRecord { topic_id, ..Default::default() });
-            Ok(Decided { records: removed.into_iter().map(Into::into).collect(), answer: () })
+            Ok(ControllerResult { records: removed.into_iter().map(Into::into).collect(), answer: () })
         };
         cluster.led().writer.write(WriteClass::Administrative, decide).await.expect("it is deleted");
         if matches!(fault, Fault::Nothing | Fault::Mend) {
@@ -280,7 +280,7 @@ async fn an_empty_zookeeper_empties_no_log() {
     let compared = cluster.led().store.compare(&image, 100).await.expect("a comparison");
     let paths: BTreeSet<String> = compared.differences.into_iter().map(|difference| difference.entity).collect();
     assert_eq!(paths.len(), 20);
-    let still = cluster.led().store.settings_that_differ(&image, &paths).await.expect("another look");
+    let still = cluster.led().store.find_differing_settings(&image, &paths).await.expect("another look");
     assert_eq!(still, paths, "what is gone differs for as long as it is gone");
     cluster.zookeeper.foreign(clients.map(quota).collect()).expect("they are put back");
     assert_eq!(cluster.image().await.quotas().len(), 20);
@@ -391,7 +391,7 @@ async fn configs_without_a_topic_are_no_difference() {
 #[tokio::test(start_paused = true)]
 async fn a_znode_that_can_not_be_written_stops_nothing_else() {
     let read_only =
-        ZkAcl::new(vec![AclEntry { permissions: Permissions::READ, scheme: "world".into(), id: "anyone".into() }]);
+        ZkAcl::new(vec![ZkAclEntry { permissions: ZkPermissions::READ, scheme: "world".into(), id: "anyone".into() }]);
     let there = ZkOp::create("/config/users/u", r#"{"version":1,"config":{"producer_byte_rate":"1"}}"#, read_only);
     let cluster = Cluster::with(vec![there], true).await;
     let epoch = cluster.zookeeper.node("/controller_epoch").expect("the epoch").data;
@@ -414,7 +414,7 @@ async fn a_change_is_acknowledged_only_if_zookeepers_position_with_it_is_committ
                 is_committed.then_some(()).ok_or_else(|| Error::unknown(ErrorKind::Unavailable, "no quorum"));
             Box::pin(async { committed })
         }));
-        let decide = |_: &MetadataImage| Ok(Decided { records: vec![retention(ms).into()], answer: () });
+        let decide = |_: &MetadataImage| Ok(ControllerResult { records: vec![retention(ms).into()], answer: () });
         assert_eq!(writer.write(WriteClass::Settings, decide).await.is_ok(), is_committed);
     }
 }

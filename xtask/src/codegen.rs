@@ -20,14 +20,14 @@ const TABLE: &str = "metadata-core/schema/metadata-records.txt";
 const GENERATED: &str = "metadata-core/src/record/generated.rs";
 
 #[derive(clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct CodegenArgs {
     /// Write nothing; fail if the generated file is out of date
     #[arg(long)]
     pub(crate) check: bool,
 }
 
 /// Returns a message about what was done.
-pub(crate) fn run(args: &Args) -> anyhow::Result<String> {
+pub(crate) fn run(args: &CodegenArgs) -> anyhow::Result<String> {
     let root = repository_root();
     let fresh = generate(&root)?;
     let path = root.join(GENERATED);

@@ -12,7 +12,7 @@ use std::process::Command;
 use anyhow::{Context as _, bail, ensure};
 
 use crate::cargo::{cargo, command, target_folder};
-use crate::outcome::{Outcome, note};
+use crate::outcome::{TaskOutcome, note};
 use crate::repository_root;
 
 const NAME: &str = "zk2kraft";
@@ -36,17 +36,17 @@ const MANUAL: &str = "usr/share/man/man1/zk2kraft.1";
 
 /// A supported processor architecture.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Architecture {
+struct CpuArchitecture {
     /// Rust's name of the architecture.
     rust: &'static str,
     /// Debian's name of the architecture.
     debian: &'static str,
 }
 
-const ARCHITECTURES: [Architecture; 2] =
-    [Architecture { rust: "x86_64", debian: "amd64" }, Architecture { rust: "aarch64", debian: "arm64" }];
+const ARCHITECTURES: [CpuArchitecture; 2] =
+    [CpuArchitecture { rust: "x86_64", debian: "amd64" }, CpuArchitecture { rust: "aarch64", debian: "arm64" }];
 
-impl Architecture {
+impl CpuArchitecture {
     /// The architecture of this machine.
     fn here() -> anyhow::Result<Self> {
         let here = std::env::consts::ARCH;
@@ -59,14 +59,14 @@ impl Architecture {
     }
 }
 
-pub(crate) fn run() -> anyhow::Result<Outcome> {
-    let here = Architecture::here()?;
+pub(crate) fn run() -> anyhow::Result<TaskOutcome> {
+    let here = CpuArchitecture::here()?;
     let target = here.target();
     get_ready(&target)?;
     let time = source_date()?;
     note(format_args!("building {NAME} for {target}"));
     let program = build(&target)?;
-    let version = said(command(&program).arg("--version"), "the program")?;
+    let version = run_for_output(command(&program).arg("--version"), "the program")?;
     let version =
         version.trim().strip_prefix(NAME).context("the program does not print its version")?.trim().to_owned();
 
@@ -74,13 +74,13 @@ pub(crate) fn run() -> anyhow::Result<Outcome> {
     if folder.exists() {
         fs::remove_dir_all(&folder).context("the previous one can't be removed")?;
     }
-    let release = Release { program: &program, version: &version, architecture: here, time };
+    let release = ReleaseBuild { program: &program, version: &version, architecture: here, time };
     let [archive, package] = release.pack(&folder)?;
     let size = fs::metadata(&program).context("the program is gone")?.len();
-    Ok(Outcome::default()
-        .say(format!("in {}:", folder.display()))
-        .say(format!("  {archive}, {package}, SHA256SUMS; an image: docker build {}", folder.display()))
-        .say(format!("  the program has {:.1} MiB and needs nothing else", size as f64 / f64::from(1 << 20)))
+    Ok(TaskOutcome::default()
+        .add_line(format!("in {}:", folder.display()))
+        .add_line(format!("  {archive}, {package}, SHA256SUMS; an image: docker build {}", folder.display()))
+        .add_line(format!("  the program has {:.1} MiB and needs nothing else", size as f64 / f64::from(1 << 20)))
         .field("folder", &folder)
         .field("files", [&archive, &package])
         .field("program_bytes", size))
@@ -88,10 +88,10 @@ pub(crate) fn run() -> anyhow::Result<Outcome> {
 
 /// Installs or checks what is needed to build a static program.
 fn get_ready(target: &str) -> anyhow::Result<()> {
-    let installed = said(command("rustc").args(["--print", "target-libdir", "--target", target]), "rustc")?;
+    let installed = run_for_output(command("rustc").args(["--print", "target-libdir", "--target", target]), "rustc")?;
     if !Path::new(installed.trim()).exists() {
         note(format_args!("adding Rust's libraries for {target}"));
-        done(command("rustup").args(["target", "add", target]), "rustup target add")?;
+        run_to_success(command("rustup").args(["target", "add", target]), "rustup target add")?;
     }
     if command("musl-gcc").arg("--version").output().is_err() {
         bail!("musl-gcc is missing: TLS has parts in C; install Debian's musl-tools, or your system's musl");
@@ -103,7 +103,7 @@ fn get_ready(target: &str) -> anyhow::Result<()> {
 fn source_date() -> anyhow::Result<u64> {
     let seconds = match std::env::var("SOURCE_DATE_EPOCH") {
         Ok(seconds) => seconds,
-        Err(_) => said(command("git").args(["log", "-1", "--no-show-signature", "--format=%ct"]), "git log")
+        Err(_) => run_for_output(command("git").args(["log", "-1", "--no-show-signature", "--format=%ct"]), "git log")
             .context("release files can only be built in a git clone")?,
     };
     seconds.trim().parse().context("SOURCE_DATE_EPOCH must be a number of seconds since 1970")
@@ -120,20 +120,20 @@ fn build(target: &str) -> anyhow::Result<PathBuf> {
     build.args(["build", "--release", "--locked", "--package", NAME, "--target", target]);
     build.env("CARGO_ENCODED_RUSTFLAGS", flags("--remap-path-prefix", "\x1f"));
     build.env("CFLAGS", flags("-ffile-prefix-map", " ")).env("CARGO_INCREMENTAL", "0");
-    done(&mut build, "cargo build")?;
+    run_to_success(&mut build, "cargo build")?;
     Ok(target_folder().join(target).join("release").join(NAME))
 }
 
 /// A program that is ready to be packed.
-struct Release<'a> {
+struct ReleaseBuild<'a> {
     program: &'a Path,
     version: &'a str,
-    architecture: Architecture,
+    architecture: CpuArchitecture,
     /// The time of all files, in seconds since 1970.
     time: u64,
 }
 
-impl Release<'_> {
+impl ReleaseBuild<'_> {
     /// Writes all release files into `folder`. Returns the names of the archive and of the Debian package.
     fn pack(&self, folder: &Path) -> anyhow::Result<[String; 2]> {
         let image = folder.join("image");
@@ -144,7 +144,7 @@ impl Release<'_> {
         fs::set_permissions(image.join("tmp"), fs::Permissions::from_mode(0o1777))?;
         copy(&repository_root().join("zk2kraft/package/Dockerfile"), &folder.join("Dockerfile"))?;
         let names = [self.archive(folder)?, self.package(folder)?];
-        let sums = said(command("sha256sum").args(&names).current_dir(folder), "sha256sum")?;
+        let sums = run_for_output(command("sha256sum").args(&names).current_dir(folder), "sha256sum")?;
         fs::write(folder.join("SHA256SUMS"), sums).context("the checksums can't be written")?;
         Ok(names)
     }
@@ -155,20 +155,26 @@ impl Release<'_> {
         // They come from the last commit, because an inventory that was edited in place may have passwords.
         let (documents, committed) = (root.join(DOCUMENTS_AT), root.join("documents.tar"));
         fs::create_dir_all(&documents)?;
-        done(command("git").args(["archive", "--output"]).arg(&committed).arg("HEAD").args(DOCUMENTS), "git archive")?;
-        done(command("tar").arg("-xf").arg(&committed).arg("-C").arg(documents), "tar")?;
+        run_to_success(
+            command("git").args(["archive", "--output"]).arg(&committed).arg("HEAD").args(DOCUMENTS),
+            "git archive",
+        )?;
+        run_to_success(command("tar").arg("-xf").arg(&committed).arg("-C").arg(documents), "tar")?;
         fs::remove_file(committed)?;
         for (arguments, file) in PRINTED {
-            fs::write(in_a_folder(&root.join(file))?, said(command(self.program).args(arguments), "the program")?)?;
+            fs::write(
+                in_a_folder(&root.join(file))?,
+                run_for_output(command(self.program).args(arguments), "the program")?,
+            )?;
         }
-        done(command("gzip").arg("-9n").arg(root.join(MANUAL)), "gzip")
+        run_to_success(command("gzip").arg("-9n").arg(root.join(MANUAL)), "gzip")
     }
 
     /// Gives all files below `root` the same time, and permissions that don't depend on the umask.
     fn level(&self, root: &Path) -> anyhow::Result<()> {
-        done(command("chmod").args(["-R", "u=rwX,go=rX,a-s"]).arg(root), "chmod")?;
+        run_to_success(command("chmod").args(["-R", "u=rwX,go=rX,a-s"]).arg(root), "chmod")?;
         let time = format!("--date=@{}", self.time);
-        done(command("find").arg(root).args(["-exec", "touch", &time, "{}", "+"]), "touch")
+        run_to_success(command("find").arg(root).args(["-exec", "touch", &time, "{}", "+"]), "touch")
     }
 
     /// Packs `usr` of the image, to be unpacked into `/usr/local`, for example.
@@ -178,12 +184,12 @@ impl Release<'_> {
         let mut tar = command("tar");
         tar.args(["--create", "--file", &archive, "--use-compress-program=gzip -n", "--format=gnu", "--sort=name"]);
         tar.args(["--owner=0", "--group=0", "--numeric-owner", &format!("--transform=s/^usr/{name}/")]);
-        done(tar.args(["--directory=image", "usr"]).current_dir(folder), "tar")?;
+        run_to_success(tar.args(["--directory=image", "usr"]).current_dir(folder), "tar")?;
         Ok(archive)
     }
 
     fn package(&self, folder: &Path) -> anyhow::Result<String> {
-        let Self { version, architecture: Architecture { debian, .. }, time, .. } = self;
+        let Self { version, architecture: CpuArchitecture { debian, .. }, time, .. } = self;
         let root = folder.join("deb");
         self.install(&root)?;
         copy(&repository_root().join("LICENSE"), &root.join("usr/share/doc/zk2kraft/copyright"))?;
@@ -199,7 +205,7 @@ impl Release<'_> {
         let mut dpkg = command("dpkg-deb");
         // Old releases of Debian can't unpack zstd, which is the default of Ubuntu.
         dpkg.args(["--root-owner-group", "-Zgzip", "--build", "deb", &name]);
-        done(dpkg.env("SOURCE_DATE_EPOCH", time.to_string()).current_dir(folder), "dpkg-deb")?;
+        run_to_success(dpkg.env("SOURCE_DATE_EPOCH", time.to_string()).current_dir(folder), "dpkg-deb")?;
         fs::remove_dir_all(root)?;
         Ok(name)
     }
@@ -215,14 +221,14 @@ fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
 }
 
 /// Runs a command that must succeed.
-fn done(command: &mut Command, name: &str) -> anyhow::Result<()> {
+fn run_to_success(command: &mut Command, name: &str) -> anyhow::Result<()> {
     let status = command.stdout(std::io::stderr()).status().with_context(|| format!("{name} can't be run"))?;
     ensure!(status.success(), "{name} failed: see above");
     Ok(())
 }
 
 /// Runs a command that must succeed, and returns its output.
-fn said(command: &mut Command, name: &str) -> anyhow::Result<String> {
+fn run_for_output(command: &mut Command, name: &str) -> anyhow::Result<String> {
     let output = command.output().with_context(|| format!("{name} can't be run"))?;
     ensure!(output.status.success(), "{name} failed: {}", String::from_utf8_lossy(&output.stderr).trim());
     String::from_utf8(output.stdout).with_context(|| format!("what {name} prints is not UTF-8"))
@@ -237,8 +243,9 @@ mod on_files {
         if command("dpkg-deb").arg("--version").output().is_err() || !repository_root().join(".git").exists() {
             return println!("case packages: not run, it needs dpkg-deb and a git clone");
         }
-        let architecture = Architecture::here().unwrap();
-        let release = Release { program: Path::new("/bin/echo"), version: "1.2.3", architecture, time: 1_000_000_000 };
+        let architecture = CpuArchitecture::here().unwrap();
+        let release =
+            ReleaseBuild { program: Path::new("/bin/echo"), version: "1.2.3", architecture, time: 1_000_000_000 };
         let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let [archive, package] = release.pack(first.path()).unwrap();
         release.pack(second.path()).unwrap();
@@ -248,7 +255,8 @@ mod on_files {
         assert_eq!(temporary & 0o7777, 0o1777, "`rehearse` writes there, as any user");
         for (program, flag, file) in [("tar", "-tvf", archive), ("dpkg-deb", "--contents", package)] {
             let listed =
-                said(command(program).arg(flag).arg(first.path().join(file)).env("TZ", "UTC"), program).unwrap();
+                run_for_output(command(program).arg(flag).arg(first.path().join(file)).env("TZ", "UTC"), program)
+                    .unwrap();
             assert!(listed.lines().all(|line| line.contains(" 2001-09-09 01:46 ")), "{listed}");
             assert!(listed.contains("/share/doc/zk2kraft/docs/migration-mode.md"), "{listed}");
         }

@@ -13,14 +13,14 @@ use serde::Serialize;
 
 use crate::cargo::{cargo, command, target_folder};
 use crate::columns::columns;
-use crate::outcome::{Outcome, note};
+use crate::outcome::{TaskOutcome, note};
 use crate::repository_root;
 
 /// No input may take longer than this many seconds. The slowest valid ones hash a password, in a tenth of that.
 const TIMEOUT_FLAG: &str = "-timeout=5";
 
 #[derive(clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct FuzzArgs {
     /// Run only these targets
     targets: Vec<String>,
     /// How long each target runs, unless it finds something earlier
@@ -33,7 +33,7 @@ pub(crate) struct Args {
 
 /// What libFuzzer says about one run.
 #[derive(Debug, PartialEq, Serialize)]
-struct Report {
+struct FuzzReport {
     target: String,
     executions: u64,
     /// The edges of the control flow that were reached by the corpus, and by the end of the run. Libraries count too.
@@ -43,7 +43,7 @@ struct Report {
     finding: Option<String>,
 }
 
-impl Report {
+impl FuzzReport {
     fn parse(target: &str, log: &str) -> Self {
         let word_after = |line: &str, key: &str| Some(line.split_once(key)?.1.split_whitespace().next()?.to_owned());
         let last = |key: &str| log.lines().rev().find_map(|line| word_after(line, key));
@@ -70,7 +70,7 @@ impl Report {
     }
 }
 
-pub(crate) async fn run(args: Args) -> anyhow::Result<Outcome> {
+pub(crate) async fn run(args: FuzzArgs) -> anyhow::Result<TaskOutcome> {
     let known = list_targets()?;
     for target in &args.targets {
         ensure!(known.contains(target), "there is no target {target}: choose from {}", known.join(", "));
@@ -79,11 +79,11 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<Outcome> {
     let targets = if args.targets.is_empty() { &known } else { &args.targets };
     let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let runs = futures::stream::iter(targets).map(|target| run_target(&programs, target, &args));
-    let reports: Vec<Report> = runs.buffered(cores).try_collect().await?;
+    let reports: Vec<FuzzReport> = runs.buffered(cores).try_collect().await?;
 
     let heading = ["target", "finding", "executions", "edges at the start", "at the end"].map(str::to_owned);
-    let rows: Vec<_> = [heading].into_iter().chain(reports.iter().map(Report::row)).collect();
-    let outcome = columns(&rows, 2).into_iter().fold(Outcome::default(), Outcome::say);
+    let rows: Vec<_> = [heading].into_iter().chain(reports.iter().map(FuzzReport::row)).collect();
+    let outcome = columns(&rows, 2).into_iter().fold(TaskOutcome::default(), TaskOutcome::add_line);
     let outcome = outcome.field("seconds_each", args.seconds).field("targets", &reports);
     Ok(match reports.iter().find_map(|it| Some((&it.target, it.finding.as_ref()?))) {
         Some((target, file)) => {
@@ -124,7 +124,7 @@ fn build() -> anyhow::Result<PathBuf> {
     Ok(folder.join(host).join("release"))
 }
 
-async fn run_target(programs: &Path, target: &str, args: &Args) -> anyhow::Result<Report> {
+async fn run_target(programs: &Path, target: &str, args: &FuzzArgs) -> anyhow::Result<FuzzReport> {
     note(format_args!("{target}: fuzzing for {} s", args.seconds));
     let [corpus, artifacts] = ["corpus", "artifacts"].map(|kind| format!("fuzz/{kind}/{target}/"));
     fs::create_dir_all(repository_root().join(&artifacts))?;
@@ -133,7 +133,7 @@ async fn run_target(programs: &Path, target: &str, args: &Args) -> anyhow::Resul
     let (has_passed, log) = run_fuzzer(&program, &[&flags[0], &flags[1], "-print_final_stats=1", &corpus]).await?;
     let log_file = format!("{artifacts}last.log");
     fs::write(repository_root().join(&log_file), &log)?;
-    let report = Report::parse(target, &log);
+    let report = FuzzReport::parse(target, &log);
     ensure!(has_passed || report.finding.is_some(), "{target} has stopped without a finding: see {log_file}");
     if args.keep {
         keep_new_inputs(&program, target, &corpus)
@@ -180,7 +180,7 @@ mod tests {
     fn a_report_has_the_first_and_the_last_coverage_and_the_failed_input() {
         let log = "#41\tINITED cov: 310 ft: 500\n#977\tNEW    cov: 325 ft: 520\n\
                    artifact_prefix='a/'; Test unit written to a/crash-07\nstat::number_of_executed_units: 1204\n";
-        assert_eq!(Report::parse("jaas", log).row(), ["jaas", "a/crash-07", "1204", "310", "325"]);
-        assert_eq!(Report::parse("jaas", "").row(), ["jaas", "none", "0", "-", "-"]);
+        assert_eq!(FuzzReport::parse("jaas", log).row(), ["jaas", "a/crash-07", "1204", "310", "325"]);
+        assert_eq!(FuzzReport::parse("jaas", "").row(), ["jaas", "none", "0", "-", "-"]);
     }
 }

@@ -28,7 +28,7 @@ use std::time::Instant;
 
 use clap::{Parser, Subcommand};
 
-use self::outcome::{Outcome, finish, interrupted};
+use self::outcome::{TaskOutcome, finish, wait_for_signal};
 use self::verb::{ci as every_check, fix, prove, test};
 
 /// Tools for working on this repository.
@@ -36,9 +36,9 @@ use self::verb::{ci as every_check, fix, prove, test};
 /// All other verbs belong to the test bench: see `cargo xtask --help`.
 #[derive(Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
-struct Cli {
+struct XtaskCli {
     #[command(subcommand)]
-    verb: Verb,
+    verb: XtaskVerb,
 
     /// Print one JSON object as the last line on stdout, and everything else on stderr
     #[arg(long, global = true)]
@@ -46,24 +46,24 @@ struct Cli {
 }
 
 #[derive(Subcommand)]
-enum Verb {
+enum XtaskVerb {
     /// Run every test, and report the result of each
-    Test(test::Args),
+    Test(test::TestArgs),
     /// Run every check, without changing any file
-    Ci(every_check::Args),
+    Ci(every_check::CiArgs),
     /// Run the long versions of `ci`'s trials, for an hour, before a large piece of work is finished
-    Prove(prove::Args),
+    Prove(prove::ProveArgs),
     /// Run the fuzzers, and report their coverage and findings
-    Fuzz(fuzz::Args),
+    Fuzz(fuzz::FuzzArgs),
     /// Format the code, regenerate generated files, and apply clippy's safe fixes
     Fix,
     /// Generate the record types from their table
-    Codegen(codegen::Args),
+    Codegen(codegen::CodegenArgs),
     /// Build the release files: a static program, an archive and a Debian package
     Dist,
 }
 
-impl Verb {
+impl XtaskVerb {
     fn name(&self) -> &'static str {
         match self {
             Self::Test(_) => "test",
@@ -76,14 +76,14 @@ impl Verb {
         }
     }
 
-    async fn run(self) -> anyhow::Result<Outcome> {
+    async fn run(self) -> anyhow::Result<TaskOutcome> {
         match self {
             Self::Test(args) => test::run(args).await,
             Self::Ci(args) => every_check::run(args).await,
             Self::Prove(args) => prove::run(args).await,
             Self::Fuzz(args) => fuzz::run(args).await,
             Self::Fix => fix::run(),
-            Self::Codegen(args) => codegen::run(&args).map(|said| Outcome::default().say(said)),
+            Self::Codegen(args) => codegen::run(&args).map(|said| TaskOutcome::default().add_line(said)),
             Self::Dist => dist::run(),
         }
     }
@@ -92,12 +92,12 @@ impl Verb {
 #[tokio::main]
 async fn main() -> ExitCode {
     let started = Instant::now();
-    let Cli { verb, json } = Cli::parse();
+    let XtaskCli { verb, json } = XtaskCli::parse();
     let name = verb.name();
     // Dropping the future also ends the processes that it started.
     let ended = tokio::select! {
         ended = verb.run() => ended,
-        () = interrupted() => Err(anyhow::anyhow!("interrupted")),
+        () = wait_for_signal() => Err(anyhow::anyhow!("interrupted")),
     };
     finish(name, started, ended, json)
 }
@@ -116,10 +116,10 @@ mod tests {
 
     #[test]
     fn every_verb_and_flag_is_in_the_reference() {
-        Cli::command().debug_assert();
+        XtaskCli::command().debug_assert();
         let text = std::fs::read_to_string(repository_root().join("docs/testbench.md")).unwrap();
         let (_, tools) = text.split_once("\n## For developers").unwrap();
-        for verb in Cli::command().get_subcommands() {
+        for verb in XtaskCli::command().get_subcommands() {
             assert!(
                 tools.contains(&format!("| `{}", verb.get_name())),
                 "docs/testbench.md does not have {}",

@@ -10,7 +10,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// The result of a verb.
 #[derive(Debug, Default)]
-pub(crate) struct Outcome {
+pub(crate) struct TaskOutcome {
     lines: Vec<String>,
     /// The fields of the JSON object.
     pub(crate) fields: Map<String, Value>,
@@ -18,9 +18,9 @@ pub(crate) struct Outcome {
     pub(crate) failure: Option<String>,
 }
 
-impl Outcome {
+impl TaskOutcome {
     /// Adds a line of text.
-    pub(crate) fn say(mut self, line: impl Into<String>) -> Self {
+    pub(crate) fn add_line(mut self, line: impl Into<String>) -> Self {
         self.lines.push(line.into());
         self
     }
@@ -44,7 +44,7 @@ pub(crate) fn note(line: impl std::fmt::Display) {
 }
 
 /// Returns once this process receives a signal to stop.
-pub(crate) async fn interrupted() {
+pub(crate) async fn wait_for_signal() {
     let signals = [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()].map(signal);
     let waiting = signals.into_iter().flatten().map(|mut signal| {
         Box::pin(async move {
@@ -55,13 +55,13 @@ pub(crate) async fn interrupted() {
 }
 
 /// Prints the result of `verb`, and returns the exit code of the process.
-pub(crate) fn finish(verb: &str, started: Instant, ended: anyhow::Result<Outcome>, as_json: bool) -> ExitCode {
+pub(crate) fn finish(verb: &str, started: Instant, ended: anyhow::Result<TaskOutcome>, as_json: bool) -> ExitCode {
     let outcome = ended.unwrap_or_else(|error| {
         let reasons: Vec<String> = error.chain().skip(1).map(ToString::to_string).collect();
-        let outcome = Outcome::default().field("reasons", &reasons);
-        reasons.iter().fold(outcome, |outcome, why| outcome.say(format!("  why: {why}"))).failed(error.to_string())
+        let outcome = TaskOutcome::default().field("reasons", &reasons);
+        reasons.iter().fold(outcome, |outcome, why| outcome.add_line(format!("  why: {why}"))).failed(error.to_string())
     });
-    let Outcome { lines, mut fields, failure } = outcome;
+    let TaskOutcome { lines, mut fields, failure } = outcome;
     if let Some(what) = &failure {
         note(format_args!("error: {what}"));
         fields.insert("error".to_owned(), what.as_str().into());

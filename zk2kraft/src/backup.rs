@@ -6,19 +6,23 @@ use std::sync::Arc;
 
 use controller::failure::{Failure, unread};
 use kafka_config::Properties;
-use store_zk::backup::{Backup, Origin};
+use store_zk::backup::{BackupOrigin, ZkBackup};
 use store_zk::client::config::{PasswordEncoderSettings, ZkSettings};
 use store_zk::fake::FakeZooKeeper;
 
-use crate::cli::{Shell, ZooKeeper, ZooKeeperArgs};
+use crate::cli::{Shell, ZooKeeperArgs, ZooKeeperTarget};
 
 /// The ZooKeeper of the flags: a live one, or a backup file.
 ///
 /// # Errors
-/// As [`in_memory`] and [`ZooKeeperArgs::open`].
-pub fn live_or_kept(args: &ZooKeeperArgs, from: Option<&Path>, shell: &Shell) -> Result<ZooKeeper, Failure> {
+/// As [`load_in_memory`] and [`ZooKeeperArgs::open`].
+pub fn open_live_or_backup(
+    args: &ZooKeeperArgs,
+    from: Option<&Path>,
+    shell: &Shell,
+) -> Result<ZooKeeperTarget, Failure> {
     match from {
-        Some(file) => in_memory(file, args),
+        Some(file) => load_in_memory(file, args),
         None => args.open(shell),
     }
 }
@@ -27,48 +31,48 @@ pub fn live_or_kept(args: &ZooKeeperArgs, from: Option<&Path>, shell: &Shell) ->
 ///
 /// # Errors
 /// It can't be reached, or refuses a read.
-pub async fn read(zookeeper: &ZooKeeper) -> Result<Backup, Failure> {
-    Backup::read(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(unread)
+pub async fn read(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
+    ZkBackup::read(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(unread)
 }
 
 /// The same without access lists, which is faster, and enough for callers that only read.
 ///
 /// # Errors
 /// As [`read`].
-pub async fn look(zookeeper: &ZooKeeper) -> Result<Backup, Failure> {
-    Backup::read_without_lists(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(unread)
+pub async fn read_without_access_lists(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
+    ZkBackup::read_without_lists(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(unread)
 }
 
 /// Reads until nothing changes any longer; also returns the znodes that kept changing.
 ///
 /// # Errors
 /// As [`read`].
-pub async fn read_at_rest(zookeeper: &ZooKeeper) -> Result<(Backup, Vec<String>), Failure> {
-    Backup::read_at_rest(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(unread)
+pub async fn read_at_rest(zookeeper: &ZooKeeperTarget) -> Result<(ZkBackup, Vec<String>), Failure> {
+    ZkBackup::read_at_rest(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(unread)
 }
 
-fn origin(zookeeper: &ZooKeeper) -> Origin {
-    Origin::live(format!("read from {}", zookeeper.connector.describe()))
+fn origin(zookeeper: &ZooKeeperTarget) -> BackupOrigin {
+    BackupOrigin::live(format!("read from {}", zookeeper.connector.describe()))
 }
 
 /// Reads a backup file.
 ///
 /// # Errors
 /// It can't be read, or is not a backup; then the reason has the line.
-pub fn open(file: &Path) -> Result<Backup, Failure> {
+pub fn open(file: &Path) -> Result<ZkBackup, Failure> {
     let unusable = || Failure::failed(format!("{} can't be used", file.display()));
     let next = "name a file that `zk2kraft tool backup` or `zk2kraft tool rehearse --dump` has written";
     let text = fs::read_to_string(file).map_err(|error| unusable().because(&error).next(next))?;
-    Backup::parse(&text).map_err(|reason| unusable().why(reason).next(next))
+    ZkBackup::parse(&text).map_err(|reason| unusable().why(reason).next(next))
 }
 
 /// A backup file as a ZooKeeper in memory, with the settings of the flags or, without them, those that the file needs.
 ///
 /// # Errors
 /// The file, or that of the flags, can't be used.
-pub fn in_memory(file: &Path, args: &ZooKeeperArgs) -> Result<ZooKeeper, Failure> {
+pub fn load_in_memory(file: &Path, args: &ZooKeeperArgs) -> Result<ZooKeeperTarget, Failure> {
     let backup = open(file)?;
-    let settings = match args.settings()? {
+    let settings = match args.read_settings()? {
         Some(settings) => settings,
         None => {
             let nowhere = Properties::parse("zookeeper.connect=localhost:2181")?;
@@ -79,14 +83,14 @@ pub fn in_memory(file: &Path, args: &ZooKeeperArgs) -> Result<ZooKeeper, Failure
         }
     };
     let connector = FakeZooKeeper::holding(&backup).connector().as_superuser().called(file.display().to_string());
-    Ok(ZooKeeper { settings, connector: Arc::new(connector) })
+    Ok(ZooKeeperTarget { settings, connector: Arc::new(connector) })
 }
 
 /// A temporary folder for a rehearsal's logs.
 ///
 /// # Errors
 /// It can't be created.
-pub(crate) fn scratch() -> Result<tempfile::TempDir, Failure> {
+pub(crate) fn create_scratch_folder() -> Result<tempfile::TempDir, Failure> {
     tempfile::Builder::new().prefix("zk2kraft-rehearsal-").tempdir().map_err(|error| {
         Failure::failed("no temporary folder can be created").because(&error).next("check the space and TMPDIR")
     })
@@ -100,7 +104,7 @@ mod on_files {
     fn a_file_that_is_not_a_backup_is_refused_with_the_line() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("kafka.jsonl");
-        let backup = Backup { origin: Origin::live("x"), znodes: [].into() };
+        let backup = ZkBackup { origin: BackupOrigin::live("x"), znodes: [].into() };
         fs::write(&file, backup.to_text()).unwrap();
         assert_eq!(open(&file).unwrap(), backup);
         fs::write(&file, "{}\nodd").unwrap();

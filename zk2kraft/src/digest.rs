@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use kafka_config::is_password_key;
 use metadata_core::id::AclId;
-use metadata_core::image::{Family, MetadataImage};
+use metadata_core::image::{MetadataFamily, MetadataImage};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{AccessControlEntryRecord, ConfigRecord, MetadataRecord, PartitionRecord, VersionedRecord};
 use serde::{Deserialize, Serialize};
@@ -55,15 +55,15 @@ impl FamilyDigest {
 /// The name of a record's family, and the record without what changes by itself; `None` for records that no operator
 /// creates.
 fn lasting(record: MetadataRecord) -> Option<(&'static str, MetadataRecord)> {
-    let name = match Family::of(&record)? {
-        Family::Features | Family::Registrations | Family::ProducerIds => return None,
-        Family::Topics if matches!(record, MetadataRecord::Partition(_)) => "partitions",
-        Family::Topics => "topics",
-        Family::Configs => "configs",
-        Family::Quotas => "quotas",
-        Family::Credentials => "credentials",
-        Family::Acls => "access control entries",
-        Family::Tokens => "delegation tokens",
+    let name = match MetadataFamily::of(&record)? {
+        MetadataFamily::Features | MetadataFamily::Registrations | MetadataFamily::ProducerIds => return None,
+        MetadataFamily::Topics if matches!(record, MetadataRecord::Partition(_)) => "partitions",
+        MetadataFamily::Topics => "topics",
+        MetadataFamily::Configs => "configs",
+        MetadataFamily::Quotas => "quotas",
+        MetadataFamily::Credentials => "credentials",
+        MetadataFamily::Acls => "access control entries",
+        MetadataFamily::Tokens => "delegation tokens",
     };
     let record = match record {
         MetadataRecord::Partition(PartitionRecord { partition_id, topic_id, replicas, .. }) => {
@@ -103,7 +103,7 @@ fn digests(image: &MetadataImage) -> BTreeMap<&'static str, (u64, String)> {
 
 #[cfg(test)]
 mod tests {
-    use metadata_core::contract::Workload;
+    use metadata_core::contract::ChangeWorkload;
     use metadata_core::image::MetadataDelta;
 
     use super::*;
@@ -111,7 +111,7 @@ mod tests {
     fn image(seed: u64, changes: usize) -> MetadataImage {
         let empty = MetadataImage::empty();
         let mut delta = MetadataDelta::new(&empty);
-        for change in Workload::new(seed).changes(&empty, changes) {
+        for change in ChangeWorkload::new(seed).draw_changes(&empty, changes) {
             delta.replay_all(&change).unwrap();
         }
         delta.image().clone()

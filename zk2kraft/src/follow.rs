@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use controller::failure::Failure;
-use controller::{Controller, Ending, StatusReport, peak_resident_bytes, why_it_stopped};
+use controller::{Controller, ShutdownReason, StatusReport, explain_stop, peak_resident_bytes};
 use metadata_core::error::ErrorKind;
 use metadata_core::id::NodeId;
 use metadata_core::record::{MetadataRecord, TopicRecord};
-use migration::{Decision, Reasons, State, Status};
+use migration::{DriverDecision, DriverState, MigrationStatus, WaitReasons};
 use tokio::time::interval;
 
-use crate::cli::{Interrupt, Progress, Shell};
+use crate::cli::{InterruptSignal, ProgressDisplay, Shell};
 use crate::wording::{describe_copy, labelled_lines};
 
 /// How often to check the progress of states that don't report it.
@@ -18,7 +18,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// How long to follow a migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Until {
+pub enum FollowGoal {
     /// Until every change goes to both sides, and ZooKeeper has them all.
     DualWrite,
     /// Until a stop is requested.
@@ -27,7 +27,7 @@ pub enum Until {
 
 /// Why following ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Followed {
+pub enum FollowEnd {
     /// The state was reached.
     Reached,
     /// A stop was requested.
@@ -47,72 +47,72 @@ pub enum Followed {
 /// The reason why the migration can't continue by itself.
 pub async fn follow(
     controller: &Controller,
-    until: Until,
+    until: FollowGoal,
     topics: u64,
-    interrupt: &Interrupt,
+    interrupt: &InterruptSignal,
     shell: &Shell,
-) -> Result<Followed, Failure> {
+) -> Result<FollowEnd, Failure> {
     let mut status = controller.watch();
-    let mut narrator = Narrator::new(topics, shell);
-    let mut ended = Box::pin(controller.ended());
+    let mut narrator = StatusNarrator::new(topics, shell);
+    let mut ended = Box::pin(controller.wait_until_ended());
     let mut look = interval(LOOK_EVERY);
     let mut closed = false;
     loop {
         {
             let now = status.borrow_and_update();
             // The brokers get their own controller back before the failure is reported.
-            let gives_back = now.state == State::Blocked
+            let gives_back = now.state == DriverState::Blocked
                 && now.blocked_by != Some(ErrorKind::Corrupt)
                 && controller.sees_a_takeover_through();
-            if let Some(failure) = why_it_stopped(&now).filter(|_| !gives_back && !controller.is_rolling_back()) {
+            if let Some(failure) = explain_stop(&now).filter(|_| !gives_back && !controller.is_rolling_back()) {
                 return Err(failure);
             }
-            for line in narrator.hear(&now) {
+            for line in narrator.narrate(&now) {
                 shell.note(line);
             }
-            if until == Until::DualWrite && now.decision == Some(Decision::Finalized) {
-                return Ok(Followed::Finalized);
+            if until == FollowGoal::DualWrite && now.decision == Some(DriverDecision::Finalized) {
+                return Ok(FollowEnd::Finalized);
             }
-            if until == Until::DualWrite && now.state == State::DualWrite && now.lag_records() == Some(0) {
-                return Ok(Followed::Reached);
+            if until == FollowGoal::DualWrite && now.state == DriverState::DualWrite && now.lag_records() == Some(0) {
+                return Ok(FollowEnd::Reached);
             }
         }
         tokio::select! {
             biased;
-            () = interrupt.requested() => return Ok(Followed::Interrupted),
-            over = controller.over() => return over.map(|ending| match ending {
-                Ending::RolledBack => Followed::RolledBack,
-                Ending::HandedOver => Followed::HandedOver,
+            () = interrupt.wait_until_requested() => return Ok(FollowEnd::Interrupted),
+            over = controller.wait_until_over() => return over.map(|ending| match ending {
+                ShutdownReason::RolledBack => FollowEnd::RolledBack,
+                ShutdownReason::HandedOver => FollowEnd::HandedOver,
             }),
             // If it closes, another branch reports why.
             changed = status.changed(), if !closed => closed = changed.is_err(),
             failure = &mut ended => return Err(failure),
-            _ = look.tick() => narrator.look(controller.znodes_read(), || controller.znodes_expected()),
+            _ = look.tick() => narrator.show_walk_progress(controller.znodes_read(), || controller.znodes_expected()),
         }
     }
 }
 
 /// Turns statuses into lines, each printed once.
-struct Narrator<'a> {
+struct StatusNarrator<'a> {
     topics: u64,
     shell: &'a Shell,
-    state: Option<State>,
-    reason: Option<Reasons>,
+    state: Option<DriverState>,
+    reason: Option<WaitReasons>,
     unserved: Vec<NodeId>,
-    copying: Option<Counted>,
-    walking: Option<Counted>,
+    copying: Option<CountingBar>,
+    walking: Option<CountingBar>,
     /// Znodes read before the present state.
     read_before: Option<u64>,
 }
 
 /// A bar, and how far it has been moved.
-struct Counted {
-    bar: Progress,
+struct CountingBar {
+    bar: ProgressDisplay,
     done: u64,
 }
 
-impl Counted {
-    fn new(bar: Progress) -> Self {
+impl CountingBar {
+    fn new(bar: ProgressDisplay) -> Self {
         Self { bar, done: 0 }
     }
 
@@ -123,7 +123,7 @@ impl Counted {
     }
 }
 
-impl<'a> Narrator<'a> {
+impl<'a> StatusNarrator<'a> {
     fn new(topics: u64, shell: &'a Shell) -> Self {
         Self {
             topics,
@@ -137,13 +137,13 @@ impl<'a> Narrator<'a> {
         }
     }
 
-    fn hear(&mut self, status: &Status) -> Vec<String> {
+    fn narrate(&mut self, status: &MigrationStatus) -> Vec<String> {
         let mut lines = Vec::new();
         if self.state != Some(status.state) {
             self.enter(status.state);
             lines.push(format!("{}: {}", status.state, crate::wording::explain_state(status.state, status.decision)));
         }
-        if status.state == State::ZkMigration {
+        if status.state == DriverState::ZkMigration {
             self.copy(status);
         }
         if self.reason != status.reason {
@@ -159,26 +159,26 @@ impl<'a> Narrator<'a> {
         lines
     }
 
-    fn enter(&mut self, state: State) {
+    fn enter(&mut self, state: DriverState) {
         self.state = Some(state);
         (self.copying, self.walking, self.read_before) = (None, None, None);
     }
 
-    fn copy(&mut self, status: &Status) {
+    fn copy(&mut self, status: &MigrationStatus) {
         let name = MetadataRecord::from(TopicRecord::default()).name();
         let topics = status.copy.by_type.get(name).copied().unwrap_or_default();
         let (total, shell) = (self.topics, self.shell);
-        self.copying.get_or_insert_with(|| Counted::new(shell.progress("copy", "topics", total))).reach(topics);
+        self.copying.get_or_insert_with(|| CountingBar::new(shell.progress("copy", "topics", total))).reach(topics);
     }
 
     /// Shows the progress of states that walk over ZooKeeper before there is anything else to count: the look before
     /// the copy, and the full sync. `znodes_read` counts everything that was ever read, `expected` estimates what a
     /// walk reads.
-    fn look(&mut self, znodes_read: u64, expected: impl Fn() -> u64) {
+    fn show_walk_progress(&mut self, znodes_read: u64, expected: impl Fn() -> u64) {
         let (label, total) = match self.state {
             // The number of partitions is not known yet.
-            Some(State::WaitForBrokers) if self.reason.is_none() => ("look", 0),
-            Some(State::SyncKRaftToZk) => ("sync", expected()),
+            Some(DriverState::WaitForBrokers) if self.reason.is_none() => ("look", 0),
+            Some(DriverState::SyncKRaftToZk) => ("sync", expected()),
             // A state that waits for something looks again and again.
             _ => {
                 (self.walking, self.read_before) = (None, None);
@@ -188,7 +188,7 @@ impl<'a> Narrator<'a> {
         let read = znodes_read.saturating_sub(*self.read_before.get_or_insert(znodes_read));
         if read > 0 {
             let shell = self.shell;
-            let walking = self.walking.get_or_insert_with(|| Counted::new(shell.progress(label, "znodes", total)));
+            let walking = self.walking.get_or_insert_with(|| CountingBar::new(shell.progress(label, "znodes", total)));
             walking.reach(read);
         }
     }
@@ -218,23 +218,23 @@ mod tests {
     #[test]
     fn a_walk_is_counted_from_its_beginning_and_only_in_states_that_walk() {
         let shell = Shell::new("migrate", true);
-        let mut narrator = Narrator::new(10, &shell);
+        let mut narrator = StatusNarrator::new(10, &shell);
         for (state, read, shown) in [
-            (State::WaitForBrokers, 100, None),
-            (State::WaitForBrokers, 130, Some(30)),
-            (State::BecomeController, 140, None),
-            (State::SyncKRaftToZk, 150, None),
-            (State::SyncKRaftToZk, 175, Some(25)),
-            (State::SyncKRaftToZk, 170, Some(25)),
-            (State::DualWrite, 200, None),
+            (DriverState::WaitForBrokers, 100, None),
+            (DriverState::WaitForBrokers, 130, Some(30)),
+            (DriverState::BecomeController, 140, None),
+            (DriverState::SyncKRaftToZk, 150, None),
+            (DriverState::SyncKRaftToZk, 175, Some(25)),
+            (DriverState::SyncKRaftToZk, 170, Some(25)),
+            (DriverState::DualWrite, 200, None),
         ] {
             if narrator.state != Some(state) {
                 narrator.enter(state);
             }
-            narrator.look(read, || 1_000);
+            narrator.show_walk_progress(read, || 1_000);
             assert_eq!(narrator.walking.as_ref().map(|walking| walking.done), shown, "{state} {read}");
         }
-        narrator.enter(State::WaitForBrokers);
+        narrator.enter(DriverState::WaitForBrokers);
         for (reason, read, shown) in [
             (None, 0, None),
             (None, 10, Some(10)),
@@ -244,7 +244,7 @@ mod tests {
             (None, 95, Some(5)),
         ] {
             narrator.reason = reason.map(|reason| reason.to_owned().into());
-            narrator.look(read, || 1_000);
+            narrator.show_walk_progress(read, || 1_000);
             assert_eq!(narrator.walking.as_ref().map(|walking| walking.done), shown, "{reason:?} {read}");
         }
     }

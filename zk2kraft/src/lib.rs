@@ -1,6 +1,6 @@
 //! The program that operators install: a command line around [`controller`].
 //!
-//! - [`Verb`] is the command line, with a thin module per verb; [`program`] runs it, [`cli`] is what all verbs share;
+//! - [`ProgramVerb`] is the command line, with a thin module per verb; [`program`] runs it, [`cli`] is what all verbs share;
 //! - `setup` is the one file of a migration, and the secrets beside it;
 //! - `migrate` takes the cluster through its stages, or back; `hosts` is what it does on each machine, and `machine` how;
 //! - [`preflight`] and [`rehearse`] show what would happen before a migration starts; [`plan`] has every step of it, and
@@ -36,4 +36,4 @@ mod setup;
 mod verb;
 pub mod wording;
 
-pub use self::verb::{Verb, record_fields};
+pub use self::verb::{ProgramVerb, record_fields};

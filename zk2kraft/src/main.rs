@@ -7,5 +7,5 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    zk2kraft::program::run::<zk2kraft::Verb>("zk2kraft")
+    zk2kraft::program::run::<zk2kraft::ProgramVerb>("zk2kraft")
 }

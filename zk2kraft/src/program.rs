@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
-use controller::failure::{Exit, Failure};
+use controller::failure::{ExitStatus, Failure};
 
 use crate::cli::{LogFormat, Shell, VerbResult, start_logging};
 use crate::wording::FailureText as _;
 
 /// The verbs of a program.
-pub trait Verbs: Subcommand {
+pub trait VerbSet: Subcommand {
     /// The program's description in `--help`, in a sentence.
     const ABOUT: &str;
 
@@ -39,7 +39,7 @@ pub fn all_verbs(program: &Command) -> impl Iterator<Item = (Vec<&str>, &Command
 /// The flags that every verb has.
 #[derive(Args)]
 #[command(next_display_order = 100)]
-struct Shared {
+struct GlobalFlags {
     /// Print one JSON object as the last line on stdout, and everything else on stderr
     #[arg(long, global = true)]
     json: bool,
@@ -54,9 +54,9 @@ struct Shared {
 }
 
 /// The whole command line of the program `name`.
-pub fn command_line<V: Verbs>(name: &'static str) -> Command {
+pub fn command_line<V: VerbSet>(name: &'static str) -> Command {
     // The flags come first, because their doc comment must not replace the program's description.
-    Shared::augment_args(V::with_help(V::augment_subcommands(Command::new(name))))
+    GlobalFlags::augment_args(V::with_help(V::augment_subcommands(Command::new(name))))
         .bin_name(name)
         .about(V::ABOUT)
         .version(env!("CARGO_PKG_VERSION"))
@@ -68,7 +68,7 @@ pub fn command_line<V: Verbs>(name: &'static str) -> Command {
 }
 
 /// The main function of the program `name`: runs the verb on the command line.
-pub fn run<V: Verbs>(name: &'static str) -> ExitCode {
+pub fn run<V: VerbSet>(name: &'static str) -> ExitCode {
     let command = command_line::<V>(name);
     let parsed = command.clone().try_get_matches().and_then(|matches| read::<V>(&matches));
     let (verb, typed, shared) = match parsed {
@@ -81,18 +81,18 @@ pub fn run<V: Verbs>(name: &'static str) -> ExitCode {
     shell.finish(result).into()
 }
 
-fn read<V: Verbs>(matches: &ArgMatches) -> Result<(V, String, Shared), clap::Error> {
+fn read<V: VerbSet>(matches: &ArgMatches) -> Result<(V, String, GlobalFlags), clap::Error> {
     let home = matches.subcommand().filter(|(name, _)| HOMES.contains(name)).map_or(matches, |(_, home)| home);
     let typed = home.subcommand_name().unwrap_or_default().to_owned();
-    Ok((V::from_arg_matches(matches)?, typed, Shared::from_arg_matches(matches)?))
+    Ok((V::from_arg_matches(matches)?, typed, GlobalFlags::from_arg_matches(matches)?))
 }
 
 /// Prints clap's message. Everything except help and version is wrong usage, for which `--json` prints its object, too.
-fn not_parsed(error: &clap::Error, command: &Command) -> Exit {
+fn not_parsed(error: &clap::Error, command: &Command) -> ExitStatus {
     // The reader may be gone.
     drop(error.print());
     if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) {
-        return Exit::Done;
+        return ExitStatus::Done;
     }
     if std::env::args_os().any(|argument| argument == "--json") {
         let words = error.to_string();
@@ -101,9 +101,9 @@ fn not_parsed(error: &clap::Error, command: &Command) -> Exit {
         // Only a known verb is repeated, because any other word may be a misplaced secret.
         let typed = std::env::args_os().filter_map(|argument| argument.into_string().ok());
         let failure = failure.next("run the verb with --help");
-        Shell::new(verb_typed(command, typed), true).object(false, failure.to_object());
+        Shell::new(verb_typed(command, typed), true).print_object(false, failure.to_object());
     }
-    Exit::Usage
+    ExitStatus::Usage
 }
 
 /// The first argument that is a verb, or an empty string.
@@ -133,18 +133,18 @@ fn run_on_tokio(verb: Pin<Box<dyn Future<Output = VerbResult> + '_>>) -> VerbRes
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Verb;
+    use crate::ProgramVerb;
 
     #[test]
     fn the_command_line_is_consistent_and_says_what_the_program_does() {
-        let command = command_line::<Verb>("zk2kraft");
-        assert_eq!(command.get_about().map(ToString::to_string).as_deref(), Some(Verb::ABOUT));
+        let command = command_line::<ProgramVerb>("zk2kraft");
+        assert_eq!(command.get_about().map(ToString::to_string).as_deref(), Some(ProgramVerb::ABOUT));
         command.debug_assert();
     }
 
     #[test]
     fn the_verb_of_a_wrong_line_is_told_if_there_is_one() {
-        let command = command_line::<Verb>("zk2kraft");
+        let command = command_line::<ProgramVerb>("zk2kraft");
         for (line, verb) in
             [("zk2kraft --json status --no 7", "status"), ("status --json statos", ""), ("zk2kraft", "")]
         {

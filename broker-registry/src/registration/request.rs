@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use metadata_core::id::{BrokerEpoch, DirectoryId, IncarnationId, NodeId};
-use metadata_core::image::{BrokerRegistration, Endpoint, FeatureRange};
+use metadata_core::image::{BrokerRegistration, FeatureRange, ListenerEndpoint};
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 
 /// A registration request (Kafka: `BrokerRegistrationRequest`, API key 62), without the fields that only matter on the
@@ -19,7 +19,7 @@ pub struct RegistrationRequest {
     /// Its cluster id.
     pub cluster_id: String,
     /// Its listeners, by name.
-    pub listeners: BTreeMap<String, Endpoint>,
+    pub listeners: BTreeMap<String, ListenerEndpoint>,
     /// The features that it supports, by name. A broker in ZooKeeper mode supports only `metadata.version`, at its
     /// `inter.broker.protocol.version`.
     pub features: BTreeMap<String, FeatureRange>,

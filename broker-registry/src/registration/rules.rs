@@ -9,7 +9,7 @@ use metadata_core::record::ZkMigrationState;
 use super::{RegistrationRefusal, RegistrationRequest};
 use crate::view::ClusterView;
 
-type Verdict = Result<(), RegistrationRefusal>;
+type RegistrationVerdict = Result<(), RegistrationRefusal>;
 
 /// Judges a request; `Ok` if the broker may be registered. An existing registration of the broker does not matter,
 /// except for another process that has a session.
@@ -30,7 +30,7 @@ type Verdict = Result<(), RegistrationRefusal>;
 ///
 /// # Errors
 /// The first rule that the request breaks.
-pub fn check_registration(request: &RegistrationRequest, view: &ClusterView<'_>) -> Verdict {
+pub fn check_registration(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationVerdict {
     check_cluster(request, view)?;
     check_id(request, view)?;
     check_mode(request, view)?;
@@ -39,7 +39,7 @@ pub fn check_registration(request: &RegistrationRequest, view: &ClusterView<'_>)
     check_features(request, view)
 }
 
-fn check_cluster(request: &RegistrationRequest, view: &ClusterView<'_>) -> Verdict {
+fn check_cluster(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationVerdict {
     let expected = &view.settings.cluster_id;
     if request.cluster_id == *expected {
         return Ok(());
@@ -47,7 +47,7 @@ fn check_cluster(request: &RegistrationRequest, view: &ClusterView<'_>) -> Verdi
     Err(RegistrationRefusal::OtherCluster { broker: request.cluster_id.clone(), expected: expected.clone() })
 }
 
-fn check_id(request: &RegistrationRequest, view: &ClusterView<'_>) -> Verdict {
+fn check_id(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationVerdict {
     let id = request.id;
     // Kafka: `BrokerHeartbeatManager.hasValidSession`, which is never true for a fenced broker. A fenced broker serves
     // no clients, so the process that asked last counts. After a failover no broker has been heard yet, so an unfenced
@@ -71,7 +71,7 @@ fn check_id(request: &RegistrationRequest, view: &ClusterView<'_>) -> Verdict {
     Ok(())
 }
 
-fn check_mode(request: &RegistrationRequest, view: &ClusterView<'_>) -> Verdict {
+fn check_mode(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationVerdict {
     let state = view.image.zk_migration_state();
     let version = view.metadata_version();
     match (request.is_migrating_zk_broker, state) {
@@ -84,7 +84,7 @@ fn check_mode(request: &RegistrationRequest, view: &ClusterView<'_>) -> Verdict 
     }
 }
 
-fn check_listener(request: &RegistrationRequest, view: &ClusterView<'_>) -> Verdict {
+fn check_listener(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationVerdict {
     match &view.settings.inter_broker_listener {
         Some(wanted) if request.is_migrating_zk_broker && !request.listeners.contains_key(wanted) => {
             Err(RegistrationRefusal::NoInterBrokerListener { wanted: wanted.clone() })
@@ -93,7 +93,7 @@ fn check_listener(request: &RegistrationRequest, view: &ClusterView<'_>) -> Verd
     }
 }
 
-fn check_directories(request: &RegistrationRequest, view: &ClusterView<'_>) -> Verdict {
+fn check_directories(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationVerdict {
     let directories = &request.log_dirs;
     let metadata_version = view.metadata_version();
     if !metadata_version.supports_directories() {
@@ -122,7 +122,7 @@ fn check_directories(request: &RegistrationRequest, view: &ClusterView<'_>) -> V
     foreign.map_or(Ok(()), Err)
 }
 
-fn check_features(request: &RegistrationRequest, view: &ClusterView<'_>) -> Verdict {
+fn check_features(request: &RegistrationRequest, view: &ClusterView<'_>) -> RegistrationVerdict {
     let expected = view.metadata_version();
     let supported = request.metadata_versions();
     if !supported.is_some_and(|range| range.contains(expected)) {

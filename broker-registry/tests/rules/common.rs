@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use broker_registry::*;
 use metadata_core::brokers::{BrokerListener, BrokerPresence};
 use metadata_core::id::*;
-use metadata_core::image::{Endpoint, FeatureRange, MetadataDelta, MetadataImage};
+use metadata_core::image::{FeatureRange, ListenerEndpoint, MetadataDelta, MetadataImage};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{FeatureLevelRecord, VersionedRecord, ZkMigrationState};
 use metadata_core::uuid::Uuid;
@@ -62,7 +62,7 @@ impl World {
     }
 
     /// Writes what is planned now, and returns it.
-    pub(crate) fn settle_once(&mut self) -> Registrations {
+    pub(crate) fn settle_once(&mut self) -> RegistrationPlan {
         let planned = registrations(&self.view());
         let base = self.image.position().end_offset;
         let written = records(&planned.changes, base, self.view().metadata_version());
@@ -100,12 +100,16 @@ impl World {
 
     pub(crate) fn ask(&mut self, request: RegistrationRequest) -> Result<(), RegistrationRefusal> {
         let Self { image, watched, sessions, settings } = self;
-        sessions.register(request, Surroundings { image, watched: watched.as_ref(), settings })
+        sessions.register(request, ClusterContext { image, watched: watched.as_ref(), settings })
     }
 
-    pub(crate) fn beat(&mut self, id: i32, heartbeat: Heartbeat) -> Result<Option<Departure>, ResponseError> {
+    pub(crate) fn beat(
+        &mut self,
+        id: i32,
+        heartbeat: BrokerHeartbeat,
+    ) -> Result<Option<ShutdownProgress>, ResponseError> {
         let Self { image, watched, sessions, settings } = self;
-        sessions.heartbeat(NodeId(id), heartbeat, Surroundings { image, watched: watched.as_ref(), settings })
+        sessions.handle_heartbeat(NodeId(id), heartbeat, ClusterContext { image, watched: watched.as_ref(), settings })
     }
 
     /// How a broker is registered: `None`, or whether it is fenced and whether it is a migrating ZooKeeper broker.
@@ -150,7 +154,7 @@ pub(crate) fn features(level: i16) -> BTreeMap<String, FeatureRange> {
 
 /// What a broker in ZooKeeper mode asks for, at 3.9.
 pub(crate) fn zk_request(id: i32, number: u64) -> RegistrationRequest {
-    let endpoint = Endpoint { host: format!("b{id}.example"), port: 9092, security_protocol: 0 };
+    let endpoint = ListenerEndpoint { host: format!("b{id}.example"), port: 9092, security_protocol: 0 };
     RegistrationRequest {
         id: NodeId(id),
         incarnation_id: incarnation(number),
@@ -168,6 +172,6 @@ pub(crate) fn kraft_request(id: i32, number: u64) -> RegistrationRequest {
     RegistrationRequest { is_migrating_zk_broker: false, features, ..zk_request(id, number) }
 }
 
-pub(crate) fn heartbeat(epoch: BrokerEpoch) -> Heartbeat {
-    Heartbeat { epoch, metadata_offset: Offset(epoch.0), want_fence: false, want_shutdown: false }
+pub(crate) fn heartbeat(epoch: BrokerEpoch) -> BrokerHeartbeat {
+    BrokerHeartbeat { epoch, metadata_offset: Offset(epoch.0), want_fence: false, want_shutdown: false }
 }

@@ -3,7 +3,7 @@
 use broker_registry::*;
 use metadata_core::brokers::{BrokerListener, BrokerPresence};
 use metadata_core::id::*;
-use metadata_core::image::{Endpoint, FeatureRange};
+use metadata_core::image::{FeatureRange, ListenerEndpoint};
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 use metadata_core::record::{
     BrokerRegistrationChangeRecord, MetadataRecord, PartitionChangeRecord, PartitionRecord, TopicRecord,
@@ -75,7 +75,7 @@ fn the_life_of_a_broker_that_never_asks() {
     assert_eq!(world.registered(1), UNFENCED);
     let first = world.epoch(1);
     // Its registration changes.
-    let moved = Endpoint { host: "moved".into(), port: 9092, security_protocol: 0 };
+    let moved = ListenerEndpoint { host: "moved".into(), port: 9092, security_protocol: 0 };
     let mut presence = znode(1, 5);
     presence.endpoints.get_mut("PLAINTEXT").unwrap().host = Some("moved".into());
     world.watch(1, presence.clone());
@@ -107,7 +107,7 @@ fn while_the_watch_is_blind_nobody_appears_and_nobody_vanishes() {
     world.come(1, 5);
     world.settle();
     world.watched = None;
-    assert_eq!(registrations(&world.view()), Registrations::default());
+    assert_eq!(registrations(&world.view()), RegistrationPlan::default());
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn nothing_is_written_because_of_zookeeper_unless_a_migration_goes_on() {
     let mut world = World::new();
     world.image = metadata_core::image::MetadataImage::empty();
     world.come(1, 5);
-    assert_eq!(registrations(&world.view()), Registrations::default());
+    assert_eq!(registrations(&world.view()), RegistrationPlan::default());
 }
 
 /// S4, S5, S41, S42, S43, S45, S10: a broker that joins late and does not fit is reported and can do no harm; one that
@@ -166,7 +166,7 @@ fn whoever_does_not_fit_is_kept_out_or_fenced_and_named() {
         ),
         (
             "without the flag",
-            |w, _| w.settings.register_by = RegisterBy::Request,
+            |w, _| w.settings.register_by = RegistrationMethod::Request,
             "does not ask to be registered: start it with zookeeper.metadata.migration.enable",
         ),
         (
@@ -241,7 +241,7 @@ fn a_broker_in_kraft_mode_stays_fenced_until_it_has_read_its_registration() {
     world.settle();
     let epoch = world.epoch(1);
     for (offset, is_fenced) in [(epoch.0 - 1, true), (epoch.0, false)] {
-        world.beat(1, Heartbeat { metadata_offset: Offset(offset), ..heartbeat(epoch) }).unwrap();
+        world.beat(1, BrokerHeartbeat { metadata_offset: Offset(offset), ..heartbeat(epoch) }).unwrap();
         world.settle();
         assert_eq!(world.registered(1), Some((is_fenced, false)), "at offset {offset}");
     }
@@ -259,10 +259,10 @@ fn a_broker_that_asks_is_its_own_source() {
     assert_eq!(world.registered(1), FENCED, "until its first heartbeat");
     assert_ne!(world.epoch(1), watched);
     let own = world.epoch(1);
-    world.beat(1, Heartbeat { metadata_offset: Offset(-1), ..heartbeat(own) }).unwrap();
+    world.beat(1, BrokerHeartbeat { metadata_offset: Offset(-1), ..heartbeat(own) }).unwrap();
     world.settle();
     assert_eq!(world.registered(1), UNFENCED, "in ZooKeeper mode it needs no log");
-    let facts = BrokerFacts::gather(NodeId(1), &world.view());
+    let facts = BrokerRecordFacts::gather(NodeId(1), &world.view());
     assert_eq!(facts.registered.unwrap().source, metadata_core::brokers::BrokerSource::Registration);
     // Neither the end of its znode nor a new one changes anything any more.
     world.go(1);
@@ -289,18 +289,18 @@ fn heartbeats_fence_unfence_and_shut_down() {
     world.ask(kraft_request(1, 1)).unwrap();
     world.settle();
     let epoch = world.epoch(1);
-    let mut step = |heartbeat: Heartbeat| {
+    let mut step = |heartbeat: BrokerHeartbeat| {
         world.beat(1, heartbeat).unwrap();
         world.settle();
         let it = world.image.cluster().broker(NodeId(1)).unwrap();
         (it.fenced, it.in_controlled_shutdown)
     };
-    assert_eq!(step(Heartbeat { want_fence: true, ..heartbeat(epoch) }), (true, false));
-    assert_eq!(step(Heartbeat { want_shutdown: true, ..heartbeat(epoch) }), (true, false), "it leads nothing");
+    assert_eq!(step(BrokerHeartbeat { want_fence: true, ..heartbeat(epoch) }), (true, false));
+    assert_eq!(step(BrokerHeartbeat { want_shutdown: true, ..heartbeat(epoch) }), (true, false), "it leads nothing");
     assert_eq!(step(heartbeat(epoch)), (false, false));
-    assert_eq!(step(Heartbeat { want_fence: true, ..heartbeat(epoch) }), (true, false));
+    assert_eq!(step(BrokerHeartbeat { want_fence: true, ..heartbeat(epoch) }), (true, false));
     assert_eq!(step(heartbeat(epoch)), (false, false));
-    assert_eq!(step(Heartbeat { want_shutdown: true, ..heartbeat(epoch) }), (true, false), "it may go at once");
+    assert_eq!(step(BrokerHeartbeat { want_shutdown: true, ..heartbeat(epoch) }), (true, false), "it may go at once");
 }
 
 #[test]
@@ -357,27 +357,27 @@ fn led_by(world: &mut World, leader: i32) {
 fn a_broker_that_shuts_down_hands_over_and_goes_once_the_others_know() {
     let world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
     let (mut world, [first, second, third]) = led_by_the_first(world, kraft_request);
-    let wants = Heartbeat { want_shutdown: true, ..heartbeat(first) };
+    let wants = BrokerHeartbeat { want_shutdown: true, ..heartbeat(first) };
     for _ in 0..2 {
-        assert_eq!(world.beat(1, wants), Ok(Some(Departure::HandsOver)));
+        assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::HandsOver)));
         world.settle();
         assert_eq!(world.stands(1), (false, true));
     }
     led_by(&mut world, 2);
     let newest = world.image.position().last().unwrap();
-    assert_eq!(world.beat(1, wants), Ok(Some(Departure::LeadsNothing(newest))));
+    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::LeadsNothing(newest))));
     // Later records don't concern its partitions.
     led_by(&mut world, 3);
-    let knows = |epoch| Heartbeat { metadata_offset: newest, ..heartbeat(epoch) };
+    let knows = |epoch| BrokerHeartbeat { metadata_offset: newest, ..heartbeat(epoch) };
     world.beat(2, knows(second)).unwrap();
-    assert_eq!(world.beat(1, wants), Ok(Some(Departure::LeadsNothing(newest))), "broker 3 has not read it");
+    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::LeadsNothing(newest))), "broker 3 has not read it");
     world.settle();
     assert_eq!(world.stands(1), (false, true));
     world.beat(3, knows(third)).unwrap();
-    assert_eq!(world.beat(1, wants), Ok(Some(Departure::MayGo)));
+    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::MayGo)));
     world.settle();
     assert_eq!(world.stands(1), (true, true));
-    assert_eq!(world.beat(1, wants), Ok(Some(Departure::MayGo)), "its answer was lost");
+    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::MayGo)), "its answer was lost");
     elect(&mut world, 2, &[2]);
     // The next process need not wait for the session to end.
     assert_eq!(world.ask(kraft_request(1, 2)), Ok(()));
@@ -391,11 +391,11 @@ fn nobody_waits_for_brokers_in_zookeeper_mode_to_read_the_log() {
     let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
     (1..=3).for_each(|id| world.come(id, 5));
     let (mut world, [first, ..]) = led_by_the_first(world, zk_request);
-    let wants = Heartbeat { want_shutdown: true, ..heartbeat(first) };
-    assert_eq!(world.beat(1, wants), Ok(Some(Departure::HandsOver)));
+    let wants = BrokerHeartbeat { want_shutdown: true, ..heartbeat(first) };
+    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::HandsOver)));
     world.settle();
     led_by(&mut world, 2);
-    assert_eq!(world.beat(1, wants), Ok(Some(Departure::MayGo)));
+    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::MayGo)));
     world.settle();
     assert_eq!(world.stands(1), (true, true));
 }
@@ -405,20 +405,20 @@ fn nobody_waits_for_brokers_in_zookeeper_mode_to_read_the_log() {
 fn a_new_controller_does_not_take_silence_for_knowledge() {
     let world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::None);
     let (mut world, [first, second, third]) = led_by_the_first(world, kraft_request);
-    let wants = Heartbeat { want_shutdown: true, ..heartbeat(first) };
+    let wants = BrokerHeartbeat { want_shutdown: true, ..heartbeat(first) };
     world.beat(1, wants).unwrap();
     world.settle();
     led_by(&mut world, 2);
     world.sessions = BrokerSessions::new();
     let newest = world.image.position().last().unwrap();
-    assert_eq!(world.beat(1, wants), Ok(Some(Departure::LeadsNothing(newest))));
-    world.beat(2, Heartbeat { metadata_offset: newest, ..heartbeat(second) }).unwrap();
-    assert_eq!(world.beat(1, wants), Ok(Some(Departure::LeadsNothing(newest))));
+    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::LeadsNothing(newest))));
+    world.beat(2, BrokerHeartbeat { metadata_offset: newest, ..heartbeat(second) }).unwrap();
+    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::LeadsNothing(newest))));
     // A broker that is gone need not know.
     world.sessions.expire(NodeId(3));
     world.settle();
     assert!(world.epoch(3) == third && world.registered(3) == Some((true, false)));
-    assert_eq!(world.beat(1, wants), Ok(Some(Departure::MayGo)));
+    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::MayGo)));
 }
 
 /// Below 3.3-IV3 no record shows a controlled shutdown: the broker is fenced, and its leaders move then.
@@ -426,7 +426,7 @@ fn a_new_controller_does_not_take_silence_for_knowledge() {
 fn a_broker_that_shuts_down_where_no_record_says_so_is_fenced() {
     let world = World::at(MetadataVersion::V3_3_IV2, ZkMigrationState::None);
     let (mut world, [first, ..]) = led_by_the_first(world, kraft_request);
-    world.beat(1, Heartbeat { want_shutdown: true, ..heartbeat(first) }).unwrap();
+    world.beat(1, BrokerHeartbeat { want_shutdown: true, ..heartbeat(first) }).unwrap();
     world.settle();
     assert_eq!(world.registered(1), Some((true, false)));
 }
@@ -439,7 +439,7 @@ fn a_log_directory_that_failed_leaves_the_registration() {
     world.settle();
     let epoch = world.epoch(1);
     world.beat(1, heartbeat(epoch)).unwrap();
-    world.sessions.directories_failed(NodeId(1), &[directory(2)]);
+    world.sessions.handle_failed_directories(NodeId(1), &[directory(2)]);
     world.settle();
     let registered = world.image.cluster().broker(NodeId(1)).unwrap();
     assert_eq!((&registered.directories[..], registered.epoch, registered.fenced), (&[directory(1)][..], epoch, false));
@@ -498,7 +498,7 @@ fn a_kraft_broker_with_the_id_of_a_live_zookeeper_broker_is_fenced() {
         assert_eq!(world.registered(1), Some((false, false)));
         if !heard {
             world.sessions = BrokerSessions::new();
-            world.settings.register_by = RegisterBy::Request;
+            world.settings.register_by = RegistrationMethod::Request;
         }
         world.come(1, 5);
         assert_eq!(world.kept_out(1), [UnreadyReason::DuplicateId], "reported");
@@ -519,7 +519,7 @@ fn a_kraft_broker_with_the_id_of_a_live_zookeeper_broker_is_fenced() {
 #[test]
 fn whoever_asks_under_another_brokers_id_does_it_no_harm() {
     let elsewhere = |request: RegistrationRequest| {
-        let endpoint = Endpoint { host: "elsewhere".into(), port: 9092, security_protocol: 0 };
+        let endpoint = ListenerEndpoint { host: "elsewhere".into(), port: 9092, security_protocol: 0 };
         RegistrationRequest { listeners: [("PLAINTEXT".to_owned(), endpoint)].into(), ..request }
     };
     for (stranger, error) in [
@@ -544,8 +544,8 @@ fn whoever_asks_under_another_brokers_id_does_it_no_harm() {
             world.settle();
             assert_eq!((world.registered(1), world.epoch(1)), (UNFENCED, epoch), "{stranger:?}");
             assert_eq!(world.kept_out(1), [], "{stranger:?}");
-            let assessed = assess(&world.view(), &Default::default(), Service::Served);
-            assert_eq!(assessed.verdict, Readiness::Ready { served: 1, unserved: vec![] });
+            let assessed = assess(&world.view(), &Default::default(), BrokerServiceKind::Served);
+            assert_eq!(assessed.verdict, ClaimReadiness::Ready { served: 1, unserved: vec![] });
             let shown = |it: &BrokerWarning| matches!(it, BrokerWarning::Refused(_));
             assert!(assessed.brokers[0].warnings.iter().any(shown), "{:?}", assessed.brokers);
         }

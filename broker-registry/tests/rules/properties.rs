@@ -56,7 +56,7 @@ fn happens(world: &mut World, happening: &Happening) {
         Happening::Asks { id, number, zk: false } => drop(world.ask(kraft_request(*id, *number))),
         Happening::Beats { id, want_fence } => {
             if let Some(it) = world.image.cluster().broker(NodeId(*id)) {
-                let _ = world.beat(*id, Heartbeat { want_fence: *want_fence, ..heartbeat(it.epoch) });
+                let _ = world.beat(*id, BrokerHeartbeat { want_fence: *want_fence, ..heartbeat(it.epoch) });
             }
         }
         Happening::Expires(id) => world.sessions.expire(NodeId(*id)),

@@ -8,19 +8,19 @@ use metadata_core::record::ZkMigrationState;
 
 use crate::common::*;
 
-fn assessed(world: &World, assigned: &[(i32, u64)], service: Service) -> Assessment {
+fn assessed(world: &World, assigned: &[(i32, u64)], service: BrokerServiceKind) -> ReadinessAssessment {
     let assigned = assigned.iter().map(|(id, count)| (NodeId(*id), *count)).collect();
     assess(&world.view(), &assigned, service)
 }
 
-fn waiting(world: &World, assigned: &[(i32, u64)], service: Service) -> Vec<(i32, UnreadyReason)> {
+fn waiting(world: &World, assigned: &[(i32, u64)], service: BrokerServiceKind) -> Vec<(i32, UnreadyReason)> {
     match assessed(world, assigned, service).verdict {
-        Readiness::Ready { .. } => Vec::new(),
-        Readiness::Waiting(unready) => unready.into_iter().map(|it| (it.id.0, it.reason)).collect(),
+        ClaimReadiness::Ready { .. } => Vec::new(),
+        ClaimReadiness::Waiting(unready) => unready.into_iter().map(|it| (it.id.0, it.reason)).collect(),
     }
 }
 
-fn standing(world: &World, id: i32, service: Service) -> BrokerStanding {
+fn standing(world: &World, id: i32, service: BrokerServiceKind) -> BrokerReadiness {
     let brokers = assessed(world, &[], service).brokers;
     brokers.into_iter().find(|it| it.facts.id == NodeId(id)).expect("the broker is named")
 }
@@ -30,13 +30,13 @@ fn standing(world: &World, id: i32, service: Service) -> BrokerStanding {
 fn who_is_there_and_who_has_replicas_decides_first() {
     let missing = |replicas| UnreadyReason::Missing { replicas };
     let taken = |replicas| UnreadyReason::HasTheControllersId { replicas };
-    let word = Service::NoneByOperatorsWord;
-    type Row<'a> = (&'a [i32], &'a [(i32, u64)], Service, &'a [(i32, UnreadyReason)]);
+    let word = BrokerServiceKind::UnservedAccepted;
+    type Row<'a> = (&'a [i32], &'a [(i32, u64)], BrokerServiceKind, &'a [(i32, UnreadyReason)]);
     let table: [Row<'_>; 9] = [
-        (&[], &[], Service::None, &[]),
-        (&[], &[(1, 3), (2, 1)], Service::None, &[(1, missing(3)), (2, missing(1))]),
-        (&[1], &[(1, 3)], Service::None, &[(1, UnreadyReason::Unserved)]),
-        (&[2], &[(1, 3)], Service::None, &[(1, missing(3)), (2, UnreadyReason::Unserved)]),
+        (&[], &[], BrokerServiceKind::None, &[]),
+        (&[], &[(1, 3), (2, 1)], BrokerServiceKind::None, &[(1, missing(3)), (2, missing(1))]),
+        (&[1], &[(1, 3)], BrokerServiceKind::None, &[(1, UnreadyReason::Unserved)]),
+        (&[2], &[(1, 3)], BrokerServiceKind::None, &[(1, missing(3)), (2, UnreadyReason::Unserved)]),
         (&[2], &[(1, 3)], word, &[]),
         (&[], &[(1, 3)], word, &[]),
         (&[], &[(3000, 7)], word, &[(3000, taken(7))]),
@@ -54,7 +54,7 @@ fn who_is_there_and_who_has_replicas_decides_first() {
 fn every_reason_names_the_broker_and_what_is_wrong() {
     let mut world = World::new();
     world.come(2, 5);
-    let Readiness::Waiting(unready) = assessed(&world, &[(1, 3)], Service::None).verdict else {
+    let ClaimReadiness::Waiting(unready) = assessed(&world, &[(1, 3)], BrokerServiceKind::None).verdict else {
         panic!("two brokers are not ready");
     };
     let texts: Vec<_> = unready.iter().map(ToString::to_string).collect();
@@ -68,19 +68,22 @@ fn with_a_channel_brokers_must_be_registered() {
     world.come(1, 5);
     world.come(2, 5);
     let not_yet = vec![(1, UnreadyReason::NotRegistered), (2, UnreadyReason::NotRegistered)];
-    assert_eq!(waiting(&world, &[(1, 3)], Service::Served), not_yet);
+    assert_eq!(waiting(&world, &[(1, 3)], BrokerServiceKind::Served), not_yet);
     world.settle();
-    let verdict = assessed(&world, &[(1, 3)], Service::Served).verdict;
-    assert_eq!(verdict, Readiness::Ready { served: 2, unserved: vec![] });
+    let verdict = assessed(&world, &[(1, 3)], BrokerServiceKind::Served).verdict;
+    assert_eq!(verdict, ClaimReadiness::Ready { served: 2, unserved: vec![] });
     // S48: a third broker is known only by its replicas.
-    assert_eq!(waiting(&world, &[(1, 3), (7, 4)], Service::Served), [(7, UnreadyReason::Missing { replicas: 4 })]);
+    assert_eq!(
+        waiting(&world, &[(1, 3), (7, 4)], BrokerServiceKind::Served),
+        [(7, UnreadyReason::Missing { replicas: 4 })]
+    );
     // Unlike in Kafka, it is not enough that a broker was registered once.
     world.go(1);
     world.settle();
-    assert_eq!(waiting(&world, &[(1, 3)], Service::Served), [(1, UnreadyReason::Missing { replicas: 3 })]);
+    assert_eq!(waiting(&world, &[(1, 3)], BrokerServiceKind::Served), [(1, UnreadyReason::Missing { replicas: 3 })]);
     // Nor that an earlier run of it is.
     world.come(1, 6);
-    assert_eq!(waiting(&world, &[(1, 3)], Service::Served), [(1, UnreadyReason::NotRegistered)]);
+    assert_eq!(waiting(&world, &[(1, 3)], BrokerServiceKind::Served), [(1, UnreadyReason::NotRegistered)]);
 }
 
 /// Brokers 1 and 2 have replicas, and were registered.
@@ -114,10 +117,10 @@ fn no_claim_with_no_broker_there_one_missing_or_one_not_yet_asked() {
         gone.iter().for_each(|id| world.go(*id));
         world.settle();
         let probes = [(NodeId(1), Passed)].into_iter().chain(of_two.map(|result| (NodeId(2), result))).collect();
-        let assessment = assessed(&world, &[(1, 3), (2, 3)], Service::Served).with_probes(&probes);
+        let assessment = assessed(&world, &[(1, 3), (2, 3)], BrokerServiceKind::Served).with_probes(&probes);
         let reasons = match assessment.leaving_out(&left_out.iter().copied().map(NodeId).collect()).verdict {
-            Readiness::Ready { .. } => Vec::new(),
-            Readiness::Waiting(unready) => unready.into_iter().map(|it| (it.id.0, it.reason)).collect(),
+            ClaimReadiness::Ready { .. } => Vec::new(),
+            ClaimReadiness::Waiting(unready) => unready.into_iter().map(|it| (it.id.0, it.reason)).collect(),
         };
         assert_eq!(reasons, expected, "{what}, left out: {left_out:?}");
     }
@@ -133,7 +136,7 @@ fn every_reason_of_every_broker_is_named() {
     odd.metadata_versions = MetadataVersionRange::of_levels(20, 20);
     world.watch(1, odd);
     world.come(3000, 5);
-    let reasons = waiting(&world, &[(7, 4), (3000, 2)], Service::Served);
+    let reasons = waiting(&world, &[(7, 4), (3000, 2)], BrokerServiceKind::Served);
     let texts: Vec<_> = reasons.iter().map(|(id, reason)| format!("broker {id} {reason}")).collect();
     assert_eq!(
         texts,
@@ -153,7 +156,7 @@ fn every_reason_of_every_broker_is_named() {
 /// Reasons that only concern serving brokers can be waived by the operator, and are shown all the same.
 #[test]
 fn the_operators_word_waives_what_concerns_serving_alone() {
-    let word = Service::NoneByOperatorsWord;
+    let word = BrokerServiceKind::UnservedAccepted;
     let mut world = World::new();
     let mut old = znode(1, 5);
     old.metadata_versions = MetadataVersionRange::of_levels(-1, -1);
@@ -162,10 +165,10 @@ fn the_operators_word_waives_what_concerns_serving_alone() {
     // 3.0 on.
     for (register_by, said) in [
         (
-            RegisterBy::Request,
+            RegistrationMethod::Request,
             "older than 3.0-IV1 (from /brokers/ids), but the controllers have metadata.version 3.9-IV0",
         ),
-        (RegisterBy::Presence, "2.6 or older, as its entry in /brokers/ids shows: set it to 3.0 or later"),
+        (RegistrationMethod::Presence, "2.6 or older, as its entry in /brokers/ids shows: set it to 3.0 or later"),
     ] {
         world.settings.register_by = register_by;
         assert_eq!(waiting(&world, &[(7, 4)], word), []);
@@ -193,9 +196,9 @@ fn each_fact_has_its_source() {
     world.settings.operator.cluster_id = Some(CLUSTER.into());
     world.ask(zk_request(2, 1)).unwrap();
     world.settle();
-    let watched = standing(&world, 1, Service::Served);
-    let asked = standing(&world, 2, Service::Served);
-    let sources = |it: &BrokerStanding| {
+    let watched = standing(&world, 1, BrokerServiceKind::Served);
+    let asked = standing(&world, 2, BrokerServiceKind::Served);
+    let sources = |it: &BrokerReadiness| {
         (
             it.facts.mode.map(|it| it.source),
             it.facts.cluster_id.as_ref().map(|it| it.source),
@@ -212,7 +215,7 @@ fn each_fact_has_its_source() {
     let unknown = BrokerWarning::MetadataVersionUnknown { expected: MetadataVersion::V3_9_IV0 };
     assert_eq!((watched.warnings, asked.warnings), (vec![unknown], vec![]));
     world.settings.operator.inter_broker_protocol = Some(MetadataVersionRange::only(MetadataVersion::V3_9_IV0));
-    assert_eq!(sources(&standing(&world, 1, Service::Served)).2, Some(OperatorsSettings));
+    assert_eq!(sources(&standing(&world, 1, BrokerServiceKind::Served)).2, Some(OperatorsSettings));
 }
 
 /// Generated ids: certain if the counter is known, a warning if it is not.
@@ -233,7 +236,7 @@ fn a_generated_id_blocks_where_it_is_sure() {
         world.settings.operator.reserved_broker_max_id = max.map(NodeId);
         world.come(id, 5);
         world.settle();
-        let it = standing(&world, id, Service::Served);
+        let it = standing(&world, id, BrokerServiceKind::Served);
         let case = format!("{id} {generated:?} {max:?}: {it:?}");
         let reason = |it: &UnreadyReason| matches!(it, UnreadyReason::GeneratedId { .. });
         let doubt = |it: &BrokerWarning| matches!(it, BrokerWarning::PerhapsGeneratedId { .. });
@@ -248,7 +251,7 @@ fn unknown_directories_are_a_doubt_where_only_one_is_allowed() {
     for (version, doubted) in [(MetadataVersion::V3_6_IV1, true), (MetadataVersion::V3_7_IV2, false)] {
         let mut world = World::at(version, ZkMigrationState::PreMigration);
         world.come(1, 5);
-        let warnings = standing(&world, 1, Service::Served).warnings;
+        let warnings = standing(&world, 1, BrokerServiceKind::Served).warnings;
         let doubt = BrokerWarning::DirectoriesUnknown { metadata_version: version };
         assert_eq!(warnings.contains(&doubt), doubted, "{version}");
     }
@@ -262,7 +265,7 @@ fn a_refused_claim_on_a_brokers_id_is_shown() {
     world.settle();
     world.ask(kraft_request(1, 1)).unwrap_err();
     world.settle();
-    let it = standing(&world, 1, Service::Served);
+    let it = standing(&world, 1, BrokerServiceKind::Served);
     assert_eq!((it.unready.as_slice(), world.registered(1)), ([].as_slice(), Some((false, true))));
     let shown: Vec<_> = it.warnings.iter().map(ToString::to_string).collect();
     assert!(shown.iter().any(|it| it.contains("DUPLICATE_BROKER_REGISTRATION")), "{shown:?}");
@@ -279,7 +282,7 @@ fn who_still_runs_in_zookeeper_mode_is_computed_from_all_sources() {
     world.come(2, 5);
     world.ask(kraft_request(3, 3)).unwrap();
     world.settle();
-    let ids: Vec<_> = assessed(&world, &[(3, 1), (4, 2)], Service::Served).in_zookeeper_mode();
+    let ids: Vec<_> = assessed(&world, &[(3, 1), (4, 2)], BrokerServiceKind::Served).in_zookeeper_mode();
     // 1 was registered and is down, 2 is alive, 3 is in KRaft mode, and 4 is known only by its replicas.
     assert_eq!(ids, [1, 2, 4].map(NodeId));
 }

@@ -324,7 +324,7 @@ fn an_unauthorized_caller_is_shown_beside_a_brokers_troubles_and_causes_none() {
         }),
     ];
     let mut shown = 0;
-    for register_by in [RegisterBy::Presence, RegisterBy::Request] {
+    for register_by in [RegistrationMethod::Presence, RegistrationMethod::Request] {
         for (what, setup) in setups {
             let [quiet, attacked] = [false, true].map(|is_attacked| {
                 let mut world = World::new();
@@ -333,11 +333,11 @@ fn an_unauthorized_caller_is_shown_beside_a_brokers_troubles_and_causes_none() {
                 world.settle();
                 if is_attacked {
                     let World { image, watched, sessions, settings } = &mut world;
-                    let around = Surroundings { image, watched: watched.as_ref(), settings };
+                    let around = ClusterContext { image, watched: watched.as_ref(), settings };
                     sessions.note_unauthorized(NodeId(1), "User:mallory".into(), around);
                 }
                 world.settle();
-                let unready = assess(&world.view(), &[].into(), Service::Served).brokers.into_iter();
+                let unready = assess(&world.view(), &[].into(), BrokerServiceKind::Served).brokers.into_iter();
                 (world.image.position(), unready.flat_map(|it| it.unready).collect::<Vec<_>>())
             });
             let hint = (!quiet.1.is_empty()).then(|| UnreadyReason::Unauthorized { principal: "User:mallory".into() });

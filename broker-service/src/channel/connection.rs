@@ -7,24 +7,24 @@ use bytes::Bytes;
 use kafka_config::OldestRelease;
 use kafka_protocol::messages::{StopReplicaRequest, UpdateMetadataRequest};
 use metadata_core::id::NodeId;
-use migration::propagate::{self, ControllerMode, Receiver};
+use migration::propagate::{self, ControllerMode, RequestReceiver};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep};
 
 use super::deletion::delete;
-use super::encoded::Message;
-use super::link::Link;
+use super::error::{ChannelError, ChannelErrors, RetryBackoff};
+use super::link::BrokerLink;
 use super::open_logs::send_leader_and_isr;
-use super::queue::Queue;
+use super::queue::RequestQueue;
 use super::release::check_release;
 use super::requests::leader_and_isr;
 use super::security::ChannelSecurity;
 use super::topic_ids;
-use super::trouble::{Pauses, Trouble, Troubles};
+use super::update_encoding::QueuedMessage;
 use crate::convert::broker;
 use crate::error::KafkaError;
 
-/// Requests of at least this many bytes are sent by turns: see [`Turns`].
+/// Requests of at least this many bytes are sent by turns: see [`LargeRequestLimiter`].
 const LARGE: usize = 1 << 20;
 
 /// The number of large requests that are sent at the same time. A hundred brokers with a million partitions get 5 GB.
@@ -34,43 +34,48 @@ const LARGE_AT_ONCE: usize = 8;
 
 /// Limits how many large requests are sent at the same time.
 #[derive(Debug)]
-pub(super) struct Turns(Semaphore);
+pub(super) struct LargeRequestLimiter(Semaphore);
 
-impl Default for Turns {
+impl Default for LargeRequestLimiter {
     fn default() -> Self {
         Self(Semaphore::new(LARGE_AT_ONCE))
     }
 }
 
-impl Turns {
-    async fn of(&self, body: &[Bytes]) -> Option<SemaphorePermit<'_>> {
+impl LargeRequestLimiter {
+    async fn acquire_for(&self, body: &[Bytes]) -> Option<SemaphorePermit<'_>> {
         let is_large = body.iter().map(Bytes::len).sum::<usize>() > LARGE;
         if is_large { self.0.acquire().await.ok() } else { None }
     }
 }
 
 /// A broker, and what it takes to connect to it.
-pub(super) struct Route {
-    pub(super) receiver: Receiver,
+pub(super) struct BrokerRoute {
+    pub(super) receiver: RequestReceiver,
     pub(super) security: Arc<ChannelSecurity>,
     pub(super) oldest_release: OldestRelease,
 }
 
 /// Delivers the requests in the queue, one at a time, each until it is answered. Never returns.
-pub(super) async fn deliver(route: Route, queue: Arc<Queue>, troubles: Arc<Troubles>, turns: Arc<Turns>) {
+pub(super) async fn deliver(
+    route: BrokerRoute,
+    queue: Arc<RequestQueue>,
+    troubles: Arc<ChannelErrors>,
+    turns: Arc<LargeRequestLimiter>,
+) {
     let receiver = &route.receiver;
-    let mut link: Option<Link> = None;
-    let mut pauses = Pauses::default();
+    let mut link: Option<BrokerLink> = None;
+    let mut pauses = RetryBackoff::default();
     let mut said = String::new();
     loop {
-        let message = queue.first().await;
+        let message = queue.wait_for_first().await;
         let outcome = attempt(&route, &mut link, &queue, &message, &turns).await;
         troubles.note(receiver.id, outcome.as_ref().map(drop));
         match outcome {
             Ok(refused) => {
                 said.clear();
-                pauses.told();
-                queue.done(&message, refused);
+                pauses.note_success();
+                queue.mark_answered(&message, refused);
             }
             Err(trouble) => {
                 link = None;
@@ -79,7 +84,7 @@ pub(super) async fn deliver(route: Route, queue: Arc<Queue>, troubles: Arc<Troub
                     tracing::warn!(broker = %receiver.id, reason, "a broker in ZooKeeper mode could not be reached; retrying");
                     said = reason;
                 }
-                sleep(pauses.after(&trouble)).await;
+                sleep(pauses.pause_after(&trouble)).await;
             }
         }
     }
@@ -87,18 +92,18 @@ pub(super) async fn deliver(route: Route, queue: Arc<Queue>, troubles: Arc<Troub
 
 /// Sends a request, and returns what the broker refused of it.
 async fn attempt(
-    route: &Route,
-    link: &mut Option<Link>,
-    queue: &Queue,
-    message: &Message,
-    turns: &Turns,
-) -> Result<Vec<String>, Trouble> {
+    route: &BrokerRoute,
+    link: &mut Option<BrokerLink>,
+    queue: &RequestQueue,
+    message: &QueuedMessage,
+    turns: &LargeRequestLimiter,
+) -> Result<Vec<String>, ChannelError> {
     let usable = link.take().filter(|link| link.good_until.is_none_or(|until| Instant::now() < until));
     let link = match usable {
         Some(usable) => link.insert(usable),
         None => link.insert(connect_to_registered_run(route, message.controller()).await?),
     };
-    let answered = answered(route.receiver.id, link, queue, message, turns).await?;
+    let answered = send_message(route.receiver.id, link, queue, message, turns).await?;
     if answered.codes.contains(&KafkaError::KafkaStorageError.code()) {
         queue.note_storage_error();
     }
@@ -106,10 +111,14 @@ async fn attempt(
 }
 
 /// What the broker refused of a request.
-fn refusals(receiver: &Receiver, message: &Message, answered: Answered) -> Result<Vec<String>, Trouble> {
-    let Answered { codes, of_other_topics } = answered;
+fn refusals(
+    receiver: &RequestReceiver,
+    message: &QueuedMessage,
+    answered: ResponseErrors,
+) -> Result<Vec<String>, ChannelError> {
+    let ResponseErrors { codes, of_other_topics } = answered;
     let whole = codes.first().copied().unwrap_or_default();
-    allowed(whole)?;
+    check_authorized(whole)?;
     for error in errors_in(&codes) {
         // Sending it again would not help; the next change is sent all the same (Kafka logs this too).
         tracing::warn!(broker = %receiver.id, request = message.name(), error, "a broker in ZooKeeper mode refuses a request");
@@ -122,16 +131,20 @@ fn refusals(receiver: &Receiver, message: &Message, answered: Answered) -> Resul
 }
 
 /// Whether a response with this code shows that the broker accepts requests from a controller at all.
-pub(super) fn allowed(code: i16) -> Result<(), Trouble> {
+pub(super) fn check_authorized(code: i16) -> Result<(), ChannelError> {
     if code == KafkaError::ClusterAuthorizationFailed.code() {
         let reason = "it responds with CLUSTER_AUTHORIZATION_FAILED: name the controllers' user in the brokers' \
                       super.users, or allow it ClusterAction on the cluster";
-        return Err(Trouble::Refused(reason.to_owned()));
+        return Err(ChannelError::Refused(reason.to_owned()));
     }
     Ok(())
 }
 
-pub(super) async fn connect(receiver: &Receiver, security: &ChannelSecurity, own: NodeId) -> Result<Link, Trouble> {
+pub(super) async fn connect(
+    receiver: &RequestReceiver,
+    security: &ChannelSecurity,
+    own: NodeId,
+) -> Result<BrokerLink, ChannelError> {
     let endpoint = receiver.endpoint.as_ref();
     let endpoint =
         endpoint.ok_or_else(|| "its registration lacks the listener at which controllers reach it".to_owned())?;
@@ -143,8 +156,8 @@ pub(super) async fn connect(receiver: &Receiver, security: &ChannelSecurity, own
 /// Brokers recognize such requests by their broker epoch. But one with migration settings has no epoch until it is registered,
 /// and takes every request meanwhile (`ZkBrokerEpochManager.isBrokerEpochStale`): after a power cut it would lead again with a
 /// shorter log. So it must first refuse an outdated epoch. That holds for the whole connection, which can't outlive its process.
-async fn connect_to_registered_run(route: &Route, own: NodeId) -> Result<Link, Trouble> {
-    let Route { receiver, security, oldest_release } = route;
+async fn connect_to_registered_run(route: &BrokerRoute, own: NodeId) -> Result<BrokerLink, ChannelError> {
+    let BrokerRoute { receiver, security, oldest_release } = route;
     let mut link = connect(receiver, security, own).await?;
     check_release(link.read_release(own).await?, oldest_release)?;
     if let (ControllerMode::KRaft, Some(epoch)) = (receiver.mode, receiver.epoch) {
@@ -152,7 +165,7 @@ async fn connect_to_registered_run(route: &Route, own: NodeId) -> Result<Link, T
         if stop_nothing(&mut link, outdated, own).await? != KafkaError::StaleBrokerEpoch.code() {
             let reason = "it has been restarted, and is registered again once the session of its previous run has \
                           expired (broker.session.timeout.ms)";
-            return Err(Trouble::Passing(reason.to_owned()));
+            return Err(ChannelError::Passing(reason.to_owned()));
         }
     }
     Ok(link)
@@ -162,14 +175,19 @@ async fn connect_to_registered_run(route: &Route, own: NodeId) -> Result<Link, T
 ///
 /// # Errors
 /// There is no response, or the controller is not authorized, which Kafka checks first (`KafkaApis.handleStopReplicaRequest`).
-pub(super) async fn stop_nothing(link: &mut Link, request: StopReplicaRequest, own: NodeId) -> Result<i16, Trouble> {
-    let (request, version) = (request.with_controller_id(broker(own)), link.control_versions(own).await?.stop_replica);
+pub(super) async fn stop_nothing(
+    link: &mut BrokerLink,
+    request: StopReplicaRequest,
+    own: NodeId,
+) -> Result<i16, ChannelError> {
+    let (request, version) =
+        (request.with_controller_id(broker(own)), link.read_control_versions(own).await?.stop_replica);
     let code = link.ask(&request, version, own).await?.error_code;
-    allowed(code).map(|()| code)
+    check_authorized(code).map(|()| code)
 }
 
 /// The result of a request.
-struct Answered {
+struct ResponseErrors {
     /// The error code of the response, and those of its partitions.
     codes: Vec<i16>,
     /// The topics that the controller can't manage there: the broker's replicas belong to others. Half a sentence.
@@ -177,17 +195,17 @@ struct Answered {
 }
 
 /// Sends a request, and reads the response.
-async fn answered(
+async fn send_message(
     to: NodeId,
-    link: &mut Link,
-    queue: &Queue,
-    message: &Message,
-    turns: &Turns,
-) -> Result<Answered, Trouble> {
+    link: &mut BrokerLink,
+    queue: &RequestQueue,
+    message: &QueuedMessage,
+    turns: &LargeRequestLimiter,
+) -> Result<ResponseErrors, ChannelError> {
     let own = message.controller();
     let mut of_other_topics = None;
     let codes = match message {
-        Message::LeaderAndIsr(it) => {
+        QueuedMessage::LeaderAndIsr(it) => {
             let answer = send_leader_and_isr(link, to, &mut leader_and_isr(it)).await?;
             queue.note_offline_replicas(it, &answer);
             of_other_topics = topic_ids::of_other_topics(&answer, it);
@@ -200,21 +218,21 @@ async fn answered(
                 .chain(partitions.map(|it| it.error_code).filter(|code| Some(*code) != known_epoch))
                 .collect()
         }
-        Message::UpdateMetadata(stamp, encoded) => {
-            let version = link.control_versions(own).await?.update_metadata;
-            let body = encoded.body_for(*stamp, version).await?;
-            let turn = turns.of(&body).await;
+        QueuedMessage::UpdateMetadata(stamp, encoded) => {
+            let version = link.read_control_versions(own).await?.update_metadata;
+            let body = encoded.encode_body_for(*stamp, version).await?;
+            let turn = turns.acquire_for(&body).await;
             let answer = link.ask_encoded::<UpdateMetadataRequest>(&body, turn, version, own);
             vec![answer.await?.error_code]
         }
-        Message::StopReplica(it) => delete(to, link, it).await?,
+        QueuedMessage::StopReplica(it) => delete(to, link, it).await?,
     };
-    Ok(Answered { codes, of_other_topics })
+    Ok(ResponseErrors { codes, of_other_topics })
 }
 
 /// The error for each partition whose leader epoch the broker knows already, if it takes this controller for one in
 /// ZooKeeper mode: it has nothing to do there.
-fn known_epoch(stamp: propagate::Stamp) -> Option<i16> {
+fn known_epoch(stamp: propagate::RequestStamp) -> Option<i16> {
     (stamp.mode == ControllerMode::ZooKeeper).then_some(KafkaError::StaleControllerEpoch.code())
 }
 

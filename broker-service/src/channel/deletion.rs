@@ -19,21 +19,25 @@ use kafka_protocol::messages::{LeaderAndIsrRequest, LeaderAndIsrResponse};
 use metadata_core::id::{NodeId, TopicId};
 use migration::propagate::{self, RequestType, StopReplicaPartition, StopReplicaRequest, TopicStates};
 
-use super::link::Link;
+use super::error::ChannelError;
+use super::link::BrokerLink;
 use super::open_logs::send_leader_and_isr;
 use super::requests::{leader_and_isr, stop_replica};
 use super::topic_ids::list;
-use super::trouble::Trouble;
 use crate::convert::{broker, from_kafka, to_kafka, topic_name};
 use crate::error::KafkaError;
 
-type Topic = TopicStates<StopReplicaPartition>;
+type StoppedTopic = TopicStates<StopReplicaPartition>;
 
 /// Deletes the replicas that belong to the topics in the request. Returns the error codes of the responses.
-pub(super) async fn delete(from: NodeId, link: &mut Link, request: &StopReplicaRequest) -> Result<Vec<i16>, Trouble> {
+pub(super) async fn delete(
+    from: NodeId,
+    link: &mut BrokerLink,
+    request: &StopReplicaRequest,
+) -> Result<Vec<i16>, ChannelError> {
     let own = request.stamp.controller.id;
     let (mut confirmed, mut others, mut failures) = (Vec::new(), Vec::new(), Vec::new());
-    let mut unasked: Vec<&Topic> = request.topics.iter().collect();
+    let mut unasked: Vec<&StoppedTopic> = request.topics.iter().collect();
     while !unasked.is_empty() {
         let (asked, later) = each_name_once(unasked);
         let mut question = question(request, &asked);
@@ -63,7 +67,7 @@ pub(super) async fn delete(from: NodeId, link: &mut Link, request: &StopReplicaR
         return Ok(failures);
     }
     let request = StopReplicaRequest { stamp: request.stamp, topics: confirmed };
-    let version = link.control_versions(own).await?.stop_replica;
+    let version = link.read_control_versions(own).await?.stop_replica;
     let answer = link.ask(&stop_replica(&request), version, own).await?;
     check_is_current(answer.error_code)?;
     Ok(std::iter::once(answer.error_code)
@@ -74,10 +78,10 @@ pub(super) async fn delete(from: NodeId, link: &mut Link, request: &StopReplicaR
 
 /// A broker that refuses a deletion for an outdated epoch may go on leading the topic, for example after it has renewed its session. So
 /// that does not count as an answer, which would free the topic's name. The deletion stays in the queue until a new one replaces it.
-fn check_is_current(code: i16) -> Result<(), Trouble> {
+fn check_is_current(code: i16) -> Result<(), ChannelError> {
     match KafkaError::of_code(code) {
         Some(error @ (KafkaError::StaleBrokerEpoch | KafkaError::StaleControllerEpoch)) => {
-            Err(Trouble::Passing(format!("it refuses to delete replicas, with {error}")))
+            Err(ChannelError::Passing(format!("it refuses to delete replicas, with {error}")))
         }
         _ => Ok(()),
     }
@@ -85,13 +89,13 @@ fn check_is_current(code: i16) -> Result<(), Trouble> {
 
 /// The first topic of each name, and the rest: a request can contain a name only once, but a topic may have been
 /// created and deleted again.
-fn each_name_once(topics: Vec<&Topic>) -> (Vec<&Topic>, Vec<&Topic>) {
+fn each_name_once(topics: Vec<&StoppedTopic>) -> (Vec<&StoppedTopic>, Vec<&StoppedTopic>) {
     let mut names = BTreeSet::new();
     topics.into_iter().partition(|topic| names.insert(&*topic.name))
 }
 
 /// LeaderAndIsr with an outdated leader epoch, so that the broker only answers.
-fn question(request: &StopReplicaRequest, topics: &[&Topic]) -> LeaderAndIsrRequest {
+fn question(request: &StopReplicaRequest, topics: &[&StoppedTopic]) -> LeaderAndIsrRequest {
     let empty = propagate::LeaderAndIsrRequest {
         stamp: request.stamp,
         request_type: RequestType::Incremental,
@@ -114,7 +118,7 @@ fn question(request: &StopReplicaRequest, topics: &[&Topic]) -> LeaderAndIsrRequ
 }
 
 /// The topic with only those partitions whose replicas belong to it.
-fn confirmed_by(answer: &LeaderAndIsrResponse, topic: &Topic) -> Topic {
+fn confirmed_by(answer: &LeaderAndIsrResponse, topic: &StoppedTopic) -> StoppedTopic {
     let answers = answer.topics.iter().find(|answered| TopicId(from_kafka(answered.topic_id)) == topic.id);
     let is_of_topic = |partition: &&StopReplicaPartition| {
         let mut errors = answers.iter().flat_map(|answered| &answered.partition_errors);

@@ -8,12 +8,12 @@ use metadata_core::id::{NodeId, Offset};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use super::queue::Queue;
-use super::{OfflineReplicas, Open};
+use super::queue::RequestQueue;
+use super::{OfflineReplicas, OpenQueue};
 
 /// What a broker has accepted under the current claim of ZooKeeper.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Delivery {
+pub struct DeliveryState {
     /// Whether it has answered both full requests: one about all partitions, and one about its own replicas. It is
     /// enough that the previous active controller got these answers, and this one has got any.
     pub answered_everything: bool,
@@ -23,7 +23,7 @@ pub struct Delivery {
     /// The offset up to which the newest answered request reflects the log (exclusive).
     pub told: Option<Offset>,
     /// The oldest unanswered request.
-    pub unanswered: Option<Unanswered>,
+    pub unanswered: Option<UnansweredRequest>,
     /// Why it does not accept requests, as half a sentence that follows "broker 1".
     pub trouble: Option<String>,
     /// Its replicas in log directories that have failed.
@@ -32,7 +32,7 @@ pub struct Delivery {
 
 /// A request that a broker has not answered yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Unanswered {
+pub struct UnansweredRequest {
     /// When it was queued.
     pub since: Instant,
     /// The offset up to which it reflects the log (exclusive).
@@ -42,18 +42,18 @@ pub struct Unanswered {
 /// Shows what a [`TcpBrokerChannel`](super::TcpBrokerChannel) has delivered. It is empty by default, and after the
 /// channel was dropped.
 #[derive(Debug, Clone, Default)]
-pub struct Deliveries {
-    pub(super) brokers: Weak<Mutex<BTreeMap<NodeId, Open>>>,
+pub struct DeliveryMonitor {
+    pub(super) brokers: Weak<Mutex<BTreeMap<NodeId, OpenQueue>>>,
     pub(super) troubles: Option<watch::Receiver<BTreeMap<NodeId, String>>>,
 }
 
-impl Deliveries {
+impl DeliveryMonitor {
     /// The state of each broker that currently gets requests.
-    pub fn now(&self) -> BTreeMap<NodeId, Delivery> {
+    pub fn now(&self) -> BTreeMap<NodeId, DeliveryState> {
         let trouble = |id| self.troubles.as_ref()?.borrow().get(&id).cloned();
         self.queues()
             .into_iter()
-            .map(|(id, queue)| (id, Delivery { trouble: trouble(id), ..queue.delivery() }))
+            .map(|(id, queue)| (id, DeliveryState { trouble: trouble(id), ..queue.delivery() }))
             .collect()
     }
 
@@ -68,7 +68,7 @@ impl Deliveries {
         }
     }
 
-    fn queues(&self) -> Vec<(NodeId, Arc<Queue>)> {
+    fn queues(&self) -> Vec<(NodeId, Arc<RequestQueue>)> {
         let Some(brokers) = self.brokers.upgrade() else { return Vec::new() };
         let brokers = brokers.lock().unwrap_or_else(PoisonError::into_inner);
         brokers.iter().map(|(id, open)| (*id, Arc::clone(&open.queue))).collect()

@@ -5,20 +5,20 @@ use std::time::Duration;
 
 use kafka_config::SecurityProtocol;
 use kafka_config::address_limits::AddressLimits;
-use kafka_config::cluster_settings::{ClusterSettings, Origin};
+use kafka_config::cluster_settings::{ClusterSettings, SettingOrigin};
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use metadata_core::brokers::BrokerListener;
 use metadata_core::id::NodeId;
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 use tokio::time::timeout;
 
-use super::ask::{BrokerConnection, ask_broker};
-use super::link::Link;
+use super::client_requests::{BrokerConnection, ask_broker};
+use super::error::ChannelError;
+use super::link::BrokerLink;
 use super::security::ChannelSecurity;
 use super::settings::BrokerSettings;
-use super::trouble::Trouble;
 use crate::convert::text;
 use crate::error::KafkaError;
 
@@ -61,28 +61,28 @@ fn described(results: &[DescribeConfigsResult]) -> Result<BrokerSettings, String
         synonyms.chain([(&config.name, &config.value, config.config_source)])
     });
     let set = reported.filter_map(|(name, value, source)| Some((name.as_str(), value.as_deref(), origin(source)?)));
-    let in_file = |key: &str| set.clone().find(|(name, _, origin)| *name == key && *origin == Origin::Static)?.1;
+    let in_file = |key: &str| set.clone().find(|(name, _, origin)| *name == key && *origin == SettingOrigin::Static)?.1;
     settings.static_address_limits = AddressLimits::read("", in_file);
     settings.cluster = ClusterSettings::of_broker(set);
     Ok(settings)
 }
 
 /// The origin with this number in `DescribeConfigsResponse.ConfigSource`; `None` for Kafka's defaults.
-fn origin(source: i8) -> Option<Origin> {
+fn origin(source: i8) -> Option<SettingOrigin> {
     match source {
-        2 => Some(Origin::BrokerOverride),
-        3 => Some(Origin::ClusterDefault),
-        4 => Some(Origin::Static),
+        2 => Some(SettingOrigin::BrokerOverride),
+        3 => Some(SettingOrigin::ClusterDefault),
+        4 => Some(SettingOrigin::Static),
         _ => None,
     }
 }
 
 /// Sends the request over an existing connection. The inner result is as that of [`describe_broker`].
-pub(super) async fn settings_of(
-    link: &mut Link,
+pub(super) async fn read_settings(
+    link: &mut BrokerLink,
     own: NodeId,
     id: NodeId,
-) -> Result<Result<BrokerSettings, String>, Trouble> {
+) -> Result<Result<BrokerSettings, String>, ChannelError> {
     let release = Some(link.read_release(own).await?);
     let described = described(&link.ask(&request(id), VERSION, own).await?.results);
     Ok(described.map(|mut settings| {
@@ -92,12 +92,12 @@ pub(super) async fn settings_of(
 }
 
 /// The effective value of one setting; `None` if the broker does not return it.
-pub(super) async fn setting_of(
-    link: &mut Link,
+pub(super) async fn read_setting(
+    link: &mut BrokerLink,
     own: NodeId,
     id: NodeId,
     name: &str,
-) -> Result<Option<String>, Trouble> {
+) -> Result<Option<String>, ChannelError> {
     let mut request = request(id);
     request.resources.iter_mut().for_each(|resource| resource.configuration_keys = Some(vec![text(name)]));
     let answer = link.ask(&request, VERSION, own).await?;
@@ -110,15 +110,15 @@ pub(super) async fn setting_of(
 /// # Errors
 /// The login has failed, or the response is not that broker's.
 pub(crate) async fn verify_broker_id(
-    endpoint: &Endpoint,
+    endpoint: &ListenerEndpoint,
     id: NodeId,
     security: &ChannelSecurity,
-) -> Result<(), Trouble> {
-    let mut link = security.towards(endpoint).map_err(Trouble::Refused)?.connect(NodeId::NONE).await?;
+) -> Result<(), ChannelError> {
+    let mut link = security.towards(endpoint).map_err(ChannelError::Refused)?.connect(NodeId::NONE).await?;
     link.patience = ASKED_WITHIN;
-    match setting_of(&mut link, NodeId::NONE, id, "inter.broker.protocol.version").await? {
+    match read_setting(&mut link, NodeId::NONE, id, "inter.broker.protocol.version").await? {
         Some(_) => Ok(()),
-        None => Err(Trouble::Refused(format!("{}:{} does not answer for that id", endpoint.host, endpoint.port))),
+        None => Err(ChannelError::Refused(format!("{}:{} does not answer for that id", endpoint.host, endpoint.port))),
     }
 }
 
@@ -136,7 +136,7 @@ pub async fn describe_broker(
     let port = u16::try_from(address.port).map_err(|_| nowhere())?;
     let host = address.host.clone().ok_or_else(nowhere)?;
     let protocol: SecurityProtocol = address.security_protocol.parse()?;
-    let endpoint = Endpoint { host, port, security_protocol: protocol.number() };
+    let endpoint = ListenerEndpoint { host, port, security_protocol: protocol.number() };
     describe_broker_at(&endpoint, id, security).await
 }
 
@@ -145,15 +145,15 @@ pub async fn describe_broker(
 /// # Errors
 /// As [`describe_broker`].
 pub async fn describe_broker_at(
-    endpoint: &Endpoint,
+    endpoint: &ListenerEndpoint,
     id: NodeId,
     security: &ChannelSecurity,
 ) -> Result<Result<BrokerSettings, String>, String> {
-    in_time(async { BrokerConnection::open(endpoint, security, NodeId::NONE).await?.read_settings(id).await }).await
+    limit_time(async { BrokerConnection::open(endpoint, security, NodeId::NONE).await?.read_settings(id).await }).await
 }
 
 /// Applies the time limit of a preview.
-async fn in_time<T>(asking: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+async fn limit_time<T>(asking: impl Future<Output = Result<T, String>>) -> Result<T, String> {
     let late = |_| format!("it did not respond within {} s", ASKED_WITHIN.as_secs());
     timeout(ASKED_WITHIN, asking).await.map_err(late)?
 }
@@ -163,16 +163,16 @@ async fn in_time<T>(asking: impl Future<Output = Result<T, String>>) -> Result<T
 ///
 /// # Errors
 /// The broker can't be reached, or does not return them: the reason.
-pub async fn started_with(
-    endpoint: &Endpoint,
+pub async fn read_start_settings(
+    endpoint: &ListenerEndpoint,
     id: NodeId,
     security: &ChannelSecurity,
 ) -> Result<BTreeMap<String, Option<String>>, String> {
-    let results = in_time(ask_broker(endpoint, security, NodeId::NONE, &request(id), VERSION)).await?.results;
+    let results = limit_time(ask_broker(endpoint, security, NodeId::NONE, &request(id), VERSION)).await?.results;
     described(&results).map_err(|objection| objection.to_string())?;
     let configs = results.into_iter().flat_map(|result| result.configs);
     let synonyms = configs.flat_map(|config| config.synonyms);
-    let given = synonyms.filter(|synonym| origin(synonym.source) == Some(Origin::Static));
+    let given = synonyms.filter(|synonym| origin(synonym.source) == Some(SettingOrigin::Static));
     Ok(given.map(|synonym| (synonym.name.to_string(), synonym.value.map(|value| value.to_string()))).collect())
 }
 

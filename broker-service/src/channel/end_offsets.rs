@@ -10,9 +10,9 @@ use std::sync::Arc;
 use kafka_protocol::messages::OffsetForLeaderEpochRequest;
 use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use metadata_core::id::{LeaderEpoch, NodeId, PartitionId};
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 
-use super::ask::ask_broker;
+use super::client_requests::ask_broker;
 use super::security::ChannelSecurity;
 use crate::convert::{broker, topic_name};
 
@@ -28,7 +28,7 @@ pub type PartitionName = (Arc<str>, PartitionId);
 /// # Errors
 /// As [`ask_broker`].
 pub async fn read_end_offsets(
-    endpoint: &Endpoint,
+    endpoint: &ListenerEndpoint,
     security: &ChannelSecurity,
     epochs: &BTreeMap<PartitionName, LeaderEpoch>,
 ) -> Result<BTreeMap<PartitionName, i64>, String> {

@@ -12,10 +12,10 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, timeout};
 
+use super::error::ChannelError;
 use super::open_logs::OpenedLogs;
-use super::trouble::Trouble;
 use crate::convert::text;
-use crate::wire::{Stream, decode_response, framed};
+use crate::wire::{ConnectionStream, decode_response, encode_frame};
 
 /// A broker responds within this time, or the request is retried (Kafka: `controller.socket.timeout.ms`).
 const ANSWERED_WITHIN: Duration = Duration::from_secs(30);
@@ -32,8 +32,8 @@ const SMALL_RESPONSE_BYTES_MAX: usize = 2 << 20;
 /// A step of a login has a few hundred bytes.
 const SASL_RESPONSE_BYTES_MAX: usize = 64 << 10;
 
-pub(super) struct Link {
-    stream: Box<dyn Stream>,
+pub(super) struct BrokerLink {
+    stream: Box<dyn ConnectionStream>,
     correlation_id: i32,
     /// The broker accepts no further requests from then on (`connections.max.reauth.ms`).
     pub(super) good_until: Option<Instant>,
@@ -46,8 +46,8 @@ pub(super) struct Link {
     pub(super) opened_logs: OpenedLogs,
 }
 
-impl Link {
-    pub(super) fn new(stream: Box<dyn Stream>) -> Self {
+impl BrokerLink {
+    pub(super) fn new(stream: Box<dyn ConnectionStream>) -> Self {
         Self {
             stream,
             correlation_id: 0,
@@ -63,13 +63,13 @@ impl Link {
     ///
     /// # Errors
     /// No response arrived in time, or it can't be read. The connection can't be used any more.
-    pub(super) async fn ask<R>(&mut self, request: &R, version: i16, own: NodeId) -> Result<R::Response, Trouble>
+    pub(super) async fn ask<R>(&mut self, request: &R, version: i16, own: NodeId) -> Result<R::Response, ChannelError>
     where
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
         let mut answers = self.ask_often(request, 1, version, own).await?;
-        answers.pop().ok_or_else(|| Trouble::Passing("it sent no response".to_owned()))
+        answers.pop().ok_or_else(|| ChannelError::Passing("it sent no response".to_owned()))
     }
 
     /// Sends the same request `count` times before it reads the first response, which saves a round trip for each.
@@ -82,7 +82,7 @@ impl Link {
         count: usize,
         version: i16,
         own: NodeId,
-    ) -> Result<Vec<R::Response>, Trouble>
+    ) -> Result<Vec<R::Response>, ChannelError>
     where
         R: Request,
         R::Response: Decodable + HeaderVersion,
@@ -94,11 +94,11 @@ impl Link {
                 self.correlation_id = self.correlation_id.wrapping_add(1);
                 let frame = frame(request, version, self.correlation_id, own)?;
                 let written = self.stream.write_all(&frame).await;
-                self.unless_refused(written).await?;
+                self.detect_tls_alert(written).await?;
             }
             // TLS may buffer what was written.
             let written = self.stream.flush().await;
-            self.unless_refused(written).await?;
+            self.detect_tls_alert(written).await?;
             let mut answers = Vec::new();
             for _ in 0..count {
                 let correlation_id =
@@ -107,7 +107,7 @@ impl Link {
             }
             Ok(answers)
         };
-        in_time::<R, _>(patience, asked).await
+        limit_time::<R, _>(patience, asked).await
     }
 
     /// As [`Self::ask`], for a request whose body is already encoded. `turn` is released once the request is written,
@@ -118,7 +118,7 @@ impl Link {
         turn: Option<SemaphorePermit<'_>>,
         version: i16,
         own: NodeId,
-    ) -> Result<R::Response, Trouble>
+    ) -> Result<R::Response, ChannelError>
     where
         R: Request,
         R::Response: Decodable + HeaderVersion,
@@ -146,22 +146,22 @@ impl Link {
                     Err(_) => writing.await,
                 }
             };
-            self.unless_refused(written).await?;
+            self.detect_tls_alert(written).await?;
             Ok(answered::<R>(self.read::<R>().await?, version, self.correlation_id)?)
         };
-        in_time::<R, _>(patience, asked).await
+        limit_time::<R, _>(patience, asked).await
     }
 
     /// A broker that refuses our certificate sends an alert and closes the connection. A write in progress then fails
     /// with an error that does not say why, but the alert can still be read.
-    async fn unless_refused(&mut self, written: io::Result<()>) -> Result<(), Trouble> {
+    async fn detect_tls_alert(&mut self, written: io::Result<()>) -> Result<(), ChannelError> {
         let Err(error) = written else { return Ok(()) };
-        let last_words = self.stream.read_u8().await.err().map(Trouble::from);
-        Err(last_words.filter(|trouble| matches!(trouble, Trouble::Refused(_))).unwrap_or_else(|| error.into()))
+        let last_words = self.stream.read_u8().await.err().map(ChannelError::from);
+        Err(last_words.filter(|trouble| matches!(trouble, ChannelError::Refused(_))).unwrap_or_else(|| error.into()))
     }
 
     /// Reads a response, without its length.
-    async fn read<R: Request>(&mut self) -> Result<Bytes, Trouble> {
+    async fn read<R: Request>(&mut self) -> Result<Bytes, ChannelError> {
         let length = self.stream.read_u32().await?;
         if length as usize > self.limit_for::<R>() {
             return Err("its response is larger than any valid one".to_owned().into());
@@ -188,13 +188,13 @@ impl Link {
 }
 
 /// Applies the time limit to `asking`.
-async fn in_time<R: Request, T>(
+async fn limit_time<R: Request, T>(
     patience: Duration,
-    asking: impl Future<Output = Result<T, Trouble>>,
-) -> Result<T, Trouble> {
+    asking: impl Future<Output = Result<T, ChannelError>>,
+) -> Result<T, ChannelError> {
     timeout(patience, asking).await.unwrap_or_else(|_| {
         let name = ApiKey::try_from(R::KEY).map_or_else(|()| format!("request {}", R::KEY), |key| format!("{key:?}"));
-        Err(Trouble::Passing(format!("it did not respond to {name} within {} s", patience.as_secs())))
+        Err(ChannelError::Passing(format!("it did not respond to {name} within {} s", patience.as_secs())))
     })
 }
 
@@ -213,7 +213,7 @@ fn header<R: Request>(version: i16, correlation_id: i32, own: NodeId) -> Result<
 /// Length, header and body.
 fn frame<R: Request>(request: &R, version: i16, correlation_id: i32, own: NodeId) -> Result<Bytes, String> {
     let header = header::<R>(version, correlation_id, own)?;
-    framed(|frame| {
+    encode_frame(|frame| {
         frame.extend_from_slice(&header);
         request.encode(frame, version).map_err(|error| error.to_string())
     })
@@ -240,7 +240,7 @@ mod tests {
     const VERSION: i16 = 12;
 
     fn answer_of(response: &MetadataResponse) -> Bytes {
-        let framed = framed(|frame| {
+        let framed = encode_frame(|frame| {
             let header = ResponseHeader::default().with_correlation_id(7);
             let written = header.encode(frame, MetadataResponse::header_version(VERSION));
             written.and_then(|()| response.encode(frame, VERSION)).map_err(|error| error.to_string())
@@ -270,9 +270,9 @@ mod tests {
     async fn only_a_response_about_partitions_may_be_large() {
         let announcing = || {
             let length = u32::try_from(SMALL_RESPONSE_BYTES_MAX + 1).unwrap().to_be_bytes();
-            Link::new(Box::new(tokio::io::join(io::Cursor::new(length), tokio::io::sink())))
+            BrokerLink::new(Box::new(tokio::io::join(io::Cursor::new(length), tokio::io::sink())))
         };
-        let is_too_large = |trouble: Trouble| trouble.to_string().contains("larger than any valid one");
+        let is_too_large = |trouble: ChannelError| trouble.to_string().contains("larger than any valid one");
         let settings = DescribeConfigsRequest::default();
         assert!(is_too_large(announcing().ask(&settings, 1, NodeId(1)).await.unwrap_err()));
         let topics = MetadataRequest::default();

@@ -11,17 +11,17 @@
 //! [`BrokerChannel::troubles`] always shows which brokers don't accept requests, and [`BrokerChannel::probe`] tries
 //! each broker before the controller role is claimed.
 
-mod answers;
-mod ask;
+mod client_requests;
 mod connection;
 mod deletion;
 mod delivery;
 mod describe;
-mod encoded;
 mod end_offsets;
+mod error;
 #[cfg(feature = "fuzzing")]
 pub(crate) mod fuzzing;
 mod link;
+mod listener_probe;
 mod offline_replicas;
 mod open_logs;
 mod probe;
@@ -34,7 +34,7 @@ mod settings;
 #[cfg(feature = "tls")]
 mod tls;
 mod topic_ids;
-mod trouble;
+mod update_encoding;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -46,30 +46,30 @@ use metadata_core::brokers::AssignedTopics;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::metadata_version::MetadataVersion;
-use migration::propagate::{BrokerChannel, BrokerRequest, Enqueued, Receiver, TakenUpTo};
+use migration::propagate::{BrokerChannel, BrokerRequest, EnqueueOutcome, QueueProgress, RequestReceiver};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
-pub use self::answers::{ListenerAnswer, try_listener};
-pub use self::ask::{BrokerConnection, ask_broker};
-use self::connection::{Route, Turns, deliver};
-pub use self::delivery::{Deliveries, Delivery, Unanswered};
+pub use self::client_requests::{BrokerConnection, ask_broker};
+use self::connection::{BrokerRoute, LargeRequestLimiter, deliver};
+pub use self::delivery::{DeliveryMonitor, DeliveryState, UnansweredRequest};
 pub(crate) use self::describe::verify_broker_id;
-pub use self::describe::{describe_broker, describe_broker_at, started_with};
-use self::encoded::Encodings;
+pub use self::describe::{describe_broker, describe_broker_at, read_start_settings};
 pub use self::end_offsets::{PartitionName, read_end_offsets};
+use self::error::ChannelErrors;
+pub use self::error::pause_after_refusals;
+pub(crate) use self::error::{ChannelError, RetryBackoff};
+pub use self::listener_probe::{ListenerAnswer, try_listener};
 pub use self::offline_replicas::OfflineReplicas;
-use self::probe::Probes;
+use self::probe::ProbeCache;
 pub use self::probe::SettingsRules;
-use self::queue::Queue;
+use self::queue::RequestQueue;
 pub use self::release::ask_for_release;
-pub(crate) use self::sasl::owner_of_token;
+pub(crate) use self::sasl::ask_token_owner;
 pub use self::sasl::{OAUTHBEARER, OAuthLogin, SaslCredentials, SaslMechanism, TokenProvider, TokenSource};
 pub use self::security::{BrokerFiles, ChannelSecurity, IdentityFiles};
 pub use self::settings::{BrokerSettings, KNOWN_AUTHORIZERS, is_loopback, key_at, keys};
-use self::trouble::Troubles;
-pub use self::trouble::pause_after_refusals;
-pub(crate) use self::trouble::{Pauses, Trouble};
+use self::update_encoding::EncodingCache;
 
 /// The newest version of InitProducerId that Kafka 2.8 supports.
 pub(crate) const INIT_PRODUCER_ID_VERSION: i16 = 4;
@@ -84,24 +84,24 @@ const QUEUE_MAX: usize = 64;
 /// A channel over TCP. Dropping it closes every queue.
 #[derive(Debug, Default)]
 pub struct TcpBrokerChannel {
-    brokers: Arc<Mutex<BTreeMap<NodeId, Open>>>,
+    brokers: Arc<Mutex<BTreeMap<NodeId, OpenQueue>>>,
     security: Arc<ChannelSecurity>,
     metadata_version: Option<MetadataVersion>,
     oldest_release: OldestRelease,
-    assigned: topic_ids::Source,
-    troubles: Arc<Troubles>,
-    probes: Probes,
-    encodings: Encodings,
-    turns: Arc<Turns>,
+    assigned: topic_ids::TopicIdSource,
+    troubles: Arc<ChannelErrors>,
+    probes: ProbeCache,
+    encodings: EncodingCache,
+    turns: Arc<LargeRequestLimiter>,
 }
 
 #[derive(Debug)]
-struct Open {
-    queue: Arc<Queue>,
+struct OpenQueue {
+    queue: Arc<RequestQueue>,
     delivering: AbortHandle,
 }
 
-impl Drop for Open {
+impl Drop for OpenQueue {
     fn drop(&mut self) {
         // This also closes the connection.
         self.delivering.abort();
@@ -128,25 +128,25 @@ impl TcpBrokerChannel {
     }
 
     /// Shows what brokers have accepted. It stays up to date.
-    pub fn deliveries(&self) -> Deliveries {
-        Deliveries { brokers: Arc::downgrade(&self.brokers), troubles: Some(self.troubles()) }
+    pub fn deliveries(&self) -> DeliveryMonitor {
+        DeliveryMonitor { brokers: Arc::downgrade(&self.brokers), troubles: Some(self.troubles()) }
     }
 
     /// The same, with these topics in ZooKeeper: a probe then also reports brokers that keep replicas of them under
     /// other ids.
     #[must_use]
     pub fn with_topics_of(self, zookeeper: Arc<dyn AssignedTopics>) -> Self {
-        Self { assigned: topic_ids::Source(Some(zookeeper)), ..self }
+        Self { assigned: topic_ids::TopicIdSource(Some(zookeeper)), ..self }
     }
 
-    fn brokers(&self) -> MutexGuard<'_, BTreeMap<NodeId, Open>> {
+    fn brokers(&self) -> MutexGuard<'_, BTreeMap<NodeId, OpenQueue>> {
         self.brokers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 #[async_trait]
 impl BrokerChannel for TcpBrokerChannel {
-    async fn probe(&self, receivers: &[Receiver], own: NodeId) -> BTreeMap<NodeId, ProbeResult> {
+    async fn probe(&self, receivers: &[RequestReceiver], own: NodeId) -> BTreeMap<NodeId, ProbeResult> {
         self.run_probes(receivers, own).await
     }
 
@@ -158,17 +158,17 @@ impl BrokerChannel for TcpBrokerChannel {
         self.troubles.0.subscribe()
     }
 
-    async fn open(&self, receiver: &Receiver, taken: Option<Offset>) -> Result<()> {
-        let queue = Arc::new(Queue::new(QUEUE_MAX, taken));
+    async fn open(&self, receiver: &RequestReceiver, taken: Option<Offset>) -> Result<()> {
+        let queue = Arc::new(RequestQueue::new(QUEUE_MAX, taken));
         let (security, troubles) = (Arc::clone(&self.security), Arc::clone(&self.troubles));
-        let route = Route { receiver: receiver.clone(), security, oldest_release: self.oldest_release.clone() };
+        let route = BrokerRoute { receiver: receiver.clone(), security, oldest_release: self.oldest_release.clone() };
         let delivering = deliver(route, Arc::clone(&queue), troubles, Arc::clone(&self.turns));
         let delivering = tokio::spawn(delivering).abort_handle();
-        self.brokers().insert(receiver.id, Open { queue, delivering });
+        self.brokers().insert(receiver.id, OpenQueue { queue, delivering });
         Ok(())
     }
 
-    async fn send(&self, receiver: NodeId, requests: Vec<BrokerRequest>, end: Offset) -> Result<Enqueued> {
+    async fn send(&self, receiver: NodeId, requests: Vec<BrokerRequest>, end: Offset) -> Result<EnqueueOutcome> {
         let brokers = self.brokers();
         let open = brokers.get(&receiver).ok_or_else(|| {
             Error::not_applied(ErrorKind::Conflict, format!("no queue is open for broker {receiver}"))
@@ -176,7 +176,7 @@ impl BrokerChannel for TcpBrokerChannel {
         Ok(open.queue.push(requests.into_iter().map(|request| self.encodings.message(request)), end))
     }
 
-    fn taken(&self) -> BTreeMap<NodeId, TakenUpTo> {
+    fn taken(&self) -> BTreeMap<NodeId, QueueProgress> {
         self.brokers().iter().filter_map(|(id, open)| Some((*id, open.queue.taken()?))).collect()
     }
 

@@ -47,7 +47,7 @@ impl OfflineReplicas {
 mod tests {
     use kafka_protocol::messages::leader_and_isr_response::{LeaderAndIsrPartitionError, LeaderAndIsrTopicError};
     use metadata_core::id::{KRaftLeaderEpoch, NodeId, ZkControllerEpoch};
-    use migration::propagate::{ActingController, ControllerMode, Stamp};
+    use migration::propagate::{ActingController, ControllerMode, RequestStamp};
 
     use super::*;
     use crate::convert::to_kafka;
@@ -57,7 +57,7 @@ mod tests {
     fn a_replica_is_offline_while_the_last_answer_about_it_is_a_storage_error() {
         let controller =
             ActingController { id: NodeId(3000), zk_epoch: ZkControllerEpoch(1), kraft_epoch: KRaftLeaderEpoch(1) };
-        let stamp = Stamp { controller, mode: ControllerMode::ZooKeeper, broker_epoch: Some(BrokerEpoch(7)) };
+        let stamp = RequestStamp { controller, mode: ControllerMode::ZooKeeper, broker_epoch: Some(BrokerEpoch(7)) };
         let [storage, known_epoch, stale_broker] =
             [KafkaError::KafkaStorageError, KafkaError::StaleControllerEpoch, KafkaError::StaleBrokerEpoch]
                 .map(KafkaError::code);

@@ -16,9 +16,9 @@ use kafka_protocol::messages::{LeaderAndIsrRequest, LeaderAndIsrResponse};
 use metadata_core::id::NodeId;
 use uuid::Uuid;
 
-use super::link::Link;
+use super::error::ChannelError;
+use super::link::BrokerLink;
 use super::release::ControlVersions;
-use super::trouble::Trouble;
 use crate::convert::{broker, node};
 
 /// The replicas that were opened over one connection, by topic id and partition.
@@ -64,10 +64,10 @@ impl OpenedLogs {
 
 /// Sends LeaderAndIsr to broker `to`, in the way that its release needs.
 pub(super) async fn send_leader_and_isr(
-    link: &mut Link,
+    link: &mut BrokerLink,
     to: NodeId,
     request: &mut LeaderAndIsrRequest,
-) -> Result<LeaderAndIsrResponse, Trouble> {
+) -> Result<LeaderAndIsrResponse, ChannelError> {
     let own = node(request.controller_id);
     let release = link.read_release(own).await?;
     let version = ControlVersions::of(release).leader_and_isr;

@@ -10,21 +10,21 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{InitProducerIdRequest, StopReplicaRequest};
 use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::metadata_version::MetadataVersion;
-use migration::propagate::{ControllerMode, Receiver};
+use migration::propagate::{ControllerMode, RequestReceiver};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::INIT_PRODUCER_ID_VERSION;
 use super::TcpBrokerChannel;
 use super::connection::{connect, stop_nothing};
-use super::describe::settings_of;
+use super::describe::read_settings;
+use super::error::{ChannelError, RetryBackoff};
 use super::keys::AUTHORIZER;
-use super::link::Link;
+use super::link::BrokerLink;
 use super::release::check_release;
 use super::security::ChannelSecurity;
 use super::settings::BrokerSettings;
 use super::topic_ids::TopicIds;
-use super::trouble::{Pauses, Trouble};
 
 /// In a probe, a broker responds to each request within this time.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(15);
@@ -35,12 +35,12 @@ const GOOD_FOR: Duration = Duration::from_secs(30);
 /// Decides whether a broker can be taken over with the settings that it has. The crate `controller` has ours.
 pub trait SettingsRules: std::fmt::Debug + Send + Sync {
     /// The reasons against this broker, each on one line and without a semicolon. `settings` is an error if it has refused to show them.
-    fn find_objections(&self, broker: &Receiver, settings: Result<BrokerSettings, String>) -> Vec<String>;
+    fn find_objections(&self, broker: &RequestReceiver, settings: Result<BrokerSettings, String>) -> Vec<String>;
 }
 
 /// The results of the probes so far.
 #[derive(Debug, Default)]
-pub(super) struct Probes {
+pub(super) struct ProbeCache {
     tried: Mutex<BTreeMap<NodeId, ProbeAttempt>>,
     rules: Option<Arc<dyn SettingsRules>>,
 }
@@ -55,11 +55,11 @@ impl TcpBrokerChannel {
     }
 
     /// Probes all brokers that are due, in parallel. Returns the last result for each of `receivers`.
-    pub(super) async fn run_probes(&self, receivers: &[Receiver], own: NodeId) -> BTreeMap<NodeId, ProbeResult> {
+    pub(super) async fn run_probes(&self, receivers: &[RequestReceiver], own: NodeId) -> BTreeMap<NodeId, ProbeResult> {
         let (probes, ids) = (&self.probes, TopicIds::of(&self.assigned));
         let mut asking = JoinSet::new();
         for receiver in receivers.iter().filter(|receiver| probes.is_due(receiver)).cloned() {
-            let with = With {
+            let with = ProbeContext {
                 security: Arc::clone(&self.security),
                 metadata: self.metadata_version,
                 oldest_release: self.oldest_release.clone(),
@@ -68,8 +68,8 @@ impl TcpBrokerChannel {
             };
             asking.spawn(async move {
                 let outcome = match reach(&receiver, &with.security, own).await {
-                    Ok(mut link) => Outcome::Asked(ask(&mut link, &receiver, &with, own).await.map(|()| link)),
-                    Err(trouble) => Outcome::Unreachable(trouble),
+                    Ok(mut link) => ProbeOutcome::Asked(ask(&mut link, &receiver, &with, own).await.map(|()| link)),
+                    Err(trouble) => ProbeOutcome::Unreachable(trouble),
                 };
                 (receiver, outcome)
             });
@@ -78,10 +78,10 @@ impl TcpBrokerChannel {
         outcomes.sort_by_key(|(receiver, _)| receiver.id);
         // All brokers have their names from the same controller, and the response is large, so one of them is asked.
         if let Some((_, outcome)) = outcomes.iter_mut().find(|(_, outcome)| outcome.trouble().is_none())
-            && let Outcome::Asked(Ok(link)) = outcome
+            && let ProbeOutcome::Asked(Ok(link)) = outcome
             && let Err(trouble) = ids.compare_names(link, own).await
         {
-            *outcome = Outcome::Asked(Err(trouble));
+            *outcome = ProbeOutcome::Asked(Err(trouble));
         }
         for (receiver, outcome) in &outcomes {
             self.troubles.note(receiver.id, outcome.trouble().map_or(Ok(()), Err));
@@ -96,12 +96,12 @@ impl TcpBrokerChannel {
 struct ProbeAttempt {
     incarnation_id: IncarnationId,
     result: ProbeResult,
-    pauses: Pauses,
+    pauses: RetryBackoff,
     /// When to ask again. After each refusal the wait is longer, so that no account gets locked.
     due: Instant,
 }
 
-impl Probes {
+impl ProbeCache {
     fn known(&self) -> MutexGuard<'_, BTreeMap<NodeId, ProbeAttempt>> {
         self.tried.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -111,27 +111,27 @@ impl Probes {
         self.known().retain(|_, it| it.result != ProbeResult::Passed);
     }
 
-    fn is_due(&self, receiver: &Receiver) -> bool {
+    fn is_due(&self, receiver: &RequestReceiver) -> bool {
         let known = self.known();
         known
             .get(&receiver.id)
             .is_none_or(|it| it.incarnation_id != receiver.incarnation_id || it.due <= Instant::now())
     }
 
-    fn note(&self, receiver: &Receiver, outcome: &Outcome) {
+    fn note(&self, receiver: &RequestReceiver, outcome: &ProbeOutcome) {
         let mut known = self.known();
         let mut pauses = known.remove(&receiver.id).map(|it| it.pauses).unwrap_or_default();
         let pause = match outcome.trouble() {
             None => {
-                pauses.told();
+                pauses.note_success();
                 GOOD_FOR
             }
-            Some(trouble) => pauses.after(trouble),
+            Some(trouble) => pauses.pause_after(trouble),
         };
         let result = match outcome {
-            Outcome::Unreachable(trouble) => ProbeResult::Unreachable(trouble.to_string()),
-            Outcome::Asked(Err(trouble)) => ProbeResult::Failed(trouble.to_string()),
-            Outcome::Asked(Ok(_)) => ProbeResult::Passed,
+            ProbeOutcome::Unreachable(trouble) => ProbeResult::Unreachable(trouble.to_string()),
+            ProbeOutcome::Asked(Err(trouble)) => ProbeResult::Failed(trouble.to_string()),
+            ProbeOutcome::Asked(Ok(_)) => ProbeResult::Passed,
         };
         let probed =
             ProbeAttempt { incarnation_id: receiver.incarnation_id, result, pauses, due: Instant::now() + pause };
@@ -140,14 +140,14 @@ impl Probes {
 }
 
 /// How the probe of one broker ended.
-enum Outcome {
-    Unreachable(Trouble),
+enum ProbeOutcome {
+    Unreachable(ChannelError),
     /// The connection is kept if every check has passed.
-    Asked(Result<Link, Trouble>),
+    Asked(Result<BrokerLink, ChannelError>),
 }
 
-impl Outcome {
-    fn trouble(&self) -> Option<&Trouble> {
+impl ProbeOutcome {
+    fn trouble(&self) -> Option<&ChannelError> {
         match self {
             Self::Unreachable(trouble) | Self::Asked(Err(trouble)) => Some(trouble),
             Self::Asked(Ok(_)) => None,
@@ -156,7 +156,7 @@ impl Outcome {
 }
 
 /// What a probe needs.
-struct With {
+struct ProbeContext {
     security: Arc<ChannelSecurity>,
     metadata: Option<MetadataVersion>,
     oldest_release: OldestRelease,
@@ -165,7 +165,11 @@ struct With {
 }
 
 /// Connects, and finds out whether the broker takes requests from this controller. The epoch is outdated for every broker.
-async fn reach(receiver: &Receiver, security: &ChannelSecurity, own: NodeId) -> Result<Link, Trouble> {
+async fn reach(
+    receiver: &RequestReceiver,
+    security: &ChannelSecurity,
+    own: NodeId,
+) -> Result<BrokerLink, ChannelError> {
     let mut link = connect(receiver, security, own).await?;
     link.patience = ANSWERED_WITHIN;
     // An older one would close the connection, and seem to be down.
@@ -177,22 +181,22 @@ async fn reach(receiver: &Receiver, security: &ChannelSecurity, own: NodeId) -> 
 
 /// Checks a broker's topic ids and its settings.
 async fn ask(
-    link: &mut Link,
-    receiver: &Receiver,
-    With { metadata, oldest_release, ids, rules, .. }: &With,
+    link: &mut BrokerLink,
+    receiver: &RequestReceiver,
+    ProbeContext { metadata, oldest_release, ids, rules, .. }: &ProbeContext,
     own: NodeId,
-) -> Result<(), Trouble> {
+) -> Result<(), ChannelError> {
     let release = link.read_release(own).await?;
     check_release(release, oldest_release)?;
-    ids.agree(link, own, receiver.id).await?;
+    ids.check_replicas(link, own, receiver.id).await?;
     let in_migration_mode = receiver.mode != ControllerMode::ZooKeeper;
     let rules = rules.as_ref().ok_or_else(|| "this controller has no rules for the settings of brokers".to_owned())?;
-    let settings = settings_of(link, own, receiver.id).await?;
+    let settings = read_settings(link, own, receiver.id).await?;
     let needs_right = settings.as_ref().is_ok_and(|it| it.get(AUTHORIZER).is_some() && !it.takes_producer_ids_itself());
     let reasons = rules.find_objections(receiver, settings);
     if !reasons.is_empty() {
         // It has accepted the controller, and may be restarted with other settings at any moment.
-        return Err(Trouble::Passing(reasons.join(", and ")));
+        return Err(ChannelError::Passing(reasons.join(", and ")));
     }
     if in_migration_mode {
         return Ok(());
@@ -201,7 +205,7 @@ async fn ask(
         may_take_producer_ids(link, own).await?;
     }
     match release.highest_metadata_version().zip(*metadata) {
-        Some((highest, metadata)) if metadata > highest => Err(Trouble::Refused(format!(
+        Some((highest, metadata)) if metadata > highest => Err(ChannelError::Refused(format!(
             "it runs {release}, from which brokers in KRaft mode can't replicate at metadata version {metadata}: start the \
              controllers on new directories, with zk2kraft.metadata.version={highest}"
         ))),
@@ -211,13 +215,13 @@ async fn ask(
 
 /// After the takeover the controller uses up a broker's producer ids, to make it call. This request takes none, because it has an id without
 /// an epoch, which Kafka checks after the right (`KafkaApis.handleInitProducerIdRequest`).
-async fn may_take_producer_ids(link: &mut Link, own: NodeId) -> Result<(), Trouble> {
+async fn may_take_producer_ids(link: &mut BrokerLink, own: NodeId) -> Result<(), ChannelError> {
     let request =
         InitProducerIdRequest::default().with_transactional_id(None).with_producer_id(0.into()).with_producer_epoch(-1);
     if link.ask(&request, INIT_PRODUCER_ID_VERSION, own).await?.error_code
         == ResponseError::ClusterAuthorizationFailed.code()
     {
-        return Err(Trouble::Passing(
+        return Err(ChannelError::Passing(
             "the controllers' user lacks IdempotentWrite on the cluster: allow that with kafka-acls.sh".to_owned(),
         ));
     }
@@ -232,7 +236,7 @@ mod tests {
         DescribeConfigsResponse, InitProducerIdResponse, RequestHeader, ResponseHeader, StopReplicaResponse,
     };
     use kafka_protocol::protocol::{Decodable as _, Encodable as _};
-    use metadata_core::image::Endpoint;
+    use metadata_core::image::ListenerEndpoint;
     use metadata_core::uuid::Uuid;
     use migration::propagate::BrokerChannel as _;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -244,7 +248,7 @@ mod tests {
     use crate::convert::text;
 
     /// A broker that accepts StopReplica, refuses InitProducerId, and responds to DescribeConfigs like this.
-    async fn broker(described: DescribeConfigsResult) -> Receiver {
+    async fn broker(described: DescribeConfigsResult) -> RequestReceiver {
         const STOP_REPLICA: i16 = 5;
         const API_VERSIONS: i16 = 18;
         const INIT_PRODUCER_ID: i16 = 22;
@@ -275,18 +279,18 @@ mod tests {
                 stream.write_all(&body).await.unwrap();
             }
         });
-        Receiver {
+        RequestReceiver {
             id: NodeId(1),
             epoch: None,
             mode: ControllerMode::ZooKeeper,
             incarnation_id: IncarnationId(Uuid::from_u64_pair(0, 1)),
-            endpoint: Some(Endpoint { host: "127.0.0.1".into(), port, security_protocol: 0 }),
+            endpoint: Some(ListenerEndpoint { host: "127.0.0.1".into(), port, security_protocol: 0 }),
         }
     }
 
     #[tokio::test]
     async fn a_broker_that_cannot_be_asked_is_told_apart_from_one_that_fails_a_check() {
-        let nowhere = Receiver { endpoint: None, ..broker(DescribeConfigsResult::default()).await };
+        let nowhere = RequestReceiver { endpoint: None, ..broker(DescribeConfigsResult::default()).await };
         let results = TcpBrokerChannel::new(ChannelSecurity::default()).probe(&[nowhere], NodeId(3000)).await;
         assert!(matches!(results[&NodeId(1)], ProbeResult::Unreachable(_)), "{results:?}");
     }
@@ -312,7 +316,7 @@ mod tests {
     struct OnlyVersion(&'static str);
 
     impl SettingsRules for OnlyVersion {
-        fn find_objections(&self, _: &Receiver, settings: Result<BrokerSettings, String>) -> Vec<String> {
+        fn find_objections(&self, _: &RequestReceiver, settings: Result<BrokerSettings, String>) -> Vec<String> {
             let version =
                 settings.map(|it| it.get(PROTOCOL_VERSION).unwrap().to_owned()).unwrap_or_else(|denial| denial);
             Some(version).filter(|it| it != self.0).into_iter().collect()

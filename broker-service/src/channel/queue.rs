@@ -5,29 +5,29 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use kafka_protocol::messages::LeaderAndIsrResponse;
 use metadata_core::id::Offset;
-use migration::propagate::{Enqueued, LeaderAndIsrRequest, RequestType, TakenUpTo};
+use migration::propagate::{EnqueueOutcome, LeaderAndIsrRequest, QueueProgress, RequestType};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::delivery::{Delivery, Unanswered};
-use super::encoded::Message;
+use super::delivery::{DeliveryState, UnansweredRequest};
+use super::update_encoding::QueuedMessage;
 
 /// Requests in order. Unless it is empty, the queue has at most `max` of them.
 #[derive(Debug)]
-pub(super) struct Queue {
-    inner: Mutex<Inner>,
+pub(super) struct RequestQueue {
+    inner: Mutex<QueueState>,
     max: usize,
     news: Notify,
     answers: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Inner {
-    requests: VecDeque<Queued>,
+struct QueueState {
+    requests: VecDeque<QueueEntry>,
     /// The oldest change that has been waiting since the queue became full.
-    owed: Option<Unanswered>,
+    owed: Option<UnansweredRequest>,
     /// What was answered so far, without what is still in the queue.
-    delivery: Delivery,
+    delivery: DeliveryState,
     /// The offset up to which everything was answered.
     taken: Option<Offset>,
     has_refused: bool,
@@ -36,39 +36,39 @@ struct Inner {
 }
 
 #[derive(Debug)]
-struct Queued {
-    message: Arc<Message>,
-    unanswered: Unanswered,
+struct QueueEntry {
+    message: Arc<QueuedMessage>,
+    unanswered: UnansweredRequest,
 }
 
-impl Queue {
+impl RequestQueue {
     /// An empty queue. `taken`: the offset up to which the broker has accepted everything from another controller.
     pub(super) fn new(max: usize, taken: Option<Offset>) -> Self {
-        let inner = Inner { taken, knows_everything: taken.is_some(), ..Inner::default() };
+        let inner = QueueState { taken, knows_everything: taken.is_some(), ..QueueState::default() };
         Self { inner: Mutex::new(inner), max, news: Notify::new(), answers: Notify::new() }
     }
 
-    fn inner(&self) -> MutexGuard<'_, Inner> {
+    fn inner(&self) -> MutexGuard<'_, QueueState> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Appends requests: all or none. They reflect the log up to `end`.
-    pub(super) fn push(&self, more: impl ExactSizeIterator<Item = Message>, end: Offset) -> Enqueued {
+    pub(super) fn push(&self, more: impl ExactSizeIterator<Item = QueuedMessage>, end: Offset) -> EnqueueOutcome {
         let mut inner = self.inner();
-        let unanswered = Unanswered { since: Instant::now(), end };
+        let unanswered = UnansweredRequest { since: Instant::now(), end };
         if !inner.requests.is_empty() && inner.requests.len() + more.len() > self.max {
             inner.owed.get_or_insert(unanswered);
-            return Enqueued::Full;
+            return EnqueueOutcome::Full;
         }
         inner.owed = None;
-        inner.requests.extend(more.map(|message| Queued { message: Arc::new(message), unanswered }));
+        inner.requests.extend(more.map(|message| QueueEntry { message: Arc::new(message), unanswered }));
         drop(inner);
         self.news.notify_one();
-        Enqueued::Queued
+        EnqueueOutcome::Queued
     }
 
     /// The first request, once there is one. It stays in the queue.
-    pub(super) async fn first(&self) -> Arc<Message> {
+    pub(super) async fn wait_for_first(&self) -> Arc<QueuedMessage> {
         loop {
             if let Some(first) = self.inner().requests.front() {
                 return Arc::clone(&first.message);
@@ -89,19 +89,19 @@ impl Queue {
     }
 
     /// Removes `done` if it is still the first one. The broker has answered it, and `refused` some of it.
-    pub(super) fn done(&self, done: &Arc<Message>, refused: Vec<String>) {
+    pub(super) fn mark_answered(&self, done: &Arc<QueuedMessage>, refused: Vec<String>) {
         let mut inner = self.inner();
         if !inner.requests.front().is_some_and(|first| Arc::ptr_eq(&first.message, done)) {
             return;
         }
-        let Some(Queued { unanswered, .. }) = inner.requests.pop_front() else { return };
+        let Some(QueueEntry { unanswered, .. }) = inner.requests.pop_front() else { return };
         inner.has_refused |= !refused.is_empty();
         match &**done {
-            Message::UpdateMetadata(_, it) if it.request_type() == RequestType::Full => {
+            QueuedMessage::UpdateMetadata(_, it) if it.request_type() == RequestType::Full => {
                 inner.delivery.refused = refused
             }
             // The second half of the full state.
-            Message::LeaderAndIsr(it) if it.request_type == RequestType::Full => {
+            QueuedMessage::LeaderAndIsr(it) if it.request_type == RequestType::Full => {
                 inner.delivery.refused.extend(refused);
                 inner.delivery.answered_everything = true;
             }
@@ -130,17 +130,17 @@ impl Queue {
     }
 
     /// The offset up to which the broker has answered everything; `None` if it has not yet.
-    pub(super) fn taken(&self) -> Option<TakenUpTo> {
+    pub(super) fn taken(&self) -> Option<QueueProgress> {
         let inner = self.inner();
         let is_all = inner.requests.is_empty() && inner.owed.is_none();
-        Some(TakenUpTo { end: inner.taken?, is_all, has_refused: inner.has_refused })
+        Some(QueueProgress { end: inner.taken?, is_all, has_refused: inner.has_refused })
     }
 
     /// What the broker has accepted.
-    pub(super) fn delivery(&self) -> Delivery {
+    pub(super) fn delivery(&self) -> DeliveryState {
         let inner = self.inner();
         let unanswered = inner.requests.front().map(|first| first.unanswered).or(inner.owed);
-        Delivery { unanswered, ..inner.delivery.clone() }
+        DeliveryState { unanswered, ..inner.delivery.clone() }
     }
 }
 
@@ -148,16 +148,16 @@ impl Queue {
 mod tests {
     use metadata_core::id::{KRaftLeaderEpoch, NodeId, ZkControllerEpoch};
     use migration::propagate::{
-        ActingController, BrokerRequest, ControllerMode, Stamp, StopReplicaRequest, UpdateMetadataRequest,
+        ActingController, BrokerRequest, ControllerMode, RequestStamp, StopReplicaRequest, UpdateMetadataRequest,
     };
 
-    use super::super::encoded::Encodings;
+    use super::super::update_encoding::EncodingCache;
     use super::*;
 
-    fn stamp() -> Stamp {
+    fn stamp() -> RequestStamp {
         let controller =
             ActingController { id: NodeId(3000), zk_epoch: ZkControllerEpoch(5), kraft_epoch: KRaftLeaderEpoch(2) };
-        Stamp { controller, mode: ControllerMode::ZooKeeper, broker_epoch: None }
+        RequestStamp { controller, mode: ControllerMode::ZooKeeper, broker_epoch: None }
     }
 
     /// The full state: the live brokers first, then the rest.
@@ -174,8 +174,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_broker_has_taken_what_it_has_answered_and_no_more() {
-        let (queue, encodings) = (Queue::new(4, None), Encodings::default());
-        assert_eq!(queue.delivery(), Delivery::default());
+        let (queue, encodings) = (RequestQueue::new(4, None), EncodingCache::default());
+        assert_eq!(queue.delivery(), DeliveryState::default());
         let push = |requests: Vec<BrokerRequest>, end| {
             queue.push(requests.into_iter().map(|request| encodings.message(request)), Offset(end))
         };
@@ -189,21 +189,21 @@ mod tests {
             now.refused
         };
         seen(false, None, Some(7));
-        queue.done(&queue.first().await, vec!["0".to_owned()]);
+        queue.mark_answered(&queue.wait_for_first().await, vec!["0".to_owned()]);
         assert!(seen(false, None, Some(7)).is_empty(), "the live brokers alone don't count");
-        queue.done(&queue.first().await, vec!["A".to_owned()]);
+        queue.mark_answered(&queue.wait_for_first().await, vec!["A".to_owned()]);
         assert_eq!(seen(false, None, Some(7)), ["A"], "half of it");
-        let second = queue.first().await;
-        queue.done(&second, vec!["B".to_owned()]);
-        queue.done(&second, Vec::new());
+        let second = queue.wait_for_first().await;
+        queue.mark_answered(&second, vec!["B".to_owned()]);
+        queue.mark_answered(&second, Vec::new());
         assert_eq!(seen(true, Some(7), Some(9)), ["A", "B"], "one answer counts once");
-        queue.done(&queue.first().await, vec!["C".to_owned()]);
+        queue.mark_answered(&queue.wait_for_first().await, vec!["C".to_owned()]);
         assert_eq!(seen(true, Some(9), None), ["A", "B"], "a change is sent again with the next one");
         let change = || vec![small(); 3];
         push(change(), 15);
-        assert_eq!(push(change(), 16), Enqueued::Full);
+        assert_eq!(push(change(), 16), EnqueueOutcome::Full);
         for _ in 0..3 {
-            queue.done(&queue.first().await, Vec::new());
+            queue.mark_answered(&queue.wait_for_first().await, Vec::new());
         }
         seen(true, Some(15), Some(16));
         push(change(), 16);

@@ -6,14 +6,14 @@ use kafka_config::{BrokerRelease, OldestRelease};
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
 use metadata_core::brokers::BrokerListener;
 use metadata_core::id::NodeId;
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 use migration::propagate::{LeaderAndIsrRequest, StopReplicaRequest, UpdateMetadataRequest};
 use tokio::time::timeout;
 
-use super::ask::ask_broker;
-use super::link::Link;
+use super::client_requests::ask_broker;
+use super::error::ChannelError;
+use super::link::BrokerLink;
 use super::security::ChannelSecurity;
-use super::trouble::Trouble;
 
 /// For each release, newest first, a request and the version that it was the first to support (the `*Request.json` of each branch).
 const FIRST_SUPPORTED: [(BrokerRelease, ApiKey, i16); 10] = [
@@ -68,9 +68,9 @@ fn conclude_release(answer: &ApiVersionsResponse) -> Result<BrokerRelease, Strin
     Ok(newest.map_or(BrokerRelease::Before2_1, |(release, ..)| release))
 }
 
-impl Link {
+impl BrokerLink {
     /// The release of the broker at the other end, which is asked once.
-    pub(super) async fn read_release(&mut self, own: NodeId) -> Result<BrokerRelease, Trouble> {
+    pub(super) async fn read_release(&mut self, own: NodeId) -> Result<BrokerRelease, ChannelError> {
         if let Some(release) = self.release {
             return Ok(release);
         }
@@ -79,14 +79,14 @@ impl Link {
     }
 
     /// The versions in which that broker gets a controller's requests.
-    pub(super) async fn control_versions(&mut self, own: NodeId) -> Result<ControlVersions, Trouble> {
+    pub(super) async fn read_control_versions(&mut self, own: NodeId) -> Result<ControlVersions, ChannelError> {
         self.read_release(own).await.map(ControlVersions::of)
     }
 }
 
 /// Refuses a broker for which the migration is not prepared. Without requests it never leads or coordinates: brokers without the agent
 /// could not replicate from it, and it would lose the offsets that they have written.
-pub(super) fn check_release(release: BrokerRelease, oldest: &OldestRelease) -> Result<(), Trouble> {
+pub(super) fn check_release(release: BrokerRelease, oldest: &OldestRelease) -> Result<(), ChannelError> {
     let oldest = oldest.get().min(BrokerRelease::OLDEST_WITHOUT_AGENT);
     let reason = match release {
         _ if release < BrokerRelease::OLDEST_SUPPORTED => "which is too old to be taken over: upgrade it first",
@@ -95,14 +95,14 @@ pub(super) fn check_release(release: BrokerRelease, oldest: &OldestRelease) -> R
         }
         _ => return Ok(()),
     };
-    Err(Trouble::Passing(format!("it runs {release}, {reason}")))
+    Err(ChannelError::Passing(format!("it runs {release}, {reason}")))
 }
 
 /// Asks a broker at this address which requests it supports, which needs no authentication. `None` if it does not
 /// answer, for example because the listener uses TLS. No other request is sent.
 pub async fn ask_for_release(address: &BrokerListener) -> Option<BrokerRelease> {
     let port = u16::try_from(address.port).ok()?;
-    let endpoint = Endpoint { host: address.host.clone()?, port, security_protocol: 0 };
+    let endpoint = ListenerEndpoint { host: address.host.clone()?, port, security_protocol: 0 };
     let (security, request) = (ChannelSecurity::default(), ApiVersionsRequest::default());
     let asked = ask_broker(&endpoint, &security, NodeId::NONE, &request, API_VERSIONS_VERSION);
     conclude_release(&timeout(ASKED_WITHIN, asked).await.ok()?.ok()?).ok()

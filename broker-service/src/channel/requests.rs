@@ -9,16 +9,16 @@ use kafka_protocol::messages::update_metadata_request::{
 };
 use kafka_protocol::messages::{BrokerId, LeaderAndIsrRequest, StopReplicaRequest, UpdateMetadataRequest};
 use metadata_core::id::NodeId;
-use migration::propagate::{self, ActingController, ControllerMode, LiveBroker, Stamp, UpdateMetadataPartition};
+use migration::propagate::{self, ActingController, ControllerMode, LiveBroker, RequestStamp, UpdateMetadataPartition};
 
 use crate::convert::{broker, brokers, text, to_kafka, topic_name};
 
 /// Kafka's encoding: -1 if the epoch is not known.
-pub(super) fn broker_epoch(stamp: Stamp) -> i64 {
+pub(super) fn broker_epoch(stamp: RequestStamp) -> i64 {
     stamp.broker_epoch.map_or(-1, |epoch| epoch.0)
 }
 
-fn is_kraft(stamp: Stamp) -> bool {
+fn is_kraft(stamp: RequestStamp) -> bool {
     stamp.mode == ControllerMode::KRaft
 }
 
@@ -154,12 +154,12 @@ mod tests {
     use bytes::{Bytes, BytesMut};
     use kafka_protocol::messages::{LeaderAndIsrResponse, StopReplicaResponse, UpdateMetadataResponse};
     use kafka_protocol::protocol::{Decodable, Encodable, Message, Request};
-    use metadata_core::contract::Workload;
+    use metadata_core::contract::ChangeWorkload;
     use metadata_core::id::{BrokerEpoch, KRaftLeaderEpoch, LeaderEpoch, PartitionId, TopicId, ZkControllerEpoch};
-    use metadata_core::image::{Endpoint, LeaderRecoveryState, MetadataDelta, MetadataImage};
+    use metadata_core::image::{LeaderRecoveryState, ListenerEndpoint, MetadataDelta, MetadataImage};
     use metadata_core::record::{BrokerEndpoint, RegisterBrokerRecord, ZkMigrationState};
     use migration::propagate::{
-        BrokerRequest, LiveLeader, Order, Propagator, RequestType, StopReplicaPartition, TopicStates,
+        BrokerRequest, ChannelOrder, LiveLeader, MetadataPropagator, RequestType, StopReplicaPartition, TopicStates,
     };
     use uuid::Uuid;
 
@@ -228,11 +228,11 @@ mod tests {
         delta
     }
 
-    fn requests(propagator: &mut Propagator, image: &MetadataImage) -> Vec<(NodeId, BrokerRequest)> {
+    fn requests(propagator: &mut MetadataPropagator, image: &MetadataImage) -> Vec<(NodeId, BrokerRequest)> {
         let mut requests = Vec::new();
         for order in propagator.plan(image) {
-            if let Order::Send(id, sent) = order {
-                propagator.delivered(id);
+            if let ChannelOrder::Send(id, sent) = order {
+                propagator.note_delivered(id);
                 requests.extend(sent.into_iter().map(|request| (id, request)));
             }
         }
@@ -242,7 +242,7 @@ mod tests {
     /// One of each, with a unique value in every field; `testdata/README.md` describes how Kafka's bytes were made from
     /// the same values.
     fn one_of_each() -> [BrokerRequest; 3] {
-        let stamp = Stamp {
+        let stamp = RequestStamp {
             controller: CONTROLLER,
             mode: ControllerMode::KRaft,
             broker_epoch: Some(BrokerEpoch(0x1112_1314_1516_1718)),
@@ -266,7 +266,7 @@ mod tests {
             live_leaders: vec![LiveLeader { id: NodeId(1), host: "host1".into(), port: 65535 }],
         };
         let endpoint = |name: &str, host: &str, port, security_protocol| {
-            (name.to_owned(), Endpoint { host: host.into(), port, security_protocol })
+            (name.to_owned(), ListenerEndpoint { host: host.into(), port, security_protocol })
         };
         let endpoints = [endpoint("PLAINTEXT", "host1", 65535, 0), endpoint("SECURE", "host2", 9093, 3)];
         let update = propagate::UpdateMetadataRequest {
@@ -293,7 +293,7 @@ mod tests {
         };
         let stopped = |number, leader_epoch| StopReplicaPartition { partition: PartitionId(number), leader_epoch };
         let stop = propagate::StopReplicaRequest {
-            stamp: Stamp { broker_epoch: None, ..stamp },
+            stamp: RequestStamp { broker_epoch: None, ..stamp },
             topics: vec![orders(vec![stopped(3, Some(LeaderEpoch(5))), stopped(6, None)])],
         };
         [BrokerRequest::LeaderAndIsr(lead), BrokerRequest::UpdateMetadata(update), BrokerRequest::StopReplica(stop)]
@@ -345,12 +345,12 @@ mod tests {
 
     #[test]
     fn every_request_is_one_of_kafkas_in_the_stated_version() {
-        let mut propagator = Propagator::new(CONTROLLER, "PLAINTEXT");
+        let mut propagator = MetadataPropagator::new(CONTROLLER, "PLAINTEXT");
         let mut delta = with_brokers(&MetadataImage::empty());
-        let mut workload = Workload::new(3);
+        let mut workload = ChangeWorkload::new(3);
         let mut seen = [0; 3];
         for _ in 0..300 {
-            let change = workload.next_change(delta.image());
+            let change = workload.draw_change(delta.image());
             delta.replay_all(&change).unwrap();
             for (id, request) in requests(&mut propagator, delta.image()) {
                 let bytes = bytes_of(&request);
@@ -380,7 +380,7 @@ mod tests {
 
     #[test]
     fn partitions_have_kafkas_numbers() {
-        let mut propagator = Propagator::new(CONTROLLER, "PLAINTEXT");
+        let mut propagator = MetadataPropagator::new(CONTROLLER, "PLAINTEXT");
         let mut delta = with_brokers(&MetadataImage::empty());
         let topic_id = TopicId(metadata_core::uuid::Uuid::from_u64_pair(1, 2));
         let topic = metadata_core::record::TopicRecord { name: "t".into(), topic_id, ..Default::default() };
@@ -427,7 +427,7 @@ mod tests {
         assert_eq!((stopped.leader_epoch, stopped.delete_partition), (-2, true));
 
         // No leader and an unknown broker epoch are both -1.
-        let none = Stamp { controller: CONTROLLER, mode: ControllerMode::KRaft, broker_epoch: None };
+        let none = RequestStamp { controller: CONTROLLER, mode: ControllerMode::KRaft, broker_epoch: None };
         let empty = propagate::StopReplicaRequest { stamp: none, topics: Vec::new() };
         assert_eq!(stop_replica(&empty).broker_epoch, -1);
     }

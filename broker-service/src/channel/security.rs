@@ -8,17 +8,17 @@ use std::time::Duration;
 use kafka_config::SecurityProtocol;
 use metadata_core::error::Result;
 use metadata_core::id::NodeId;
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 use tokio::time::timeout;
 
-use super::link::Link;
-use super::sasl::{Login, OAuthLogin, SaslCredentials, Tokens, authenticate};
+use super::error::ChannelError;
+use super::link::BrokerLink;
+use super::sasl::{OAuthLogin, SaslCredentials, SaslLogin, TokenSupplier, authenticate};
 #[cfg(feature = "tls")]
 use super::tls::BrokerTls;
-use super::trouble::Trouble;
-use crate::kerberos::{Initiator, KeytabLogin};
-use crate::network::{Network, Tcp};
-use crate::wire::Stream;
+use crate::kerberos::{KeytabLogin, LoginInitiator};
+use crate::network::{NetworkTransport, TcpTransport};
+use crate::wire::ConnectionStream;
 
 /// A connection to a broker is established within this time.
 const CONNECTED_WITHIN: Duration = Duration::from_secs(10);
@@ -56,23 +56,23 @@ pub struct ChannelSecurity {
     /// The same, without a client certificate.
     #[cfg(feature = "tls")]
     unnamed_tls: Option<BrokerTls>,
-    sasl: Option<Login>,
+    sasl: Option<SaslLogin>,
     /// Whether `sasl` may only be used over TLS.
     logs_in_only_over_tls: bool,
     /// `None` for TCP.
-    network: Option<Arc<dyn Network>>,
+    network: Option<Arc<dyn NetworkTransport>>,
 }
 
 impl ChannelSecurity {
     /// Over another network than TCP.
     #[must_use]
-    pub fn over(self, network: Arc<dyn Network>) -> Self {
+    pub fn over(self, network: Arc<dyn NetworkTransport>) -> Self {
         Self { network: Some(network), ..self }
     }
 
     /// The network in which brokers are reached.
-    pub fn network(&self) -> Arc<dyn Network> {
-        self.network.clone().unwrap_or_else(|| Arc::new(Tcp))
+    pub fn network(&self) -> Arc<dyn NetworkTransport> {
+        self.network.clone().unwrap_or_else(|| Arc::new(TcpTransport))
     }
 
     /// With TLS, for listeners of the security protocols SSL and SASL_SSL.
@@ -100,7 +100,7 @@ impl ChannelSecurity {
     /// With a user, for listeners of the security protocols SASL_PLAINTEXT and SASL_SSL.
     #[must_use]
     pub fn with_sasl(mut self, credentials: SaslCredentials) -> Self {
-        self.sasl = Some(Login::Password(credentials));
+        self.sasl = Some(SaslLogin::Password(credentials));
         self
     }
 
@@ -109,7 +109,7 @@ impl ChannelSecurity {
     /// # Errors
     /// The keytab or `krb5.conf` can't be used, or Kerberos is not compiled in (feature `kerberos`).
     pub fn with_kerberos(mut self, login: &KeytabLogin, service: &str) -> std::result::Result<Self, String> {
-        self.sasl = Some(Login::Kerberos(Initiator::new(login, service).map(Arc::new)?));
+        self.sasl = Some(SaslLogin::Kerberos(LoginInitiator::new(login, service).map(Arc::new)?));
         Ok(self)
     }
 
@@ -118,7 +118,7 @@ impl ChannelSecurity {
     /// # Errors
     /// The provider's address or its authorities can't be used.
     pub fn with_oauth(mut self, login: OAuthLogin) -> std::result::Result<Self, String> {
-        self.sasl = Some(Login::OAuth(Arc::new(Tokens::new(login)?)));
+        self.sasl = Some(SaslLogin::OAuth(Arc::new(TokenSupplier::new(login)?)));
         Ok(self)
     }
 
@@ -126,7 +126,10 @@ impl ChannelSecurity {
     ///
     /// # Errors
     /// The credential that is missing, or that may not be sent there.
-    pub(crate) fn towards<'a>(&'a self, endpoint: &'a Endpoint) -> std::result::Result<ConnectionSecurity<'a>, String> {
+    pub(crate) fn towards<'a>(
+        &'a self,
+        endpoint: &'a ListenerEndpoint,
+    ) -> std::result::Result<ConnectionSecurity<'a>, String> {
         let (encrypted, protocol) = self.encrypted_towards(endpoint, true)?;
         match (protocol.sasl, &self.sasl) {
             (true, None) => Err(lacks(protocol, "no user is configured")),
@@ -144,9 +147,12 @@ impl ChannelSecurity {
     ///
     /// # Errors
     /// The connection failed: the reason.
-    pub async fn connect_for_others(&self, endpoint: &Endpoint) -> std::result::Result<Box<dyn Stream>, String> {
+    pub async fn connect_for_others(
+        &self,
+        endpoint: &ListenerEndpoint,
+    ) -> std::result::Result<Box<dyn ConnectionStream>, String> {
         let (security, _) = self.encrypted_towards(endpoint, false)?;
-        let connecting = timeout(SECURED_WITHIN, security.encrypted());
+        let connecting = timeout(SECURED_WITHIN, security.open_encrypted());
         let limit = SECURED_WITHIN.as_secs();
         let connected = connecting.await.map_err(|_| format!("the TLS handshake did not finish within {limit} s"))?;
         connected.map_err(|trouble| trouble.to_string())
@@ -156,7 +162,7 @@ impl ChannelSecurity {
     /// precedence over it, or if the caller allows it.
     fn encrypted_towards<'a>(
         &'a self,
-        endpoint: &'a Endpoint,
+        endpoint: &'a ListenerEndpoint,
         #[cfg_attr(not(feature = "tls"), expect(unused_variables, reason = "there is no certificate to show"))]
         as_ourselves: bool,
     ) -> std::result::Result<(ConnectionSecurity<'a>, SecurityProtocol), String> {
@@ -187,19 +193,19 @@ impl ChannelSecurity {
 
 /// The credentials for one broker.
 pub(crate) struct ConnectionSecurity<'a> {
-    network: Arc<dyn Network>,
-    endpoint: &'a Endpoint,
+    network: Arc<dyn NetworkTransport>,
+    endpoint: &'a ListenerEndpoint,
     #[cfg(feature = "tls")]
     tls: Option<&'a BrokerTls>,
-    sasl: Option<&'a Login>,
+    sasl: Option<&'a SaslLogin>,
 }
 
 impl ConnectionSecurity<'_> {
     /// Opens a connection that is ready for requests of controller `own`.
-    pub(super) async fn connect(&self, own: NodeId) -> std::result::Result<Link, Trouble> {
-        let tcp = self.reached().await?;
+    pub(super) async fn connect(&self, own: NodeId) -> std::result::Result<BrokerLink, ChannelError> {
+        let tcp = self.open_stream().await?;
         let securing = async {
-            let mut link = Link::new(self.encrypted_over(tcp).await?);
+            let mut link = BrokerLink::new(self.encrypt_stream(tcp).await?);
             if let Some(credentials) = self.sasl {
                 authenticate(&mut link, credentials, &self.endpoint.host, own).await?;
             }
@@ -207,7 +213,7 @@ impl ConnectionSecurity<'_> {
         };
         let secured = timeout(SECURED_WITHIN, securing).await.unwrap_or_else(|_| {
             let limit = SECURED_WITHIN.as_secs();
-            Err(Trouble::Passing(format!("TLS and SASL did not finish within {limit} s")))
+            Err(ChannelError::Passing(format!("TLS and SASL did not finish within {limit} s")))
         });
         secured.map_err(|trouble| trouble.during(&self.nowhere()))
     }
@@ -216,20 +222,23 @@ impl ConnectionSecurity<'_> {
         format!("no connection to {}:{}", self.endpoint.host, self.endpoint.port)
     }
 
-    async fn reached(&self) -> std::result::Result<Box<dyn Stream>, Trouble> {
+    async fn open_stream(&self) -> std::result::Result<Box<dyn ConnectionStream>, ChannelError> {
         let connecting = self.network.connect(&self.endpoint.host, self.endpoint.port);
         match timeout(CONNECTED_WITHIN, connecting).await {
             Ok(connected) => Ok(connected.map_err(|error| format!("{}: {error}", self.nowhere()))?),
-            Err(_) => Err(Trouble::Passing(format!("{} within {} s", self.nowhere(), CONNECTED_WITHIN.as_secs()))),
+            Err(_) => Err(ChannelError::Passing(format!("{} within {} s", self.nowhere(), CONNECTED_WITHIN.as_secs()))),
         }
     }
 
-    async fn encrypted(&self) -> std::result::Result<Box<dyn Stream>, Trouble> {
-        let tcp = self.reached().await?;
-        self.encrypted_over(tcp).await.map_err(|trouble| trouble.during(&self.nowhere()))
+    async fn open_encrypted(&self) -> std::result::Result<Box<dyn ConnectionStream>, ChannelError> {
+        let tcp = self.open_stream().await?;
+        self.encrypt_stream(tcp).await.map_err(|trouble| trouble.during(&self.nowhere()))
     }
 
-    async fn encrypted_over(&self, tcp: Box<dyn Stream>) -> std::result::Result<Box<dyn Stream>, Trouble> {
+    async fn encrypt_stream(
+        &self,
+        tcp: Box<dyn ConnectionStream>,
+    ) -> std::result::Result<Box<dyn ConnectionStream>, ChannelError> {
         #[cfg(feature = "tls")]
         if let Some(tls) = self.tls {
             return tls.connect(tcp, &self.endpoint.host).await;
@@ -259,7 +268,7 @@ mod tests {
             (4, Some("security protocol 4")),
             (-1, Some("security protocol -1")),
         ] {
-            let endpoint = Endpoint { host: "b".into(), port: 1, security_protocol };
+            let endpoint = ListenerEndpoint { host: "b".into(), port: 1, security_protocol };
             let refused = security.towards(&endpoint).map(|_| ()).err();
             match (&refused, part) {
                 (None, None) => {}
@@ -273,7 +282,7 @@ mod tests {
             password: Secret::new("hunter2"),
         };
         let security = security.with_sasl(credentials);
-        assert!(security.towards(&Endpoint { host: "b".into(), port: 1, security_protocol: 2 }).is_ok());
+        assert!(security.towards(&ListenerEndpoint { host: "b".into(), port: 1, security_protocol: 2 }).is_ok());
         assert!(!format!("{security:?}").contains("hunter2"));
     }
 

@@ -17,12 +17,12 @@ use metadata_core::id::{
     BrokerEpoch, IncarnationId, KRaftLeaderEpoch, LeaderEpoch, Offset, PartitionId, Position, TimestampMs, TopicId,
     ZkControllerEpoch,
 };
-use metadata_core::image::{Endpoint, MetadataDelta, MetadataImage};
+use metadata_core::image::{ListenerEndpoint, MetadataDelta, MetadataImage};
 use metadata_core::record::{BrokerEndpoint, MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord};
 use metadata_core::uuid::Uuid;
 use migration::propagate::{
-    self, ActingController, ControllerMode, Order, Propagator, RequestType, Stamp, StopReplicaPartition, TopicStates,
-    UpdateMetadataRequest as Planned,
+    self, ActingController, ChannelOrder, ControllerMode, MetadataPropagator, RequestStamp, RequestType,
+    StopReplicaPartition, TopicStates, UpdateMetadataRequest as Planned,
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -34,7 +34,7 @@ use crate::convert::{from_kafka, text, to_kafka, topic_name};
 fn request(epoch: i64) -> BrokerRequest {
     let controller =
         ActingController { id: NodeId(3000), zk_epoch: ZkControllerEpoch(5), kraft_epoch: KRaftLeaderEpoch(7) };
-    let stamp = Stamp { controller, mode: ControllerMode::KRaft, broker_epoch: Some(BrokerEpoch(epoch)) };
+    let stamp = RequestStamp { controller, mode: ControllerMode::KRaft, broker_epoch: Some(BrokerEpoch(epoch)) };
     BrokerRequest::UpdateMetadata(Planned {
         stamp,
         request_type: RequestType::Incremental,
@@ -43,18 +43,18 @@ fn request(epoch: i64) -> BrokerRequest {
     })
 }
 
-fn receiver(port: u16) -> Receiver {
-    Receiver {
+fn receiver(port: u16) -> RequestReceiver {
+    RequestReceiver {
         id: NodeId(1),
         epoch: Some(BrokerEpoch(1)),
         mode: ControllerMode::ZooKeeper,
         incarnation_id: IncarnationId(Uuid::from_u64_pair(1, 1)),
-        endpoint: Some(Endpoint { host: "127.0.0.1".into(), port, security_protocol: 0 }),
+        endpoint: Some(ListenerEndpoint { host: "127.0.0.1".into(), port, security_protocol: 0 }),
     }
 }
 
-fn with_migration_settings(port: u16) -> Receiver {
-    Receiver { mode: ControllerMode::KRaft, ..receiver(port) }
+fn with_migration_settings(port: u16) -> RequestReceiver {
+    RequestReceiver { mode: ControllerMode::KRaft, ..receiver(port) }
 }
 
 /// Reads the header of a request, and its body, as Kafka 3.9. `None` at the end of the connection.
@@ -144,7 +144,8 @@ async fn an_old_broker_gets_its_own_version_and_opens_each_log_once_before_it() 
     ] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let sending = async {
-            let mut link = link::Link::new(Box::new(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap()));
+            let mut link =
+                link::BrokerLink::new(Box::new(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap()));
             let partition = LeaderAndIsrPartitionState::default().with_leader(1.into()).with_leader_recovery_state(1);
             let topic = LeaderAndIsrTopicState::default()
                 .with_topic_id(uuid::Uuid::max())
@@ -243,14 +244,14 @@ async fn a_full_queue_takes_no_more_and_an_empty_one_any_number() {
     let (listener, channel) = broker().await;
     let send = async |count: i64| channel.send(NodeId(1), (0..count).map(request).collect(), Offset(0)).await.unwrap();
     let more_than_full = QUEUE_MAX as i64 + 1;
-    assert_eq!(send(more_than_full).await, Enqueued::Queued);
-    assert_eq!(send(1).await, Enqueued::Full);
+    assert_eq!(send(more_than_full).await, EnqueueOutcome::Queued);
+    assert_eq!(send(1).await, EnqueueOutcome::Full);
     let port = listener.local_addr().unwrap().port();
     channel.open(&receiver(port), None).await.unwrap();
     for _ in 0..QUEUE_MAX {
-        assert_eq!(send(1).await, Enqueued::Queued);
+        assert_eq!(send(1).await, EnqueueOutcome::Queued);
     }
-    assert_eq!(send(1).await, Enqueued::Full);
+    assert_eq!(send(1).await, EnqueueOutcome::Full);
 }
 
 #[tokio::test]
@@ -584,8 +585,8 @@ async fn nothing_is_deleted_on_a_broker_that_has_other_ids_than_the_log() {
     records.iter().for_each(|record| delta.replay(record).unwrap());
     let image = delta.apply(Position::START, TimestampMs(0));
     let BrokerRequest::UpdateMetadata(Planned { stamp, .. }) = request(1) else { panic!("it is one") };
-    for order in Propagator::new(stamp.controller, "PLAINTEXT").plan(&image) {
-        if let Order::Send(id, requests) = order {
+    for order in MetadataPropagator::new(stamp.controller, "PLAINTEXT").plan(&image) {
+        if let ChannelOrder::Send(id, requests) = order {
             channel.send(id, requests, Offset(0)).await.unwrap();
         }
     }
@@ -599,7 +600,7 @@ struct Looks(Mutex<Vec<Vec<AssignedTopic>>>);
 
 #[async_trait]
 impl AssignedTopics for Looks {
-    async fn assigned_topics(&self) -> Result<Vec<AssignedTopic>> {
+    async fn list_assigned_topics(&self) -> Result<Vec<AssignedTopic>> {
         Ok(self.0.lock().unwrap().remove(0))
     }
 }
@@ -637,7 +638,7 @@ async fn a_probe_finds_topics_that_a_broker_keeps_under_other_ids() {
 struct NoObjections;
 
 impl SettingsRules for NoObjections {
-    fn find_objections(&self, _: &Receiver, _: Result<BrokerSettings, String>) -> Vec<String> {
+    fn find_objections(&self, _: &RequestReceiver, _: Result<BrokerSettings, String>) -> Vec<String> {
         Vec::new()
     }
 }

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use metadata_core::error::Result;
-use store_kraft::pem::{self, FromFiles, unusable};
+use store_kraft::pem::{self, ReloadingValue, unusable};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -15,14 +15,14 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
+use super::error::ChannelError;
 use super::security::{BrokerFiles, IdentityFiles};
-use super::trouble::Trouble;
-use crate::wire::Stream;
+use crate::wire::ConnectionStream;
 
 /// The authorities that sign the brokers' certificates, and this controller's own certificate.
 #[derive(Clone)]
 pub(super) struct BrokerTls {
-    connector: Arc<FromFiles<TlsConnector>>,
+    connector: Arc<ReloadingValue<TlsConnector>>,
     verify_host: bool,
 }
 
@@ -37,7 +37,7 @@ impl BrokerTls {
         let identity = files.identity.iter().flat_map(|identity| [&identity.certificate, &identity.key]);
         let watched = identity.chain([&files.authorities]).cloned().collect();
         let (verify_host, files) = (files.verify_host, files.clone());
-        Ok(Self { connector: Arc::new(FromFiles::new(watched, move || Self::connector(&files))?), verify_host })
+        Ok(Self { connector: Arc::new(ReloadingValue::new(watched, move || Self::connector(&files))?), verify_host })
     }
 
     fn connector(files: &BrokerFiles) -> Result<TlsConnector> {
@@ -66,45 +66,45 @@ impl BrokerTls {
 
     pub(super) async fn connect(
         &self,
-        tcp: Box<dyn Stream>,
+        tcp: Box<dyn ConnectionStream>,
         host: &str,
-    ) -> std::result::Result<Box<dyn Stream>, Trouble> {
-        Ok(Box::new(shaken(&self.connector.now(), tcp, host, self.verify_host).await?))
+    ) -> std::result::Result<Box<dyn ConnectionStream>, ChannelError> {
+        Ok(Box::new(complete_handshake(&self.connector.now(), tcp, host, self.verify_host).await?))
     }
 }
 
 /// Completes a handshake.
-async fn shaken(
+async fn complete_handshake(
     connector: &TlsConnector,
-    tcp: Box<dyn Stream>,
+    tcp: Box<dyn ConnectionStream>,
     host: &str,
     verify_host: bool,
-) -> std::result::Result<TlsStream<Box<dyn Stream>>, Trouble> {
+) -> std::result::Result<TlsStream<Box<dyn ConnectionStream>>, ChannelError> {
     let bare = host.trim_start_matches('[').trim_end_matches(']').to_owned();
     let name = match ServerName::try_from(bare) {
         Ok(name) => name,
         // The host is not verified, so an address is not sent to the broker either.
         Err(_) if !verify_host => ServerName::from(std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
-        Err(error) => return Err(Trouble::Refused(format!("no certificate can name the host {host:?}: {error}"))),
+        Err(error) => return Err(ChannelError::Refused(format!("no certificate can name the host {host:?}: {error}"))),
     };
     let shaken = connector.connect(name, tcp).await;
-    shaken.map_err(|error| Trouble::from(error).during("its TLS handshake failed"))
+    shaken.map_err(|error| ChannelError::from(error).during("its TLS handshake failed"))
 }
 
 /// Completes a handshake with a server to see how it answers, whatever its certificate is. Returns the stream, and the
 /// certificate. No secret may be sent over such a stream.
-pub(super) async fn look(
-    tcp: Box<dyn Stream>,
+pub(super) async fn inspect_server(
+    tcp: Box<dyn ConnectionStream>,
     host: &str,
-) -> std::result::Result<(Box<dyn Stream>, Option<Vec<u8>>), Trouble> {
+) -> std::result::Result<(Box<dyn ConnectionStream>, Option<Vec<u8>>), ChannelError> {
     let provider = pem::provider();
     let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
-        .map_err(|error| Trouble::Passing(error.to_string()))?
+        .map_err(|error| ChannelError::Passing(error.to_string()))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(AnyHost { roots: None, provider }))
         .with_no_client_auth();
-    let stream = shaken(&TlsConnector::from(Arc::new(config)), tcp, host, false).await?;
+    let stream = complete_handshake(&TlsConnector::from(Arc::new(config)), tcp, host, false).await?;
     let certificates = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let certificate = certificates.first().map(|certificate| certificate.to_vec());
     Ok((Box::new(stream), certificate))

@@ -38,8 +38,8 @@ use migration::propagate::LeaderAndIsrRequest;
 use tokio::sync::OnceCell;
 
 use super::METADATA_VERSION;
-use super::link::Link;
-use super::trouble::Trouble;
+use super::error::ChannelError;
+use super::link::BrokerLink;
 use crate::convert::{broker, from_kafka, to_kafka, topic_name};
 use crate::error::KafkaError;
 
@@ -54,9 +54,9 @@ const NAMED_MAX: usize = 3;
 
 /// The source of ZooKeeper's topic ids, if there is one.
 #[derive(Clone, Default)]
-pub(super) struct Source(pub(super) Option<Arc<dyn AssignedTopics>>);
+pub(super) struct TopicIdSource(pub(super) Option<Arc<dyn AssignedTopics>>);
 
-impl fmt::Debug for Source {
+impl fmt::Debug for TopicIdSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Source").field(&self.0.is_some()).finish()
     }
@@ -64,37 +64,42 @@ impl fmt::Debug for Source {
 
 /// The topics in ZooKeeper, read once for all brokers that are checked together.
 pub(super) struct TopicIds {
-    source: Source,
+    source: TopicIdSource,
     topics: OnceCell<Vec<AssignedTopic>>,
 }
 
 impl TopicIds {
-    pub(super) fn of(source: &Source) -> Arc<Self> {
+    pub(super) fn of(source: &TopicIdSource) -> Arc<Self> {
         Arc::new(Self { source: source.clone(), topics: OnceCell::new() })
     }
 
     /// Checks all replicas that a broker should have.
-    pub(super) async fn agree(&self, link: &mut Link, own: NodeId, with: NodeId) -> Result<(), Trouble> {
+    pub(super) async fn check_replicas(
+        &self,
+        link: &mut BrokerLink,
+        own: NodeId,
+        with: NodeId,
+    ) -> Result<(), ChannelError> {
         let Some(source) = &self.source.0 else { return Ok(()) };
-        let read = self.topics.get_or_try_init(|| source.assigned_topics());
+        let read = self.topics.get_or_try_init(|| source.list_assigned_topics());
         let topics = read.await.map_err(|error| format!("the ids of its topics can't be read: {error}"))?;
         if link.read_release(own).await? < BrokerRelease::V3_1 {
             return Ok(());
         }
-        let mut others = others_at(link, topics, own, with).await?;
+        let mut others = find_mismatches(link, topics, own, with).await?;
         if !others.at_controller.is_empty() {
             // Most of these topics were created or deleted since they were read. Those that still exist are checked
             // again.
-            let mut left = source.assigned_topics().await.map_err(|error| error.to_string())?;
+            let mut left = source.list_assigned_topics().await.map_err(|error| error.to_string())?;
             left.retain(|topic| topic.id.is_some_and(|id| others.at_controller.contains(&id)));
-            others.at_controller = others_at(link, &left, own, with).await?.at_controller;
+            others.at_controller = find_mismatches(link, &left, own, with).await?.at_controller;
         }
-        others.named(topics, with).map_or(Ok(()), |reason| Err(Trouble::Passing(reason)))
+        others.named(topics, with).map_or(Ok(()), |reason| Err(ChannelError::Passing(reason)))
     }
 
-    /// Checks that a broker knows each topic's name under the id that its znode has. Call [`Self::agree`] first, which
+    /// Checks that a broker knows each topic's name under the id that its znode has. Call [`Self::check_replicas`] first, which
     /// reads the znodes.
-    pub(super) async fn compare_names(&self, link: &mut Link, own: NodeId) -> Result<(), Trouble> {
+    pub(super) async fn compare_names(&self, link: &mut BrokerLink, own: NodeId) -> Result<(), ChannelError> {
         let topics = self.topics.get().map(Vec::as_slice).unwrap_or_default();
         let mut partitions = 0;
         let chunks = topics.split_inclusive(|topic| {
@@ -114,7 +119,7 @@ impl TopicIds {
         if misnamed.is_empty() {
             return Ok(());
         }
-        Err(Trouble::Passing(format!(
+        Err(ChannelError::Passing(format!(
             "the znodes of these topics have other ids than the brokers use for them: {}. Write the id from \
              partition.metadata in a topic's directory into its znode as \"topic_id\" before any other controller is \
              elected: docs/one-restart.md has the commands",
@@ -134,8 +139,13 @@ fn known_under_other_ids<'a>(topics: &'a [AssignedTopic], answer: &MetadataRespo
 }
 
 /// Checks a broker's replicas of these topics.
-async fn others_at(link: &mut Link, topics: &[AssignedTopic], own: NodeId, at: NodeId) -> Result<Others, Trouble> {
-    let mut others = Others::default();
+async fn find_mismatches(
+    link: &mut BrokerLink,
+    topics: &[AssignedTopic],
+    own: NodeId,
+    at: NodeId,
+) -> Result<TopicIdMismatches, ChannelError> {
+    let mut others = TopicIdMismatches::default();
     for request in questions(topics, own, at) {
         let answer = link.ask(&request, FETCH_VERSION, own).await?;
         others.take(&answer)?;
@@ -169,14 +179,14 @@ fn questions(topics: &[AssignedTopic], own: NodeId, of: NodeId) -> Vec<FetchRequ
 
 /// Replicas and topics whose ids differ, or can't be compared.
 #[derive(Debug, Default)]
-struct Others {
+struct TopicIdMismatches {
     on_disks: BTreeSet<(TopicId, PartitionId)>,
     offline: BTreeSet<(TopicId, PartitionId)>,
     at_controller: BTreeSet<TopicId>,
 }
 
-impl Others {
-    fn take(&mut self, answer: &FetchResponse) -> Result<(), Trouble> {
+impl TopicIdMismatches {
+    fn take(&mut self, answer: &FetchResponse) -> Result<(), ChannelError> {
         if answer.error_code != 0 {
             return Err(format!("it responds to Fetch with {}", name(answer.error_code)).into());
         }
@@ -191,7 +201,7 @@ impl Others {
                     Some(KafkaError::TopicAuthorizationFailed) => {
                         let reason = "it does not let the controllers check its topic ids: name the controllers' user \
                                       in the brokers' super.users, or allow it ClusterAction on the cluster";
-                        return Err(Trouble::Refused(reason.to_owned()));
+                        return Err(ChannelError::Refused(reason.to_owned()));
                     }
                     _ => {}
                 }
@@ -288,7 +298,7 @@ mod tests {
     use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
     use metadata_core::id::{KRaftLeaderEpoch, ZkControllerEpoch};
     use metadata_core::uuid::Uuid;
-    use migration::propagate::{ActingController, ControllerMode, RequestType, Stamp, TopicStates};
+    use migration::propagate::{ActingController, ControllerMode, RequestStamp, RequestType, TopicStates};
 
     use super::*;
 
@@ -357,17 +367,17 @@ mod tests {
             (&[(1, [other; 2]), (2, [other; 2]), (3, [other, 0])], &["topic-2-0 (", " and 2 more"]),
         ];
         for (codes, parts) in cases {
-            let mut others = Others::default();
+            let mut others = TopicIdMismatches::default();
             others.take(&answer(codes)).unwrap();
             let named = others.named(&topics, NodeId(1));
             assert_eq!(named.is_some(), !parts.is_empty(), "{codes:?}: {named:?}");
             let named = named.unwrap_or_default();
             assert!(parts.iter().all(|part| named.contains(part)), "{codes:?}: {named}");
         }
-        let refused = Others::default().take(&answer(&[(1, [0, 29])])).unwrap_err();
-        assert!(matches!(&refused, Trouble::Refused(reason) if reason.contains("ClusterAction")), "{refused:?}");
-        let failed = Others::default().take(&FetchResponse::default().with_error_code(42)).unwrap_err();
-        assert!(matches!(failed, Trouble::Passing(_)));
+        let refused = TopicIdMismatches::default().take(&answer(&[(1, [0, 29])])).unwrap_err();
+        assert!(matches!(&refused, ChannelError::Refused(reason) if reason.contains("ClusterAction")), "{refused:?}");
+        let failed = TopicIdMismatches::default().take(&FetchResponse::default().with_error_code(42)).unwrap_err();
+        assert!(matches!(failed, ChannelError::Passing(_)));
     }
 
     #[test]
@@ -388,7 +398,7 @@ mod tests {
         let controller = ActingController { id: OWN, zk_epoch: ZkControllerEpoch(1), kraft_epoch: KRaftLeaderEpoch(1) };
         let topic = |of| TopicStates { name: format!("topic-{of}").into(), id: id(of), partitions: Vec::new() };
         let request = LeaderAndIsrRequest {
-            stamp: Stamp { controller, mode: ControllerMode::ZooKeeper, broker_epoch: None },
+            stamp: RequestStamp { controller, mode: ControllerMode::ZooKeeper, broker_epoch: None },
             request_type: RequestType::Full,
             topics: vec![topic(1), topic(2)],
             live_leaders: Vec::new(),

@@ -6,18 +6,18 @@ use metadata_core::id::AclId;
 use metadata_core::image::{AccessControlEntry, MetadataImage, ResourcePattern};
 use metadata_core::record::RemoveAccessControlEntryRecord;
 
-use super::Decided;
+use super::ControllerResult;
 use super::authorize::{CLUSTER_NAME, Operation, PatternType, PermissionType, ResourceType, WILDCARD};
-use crate::error::{KafkaError, Refused};
-use crate::principal::Principal;
+use crate::error::{ApiError, KafkaError};
+use crate::principal::KafkaPrincipal;
 
 /// Kafka's code for "any" in filters.
 const ANY: i8 = 1;
 /// Kafka's code in filters for all patterns that match a name, whatever their type.
 const MATCH: i8 = 2;
 
-fn invalid<T>(why: impl Into<String>) -> Result<T, Refused> {
-    Err(Refused::new(KafkaError::InvalidRequest, why))
+fn invalid<T>(why: impl Into<String>) -> Result<T, ApiError> {
+    Err(ApiError::new(KafkaError::InvalidRequest, why))
 }
 
 /// Checks that an entry is valid.
@@ -25,7 +25,7 @@ fn invalid<T>(why: impl Into<String>) -> Result<T, Refused> {
 /// # Errors
 /// INVALID_REQUEST: an invalid code; a resource without a name; a cluster other than this one; an invalid principal,
 /// which would keep brokers in ZooKeeper mode from reading any entry of the resource.
-pub fn check(entry: &AccessControlEntry) -> Result<(), Refused> {
+pub fn check(entry: &AccessControlEntry) -> Result<(), ApiError> {
     let pattern = &entry.pattern;
     let Some(resource_type) = ResourceType::from_code(pattern.resource_type) else {
         return invalid(format!("{} is not a resource type", pattern.resource_type));
@@ -48,16 +48,16 @@ pub fn check(entry: &AccessControlEntry) -> Result<(), Refused> {
     if entry.host.is_empty() {
         return invalid(format!("the host is empty: name one, or {WILDCARD} for all"));
     }
-    entry.principal.parse::<Principal>().map(drop).or_else(|error| invalid(error.to_string()))
+    entry.principal.parse::<KafkaPrincipal>().map(drop).or_else(|error| invalid(error.to_string()))
 }
 
 /// The result for each entry, in the order of the request.
-pub type Created = Vec<Result<(), Refused>>;
+pub type AclCreationResults = Vec<Result<(), ApiError>>;
 
 /// Adds entries; each has an unused id. An entry that exists already is not added again.
-pub fn create(image: &MetadataImage, entries: &[(AclId, AccessControlEntry)]) -> Decided<Created> {
+pub fn create(image: &MetadataImage, entries: &[(AclId, AccessControlEntry)]) -> ControllerResult<AclCreationResults> {
     let mut added: BTreeSet<&AccessControlEntry> = BTreeSet::new();
-    let mut decided = Decided::answer(Vec::with_capacity(entries.len()));
+    let mut decided = ControllerResult::answer(Vec::with_capacity(entries.len()));
     for (id, entry) in entries {
         let outcome = check(entry).and_then(|()| {
             let known = image.acls().about(&entry.pattern).any(|(_, present)| present.as_ref() == entry);
@@ -66,7 +66,7 @@ pub fn create(image: &MetadataImage, entries: &[(AclId, AccessControlEntry)]) ->
             }
             let record = entry.to_record(*id).into();
             super::check_texts(std::slice::from_ref(&record))?;
-            super::fits(decided.records.len() + 1)?;
+            super::check_record_count(decided.records.len() + 1)?;
             added.insert(entry);
             decided.records.push(record);
             Ok(())
@@ -78,7 +78,7 @@ pub fn create(image: &MetadataImage, entries: &[(AclId, AccessControlEntry)]) ->
 
 /// Selects entries to delete (Kafka: `AclBindingFilter`). The codes are Kafka's; 1 means any.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Filter {
+pub struct AclFilter {
     /// The resource's type.
     pub resource_type: i8,
     /// The resource's name; `None` for any.
@@ -95,8 +95,8 @@ pub struct Filter {
     pub permission_type: i8,
 }
 
-impl Filter {
-    fn check(&self) -> Result<(), Refused> {
+impl AclFilter {
+    fn check(&self) -> Result<(), ApiError> {
         let is = |code: i8, known: bool| code == ANY || known;
         if !is(self.resource_type, ResourceType::from_code(self.resource_type).is_some()) {
             return invalid(format!("{} is not a resource type", self.resource_type));
@@ -145,22 +145,25 @@ impl Filter {
 ///
 /// # Errors
 /// INVALID_REQUEST: an invalid code.
-pub fn find<'a>(image: &'a MetadataImage, filter: &Filter) -> Result<Vec<(AclId, &'a AccessControlEntry)>, Refused> {
+pub fn find<'a>(
+    image: &'a MetadataImage,
+    filter: &AclFilter,
+) -> Result<Vec<(AclId, &'a AccessControlEntry)>, ApiError> {
     filter.check()?;
     let meant = image.acls().iter().filter(|(_, entry)| filter.means(entry));
     Ok(meant.map(|(id, entry)| (id, entry.as_ref())).collect())
 }
 
 /// The entries that each filter deleted, in the order of the request.
-pub type Deleted = Vec<Result<Vec<AccessControlEntry>, Refused>>;
+pub type AclDeletionResults = Vec<Result<Vec<AccessControlEntry>, ApiError>>;
 
 /// Deletes the entries that the filters match.
-pub fn delete(image: &MetadataImage, filters: &[Filter]) -> Decided<Deleted> {
+pub fn delete(image: &MetadataImage, filters: &[AclFilter]) -> ControllerResult<AclDeletionResults> {
     let mut gone: BTreeSet<AclId> = BTreeSet::new();
-    let mut decided = Decided::answer(Vec::with_capacity(filters.len()));
+    let mut decided = ControllerResult::answer(Vec::with_capacity(filters.len()));
     for filter in filters {
         let outcome = find(image, filter).and_then(|meant| {
-            super::fits(decided.records.len() + meant.len())?;
+            super::check_record_count(decided.records.len() + meant.len())?;
             let fresh = meant.iter().filter(|(id, _)| gone.insert(*id)).map(|(id, _)| *id).collect::<Vec<_>>();
             let record = |id| RemoveAccessControlEntryRecord { id, ..RemoveAccessControlEntryRecord::default() }.into();
             decided.records.extend(fresh.into_iter().map(record));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_config::ProtocolVersion;
 use kafka_config::definitions::{
-    ConfigDefs, Reason, check_topic_in_zookeeper_mode, check_topic_whole, check_whole_bytes,
+    ConfigDefs, ConfigRefusal, check_topic_in_zookeeper_mode, check_topic_whole, check_whole_bytes,
 };
 use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::kraft_mode::in_metadata::{check_for_kafka_4, mend_broker_list};
@@ -13,12 +13,12 @@ use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage};
 use metadata_core::record::{ConfigRecord, MetadataRecord, ZkMigrationState};
 
 use super::create_topics::TopicDefaults;
-use super::{Decided, topic_name};
-use crate::error::{KafkaError, Refused};
+use super::{ControllerResult, topic_name};
+use crate::error::{ApiError, KafkaError};
 
 /// The change of one config (Kafka: `AlterConfigOp.OpType`).
 #[derive(Clone, PartialEq, Eq)]
-pub enum Op {
+pub enum ConfigOp {
     /// Sets this value.
     Set(String),
     /// Deletes the config.
@@ -31,18 +31,18 @@ pub enum Op {
 
 /// The changes of one resource.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Alteration {
+pub struct ConfigAlteration {
     /// The resource that has the configs.
     pub resource: ConfigResource,
     /// The changes, by config name.
-    pub ops: Vec<(String, Op)>,
+    pub ops: Vec<(String, ConfigOp)>,
     /// Whether configs that are not named are deleted. AlterConfigs, which is older than IncrementalAlterConfigs,
     /// contains the full set.
     pub is_whole: bool,
 }
 
 /// The result for each resource, in the order of the request.
-pub type Outcomes = Vec<Result<(), Refused>>;
+pub type ConfigResults = Vec<Result<(), ApiError>>;
 
 /// Decides about all resources of a request. A refused one does not affect the others. `controllers` have configs, as
 /// brokers do.
@@ -50,21 +50,25 @@ pub fn alter_configs(
     image: &MetadataImage,
     defaults: &TopicDefaults,
     controllers: &BTreeSet<NodeId>,
-    wanted: &[Alteration],
-) -> Decided<Outcomes> {
-    let alter = |it: &Alteration| {
+    wanted: &[ConfigAlteration],
+) -> ControllerResult<ConfigResults> {
+    let alter = |it: &ConfigAlteration| {
         // As in `ConfigurationControlManager.validateAlterConfig`: an invalid name is reported before a missing
         // resource.
         let node = check_name(&it.resource)?;
         let records = alter(image, defaults, it)?;
-        exists(image, controllers, &it.resource, node)?;
+        check_exists(image, controllers, &it.resource, node)?;
         Ok((records, ()))
     };
     super::each(wanted, |it| it.resource.clone(), alter)
 }
 
-fn alter(image: &MetadataImage, defaults: &TopicDefaults, wanted: &Alteration) -> Result<Vec<MetadataRecord>, Refused> {
-    let invalid = |reason: Reason| Refused::new(KafkaError::InvalidConfig, reason.to_string());
+fn alter(
+    image: &MetadataImage,
+    defaults: &TopicDefaults,
+    wanted: &ConfigAlteration,
+) -> Result<Vec<MetadataRecord>, ApiError> {
+    let invalid = |reason: ConfigRefusal| ApiError::new(KafkaError::InvalidConfig, reason.to_string());
     let none = BTreeMap::new();
     let before = image.config(&wanted.resource).unwrap_or(&none);
     let mut after = before.clone();
@@ -84,15 +88,17 @@ fn alter(image: &MetadataImage, defaults: &TopicDefaults, wanted: &Alteration) -
     };
     for (key, op) in &wanted.ops {
         if !named.insert(key) {
-            return Err(Refused::new(KafkaError::InvalidRequest, format!("config {key} is in the request twice")));
+            return Err(ApiError::new(KafkaError::InvalidRequest, format!("config {key} is in the request twice")));
         }
         let current = before.get(key).map(String::as_str);
         let list = || ConfigDefs::of(wanted.resource.resource_type);
         let value = match op {
-            Op::Set(value) => Some(value.clone()),
-            Op::Delete => None,
-            Op::Append(values) => list().map(|defs| defs.append(key, current, values)).transpose().map_err(invalid)?,
-            Op::Subtract(values) => {
+            ConfigOp::Set(value) => Some(value.clone()),
+            ConfigOp::Delete => None,
+            ConfigOp::Append(values) => {
+                list().map(|defs| defs.append(key, current, values)).transpose().map_err(invalid)?
+            }
+            ConfigOp::Subtract(values) => {
                 list().map(|defs| defs.subtract(key, current, values)).transpose().map_err(invalid)?
             }
         };
@@ -110,10 +116,10 @@ fn alter(image: &MetadataImage, defaults: &TopicDefaults, wanted: &Alteration) -
 fn check(
     image: &MetadataImage,
     defaults: &TopicDefaults,
-    wanted: &Alteration,
+    wanted: &ConfigAlteration,
     before: &BTreeMap<String, String>,
     after: &BTreeMap<String, String>,
-) -> Result<(), Reason> {
+) -> Result<(), ConfigRefusal> {
     match wanted.resource.resource_type {
         ConfigResourceType::Topic => check_topic(image, defaults, before, after),
         ConfigResourceType::Broker => {
@@ -123,7 +129,7 @@ fn check(
                 ConfigDefs::broker().check(key, value)?;
                 if mend_broker_list(key, value).is_some() {
                     let conflict = format!("{key} has an empty or repeated entry, so Kafka 4 would ignore it");
-                    return Err(Reason::Conflict { conflict, remedy: "leave that entry out" });
+                    return Err(ConfigRefusal::Conflict { conflict, remedy: "leave that entry out" });
                 }
             }
             check_for_target(defaults.target, ConfigResourceType::Broker, before, after)?;
@@ -138,7 +144,7 @@ fn check_topic(
     defaults: &TopicDefaults,
     before: &BTreeMap<String, String>,
     after: &BTreeMap<String, String>,
-) -> Result<(), Reason> {
+) -> Result<(), ConfigRefusal> {
     // Until the finalization any broker may go back to ZooKeeper mode.
     if image.zk_migration_state() == ZkMigrationState::Migration {
         check_topic_in_zookeeper_mode(after)?;
@@ -146,14 +152,14 @@ fn check_topic(
         if let Some((format, _)) = format.zip(defaults.newest_message_format).filter(|(format, newest)| format > newest)
         {
             let conflict = format!("message.format.version is {format}, with which the oldest broker would not start");
-            return Err(Reason::Conflict { conflict, remedy: "leave it out" });
+            return Err(ConfigRefusal::Conflict { conflict, remedy: "leave it out" });
         }
         let is_obeyed = defaults.newest_message_format.is_some_and(ProtocolVersion::is_before_3_0);
         if let Some(format) = format.filter(|it| is_obeyed && *it < ProtocolVersion::WITH_LEADER_EPOCHS) {
             let conflict = format!(
                 "message.format.version is {format}, which has no leader epochs, so new brokers could not replicate the topic"
             );
-            return Err(Reason::Conflict { conflict, remedy: "leave it out" });
+            return Err(ConfigRefusal::Conflict { conflict, remedy: "leave it out" });
         }
     }
     check_topic_whole(before, after, &defaults.inherited(image), defaults.remote_storage)?;
@@ -166,7 +172,7 @@ fn check_for_target(
     kind: ConfigResourceType,
     before: &BTreeMap<String, String>,
     after: &BTreeMap<String, String>,
-) -> Result<(), Reason> {
+) -> Result<(), ConfigRefusal> {
     let mut changed = after.iter().filter(|(name, value)| before.get(*name) != Some(value));
     match target {
         TargetRelease::Kafka3_9 => Ok(()),
@@ -175,9 +181,9 @@ fn check_for_target(
 }
 
 /// Whether the resource's name is valid, and the node that it names, if any (`ControllerConfigurationValidator`).
-fn check_name(resource: &ConfigResource) -> Result<Option<NodeId>, Refused> {
+fn check_name(resource: &ConfigResource) -> Result<Option<NodeId>, ApiError> {
     let name = &resource.name;
-    let invalid = |why: String| Err(Refused::new(KafkaError::InvalidRequest, why));
+    let invalid = |why: String| Err(ApiError::new(KafkaError::InvalidRequest, why));
     match resource.resource_type {
         // Some old scripts use it for all topics.
         ConfigResourceType::Topic if name.is_empty() => {
@@ -199,20 +205,20 @@ fn check_name(resource: &ConfigResource) -> Result<Option<NodeId>, Refused> {
 }
 
 /// Whether the resource exists (`QuorumController.ConfigResourceExistenceChecker`).
-fn exists(
+fn check_exists(
     image: &MetadataImage,
     controllers: &BTreeSet<NodeId>,
     resource: &ConfigResource,
     node: Option<NodeId>,
-) -> Result<(), Refused> {
+) -> Result<(), ApiError> {
     let name = &resource.name;
     if resource.resource_type == ConfigResourceType::Topic && image.topics().id(name).is_none() {
-        return Err(Refused::new(KafkaError::UnknownTopicOrPartition, format!("there is no topic {name:?}")));
+        return Err(ApiError::new(KafkaError::UnknownTopicOrPartition, format!("there is no topic {name:?}")));
     }
     match node {
         Some(id) if image.cluster().broker(id).is_none() && !controllers.contains(&id) => {
             let why = format!("{id} is neither a registered broker nor a controller");
-            Err(Refused::new(KafkaError::BrokerIdNotRegistered, why))
+            Err(ApiError::new(KafkaError::BrokerIdNotRegistered, why))
         }
         _ => Ok(()),
     }
@@ -226,7 +232,7 @@ pub(super) fn new_topic_configs(
     image: &MetadataImage,
     defaults: &TopicDefaults,
     configs: &[(String, Option<String>)],
-) -> Result<BTreeMap<String, String>, Refused> {
+) -> Result<BTreeMap<String, String>, ApiError> {
     if configs.is_empty() {
         // Inherited configs are not checked here.
         return Ok(BTreeMap::new());
@@ -234,12 +240,12 @@ pub(super) fn new_topic_configs(
     let mut all = BTreeMap::new();
     for (key, value) in configs {
         let value = value.clone().ok_or_else(|| {
-            Refused::new(KafkaError::InvalidConfig, format!("config {key} has no value: leave it out for the default"))
+            ApiError::new(KafkaError::InvalidConfig, format!("config {key} has no value: leave it out for the default"))
         })?;
         all.insert(key.clone(), value);
     }
     check_topic(image, defaults, &BTreeMap::new(), &all)
-        .map_err(|reason| Refused::new(KafkaError::InvalidConfig, reason.to_string()))?;
+        .map_err(|reason| ApiError::new(KafkaError::InvalidConfig, reason.to_string()))?;
     Ok(all)
 }
 

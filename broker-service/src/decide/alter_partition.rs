@@ -14,14 +14,14 @@ use metadata_core::id::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch};
 use metadata_core::image::{LeaderRecoveryState, PartitionRegistration, TopicPartition};
 use metadata_core::record::PartitionChangeRecord;
 
-use super::Decided;
+use super::ControllerResult;
 use super::elections::{ClusterFitness, needs_new_epoch, raises_epoch_for_old_brokers};
-use super::partition::{Fitness as _, PartitionChange};
+use super::partition::{BrokerFitness as _, PartitionChangeBuilder};
 use crate::error::KafkaError;
 
 /// The change that a leader asks for in one of its partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wanted {
+pub struct IsrChange {
     /// The leader's epoch, as it knows it.
     pub leader_epoch: LeaderEpoch,
     /// The partition epoch that the change is based on.
@@ -33,10 +33,10 @@ pub struct Wanted {
 }
 
 /// The new state of the partition, or why it was not changed.
-pub type Outcome = Result<PartitionRegistration, KafkaError>;
+pub type IsrChangeResult = Result<PartitionRegistration, KafkaError>;
 
 /// The result for every partition of a request, in its order.
-pub type Outcomes = Vec<(TopicPartition, Outcome)>;
+pub type IsrChangeResults = Vec<(TopicPartition, IsrChangeResult)>;
 
 /// Decides about all partitions in a leader's request, which has this `version`.
 ///
@@ -47,16 +47,16 @@ pub fn alter_partitions(
     fitness: &ClusterFitness<'_>,
     broker: NodeId,
     epoch: BrokerEpoch,
-    wanted: &[(TopicPartition, Wanted)],
+    wanted: &[(TopicPartition, IsrChange)],
     version: i16,
-) -> Result<Decided<Outcomes>, KafkaError> {
+) -> Result<ControllerResult<IsrChangeResults>, KafkaError> {
     let image = fitness.image;
     if image.cluster().broker(broker).is_none_or(|registered| registered.epoch != epoch) {
         return Err(KafkaError::StaleBrokerEpoch);
     }
     // If a partition is listed twice, the second change applies to the result of the first.
     let mut changed: BTreeMap<TopicPartition, PartitionRegistration> = BTreeMap::new();
-    let mut decided = Decided::answer(Vec::with_capacity(wanted.len()));
+    let mut decided = ControllerResult::answer(Vec::with_capacity(wanted.len()));
     for (place, wanted) in wanted {
         let outcome = (|| {
             image.topics().name(place.topic_id).ok_or(KafkaError::UnknownTopicId)?;
@@ -74,7 +74,7 @@ pub fn alter_partitions(
                 return Ok((then, Some((record, Some(KafkaError::FencedLeaderEpoch)))));
             }
             let fitness = fitness.of_partition(now);
-            let mut change = PartitionChange::of(*place, now, &fitness);
+            let mut change = PartitionChangeBuilder::of(*place, now, &fitness);
             change.isr = wanted.isr.iter().map(|(id, _)| *id).collect();
             change.recovery = wanted.recovery;
             change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(image);
@@ -112,7 +112,7 @@ fn check(
     fitness: &ClusterFitness<'_>,
     broker: NodeId,
     now: &PartitionRegistration,
-    wanted: &Wanted,
+    wanted: &IsrChange,
 ) -> Result<(), KafkaError> {
     // The leader knows a newer epoch than this controller, so another controller is active.
     if wanted.leader_epoch > now.leader_epoch || wanted.partition_epoch > now.partition_epoch {

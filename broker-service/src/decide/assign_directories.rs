@@ -7,13 +7,13 @@ use metadata_core::id::{BrokerEpoch, DirectoryId, NodeId};
 use metadata_core::image::{PartitionRegistration, TopicPartition};
 use metadata_core::record::{MetadataRecord, NO_LEADER_CHANGE, PartitionChangeRecord};
 
-use super::Decided;
+use super::ControllerResult;
 use super::elections::{ClusterFitness, election, needs_new_epoch, revives_uncleanly};
-use super::partition::Fitness as _;
+use super::partition::BrokerFitness as _;
 use crate::error::KafkaError;
 
 /// The result for every replica of a request, in its order.
-pub type Outcomes = Vec<Result<(), KafkaError>>;
+pub type DirectoryResults = Vec<Result<(), KafkaError>>;
 
 /// Decides about all replicas of `broker` in the request, and about new leaders: a replica in a failed directory counts
 /// like one on a dead broker. `unclean` is as in [`allows_unclean`](super::elections::allows_unclean).
@@ -27,7 +27,7 @@ pub fn assign_directories(
     broker: NodeId,
     epoch: BrokerEpoch,
     places: &[(DirectoryId, TopicPartition)],
-) -> Result<Decided<Outcomes>, KafkaError> {
+) -> Result<ControllerResult<DirectoryResults>, KafkaError> {
     let image = fitness.image;
     if image.metadata_version_or_lowest().partition_change_record_version() < 1 {
         return Err(KafkaError::UnsupportedVersion);
@@ -37,7 +37,7 @@ pub fn assign_directories(
     }
     // If a partition is listed twice, the last directory counts.
     let mut changed: BTreeMap<TopicPartition, PartitionRegistration> = BTreeMap::new();
-    let mut decided = Decided::answer(Vec::with_capacity(places.len()));
+    let mut decided = ControllerResult::answer(Vec::with_capacity(places.len()));
     for (directory, place) in places {
         let outcome = (|| {
             image.topics().name(place.topic_id).ok_or(KafkaError::UnknownTopicId)?;
@@ -105,7 +105,7 @@ mod tests {
         broker: NodeId,
         epoch: BrokerEpoch,
         places: &[(DirectoryId, TopicPartition)],
-    ) -> Result<Decided<Outcomes>, KafkaError> {
+    ) -> Result<ControllerResult<DirectoryResults>, KafkaError> {
         assign_directories(&ClusterFitness { image, in_zookeeper: None }, false, broker, epoch, places)
     }
 

@@ -5,19 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use metadata_core::id::{NodeId, PartitionId};
 use metadata_core::image::MetadataImage;
 
-use crate::error::{KafkaError, Refused};
+use crate::error::{ApiError, KafkaError};
 
 /// The replicas of one partition, the preferred leader first.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Assignment {
+pub struct ManualAssignment {
     /// The partition's number.
     pub partition: PartitionId,
     /// Its replicas.
     pub replicas: Vec<NodeId>,
 }
 
-fn refuse<T>(why: impl Into<String>) -> Result<T, Refused> {
-    Err(Refused::new(KafkaError::InvalidReplicaAssignment, why))
+fn refuse<T>(why: impl Into<String>) -> Result<T, ApiError> {
+    Err(ApiError::new(KafkaError::InvalidReplicaAssignment, why))
 }
 
 /// Checks that replicas can be on these brokers.
@@ -25,7 +25,7 @@ fn refuse<T>(why: impl Into<String>) -> Result<T, Refused> {
 /// # Errors
 /// INVALID_REPLICA_ASSIGNMENT: the list is empty, a broker is listed twice or not registered, or there are not `count`
 /// of them.
-pub fn check(image: &MetadataImage, replicas: &[NodeId], count: Option<usize>) -> Result<(), Refused> {
+pub fn check(image: &MetadataImage, replicas: &[NodeId], count: Option<usize>) -> Result<(), ApiError> {
     if replicas.is_empty() {
         return refuse("a partition needs at least one replica");
     }
@@ -53,10 +53,10 @@ pub fn check(image: &MetadataImage, replicas: &[NodeId], count: Option<usize>) -
 /// As for [`check`]; a partition is listed twice, or one is missing.
 pub fn consecutive(
     image: &MetadataImage,
-    assignments: &[Assignment],
+    assignments: &[ManualAssignment],
     first: i32,
     count: Option<usize>,
-) -> Result<Vec<Vec<NodeId>>, Refused> {
+) -> Result<Vec<Vec<NodeId>>, ApiError> {
     let mut by_partition: BTreeMap<PartitionId, &[NodeId]> = BTreeMap::new();
     let mut count = count;
     for assignment in assignments {

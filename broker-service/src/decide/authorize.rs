@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use metadata_core::image::{AccessControlEntry, AclsImage, ResourcePattern};
 
-use crate::principal::Principal;
+use crate::principal::KafkaPrincipal;
 
 /// The only name that the cluster has as a resource.
 pub const CLUSTER_NAME: &str = "kafka-cluster";
@@ -66,16 +66,16 @@ codes! {
 
 /// A controller's authorization settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Authorizer {
+pub struct AclAuthorizer {
     /// The principals that may do everything: `super.users`.
-    pub super_users: BTreeSet<Principal>,
+    pub super_users: BTreeSet<KafkaPrincipal>,
     /// Whether anything is allowed that no entry is about: `allow.everyone.if.no.acl.found`.
     pub allow_everyone_if_no_acl_found: bool,
 }
 
 /// An action that a principal wants to perform.
 #[derive(Debug, Clone, Copy)]
-pub struct Action<'a> {
+pub struct AclAction<'a> {
     /// The operation.
     pub operation: Operation,
     /// The type of the resource.
@@ -84,7 +84,7 @@ pub struct Action<'a> {
     pub name: &'a str,
 }
 
-impl<'a> Action<'a> {
+impl<'a> AclAction<'a> {
     /// On the cluster.
     pub fn on_cluster(operation: Operation) -> Self {
         Self { operation, resource_type: ResourceType::Cluster, name: CLUSTER_NAME }
@@ -96,14 +96,14 @@ impl<'a> Action<'a> {
     }
 }
 
-impl Authorizer {
+impl AclAuthorizer {
     /// Whether the rights of `who` may depend on the address that it connects from.
-    pub fn may_depend_on_host(&self, acls: &AclsImage, who: &Principal) -> bool {
+    pub fn may_depend_on_host(&self, acls: &AclsImage, who: &KafkaPrincipal) -> bool {
         !self.super_users.contains(who) && (acls.names_a_host_for(&who.to_string()) || acls.names_a_host_for(ANY_USER))
     }
 
     /// Whether `who`, connecting from `host`, may do this. A deny entry takes precedence over an allow entry.
-    pub fn allows(&self, acls: &AclsImage, who: &Principal, host: IpAddr, action: &Action<'_>) -> bool {
+    pub fn allows(&self, acls: &AclsImage, who: &KafkaPrincipal, host: IpAddr, action: &AclAction<'_>) -> bool {
         if self.super_users.contains(who) {
             return true;
         }
@@ -144,7 +144,7 @@ fn as_java_writes(address: IpAddr) -> String {
 }
 
 /// Every pattern that has entries and matches the name.
-fn matching_patterns<'a>(acls: &'a AclsImage, action: &Action<'_>) -> Vec<&'a ResourcePattern> {
+fn matching_patterns<'a>(acls: &'a AclsImage, action: &AclAction<'_>) -> Vec<&'a ResourcePattern> {
     let (resource_type, name) = (action.resource_type.code(), action.name);
     let is_literal = |it: &ResourcePattern| it.pattern_type == PatternType::Literal.code() && *it.name == *name;
     let is_prefix = |it: &ResourcePattern| it.pattern_type == PatternType::Prefixed.code() && !it.name.is_empty();

@@ -1,19 +1,19 @@
 //! Adds partitions to topics (`ReplicationControlManager.createPartitions`).
 
 use metadata_core::id::{NodeId, PartitionId};
-use metadata_core::placement::{Placer, start};
+use metadata_core::placement::{ReplicaPlacer, start};
 use metadata_core::record::MetadataRecord;
 
-use super::Decided;
-use super::assignment::{self, Assignment};
+use super::ControllerResult;
+use super::assignment::{self, ManualAssignment};
 use super::create_topics::new_partition;
 use super::elections::ClusterFitness;
-use super::mutation_quota::Charge;
-use crate::error::{KafkaError, Refused};
+use super::mutation_quota::MutationCharge;
+use crate::error::{ApiError, KafkaError};
 
 /// A request to add partitions to a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Growth {
+pub struct NewPartitions {
     /// The topic's name.
     pub name: String,
     /// The new number of partitions.
@@ -23,22 +23,26 @@ pub struct Growth {
 }
 
 /// The result for each topic, in the order of the request.
-pub type Outcomes = Vec<Result<(), Refused>>;
+pub type NewPartitionsResults = Vec<Result<(), ApiError>>;
 
 /// Decides about all topics of a request. A refused one does not affect the others.
-pub fn create_partitions(fitness: &ClusterFitness<'_>, wanted: &[Growth], charge: Charge<'_>) -> Decided<Outcomes> {
-    let placer = Placer::over(fitness.image);
+pub fn create_partitions(
+    fitness: &ClusterFitness<'_>,
+    wanted: &[NewPartitions],
+    charge: MutationCharge<'_>,
+) -> ControllerResult<NewPartitionsResults> {
+    let placer = ReplicaPlacer::over(fitness.image);
     super::each(wanted, |growth| growth.name.clone(), |growth| Ok((grow(fitness, &placer, growth, charge)?, ())))
 }
 
 fn grow(
     fitness: &ClusterFitness<'_>,
-    placer: &Placer,
-    growth: &Growth,
-    charge: Charge<'_>,
-) -> Result<Vec<MetadataRecord>, Refused> {
+    placer: &ReplicaPlacer,
+    growth: &NewPartitions,
+    charge: MutationCharge<'_>,
+) -> Result<Vec<MetadataRecord>, ApiError> {
     let (image, name) = (fitness.image, &growth.name);
-    let refuse = |error, why: String| Err(Refused::new(error, why));
+    let refuse = |error, why: String| Err(ApiError::new(error, why));
     let Some(topic_id) = image.topics().id(name) else {
         return refuse(KafkaError::UnknownTopicOrPartition, format!("there is no topic {name:?}"));
     };
@@ -54,7 +58,7 @@ fn grow(
         return refuse(KafkaError::InvalidPartitions, why);
     }
     let more = usize::try_from(growth.total - next).unwrap_or(usize::MAX);
-    super::fits(more)?;
+    super::check_record_count(more)?;
     let replicas = match &growth.assignments {
         Some(assigned) if assigned.len() != more => {
             let why = format!("{more} partitions are to be added to topic {name}, but {} are assigned", assigned.len());
@@ -62,8 +66,9 @@ fn grow(
         }
         Some(assigned) => {
             let numbered = (next..).map(PartitionId).zip(assigned);
-            let assignments: Vec<_> =
-                numbered.map(|(partition, replicas)| Assignment { partition, replicas: replicas.clone() }).collect();
+            let assignments: Vec<_> = numbered
+                .map(|(partition, replicas)| ManualAssignment { partition, replicas: replicas.clone() })
+                .collect();
             assignment::consecutive(image, &assignments, next, Some(count))?
         }
         None => {

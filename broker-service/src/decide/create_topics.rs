@@ -7,17 +7,17 @@ use kafka_config::definitions::{InheritedConfigs, RemoteStorage};
 use kafka_config::kraft_mode::TargetRelease;
 use metadata_core::id::{LeaderEpoch, NodeId, PartitionEpoch, PartitionId, TopicId};
 use metadata_core::image::{ConfigResource, MetadataImage};
-use metadata_core::placement::{Placer, start};
+use metadata_core::placement::{ReplicaPlacer, start};
 use metadata_core::record::{MetadataRecord, PartitionRecord, TopicRecord};
 
-use super::Decided;
+use super::ControllerResult;
 use super::alter_configs::{config_record, new_topic_configs};
-use super::assignment::{self, Assignment};
+use super::assignment::{self, ManualAssignment};
 use super::elections::ClusterFitness;
-use super::mutation_quota::Charge;
-use super::partition::{Fitness as _, new_directories};
+use super::mutation_quota::MutationCharge;
+use super::partition::{BrokerFitness as _, new_directories};
 use super::topic_name::TakenNames;
-use crate::error::{KafkaError, Refused};
+use crate::error::{ApiError, KafkaError};
 
 /// Defaults for topics that are created without these values.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,7 +73,7 @@ pub struct NewTopic {
     /// The number of replicas; -1 for the default, or if replicas are assigned.
     pub replication_factor: i16,
     /// The replicas of each partition, if they are assigned by hand.
-    pub assignments: Vec<Assignment>,
+    pub assignments: Vec<ManualAssignment>,
     /// Configs by name.
     pub configs: Vec<(String, Option<String>)>,
 }
@@ -92,7 +92,7 @@ pub struct CreatedTopic {
 }
 
 /// The result for each topic, in the order of the request.
-pub type Outcomes = Vec<Result<CreatedTopic, Refused>>;
+pub type TopicCreationResults = Vec<Result<CreatedTopic, ApiError>>;
 
 /// Decides about all topics of a request. A refused one does not affect the others. The names for which `is_being_deleted` holds are
 /// still taken.
@@ -100,10 +100,10 @@ pub fn create_topics(
     fitness: &ClusterFitness<'_>,
     defaults: &TopicDefaults,
     wanted: &[NewTopic],
-    charge: Charge<'_>,
+    charge: MutationCharge<'_>,
     is_being_deleted: impl Fn(&str) -> bool,
-) -> Decided<Outcomes> {
-    let (placer, taken) = (Placer::over(fitness.image), TakenNames::of(fitness.image.topics()));
+) -> ControllerResult<TopicCreationResults> {
+    let (placer, taken) = (ReplicaPlacer::over(fitness.image), TakenNames::of(fitness.image.topics()));
     super::each(
         wanted,
         |topic| topic.name.clone(),
@@ -111,7 +111,7 @@ pub fn create_topics(
             taken.check(&topic.name)?;
             if is_being_deleted(&topic.name) {
                 let why = format!("topic {} is marked for deletion", topic.name);
-                return Err(Refused::new(KafkaError::TopicAlreadyExists, why));
+                return Err(ApiError::new(KafkaError::TopicAlreadyExists, why));
             }
             create(fitness, &placer, defaults, topic, charge)
         },
@@ -120,11 +120,11 @@ pub fn create_topics(
 
 fn create(
     fitness: &ClusterFitness<'_>,
-    placer: &Placer,
+    placer: &ReplicaPlacer,
     defaults: &TopicDefaults,
     topic: &NewTopic,
-    charge: Charge<'_>,
-) -> Result<(Vec<MetadataRecord>, CreatedTopic), Refused> {
+    charge: MutationCharge<'_>,
+) -> Result<(Vec<MetadataRecord>, CreatedTopic), ApiError> {
     let image = fitness.image;
     let configs = new_topic_configs(image, defaults, &topic.configs)?;
     let replicas = if topic.assignments.is_empty() {
@@ -132,7 +132,7 @@ fn create(
     } else {
         if topic.partitions != -1 || topic.replication_factor != -1 {
             let why = "with assigned replicas, the numbers of partitions and of replicas must be -1";
-            return Err(Refused::new(KafkaError::InvalidRequest, why));
+            return Err(ApiError::new(KafkaError::InvalidRequest, why));
         }
         assignment::consecutive(image, &topic.assignments, 0, None)?
     };
@@ -154,13 +154,13 @@ fn create(
 }
 
 /// Places the replicas of each partition, if they are not assigned by hand.
-fn placed(placer: &Placer, defaults: &TopicDefaults, topic: &NewTopic) -> Result<Vec<Vec<NodeId>>, Refused> {
+fn placed(placer: &ReplicaPlacer, defaults: &TopicDefaults, topic: &NewTopic) -> Result<Vec<Vec<NodeId>>, ApiError> {
     let replicas = match topic.replication_factor {
         -1 => defaults.replication_factor,
         1.. => topic.replication_factor,
         other => {
             let why = format!("a partition can't have {other} replicas: ask for 1 or more, or -1 for the default");
-            return Err(Refused::new(KafkaError::InvalidReplicationFactor, why));
+            return Err(ApiError::new(KafkaError::InvalidReplicationFactor, why));
         }
     };
     let partitions = match topic.partitions {
@@ -169,11 +169,11 @@ fn placed(placer: &Placer, defaults: &TopicDefaults, topic: &NewTopic) -> Result
         other => {
             let why =
                 format!("topic {} can't have {other} partitions: ask for 1 or more, or -1 for the default", topic.name);
-            return Err(Refused::new(KafkaError::InvalidPartitions, why));
+            return Err(ApiError::new(KafkaError::InvalidPartitions, why));
         }
     };
     // Check the limit before any of them is placed.
-    super::fits(usize::try_from(partitions).unwrap_or(usize::MAX))?;
+    super::check_record_count(usize::try_from(partitions).unwrap_or(usize::MAX))?;
     let (start, replicas) = (start(topic.id), usize::try_from(replicas).unwrap_or_default());
     (0..partitions).map(|number| Ok(placer.place(PartitionId(number), start, replicas)?)).collect()
 }
@@ -187,11 +187,11 @@ pub(super) fn new_partition(
     topic_id: TopicId,
     partition_id: PartitionId,
     replicas: Vec<NodeId>,
-) -> Result<MetadataRecord, Refused> {
+) -> Result<MetadataRecord, ApiError> {
     let isr: Vec<NodeId> = replicas.iter().copied().filter(|id| fitness.may_lead(*id)).collect();
     let Some(leader) = isr.first().copied() else {
         let why = format!("every broker that partition {partition_id} is assigned to is fenced or shutting down");
-        return Err(Refused::new(KafkaError::InvalidReplicaAssignment, why));
+        return Err(ApiError::new(KafkaError::InvalidReplicaAssignment, why));
     };
     let record = PartitionRecord {
         partition_id,

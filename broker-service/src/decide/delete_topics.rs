@@ -3,27 +3,27 @@
 use metadata_core::id::TopicId;
 use metadata_core::image::MetadataImage;
 
-use super::Decided;
-use super::mutation_quota::Charge;
-use crate::error::{KafkaError, Refused};
+use super::ControllerResult;
+use super::mutation_quota::MutationCharge;
+use crate::error::{ApiError, KafkaError};
 
 /// Decides about all topics of a request, each listed once. A refused one does not affect the others.
 pub fn delete_topics(
     image: &MetadataImage,
     topics: &[TopicId],
-    charge: Charge<'_>,
-) -> Decided<Vec<Result<(), Refused>>> {
-    let mut decided = Decided::answer(Vec::with_capacity(topics.len()));
+    charge: MutationCharge<'_>,
+) -> ControllerResult<Vec<Result<(), ApiError>>> {
+    let mut decided = ControllerResult::answer(Vec::with_capacity(topics.len()));
     let mut deleted = 0;
     for topic_id in topics {
         let outcome = match image.topics().name(*topic_id) {
-            Some(_) => {
-                super::fits(deleted + 1).and_then(|()| charge(image.topics().partitions(*topic_id).count())).map(|()| {
+            Some(_) => super::check_record_count(deleted + 1)
+                .and_then(|()| charge(image.topics().partitions(*topic_id).count()))
+                .map(|()| {
                     deleted += 1;
                     decided.records.extend(image.topic_removal(*topic_id));
-                })
-            }
-            None => Err(Refused::new(KafkaError::UnknownTopicId, format!("there is no topic with id {topic_id}"))),
+                }),
+            None => Err(ApiError::new(KafkaError::UnknownTopicId, format!("there is no topic with id {topic_id}"))),
         };
         decided.answer.push(outcome);
     }

@@ -7,15 +7,15 @@ use metadata_core::image::{PartitionRegistration, TopicPartition};
 use metadata_core::log::RECORDS_PER_BATCH_MAX;
 use metadata_core::record::{MetadataRecord, PartitionChangeRecord, ZkMigrationState};
 
-use super::Decided;
+use super::ControllerResult;
 use super::elections::{ClusterFitness, raises_epoch_for_old_brokers};
-use super::partition::{Election, Fitness as _, PartitionChange};
+use super::partition::{BrokerFitness as _, ElectionScope, PartitionChangeBuilder};
 use super::reassign::find;
-use crate::error::{KafkaError, Refused};
+use crate::error::{ApiError, KafkaError};
 
 /// The kind of election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Wanted {
+pub enum ElectionType {
     /// Elects the first replica.
     Preferred,
     /// Elects any live replica if the partition has no leader.
@@ -23,18 +23,18 @@ pub enum Wanted {
 }
 
 /// The result for a partition.
-pub type Outcome = (String, PartitionId, Result<(), Refused>);
+pub type ElectionResult = (String, PartitionId, Result<(), ApiError>);
 
 /// Elects leaders for these partitions. If none are given, it does so for all that need one, and reports only those.
 pub fn elect_leaders(
     fitness: &ClusterFitness<'_>,
-    wanted: Wanted,
+    wanted: ElectionType,
     partitions: Option<&[(String, PartitionId)]>,
-) -> Decided<Vec<Outcome>> {
-    let mut decided = Decided::answer(Vec::new());
+) -> ControllerResult<Vec<ElectionResult>> {
+    let mut decided = ControllerResult::answer(Vec::new());
     let mut elect = |topic: &str, partition: PartitionId, all: bool| {
         let change = find(fitness, topic, partition).and_then(|(place, now)| elected(fitness, wanted, place, now));
-        let change = change.and_then(|record| super::fits(decided.records.len() + 1).map(|()| record));
+        let change = change.and_then(|record| super::check_record_count(decided.records.len() + 1).map(|()| record));
         let outcome = match change {
             Ok(record) => {
                 decided.records.push(record.into());
@@ -76,42 +76,42 @@ pub fn rebalance_leaders(fitness: &ClusterFitness<'_>, imbalance_percent: i32) -
         !has_threshold || lost.saturating_mul(100) > count * i64::from(imbalance_percent)
     });
     let partitions = imbalanced.flat_map(|(_, led_by_others)| led_by_others);
-    let changes = partitions.filter_map(|(place, now)| elected(fitness, Wanted::Preferred, place, now).ok());
+    let changes = partitions.filter_map(|(place, now)| elected(fitness, ElectionType::Preferred, place, now).ok());
     changes.map(MetadataRecord::from).take(RECORDS_PER_BATCH_MAX).collect()
 }
 
 fn elected(
     fitness: &ClusterFitness<'_>,
-    wanted: Wanted,
+    wanted: ElectionType,
     place: TopicPartition,
     now: &PartitionRegistration,
-) -> Result<PartitionChangeRecord, Refused> {
+) -> Result<PartitionChangeRecord, ApiError> {
     let preferred = now.replicas.first().copied();
     let needless = match wanted {
-        Wanted::Preferred => now.leader.is_some() && now.leader == preferred,
-        Wanted::Unclean => now.leader.is_some(),
+        ElectionType::Preferred => now.leader.is_some() && now.leader == preferred,
+        ElectionType::Unclean => now.leader.is_some(),
     };
     if needless {
-        return Err(Refused::new(KafkaError::ElectionNotNeeded, "this partition already has such a leader"));
+        return Err(ApiError::new(KafkaError::ElectionNotNeeded, "this partition already has such a leader"));
     }
     let image = fitness.image;
     let fitness = fitness.of_partition(now);
-    let mut change = PartitionChange::of(place, now, &fitness);
+    let mut change = PartitionChangeBuilder::of(place, now, &fitness);
     change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(image);
     match wanted {
-        Wanted::Preferred => {
+        ElectionType::Preferred => {
             let able = preferred.filter(|id| now.isr.contains(id) && fitness.may_lead(*id));
             if able.is_none() {
                 let why = "the preferred leader is not in sync, or its broker is down";
-                return Err(Refused::new(KafkaError::PreferredLeaderNotAvailable, why));
+                return Err(ApiError::new(KafkaError::PreferredLeaderNotAvailable, why));
             }
-            change.election = Election::Preferred;
+            change.election = ElectionScope::Preferred;
         }
-        Wanted::Unclean => change.election = Election::Unclean,
+        ElectionType::Unclean => change.election = ElectionScope::Unclean,
     }
     change
         .build()
-        .ok_or_else(|| Refused::new(KafkaError::EligibleLeadersNotAvailable, "all brokers of the replicas are down"))
+        .ok_or_else(|| ApiError::new(KafkaError::EligibleLeadersNotAvailable, "all brokers of the replicas are down"))
 }
 
 #[cfg(test)]

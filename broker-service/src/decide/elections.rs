@@ -12,7 +12,7 @@ use metadata_core::id::{DirectoryId, NodeId};
 use metadata_core::image::{ConfigResource, MetadataImage, PartitionRegistration, TopicPartition};
 use metadata_core::record::{MetadataRecord, PartitionChangeRecord, ZkMigrationState};
 
-use super::partition::{Election, Fitness, PartitionChange, new_directory};
+use super::partition::{BrokerFitness, ElectionScope, PartitionChangeBuilder, new_directory};
 
 /// The config that allows a replica to lead that is not in sync.
 const UNCLEAN: &str = "unclean.leader.election.enable";
@@ -44,7 +44,7 @@ pub struct ClusterFitness<'a> {
     pub in_zookeeper: Option<&'a BTreeSet<NodeId>>,
 }
 
-impl Fitness for ClusterFitness<'_> {
+impl BrokerFitness for ClusterFitness<'_> {
     /// Whether it is registered, unfenced, and not shutting down.
     fn may_lead(&self, id: NodeId) -> bool {
         let broker = self.image.cluster().broker(id);
@@ -110,9 +110,9 @@ fn is_online(directory: DirectoryId, told: &[DirectoryId]) -> bool {
 /// Most partitions need no change. To find that out for a million of them whenever a broker comes or goes, each broker
 /// is examined only once: this has the brokers that may stay, with the directories that they have reported.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Staying(BTreeMap<NodeId, Vec<DirectoryId>>);
+struct StableBrokers(BTreeMap<NodeId, Vec<DirectoryId>>);
 
-impl Staying {
+impl StableBrokers {
     fn of(fitness: &ClusterFitness<'_>) -> Self {
         let brokers = fitness.image.cluster().brokers().filter(|(id, _)| fitness.may_stay(*id));
         Self(brokers.map(|(id, broker)| (id, broker.directories.to_vec())).collect())
@@ -134,7 +134,7 @@ impl Staying {
     }
 }
 
-impl Fitness for PartitionFitness<'_> {
+impl BrokerFitness for PartitionFitness<'_> {
     fn may_lead(&self, id: NodeId) -> bool {
         self.cluster.may_lead(id) && self.is_online(id)
     }
@@ -184,15 +184,15 @@ fn has_unclean_config_changed(before: &MetadataImage, after: &MetadataImage) -> 
 /// The changes that are due, in the order of the partitions, at most `max` of them. `unclean` is as in
 /// [`allows_unclean`].
 pub fn elections(fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec<MetadataRecord> {
-    Elections::default().due(fitness, unclean, max)
+    ElectionScanner::default().find_due(fitness, unclean, max)
 }
 
 /// Finds [`elections`] again and again. It goes through all partitions only when a broker or a directory has gone;
 /// otherwise it looks at those that have changed since the last time, and at those that were not in order then.
 #[derive(Debug, Default)]
-pub struct Elections {
+pub struct ElectionScanner {
     seen: Option<MetadataImage>,
-    staying: Staying,
+    staying: StableBrokers,
     /// The partitions of `seen` that have no leader, have a replica in the ISR that may not stay, or are being reassigned.
     unsettled: BTreeSet<TopicPartition>,
     /// The brokers of `seen` that may lead.
@@ -201,8 +201,8 @@ pub struct Elections {
     reconsiders_leaderless: bool,
 }
 
-impl Elections {
-    /// Lets the next [`due`](Self::due) elect unclean leaders for partitions without one, although nothing has changed.
+impl ElectionScanner {
+    /// Lets the next [`find_due`](Self::find_due) elect unclean leaders for partitions without one, although nothing has changed.
     pub fn reconsider_leaderless(&mut self) {
         self.reconsiders_leaderless = true;
     }
@@ -214,8 +214,8 @@ impl Elections {
     /// first call, when a broker has come or gone, and when the config has changed
     /// (`PartitionStateMachine.triggerOnlinePartitionStateChange`). Otherwise an empty replica that a reassignment has
     /// added would win just when the broker with the messages registers again, and that one would drop them.
-    pub fn due(&mut self, fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec<MetadataRecord> {
-        let (topics, staying) = (fitness.image.topics(), Staying::of(fitness));
+    pub fn find_due(&mut self, fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec<MetadataRecord> {
+        let (topics, staying) = (fitness.image.topics(), StableBrokers::of(fitness));
         let now = |place: &TopicPartition| topics.partition(place.topic_id, place.partition);
         let electable = staying.0.keys().copied().filter(|id| fitness.may_lead(*id)).collect();
         self.reconsiders_leaderless |= staying != self.staying
@@ -262,11 +262,11 @@ pub fn election(
     if settled && !now.is_being_reassigned() {
         return None;
     }
-    let mut change = PartitionChange::of(place, now, &fitness);
+    let mut change = PartitionChangeBuilder::of(place, now, &fitness);
     change.isr.retain(|id| fitness.may_stay(*id));
     change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(image);
     if change.isr.is_empty() && allows_unclean(image, place, unclean) {
-        change.election = Election::Unclean;
+        change.election = ElectionScope::Unclean;
     }
     // Usually the change of the ISR ends a reassignment. ZooKeeper's controller does that in a second step, and may have
     // been replaced in between (`KafkaController.initializePartitionReassignments`). This can wait for a new leader.

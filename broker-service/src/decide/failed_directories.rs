@@ -18,7 +18,7 @@ use metadata_core::record::MetadataRecord;
 
 use super::assign_directories::assign_directories;
 use super::elections::ClusterFitness;
-use super::partition::Fitness as _;
+use super::partition::BrokerFitness as _;
 use super::shut_down::shut_down;
 use crate::channel::OfflineReplicas;
 

@@ -8,23 +8,23 @@ use metadata_core::image::MetadataImage;
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 use metadata_core::record::{FeatureLevelRecord, ZkMigrationState};
 
-use super::Decided;
-use crate::error::{KafkaError, Refused};
+use super::ControllerResult;
+use crate::error::{ApiError, KafkaError};
 
 /// The requested change of a feature.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Update {
+pub struct FeatureUpdate {
     /// Its name.
     pub name: String,
     /// Its new level.
     pub level: i16,
     /// Whether an upgrade or a downgrade was requested; `None` if the code is unknown.
-    pub direction: Option<Direction>,
+    pub direction: Option<UpgradeType>,
 }
 
 /// The direction of a change, as the client specifies it (`FeatureUpdate.UpgradeType`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Direction {
+pub enum UpgradeType {
     /// An upgrade.
     Up,
     /// A downgrade, even if metadata is lost.
@@ -32,7 +32,7 @@ pub enum Direction {
 }
 
 /// The result for each feature, in the order of the request.
-pub type Outcomes = Vec<Result<(), Refused>>;
+pub type FeatureUpdateResults = Vec<Result<(), ApiError>>;
 
 /// The `metadata.version` range of each other controller; `None` if it has not announced one.
 pub type OtherControllers = BTreeMap<NodeId, Option<MetadataVersionRange>>;
@@ -42,9 +42,9 @@ pub fn update(
     image: &MetadataImage,
     supported: MetadataVersionRange,
     others: &OtherControllers,
-    wanted: &[Update],
-) -> Decided<Outcomes> {
-    let mut decided = Decided::answer(Vec::with_capacity(wanted.len()));
+    wanted: &[FeatureUpdate],
+) -> ControllerResult<FeatureUpdateResults> {
+    let mut decided = ControllerResult::answer(Vec::with_capacity(wanted.len()));
     for update in wanted {
         let outcome = check(image, supported, others, update).map(|changes| {
             if changes {
@@ -66,10 +66,10 @@ fn check(
     image: &MetadataImage,
     supported: MetadataVersionRange,
     others: &OtherControllers,
-    wanted: &Update,
-) -> Result<bool, Refused> {
-    let Update { name, level, direction } = wanted;
-    let refuse = |why: String| Err(Refused::new(KafkaError::InvalidUpdateVersion, why));
+    wanted: &FeatureUpdate,
+) -> Result<bool, ApiError> {
+    let FeatureUpdate { name, level, direction } = wanted;
+    let refuse = |why: String| Err(ApiError::new(KafkaError::InvalidUpdateVersion, why));
     if name != MetadataVersion::FEATURE_NAME {
         return refuse(format!("there is no feature {name:?}, only {}", MetadataVersion::FEATURE_NAME));
     }
@@ -80,7 +80,7 @@ fn check(
     match direction {
         None => return refuse("neither an upgrade nor a downgrade was requested".to_owned()),
         // An upgrade can't be undone, so it must not happen by mistake.
-        Some(Direction::Down) if version > now => {
+        Some(UpgradeType::Down) if version > now => {
             return refuse(format!(
                 "metadata.version is {now}: {version} would be an upgrade, but a downgrade was requested"
             ));

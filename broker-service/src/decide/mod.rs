@@ -7,6 +7,7 @@ pub mod alter_partition;
 pub mod assign_directories;
 pub mod assignment;
 pub mod authorize;
+pub mod controller_listing;
 pub mod create_partitions;
 pub mod create_topics;
 pub mod delete_topics;
@@ -14,12 +15,10 @@ pub mod elect_leaders;
 pub mod elections;
 pub mod failed_directories;
 pub mod features;
-pub mod listing;
 pub mod mutation_quota;
 pub mod named_users;
 pub mod partition;
 pub mod producer_ids;
-pub mod prompt;
 pub mod quotas;
 pub mod reassign;
 pub mod scram;
@@ -28,6 +27,7 @@ pub mod shut_down;
 pub(crate) mod testkit;
 pub mod tokens;
 pub mod topic_name;
+pub mod trigger_alter_partition;
 pub mod unregister;
 
 use std::collections::BTreeMap;
@@ -38,19 +38,19 @@ use metadata_core::image::MetadataImage;
 use metadata_core::log::RECORDS_PER_BATCH_MAX;
 use metadata_core::record::{MetadataRecord, VersionedRecord, record_version};
 
-use crate::error::{KafkaError, Refused};
+use crate::error::{ApiError, KafkaError};
 
 /// Records to write, and the response once they are written. They are written in one append if they fit
 /// ([`RECORDS_PER_BATCH_MAX`]), otherwise in several: changes that must be atomic are kept below that.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Decided<A> {
+pub struct ControllerResult<A> {
     /// The records; empty if nothing needs to be written.
     pub records: Vec<MetadataRecord>,
     /// The response.
     pub answer: A,
 }
 
-impl<A> Decided<A> {
+impl<A> ControllerResult<A> {
     /// A response for which nothing is written.
     pub fn answer(answer: A) -> Self {
         Self { records: Vec::new(), answer }
@@ -62,21 +62,21 @@ impl<A> Decided<A> {
 pub(crate) fn each<T, K: Ord, A>(
     wanted: &[T],
     key: impl Fn(&T) -> K,
-    decide: impl Fn(&T) -> Result<(Vec<MetadataRecord>, A), Refused>,
-) -> Decided<Vec<Result<A, Refused>>> {
+    decide: impl Fn(&T) -> Result<(Vec<MetadataRecord>, A), ApiError>,
+) -> ControllerResult<Vec<Result<A, ApiError>>> {
     let mut times: BTreeMap<K, usize> = BTreeMap::new();
     wanted.iter().for_each(|it| *times.entry(key(it)).or_default() += 1);
-    let mut decided = Decided::answer(Vec::with_capacity(wanted.len()));
+    let mut decided = ControllerResult::answer(Vec::with_capacity(wanted.len()));
     for it in wanted {
         let outcome = match times.get(&key(it)) {
             Some(1) => decide(it),
-            _ => Err(Refused::new(KafkaError::InvalidRequest, "this is in the request twice")),
+            _ => Err(ApiError::new(KafkaError::InvalidRequest, "this is in the request twice")),
         };
         let outcome = outcome.and_then(|(records, answer)| check_texts(&records).map(|()| (records, answer)));
         let outcome = match outcome {
             Ok((records, answer)) => {
-                if let Err(refused) = fits(decided.records.len() + records.len()) {
-                    return Decided::answer(wanted.iter().map(|_| Err(refused.clone())).collect());
+                if let Err(refused) = check_record_count(decided.records.len() + records.len()) {
+                    return ControllerResult::answer(wanted.iter().map(|_| Err(refused.clone())).collect());
                 }
                 decided.records.extend(records);
                 Ok(answer)
@@ -92,12 +92,12 @@ pub(crate) fn each<T, K: Ord, A>(
 ///
 /// # Errors
 /// POLICY_VIOLATION: there are more than [`RECORDS_PER_BATCH_MAX`] (Kafka: `MAX_RECORDS_PER_USER_OP`).
-pub(crate) fn fits(records: usize) -> Result<(), Refused> {
+pub(crate) fn check_record_count(records: usize) -> Result<(), ApiError> {
     if records <= RECORDS_PER_BATCH_MAX {
         return Ok(());
     }
     let why = format!("this takes more than {RECORDS_PER_BATCH_MAX} records: split it into smaller requests");
-    Err(Refused::new(KafkaError::PolicyViolation, why))
+    Err(ApiError::new(KafkaError::PolicyViolation, why))
 }
 
 /// Checks that the log can hold the strings in these records: a client can send longer ones, and joining two valid
@@ -105,13 +105,13 @@ pub(crate) fn fits(records: usize) -> Result<(), Refused> {
 ///
 /// # Errors
 /// INVALID_REQUEST: a string has more than [`STRING_BYTES_MAX`] bytes.
-pub(crate) fn check_texts(records: &[MetadataRecord]) -> Result<(), Refused> {
+pub(crate) fn check_texts(records: &[MetadataRecord]) -> Result<(), ApiError> {
     let mut bytes = Vec::new();
     for record in records {
         bytes.clear();
         if let Err(error) = record.encode_body(record.highest_version(), &mut bytes) {
             let why = format!("the metadata log can't hold it: {error}");
-            return Err(Refused::new(KafkaError::InvalidRequest, why));
+            return Err(ApiError::new(KafkaError::InvalidRequest, why));
         }
     }
     Ok(())

@@ -4,23 +4,23 @@ use std::time::Duration;
 
 use metadata_core::image::{MetadataImage, QuotaEntity};
 
-use crate::error::Refused;
+use crate::error::ApiError;
 
 /// The quota's name. Its value is partitions per second.
 const MUTATION_RATE: &str = "controller_mutation_rate";
 
 /// The type of an entity and its name, `None` for the default of that type.
-type Part<'a> = (&'a str, Option<&'a str>);
+type EntityComponent<'a> = (&'a str, Option<&'a str>);
 
 /// Charges partitions to a client's quota before a topic is created, extended or deleted; refuses once the quota is
 /// exhausted.
-pub type Charge<'a> = &'a (dyn Fn(usize) -> Result<(), Refused> + Sync);
+pub type MutationCharge<'a> = &'a (dyn Fn(usize) -> Result<(), ApiError> + Sync);
 
 /// The charge for clients without a quota.
 ///
 /// # Errors
 /// None.
-pub fn free(_partitions: usize) -> Result<(), Refused> {
+pub fn free(_partitions: usize) -> Result<(), ApiError> {
     Ok(())
 }
 
@@ -42,7 +42,7 @@ pub fn mutation_rate(image: &MetadataImage, user: &str, client_id: &str) -> Opti
     let (named_user, any_user) = ((USER, Some(user)), (USER, None));
     let (named_client, any_client) = ((CLIENT, Some(client_id)), (CLIENT, None));
     let (both, of_user, of_client) = ((user, client_id), (user, ""), ("", client_id));
-    type Level<'a> = (&'a [Part<'a>], (&'a str, &'a str));
+    type Level<'a> = (&'a [EntityComponent<'a>], (&'a str, &'a str));
     let levels: [Level<'_>; 8] = [
         (&[named_user, named_client], both),
         (&[named_user, any_client], both),
@@ -103,20 +103,20 @@ mod tests {
     use metadata_core::record::ZkMigrationState;
 
     use super::*;
-    use crate::decide::quotas::{Alteration, alter};
+    use crate::decide::quotas::{QuotaAlteration, alter};
     use crate::decide::testkit::{image, then};
 
     #[test]
     fn the_most_specific_quota_counts() {
         let empty = image(ZkMigrationState::Migration, []);
-        let of = |parts: &[Part<'_>], rate: f64| Alteration {
+        let of = |parts: &[EntityComponent<'_>], rate: f64| QuotaAlteration {
             entity: parts.iter().map(|(kind, name)| ((*kind).to_owned(), name.map(str::to_owned))).collect(),
             ops: vec![(MUTATION_RATE.to_owned(), Some(rate))],
         };
         let (ann, any_user) = (("user", Some("ann")), ("user", None));
         let (app, any_client) = (("client-id", Some("app")), ("client-id", None));
         // From the weakest on: each level takes precedence over those before it.
-        let levels: [(&[Part<'_>], (&str, &str)); 8] = [
+        let levels: [(&[EntityComponent<'_>], (&str, &str)); 8] = [
             (&[any_client], ("", "app")),
             (&[app], ("", "app")),
             (&[any_user], ("ann", "")),

@@ -10,8 +10,8 @@
 
 use std::collections::BTreeSet;
 
-use super::authorize::{Action, Operation, ResourceType};
-use crate::principal::Principal;
+use super::authorize::{AclAction, Operation, ResourceType};
+use crate::principal::KafkaPrincipal;
 
 /// The type of a principal that has only the name of its login, because a principal builder might have given it another.
 pub const LOGIN: &str = "Login";
@@ -25,19 +25,19 @@ pub struct NamedUsers {
     /// Whether `authorizer.class.name` is not one of Kafka's.
     pub has_foreign_authorizer: bool,
     /// Those who may do everything.
-    pub admins: BTreeSet<Principal>,
+    pub admins: BTreeSet<KafkaPrincipal>,
     /// Those who may do what brokers need.
-    pub brokers: BTreeSet<Principal>,
+    pub brokers: BTreeSet<KafkaPrincipal>,
 }
 
 impl NamedUsers {
     /// Whether only a Java class could say what `who` may do.
-    pub fn is_in_charge_of(&self, who: &Principal) -> bool {
+    pub fn is_in_charge_of(&self, who: &KafkaPrincipal) -> bool {
         self.has_foreign_authorizer || who.kind == LOGIN
     }
 
     /// Whether `who` may do this; `None` if the access control entries decide.
-    pub fn allows(&self, who: &Principal, action: &Action<'_>) -> Option<bool> {
+    pub fn allows(&self, who: &KafkaPrincipal, action: &AclAction<'_>) -> Option<bool> {
         let is_for_brokers = match (action.operation, action.resource_type) {
             (Operation::ClusterAction, _) => true,
             (Operation::Create, ResourceType::Topic) => INTERNAL_TOPICS.contains(&action.name),
@@ -48,8 +48,8 @@ impl NamedUsers {
 }
 
 /// The principal of a client that has logged in as `who` at a listener with a principal builder.
-pub fn as_login(who: &Principal) -> Principal {
-    Principal { kind: LOGIN.to_owned(), name: who.name.clone() }
+pub fn as_login(who: &KafkaPrincipal) -> KafkaPrincipal {
+    KafkaPrincipal { kind: LOGIN.to_owned(), name: who.name.clone() }
 }
 
 #[cfg(test)]
@@ -62,10 +62,10 @@ mod tests {
         let (admins, brokers) = (principals(&["User:admin", "Login:root"]), principals(&["User:kafka", "Login:b"]));
         let mut users = NamedUsers { has_foreign_authorizer: false, admins, brokers };
         let actions = [
-            Action::on_cluster(Operation::ClusterAction),
-            Action::on_topic(Operation::Create, "__consumer_offsets"),
-            Action::on_topic(Operation::Create, "orders"),
-            Action::on_topic(Operation::Delete, "__consumer_offsets"),
+            AclAction::on_cluster(Operation::ClusterAction),
+            AclAction::on_topic(Operation::Create, "__consumer_offsets"),
+            AclAction::on_topic(Operation::Create, "orders"),
+            AclAction::on_topic(Operation::Delete, "__consumer_offsets"),
         ];
         // How many of the actions are allowed, from the first on.
         for (has_foreign_authorizer, who, expected) in [

@@ -25,7 +25,7 @@ pub fn new_directories(image: &MetadataImage, replicas: &[NodeId]) -> Vec<Direct
 
 /// Which replicas may become leader (Kafka: `PartitionChangeBuilder.Election`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Election {
+pub enum ElectionScope {
     /// The current leader if possible, otherwise the first in-sync replica that can lead.
     Online,
     /// The first replica if possible, otherwise as [`Self::Online`].
@@ -35,7 +35,7 @@ pub enum Election {
 }
 
 /// What each broker may do at the moment.
-pub trait Fitness: Send + Sync {
+pub trait BrokerFitness: Send + Sync {
     /// Whether a broker may become a leader.
     fn may_lead(&self, id: NodeId) -> bool;
 
@@ -52,12 +52,12 @@ pub trait Fitness: Send + Sync {
 }
 
 /// A change of a partition. Begin with [`Self::of`], set the new values, and call [`build`](Self::build).
-pub struct PartitionChange<'a> {
+pub struct PartitionChangeBuilder<'a> {
     place: TopicPartition,
     now: &'a PartitionRegistration,
-    fitness: &'a dyn Fitness,
+    fitness: &'a dyn BrokerFitness,
     /// Which replicas may become leader.
-    pub election: Election,
+    pub election: ElectionScope,
     /// The in-sync replicas. If it is empty, the partition has no leader, and the ISR in the log is unchanged.
     pub isr: Vec<NodeId>,
     /// All replicas.
@@ -76,14 +76,14 @@ pub struct PartitionChange<'a> {
     pub raise_epoch_for_old_brokers: bool,
 }
 
-impl<'a> PartitionChange<'a> {
+impl<'a> PartitionChangeBuilder<'a> {
     /// Without any change yet.
-    pub fn of(place: TopicPartition, now: &'a PartitionRegistration, fitness: &'a dyn Fitness) -> Self {
+    pub fn of(place: TopicPartition, now: &'a PartitionRegistration, fitness: &'a dyn BrokerFitness) -> Self {
         Self {
             place,
             now,
             fitness,
-            election: Election::Online,
+            election: ElectionScope::Online,
             isr: now.isr.to_vec(),
             replicas: now.replicas.to_vec(),
             adding: now.adding_replicas.to_vec(),
@@ -162,11 +162,11 @@ impl<'a> PartitionChange<'a> {
             self.now.leader.filter(|id| in_sync(id) && self.replicas.contains(id) && self.fitness.may_stay(*id));
         let fit = |id: &NodeId| self.fitness.may_lead(*id);
         let preferred = self.replicas.first().copied().filter(|id| in_sync(id) && fit(id));
-        if self.election == Election::Preferred && preferred.is_some() {
+        if self.election == ElectionScope::Preferred && preferred.is_some() {
             return (preferred, false);
         }
         let clean = stays.or_else(|| self.replicas.iter().copied().find(|id| in_sync(id) && fit(id)));
-        if clean.is_some() || self.election != Election::Unclean {
+        if clean.is_some() || self.election != ElectionScope::Unclean {
             return (clean, false);
         }
         let unclean = self.replicas.iter().copied().find(fit);

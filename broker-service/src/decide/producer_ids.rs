@@ -6,7 +6,7 @@ use metadata_core::producer_ids::ReservedRange;
 use metadata_core::record::{ProducerIdsRecord, ZkMigrationState};
 use migration::PRODUCER_IDS_LEFT_OUT;
 
-use super::Decided;
+use super::ControllerResult;
 use crate::error::KafkaError;
 
 /// The number of ids in a block (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
@@ -20,7 +20,11 @@ pub const BLOCK: i32 = 1000;
 ///
 /// # Errors
 /// STALE_BROKER_EPOCH: the broker is not registered with this epoch. UNKNOWN_SERVER_ERROR: there are no ids left.
-pub fn allocate(image: &MetadataImage, broker: NodeId, epoch: BrokerEpoch) -> Result<Decided<ProducerId>, KafkaError> {
+pub fn allocate(
+    image: &MetadataImage,
+    broker: NodeId,
+    epoch: BrokerEpoch,
+) -> Result<ControllerResult<ProducerId>, KafkaError> {
     let registered = image.cluster().broker(broker);
     if registered.is_none_or(|registered| registered.epoch != epoch) {
         return Err(KafkaError::StaleBrokerEpoch);
@@ -37,7 +41,7 @@ pub fn allocate(image: &MetadataImage, broker: NodeId, epoch: BrokerEpoch) -> Re
         next_producer_id: ProducerId(end),
         ..ProducerIdsRecord::default()
     };
-    Ok(Decided { records: vec![record.into()], answer: first })
+    Ok(ControllerResult { records: vec![record.into()], answer: first })
 }
 
 #[cfg(test)]
@@ -65,7 +69,7 @@ mod tests {
         let last = ProducerIdsRecord { next_producer_id: ProducerId(5_000), ..ProducerIdsRecord::default() };
         for (state, first) in [(ZkMigrationState::Migration, 1_005_000), (ZkMigrationState::PostMigration, 5_000)] {
             let image = testkit::image(state, [testkit::broker(1).into(), last.clone().into()]);
-            let Decided { records, answer } = allocate(&image, NodeId(1), BrokerEpoch(1)).unwrap();
+            let ControllerResult { records, answer } = allocate(&image, NodeId(1), BrokerEpoch(1)).unwrap();
             assert_eq!(answer, ProducerId(first), "{state}");
             assert_eq!(testkit::then(&image, &records).producer_id(), Some(ProducerId(first + 1_000)), "{state}");
         }

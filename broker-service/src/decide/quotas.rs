@@ -6,12 +6,12 @@ use std::net::IpAddr;
 use metadata_core::image::{MetadataImage, QuotaEntity, QuotaValue};
 use metadata_core::record::{ClientQuotaRecord, MetadataRecord, QuotaEntityData};
 
-use super::Decided;
-use crate::error::{KafkaError, Refused};
+use super::ControllerResult;
+use crate::error::{ApiError, KafkaError};
 
 /// The requested changes of one entity's quotas.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Alteration {
+pub struct QuotaAlteration {
     /// Type and name of each part of the entity; `None` for the default of the type.
     pub entity: Vec<(String, Option<String>)>,
     /// The new values by quota name; `None` removes a quota.
@@ -19,14 +19,14 @@ pub struct Alteration {
 }
 
 /// The result for each entity, in the order of the request.
-pub type Outcomes = Vec<Result<(), Refused>>;
+pub type QuotaResults = Vec<Result<(), ApiError>>;
 
 /// How far a value may be above a whole number, because clients calculate with fractions.
 const ROUNDING: f64 = 1e-6;
 
 /// The values that a quota accepts (`QuotaConfigs`).
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Numbers {
+enum QuotaValueType {
     /// Any number above 0.
     Fractions,
     /// Whole numbers above 0 up to this one, inclusive.
@@ -34,29 +34,29 @@ enum Numbers {
 }
 
 /// The values that quota `key` accepts; `None` if there is no such quota for an address, or for users and client ids.
-fn numbers(is_address: bool, key: &str) -> Option<Numbers> {
+fn numbers(is_address: bool, key: &str) -> Option<QuotaValueType> {
     match key {
-        "connection_creation_rate" if is_address => Some(Numbers::WholeUpTo(2_147_483_647.0)),
-        "producer_byte_rate" | "consumer_byte_rate" if !is_address => Some(Numbers::WholeUpTo(i64::MAX as f64)),
-        "request_percentage" | "controller_mutation_rate" if !is_address => Some(Numbers::Fractions),
+        "connection_creation_rate" if is_address => Some(QuotaValueType::WholeUpTo(2_147_483_647.0)),
+        "producer_byte_rate" | "consumer_byte_rate" if !is_address => Some(QuotaValueType::WholeUpTo(i64::MAX as f64)),
+        "request_percentage" | "controller_mutation_rate" if !is_address => Some(QuotaValueType::Fractions),
         _ => None,
     }
 }
 
-fn invalid<T>(why: impl Into<String>) -> Result<T, Refused> {
-    Err(Refused::new(KafkaError::InvalidRequest, why))
+fn invalid<T>(why: impl Into<String>) -> Result<T, ApiError> {
+    Err(ApiError::new(KafkaError::InvalidRequest, why))
 }
 
 /// Decides about all entities of a request. A refused one does not affect the others.
-pub fn alter(image: &MetadataImage, wanted: &[Alteration]) -> Decided<Outcomes> {
+pub fn alter(image: &MetadataImage, wanted: &[QuotaAlteration]) -> ControllerResult<QuotaResults> {
     super::each(wanted, entity, |it| Ok((records(image, it)?, ())))
 }
 
-fn entity(alteration: &Alteration) -> QuotaEntity {
+fn entity(alteration: &QuotaAlteration) -> QuotaEntity {
     QuotaEntity::of(alteration.entity.iter().map(|(kind, name)| (kind.as_str(), name.as_deref())))
 }
 
-fn records(image: &MetadataImage, wanted: &Alteration) -> Result<Vec<MetadataRecord>, Refused> {
+fn records(image: &MetadataImage, wanted: &QuotaAlteration) -> Result<Vec<MetadataRecord>, ApiError> {
     let entity = entity(wanted);
     let is_address = check_entity(wanted, &entity)?;
     let present = image.quotas().get(&entity);
@@ -84,7 +84,7 @@ fn records(image: &MetadataImage, wanted: &Alteration) -> Result<Vec<MetadataRec
 }
 
 /// Whether the entity is an address.
-fn check_entity(wanted: &Alteration, entity: &QuotaEntity) -> Result<bool, Refused> {
+fn check_entity(wanted: &QuotaAlteration, entity: &QuotaEntity) -> Result<bool, ApiError> {
     if entity.0.len() != wanted.entity.len() {
         return invalid("an entity contains the same type twice");
     }
@@ -112,13 +112,13 @@ fn check_entity(wanted: &Alteration, entity: &QuotaEntity) -> Result<bool, Refus
     }
 }
 
-fn check_value(is_address: bool, key: &str, value: f64) -> Result<(), Refused> {
+fn check_value(is_address: bool, key: &str, value: f64) -> Result<(), ApiError> {
     let Some(numbers) = numbers(is_address, key) else { return invalid(format!("there is no quota {key:?} for it")) };
     if !value.is_finite() || value <= 0.0 {
         return invalid(format!("quota {key} can't be {value}: use a number above 0"));
     }
     match numbers {
-        Numbers::WholeUpTo(max) if value.fract() > ROUNDING || value > max => {
+        QuotaValueType::WholeUpTo(max) if value.fract() > ROUNDING || value > max => {
             invalid(format!("quota {key} can't be {value}: use a whole number up to {max}"))
         }
         _ => Ok(()),

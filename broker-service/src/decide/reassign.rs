@@ -1,7 +1,7 @@
 //! Moves partitions to other brokers (KIP-455, `ReplicationControlManager.alterPartitionReassignments`).
 //!
 //! A partition has its old and its new replicas until all target replicas are in sync; the change of the ISR that
-//! completes this also removes the others ([`PartitionChange`]). If all are in sync already, there is nothing to wait
+//! completes this also removes the others ([`PartitionChangeBuilder`]). If all are in sync already, there is nothing to wait
 //! for.
 
 use std::collections::BTreeMap;
@@ -10,15 +10,15 @@ use metadata_core::id::NodeId;
 use metadata_core::image::{PartitionRegistration, TopicPartition};
 use metadata_core::record::PartitionChangeRecord;
 
-use super::Decided;
+use super::ControllerResult;
 use super::assignment::check;
 use super::elections::{ClusterFitness, allows_unclean, raises_epoch_for_old_brokers};
-use super::partition::{Election, PartitionChange};
-use crate::error::{KafkaError, Refused};
+use super::partition::{ElectionScope, PartitionChangeBuilder};
+use crate::error::{ApiError, KafkaError};
 
 /// The requested reassignment of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reassignment {
+pub struct PartitionReassignment {
     /// The topic's name.
     pub topic: String,
     /// The partition's number.
@@ -28,14 +28,18 @@ pub struct Reassignment {
 }
 
 /// The result for each partition, in the order of the request.
-pub type Outcomes = Vec<Result<(), Refused>>;
+pub type ReassignmentResults = Vec<Result<(), ApiError>>;
 
 /// Decides about all partitions of a request. A refused one does not affect the others. `unclean` is the controller's
 /// own setting for leaders that are not in sync.
-pub fn reassign(fitness: &ClusterFitness<'_>, wanted: &[Reassignment], unclean: bool) -> Decided<Outcomes> {
+pub fn reassign(
+    fitness: &ClusterFitness<'_>,
+    wanted: &[PartitionReassignment],
+    unclean: bool,
+) -> ControllerResult<ReassignmentResults> {
     // If a partition is listed twice, the second change applies to the result of the first.
     let mut changed: BTreeMap<TopicPartition, PartitionRegistration> = BTreeMap::new();
-    let mut decided = Decided::answer(Vec::with_capacity(wanted.len()));
+    let mut decided = ControllerResult::answer(Vec::with_capacity(wanted.len()));
     for wanted in wanted {
         let outcome = (|| {
             let (place, known) = find(fitness, &wanted.topic, wanted.partition)?;
@@ -44,9 +48,9 @@ pub fn reassign(fitness: &ClusterFitness<'_>, wanted: &[Reassignment], unclean: 
                 Some(target) => begin(fitness, place, now, target)?,
                 None => give_up(fitness, place, now, unclean)?,
             };
-            super::fits(decided.records.len() + 1)?;
+            super::check_record_count(decided.records.len() + 1)?;
             let Some(record) = record else { return Ok(()) };
-            let then = now.merge(&record).map_err(|reason| Refused::new(KafkaError::UnknownServerError, reason))?;
+            let then = now.merge(&record).map_err(|reason| ApiError::new(KafkaError::UnknownServerError, reason))?;
             changed.insert(place, then);
             decided.records.push(record.into());
             Ok(())
@@ -64,9 +68,9 @@ pub(super) fn find<'a>(
     fitness: &ClusterFitness<'a>,
     topic: &str,
     partition: metadata_core::id::PartitionId,
-) -> Result<(TopicPartition, &'a PartitionRegistration), Refused> {
+) -> Result<(TopicPartition, &'a PartitionRegistration), ApiError> {
     let topics = fitness.image.topics();
-    let unknown = |why: String| Refused::new(KafkaError::UnknownTopicOrPartition, why);
+    let unknown = |why: String| ApiError::new(KafkaError::UnknownTopicOrPartition, why);
     let topic_id = topics.id(topic).ok_or_else(|| unknown(format!("there is no topic {topic:?}")))?;
     let known = topics.partition(topic_id, partition);
     let known = known.ok_or_else(|| unknown(format!("topic {topic} has no partition {partition}")))?;
@@ -78,10 +82,10 @@ fn begin(
     place: TopicPartition,
     now: &PartitionRegistration,
     target: &[NodeId],
-) -> Result<Option<PartitionChangeRecord>, Refused> {
+) -> Result<Option<PartitionChangeRecord>, ApiError> {
     check(fitness.image, target, None)?;
     let online = fitness.of_partition(now);
-    let mut change = PartitionChange::of(place, now, &online);
+    let mut change = PartitionChangeBuilder::of(place, now, &online);
     change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(fitness.image);
     change.removing = now.replicas.iter().copied().filter(|id| !target.contains(id)).collect();
     change.replicas = target.iter().chain(&change.removing).copied().collect();
@@ -97,26 +101,26 @@ fn give_up(
     place: TopicPartition,
     now: &PartitionRegistration,
     unclean: bool,
-) -> Result<Option<PartitionChangeRecord>, Refused> {
+) -> Result<Option<PartitionChangeRecord>, ApiError> {
     if !now.is_being_reassigned() {
-        return Err(Refused::new(KafkaError::NoReassignmentInProgress, "this partition is not being reassigned"));
+        return Err(ApiError::new(KafkaError::NoReassignmentInProgress, "this partition is not being reassigned"));
     }
     let stays = |id: &NodeId| !now.adding_replicas.contains(id);
     let unclean = allows_unclean(fitness.image, place, unclean);
     let online = fitness.of_partition(now);
-    let mut change = PartitionChange::of(place, now, &online);
+    let mut change = PartitionChangeBuilder::of(place, now, &online);
     change.raise_epoch_for_old_brokers = raises_epoch_for_old_brokers(fitness.image);
     change.adding = Vec::new();
     change.removing = Vec::new();
     change.replicas = now.replicas.iter().copied().filter(stays).collect();
     change.isr = now.isr.iter().copied().filter(stays).collect();
     if unclean {
-        change.election = Election::Unclean;
+        change.election = ElectionScope::Unclean;
     }
     if change.isr.is_empty() && !unclean {
         let why =
             "none of the original replicas is in sync: cancelling would need an unclean election, which is not allowed";
-        return Err(Refused::new(KafkaError::InvalidReplicaAssignment, why));
+        return Err(ApiError::new(KafkaError::InvalidReplicaAssignment, why));
     }
     if change.isr.is_empty() {
         // No in-sync replica is left: the first remaining one leads once it is back (`PartitionReassignmentRevert`).

@@ -7,9 +7,9 @@ use std::fmt;
 use metadata_core::image::{MetadataImage, ScramCredential, ScramKey};
 use metadata_core::record::{MetadataRecord, RemoveUserScramCredentialRecord};
 
-use super::Decided;
-use crate::error::{KafkaError, Refused};
-use crate::scram_hash::Hash;
+use super::ControllerResult;
+use crate::error::{ApiError, KafkaError};
+use crate::scram_hash::ScramHash;
 
 /// The fewest iterations that Kafka accepts, inclusive (`ScramMechanism.minIterations`).
 pub const ITERATIONS_MIN: i32 = 4096;
@@ -18,14 +18,14 @@ pub const ITERATIONS_MAX: i32 = 16_384;
 
 /// How keys are derived from a password. The codes are Kafka's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mechanism {
+pub enum ScramMechanism {
     /// SCRAM-SHA-256.
     Sha256 = 1,
     /// SCRAM-SHA-512.
     Sha512 = 2,
 }
 
-impl Mechanism {
+impl ScramMechanism {
     /// The mechanism with Kafka's code.
     pub fn from_code(code: i8) -> Option<Self> {
         match code {
@@ -46,17 +46,17 @@ impl Mechanism {
         self.hash().salted(password, salt, iterations)
     }
 
-    fn hash(self) -> Hash {
+    fn hash(self) -> ScramHash {
         match self {
-            Self::Sha256 => Hash::Sha256,
-            Self::Sha512 => Hash::Sha512,
+            Self::Sha256 => ScramHash::Sha256,
+            Self::Sha512 => ScramHash::Sha512,
         }
     }
 }
 
 /// A credential to delete.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Deletion {
+pub struct ScramDeletion {
     /// The user.
     pub user: String,
     /// Kafka's code of the mechanism.
@@ -65,7 +65,7 @@ pub struct Deletion {
 
 /// A credential to create or replace.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Upsertion {
+pub struct ScramUpsertion {
     /// The user.
     pub user: String,
     /// Kafka's code of the mechanism.
@@ -78,7 +78,7 @@ pub struct Upsertion {
     pub salted_password: Vec<u8>,
 }
 
-impl fmt::Debug for Upsertion {
+impl fmt::Debug for ScramUpsertion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { user, mechanism, iterations, .. } = self;
         write!(f, "Upsertion {{ user: {user:?}, mechanism: {mechanism}, iterations: {iterations}, keys: [redacted] }}")
@@ -86,14 +86,18 @@ impl fmt::Debug for Upsertion {
 }
 
 /// The result for each user, by name.
-pub type Outcomes = BTreeMap<String, Result<(), Refused>>;
+pub type ScramResults = BTreeMap<String, Result<(), ApiError>>;
 
 /// Decides about all users of a request. A refused one does not affect the others. A user whose credentials would
 /// change twice is refused, unless the first change is already invalid: then that error counts.
-pub fn alter(image: &MetadataImage, deletions: &[Deletion], upsertions: &[Upsertion]) -> Decided<Outcomes> {
+pub fn alter(
+    image: &MetadataImage,
+    deletions: &[ScramDeletion],
+    upsertions: &[ScramUpsertion],
+) -> ControllerResult<ScramResults> {
     let deletions = deletions.iter().map(|it| (&it.user, deleted(image, it)));
     let upsertions = upsertions.iter().map(|it| (&it.user, upserted(image, it)));
-    let mut wanted: BTreeMap<&str, Result<MetadataRecord, Refused>> = BTreeMap::new();
+    let mut wanted: BTreeMap<&str, Result<MetadataRecord, ApiError>> = BTreeMap::new();
     for (user, record) in deletions.chain(upsertions) {
         match wanted.entry(user) {
             Entry::Vacant(place) => {
@@ -101,16 +105,16 @@ pub fn alter(image: &MetadataImage, deletions: &[Deletion], upsertions: &[Upsert
             }
             Entry::Occupied(mut before) if before.get().is_ok() => {
                 let why = format!("{user} is in the request twice");
-                *before.get_mut() = Err(Refused::new(KafkaError::DuplicateResource, why));
+                *before.get_mut() = Err(ApiError::new(KafkaError::DuplicateResource, why));
             }
             Entry::Occupied(_) => {}
         }
     }
-    let mut decided = Decided::answer(Outcomes::new());
+    let mut decided = ControllerResult::answer(ScramResults::new());
     for (user, record) in wanted {
         let outcome = record.and_then(|record| {
             super::check_texts(std::slice::from_ref(&record))?;
-            super::fits(decided.records.len() + 1)?;
+            super::check_record_count(decided.records.len() + 1)?;
             decided.records.push(record);
             Ok(())
         });
@@ -119,20 +123,20 @@ pub fn alter(image: &MetadataImage, deletions: &[Deletion], upsertions: &[Upsert
     decided
 }
 
-fn deleted(image: &MetadataImage, wanted: &Deletion) -> Result<MetadataRecord, Refused> {
-    let Deletion { user, mechanism } = wanted;
+fn deleted(image: &MetadataImage, wanted: &ScramDeletion) -> Result<MetadataRecord, ApiError> {
+    let ScramDeletion { user, mechanism } = wanted;
     let key = key(user, check(image, user, *mechanism)?);
     if !image.scram().contains_key(&key) {
-        return Err(Refused::new(KafkaError::ResourceNotFound, format!("{user} does not have this credential")));
+        return Err(ApiError::new(KafkaError::ResourceNotFound, format!("{user} does not have this credential")));
     }
     let record = RemoveUserScramCredentialRecord { name: user.clone(), mechanism: *mechanism, ..Default::default() };
     Ok(record.into())
 }
 
-fn upserted(image: &MetadataImage, wanted: &Upsertion) -> Result<MetadataRecord, Refused> {
-    let Upsertion { user, mechanism, iterations, salt, salted_password } = wanted;
+fn upserted(image: &MetadataImage, wanted: &ScramUpsertion) -> Result<MetadataRecord, ApiError> {
+    let ScramUpsertion { user, mechanism, iterations, salt, salted_password } = wanted;
     let mechanism = check(image, user, *mechanism)?;
-    let unacceptable = |why: String| Err(Refused::new(KafkaError::UnacceptableCredential, why));
+    let unacceptable = |why: String| Err(ApiError::new(KafkaError::UnacceptableCredential, why));
     if !(ITERATIONS_MIN..=ITERATIONS_MAX).contains(iterations) {
         return unacceptable(format!("{iterations} iterations: use {ITERATIONS_MIN} to {ITERATIONS_MAX}"));
     }
@@ -146,21 +150,21 @@ fn upserted(image: &MetadataImage, wanted: &Upsertion) -> Result<MetadataRecord,
 }
 
 /// Checks in the same order as Kafka.
-fn check(image: &MetadataImage, user: &str, mechanism: i8) -> Result<Mechanism, Refused> {
+fn check(image: &MetadataImage, user: &str, mechanism: i8) -> Result<ScramMechanism, ApiError> {
     let version = image.metadata_version_or_lowest();
     if !version.supports_scram() {
         let why = format!("metadata version {version} does not support SCRAM credentials");
-        return Err(Refused::new(KafkaError::UnsupportedVersion, why));
+        return Err(ApiError::new(KafkaError::UnsupportedVersion, why));
     }
     if user.is_empty() {
-        return Err(Refused::new(KafkaError::UnacceptableCredential, "the user name is empty"));
+        return Err(ApiError::new(KafkaError::UnacceptableCredential, "the user name is empty"));
     }
-    Mechanism::from_code(mechanism).ok_or_else(|| {
-        Refused::new(KafkaError::UnsupportedSaslMechanism, format!("{mechanism} is not a SCRAM mechanism: use 1 or 2"))
+    ScramMechanism::from_code(mechanism).ok_or_else(|| {
+        ApiError::new(KafkaError::UnsupportedSaslMechanism, format!("{mechanism} is not a SCRAM mechanism: use 1 or 2"))
     })
 }
 
-fn key(user: &str, mechanism: Mechanism) -> ScramKey {
+fn key(user: &str, mechanism: ScramMechanism) -> ScramKey {
     ScramKey { user: user.into(), mechanism: mechanism as i8 }
 }
 

@@ -5,14 +5,18 @@ use metadata_core::id::{BrokerEpoch, NodeId};
 use metadata_core::image::{MetadataImage, TopicPartition};
 use metadata_core::record::BrokerRegistrationChangeRecord;
 
-use super::Decided;
+use super::ControllerResult;
 use crate::error::KafkaError;
 
 /// Records that the broker is shutting down: the next [`elections`](super::elections::elections) move its partitions.
 ///
 /// # Errors
 /// BROKER_NOT_AVAILABLE: the broker is not registered. STALE_BROKER_EPOCH: it is not registered with this epoch.
-pub fn shut_down(image: &MetadataImage, broker: NodeId, epoch: BrokerEpoch) -> Result<Decided<()>, KafkaError> {
+pub fn shut_down(
+    image: &MetadataImage,
+    broker: NodeId,
+    epoch: BrokerEpoch,
+) -> Result<ControllerResult<()>, KafkaError> {
     let registered = image.cluster().broker(broker).ok_or(KafkaError::BrokerNotAvailable)?;
     if registered.epoch != epoch {
         return Err(KafkaError::StaleBrokerEpoch);
@@ -25,7 +29,7 @@ pub fn shut_down(image: &MetadataImage, broker: NodeId, epoch: BrokerEpoch) -> R
     };
     // A fenced broker leads no partitions.
     let known = registered.in_controlled_shutdown || registered.fenced;
-    Ok(Decided { records: if known { Vec::new() } else { vec![goes.into()] }, answer: () })
+    Ok(ControllerResult { records: if known { Vec::new() } else { vec![goes.into()] }, answer: () })
 }
 
 /// The partitions that the broker leads.

@@ -10,33 +10,33 @@ use metadata_core::uuid::Uuid;
 
 use super::testkit::image;
 use super::*;
-use crate::principal::Principal;
+use crate::principal::KafkaPrincipal;
 
 type Outcome = Result<(), KafkaError>;
 
-fn first<T>(decided: Decided<Vec<Result<T, Refused>>>) -> (Outcome, usize) {
+fn first<T>(decided: ControllerResult<Vec<Result<T, ApiError>>>) -> (Outcome, usize) {
     let outcome = decided.answer.into_iter().next().unwrap();
     (outcome.map(drop).map_err(|refused| refused.error), decided.records.len())
 }
 
 fn config(image: &MetadataImage, text: &str) -> (Outcome, usize) {
     let name = "leader.replication.throttled.replicas".to_owned();
-    let ops = vec![(name, alter_configs::Op::Set(text.to_owned()))];
-    let wanted = alter_configs::Alteration { resource: ConfigResource::topic("orders"), ops, is_whole: false };
+    let ops = vec![(name, alter_configs::ConfigOp::Set(text.to_owned()))];
+    let wanted = alter_configs::ConfigAlteration { resource: ConfigResource::topic("orders"), ops, is_whole: false };
     first(alter_configs::alter_configs(image, &Default::default(), &BTreeSet::new(), &[wanted]))
 }
 
 fn quota(image: &MetadataImage, text: &str) -> (Outcome, usize) {
     let entity = vec![("user".to_owned(), Some(text.to_owned()))];
-    let wanted = quotas::Alteration { entity, ops: vec![("producer_byte_rate".to_owned(), Some(1.0))] };
+    let wanted = quotas::QuotaAlteration { entity, ops: vec![("producer_byte_rate".to_owned(), Some(1.0))] };
     first(quotas::alter(image, &[wanted]))
 }
 
 fn user(image: &MetadataImage, text: &str) -> (Outcome, usize) {
     let (user, salt, salted_password) = (text.to_owned(), vec![1], vec![2; 32]);
-    let wanted = scram::Upsertion { user, mechanism: 1, iterations: 4096, salt, salted_password };
-    let Decided { records, answer } = scram::alter(image, &[], &[wanted]);
-    first(Decided { records, answer: answer.into_values().collect() })
+    let wanted = scram::ScramUpsertion { user, mechanism: 1, iterations: 4096, salt, salted_password };
+    let ControllerResult { records, answer } = scram::alter(image, &[], &[wanted]);
+    first(ControllerResult { records, answer: answer.into_values().collect() })
 }
 
 fn entry(image: &MetadataImage, name: &str, principal: &str, host: &str) -> (Outcome, usize) {
@@ -47,10 +47,10 @@ fn entry(image: &MetadataImage, name: &str, principal: &str, host: &str) -> (Out
 }
 
 fn token(image: &MetadataImage, text: &str) -> (Outcome, usize) {
-    let wanted = tokens::Wanted {
-        owner: Principal::user("alice"),
-        requester: Principal::user("alice"),
-        renewers: vec![Principal::user(text)],
+    let wanted = tokens::TokenRequest {
+        owner: KafkaPrincipal::user("alice"),
+        requester: KafkaPrincipal::user("alice"),
+        renewers: vec![KafkaPrincipal::user(text)],
         max_lifetime: None,
     };
     let settings = tokens::TokenSettings::new(*b"key");

@@ -12,9 +12,9 @@ use metadata_core::log::RECORDS_PER_BATCH_MAX;
 use metadata_core::record::{MetadataRecord, RemoveDelegationTokenRecord};
 use sha2::Sha512;
 
-use super::Decided;
+use super::ControllerResult;
 use crate::error::KafkaError;
-use crate::principal::Principal;
+use crate::principal::KafkaPrincipal;
 
 /// A controller's settings for delegation tokens.
 #[derive(Clone, PartialEq, Eq)]
@@ -75,13 +75,13 @@ impl fmt::Debug for NewToken {
 
 /// A request for a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wanted {
+pub struct TokenRequest {
     /// The principal that the token authenticates.
-    pub owner: Principal,
+    pub owner: KafkaPrincipal,
     /// The principal that requests it.
-    pub requester: Principal,
+    pub requester: KafkaPrincipal,
     /// The principals that may renew it, apart from the owner.
-    pub renewers: Vec<Principal>,
+    pub renewers: Vec<KafkaPrincipal>,
     /// The longest lifetime; `None` for the limit in the settings.
     pub max_lifetime: Option<Duration>,
 }
@@ -96,15 +96,15 @@ pub fn create(
     settings: Option<&TokenSettings>,
     now: TimestampMs,
     token_id: &str,
-    wanted: &Wanted,
-) -> Result<Decided<NewToken>, KafkaError> {
+    wanted: &TokenRequest,
+) -> Result<ControllerResult<NewToken>, KafkaError> {
     let settings = enabled(image, settings)?;
-    if !wanted.renewers.iter().all(Principal::is_user) {
+    if !wanted.renewers.iter().all(KafkaPrincipal::is_user) {
         return Err(KafkaError::InvalidPrincipalType);
     }
     let lifetime = wanted.max_lifetime.map_or(settings.max_lifetime, |wanted| wanted.min(settings.max_lifetime));
     let max_timestamp = after(now, lifetime);
-    let text = |principal: &Principal| -> Arc<str> { principal.to_string().into() };
+    let text = |principal: &KafkaPrincipal| -> Arc<str> { principal.to_string().into() };
     let token = DelegationToken {
         owner: text(&wanted.owner),
         requester: text(&wanted.requester),
@@ -117,7 +117,7 @@ pub fn create(
     let record = token.to_record(token_id).into();
     super::check_texts(std::slice::from_ref(&record)).map_err(|refused| refused.error)?;
     let hmac = mac.finalize().into_bytes().to_vec();
-    Ok(Decided { records: vec![record], answer: NewToken { token_id: token_id.to_owned(), token, hmac } })
+    Ok(ControllerResult { records: vec![record], answer: NewToken { token_id: token_id.to_owned(), token, hmac } })
 }
 
 /// Renews a token; returns its new expiry time.
@@ -129,10 +129,10 @@ pub fn renew(
     image: &MetadataImage,
     settings: Option<&TokenSettings>,
     now: TimestampMs,
-    asker: &Principal,
+    asker: &KafkaPrincipal,
     hmac: &[u8],
     period: Option<Duration>,
-) -> Result<Decided<TimestampMs>, KafkaError> {
+) -> Result<ControllerResult<TimestampMs>, KafkaError> {
     let settings = enabled(image, settings)?;
     let (token_id, token) = find(image, settings, hmac)?;
     if has_expired(token, now) {
@@ -151,15 +151,15 @@ pub fn expire(
     image: &MetadataImage,
     settings: Option<&TokenSettings>,
     now: TimestampMs,
-    asker: &Principal,
+    asker: &KafkaPrincipal,
     hmac: &[u8],
     period: Option<Duration>,
-) -> Result<Decided<TimestampMs>, KafkaError> {
+) -> Result<ControllerResult<TimestampMs>, KafkaError> {
     let settings = enabled(image, settings)?;
     let (token_id, token) = find(image, settings, hmac)?;
     may_renew(token, asker)?;
     match period {
-        None => Ok(Decided { records: vec![removal(token_id)], answer: now }),
+        None => Ok(ControllerResult { records: vec![removal(token_id)], answer: now }),
         Some(_) if has_expired(token, now) => Err(KafkaError::DelegationTokenExpired),
         Some(period) => Ok(until(token_id, token, after(now, period))),
     }
@@ -187,7 +187,7 @@ fn find<'a>(
     found.map(|(token_id, token)| (&**token_id, token.as_ref())).ok_or(KafkaError::DelegationTokenNotFound)
 }
 
-fn may_renew(token: &DelegationToken, asker: &Principal) -> Result<(), KafkaError> {
+fn may_renew(token: &DelegationToken, asker: &KafkaPrincipal) -> Result<(), KafkaError> {
     let asker = asker.to_string();
     let may = *token.owner == *asker || token.renewers.iter().any(|renewer| **renewer == *asker);
     if may { Ok(()) } else { Err(KafkaError::DelegationTokenOwnerMismatch) }
@@ -197,10 +197,10 @@ fn has_expired(token: &DelegationToken, now: TimestampMs) -> bool {
     token.max_timestamp < now || token.expiration_timestamp < now
 }
 
-fn until(token_id: &str, token: &DelegationToken, expires: TimestampMs) -> Decided<TimestampMs> {
+fn until(token_id: &str, token: &DelegationToken, expires: TimestampMs) -> ControllerResult<TimestampMs> {
     let expires = expires.min(token.max_timestamp);
     let token = DelegationToken { expiration_timestamp: expires, ..token.clone() };
-    Decided { records: vec![token.to_record(token_id).into()], answer: expires }
+    ControllerResult { records: vec![token.to_record(token_id).into()], answer: expires }
 }
 
 fn removal(token_id: &str) -> MetadataRecord {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use metadata_core::image::TopicsImage;
 use metadata_core::log::METADATA_TOPIC;
 
-use crate::error::{KafkaError, Refused};
+use crate::error::{ApiError, KafkaError};
 
 /// The longest name, in bytes, inclusive: a partition number is appended to it for the directory's name.
 const LENGTH_MAX: usize = 249;
@@ -34,19 +34,19 @@ impl<'a> TakenNames<'a> {
     /// INVALID_TOPIC_EXCEPTION: the name is invalid, or it has the same metrics as another topic, because metrics write
     /// `.` as `_`. INVALID_REQUEST: it is the metadata log's name (`ControllerApis.createTopics`).
     /// TOPIC_ALREADY_EXISTS.
-    pub fn check(&self, name: &str) -> Result<(), Refused> {
+    pub fn check(&self, name: &str) -> Result<(), ApiError> {
         check_legal(name)?;
         if name == METADATA_TOPIC {
-            return Err(Refused::new(KafkaError::InvalidRequest, format!("{name} is the metadata log itself")));
+            return Err(ApiError::new(KafkaError::InvalidRequest, format!("{name} is the metadata log itself")));
         }
         if self.topics.id(name).is_some() {
-            return Err(Refused::new(KafkaError::TopicAlreadyExists, format!("topic {name} exists already")));
+            return Err(ApiError::new(KafkaError::TopicAlreadyExists, format!("topic {name} exists already")));
         }
         if !name.contains(IN_METRICS_ALIKE) {
             return Ok(());
         }
         match self.in_metrics().get(&metric_name(name)) {
-            Some(other) => Err(Refused::new(
+            Some(other) => Err(ApiError::new(
                 KafkaError::InvalidTopicException,
                 format!("topic {name} would have the same metrics as topic {other}, because metrics write . as _"),
             )),
@@ -66,7 +66,7 @@ impl<'a> TakenNames<'a> {
 ///
 /// # Errors
 /// INVALID_TOPIC_EXCEPTION.
-pub fn check_legal(name: &str) -> Result<(), Refused> {
+pub fn check_legal(name: &str) -> Result<(), ApiError> {
     let illegal = |c: char| !(c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-'));
     if !(name.is_empty() || name == "." || name == ".." || name.len() > LENGTH_MAX || name.contains(illegal)) {
         return Ok(());
@@ -75,7 +75,7 @@ pub fn check_legal(name: &str) -> Result<(), Refused> {
     let why = format!(
         "{shown:?} is not a valid topic name: use 1 to {LENGTH_MAX} of the characters a-z A-Z 0-9 . _ -, but not . or .."
     );
-    Err(Refused::new(KafkaError::InvalidTopicException, why))
+    Err(ApiError::new(KafkaError::InvalidTopicException, why))
 }
 
 fn metric_name(name: &str) -> String {

@@ -4,24 +4,24 @@
 use std::time::SystemTime;
 
 use super::{KerberosService, KeytabLogin};
-use crate::Principal;
-use crate::channel::Trouble;
+use crate::KafkaPrincipal;
+use crate::channel::ChannelError;
 
 const ABSENT: &str = "Kerberos is not compiled in: build the crate `broker-service` with its feature \"kerberos\"";
 
 #[derive(Debug)]
-pub(crate) enum Acceptor {}
+pub(crate) enum TicketAcceptor {}
 
-impl Acceptor {
+impl TicketAcceptor {
     pub(crate) fn new(_: &KerberosService) -> Result<Self, String> {
         Err(ABSENT.to_owned())
     }
 
-    pub(crate) fn own_user(&self) -> Result<Principal, String> {
+    pub(crate) fn own_user(&self) -> Result<KafkaPrincipal, String> {
         match *self {}
     }
 
-    pub(crate) fn try_own_ticket(&self) -> Result<(), Trouble> {
+    pub(crate) fn try_own_ticket(&self) -> Result<(), ChannelError> {
         match *self {}
     }
 
@@ -33,20 +33,20 @@ impl Acceptor {
         match *self {}
     }
 
-    pub(crate) fn finish(&self, _: &[u8]) -> Result<Principal, String> {
+    pub(crate) fn finish(&self, _: &[u8]) -> Result<KafkaPrincipal, String> {
         match *self {}
     }
 }
 
 #[derive(Debug)]
-pub(crate) enum Initiator {}
+pub(crate) enum LoginInitiator {}
 
-impl Initiator {
+impl LoginInitiator {
     pub(crate) fn new(_: &KeytabLogin, _: &str) -> Result<Self, String> {
         Err(ABSENT.to_owned())
     }
 
-    pub(crate) async fn begin(&self, _: &str) -> Result<(Vec<u8>, &Self), Trouble> {
+    pub(crate) async fn begin(&self, _: &str) -> Result<(Vec<u8>, &Self), ChannelError> {
         match *self {}
     }
 

@@ -9,13 +9,13 @@ use rskrb5::client::{self, AP_REQ_AUTHENTICATOR_USAGE};
 use rskrb5::keytab::EncryptionKey;
 use rskrb5::spnego::{GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR, Krb5MechToken};
 
-use super::keys::{AES, Keys, NAME_TYPE, shown};
+use super::keys::{AES, KeytabPrincipal, NAME_TYPE, shown};
 use super::names::NameRules;
 use super::replay::ReplayCache;
-use super::wrap::Context;
+use super::wrap::SecurityContext;
 use super::{KerberosService, kdc};
-use crate::Principal;
-use crate::channel::Trouble;
+use crate::KafkaPrincipal;
+use crate::channel::ChannelError;
 
 /// The option with which a client asks the server to prove its identity too (RFC 4120, 5.5.1).
 pub(super) const MUTUAL_REQUIRED: u32 = 0x2000_0000;
@@ -35,59 +35,59 @@ static REPLAYS: Mutex<ReplayCache> = Mutex::new(ReplayCache::new());
 
 /// The server's side of logins.
 #[derive(Debug)]
-pub(crate) struct Acceptor {
-    keys: Keys,
+pub(crate) struct TicketAcceptor {
+    keys: KeytabPrincipal,
     rules: NameRules,
 }
 
 /// A login whose ticket was accepted, and whose last message is still to come.
-pub(crate) struct Accepted {
-    user: Principal,
-    context: Context,
+pub(crate) struct AcceptedLogin {
+    user: KafkaPrincipal,
+    context: SecurityContext,
     ticket_end: Option<SystemTime>,
 }
 
-impl Accepted {
+impl AcceptedLogin {
     /// When the ticket is no longer accepted; `None` if that is too far away to be represented.
     pub(crate) fn ticket_end(&self) -> Option<SystemTime> {
         self.ticket_end
     }
 
     /// Checks the client's last message.
-    pub(crate) fn finish(self, message: &[u8]) -> Result<Principal, String> {
+    pub(crate) fn finish(self, message: &[u8]) -> Result<KafkaPrincipal, String> {
         self.context.check(message).map(|()| self.user)
     }
 }
 
-impl Acceptor {
+impl TicketAcceptor {
     pub(crate) fn new(service: &KerberosService) -> Result<Self, String> {
-        let keys = Keys::of(&service.login)?;
+        let keys = KeytabPrincipal::of(&service.login)?;
         let rules = NameRules::parse(&service.rules, &keys.config.libdefaults.default_realm)?;
         Ok(Self { keys, rules })
     }
 
-    pub(crate) fn own_user(&self) -> Result<Principal, String> {
+    pub(crate) fn own_user(&self) -> Result<KafkaPrincipal, String> {
         self.user(&self.keys.principal)
     }
 
     /// Gets a ticket for this service, as a client would, and opens it. This blocks.
-    pub(crate) fn try_own_ticket(&self) -> Result<(), Trouble> {
-        self.opens(&kdc::ticket(&self.keys, self.keys.principal.clone())?.ticket)
+    pub(crate) fn try_own_ticket(&self) -> Result<(), ChannelError> {
+        self.check_decryptable(&kdc::ticket(&self.keys, self.keys.principal.clone())?.ticket)
     }
 
-    pub(super) fn opens(&self, ticket: &[u8]) -> Result<(), Trouble> {
+    pub(super) fn check_decryptable(&self, ticket: &[u8]) -> Result<(), ChannelError> {
         let ticket = rskrb5::ticket::decode_ticket(ticket).map_err(|error| error.to_string());
-        ticket.and_then(|ticket| self.opened(&ticket)).map(drop).map_err(Trouble::Refused)
+        ticket.and_then(|ticket| self.opened(&ticket)).map(drop).map_err(ChannelError::Refused)
     }
 
-    fn user(&self, principal: &client::Principal) -> Result<Principal, String> {
-        self.rules.name_of(&principal.components, &principal.realm).map(Principal::user).ok_or_else(|| {
+    fn user(&self, principal: &client::Principal) -> Result<KafkaPrincipal, String> {
+        self.rules.name_of(&principal.components, &principal.realm).map(KafkaPrincipal::user).ok_or_else(|| {
             format!("none of sasl.kerberos.principal.to.local.rules gives {:?} a name", shown(principal))
         })
     }
 
     /// Checks a client's first message. Returns the messages to send, each of which the client answers.
-    pub(crate) fn accept(&self, message: &[u8], now: SystemTime) -> Result<(Vec<Vec<u8>>, Accepted), String> {
+    pub(crate) fn accept(&self, message: &[u8], now: SystemTime) -> Result<(Vec<Vec<u8>>, AcceptedLogin), String> {
         let token = (message.len() <= MESSAGE_BYTES_MAX).then(|| Krb5MechToken::decode(message).ok()).flatten();
         let request = token.and_then(|token| decode_ap_req(token.ap_req_bytes()?).ok());
         let request = request.ok_or("the message has no Kerberos ticket")?;
@@ -98,7 +98,7 @@ impl Acceptor {
         let seconds = |time: Duration| i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
         let now = now.duration_since(UNIX_EPOCH).map_or(0, seconds);
         let skew = seconds(self.keys.config.libdefaults.clockskew);
-        judge(&ticket, &authenticator, now, skew)?;
+        check_ticket(&ticket, &authenticator, now, skew)?;
         let client = principal(&ticket.cname, &ticket.crealm)?;
         let user = self.user(&client)?;
         let valid_until = authenticator.ctime.0.timestamp().saturating_add(skew);
@@ -116,10 +116,10 @@ impl Acceptor {
             messages.push(Krb5MechToken::ap_rep(reply).encode().map_err(|error| error.to_string())?);
         }
         let key = subkey.as_ref().map_or(Ok(session_key), aes)?;
-        let context = Context { key, flags: GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR, sequence_number };
+        let context = SecurityContext { key, flags: GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR, sequence_number };
         messages.push(context.no_layer()?);
         let end = ticket.end_time.0.timestamp().saturating_add(skew).try_into().unwrap_or_default();
-        Ok((messages, Accepted { user, context, ticket_end: UNIX_EPOCH.checked_add(Duration::from_secs(end)) }))
+        Ok((messages, AcceptedLogin { user, context, ticket_end: UNIX_EPOCH.checked_add(Duration::from_secs(end)) }))
     }
 
     /// Decrypts a ticket. Only keys of this principal are tried, whatever else is in the keytab, but all their versions,
@@ -142,7 +142,12 @@ impl Acceptor {
 }
 
 /// Checks what was decrypted. Times are in seconds.
-fn judge(ticket: &EncTicketPart, authenticator: &Authenticator, now: i64, skew: i64) -> Result<(), &'static str> {
+fn check_ticket(
+    ticket: &EncTicketPart,
+    authenticator: &Authenticator,
+    now: i64,
+    skew: i64,
+) -> Result<(), &'static str> {
     let around_now = now.saturating_sub(skew)..=now.saturating_add(skew);
     let start = ticket.start_time.as_ref().unwrap_or(&ticket.auth_time).0.timestamp();
     if authenticator.cname.string != ticket.cname.string || authenticator.crealm != ticket.crealm {

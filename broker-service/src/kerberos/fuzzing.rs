@@ -13,9 +13,9 @@ use rskrb5::crypto::KerberosEtype;
 use rskrb5::keytab::EncryptionKey;
 use rskrb5::spnego::{GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR, Krb5MechToken};
 
-use super::keys::Keys;
-use super::wrap::Context;
-use super::{Acceptor, KerberosService};
+use super::keys::KeytabPrincipal;
+use super::wrap::SecurityContext;
+use super::{KerberosService, TicketAcceptor};
 
 /// The key usage of a ticket's encrypted part (RFC 4120, 7.5.1).
 const TICKET_USAGE: u32 = 2;
@@ -25,7 +25,7 @@ type Result<T> = std::result::Result<T, Box<dyn Error>>;
 /// A client's first message, and the service that can open it.
 #[derive(Debug)]
 pub struct CapturedLogin {
-    acceptor: Acceptor,
+    acceptor: TicketAcceptor,
     request: ApReq,
     service_key: EncryptionKey,
     session_key: EncryptionKey,
@@ -39,11 +39,12 @@ impl CapturedLogin {
     /// A file can't be read, or the message is not for this service.
     pub fn open(service: &KerberosService, message: &[u8]) -> Result<Self> {
         let request = decode_ap_req(Krb5MechToken::decode(message)?.ap_req_bytes().ok_or("it is not a request")?)?;
-        let service_key = Keys::of(&service.login)?.read()?.entries().first().ok_or("there is no key")?.key.clone();
+        let service_key =
+            KeytabPrincipal::of(&service.login)?.read()?.entries().first().ok_or("there is no key")?.key.clone();
         let ticket = rskrb5::ticket::decrypt_ticket_enc_part(&request.ticket, &service_key)?;
         let session_key = EncryptionKey { etype: ticket.key.r#type, value: ticket.key.value.to_vec() };
         let time = UNIX_EPOCH + Duration::from_secs(ticket.auth_time.0.timestamp().try_into()?);
-        Ok(Self { acceptor: Acceptor::new(service)?, request, service_key, session_key, time })
+        Ok(Self { acceptor: TicketAcceptor::new(service)?, request, service_key, session_key, time })
     }
 
     /// The ticket and the authenticator in clear text.
@@ -96,8 +97,8 @@ impl CapturedLogin {
         self.context(GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR).check(message).is_ok()
     }
 
-    fn context(&self, flags: u8) -> Context {
-        Context { key: self.session_key.clone(), flags, sequence_number: 0 }
+    fn context(&self, flags: u8) -> SecurityContext {
+        SecurityContext { key: self.session_key.clone(), flags, sequence_number: 0 }
     }
 }
 

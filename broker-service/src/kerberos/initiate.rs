@@ -12,14 +12,14 @@ use rskrb5::spnego::{
 };
 
 use super::accept::MUTUAL_REQUIRED;
-use super::keys::{Keys, NAME_TYPE, shown};
-use super::wrap::Context;
+use super::keys::{KeytabPrincipal, NAME_TYPE, shown};
+use super::wrap::SecurityContext;
 use super::{KeytabLogin, kdc};
-use crate::channel::Trouble;
+use crate::channel::ChannelError;
 
 /// The client's side of logins.
-pub(crate) struct Initiator {
-    keys: Arc<Keys>,
+pub(crate) struct LoginInitiator {
+    keys: Arc<KeytabPrincipal>,
     /// Kafka's `sasl.kerberos.service.name`.
     service: String,
     /// The last ticket for each host.
@@ -27,15 +27,15 @@ pub(crate) struct Initiator {
 }
 
 /// Shows no tickets.
-impl fmt::Debug for Initiator {
+impl fmt::Debug for LoginInitiator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Initiator").field("principal", &shown(&self.keys.principal)).finish_non_exhaustive()
     }
 }
 
-impl Initiator {
+impl LoginInitiator {
     pub(crate) fn new(login: &KeytabLogin, service: &str) -> Result<Self, String> {
-        let keys = Keys::of(login)?;
+        let keys = KeytabPrincipal::of(login)?;
         kdc::addresses(&keys)?;
         Ok(Self { keys: Arc::new(keys), service: service.to_owned(), tickets: Mutex::default() })
     }
@@ -45,7 +45,7 @@ impl Initiator {
     }
 
     /// The first message for the service at `host`. Asks the KDC unless the last ticket is still good.
-    pub(crate) async fn begin(&self, host: &str) -> Result<(Vec<u8>, Begun), Trouble> {
+    pub(crate) async fn begin(&self, host: &str) -> Result<(Vec<u8>, PendingLogin), ChannelError> {
         let known = self.tickets().get(host).filter(|ticket| is_good(ticket, SystemTime::now())).cloned();
         let ticket = match known {
             Some(ticket) => ticket,
@@ -58,7 +58,7 @@ impl Initiator {
                 ticket
             }
         };
-        Ok(Begun::with(&ticket)?)
+        Ok(PendingLogin::with(&ticket)?)
     }
 
     /// Drops the ticket for a host that has refused it, because the broker may have a new key.
@@ -73,9 +73,9 @@ pub(super) fn is_good(ticket: &TgsRepSession, now: SystemTime) -> bool {
 }
 
 /// A login whose first message was sent.
-pub(crate) struct Begun(InitiatorContext);
+pub(crate) struct PendingLogin(InitiatorContext);
 
-impl Begun {
+impl PendingLogin {
     pub(super) fn with(ticket: &TgsRepSession) -> Result<(Vec<u8>, Self), String> {
         let options = InitiatorContextOptions::new()
             .with_context_flags([CONTEXT_FLAG_MUTUAL, CONTEXT_FLAG_INTEG])
@@ -85,10 +85,10 @@ impl Begun {
     }
 
     /// Checks that the server could open the ticket, which proves that it is the service.
-    pub(crate) fn check_reply(self, reply: &[u8]) -> Result<Context, String> {
+    pub(crate) fn check_reply(self, reply: &[u8]) -> Result<SecurityContext, String> {
         let reply = Krb5MechToken::decode(reply).and_then(|token| self.0.verify_ap_rep(&token.message));
         let reply = reply.map_err(|error| format!("it does not prove to be {}: {error}", shown(&self.0.service)))?;
         let (key, flags) = reply.subkey.map_or((self.0.session_key, 0), |key| (key, GSS_TOKEN_FLAG_ACCEPTOR_SUBKEY));
-        Ok(Context { key, flags, sequence_number: self.0.sequence_number.unwrap_or_default() })
+        Ok(SecurityContext { key, flags, sequence_number: self.0.sequence_number.unwrap_or_default() })
     }
 }

@@ -9,8 +9,8 @@ use rskrb5::client::{
     login_tgt_with_keytab,
 };
 
-use super::keys::{AES, Keys, shown};
-use crate::channel::Trouble;
+use super::keys::{AES, KeytabPrincipal, shown};
+use crate::channel::ChannelError;
 
 /// A KDC that takes longer is passed over for the next one.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
@@ -19,7 +19,7 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
 const ANSWER_BYTES_MAX: u32 = 1 << 20;
 
 /// The KDCs of the principal's realm, as `host:port`.
-pub(super) fn addresses(keys: &Keys) -> Result<Vec<String>, String> {
+pub(super) fn addresses(keys: &KeytabPrincipal) -> Result<Vec<String>, String> {
     let (realm, file) = (&keys.principal.realm, keys.config_file.display());
     keys.config.configured_kdcs(realm).map(<[String]>::to_vec).map_err(|_| {
         format!("{file} names no KDC of {realm}, and DNS is not asked: add `kdc = HOST` to that realm in [realms]")
@@ -27,8 +27,8 @@ pub(super) fn addresses(keys: &Keys) -> Result<Vec<String>, String> {
 }
 
 /// Logs in with the keytab, and gets a ticket for `service`. A ticket lasts for hours, so the login is not kept.
-pub(super) fn ticket(keys: &Keys, service: Principal) -> Result<TgsRepSession, Trouble> {
-    let mut kdcs = Kdcs(addresses(keys)?);
+pub(super) fn ticket(keys: &KeytabPrincipal, service: Principal) -> Result<TgsRepSession, ChannelError> {
+    let mut kdcs = KdcList(addresses(keys)?);
     let mut keytab = keys.read()?;
     let newest = keytab.entries().first().map(|entry| entry.kvno);
     keytab.entries_mut().retain(|entry| Some(entry.kvno) == newest);
@@ -50,10 +50,10 @@ fn nonce() -> Result<u32, String> {
 }
 
 /// The codes are those of RFC 4120, 7.5.9.
-fn explained(error: Error) -> Trouble {
+fn explained(error: Error) -> ChannelError {
     const OTHER_KEY: &str = "the KDC has another key than the keytab: export the keytab again";
-    Trouble::Refused(match error {
-        Error::Transport(reason) => return Trouble::Passing(reason),
+    ChannelError::Refused(match error {
+        Error::Transport(reason) => return ChannelError::Passing(reason),
         Error::Crypto(_) => OTHER_KEY.to_owned(),
         Error::Kdc(error) => match error.error_code {
             6 => "the KDC does not know this principal: check `principal` in sasl.jaas.config".to_owned(),
@@ -70,9 +70,9 @@ fn explained(error: Error) -> Trouble {
 }
 
 /// The KDCs of a realm, beginning with the one that answered last.
-struct Kdcs(Vec<String>);
+struct KdcList(Vec<String>);
 
-impl KdcTransport for Kdcs {
+impl KdcTransport for KdcList {
     fn send(&mut self, _: &str, request: &[u8]) -> Result<Vec<u8>, Error> {
         let mut reasons = Vec::new();
         for (at, kdc) in self.0.iter().enumerate() {

@@ -17,7 +17,7 @@ pub(super) const NAME_TYPE: i32 = 1;
 
 /// A principal that has keys. The keys themselves are not kept.
 #[derive(Debug)]
-pub(super) struct Keys {
+pub(super) struct KeytabPrincipal {
     pub(super) principal: Principal,
     pub(super) config: Config,
     pub(super) config_file: PathBuf,
@@ -29,7 +29,7 @@ pub(super) fn shown(principal: &Principal) -> String {
     format!("{}@{}", principal.name(), principal.realm)
 }
 
-impl Keys {
+impl KeytabPrincipal {
     pub(super) fn of(login: &KeytabLogin) -> Result<Self, String> {
         let file = login.krb5_conf.clone().or_else(|| std::env::var_os("KRB5_CONFIG").map(PathBuf::from));
         let file = file.unwrap_or_else(|| "/etc/krb5.conf".into());

@@ -29,11 +29,11 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 #[cfg(not(feature = "kerberos"))]
-pub(crate) use self::absent::{Acceptor, Initiator};
+pub(crate) use self::absent::{LoginInitiator, TicketAcceptor};
 #[cfg(feature = "kerberos")]
-pub(crate) use self::{accept::Acceptor, initiate::Initiator};
-use crate::Principal;
-use crate::channel::Trouble;
+pub(crate) use self::{accept::TicketAcceptor, initiate::LoginInitiator};
+use crate::KafkaPrincipal;
+use crate::channel::ChannelError;
 
 /// Kafka's name of the mechanism.
 pub const GSSAPI: &str = "GSSAPI";
@@ -77,8 +77,8 @@ impl KerberosService {
     ///
     /// # Errors
     /// A file or a rule can't be used, or no rule applies.
-    pub fn own_user(&self) -> Result<Principal, String> {
-        Acceptor::new(self)?.own_user()
+    pub fn own_user(&self) -> Result<KafkaPrincipal, String> {
+        TicketAcceptor::new(self)?.own_user()
     }
 
     /// Whether the tickets that the KDC issues for this service can be opened with its keytab. They can't if the keytab is
@@ -87,10 +87,10 @@ impl KerberosService {
     /// # Errors
     /// The outer one: the KDC could not be asked, so it is unknown. The inner one: why they can't.
     pub fn try_own_ticket(&self) -> Result<Result<(), String>, String> {
-        match Acceptor::new(self)?.try_own_ticket() {
+        match TicketAcceptor::new(self)?.try_own_ticket() {
             Ok(()) => Ok(Ok(())),
-            Err(Trouble::Refused(why)) => Ok(Err(why)),
-            Err(Trouble::Passing(why)) => Err(why),
+            Err(ChannelError::Refused(why)) => Ok(Err(why)),
+            Err(ChannelError::Passing(why)) => Err(why),
         }
     }
 }

@@ -7,18 +7,24 @@ use crate::java_regex::replaced;
 
 /// The rules, of which the first that applies counts.
 #[derive(Debug)]
-pub(super) struct NameRules(Vec<Rule>);
+pub(super) struct NameRules(Vec<NameRule>);
 
 #[derive(Debug)]
-enum Rule {
+enum NameRule {
     /// `DEFAULT`: the first component of a principal in this realm, which is the default one.
     Default(String),
     /// `RULE:[COMPONENTS:FORMAT](FILTER)s/PATTERN/REPLACEMENT/g/L`; all after the bracket is optional.
-    Rewrite { components: usize, format: String, filter: Option<Regex>, edit: Option<Edit>, case: Option<char> },
+    Rewrite {
+        components: usize,
+        format: String,
+        filter: Option<Regex>,
+        edit: Option<NameSubstitution>,
+        case: Option<char>,
+    },
 }
 
 #[derive(Debug)]
-struct Edit {
+struct NameSubstitution {
     pattern: Regex,
     replacement: String,
     all: bool,
@@ -28,7 +34,7 @@ impl NameRules {
     /// Reads the value of the setting. Look-around and back-references, which Java has, are refused.
     pub(super) fn parse(text: &str, default_realm: &str) -> Result<Self, String> {
         let rules = text.split(',').map(str::trim).map(|text| match text {
-            "DEFAULT" => Ok(Rule::Default(default_realm.to_owned())),
+            "DEFAULT" => Ok(NameRule::Default(default_realm.to_owned())),
             _ => rule(text)
                 .map_err(|why| format!("{text:?} in sasl.kerberos.principal.to.local.rules can't be used: {why}")),
         });
@@ -45,13 +51,13 @@ impl NameRules {
         }
         for rule in &self.0 {
             match rule {
-                Rule::Default(default) if default == realm => return components.first().cloned(),
-                Rule::Rewrite { components: count, format, filter, edit, case } if *count == components.len() => {
+                NameRule::Default(default) if default == realm => return components.first().cloned(),
+                NameRule::Rewrite { components: count, format, filter, edit, case } if *count == components.len() => {
                     let mut name = formatted(format, &parts)?;
                     if filter.as_ref().is_some_and(|filter| !filter.is_match(&name)) {
                         continue;
                     }
-                    if let Some(Edit { pattern, replacement, all }) = edit {
+                    if let Some(NameSubstitution { pattern, replacement, all }) = edit {
                         name = replaced(&name, pattern, replacement, *all)?;
                     }
                     return is_simple(&name).then(|| match case {
@@ -78,7 +84,7 @@ fn formatted(format: &str, parts: &[&str]) -> Option<String> {
     Some(name)
 }
 
-fn rule(text: &str) -> Result<Rule, String> {
+fn rule(text: &str) -> Result<NameRule, String> {
     const FORM: &str = "it is neither DEFAULT nor RULE:[NUMBER:FORMAT](FILTER)s/PATTERN/REPLACEMENT/";
     let compiled = |pattern: &str| Regex::new(pattern).map_err(|error| error.to_string());
     let (head, mut rest) = text.strip_prefix("RULE:[").and_then(|rest| rest.split_once(']')).ok_or(FORM)?;
@@ -89,7 +95,7 @@ fn rule(text: &str) -> Result<Rule, String> {
     }
     if let Some((pattern, after)) = rest.strip_prefix("s/").and_then(|rest| rest.split_once('/')) {
         let (replacement, after) = after.split_once('/').ok_or(FORM)?;
-        edit = Some(Edit {
+        edit = Some(NameSubstitution {
             pattern: compiled(pattern)?,
             replacement: replacement.to_owned(),
             all: after.starts_with('g'),
@@ -100,7 +106,7 @@ fn rule(text: &str) -> Result<Rule, String> {
         case @ ("" | "L" | "U") => case.chars().next(),
         _ => return Err(FORM.to_owned()),
     };
-    Ok(Rule::Rewrite {
+    Ok(NameRule::Rewrite {
         components: components.parse().map_err(|_| FORM)?,
         format: format.to_owned(),
         filter,

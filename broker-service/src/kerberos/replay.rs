@@ -14,15 +14,15 @@ const SHARE: usize = 1_000;
 /// Entries stay this many seconds longer, because another thread may have read the clock before this one.
 const KEPT_LONGER: i64 = 60;
 
-type Digest = [u8; 32];
+type AuthenticatorDigest = [u8; 32];
 
 /// The authenticators that were accepted, and are still valid.
 #[derive(Debug)]
 pub(super) struct ReplayCache {
     /// By the second until which each is valid, with its principal.
-    seen: BTreeMap<(i64, Digest), Digest>,
+    seen: BTreeMap<(i64, AuthenticatorDigest), AuthenticatorDigest>,
     /// How many each principal has.
-    counts: BTreeMap<Digest, usize>,
+    counts: BTreeMap<AuthenticatorDigest, usize>,
     full: usize,
 }
 
@@ -40,7 +40,7 @@ impl ReplayCache {
         now: i64,
     ) -> Result<(), &'static str> {
         self.forget_before(now - KEPT_LONGER);
-        let client: Digest = Sha256::digest(client).into();
+        let client: AuthenticatorDigest = Sha256::digest(client).into();
         if self.seen.len() >= self.full && self.counts.get(&client).is_some_and(|count| *count >= SHARE) {
             return Err("this principal has logged in too often in the last minutes to recognize a replay");
         }

@@ -13,7 +13,7 @@ use rskrb5::keytab::{self, EncryptionKey, Entry, Keytab};
 use rskrb5::spnego::{GSSAPI_INITIATOR_SEAL_USAGE, Krb5MechToken, WrapToken};
 use tempfile::TempDir;
 
-use super::initiate::{Begun, is_good};
+use super::initiate::{PendingLogin, is_good};
 use super::*;
 
 /// The bytes of the keys: the service's, that of another service in the same keytab, and the session's.
@@ -122,7 +122,7 @@ fn last_message(payload: &[u8], key: &EncryptionKey) -> Vec<u8> {
 
 /// The user, or why there is none.
 fn outcome(service: &KerberosService, first: &[u8], last: impl FnOnce(&[u8]) -> Vec<u8>) -> String {
-    let accepted = Acceptor::new(service).unwrap().accept(first, SystemTime::now());
+    let accepted = TicketAcceptor::new(service).unwrap().accept(first, SystemTime::now());
     let user = accepted.and_then(|(messages, accepted)| accepted.finish(&last(&messages[0])));
     user.map_or_else(|why| why, |user| user.to_string())
 }
@@ -207,7 +207,7 @@ fn the_last_message_must_be_the_clients_own_and_can_not_change_the_user() {
 #[test]
 fn a_new_keytab_counts_without_a_restart() {
     let (service, _folder) = service();
-    let acceptor = Acceptor::new(&service).unwrap();
+    let acceptor = TicketAcceptor::new(&service).unwrap();
     let accepts =
         |service_key| acceptor.accept(&Login { service_key, ..Login::of_alice() }.message(), SystemTime::now()).is_ok();
     assert_eq!([accepts(OWN), accepts(9)], [true, false]);
@@ -236,12 +236,12 @@ fn session() -> TgsRepSession {
 #[test]
 fn a_controller_believes_only_the_reply_to_its_own_login() {
     let (service, _folder) = service();
-    let (first, begun) = Begun::with(&session()).unwrap();
-    let (messages, accepted) = Acceptor::new(&service).unwrap().accept(&first, SystemTime::now()).unwrap();
+    let (first, begun) = PendingLogin::with(&session()).unwrap();
+    let (messages, accepted) = TicketAcceptor::new(&service).unwrap().accept(&first, SystemTime::now()).unwrap();
     let last = begun.check_reply(&messages[0]).unwrap().choose(&messages[1]).unwrap();
-    assert_eq!(accepted.finish(&last), Ok(Principal::user("alice")));
+    assert_eq!(accepted.finish(&last), Ok(KafkaPrincipal::user("alice")));
     for reply in [&messages[0], &first, &Vec::new()] {
-        let why = Begun::with(&session()).unwrap().1.check_reply(reply).err().unwrap();
+        let why = PendingLogin::with(&session()).unwrap().1.check_reply(reply).err().unwrap();
         assert!(why.contains("does not prove to be kafka/one.a.com@A.COM"), "{why}");
     }
 }
@@ -249,10 +249,12 @@ fn a_controller_believes_only_the_reply_to_its_own_login() {
 #[test]
 fn a_service_finds_out_whether_it_can_open_its_own_tickets() {
     let (service, _folder) = service();
-    let acceptor = Acceptor::new(&service).unwrap();
-    assert_eq!(acceptor.opens(&session().ticket), Ok(()));
+    let acceptor = TicketAcceptor::new(&service).unwrap();
+    assert_eq!(acceptor.check_decryptable(&session().ticket), Ok(()));
     write_keytab(&service, &[("kafka/one.a.com", 9)]);
-    assert!(matches!(acceptor.opens(&session().ticket), Err(Trouble::Refused(why)) if why.contains("key version 1")));
+    assert!(
+        matches!(acceptor.check_decryptable(&session().ticket), Err(ChannelError::Refused(why)) if why.contains("key version 1"))
+    );
     assert!(service.try_own_ticket().unwrap_err().contains("names no KDC"), "without a KDC it is unknown");
 }
 
@@ -271,7 +273,7 @@ fn files_that_can_not_work_are_refused_when_they_are_read() {
         (KeytabLogin { krb5_conf: Some("/dev/null".into()), ..login.clone() }, "no default_realm"),
         (login, "names no KDC of A.COM"),
     ] {
-        let why = Initiator::new(&login, "kafka").unwrap_err();
+        let why = LoginInitiator::new(&login, "kafka").unwrap_err();
         assert!(why.contains(part), "{why}");
     }
 }

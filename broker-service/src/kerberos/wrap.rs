@@ -10,7 +10,7 @@ use rskrb5::spnego::{
 const NO_LAYER: u8 = 1;
 
 /// One side's state after the ticket was accepted.
-pub(crate) struct Context {
+pub(crate) struct SecurityContext {
     pub(super) key: EncryptionKey,
     /// The flags of this side's tokens (RFC 4121, 4.2.2).
     pub(super) flags: u8,
@@ -21,7 +21,7 @@ fn usage(of_acceptor: bool) -> u32 {
     if of_acceptor { GSSAPI_ACCEPTOR_SEAL_USAGE } else { GSSAPI_INITIATOR_SEAL_USAGE }
 }
 
-impl Context {
+impl SecurityContext {
     fn is_acceptor(&self) -> bool {
         self.flags & GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR != 0
     }

@@ -43,7 +43,7 @@ const ADMISSION_POLL: Duration = Duration::from_millis(20);
 
 /// A broker that asks for the log, and is not registered in KRaft mode.
 #[derive(Debug, Clone)]
-struct Applicant {
+struct LogApplicant {
     /// Whether it has records, or knows a later leader epoch than this controller.
     has_a_log: bool,
     /// Why it was last turned away.
@@ -52,12 +52,12 @@ struct Applicant {
 }
 
 /// Applies this module's rules.
-pub(super) struct Admission {
+pub(super) struct BrokerAdmission {
     uncompared: CurrentBrokers,
     /// The brokers that are known to be in `/brokers/ids`.
     in_zookeeper: CurrentBrokers,
     oldest_release: OldestRelease,
-    applicants: Mutex<BTreeMap<NodeId, Applicant>>,
+    applicants: Mutex<BTreeMap<NodeId, LogApplicant>>,
     /// When each broker was last refused because it lacks the agent.
     without_agent: Mutex<BTreeMap<NodeId, Instant>>,
 }
@@ -94,7 +94,7 @@ fn check_kraft_mode(
     }
 }
 
-impl Admission {
+impl BrokerAdmission {
     pub(super) fn new(uncompared: CurrentBrokers, in_zookeeper: CurrentBrokers, oldest_release: OldestRelease) -> Self {
         Self { uncompared, in_zookeeper, oldest_release, applicants: Mutex::default(), without_agent: Mutex::default() }
     }
@@ -126,7 +126,7 @@ impl Admission {
         may_read(image, id) && !(is_fenced && (self.in_zookeeper)().contains(&id))
     }
 
-    fn applicants(&self) -> MutexGuard<'_, BTreeMap<NodeId, Applicant>> {
+    fn applicants(&self) -> MutexGuard<'_, BTreeMap<NodeId, LogApplicant>> {
         self.applicants.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -150,7 +150,7 @@ impl Admission {
             }
             None => None,
         };
-        applicants.insert(id, Applicant { has_a_log, refusal, asked });
+        applicants.insert(id, LogApplicant { has_a_log, refusal, asked });
     }
 
     /// Checks a request to be registered in KRaft mode. It waits for the broker's next request for the log, because the
@@ -231,7 +231,7 @@ mod tests {
     #[test]
     fn a_broker_that_has_gone_back_does_not_get_the_log_of_its_run_in_kraft_mode() {
         let admission =
-            Admission::new(Arc::new(BTreeSet::new), Arc::new(|| [NodeId(7)].into()), OldestRelease::default());
+            BrokerAdmission::new(Arc::new(BTreeSet::new), Arc::new(|| [NodeId(7)].into()), OldestRelease::default());
         for (id, expected) in [(7, false), (8, true)] {
             let stopped = image(Migration, [RegisterBrokerRecord { fenced: true, ..broker(id) }.into()]);
             assert_eq!(admission.may_fetch(&stopped, NodeId(id)), expected, "broker {id}");
@@ -277,8 +277,8 @@ mod tests {
         assert_eq!((admission.check_agent(id, true), admission.refusals()), (Ok(()), BTreeMap::new()));
     }
 
-    fn admission(oldest_release: OldestRelease) -> Admission {
-        Admission::new(Arc::new(BTreeSet::new), Arc::new(BTreeSet::new), oldest_release)
+    fn admission(oldest_release: OldestRelease) -> BrokerAdmission {
+        BrokerAdmission::new(Arc::new(BTreeSet::new), Arc::new(BTreeSet::new), oldest_release)
     }
 
     #[test]

@@ -17,7 +17,7 @@ use tokio::net::lookup_host;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use crate::wire::Ban;
+use crate::wire::HostBan;
 
 /// How long the addresses of a name are kept, or the fact that it has none.
 const RESOLVED_FOR: Duration = Duration::from_secs(30);
@@ -25,13 +25,13 @@ const RESOLVED_FOR: Duration = Duration::from_secs(30);
 const LOOKUP_MAX: Duration = Duration::from_secs(2);
 
 /// `None` until the first lookup has ended.
-type Addresses = watch::Sender<Option<Vec<IpAddr>>>;
+type ResolvedAddresses = watch::Sender<Option<Vec<IpAddr>>>;
 
 pub(super) struct BannedHosts {
     /// The brokers' static values.
     from_files: AddressLimits,
     /// When each name was last looked up, and its addresses.
-    names: Mutex<BTreeMap<String, (Option<Instant>, Addresses)>>,
+    names: Mutex<BTreeMap<String, (Option<Instant>, ResolvedAddresses)>>,
 }
 
 impl BannedHosts {
@@ -40,7 +40,12 @@ impl BannedHosts {
     }
 
     /// The ban if any broker refuses connections from `address`, unless a broker advertises it.
-    pub(super) async fn find_ban(&self, image: &MetadataImage, address: IpAddr, is_among_brokers: bool) -> Option<Ban> {
+    pub(super) async fn find_ban(
+        &self,
+        image: &MetadataImage,
+        address: IpAddr,
+        is_among_brokers: bool,
+    ) -> Option<HostBan> {
         let address = address.to_canonical();
         let mut is_refused = false;
         for limits in self.limits_in_effect(image) {
@@ -54,7 +59,7 @@ impl BannedHosts {
             return None;
         }
         let is_in_file = self.is_listed(&self.from_files, address, |limit| limit == 0).await;
-        Some(if is_in_file { Ban::Total } else { Ban::AsClient })
+        Some(if is_in_file { HostBan::Total } else { HostBan::AsClient })
     }
 
     async fn is_listed(&self, limits: &AddressLimits, address: IpAddr, is_meant: fn(u32) -> bool) -> bool {
@@ -94,7 +99,7 @@ impl BannedHosts {
     }
 }
 
-async fn look_up(host: String, addresses: Addresses) {
+async fn look_up(host: String, addresses: ResolvedAddresses) {
     match timeout(LOOKUP_MAX, lookup_host((host.as_str(), 0))).await.unwrap_or_else(|late| Err(late.into())) {
         Ok(found) => drop(addresses.send_replace(Some(found.map(|it| it.ip().to_canonical()).collect()))),
         Err(error) => {
@@ -147,9 +152,9 @@ mod tests {
                 let ban = async |is_among| hosts.find_ban(&image, address.parse().unwrap(), is_among).await;
                 let found = match [ban(true).await, ban(false).await] {
                     [None, None] => 'a',
-                    [Some(Ban::Total), Some(Ban::Total)] => 'T',
-                    [Some(Ban::AsClient), Some(Ban::AsClient)] => 'C',
-                    [Some(Ban::AsClient), None] => 'c',
+                    [Some(HostBan::Total), Some(HostBan::Total)] => 'T',
+                    [Some(HostBan::AsClient), Some(HostBan::AsClient)] => 'C',
+                    [Some(HostBan::AsClient), None] => 'c',
                     other => panic!("{address}: {other:?}"),
                 };
                 assert_eq!(found, expected, "{address}: {dynamic:?}");

@@ -7,21 +7,21 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use broker_registry::{Departure, Heartbeat, RegistrationRequest};
+use broker_registry::{BrokerHeartbeat, RegistrationRequest, ShutdownProgress};
 use kafka_protocol::messages::controlled_shutdown_response::RemainingPartition;
 use kafka_protocol::messages::{
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationRequest, BrokerRegistrationResponse,
     ControlledShutdownRequest, ControlledShutdownResponse, UnregisterBrokerRequest, UnregisterBrokerResponse,
 };
 use metadata_core::id::{BrokerEpoch, DirectoryId, IncarnationId, KRaftLeaderEpoch, NodeId, Offset};
-use metadata_core::image::{BrokerRegistration, Endpoint, FeatureRange, MetadataImage};
+use metadata_core::image::{BrokerRegistration, FeatureRange, ListenerEndpoint, MetadataImage};
 use metadata_core::log::{LeaderAndEpoch, MetadataLog};
 use migration::MigrationHandle;
 use migration::gate::WriteClass;
 use tokio::time::{Instant, timeout};
 
-use self::heartbeats::Heartbeats;
-use super::admission::{AGENT_FEATURE, Admission};
+use self::heartbeats::HeartbeatTracker;
+use super::admission::{AGENT_FEATURE, BrokerAdmission};
 use crate::convert::{from_kafka, node, topic_name};
 use crate::decide::shut_down::{led_by, shut_down};
 use crate::decide::unregister::unregister;
@@ -43,39 +43,41 @@ const TAKEN_OVER_WITHIN: Duration = Duration::from_secs(20);
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 /// Answers registrations, heartbeats and shutdowns.
-pub(super) struct Lifecycle {
+pub(super) struct LifecycleService {
     log: Arc<dyn MetadataLog>,
     migration: MigrationHandle,
     writer: MetadataWriter,
-    admission: Arc<Admission>,
-    heard: Mutex<Heartbeats>,
+    admission: Arc<BrokerAdmission>,
+    heard: Mutex<HeartbeatTracker>,
 }
 
-impl Lifecycle {
+impl LifecycleService {
     pub(super) fn new(
         log: Arc<dyn MetadataLog>,
         migration: MigrationHandle,
         writer: MetadataWriter,
-        admission: Arc<Admission>,
+        admission: Arc<BrokerAdmission>,
     ) -> Self {
         Self { log, migration, writer, admission, heard: Mutex::default() }
     }
 
     pub(super) async fn register(&self, request: &BrokerRegistrationRequest) -> BrokerRegistrationResponse {
         let response = BrokerRegistrationResponse::default();
-        match self.registered(request).await {
+        match self.register_and_wait(request).await {
             Ok(epoch) => response.with_broker_epoch(epoch.0),
             Err(code) => response.with_error_code(code),
         }
     }
 
-    async fn registered(&self, request: &BrokerRegistrationRequest) -> Result<BrokerEpoch, i16> {
-        let leader = self.writer.leads().await.map_err(KafkaError::code)?;
+    async fn register_and_wait(&self, request: &BrokerRegistrationRequest) -> Result<BrokerEpoch, i16> {
+        let leader = self.writer.check_leads().await.map_err(KafkaError::code)?;
         let mut request = asked(request).map_err(KafkaError::code)?;
         let has_agent = request.features.remove(AGENT_FEATURE).is_some();
         let (id, incarnation_id) = (request.id, request.incarnation_id);
         // The rules depend on the log's first records, which say whether it is for a migration.
-        self.seen(REGISTERED_WITHIN, |image| image.features().metadata_version()).await.map_err(KafkaError::code)?;
+        self.wait_for_image(REGISTERED_WITHIN, |image| image.features().metadata_version())
+            .await
+            .map_err(KafkaError::code)?;
         let admitted = match request.is_migrating_zk_broker {
             true => Ok(()),
             false => {
@@ -83,39 +85,43 @@ impl Lifecycle {
                 verdict.and_then(|()| self.admission.check_agent(id, has_agent))
             }
         };
-        if let Err(refusal) = admitted.and_then(|()| self.migration.broker_registers(request)) {
+        if let Err(refusal) = admitted.and_then(|()| self.migration.register_broker(request)) {
             tracing::warn!(broker = %id, %refusal, "a broker's registration was refused");
             return Err(refusal.error().code());
         }
-        self.hear(id, leader.epoch);
+        self.note_heartbeat(id, leader.epoch);
         let found = |image: &MetadataImage| {
             image.cluster().broker(id).filter(|it| it.incarnation_id == incarnation_id).map(|it| it.epoch)
         };
-        self.seen(REGISTERED_WITHIN, found).await.map_err(KafkaError::code)
+        self.wait_for_image(REGISTERED_WITHIN, found).await.map_err(KafkaError::code)
     }
 
     /// Waits until `look` finds something in the image, while this controller leads.
-    async fn seen<T>(&self, within: Duration, look: impl Fn(&MetadataImage) -> Option<T>) -> Result<T, KafkaError> {
+    async fn wait_for_image<T>(
+        &self,
+        within: Duration,
+        look: impl Fn(&MetadataImage) -> Option<T>,
+    ) -> Result<T, KafkaError> {
         let looking = async {
             loop {
                 let image = self.log.image();
                 if let Some(found) = look(&image) {
                     return Ok(found);
                 }
-                let now = self.writer.leads().await?;
+                let now = self.writer.check_leads().await?;
                 tokio::select! {
-                    end = self.log.committed(image.position().end_offset) => drop(end.map_err(|_| KafkaError::NotController)?),
-                    other = self.log.leadership(Some(now)) => drop(other.map_err(|_| KafkaError::NotController)?),
+                    end = self.log.wait_for_commit(image.position().end_offset) => drop(end.map_err(|_| KafkaError::NotController)?),
+                    other = self.log.wait_for_leadership(Some(now)) => drop(other.map_err(|_| KafkaError::NotController)?),
                 }
             }
         };
         timeout(within, looking).await.unwrap_or(Err(KafkaError::RequestTimedOut))
     }
 
-    pub(super) async fn heartbeat(&self, request: &BrokerHeartbeatRequest) -> BrokerHeartbeatResponse {
+    pub(super) async fn handle_heartbeat(&self, request: &BrokerHeartbeatRequest) -> BrokerHeartbeatResponse {
         // A broker that gets an error continues as before.
         let response = BrokerHeartbeatResponse::default();
-        match self.beaten(request).await {
+        match self.apply_heartbeat(request).await {
             Ok(state) => response
                 .with_is_caught_up(state.caught_up)
                 .with_is_fenced(state.fenced)
@@ -124,32 +130,32 @@ impl Lifecycle {
         }
     }
 
-    async fn beaten(&self, request: &BrokerHeartbeatRequest) -> Result<BrokerState, i16> {
-        let leader = self.writer.leads().await.map_err(KafkaError::code)?;
+    async fn apply_heartbeat(&self, request: &BrokerHeartbeatRequest) -> Result<BrokerState, i16> {
+        let leader = self.writer.check_leads().await.map_err(KafkaError::code)?;
         let id = node(request.broker_id);
-        let heartbeat = Heartbeat {
+        let heartbeat = BrokerHeartbeat {
             epoch: BrokerEpoch(request.broker_epoch),
             metadata_offset: Offset(request.current_metadata_offset),
             want_fence: request.want_fence,
             want_shutdown: request.want_shut_down,
         };
         let departure = self.migration.broker_heartbeats(id, heartbeat).map_err(|error| error.code())?;
-        self.hear(id, leader.epoch);
+        self.note_heartbeat(id, leader.epoch);
         let mine = |image: &MetadataImage| {
             image.cluster().broker(id).filter(|it| it.epoch == heartbeat.epoch).map(|it| it.as_ref().clone())
         };
         let failed: Vec<_> = request.offline_log_dirs.iter().map(|id| DirectoryId(from_kafka(*id))).collect();
         if !failed.is_empty() {
             // The broker repeats this until the response confirms that it was written.
-            self.migration.broker_directories_failed(id, &failed);
+            self.migration.note_directories_failed(id, &failed);
             let without = |image: &MetadataImage| {
                 mine(image).filter(|it| !it.directories.iter().any(|directory| failed.contains(directory)))
             };
-            self.seen(REGISTERED_WITHIN, without).await.map_err(KafkaError::code)?;
+            self.wait_for_image(REGISTERED_WITHIN, without).await.map_err(KafkaError::code)?;
         }
         let mut registered = mine(&self.log.image()).ok_or(KafkaError::StaleBrokerEpoch.code())?;
         let done = |image: &MetadataImage| mine(image).filter(|it| is_done(&heartbeat, departure, it, image, id));
-        if let Ok(then) = self.seen(DONE_WITHIN, done).await {
+        if let Ok(then) = self.wait_for_image(DONE_WITHIN, done).await {
             registered = then;
         }
         Ok(BrokerState::of(&registered, &heartbeat))
@@ -164,7 +170,7 @@ impl Lifecycle {
         let (id, epoch) = (node(request.broker_id), BrokerEpoch(request.broker_epoch));
         self.writer.write(WriteClass::BrokerLifecycle, |image| shut_down(image, id, epoch)).await?;
         let leads_nothing = |image: &MetadataImage| (!leads(image, id)).then_some(());
-        match self.seen(TAKEN_OVER_WITHIN, leads_nothing).await {
+        match self.wait_for_image(TAKEN_OVER_WITHIN, leads_nothing).await {
             Err(KafkaError::RequestTimedOut) | Ok(()) => {}
             Err(error) => return Err(error),
         }
@@ -182,23 +188,23 @@ impl Lifecycle {
         request: &UnregisterBrokerRequest,
     ) -> Result<UnregisterBrokerResponse, KafkaError> {
         let id = node(request.broker_id);
-        self.writer.leads().await?;
-        self.migration.broker_is_unregistered(id);
+        self.writer.check_leads().await?;
+        self.migration.note_broker_unregistered(id);
         self.writer.write(WriteClass::BrokerLifecycle, |image| unregister(image, id)).await?;
         Ok(UnregisterBrokerResponse::default())
     }
 
-    fn hear(&self, id: NodeId, epoch: KRaftLeaderEpoch) {
+    fn note_heartbeat(&self, id: NodeId, epoch: KRaftLeaderEpoch) {
         self.heard.lock().unwrap_or_else(PoisonError::into_inner).record(id, epoch, Instant::now());
     }
 
     /// Ends the sessions of brokers that were not heard for `session`. A broker that is unfenced in the log has a
     /// session from the moment when this controller becomes active. Runs until it is dropped, or the log has stopped.
     pub(super) async fn watch(&self, session: Duration) {
-        while let Ok(LeaderAndEpoch { epoch, active, .. }) = self.log.leadership(None).await {
+        while let Ok(LeaderAndEpoch { epoch, active, .. }) = self.log.wait_for_leadership(None).await {
             match active {
                 true => self.end_sessions(epoch, session),
-                false => *self.heard.lock().unwrap_or_else(PoisonError::into_inner) = Heartbeats::default(),
+                false => *self.heard.lock().unwrap_or_else(PoisonError::into_inner) = HeartbeatTracker::default(),
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }
@@ -223,7 +229,7 @@ impl Lifecycle {
             if image.cluster().broker(id).is_some_and(|broker| !broker.fenced) {
                 tracing::warn!(broker = %id, "no heartbeat for {} ms: the broker's session has expired", session.as_millis());
             }
-            self.migration.broker_session_ended(id);
+            self.migration.note_session_ended(id);
         }
     }
 }
@@ -237,7 +243,7 @@ struct BrokerState {
 }
 
 impl BrokerState {
-    fn of(registered: &BrokerRegistration, heartbeat: &Heartbeat) -> Self {
+    fn of(registered: &BrokerRegistration, heartbeat: &BrokerHeartbeat) -> Self {
         Self {
             caught_up: heartbeat.has_caught_up(registered),
             fenced: registered.fenced,
@@ -250,17 +256,19 @@ impl BrokerState {
 /// Whether the change that a heartbeat asks for was made, or can't be made yet. `registered` is the registration of its
 /// sender, `id`, in `image`.
 fn is_done(
-    heartbeat: &Heartbeat,
-    departure: Option<Departure>,
+    heartbeat: &BrokerHeartbeat,
+    departure: Option<ShutdownProgress>,
     registered: &BrokerRegistration,
     image: &MetadataImage,
     id: NodeId,
 ) -> bool {
     match departure {
-        Some(Departure::MayGo) => registered.fenced,
+        Some(ShutdownProgress::MayGo) => registered.fenced,
         // The next heartbeat follows soon after the first response, and finds that the broker leads no partitions.
-        Some(Departure::HandsOver) => registered.fenced || registered.in_controlled_shutdown && !leads(image, id),
-        Some(Departure::LeadsNothing(_)) => true,
+        Some(ShutdownProgress::HandsOver) => {
+            registered.fenced || registered.in_controlled_shutdown && !leads(image, id)
+        }
+        Some(ShutdownProgress::LeadsNothing(_)) => true,
         None => !(registered.fenced && !heartbeat.want_fence && heartbeat.has_caught_up(registered)),
     }
 }
@@ -273,7 +281,7 @@ fn leads(image: &MetadataImage, id: NodeId) -> bool {
 fn asked(request: &BrokerRegistrationRequest) -> Result<RegistrationRequest, KafkaError> {
     let mut listeners = BTreeMap::new();
     for listener in &request.listeners {
-        let endpoint = Endpoint {
+        let endpoint = ListenerEndpoint {
             host: listener.host.to_string(),
             port: listener.port,
             security_protocol: listener.security_protocol,

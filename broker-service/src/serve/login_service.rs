@@ -6,21 +6,21 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use super::BrokerService;
-use super::failed::failed;
+use super::error_responses::failed;
 use crate::decide::named_users::as_login;
 use crate::error::KafkaError;
-use crate::wire::{Ban, Caller, Request, Response, Service};
+use crate::wire::{HostBan, Request, RequestCaller, RequestHandler, Response};
 
 /// Takes no client for the user of the same name, because the builder may give that name to another client.
 pub(super) struct LoginService(pub(super) Arc<BrokerService>);
 
-fn by_login(caller: &Caller) -> Caller {
-    Caller { principal: as_login(&caller.principal), ..caller.clone() }
+fn by_login(caller: &RequestCaller) -> RequestCaller {
+    RequestCaller { principal: as_login(&caller.principal), ..caller.clone() }
 }
 
 #[async_trait]
-impl Service for LoginService {
-    async fn answer(&self, caller: &Caller, request: Request, version: i16) -> Response {
+impl RequestHandler for LoginService {
+    async fn answer(&self, caller: &RequestCaller, request: Request, version: i16) -> Response {
         match request {
             // It needs no right, and a broker would take the token's owner for the user of that name.
             Request::CreateDelegationToken(_) => {
@@ -30,11 +30,11 @@ impl Service for LoginService {
         }
     }
 
-    fn has_cluster_action(&self, caller: &Caller) -> bool {
+    fn has_cluster_action(&self, caller: &RequestCaller) -> bool {
         self.0.has_cluster_action(&by_login(caller))
     }
 
-    async fn find_ban(&self, address: IpAddr, is_among_brokers: bool) -> Option<Ban> {
+    async fn find_ban(&self, address: IpAddr, is_among_brokers: bool) -> Option<HostBan> {
         self.0.find_ban(address, is_among_brokers).await
     }
 }

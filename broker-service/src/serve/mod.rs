@@ -1,17 +1,17 @@
 //! Answers requests: by reading the log, or by writing to it.
 
-mod acquaint;
 mod admin;
 mod admission;
 mod banned_hosts;
-mod failed;
+mod controller_discovery;
+mod error_responses;
 mod features;
 mod lifecycle;
 mod login_service;
-mod neighbours;
 mod observer;
 mod partitions;
 mod permission;
+mod relay_targets;
 mod verified_brokers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,7 @@ use kafka_config::OldestRelease;
 use kafka_protocol::messages::{DescribeQuorumResponse, EnvelopeRequest, EnvelopeResponse};
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::{BrokerEpoch, NodeId, TimestampMs};
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
 use migration::MigrationHandle;
@@ -35,31 +35,31 @@ use store_kraft::fetch::ObservedLog;
 pub use self::admin::AdminOptions;
 pub use self::partitions::{UncleanElections, alive};
 
-pub(crate) use self::failed::failed;
+pub(crate) use self::error_responses::failed;
 
-use self::acquaint::{Acquaintances, Acquainting, Question, delete_topics_of_prompts};
-use self::admin::Admin;
-use self::admission::Admission;
+use self::admin::AdminService;
+use self::admission::BrokerAdmission;
 use self::banned_hosts::BannedHosts;
+use self::controller_discovery::{DiscoveryLog, DiscoveryTrigger, RequestKind, delete_topics_of_prompts};
 use self::features::api_versions;
-use self::lifecycle::Lifecycle;
+use self::lifecycle::LifecycleService;
 use self::login_service::LoginService;
-use self::neighbours::RegisteredBrokers;
-use self::observer::Observing;
-use self::partitions::Partitions;
+use self::observer::ObserverService;
+use self::partitions::PartitionService;
+use self::relay_targets::RegisteredBrokers;
 use self::verified_brokers::VerifiedBrokers;
-use crate::channel::{ChannelSecurity, Deliveries};
+use crate::channel::{ChannelSecurity, DeliveryMonitor};
 use crate::convert::node;
-use crate::decide::Decided;
-use crate::decide::authorize::{Action, Operation};
+use crate::decide::ControllerResult;
+use crate::decide::authorize::{AclAction, Operation};
+use crate::decide::controller_listing::list_controller;
 use crate::decide::failed_directories::offline_partitions;
-use crate::decide::listing::list_controller;
 use crate::error::KafkaError;
-use crate::network::Network;
-use crate::proof::{Acts, Evidence, PartitionNames};
+use crate::network::NetworkTransport;
+use crate::proof::{BrokerEvidence, ObservedRequests, PartitionNames};
 use crate::wire::{
-    self, Ban, Caller, ClientLogin, Forwarded, ListenerLimits, ListenerPort, ListenerSecurity, Request, Response,
-    Service,
+    self, ClientLogin, ForwardedRequest, HostBan, ListenerLimits, ListenerPort, ListenerSecurity, Request,
+    RequestCaller, RequestHandler, Response,
 };
 use crate::write::MetadataWriter;
 
@@ -75,7 +75,7 @@ pub struct AdvertisedListener {
 }
 
 /// The addresses of all controllers, as in the brokers' `controller.quorum.voters`.
-pub type Advertised = BTreeMap<NodeId, AdvertisedListener>;
+pub type AdvertisedVoters = BTreeMap<NodeId, AdvertisedListener>;
 
 /// Returns a set of brokers that changes while the controller runs.
 pub type CurrentBrokers = Arc<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>;
@@ -88,7 +88,7 @@ pub struct ServeOptions {
     /// The cluster id.
     pub cluster_id: String,
     /// The addresses of all controllers.
-    pub advertised: Advertised,
+    pub advertised: AdvertisedVoters,
     /// This controller's own flag, `zookeeper.metadata.migration.enable`.
     pub migration_enable: bool,
     /// A broker that was not heard for this long is fenced: `broker.session.timeout.ms`.
@@ -96,15 +96,15 @@ pub struct ServeOptions {
     /// Authorization and defaults for clients' requests.
     pub admin: AdminOptions,
     /// The network in which it listens.
-    pub network: Arc<dyn Network>,
+    pub network: Arc<dyn NetworkTransport>,
     /// How the listener is secured.
     pub security: ListenerSecurity,
     /// The limits for connections.
     pub limits: ListenerLimits,
     /// The listeners at which it acts as one of the brokers, for brokers without migration settings and their clients.
-    pub among_brokers: Option<AmongBrokers>,
+    pub among_brokers: Option<BrokerPresenceOptions>,
     /// What brokers in ZooKeeper mode have accepted, as shown by the migration's channel.
-    pub deliveries: Deliveries,
+    pub deliveries: DeliveryMonitor,
     /// The brokers that the operator has left out of the takeover. They are served, but not made to prove that they work
     /// with this controller.
     pub left_out: CurrentBrokers,
@@ -117,21 +117,21 @@ pub struct ServeOptions {
 
 /// How a controller acts as one of the brokers.
 #[derive(Debug, Clone)]
-pub struct AmongBrokers {
+pub struct BrokerPresenceOptions {
     /// The brokers' `inter.broker.listener.name`, in upper case.
     pub inter_broker_listener: String,
     /// Listeners by the name of the brokers' listener, in upper case: the one between brokers, and those for clients at
     /// which the controller can also be reached.
-    pub listeners: BTreeMap<String, ListenerAmongBrokers>,
+    pub listeners: BTreeMap<String, RelayListener>,
     /// The credentials for connections to brokers.
     pub channel: ChannelSecurity,
 }
 
 /// A controller's listener that stands in for one of the brokers' listeners.
 #[derive(Debug, Clone)]
-pub struct ListenerAmongBrokers {
+pub struct RelayListener {
     /// The address that it advertises, with the security protocol of the brokers' listener.
-    pub endpoint: Endpoint,
+    pub endpoint: ListenerEndpoint,
     /// The address at which it listens, `host:port`, if that is another.
     pub bound_address: Option<String>,
     /// Whether the brokers have a principal builder of their own there, so that a client is only known by its login.
@@ -145,9 +145,9 @@ pub struct ListenerAmongBrokers {
     pub by_certificate: bool,
 }
 
-impl AmongBrokers {
+impl BrokerPresenceOptions {
     /// The addresses, by the name of the listener.
-    pub fn endpoints(&self) -> BTreeMap<String, Endpoint> {
+    pub fn endpoints(&self) -> BTreeMap<String, ListenerEndpoint> {
         self.listeners.iter().map(|(name, listener)| (name.clone(), listener.endpoint.clone())).collect()
     }
 }
@@ -165,13 +165,13 @@ pub const BROKER_SESSION_DEFAULT: Duration = Duration::from_secs(9);
 pub struct BrokerService {
     log: Arc<dyn MetadataLog>,
     options: ServeOptions,
-    admission: Arc<Admission>,
-    observing: Observing,
-    lifecycle: Lifecycle,
-    partitions: Partitions,
-    admin: Admin,
+    admission: Arc<BrokerAdmission>,
+    observing: ObserverService,
+    lifecycle: LifecycleService,
+    partitions: PartitionService,
+    admin: AdminService,
     writer: MetadataWriter,
-    acquaintances: Acquaintances,
+    acquaintances: DiscoveryLog,
     banned_hosts: BannedHosts,
     migration: MigrationHandle,
 }
@@ -187,20 +187,28 @@ impl BrokerService {
     ) -> Self {
         let watched = migration.brokers_in_zookeeper();
         let in_zookeeper = Arc::new(move || watched.borrow().iter().flat_map(|it| it.keys().copied()).collect());
-        let admission =
-            Arc::new(Admission::new(Arc::clone(&options.uncompared), in_zookeeper, options.oldest_release.clone()));
-        let observing = Observing::new(Arc::clone(&log), Arc::clone(&admission), &options);
+        let admission = Arc::new(BrokerAdmission::new(
+            Arc::clone(&options.uncompared),
+            in_zookeeper,
+            options.oldest_release.clone(),
+        ));
+        let observing = ObserverService::new(Arc::clone(&log), Arc::clone(&admission), &options);
         let log: Arc<dyn MetadataLog> = log;
         Self {
             observing,
-            lifecycle: Lifecycle::new(Arc::clone(&log), migration.clone(), writer.clone(), Arc::clone(&admission)),
-            partitions: Partitions::new(
+            lifecycle: LifecycleService::new(
+                Arc::clone(&log),
+                migration.clone(),
+                writer.clone(),
+                Arc::clone(&admission),
+            ),
+            partitions: PartitionService::new(
                 Arc::clone(&log),
                 migration.clone(),
                 writer.clone(),
                 options.admin.unclean_elections,
             ),
-            admin: Admin::new(
+            admin: AdminService::new(
                 Arc::clone(&log),
                 migration.clone(),
                 writer.clone(),
@@ -210,7 +218,7 @@ impl BrokerService {
             ),
             migration,
             writer,
-            acquaintances: Acquaintances::default(),
+            acquaintances: DiscoveryLog::default(),
             banned_hosts: BannedHosts::new(options.admin.brokers_address_limits.clone()),
             admission,
             log,
@@ -230,31 +238,31 @@ impl BrokerService {
             () = self.admin.watch() => {}
             () = self.partitions.balance(admin.leader_balance_every, admin.leader_imbalance_percent) => {}
             () = self.partitions.follow_disks(&self.options.deliveries) => {}
-            () = self.acquaint() => {}
+            () = self.trigger_discovery() => {}
             () = self.keep_listed() => {}
         }
     }
 
     async fn keep_listed(&self) {
-        let relays = self.options.among_brokers.as_ref().map(AmongBrokers::endpoints).unwrap_or_default();
+        let relays = self.options.among_brokers.as_ref().map(BrokerPresenceOptions::endpoints).unwrap_or_default();
         let decide = |image: &_| list_controller(image, self.options.node_id, &relays);
         loop {
             tokio::time::sleep(LISTING_LOOK_EVERY).await;
             if !decide(&self.log.image()).is_empty() {
                 let writing = self
                     .writer
-                    .write(WriteClass::BrokerLifecycle, |it| Ok(Decided { records: decide(it), answer: () }));
+                    .write(WriteClass::BrokerLifecycle, |it| Ok(ControllerResult { records: decide(it), answer: () }));
                 // Those that don't lead are refused, and the leader tries again.
                 _ = writing.await;
             }
         }
     }
 
-    async fn acquaint(&self) {
+    async fn trigger_discovery(&self) {
         let Some(among) = &self.options.among_brokers else { return std::future::pending().await };
         let Self { log, writer, acquaintances: heard, .. } = self;
         let ServeOptions { node_id, deliveries, left_out, .. } = &self.options;
-        Acquainting { own: *node_id, log, writer, among, deliveries, heard, left_out }.watch().await;
+        DiscoveryTrigger { own: *node_id, log, writer, among, deliveries, heard, left_out }.watch().await;
     }
 
     /// Deletes the topics that were created for the proof, before the brokers get their own controller back. If that
@@ -271,7 +279,7 @@ impl BrokerService {
 
     /// What each live broker in ZooKeeper mode has proved to this controller, which must be the leader, because others
     /// see nothing. `None` before everything is copied, and while it is unknown which brokers are alive.
-    pub fn evidence(&self) -> Option<BTreeMap<NodeId, Evidence>> {
+    pub fn evidence(&self) -> Option<BTreeMap<NodeId, BrokerEvidence>> {
         let image = self.log.image();
         if image.zk_migration_state() != ZkMigrationState::Migration {
             return None;
@@ -281,15 +289,21 @@ impl BrokerService {
         let left_out = (self.options.left_out)();
         let mut of = |id: NodeId, presence: &BrokerPresence| {
             let broker = image.cluster().broker(id).filter(|broker| broker.is_migrating_zk_broker && !broker.fenced);
-            let Some(broker) = broker else { return Evidence::default() };
+            let Some(broker) = broker else { return BrokerEvidence::default() };
             let asks_here = watched_czxid(broker.incarnation_id).is_some();
-            let acts = asks_here
-                .then(|| Acts { is_left_out: left_out.contains(&id), ..self.acquaintances.acts(id, broker.epoch) });
+            let acts = asks_here.then(|| ObservedRequests {
+                is_left_out: left_out.contains(&id),
+                ..self.acquaintances.acts(id, broker.epoch)
+            });
             let delivery = deliveries.remove(&id);
             let answered = delivery.as_ref().map(|delivery| delivery.offline.clone()).unwrap_or_default();
             let offline = offline_partitions(&image, id, &answered);
             let has_failed = presence.log_dir_failures > 0 || !offline.is_empty();
-            Evidence { delivery, acts, failed_directory: has_failed.then(|| PartitionNames::of(&image, &offline)) }
+            BrokerEvidence {
+                delivery,
+                acts,
+                failed_directory: has_failed.then(|| PartitionNames::of(&image, &offline)),
+            }
         };
         Some(alive.iter().map(|(id, presence)| (*id, of(*id, presence))).collect())
     }
@@ -298,9 +312,14 @@ impl BrokerService {
     ///
     /// # Errors
     /// Nothing was done.
-    async fn answered(&self, caller: &Caller, request: &Request, version: i16) -> Result<Response, KafkaError> {
+    async fn answer_direct(
+        &self,
+        caller: &RequestCaller,
+        request: &Request,
+        version: i16,
+    ) -> Result<Response, KafkaError> {
         if permission::on_cluster(request)
-            .is_some_and(|operation| !self.admin.may(caller, Action::on_cluster(operation)))
+            .is_some_and(|operation| !self.admin.may(caller, AclAction::on_cluster(operation)))
         {
             return Err(self.not_allowed(caller, request, version));
         }
@@ -324,7 +343,7 @@ impl BrokerService {
             }
             Request::DescribeAcls(it) => Response::DescribeAcls(admin.describe_acls(it)?),
             Request::BrokerRegistration(it) => Response::BrokerRegistration(lifecycle.register(it).await),
-            Request::BrokerHeartbeat(it) => Response::BrokerHeartbeat(lifecycle.heartbeat(it).await),
+            Request::BrokerHeartbeat(it) => Response::BrokerHeartbeat(lifecycle.handle_heartbeat(it).await),
             Request::ControlledShutdown(it) => Response::ControlledShutdown(lifecycle.shut_down(it).await?),
             Request::UnregisterBroker(it) => Response::UnregisterBroker(lifecycle.unregister(it).await?),
             Request::AlterPartition(it) => {
@@ -332,7 +351,7 @@ impl BrokerService {
                 // The ISRs of a broker that is always refused never grow.
                 let mut changes = answer.topics.iter().flat_map(|topic| &topic.partitions);
                 if answer.error_code == 0 && changes.any(|change| change.error_code == 0) {
-                    self.acquaintances.hear(node(it.broker_id), BrokerEpoch(it.broker_epoch), Question::Isr);
+                    self.acquaintances.note_request(node(it.broker_id), BrokerEpoch(it.broker_epoch), RequestKind::Isr);
                 }
                 Response::AlterPartition(answer)
             }
@@ -342,7 +361,11 @@ impl BrokerService {
             Request::AllocateProducerIds(it) => {
                 let answer = partitions.allocate_producer_ids(it).await;
                 if answer.error_code == 0 {
-                    self.acquaintances.hear(node(it.broker_id), BrokerEpoch(it.broker_epoch), Question::ProducerIds);
+                    self.acquaintances.note_request(
+                        node(it.broker_id),
+                        BrokerEpoch(it.broker_epoch),
+                        RequestKind::ProducerIds,
+                    );
                 }
                 Response::AllocateProducerIds(answer)
             }
@@ -359,7 +382,7 @@ impl BrokerService {
                 Response::AlterPartitionReassignments(admin.reassign(it).await?)
             }
             Request::ListPartitionReassignments(it) => {
-                Response::ListPartitionReassignments(admin.reassignments(it).await?)
+                Response::ListPartitionReassignments(admin.list_reassignments(it).await?)
             }
             Request::ElectLeaders(it) => Response::ElectLeaders(admin.elect_leaders(it).await?),
             Request::AlterClientQuotas(it) => Response::AlterClientQuotas(admin.alter_quotas(it).await?),
@@ -382,7 +405,7 @@ impl BrokerService {
     }
 
     /// The error for a caller that lacks this permission on the cluster, after adding it to the report.
-    fn not_allowed(&self, caller: &Caller, request: &Request, version: i16) -> KafkaError {
+    fn not_allowed(&self, caller: &RequestCaller, request: &Request, version: i16) -> KafkaError {
         let (id, reads_log) = match request {
             Request::BrokerRegistration(it) => (node(it.broker_id), false),
             Request::Fetch(it) => (observer::replica_of(it, version), true),
@@ -398,19 +421,19 @@ impl BrokerService {
 
     /// Answers a forwarded request. If this controller does not lead, the broker learns it from the envelope, and asks
     /// the next one.
-    async fn forwarded(&self, caller: &Caller, envelope: EnvelopeRequest) -> EnvelopeResponse {
+    async fn answer_forwarded(&self, caller: &RequestCaller, envelope: EnvelopeRequest) -> EnvelopeResponse {
         let refused =
             |error: KafkaError| EnvelopeResponse::default().with_error_code(error.code()).with_response_data(None);
-        if !self.admin.may(caller, Action::on_cluster(Operation::ClusterAction)) {
+        if !self.admin.may(caller, AclAction::on_cluster(Operation::ClusterAction)) {
             return refused(KafkaError::ClusterAuthorizationFailed);
         }
-        let forwarded = match Forwarded::open(envelope) {
+        let forwarded = match ForwardedRequest::open(envelope) {
             Ok(forwarded) => forwarded,
             Err(error) => return refused(error),
         };
-        let Forwarded { request, caller: client, .. } = &forwarded;
+        let ForwardedRequest { request, caller: client, .. } = &forwarded;
         tracing::debug!(principal = %client.principal, request = request.name(), "forwarded");
-        match self.answered(client, request, forwarded.version()).await {
+        match self.answer_direct(client, request, forwarded.version()).await {
             // The client must not get this error: the broker finds the leader, and retries
             // (`RequestChannel.buildResponseSend`).
             Ok(Response::DescribeQuorum(answer)) if is_elsewhere(&answer) => refused(KafkaError::NotController),
@@ -428,7 +451,7 @@ fn is_elsewhere(answer: &DescribeQuorumResponse) -> bool {
 }
 
 /// A [`BrokerService`] behind a listener. Dropping it closes the listener and every connection.
-pub struct Serving {
+pub struct BrokerServer {
     /// The address at which it listens.
     pub address: SocketAddr,
     /// The service that answers.
@@ -436,7 +459,7 @@ pub struct Serving {
     _ports: Vec<ListenerPort>,
 }
 
-impl Serving {
+impl BrokerServer {
     /// Listens at `listen` (`host:port`) and serves brokers. Must be called within a tokio runtime.
     ///
     /// The second value is [`BrokerService::run`]: spawn it, and stop the controller if it panics. Without it, silent
@@ -450,20 +473,19 @@ impl Serving {
         writer: MetadataWriter,
         listen: &str,
         options: ServeOptions,
-    ) -> Result<(Self, impl Future<Output = ()> + Send + 'static), NotListening> {
+    ) -> Result<(Self, impl Future<Output = ()> + Send + 'static), BindError> {
         let (security, limits, among) = (options.security.clone(), options.limits, options.among_brokers.clone());
         let network = Arc::clone(&options.network);
         let service = Arc::new(BrokerService::new(log, migration, writer, options));
         let asked = || Arc::<BrokerService>::clone(&service);
         let port = wire::listen(&*network, listen, asked(), limits, security).await;
-        let port = port.map_err(|reason| NotListening { address: listen.to_owned(), in_place_of: None, reason })?;
+        let port = port.map_err(|reason| BindError { address: listen.to_owned(), in_place_of: None, reason })?;
         let (address, mut ports) = (port.address, vec![port]);
         let verified = among
             .as_ref()
             .map(|it| Arc::new(VerifiedBrokers::new(it.inter_broker_listener.clone(), it.channel.clone())));
         for (name, listener) in among.iter().flat_map(|among| &among.listeners) {
-            let ListenerAmongBrokers { endpoint, bound_address, has_foreign_builder, security, by_certificate } =
-                listener;
+            let RelayListener { endpoint, bound_address, has_foreign_builder, security, by_certificate } = listener;
             let at = bound_address.clone().unwrap_or_else(|| format!("{}:{}", endpoint.host, endpoint.port));
             let channel = among.as_ref().map(|among| among.channel.clone()).unwrap_or_default();
             let log = Arc::clone(&service.log);
@@ -475,10 +497,11 @@ impl Serving {
             let verified = verified.clone().filter(|_| matches!(login, ClientLogin::Sasl));
             let neighbours =
                 Arc::new(RegisteredBrokers::new(log, name.clone(), listener, channel, verified, &service.options));
-            let asked: Arc<dyn Service> = if *has_foreign_builder { Arc::new(LoginService(asked())) } else { asked() };
+            let asked: Arc<dyn RequestHandler> =
+                if *has_foreign_builder { Arc::new(LoginService(asked())) } else { asked() };
             let port =
                 wire::listen_among_brokers(&*network, &at, asked, limits, security.clone(), login, neighbours).await;
-            ports.push(port.map_err(|reason| NotListening { address: at, in_place_of: Some(name.clone()), reason })?);
+            ports.push(port.map_err(|reason| BindError { address: at, in_place_of: Some(name.clone()), reason })?);
         }
         let running = Arc::clone(&service);
         Ok((Self { address, service, _ports: ports }, async move { running.run().await }))
@@ -488,7 +511,7 @@ impl Serving {
 /// An address at which the controller can't listen.
 #[derive(Debug, thiserror::Error)]
 #[error("{address}: {reason}")]
-pub struct NotListening {
+pub struct BindError {
     /// The address, `host:port`.
     pub address: String,
     /// The brokers' listener that it stands in for; `None` for the controllers' own.
@@ -498,23 +521,23 @@ pub struct NotListening {
 }
 
 #[async_trait]
-impl Service for BrokerService {
-    async fn answer(&self, caller: &Caller, request: Request, version: i16) -> Response {
+impl RequestHandler for BrokerService {
+    async fn answer(&self, caller: &RequestCaller, request: Request, version: i16) -> Response {
         tracing::trace!(address = %caller.address, request = request.name(), version, "asked");
         match request {
-            Request::Envelope(envelope) => Response::Envelope(self.forwarded(caller, envelope).await),
-            request => match self.answered(caller, &request, version).await {
+            Request::Envelope(envelope) => Response::Envelope(self.answer_forwarded(caller, envelope).await),
+            request => match self.answer_direct(caller, &request, version).await {
                 Ok(answer) => answer,
                 Err(error) => failed(&request, error, version),
             },
         }
     }
 
-    fn has_cluster_action(&self, caller: &Caller) -> bool {
-        self.admin.allows(caller, &Action::on_cluster(Operation::ClusterAction))
+    fn has_cluster_action(&self, caller: &RequestCaller) -> bool {
+        self.admin.allows(caller, &AclAction::on_cluster(Operation::ClusterAction))
     }
 
-    async fn find_ban(&self, address: IpAddr, is_among_brokers: bool) -> Option<Ban> {
+    async fn find_ban(&self, address: IpAddr, is_among_brokers: bool) -> Option<HostBan> {
         self.banned_hosts.find_ban(&self.log.image(), address, is_among_brokers).await
     }
 }

@@ -32,12 +32,12 @@ use metadata_core::error::ErrorKind;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, TimestampMs};
 use metadata_core::log::{LeaderAndEpoch, METADATA_TOPIC};
 use metadata_core::uuid::Uuid;
-use store_kraft::fetch::{Fetched, FollowerEnd, ObservedLog, SnapshotPiece};
+use store_kraft::fetch::{FetchOutcome, FollowerEnd, ObservedLog, SnapshotPiece};
 use store_kraft::log::SnapshotId;
 use tokio::time::{Instant, timeout_at};
 
-use super::admission::Admission;
-use super::{Advertised, ServeOptions, now};
+use super::admission::BrokerAdmission;
+use super::{AdvertisedVoters, ServeOptions, now};
 use crate::convert::{broker, node, text, to_kafka, topic_name};
 use crate::error::KafkaError;
 
@@ -60,7 +60,7 @@ const OBSERVER_KEPT: Duration = Duration::from_secs(300);
 
 /// A broker that reads the log.
 #[derive(Debug, Clone, Copy)]
-struct Observer {
+struct ObserverState {
     end_offset: Offset,
     fetched: Instant,
     fetched_at: TimestampMs,
@@ -69,27 +69,27 @@ struct Observer {
 
 /// Where the log ended when a broker that needs a snapshot began, and the epoch in which this controller was leading.
 #[derive(Debug, Clone, Copy)]
-struct Beginning {
+struct CatchUpStart {
     epoch: KRaftLeaderEpoch,
     end_offset: Offset,
 }
 
-pub(super) struct Observing {
+pub(super) struct ObserverService {
     log: Arc<dyn ObservedLog>,
-    admission: Arc<Admission>,
+    admission: Arc<BrokerAdmission>,
     own: NodeId,
     cluster_id: String,
-    advertised: Advertised,
-    observers: Mutex<BTreeMap<NodeId, Observer>>,
+    advertised: AdvertisedVoters,
+    observers: Mutex<BTreeMap<NodeId, ObserverState>>,
     /// For brokers that have not read past their snapshot yet.
-    beginnings: Mutex<BTreeMap<NodeId, Beginning>>,
+    beginnings: Mutex<BTreeMap<NodeId, CatchUpStart>>,
 }
 
 /// The error for an observer, with the current leader.
-type Refused = (KafkaError, LeaderAndEpoch);
+type FetchRefusal = (KafkaError, LeaderAndEpoch);
 
-impl Observing {
-    pub(super) fn new(log: Arc<dyn ObservedLog>, admission: Arc<Admission>, options: &ServeOptions) -> Self {
+impl ObserverService {
+    pub(super) fn new(log: Arc<dyn ObservedLog>, admission: Arc<BrokerAdmission>, options: &ServeOptions) -> Self {
         let ServeOptions { node_id, cluster_id, advertised, .. } = options.clone();
         Self {
             log,
@@ -103,9 +103,9 @@ impl Observing {
     }
 
     /// Checks that this controller leads.
-    async fn leads(&self) -> Result<LeaderAndEpoch, Refused> {
+    async fn check_leads(&self) -> Result<LeaderAndEpoch, FetchRefusal> {
         let stopped = LeaderAndEpoch { leader: None, epoch: KRaftLeaderEpoch(0), active: false };
-        let now = self.log.leadership(None).await.unwrap_or(stopped);
+        let now = self.log.wait_for_leadership(None).await.unwrap_or(stopped);
         if !now.active || now.leader != Some(self.own) {
             // A controller that was elected but is not active yet is not reported as leader.
             let leader = now.leader.filter(|leader| *leader != self.own);
@@ -115,8 +115,8 @@ impl Observing {
     }
 
     /// Checks that this controller leads in the epoch that the observer knows.
-    async fn checked(&self, said: i32) -> Result<LeaderAndEpoch, Refused> {
-        let now = self.leads().await?;
+    async fn check_leader_epoch(&self, said: i32) -> Result<LeaderAndEpoch, FetchRefusal> {
+        let now = self.check_leads().await?;
         match said.cmp(&now.epoch.0) {
             std::cmp::Ordering::Less => Err((KafkaError::FencedLeaderEpoch, now)),
             std::cmp::Ordering::Greater => Err((KafkaError::UnknownLeaderEpoch, now)),
@@ -138,7 +138,7 @@ impl Observing {
         let Some(asked) = only_partition(request, version) else {
             return response.with_error_code(KafkaError::UnknownTopicOrPartition.code());
         };
-        let (data, leader) = self.partition(asked, replica, Instant::now() + wait).await;
+        let (data, leader) = self.fetch_partition(asked, replica, Instant::now() + wait).await;
         let topic = fetch_response::FetchableTopicResponse::default().with_partitions(vec![data]);
         let topic = match version >= 13 {
             true => topic.with_topic_id(to_kafka(TOPIC_ID)),
@@ -160,7 +160,7 @@ impl Observing {
     }
 
     /// The partition's part of the response, and the leader.
-    async fn partition(
+    async fn fetch_partition(
         &self,
         asked: &FetchPartition,
         replica: NodeId,
@@ -176,8 +176,8 @@ impl Observing {
                 .with_leader_epoch(now.epoch.0);
             (data.with_current_leader(leader), now.leader)
         };
-        let refused = |(error, now): Refused| leads(data.clone().with_error_code(error.code()), now);
-        let checked = self.checked(asked.current_leader_epoch).await;
+        let refused = |(error, now): FetchRefusal| leads(data.clone().with_error_code(error.code()), now);
+        let checked = self.check_leader_epoch(asked.current_leader_epoch).await;
         if !matches!(checked, Err((KafkaError::NotLeaderOrFollower, _))) {
             let has_a_log =
                 follower.offset > Offset::ZERO || matches!(checked, Err((KafkaError::UnknownLeaderEpoch, _)));
@@ -189,28 +189,30 @@ impl Observing {
         };
         let mut seen = Offset::ZERO;
         while !self.admission.may_fetch(&self.log.image(), replica) {
-            match timeout_at(until, self.log.committed(seen)).await {
+            match timeout_at(until, self.log.wait_for_commit(seen)).await {
                 Ok(Ok(end_offset)) if Instant::now() < until => seen = end_offset,
                 _ => return leads(data, now),
             }
         }
         let fetched = loop {
             match self.log.fetch(follower, BYTES_MAX).await {
-                Ok(Fetched::Batches { bytes, high_watermark, .. }) if bytes.is_empty() && Instant::now() < until => {
-                    self.heard(replica, follower.offset, high_watermark);
+                Ok(FetchOutcome::Batches { bytes, high_watermark, .. })
+                    if bytes.is_empty() && Instant::now() < until =>
+                {
+                    self.note_fetch(replica, follower.offset, high_watermark);
                     let news = async {
                         tokio::select! {
-                            end = self.log.committed(high_watermark) => drop(end),
-                            leader = self.log.leadership(Some(now)) => drop(leader),
+                            end = self.log.wait_for_commit(high_watermark) => drop(end),
+                            leader = self.log.wait_for_leadership(Some(now)) => drop(leader),
                         }
                     };
                     // Either way, the next look shows the result.
                     let _ = timeout_at(until, news).await;
-                    if let Err(refusal) = self.checked(asked.current_leader_epoch).await {
+                    if let Err(refusal) = self.check_leader_epoch(asked.current_leader_epoch).await {
                         return refused(refusal);
                     }
                 }
-                Ok(Fetched::Snapshot(id)) if id.end_offset < self.began_at(replica, now.epoch) => {
+                Ok(FetchOutcome::Snapshot(id)) if id.end_offset < self.began_at(replica, now.epoch) => {
                     match timeout_at(until, self.log.renew_snapshot()).await {
                         Ok(Ok(())) => {}
                         Ok(Err(error)) => {
@@ -235,15 +237,15 @@ impl Observing {
         let start = self.log.extent().epochs.first().map_or(0, |(_, start)| start.0);
         let data = data.clone().with_log_start_offset(start);
         let data = match fetched {
-            Fetched::Batches { bytes, end_offset, high_watermark } => {
-                self.heard(replica, follower.offset, high_watermark);
+            FetchOutcome::Batches { bytes, end_offset, high_watermark } => {
+                self.note_fetch(replica, follower.offset, high_watermark);
                 let known = if end_offset >= high_watermark { high_watermark.0 } else { -1 };
                 data.with_high_watermark(known).with_records(Some(bytes))
             }
-            Fetched::Diverging { epoch, end_offset } => data.with_diverging_epoch(
+            FetchOutcome::Diverging { epoch, end_offset } => data.with_diverging_epoch(
                 fetch_response::EpochEndOffset::default().with_epoch(epoch.0).with_end_offset(end_offset.0),
             ),
-            Fetched::Snapshot(id) => data.with_snapshot_id(
+            FetchOutcome::Snapshot(id) => data.with_snapshot_id(
                 fetch_response::SnapshotId::default().with_end_offset(id.end_offset.0).with_epoch(id.epoch.0),
             ),
         };
@@ -253,7 +255,7 @@ impl Observing {
     /// Where the log ended when this broker began. The broker keeps asking until there is a snapshot that reaches this
     /// far, while the log grows.
     fn began_at(&self, replica: NodeId, epoch: KRaftLeaderEpoch) -> Offset {
-        let now = Beginning { epoch, end_offset: self.log.extent().end_offset };
+        let now = CatchUpStart { epoch, end_offset: self.log.extent().end_offset };
         let mut beginnings = self.beginnings.lock().unwrap_or_else(PoisonError::into_inner);
         let beginning = beginnings.entry(replica).or_insert(now);
         if beginning.epoch != epoch {
@@ -264,7 +266,7 @@ impl Observing {
     }
 
     /// A broker asked for the records from `end_offset` on, which the log has.
-    fn heard(&self, replica: NodeId, end_offset: Offset, high_watermark: Offset) {
+    fn note_fetch(&self, replica: NodeId, end_offset: Offset, high_watermark: Offset) {
         if replica.0 < 0 {
             return;
         }
@@ -274,7 +276,7 @@ impl Observing {
         observers.retain(|_, observer| now.duration_since(observer.fetched) < OBSERVER_KEPT);
         let before = observers.get(&replica).and_then(|observer| observer.caught_up_at);
         let caught_up_at = if end_offset >= high_watermark { Some(at) } else { before };
-        observers.insert(replica, Observer { end_offset, fetched: now, fetched_at: at, caught_up_at });
+        observers.insert(replica, ObserverState { end_offset, fetched: now, fetched_at: at, caught_up_at });
     }
 
     pub(super) async fn fetch_snapshot(&self, request: &FetchSnapshotRequest) -> FetchSnapshotResponse {
@@ -299,9 +301,9 @@ impl Observing {
             )
             .with_position(asked.position);
         let bytes_max = usize::try_from(request.max_bytes).unwrap_or(0).clamp(1, BYTES_MAX);
-        let (data, now) = match self.checked(asked.current_leader_epoch).await {
+        let (data, now) = match self.check_leader_epoch(asked.current_leader_epoch).await {
             Err((error, now)) => (data.with_error_code(error.code()), now),
-            Ok(now) => match self.piece(id, asked.position, bytes_max).await {
+            Ok(now) => match self.read_snapshot_piece(id, asked.position, bytes_max).await {
                 Ok(SnapshotPiece { size, bytes }) => {
                     (data.with_size(i64::try_from(size).unwrap_or(i64::MAX)).with_unaligned_records(bytes), now)
                 }
@@ -317,7 +319,12 @@ impl Observing {
         response.with_topics(vec![topic])
     }
 
-    async fn piece(&self, id: SnapshotId, position: i64, bytes_max: usize) -> Result<SnapshotPiece, KafkaError> {
+    async fn read_snapshot_piece(
+        &self,
+        id: SnapshotId,
+        position: i64,
+        bytes_max: usize,
+    ) -> Result<SnapshotPiece, KafkaError> {
         let position = u64::try_from(position).map_err(|_| KafkaError::PositionOutOfRange)?;
         match self.log.fetch_snapshot(id, position, bytes_max).await {
             Ok(Some(piece)) if position < piece.size => Ok(piece),
@@ -343,7 +350,7 @@ impl Observing {
             return response.with_error_code(KafkaError::UnknownTopicOrPartition.code());
         }
         let data = describe_quorum_response::PartitionData::default();
-        let data = match self.leads().await {
+        let data = match self.check_leads().await {
             Err((_, now)) => data
                 .with_error_code(KafkaError::NotLeaderOrFollower.code())
                 .with_leader_id(broker(now.leader.unwrap_or(NodeId::NONE)))
@@ -389,7 +396,7 @@ impl Observing {
             let why = "this is a controller: ask a broker about brokers";
             return response.with_error_code(error.code()).with_error_message(Some(text(why)));
         }
-        let leader = self.leads().await.map_or_else(|(_, now)| now.leader, |_| Some(self.own));
+        let leader = self.check_leads().await.map_or_else(|(_, now)| now.leader, |_| Some(self.own));
         let controllers = self.advertised.iter().map(|(id, at)| {
             DescribeClusterBroker::default()
                 .with_broker_id(broker(*id))

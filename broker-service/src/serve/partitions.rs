@@ -22,14 +22,14 @@ use migration::MigrationHandle;
 use migration::gate::WriteClass;
 use tokio::sync::watch;
 
-use crate::channel::{Deliveries, Delivery};
+use crate::channel::{DeliveryMonitor, DeliveryState};
 use crate::convert::{broker, brokers, from_kafka, node};
-use crate::decide::alter_partition::{self, Outcomes, alter_partitions};
+use crate::decide::alter_partition::{self, IsrChangeResults, alter_partitions};
 use crate::decide::assign_directories::assign_directories;
 use crate::decide::elect_leaders::rebalance_leaders;
-use crate::decide::elections::{ClusterFitness, Elections, alive_in_zookeeper, may_need_elections};
+use crate::decide::elections::{ClusterFitness, ElectionScanner, alive_in_zookeeper, may_need_elections};
 use crate::decide::failed_directories::follow_offline_replicas;
-use crate::decide::{Decided, producer_ids};
+use crate::decide::{ControllerResult, producer_ids};
 use crate::error::KafkaError;
 use crate::write::MetadataWriter;
 
@@ -43,7 +43,7 @@ const RUNS_CHECKED_EVERY: Duration = Duration::from_millis(500);
 const DISKS_CHECKED_EVERY: Duration = Duration::from_millis(250);
 
 /// The brokers in `/brokers/ids`; `None` while that can't be read.
-type InZooKeeper = watch::Receiver<Option<BTreeMap<NodeId, BrokerPresence>>>;
+type ZooKeeperPresence = watch::Receiver<Option<BTreeMap<NodeId, BrokerPresence>>>;
 
 /// The brokers in the image that are alive in ZooKeeper mode.
 pub fn alive(migration: &MigrationHandle, image: &MetadataImage) -> BTreeSet<NodeId> {
@@ -73,14 +73,14 @@ impl Default for UncleanElections {
 }
 
 /// Answers requests about partitions.
-pub(super) struct Partitions {
+pub(super) struct PartitionService {
     log: Arc<dyn MetadataLog>,
     migration: MigrationHandle,
     writer: MetadataWriter,
     unclean: UncleanElections,
 }
 
-impl Partitions {
+impl PartitionService {
     pub(super) fn new(
         log: Arc<dyn MetadataLog>,
         migration: MigrationHandle,
@@ -139,9 +139,9 @@ impl Partitions {
     /// this controller leads. Runs until the log has stopped.
     pub(super) async fn watch(&self) {
         let mut there = self.migration.brokers_in_zookeeper();
-        let mut elections = Mutex::<Elections>::default();
+        let mut elections = Mutex::<ElectionScanner>::default();
         let mut last_periodic_look = tokio::time::Instant::now();
-        while let Ok(now) = self.log.leadership(None).await {
+        while let Ok(now) = self.log.wait_for_leadership(None).await {
             if last_periodic_look.elapsed() >= self.unclean.look_every {
                 last_periodic_look = tokio::time::Instant::now();
                 elections.get_mut().unwrap_or_else(PoisonError::into_inner).reconsider_leaderless();
@@ -161,7 +161,7 @@ impl Partitions {
             // More changes may be due than one append can hold.
             let Some(look_again) = look_again else { continue };
             let look_again = look_again.min(self.unclean.look_every.saturating_sub(last_periodic_look.elapsed()));
-            if self.news(now, &image, &ended, &mut there, look_again).await.is_err() {
+            if self.wait_for_election_cause(now, &image, &ended, &mut there, look_again).await.is_err() {
                 return;
             }
         }
@@ -169,10 +169,10 @@ impl Partitions {
 
     /// Writes into the log which replicas brokers in ZooKeeper mode report as offline, and which work again. Runs until it
     /// is dropped.
-    pub(super) async fn follow_disks(&self, deliveries: &Deliveries) {
+    pub(super) async fn follow_disks(&self, deliveries: &DeliveryMonitor) {
         loop {
             tokio::time::sleep(DISKS_CHECKED_EVERY).await;
-            for (id, Delivery { offline, .. }) in deliveries.now() {
+            for (id, DeliveryState { offline, .. }) in deliveries.now() {
                 let has_lost_replicas = self.log.image().topics().tally().lost_replicas(id).next().is_some();
                 if offline.partitions.is_empty() && !has_lost_replicas {
                     continue;
@@ -181,7 +181,7 @@ impl Partitions {
                     let there = alive(&self.migration, image);
                     let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
                     let records = follow_offline_replicas(&fitness, self.unclean.by_default, id, &offline);
-                    Ok(Decided { answer: !records.is_empty(), records })
+                    Ok(ControllerResult { answer: !records.is_empty(), records })
                 };
                 match (self.writer.write(WriteClass::LeaderAndIsr, decide).await, offline.partitions.len()) {
                     (Ok(false), _) => {}
@@ -203,7 +203,7 @@ impl Partitions {
                 let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
                 let records = rebalance_leaders(&fitness, imbalance_percent);
                 let answer = records.len();
-                Ok(Decided { records, answer })
+                Ok(ControllerResult { records, answer })
             };
             match self.writer.write(WriteClass::LeaderAndIsr, decide).await {
                 Ok(0) => {}
@@ -214,23 +214,23 @@ impl Partitions {
     }
 
     /// When to check again even without news; `None` for at once, because something was written.
-    async fn elect(&self, epoch: KRaftLeaderEpoch, elections: &Mutex<Elections>) -> Option<Duration> {
+    async fn elect(&self, epoch: KRaftLeaderEpoch, elections: &Mutex<ElectionScanner>) -> Option<Duration> {
         let decide = |image: &_| {
             let there = alive(&self.migration, image);
             let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
             let mut elections = elections.lock().unwrap_or_else(PoisonError::into_inner);
-            let records = elections.due(&fitness, self.unclean.by_default, RECORDS_PER_BATCH_MAX);
+            let records = elections.find_due(&fitness, self.unclean.by_default, RECORDS_PER_BATCH_MAX);
             // A broker that is down keeps its partitions until it is fenced.
             let is_gone = |id, broker: &BrokerRegistration| {
                 broker.is_migrating_zk_broker && !broker.fenced && !there.contains(&id)
             };
             let answer = (records.len(), image.cluster().brokers().any(|(id, broker)| is_gone(id, broker)));
-            Ok(Decided { records, answer })
+            Ok(ControllerResult { records, answer })
         };
         match self.writer.write(WriteClass::LeaderAndIsr, decide).await {
             Ok((0, more_will_be)) => {
                 if !more_will_be {
-                    self.migration.leaders_are_elected(epoch);
+                    self.migration.note_leaders_elected(epoch);
                 }
                 Some(self.unclean.look_every)
             }
@@ -249,12 +249,12 @@ impl Partitions {
 
     /// Waits until an election may be due that was not due with `image` and the `ended` runs of brokers, the leader has
     /// changed, or the next periodic check is due.
-    async fn news(
+    async fn wait_for_election_cause(
         &self,
         now: LeaderAndEpoch,
         image: &MetadataImage,
         ended: &BTreeSet<NodeId>,
-        there: &mut InZooKeeper,
+        there: &mut ZooKeeperPresence,
         look_again: Duration,
     ) -> metadata_core::error::Result<()> {
         let mut end = image.position().end_offset;
@@ -264,8 +264,8 @@ impl Partitions {
             tokio::select! {
                 () = &mut anyway => return Ok(()),
                 () = tokio::time::sleep(RUNS_CHECKED_EVERY), if now.active => {}
-                committed = self.log.committed(end) => end = committed?,
-                other = self.log.leadership(Some(now)) => return other.map(drop),
+                committed = self.log.wait_for_commit(end) => end = committed?,
+                other = self.log.wait_for_leadership(Some(now)) => return other.map(drop),
                 changed = there.changed() => match changed {
                     Ok(()) => return Ok(()),
                     // The watch on ZooKeeper has ended.
@@ -285,7 +285,7 @@ fn wanted(
     request: &AlterPartitionRequest,
     version: i16,
     image: &MetadataImage,
-) -> Result<Vec<(TopicPartition, alter_partition::Wanted)>, KafkaError> {
+) -> Result<Vec<(TopicPartition, alter_partition::IsrChange)>, KafkaError> {
     let mut all = Vec::new();
     for topic in &request.topics {
         let by_name = image.topics().id(&topic.topic_name).filter(|_| version < 2);
@@ -298,12 +298,12 @@ fn wanted(
     Ok(all)
 }
 
-fn of_one(asked: &Asked) -> Result<alter_partition::Wanted, KafkaError> {
+fn of_one(asked: &Asked) -> Result<alter_partition::IsrChange, KafkaError> {
     let known = |epoch: i64| (epoch >= 0).then_some(BrokerEpoch(epoch));
     // Before version 3 it contains only the ids.
     let with_epochs = asked.new_isr_with_epochs.iter().map(|it| (node(it.broker_id), known(it.broker_epoch)));
     let isr = asked.new_isr.iter().map(|id| (node(*id), None)).chain(with_epochs).collect();
-    Ok(alter_partition::Wanted {
+    Ok(alter_partition::IsrChange {
         leader_epoch: LeaderEpoch(asked.leader_epoch),
         partition_epoch: PartitionEpoch(asked.partition_epoch),
         isr,
@@ -347,7 +347,7 @@ fn assigned(
 }
 
 /// The results in the shape of the request.
-fn answered(request: &AlterPartitionRequest, outcomes: Outcomes) -> Vec<TopicData> {
+fn answered(request: &AlterPartitionRequest, outcomes: IsrChangeResults) -> Vec<TopicData> {
     let mut results = outcomes.into_iter().map(|(place, outcome)| {
         let data = PartitionData::default().with_partition_index(place.partition.0);
         match outcome {

@@ -8,26 +8,26 @@ use std::collections::BTreeMap;
 
 use broker_registry::watched_czxid;
 use metadata_core::id::{IncarnationId, NodeId};
-use metadata_core::image::{BrokerRegistration, Endpoint, MetadataImage};
+use metadata_core::image::{BrokerRegistration, ListenerEndpoint, MetadataImage};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::channel::{ChannelSecurity, Pauses, Trouble, verify_broker_id};
+use crate::channel::{ChannelError, ChannelSecurity, RetryBackoff, verify_broker_id};
 
 /// How far the test of one registration has come.
 #[derive(Debug)]
-enum Verdict {
+enum VerificationState {
     Pending,
     Verified,
-    Failed { retry_at: Instant, pauses: Pauses },
+    Failed { retry_at: Instant, pauses: RetryBackoff },
 }
 
-type Verdicts = BTreeMap<(NodeId, IncarnationId), Verdict>;
+type VerificationStates = BTreeMap<(NodeId, IncarnationId), VerificationState>;
 
 pub(super) struct VerifiedBrokers {
     inter_broker_listener: String,
     security: ChannelSecurity,
-    verdicts: watch::Sender<Verdicts>,
+    verdicts: watch::Sender<VerificationStates>,
 }
 
 impl VerifiedBrokers {
@@ -42,29 +42,32 @@ impl VerifiedBrokers {
             verdicts.retain(|(id, run), _| image.cluster().broker(*id).is_some_and(|it| it.incarnation_id == *run));
             brokers.iter().for_each(|(id, broker)| self.begin_test(verdicts, *id, broker));
         });
-        let with = |verdicts: &Verdicts, is_meant: fn(&Verdict) -> bool| {
+        let with = |verdicts: &VerificationStates, is_meant: fn(&VerificationState) -> bool| {
             let found = brokers.iter().filter(|(id, it)| verdicts.get(&(*id, it.incarnation_id)).is_some_and(is_meant));
             found.map(|(id, _)| *id).collect::<Vec<_>>()
         };
-        let verified = |verdicts: &Verdicts| with(verdicts, |it| matches!(it, Verdict::Verified));
-        let is_settled =
-            |all: &Verdicts| !verified(all).is_empty() || with(all, |it| matches!(it, Verdict::Pending)).is_empty();
+        let verified = |verdicts: &VerificationStates| with(verdicts, |it| matches!(it, VerificationState::Verified));
+        let is_settled = |all: &VerificationStates| {
+            !verified(all).is_empty() || with(all, |it| matches!(it, VerificationState::Pending)).is_empty()
+        };
         self.verdicts.subscribe().wait_for(is_settled).await.map(|all| verified(&all)).unwrap_or_default()
     }
 
-    fn begin_test(&self, verdicts: &mut Verdicts, id: NodeId, broker: &BrokerRegistration) {
+    fn begin_test(&self, verdicts: &mut VerificationStates, id: NodeId, broker: &BrokerRegistration) {
         let key = (id, broker.incarnation_id);
         // All other brokers have registered at the controllers' listener, with their own login.
         if watched_czxid(broker.incarnation_id).is_none() {
-            verdicts.insert(key, Verdict::Verified);
+            verdicts.insert(key, VerificationState::Verified);
             return;
         }
         let pauses = match verdicts.get_mut(&key) {
-            None => Pauses::default(),
-            Some(Verdict::Failed { retry_at, pauses }) if *retry_at <= Instant::now() => std::mem::take(pauses),
+            None => RetryBackoff::default(),
+            Some(VerificationState::Failed { retry_at, pauses }) if *retry_at <= Instant::now() => {
+                std::mem::take(pauses)
+            }
             Some(_) => return,
         };
-        verdicts.insert(key, Verdict::Pending);
+        verdicts.insert(key, VerificationState::Pending);
         let endpoint = broker.endpoints.get(&self.inter_broker_listener).cloned();
         let (security, verdicts) = (self.security.clone(), self.verdicts.clone());
         tokio::spawn(async move {
@@ -74,12 +77,17 @@ impl VerifiedBrokers {
     }
 }
 
-async fn test(id: NodeId, endpoint: Option<Endpoint>, security: &ChannelSecurity, mut pauses: Pauses) -> Verdict {
+async fn test(
+    id: NodeId,
+    endpoint: Option<ListenerEndpoint>,
+    security: &ChannelSecurity,
+    mut pauses: RetryBackoff,
+) -> VerificationState {
     let outcome = match endpoint {
         Some(endpoint) => verify_broker_id(&endpoint, id, security).await,
-        None => Err(Trouble::Refused("it lacks the listener between brokers".to_owned())),
+        None => Err(ChannelError::Refused("it lacks the listener between brokers".to_owned())),
     };
-    let Err(trouble) = outcome else { return Verdict::Verified };
+    let Err(trouble) = outcome else { return VerificationState::Verified };
     tracing::warn!("no login is relayed to broker {id}, because it has not shown that it is that broker: {trouble}");
-    Verdict::Failed { retry_at: Instant::now() + pauses.after(&trouble), pauses }
+    VerificationState::Failed { retry_at: Instant::now() + pauses.pause_after(&trouble), pauses }
 }

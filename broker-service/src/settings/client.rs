@@ -46,7 +46,7 @@ pub fn channel_security(file: &Path) -> Result<ChannelSecurity, ConfigError> {
 /// # Errors
 /// The key, and why its value can't be used; or a file can't be read.
 pub fn client_security(client: &Properties) -> Result<ChannelSecurity, String> {
-    Settings::of(client)?.security()
+    ClientSettings::of(client)?.security()
 }
 
 /// How one of Kafka's controllers connects to the others, according to its configuration file. Settings for their
@@ -95,21 +95,21 @@ pub fn client_settings_among_controllers(file: &Properties) -> Result<(SecurityP
 
 /// The settings in the file.
 #[derive(Debug, PartialEq, Eq)]
-struct Settings {
-    sasl: Option<Login>,
+struct ClientSettings {
+    sasl: Option<SaslSettings>,
     tls: Option<BrokerFiles>,
     logs_in_only_over_tls: bool,
 }
 
 /// The settings for SASL.
 #[derive(Debug, PartialEq, Eq)]
-enum Login {
+enum SaslSettings {
     Password(SaslCredentials),
     Kerberos { login: KeytabLogin, service: String },
     OAuth(OAuthLogin),
 }
 
-impl Settings {
+impl ClientSettings {
     fn of(properties: &Properties) -> Result<Self, String> {
         let is_oauth = properties.get("sasl.mechanism").map(str::trim) == Some(OAUTHBEARER);
         for key in properties.keys().filter(|key| key.starts_with("sasl.") || key.starts_with("ssl.")) {
@@ -117,10 +117,10 @@ impl Settings {
                 return Err(format!("{key} {}", objection(key)));
             }
         }
-        let keys = Keys(properties);
+        let keys = SettingsReader(properties);
         let (sasl, tls) = (sasl(&keys)?, tls(&keys)?);
         let protocol = keys.text("security.protocol")?.map(str::parse::<SecurityProtocol>);
-        // The value is not shown: see `Keys`.
+        // The value is not shown: see `SettingsReader`.
         let protocol =
             protocol.transpose().map_err(|_| "security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")?;
         let logs_in_only_over_tls =
@@ -136,9 +136,9 @@ impl Settings {
         };
         let security = if self.logs_in_only_over_tls { security.logging_in_only_over_tls() } else { security };
         Ok(match self.sasl {
-            Some(Login::Password(credentials)) => security.with_sasl(credentials),
-            Some(Login::Kerberos { login, service }) => security.with_kerberos(&login, &service)?,
-            Some(Login::OAuth(login)) => security.with_oauth(login)?,
+            Some(SaslSettings::Password(credentials)) => security.with_sasl(credentials),
+            Some(SaslSettings::Kerberos { login, service }) => security.with_kerberos(&login, &service)?,
+            Some(SaslSettings::OAuth(login)) => security.with_oauth(login)?,
             None => security,
         })
     }
@@ -163,9 +163,9 @@ pub(super) fn objection(key: &str) -> &'static str {
 }
 
 /// Access to the settings with the key in every error. Values are not shown, because a misplaced one may be a password.
-pub(super) struct Keys<'a>(pub(super) &'a Properties);
+pub(super) struct SettingsReader<'a>(pub(super) &'a Properties);
 
-impl<'a> Keys<'a> {
+impl<'a> SettingsReader<'a> {
     /// The value, trimmed; `None` if it is missing or empty.
     fn text(&self, key: &str) -> Result<Option<&'a str>, String> {
         self.0.known(key).map_err(|error| error.to_string())
@@ -184,7 +184,7 @@ impl<'a> Keys<'a> {
     }
 }
 
-fn sasl(keys: &Keys<'_>) -> Result<Option<Login>, String> {
+fn sasl(keys: &SettingsReader<'_>) -> Result<Option<SaslSettings>, String> {
     let mechanism = keys.text("sasl.mechanism")?;
     let Some(config) = keys.text("sasl.jaas.config")? else {
         return match mechanism {
@@ -205,12 +205,12 @@ fn sasl(keys: &Keys<'_>) -> Result<Option<Login>, String> {
             let service = service.ok_or_else(|| {
                 format!("{SERVICE_NAME} is missing: set it to the first part of the brokers' principals")
             })?;
-            Login::Kerberos { login, service: service.to_owned() }
+            SaslSettings::Kerberos { login, service: service.to_owned() }
         }
-        Some(OAUTHBEARER) => Login::OAuth(oauth::login(&module, keys.0)?),
+        Some(OAUTHBEARER) => SaslSettings::OAuth(oauth::login(&module, keys.0)?),
         Some(other) => {
             let unknown = |_| format!("sasl.mechanism is {other:?}: use one of {known}, or see docs/migration-mode.md");
-            Login::Password(password(other.parse().map_err(unknown)?, &module)?)
+            SaslSettings::Password(password(other.parse().map_err(unknown)?, &module)?)
         }
     }))
 }
@@ -237,7 +237,7 @@ fn password(mechanism: SaslMechanism, module: &jaas::LoginModule) -> Result<Sasl
     Ok(SaslCredentials { mechanism, user: option("username")?, password: Secret::new(option("password")?) })
 }
 
-fn tls(keys: &Keys<'_>) -> Result<Option<BrokerFiles>, String> {
+fn tls(keys: &SettingsReader<'_>) -> Result<Option<BrokerFiles>, String> {
     for key in ["ssl.protocol", "ssl.enabled.protocols"] {
         let versions = keys.text(key)?.unwrap_or("TLSv1.2");
         if !versions.split(',').any(|version| matches!(version.trim(), "TLS" | "TLSv1.2" | "TLSv1.3")) {
@@ -275,8 +275,8 @@ mod tests {
     const KERBEROS: &str = "sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required keyTab=\"/k\" \
                             principal=\"a@B\";\n";
 
-    fn settings(text: &str) -> Result<Settings, String> {
-        Settings::of(&Properties::parse(text).unwrap())
+    fn settings(text: &str) -> Result<ClientSettings, String> {
+        ClientSettings::of(&Properties::parse(text).unwrap())
     }
 
     #[test]
@@ -295,16 +295,19 @@ mod tests {
         let own = PathBuf::from("/own.pem");
         let identity = Some(IdentityFiles { certificate: own.clone(), key: own });
         let tls = BrokerFiles { authorities: "/ca.pem".into(), identity, verify_host: false };
-        assert_eq!(read, Settings { sasl: Some(Login::Password(sasl)), tls: Some(tls), logs_in_only_over_tls: true });
+        assert_eq!(
+            read,
+            ClientSettings { sasl: Some(SaslSettings::Password(sasl)), tls: Some(tls), logs_in_only_over_tls: true }
+        );
         assert!(!format!("{read:?}").contains("hunter2"));
 
         let plain = settings(&format!("sasl.mechanism=PLAIN\n{PLAIN}")).unwrap();
         assert!(
-            matches!(plain, Settings { sasl: Some(Login::Password(it)), tls: None, .. } if it.mechanism == SaslMechanism::Plain)
+            matches!(plain, ClientSettings { sasl: Some(SaslSettings::Password(it)), tls: None, .. } if it.mechanism == SaslMechanism::Plain)
         );
         let kerberos = settings(&format!("{KERBEROS}{SERVICE_NAME}=kafka")).unwrap();
         let login = KeytabLogin { principal: "a@B".into(), keytab: "/k".into(), krb5_conf: None };
-        assert_eq!(kerberos.sasl, Some(Login::Kerberos { login, service: "kafka".into() }));
+        assert_eq!(kerberos.sasl, Some(SaslSettings::Kerberos { login, service: "kafka".into() }));
         let tls = settings("ssl.truststore.type=PEM\nssl.truststore.location=/ca.pem").unwrap();
         assert!(tls.sasl.is_none() && tls.tls.unwrap().verify_host);
     }
@@ -321,8 +324,9 @@ mod tests {
             ("SASL_PLAINTEXT", AUTHORITIES, false),
         ] {
             let read = settings(&format!("security.protocol={protocol}\nsasl.mechanism=PLAIN\n{PLAIN}\n{authorities}"));
-            let security = Settings { tls: None, ..read.unwrap() }.security().unwrap();
-            let unencrypted = metadata_core::image::Endpoint { host: "b".into(), port: 1, security_protocol: 2 };
+            let security = ClientSettings { tls: None, ..read.unwrap() }.security().unwrap();
+            let unencrypted =
+                metadata_core::image::ListenerEndpoint { host: "b".into(), port: 1, security_protocol: 2 };
             assert_eq!(security.towards(&unencrypted).is_err(), needs_tls, "{protocol} {authorities}");
         }
     }
@@ -365,7 +369,7 @@ mod tests {
         }
     }
 
-    /// As `hand_over::Successor` writes it, and as an operator may have extended it.
+    /// As `hand_over::SuccessorConfig` writes it, and as an operator may have extended it.
     #[test]
     fn controllers_speak_with_each_other_as_their_file_says() {
         let file = |security: &str| {

@@ -3,7 +3,7 @@
 use kafka_config::jaas::{self, USER};
 use kafka_config::{Properties, SecurityProtocol};
 
-use super::client::{Keys, objection};
+use super::client::{SettingsReader, objection};
 use super::kerberos;
 use crate::Secret;
 use crate::kerberos::{GSSAPI, KerberosService};
@@ -48,7 +48,7 @@ pub fn listener_files(properties: &Properties, listener: &str) -> Result<Option<
         let found = keys.iter().filter_map(|key| Some((key, properties.at_listener(listener, key)?)));
         let found = found.fold(Properties::new(), |all, (key, value)| all.with(key, value));
         let [location, _, password] = &keys;
-        let file = Keys(&found)
+        let file = SettingsReader(&found)
             .pem(store)?
             .ok_or_else(|| format!("{location} is missing: set it to a PEM file with {purpose}"))?;
         // Kafka's controller would not start with it after the hand-over.

@@ -10,9 +10,9 @@ use kafka_config::definitions::{ConfigDefs, RemoteStorage, inherited_by_topics};
 use kafka_config::{ConfigError, Properties};
 
 use super::ListenerSettings;
-use crate::Principal;
+use crate::KafkaPrincipal;
 use crate::channel::BrokerSettings;
-use crate::decide::authorize::Authorizer;
+use crate::decide::authorize::AclAuthorizer;
 use crate::decide::create_topics::TopicDefaults;
 use crate::decide::named_users::NamedUsers;
 use crate::decide::tokens::TokenSettings;
@@ -176,28 +176,28 @@ fn inherited(properties: &Properties) -> Result<BTreeMap<String, String>, Config
     Ok(configs)
 }
 
-fn principals(properties: &Properties, key: &str) -> Result<BTreeSet<Principal>, ConfigError> {
+fn principals(properties: &Properties, key: &str) -> Result<BTreeSet<KafkaPrincipal>, ConfigError> {
     let listed = properties.get(key).unwrap_or_default().split(';').map(str::trim);
-    let users = listed.filter(|user| !user.is_empty()).map(str::parse::<Principal>);
+    let users = listed.filter(|user| !user.is_empty()).map(str::parse::<KafkaPrincipal>);
     users.collect::<Result<_, _>>().map_err(|error| wrong(key, &error.to_string()))
 }
 
-fn authorizer(properties: &Properties) -> Result<Option<Authorizer>, ConfigError> {
+fn authorizer(properties: &Properties) -> Result<Option<AclAuthorizer>, ConfigError> {
     if properties.get(AUTHORIZER_CLASS).is_none_or(|class| class.trim().is_empty()) {
         return Ok(None);
     }
-    Ok(Some(Authorizer {
+    Ok(Some(AclAuthorizer {
         super_users: principals(properties, "super.users")?,
         allow_everyone_if_no_acl_found: value(properties, "allow.everyone.if.no.acl.found")?.unwrap_or(false),
     }))
 }
 
 /// Brokers in KRaft mode log in at the controllers' own listener, as one of its users that is a super user.
-fn named_users(properties: &Properties, authorizer: Option<&Authorizer>) -> Result<NamedUsers, ConfigError> {
+fn named_users(properties: &Properties, authorizer: Option<&AclAuthorizer>) -> Result<NamedUsers, ConfigError> {
     let names = properties.get(keys::LISTENER_NAMES).unwrap_or("CONTROLLER");
     let own =
         ListenerSettings::read(properties, names.split(',').next().unwrap_or_default().trim()).unwrap_or_default();
-    let own = own.users.iter().flat_map(|users| users.names()).map(Principal::user);
+    let own = own.users.iter().flat_map(|users| users.names()).map(KafkaPrincipal::user);
     let mut brokers = principals(properties, keys::BROKER_USERS)?;
     brokers.extend(own.filter(|user| authorizer.is_some_and(|it| it.super_users.contains(user))));
     Ok(NamedUsers {
@@ -227,7 +227,7 @@ fn tokens(properties: &Properties) -> Result<Option<TokenSettings>, ConfigError>
 
 #[cfg(test)]
 mod tests {
-    use kafka_config::cluster_settings::{Role, SettingRole, roles};
+    use kafka_config::cluster_settings::{SettingOwner, SettingRole, roles};
     use kafka_config::definitions::ConfigType;
 
     use super::*;
@@ -256,7 +256,7 @@ mod tests {
         assert!(names_authorizer);
         let authorizer = admin.authorizer.clone().unwrap();
         assert!(authorizer.allow_everyone_if_no_acl_found);
-        assert!(authorizer.super_users.contains(&Principal::user("CN=broker,O=x")));
+        assert!(authorizer.super_users.contains(&KafkaPrincipal::user("CN=broker,O=x")));
         assert_eq!((admin.topics.partitions, admin.topics.replication_factor, admin.delete_topics), (6, 3, false));
         assert_eq!(admin.topics.remote_storage, RemoteStorage::Enabled);
         assert_eq!(admin.mutation_burst, Duration::from_secs(20));
@@ -299,8 +299,8 @@ mod tests {
             };
             let with = read(&format!("{base}{name}={value}")).unwrap();
             let acts = with.admin != read(base).unwrap().admin;
-            assert_eq!(acts, !matches!(role, Role::Plugin | Role::Kafka4), "{name}");
-            assert_eq!(with.notes.is_empty(), role != Role::Plugin, "{name}");
+            assert_eq!(acts, !matches!(role, SettingOwner::Plugin | SettingOwner::Kafka4), "{name}");
+            assert_eq!(with.notes.is_empty(), role != SettingOwner::Plugin, "{name}");
         }
     }
 
@@ -310,7 +310,7 @@ mod tests {
                     zk2kraft.broker.users=User:b\nlistener.security.protocol.map=CONTROLLER:SASL_SSL\nsasl.enabled.mechanisms=PLAIN\n\
                     listener.name.controller.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule \
                     required user_own=\"x\" user_guest=\"y\";";
-        let (admins, brokers) = ([Principal::user("a")].into(), ["b", "own"].map(Principal::user).into());
+        let (admins, brokers) = ([KafkaPrincipal::user("a")].into(), ["b", "own"].map(KafkaPrincipal::user).into());
         assert_eq!(read(text).unwrap().admin.named_users, NamedUsers { has_foreign_authorizer: true, admins, brokers });
     }
 

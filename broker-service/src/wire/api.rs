@@ -5,12 +5,12 @@ use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, HeaderVersion as _, Request as _};
 
-use super::frame::framed;
+use super::frame::encode_frame;
 use super::guard::{CheckedBytes, decode_request, decode_response};
 
 /// A request that is served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Api {
+pub struct ServedApi {
     /// Kafka's API key.
     pub key: i16,
     /// Kafka's name.
@@ -23,7 +23,7 @@ pub struct Api {
 
 /// The parts of a request's header that its response needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Heading {
+pub(super) struct ResponseContext {
     pub(super) version: i16,
     pub(super) correlation_id: i32,
     pub(super) client_id: String,
@@ -50,7 +50,7 @@ pub(super) enum NoRequest {
 macro_rules! apis {
     ($($name:ident($request:ident, $response:ident) $min:literal..=$max:literal, $who:ident;)+) => {
         /// All requests that are served, in the order of their API keys.
-        pub const APIS: &[Api] = &[$(Api {
+        pub const APIS: &[ServedApi] = &[$(ServedApi {
             key: $request::KEY,
             name: stringify!($name),
             min: $min,
@@ -75,7 +75,7 @@ macro_rules! apis {
             /// Whether brokers forward this request for their clients, in an Envelope (`ApiKeys.forwardable`).
             pub fn is_forwarded(&self) -> bool {
                 match self {
-                    $(Self::$name(_) => matches!(Asker::$who, Asker::Clients)),+
+                    $(Self::$name(_) => matches!(RequestAudience::$who, RequestAudience::Clients)),+
                 }
             }
 
@@ -93,7 +93,7 @@ macro_rules! apis {
                 }
             }
 
-            fn body(api: &Api, version: i16, bytes: Bytes) -> Result<Self, String> {
+            fn body(api: &ServedApi, version: i16, bytes: Bytes) -> Result<Self, String> {
                 match api.key {
                     $($request::KEY => decode_request::<$request>(bytes, version).map(Self::$name),)+
                     _ => Err("it is not served".to_owned()),
@@ -102,19 +102,19 @@ macro_rules! apis {
         }
 
         /// Which kind of client sends the request in this frame; `None` if it is not served.
-        pub(super) fn asked_by(frame: &[u8]) -> Option<Asker> {
+        pub(super) fn asked_by(frame: &[u8]) -> Option<RequestAudience> {
             match i16::from_be_bytes(*frame.first_chunk()?) {
-                $($request::KEY => Some(Asker::$who),)+
+                $($request::KEY => Some(RequestAudience::$who),)+
                 _ => None,
             }
         }
 
         impl Response {
             /// The frame with the response to a request with this heading.
-            pub(super) fn frame(&self, heading: &Heading) -> Result<Bytes, String> {
-                let Heading { version, correlation_id, .. } = *heading;
+            pub(super) fn frame(&self, heading: &ResponseContext) -> Result<Bytes, String> {
+                let ResponseContext { version, correlation_id, .. } = *heading;
                 let header = ResponseHeader::default().with_correlation_id(correlation_id);
-                framed(|frame| {
+                encode_frame(|frame| {
                     let encoded = match self {
                         $(Self::$name(response) => header
                             .encode(frame, $response::header_version(version))
@@ -135,7 +135,7 @@ macro_rules! apis {
             panic!("no answer {name}");
         }
 
-        fn header_version(api: &Api, version: i16) -> i16 {
+        fn header_version(api: &ServedApi, version: i16) -> i16 {
             match api.key {
                 $($request::KEY => $request::header_version(version),)+
                 _ => 2,
@@ -146,7 +146,7 @@ macro_rules! apis {
 
 /// Which clients send a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Asker {
+pub(super) enum RequestAudience {
     /// Brokers, on their own behalf.
     Brokers,
     /// Brokers, on behalf of their clients.
@@ -197,8 +197,9 @@ apis! {
 
 /// The entries of the ApiVersions response.
 pub fn advertised() -> impl Iterator<Item = ApiVersion> {
-    let told =
-        |api: &Api| ApiVersion::default().with_api_key(api.key).with_min_version(api.min).with_max_version(api.max);
+    let told = |api: &ServedApi| {
+        ApiVersion::default().with_api_key(api.key).with_min_version(api.min).with_max_version(api.max)
+    };
     APIS.iter().map(told)
 }
 
@@ -211,7 +212,7 @@ pub(super) fn read_api_versions(answer: &Bytes, version: i16) -> Option<ApiVersi
 
 impl Request {
     /// Decodes a frame, without its length.
-    pub(super) fn read(frame: Bytes) -> Result<(Heading, Self), NoRequest> {
+    pub(super) fn read(frame: Bytes) -> Result<(ResponseContext, Self), NoRequest> {
         // Every version of the header begins with these fields.
         let Some(start) = frame.first_chunk::<8>() else {
             return Err(NoRequest::Header(format!("it has {} bytes", frame.len())));
@@ -232,7 +233,7 @@ impl Request {
         let request = Self::body(api, version, bytes.into_rest());
         let request = request.map_err(|reason| NoRequest::Body { name: api.name, version, reason })?;
         let client_id = header.client_id.map(|id| id.to_string()).unwrap_or_default();
-        Ok((Heading { version, correlation_id, client_id }, request))
+        Ok((ResponseContext { version, correlation_id, client_id }, request))
     }
 }
 

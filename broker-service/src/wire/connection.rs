@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use connection_slots::Slot;
+use connection_slots::ConnectionSlot;
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use kafka_protocol::protocol::Request as _;
 use metadata_core::foreign_text::SECURITY_LOG;
@@ -13,23 +13,23 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
 
-use super::api::{Asker, Heading, NoRequest, Request, Response, advertised, asked_by};
-use super::frame::{FrameStart, framed};
-use super::lanes::{CallerKind, Lanes};
+use super::api::{NoRequest, Request, RequestAudience, Response, ResponseContext, advertised, asked_by};
+use super::frame::{FrameStart, encode_frame};
+use super::lanes::{CallerKind, RequestLanes};
 use super::login::{OwnLogin, log_in};
 use crate::error::KafkaError;
-use crate::principal::Principal;
+use crate::principal::KafkaPrincipal;
 
 /// A client accepts a response within this time.
 const ANSWER_TAKEN_WITHIN: Duration = Duration::from_secs(30);
 
 /// The client that sends a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Caller {
+pub struct RequestCaller {
     /// The client's address. If a broker forwarded the request, it is the original client's, with port 0.
     pub address: SocketAddr,
     /// The authenticated principal.
-    pub principal: Principal,
+    pub principal: KafkaPrincipal,
     /// Whether it authenticated with a delegation token (KIP-48).
     pub token_authenticated: bool,
     /// The client id in the current request; may be empty.
@@ -38,25 +38,25 @@ pub struct Caller {
 
 /// Answers requests. It is called from many connections at once.
 #[async_trait]
-pub trait Service: Send + Sync + 'static {
+pub trait RequestHandler: Send + Sync + 'static {
     /// Returns the response to a request of this `version`. It must have the same type as the request; otherwise the
     /// connection is closed.
-    async fn answer(&self, caller: &Caller, request: Request, version: i16) -> Response;
+    async fn answer(&self, caller: &RequestCaller, request: Request, version: i16) -> Response;
 
     /// Whether the caller may act for the cluster, as brokers do. Such clients keep their connections when the listener is
     /// full, and their requests don't wait for those of others. It is asked before each request, so it must be cheap.
-    fn has_cluster_action(&self, caller: &Caller) -> bool;
+    fn has_cluster_action(&self, caller: &RequestCaller) -> bool;
 
     /// What a connection from this address may not do, because the brokers refuse the address. `is_among_brokers` is true at a
     /// listener that stands in for one of theirs. By default no address is banned.
-    async fn find_ban(&self, _address: IpAddr, _is_among_brokers: bool) -> Option<Ban> {
+    async fn find_ban(&self, _address: IpAddr, _is_among_brokers: bool) -> Option<HostBan> {
         None
     }
 }
 
 /// What an address that the brokers refuse may not do at a controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ban {
+pub enum HostBan {
     /// Anything but log in and send the requests that only brokers send, because it may be a second address of a broker.
     AsClient,
     /// Anything.
@@ -64,59 +64,64 @@ pub enum Ban {
 }
 
 /// The transport of a connection.
-pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+pub trait ConnectionStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> ConnectionStream for T {}
 
 /// The requests and responses of a connection, one at a time.
-pub(super) struct Exchange<'a, S> {
+pub(super) struct RequestExchange<'a, S> {
     pub(super) stream: S,
     pub(super) address: SocketAddr,
     pub(super) idle_max: Duration,
-    pub(super) slot: &'a Slot,
-    pub(super) lanes: &'a Lanes,
-    pub(super) service: &'a dyn Service,
+    pub(super) slot: &'a ConnectionSlot,
+    pub(super) lanes: &'a RequestLanes,
+    pub(super) service: &'a dyn RequestHandler,
     /// When the Kerberos ticket that the client has logged in with is no longer accepted.
     pub(super) ticket_end: Option<SystemTime>,
-    pub(super) ban: Option<Ban>,
+    pub(super) ban: Option<HostBan>,
 }
 
 /// A frame that has arrived, without its length.
-pub(super) struct Frame<'a> {
+pub(super) struct ReceivedFrame<'a> {
     pub(super) bytes: Bytes,
-    pub(super) asker: Option<Asker>,
-    pub(super) permit: Permit<'a>,
+    pub(super) asker: Option<RequestAudience>,
+    pub(super) permit: LanePermit<'a>,
 }
 
 /// A request's share of its lane.
-pub(super) struct Permit<'a> {
+pub(super) struct LanePermit<'a> {
     kind: CallerKind,
     _held: Option<SemaphorePermit<'a>>,
 }
 
 /// A request that waits for its response.
 pub(super) struct PendingRequest<'a> {
-    pub(super) heading: Heading,
+    pub(super) heading: ResponseContext,
     pub(super) request: Request,
-    pub(super) permit: Permit<'a>,
+    pub(super) permit: LanePermit<'a>,
 }
 
-impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
+impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
     /// The next frame; `None` at the end of the connection. `caller` is `None` before the login.
     ///
     /// # Errors
     /// It is too large or did not arrive in time, or the client may not send it.
-    pub(super) async fn next_frame(&mut self, caller: Option<&Caller>) -> Result<Option<Frame<'a>>, String> {
+    pub(super) async fn read_frame(
+        &mut self,
+        caller: Option<&RequestCaller>,
+    ) -> Result<Option<ReceivedFrame<'a>>, String> {
         let start = FrameStart::read(&mut self.stream, self.idle_max).await.map_err(|error| error.to_string())?;
         let Some(start) = start else { return Ok(None) };
         let (length, asker) = (start.length, asked_by(&start.key));
-        if matches!(asker, None | Some(Asker::Clients | Asker::Tools)) {
+        if matches!(asker, None | Some(RequestAudience::Clients | RequestAudience::Tools)) {
             self.refuse_if_banned()?;
         }
         let kind =
             caller.map_or(CallerKind::Stranger, |it| CallerKind::of_user(self.service.has_cluster_action(it), asker));
         self.slot.note_request();
-        if kind.has_cluster_action() && matches!(asker, Some(Asker::Brokers | Asker::BrokersForClients)) {
+        if kind.has_cluster_action()
+            && matches!(asker, Some(RequestAudience::Brokers | RequestAudience::BrokersForClients))
+        {
             self.slot.protect();
         }
         // A broker with `connections.max.reauth.ms` would ask for a new ticket. Brokers' own requests must outlast an outage of the KDC.
@@ -131,7 +136,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
         let bytes = start.finish(&mut self.stream).await.map_err(|error| error.to_string())?;
         let held = if is_broker { self.lanes.permit(kind, length).await } else { early };
         self.lanes.wait_for_turn(kind).await;
-        Ok(Some(Frame { bytes, asker, permit: Permit { kind, _held: held } }))
+        Ok(Some(ReceivedFrame { bytes, asker, permit: LanePermit { kind, _held: held } }))
     }
 
     /// Fails, with a line in the security log, if the client's address has any ban.
@@ -148,8 +153,11 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
     ///
     /// # Errors
     /// The request can't be answered, or none arrived in time.
-    pub(super) async fn next(&mut self, caller: Option<&Caller>) -> Result<Option<PendingRequest<'a>>, String> {
-        while let Some(frame) = self.next_frame(caller).await? {
+    pub(super) async fn read_request(
+        &mut self,
+        caller: Option<&RequestCaller>,
+    ) -> Result<Option<PendingRequest<'a>>, String> {
+        while let Some(frame) = self.read_frame(caller).await? {
             if let Some(pending) = self.decode(frame).await? {
                 return Ok(Some(pending));
             }
@@ -161,11 +169,11 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
     ///
     /// # Errors
     /// The request can't be answered.
-    pub(super) async fn decode(&mut self, frame: Frame<'a>) -> Result<Option<PendingRequest<'a>>, String> {
+    pub(super) async fn decode(&mut self, frame: ReceivedFrame<'a>) -> Result<Option<PendingRequest<'a>>, String> {
         match Request::read(frame.bytes) {
             Ok((heading, request)) => Ok(Some(PendingRequest { heading, request, permit: frame.permit })),
             Err(NoRequest::ApiVersions { correlation_id, .. }) => {
-                let heading = Heading { version: 0, correlation_id, client_id: String::new() };
+                let heading = ResponseContext { version: 0, correlation_id, client_id: String::new() };
                 self.answer(&heading, &Response::ApiVersions(unsupported())).await.map(|()| None)
             }
             Err(error) => Err(error.to_string()),
@@ -176,7 +184,11 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
     ///
     /// # Errors
     /// As [`Self::answer`].
-    pub(super) async fn serve(&mut self, caller: &mut Caller, pending: PendingRequest<'a>) -> Result<(), String> {
+    pub(super) async fn serve(
+        &mut self,
+        caller: &mut RequestCaller,
+        pending: PendingRequest<'a>,
+    ) -> Result<(), String> {
         let PendingRequest { heading, request, permit } = pending;
         caller.client_id.clone_from(&heading.client_id);
         let frame = encode(&heading, &self.service.answer(caller, request, heading.version).await)?;
@@ -189,7 +201,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
     ///
     /// # Errors
     /// It can't be encoded, or the client does not accept it.
-    pub(super) async fn answer(&mut self, heading: &Heading, answer: &Response) -> Result<(), String> {
+    pub(super) async fn answer(&mut self, heading: &ResponseContext, answer: &Response) -> Result<(), String> {
         self.send(&encode(heading, answer)?).await
     }
 
@@ -198,7 +210,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
     /// # Errors
     /// The client does not accept it.
     pub(super) async fn hand(&mut self, answer: &[u8]) -> Result<(), String> {
-        let frame = framed(|frame| {
+        let frame = encode_frame(|frame| {
             frame.extend_from_slice(answer);
             Ok(())
         });
@@ -221,8 +233,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Exchange<'a, S> {
 /// Authenticates the client if there is a `login`, and answers requests until the connection ends or breaks a rule.
 /// Returns the reason, if it did not end normally.
 pub(super) async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
-    mut exchange: Exchange<'_, S>,
-    mut caller: Caller,
+    mut exchange: RequestExchange<'_, S>,
+    mut caller: RequestCaller,
     login: Option<&OwnLogin>,
 ) -> Result<(), String> {
     if let Some(login) = login {
@@ -236,12 +248,12 @@ pub(super) async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
         if exchange.ticket_end.is_some() && exchange.service.has_cluster_action(&caller) {
             exchange.ticket_end = None;
         }
-        let Some(pending) = exchange.next(Some(&caller)).await? else { return Ok(()) };
+        let Some(pending) = exchange.read_request(Some(&caller)).await? else { return Ok(()) };
         exchange.serve(&mut caller, pending).await?;
     }
 }
 
-fn encode(heading: &Heading, answer: &Response) -> Result<Bytes, String> {
+fn encode(heading: &ResponseContext, answer: &Response) -> Result<Bytes, String> {
     answer.frame(heading).map_err(|reason| format!("a response can't be encoded: {reason}"))
 }
 

@@ -7,26 +7,26 @@ use bytes::{Buf as _, Bytes};
 use kafka_protocol::messages::{DefaultPrincipalData, EnvelopeRequest, EnvelopeResponse};
 use kafka_protocol::protocol::Decodable as _;
 
-use super::api::{Heading, Request, Response};
-use super::connection::Caller;
+use super::api::{Request, Response, ResponseContext};
+use super::connection::RequestCaller;
 use super::guard::CheckedBytes;
 use crate::error::KafkaError;
-use crate::principal::Principal;
+use crate::principal::KafkaPrincipal;
 
 /// The version of the encoded principal.
 const PRINCIPAL_VERSION: i16 = 0;
 
 /// A request that was forwarded.
 #[derive(Debug)]
-pub(crate) struct Forwarded {
-    heading: Heading,
+pub(crate) struct ForwardedRequest {
+    heading: ResponseContext,
     /// The request.
     pub(crate) request: Request,
     /// The client that sent it.
-    pub(crate) caller: Caller,
+    pub(crate) caller: RequestCaller,
 }
 
-impl Forwarded {
+impl ForwardedRequest {
     /// Opens an envelope.
     ///
     /// # Errors
@@ -45,7 +45,7 @@ impl Forwarded {
             return Err(KafkaError::InvalidRequest);
         }
         let client_id = heading.client_id.clone();
-        let caller = Caller { address: SocketAddr::new(ip, 0), principal, token_authenticated, client_id };
+        let caller = RequestCaller { address: SocketAddr::new(ip, 0), principal, token_authenticated, client_id };
         Ok(Self { heading, request, caller })
     }
 
@@ -74,7 +74,7 @@ fn address(bytes: &[u8]) -> Option<IpAddr> {
 }
 
 /// Decodes the format of `DefaultKafkaPrincipalBuilder`.
-fn principal(mut bytes: Bytes) -> Option<(Principal, bool)> {
+fn principal(mut bytes: Bytes) -> Option<(KafkaPrincipal, bool)> {
     if bytes.try_get_i16().ok()? != PRINCIPAL_VERSION {
         return None;
     }
@@ -82,7 +82,7 @@ fn principal(mut bytes: Bytes) -> Option<(Principal, bool)> {
     let data = DefaultPrincipalData::decode(&mut bytes, PRINCIPAL_VERSION).ok()?;
     // A certificate can identify its owner in other fields than the subject; then the name is empty.
     let complete = bytes.remaining() == 0 && !data._type.is_empty();
-    let principal = Principal { kind: data._type.to_string(), name: data.name.to_string() };
+    let principal = KafkaPrincipal { kind: data._type.to_string(), name: data.name.to_string() };
     complete.then_some((principal, data.token_authenticated))
 }
 
@@ -127,9 +127,9 @@ mod tests {
     #[test]
     fn a_client_is_answered_as_it_asked_whatever_the_version() {
         for version in 1..=6 {
-            let forwarded = Forwarded::open(envelope(inner(&DeleteTopicsRequest::default(), version))).unwrap();
+            let forwarded = ForwardedRequest::open(envelope(inner(&DeleteTopicsRequest::default(), version))).unwrap();
             assert_eq!(forwarded.version(), version);
-            assert_eq!(forwarded.caller.principal, Principal::user("alice"));
+            assert_eq!(forwarded.caller.principal, KafkaPrincipal::user("alice"));
             assert_eq!(forwarded.caller.address.ip().to_string(), "10.0.0.7");
             assert!(forwarded.caller.token_authenticated);
             let answer = Response::DeleteTopics(DeleteTopicsResponse::default());
@@ -165,9 +165,9 @@ mod tests {
             ),
         ];
         for (at, (envelope, expected)) in cases.into_iter().enumerate() {
-            assert_eq!(Forwarded::open(envelope).unwrap_err(), expected, "case {at}");
+            assert_eq!(ForwardedRequest::open(envelope).unwrap_err(), expected, "case {at}");
         }
-        let nameless = Forwarded::open(sound().with_request_principal(Some(who("")))).unwrap();
-        assert_eq!(nameless.caller.principal, Principal::user(""), "a certificate's subject may be empty");
+        let nameless = ForwardedRequest::open(sound().with_request_principal(Some(who("")))).unwrap();
+        assert_eq!(nameless.caller.principal, KafkaPrincipal::user(""), "a certificate's subject may be empty");
     }
 }

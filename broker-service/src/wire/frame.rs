@@ -33,7 +33,7 @@ pub(super) enum FrameError {
 }
 
 /// A frame with the output of `encode`.
-pub(crate) fn framed(encode: impl FnOnce(&mut BytesMut) -> Result<(), String>) -> Result<Bytes, String> {
+pub(crate) fn encode_frame(encode: impl FnOnce(&mut BytesMut) -> Result<(), String>) -> Result<Bytes, String> {
     let mut frame = BytesMut::new();
     frame.put_i32(0);
     encode(&mut frame)?;

@@ -5,24 +5,27 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{LazyLock, Mutex};
 
 use async_trait::async_trait;
-use connection_slots::{Slot, Slots};
+use connection_slots::{ConnectionSlot, ConnectionSlots};
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
 use kafka_protocol::messages::{ApiVersionsResponse, MetadataResponse};
 use metadata_core::id::NodeId;
 use tokio::io::{join, sink};
 
-use super::connection::{Exchange, converse};
-use super::lanes::Lanes;
+use super::connection::{RequestExchange, converse};
+use super::lanes::RequestLanes;
 use super::login::OwnLogin;
 use super::principal_rules::PrincipalRules;
-use super::{Caller, Forwarded, ListenerLimits, Neighbour, Neighbours, Request, Response, Service, Stream};
+use super::{
+    ConnectionStream, ForwardedRequest, ListenerLimits, RelayTargets, Request, RequestCaller, RequestHandler, Response,
+    UpstreamConnection,
+};
 use crate::serve::failed;
-use crate::{KafkaError, Principal, Secret};
+use crate::{KafkaError, KafkaPrincipal, Secret};
 
 const CLIENT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
 
 /// A connection on which `bytes` arrive, and which takes whatever is sent.
-pub(crate) fn scripted_stream(bytes: &[u8]) -> Box<dyn Stream> {
+pub(crate) fn scripted_stream(bytes: &[u8]) -> Box<dyn ConnectionStream> {
     Box::new(join(Cursor::new(bytes.to_vec()), sink()))
 }
 
@@ -30,33 +33,33 @@ pub(crate) fn scripted_stream(bytes: &[u8]) -> Box<dyn Stream> {
 struct RefusingService;
 
 #[async_trait]
-impl Service for RefusingService {
-    async fn answer(&self, _: &Caller, request: Request, version: i16) -> Response {
+impl RequestHandler for RefusingService {
+    async fn answer(&self, _: &RequestCaller, request: Request, version: i16) -> Response {
         let refusal = KafkaError::ClusterAuthorizationFailed;
         if let Request::Envelope(envelope) = &request
-            && let Ok(forwarded) = Forwarded::open(envelope.clone())
+            && let Ok(forwarded) = ForwardedRequest::open(envelope.clone())
         {
             return Response::Envelope(forwarded.close(&failed(&forwarded.request, refusal, forwarded.version())));
         }
         failed(&request, refusal, version)
     }
 
-    fn has_cluster_action(&self, _: &Caller) -> bool {
+    fn has_cluster_action(&self, _: &RequestCaller) -> bool {
         false
     }
 }
 
 /// A broker with the bytes that it sends on each of its connections, the last one first.
-struct ScriptedBroker(Mutex<Vec<Box<dyn Stream>>>);
+struct ScriptedBroker(Mutex<Vec<Box<dyn ConnectionStream>>>);
 
 #[async_trait]
-impl Neighbours for ScriptedBroker {
-    async fn connect(&self) -> Result<Neighbour, String> {
+impl RelayTargets for ScriptedBroker {
+    async fn connect(&self) -> Result<UpstreamConnection, String> {
         let stream = self.0.lock().ok().and_then(|mut streams| streams.pop());
-        Ok(Neighbour { id: NodeId(1), stream: stream.ok_or("the script has no further connection")? })
+        Ok(UpstreamConnection { id: NodeId(1), stream: stream.ok_or("the script has no further connection")? })
     }
 
-    async fn api_versions(&self) -> Result<ApiVersionsResponse, String> {
+    async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, String> {
         Err("the script has no versions".to_owned())
     }
 
@@ -64,11 +67,11 @@ impl Neighbours for ScriptedBroker {
         false
     }
 
-    fn may_authorize_by_host(&self, user: Option<&Principal>) -> bool {
+    fn may_authorize_by_host(&self, user: Option<&KafkaPrincipal>) -> bool {
         user.is_some_and(|user| user.name == "owner")
     }
 
-    fn needs_brokers_classes(&self, _: &Request, user: &Principal) -> bool {
+    fn needs_brokers_classes(&self, _: &Request, user: &KafkaPrincipal) -> bool {
         user.name == "owner"
     }
 
@@ -76,21 +79,25 @@ impl Neighbours for ScriptedBroker {
         Some(MetadataResponse::default().with_controller_id(3000.into()))
     }
 
-    async fn own_entry(&self) -> Option<MetadataResponseBroker> {
+    async fn describe_self(&self) -> Option<MetadataResponseBroker> {
         Some(MetadataResponseBroker::default().with_node_id(3000.into()))
     }
 
-    fn delegation_token_owner(&self, token_id: &str) -> Option<Principal> {
-        (token_id == "token").then(|| Principal::user("owner"))
+    fn delegation_token_owner(&self, token_id: &str) -> Option<KafkaPrincipal> {
+        (token_id == "token").then(|| KafkaPrincipal::user("owner"))
     }
 }
 
-fn exchange<'a>(client: &[u8], slot: &'a Slot, lanes: &'a Lanes) -> (Exchange<'a, Box<dyn Stream>>, Caller) {
+fn exchange<'a>(
+    client: &[u8],
+    slot: &'a ConnectionSlot,
+    lanes: &'a RequestLanes,
+) -> (RequestExchange<'a, Box<dyn ConnectionStream>>, RequestCaller) {
     let (stream, idle_max) = (scripted_stream(client), ListenerLimits::default().idle_max);
-    let principal = Principal::anonymous();
-    let caller = Caller { address: CLIENT, principal, token_authenticated: false, client_id: String::new() };
+    let principal = KafkaPrincipal::anonymous();
+    let caller = RequestCaller { address: CLIENT, principal, token_authenticated: false, client_id: String::new() };
     (
-        Exchange {
+        RequestExchange {
             stream,
             address: CLIENT,
             idle_max,
@@ -111,8 +118,8 @@ pub fn decode_request(frame: &[u8]) -> Option<Request> {
 
 /// Serves a `client` at the controllers' own listener. With `requires_login` it must log in as `alice` with the password `secret`.
 pub async fn serve_connection(client: &[u8], requires_login: bool) {
-    let Ok((slot, _)) = Slots::new(1, 1).take(CLIENT.ip()) else { return };
-    let lanes = Lanes::default();
+    let Ok((slot, _)) = ConnectionSlots::new(1, 1).take(CLIENT.ip()) else { return };
+    let lanes = RequestLanes::default();
     let (exchange, caller) = exchange(client, &slot, &lanes);
     let login = OwnLogin::Plain([("alice".to_owned(), Secret::new("secret"))].into_iter().collect());
     drop(converse(exchange, caller, Some(&login).filter(|_| requires_login)).await);
@@ -121,8 +128,8 @@ pub async fn serve_connection(client: &[u8], requires_login: bool) {
 /// Serves a `client` at a listener among the brokers, with SASL. `broker` has what a broker sends on each connection that the
 /// controller opens: the first is the client's, and the second asks who owns an OAuth token.
 pub async fn relay_connection(client: &[u8], broker: [&[u8]; 2]) {
-    let Ok((slot, _)) = Slots::new(1, 1).take(CLIENT.ip()) else { return };
-    let lanes = Lanes::default();
+    let Ok((slot, _)) = ConnectionSlots::new(1, 1).take(CLIENT.ip()) else { return };
+    let lanes = RequestLanes::default();
     let (exchange, caller) = exchange(client, &slot, &lanes);
     let broker = ScriptedBroker(Mutex::new(broker.into_iter().rev().map(scripted_stream).collect()));
     drop(super::relay::relay(exchange, caller, true, None, &broker).await);

@@ -6,32 +6,32 @@ use bytes::Bytes;
 use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::api::{Heading, Request, Response};
-use super::connection::Exchange;
+use super::api::{Request, Response, ResponseContext};
+use super::connection::RequestExchange;
 use super::login::{LOGIN_WITHIN, REFUSED_AFTER, record_failed_login, verdict};
-use crate::Principal;
+use crate::KafkaPrincipal;
 use crate::convert::text;
-use crate::kerberos::{Acceptor, GSSAPI};
+use crate::kerberos::{GSSAPI, TicketAcceptor};
 
 /// Answers a `handshake` that asks for GSSAPI, and authenticates the client.
 ///
 /// # Errors
 /// The ticket is refused, another request came first, or it took too long.
 pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
-    exchange: &mut Exchange<'_, S>,
-    handshake: &Heading,
-    acceptor: &Acceptor,
-) -> Result<Principal, String> {
+    exchange: &mut RequestExchange<'_, S>,
+    handshake: &ResponseContext,
+    acceptor: &TicketAcceptor,
+) -> Result<KafkaPrincipal, String> {
     let agreed = SaslHandshakeResponse::default().with_mechanisms(vec![text(GSSAPI)]);
     exchange.answer(handshake, &Response::SaslHandshake(agreed)).await?;
-    let (mut heading, mut message) = next_message(exchange).await?;
+    let (mut heading, mut message) = read_message(exchange).await?;
     let user = match acceptor.accept(&message, SystemTime::now()) {
         Ok((answers, accepted)) => {
             for answer in answers {
                 let answer =
                     SaslAuthenticateResponse::default().with_error_message(None).with_auth_bytes(answer.into());
                 exchange.answer(&heading, &Response::SaslAuthenticate(answer)).await?;
-                (heading, message) = next_message(exchange).await?;
+                (heading, message) = read_message(exchange).await?;
             }
             exchange.ticket_end = accepted.ticket_end();
             accepted.finish(&message)
@@ -48,11 +48,11 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
     user.map_err(|why| format!("authentication with Kerberos failed: {why}"))
 }
 
-async fn next_message<S: AsyncRead + AsyncWrite + Unpin>(
-    exchange: &mut Exchange<'_, S>,
-) -> Result<(Heading, Bytes), String> {
+async fn read_message<S: AsyncRead + AsyncWrite + Unpin>(
+    exchange: &mut RequestExchange<'_, S>,
+) -> Result<(ResponseContext, Bytes), String> {
     let late = |_| format!("it did not authenticate within {} s", LOGIN_WITHIN.as_secs());
-    let asked = tokio::time::timeout(LOGIN_WITHIN, exchange.next(None)).await.map_err(late)??;
+    let asked = tokio::time::timeout(LOGIN_WITHIN, exchange.read_request(None)).await.map_err(late)??;
     let asked = asked.ok_or("it gave up its Kerberos login, as clients do that get no ticket for this host")?;
     match asked.request {
         Request::SaslAuthenticate(request) => Ok((asked.heading, request.auth_bytes)),

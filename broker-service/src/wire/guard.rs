@@ -6,7 +6,7 @@
 //! any other number; these are decoded twice, first with all numbers limited ([`CappedLengths`]).
 //!
 //! Even valid data takes memory: a resource of four bytes needs a hundred once it is decoded. So the fields are counted
-//! ([`Fields`]).
+//! ([`FieldBudget`]).
 
 use std::ops::Range;
 
@@ -42,7 +42,7 @@ fn decode<M: Decodable>(mut bytes: Bytes, version: i16, is_flexible: bool, field
         false => format!("{error:#}").trim().to_owned(),
     };
     if is_flexible {
-        let mut guarded = CheckedBytes { fields: Fields::up_to(fields_max), ..CheckedBytes::new(bytes) };
+        let mut guarded = CheckedBytes { fields: FieldBudget::up_to(fields_max), ..CheckedBytes::new(bytes) };
         return M::decode(&mut guarded, version).map_err(|error| unread(error, guarded.fields.are_too_many()));
     }
     let mut clamped = CappedLengths::new(bytes.clone(), fields_max);
@@ -51,12 +51,12 @@ fn decode<M: Decodable>(mut bytes: Bytes, version: i16, is_flexible: bool, field
 }
 
 /// Counts the fields that were read, up to a limit (inclusive).
-struct Fields {
+struct FieldBudget {
     read: u32,
     max: u32,
 }
 
-impl Fields {
+impl FieldBudget {
     fn up_to(max: u32) -> Self {
         Self { read: 0, max }
     }
@@ -75,7 +75,7 @@ impl Fields {
 /// The bytes of a flexible message, with checked lengths.
 pub(super) struct CheckedBytes {
     bytes: Bytes,
-    fields: Fields,
+    fields: FieldBudget,
     varint: u64,
     shift: u32,
 }
@@ -83,7 +83,7 @@ pub(super) struct CheckedBytes {
 impl CheckedBytes {
     /// A request, with at most [`FIELDS_MAX`] fields.
     pub(super) fn new(bytes: Bytes) -> Self {
-        Self { bytes, fields: Fields::up_to(FIELDS_MAX), varint: 0, shift: 0 }
+        Self { bytes, fields: FieldBudget::up_to(FIELDS_MAX), varint: 0, shift: 0 }
     }
 
     /// The bytes that were not read yet.
@@ -142,12 +142,12 @@ impl ByteBuf for CheckedBytes {
 /// be decoded normally.
 struct CappedLengths {
     bytes: Bytes,
-    fields: Fields,
+    fields: FieldBudget,
 }
 
 impl CappedLengths {
     fn new(bytes: Bytes, fields_max: u32) -> Self {
-        Self { bytes, fields: Fields::up_to(fields_max) }
+        Self { bytes, fields: FieldBudget::up_to(fields_max) }
     }
 }
 

@@ -6,7 +6,7 @@
 
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 
-use super::api::Asker;
+use super::api::RequestAudience;
 
 /// Requests with more bytes than this are large.
 const LARGE_ABOVE: usize = 64 << 10;
@@ -28,10 +28,10 @@ pub(super) enum CallerKind {
 
 impl CallerKind {
     /// The kind of a client that has logged in.
-    pub(super) fn of_user(has_cluster_action: bool, asker: Option<Asker>) -> Self {
+    pub(super) fn of_user(has_cluster_action: bool, asker: Option<RequestAudience>) -> Self {
         match (has_cluster_action, asker) {
             (false, _) => Self::User,
-            (true, Some(Asker::Brokers)) => Self::Broker,
+            (true, Some(RequestAudience::Brokers)) => Self::Broker,
             (true, _) => Self::Trusted,
         }
     }
@@ -43,21 +43,21 @@ impl CallerKind {
 
 /// The lanes of one listener, one for each [`CallerKind`].
 #[derive(Debug, Default)]
-pub(super) struct Lanes([Lane; 4]);
+pub(super) struct RequestLanes([RequestLane; 4]);
 
 #[derive(Debug)]
-struct Lane {
+struct RequestLane {
     large: Semaphore,
     turn: Mutex<()>,
 }
 
-impl Default for Lane {
+impl Default for RequestLane {
     fn default() -> Self {
         Self { large: Semaphore::new(LARGE_AT_ONCE), turn: Mutex::default() }
     }
 }
 
-impl Lanes {
+impl RequestLanes {
     /// Waits for a permit if a request of this size needs one.
     pub(super) async fn permit(&self, kind: CallerKind, bytes: usize) -> Option<SemaphorePermit<'_>> {
         if bytes > LARGE_ABOVE { self.0[kind as usize].large.acquire().await.ok() } else { None }
@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn large_requests_wait_only_for_those_in_their_own_lane() {
         for full in ALL {
-            let lanes = Lanes::default();
+            let lanes = RequestLanes::default();
             let permit = |kind, bytes| lanes.permit(kind, bytes).now_or_never();
             let _held: Vec<_> = (0..LARGE_AT_ONCE).map(|_| permit(full, LARGE_ABOVE + 1)).collect();
             for kind in ALL {
@@ -99,7 +99,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_broker_overtakes_the_requests_of_users_that_came_before_it() {
-        let (lanes, served) = (Arc::<Lanes>::default(), Arc::<AtomicUsize>::default());
+        let (lanes, served) = (Arc::<RequestLanes>::default(), Arc::<AtomicUsize>::default());
         let request = |kind| {
             let (lanes, served) = (Arc::clone(&lanes), Arc::clone(&served));
             tokio::spawn(async move {

@@ -5,18 +5,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use connection_slots::Slots;
+use connection_slots::ConnectionSlots;
 use metadata_core::foreign_text::SECURITY_LOG;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
 
-use super::connection::{Ban, Caller, Exchange, Service, Stream, converse};
-use super::lanes::Lanes;
+use super::connection::{ConnectionStream, HostBan, RequestCaller, RequestExchange, RequestHandler, converse};
+use super::lanes::RequestLanes;
 use super::login::OwnLogin;
-use super::relay::{Neighbours, answer_alone, relay};
+use super::relay::{RelayTargets, answer_alone, relay};
 use super::security::ListenerSecurity;
-use crate::network::{Listener, Network};
-use crate::principal::Principal;
+use crate::network::{NetworkListener, NetworkTransport};
+use crate::principal::KafkaPrincipal;
 
 /// The limits for connections, named after Kafka's settings. Kafka's defaults are unlimited, because its brokers serve
 /// clients.
@@ -57,13 +57,13 @@ pub struct ListenerPort {
 /// # Errors
 /// The address can't be resolved, or is in use.
 pub async fn listen(
-    network: &dyn Network,
+    network: &dyn NetworkTransport,
     address: &str,
-    service: Arc<dyn Service>,
+    service: Arc<dyn RequestHandler>,
     limits: ListenerLimits,
     security: ListenerSecurity,
 ) -> io::Result<ListenerPort> {
-    open(network, address, service, limits, Manner { security, among: None }).await
+    open(network, address, service, limits, ConnectionMode { security, among: None }).await
 }
 
 /// As [`listen`], but acts as one of the brokers: requests that are not for a controller are relayed to one of the
@@ -74,30 +74,36 @@ pub async fn listen(
 /// # Errors
 /// As [`listen`].
 pub async fn listen_among_brokers(
-    network: &dyn Network,
+    network: &dyn NetworkTransport,
     address: &str,
-    service: Arc<dyn Service>,
+    service: Arc<dyn RequestHandler>,
     limits: ListenerLimits,
     security: ListenerSecurity,
     login: ClientLogin,
-    neighbours: Arc<dyn Neighbours>,
+    neighbours: Arc<dyn RelayTargets>,
 ) -> io::Result<ListenerPort> {
-    open(network, address, service, limits, Manner { security, among: Some(AmongNeighbours { login, neighbours }) })
-        .await
+    open(
+        network,
+        address,
+        service,
+        limits,
+        ConnectionMode { security, among: Some(RelayOptions { login, neighbours }) },
+    )
+    .await
 }
 
 /// How connections are handled.
 #[derive(Clone)]
-struct Manner {
+struct ConnectionMode {
     security: ListenerSecurity,
-    among: Option<AmongNeighbours>,
+    among: Option<RelayOptions>,
 }
 
 /// The brokers that requests are relayed to.
 #[derive(Clone)]
-struct AmongNeighbours {
+struct RelayOptions {
     login: ClientLogin,
-    neighbours: Arc<dyn Neighbours>,
+    neighbours: Arc<dyn RelayTargets>,
 }
 
 /// How clients authenticate at a listener that acts as one of the brokers'.
@@ -111,18 +117,18 @@ pub enum ClientLogin {
     Certificate,
 }
 
-impl Manner {
+impl ConnectionMode {
     /// Answers until the connection ends. Returns the reason, if it did not end normally.
     async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
-        exchange: Exchange<'_, S>,
-        caller: Caller,
+        exchange: RequestExchange<'_, S>,
+        caller: RequestCaller,
     ) -> Result<(), String> {
         match &self.among {
-            Some(AmongNeighbours { login: ClientLogin::Certificate, neighbours }) => {
+            Some(RelayOptions { login: ClientLogin::Certificate, neighbours }) => {
                 answer_alone(exchange, caller, None, &**neighbours).await
             }
-            Some(AmongNeighbours { login, neighbours }) => {
+            Some(RelayOptions { login, neighbours }) => {
                 let kerberos = match &self.security.login {
                     Some(OwnLogin::Kerberos(acceptor)) => Some(&**acceptor),
                     _ => None,
@@ -135,11 +141,11 @@ impl Manner {
 }
 
 async fn open(
-    network: &dyn Network,
+    network: &dyn NetworkTransport,
     address: &str,
-    service: Arc<dyn Service>,
+    service: Arc<dyn RequestHandler>,
     limits: ListenerLimits,
-    manner: Manner,
+    manner: ConnectionMode,
 ) -> io::Result<ListenerPort> {
     let listener = network.listen(address).await?;
     let address = listener.address()?;
@@ -148,9 +154,14 @@ async fn open(
     Ok(ListenerPort { address, _accepting: accepting })
 }
 
-async fn accept(mut listener: Box<dyn Listener>, service: Arc<dyn Service>, limits: ListenerLimits, manner: Manner) {
-    let slots = Slots::new(limits.connections_max, limits.connections_per_ip_max);
-    let lanes = Arc::<Lanes>::default();
+async fn accept(
+    mut listener: Box<dyn NetworkListener>,
+    service: Arc<dyn RequestHandler>,
+    limits: ListenerLimits,
+    manner: ConnectionMode,
+) {
+    let slots = ConnectionSlots::new(limits.connections_max, limits.connections_per_ip_max);
+    let lanes = Arc::<RequestLanes>::default();
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -170,7 +181,7 @@ async fn accept(mut listener: Box<dyn Listener>, service: Arc<dyn Service>, limi
                 let (service, manner, lanes) = (Arc::clone(&service), manner.clone(), Arc::clone(&lanes));
                 connections.spawn(async move {
                     let (idle_max, service) = (limits.idle_max, &*service);
-                    let exchange = Exchange { stream, address, idle_max, slot: &slot, lanes: &lanes, service, ticket_end: None, ban: None };
+                    let exchange = RequestExchange { stream, address, idle_max, slot: &slot, lanes: &lanes, service, ticket_end: None, ban: None };
                     tokio::select! {
                         ended = serve(exchange, &manner) => if let Err(reason) = ended {
                             tracing::info!(%address, reason, "closed a connection");
@@ -193,18 +204,21 @@ async fn accept(mut listener: Box<dyn Listener>, service: Arc<dyn Service>, limi
 }
 
 /// Returns why the connection ended, if it did not end normally.
-async fn serve(mut exchange: Exchange<'_, Box<dyn Stream>>, manner: &Manner) -> Result<(), String> {
+async fn serve(
+    mut exchange: RequestExchange<'_, Box<dyn ConnectionStream>>,
+    manner: &ConnectionMode,
+) -> Result<(), String> {
     let address = exchange.address;
     exchange.ban = exchange.service.find_ban(address.ip(), manner.among.is_some()).await;
-    if exchange.ban == Some(Ban::Total) {
+    if exchange.ban == Some(HostBan::Total) {
         return exchange.refuse_if_banned();
     }
-    let caller = |principal| Caller { address, principal, token_authenticated: false, client_id: String::new() };
+    let caller = |principal| RequestCaller { address, principal, token_authenticated: false, client_id: String::new() };
     #[cfg(feature = "tls")]
     if let Some(tls) = &manner.security.tls {
         let (stream, principal) = tls.accept(exchange.stream, address).await?;
-        let exchange = Exchange { stream: Box::new(stream) as Box<dyn Stream>, ..exchange };
+        let exchange = RequestExchange { stream: Box::new(stream) as Box<dyn ConnectionStream>, ..exchange };
         return manner.converse(exchange, caller(principal)).await;
     }
-    manner.converse(exchange, caller(Principal::anonymous())).await
+    manner.converse(exchange, caller(KafkaPrincipal::anonymous())).await
 }

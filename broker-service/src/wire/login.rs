@@ -15,13 +15,13 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
 use super::api::{Request, Response};
-use super::connection::{Caller, Exchange, PendingRequest};
+use super::connection::{PendingRequest, RequestCaller, RequestExchange};
 use crate::Secret;
 use crate::convert::text;
 use crate::error::KafkaError;
-use crate::kerberos::{Acceptor, GSSAPI};
-use crate::principal::Principal;
-use crate::scram_hash::Hash;
+use crate::kerberos::{GSSAPI, TicketAcceptor};
+use crate::principal::KafkaPrincipal;
+use crate::scram_hash::ScramHash;
 
 /// Kafka's name of the mechanism.
 pub const PLAIN: &str = "PLAIN";
@@ -36,7 +36,7 @@ pub(super) const REFUSED_AFTER: Duration = Duration::from_millis(100);
 #[derive(Debug, Clone)]
 pub(super) enum OwnLogin {
     Plain(PlainUsers),
-    Kerberos(Arc<Acceptor>),
+    Kerberos(Arc<TicketAcceptor>),
 }
 
 /// The users of a listener with their passwords: the options `user_NAME` of Kafka's `PlainLoginModule`.
@@ -94,7 +94,8 @@ pub(super) fn record_failed_login(address: SocketAddr, mechanism: &str, user: Op
 /// Compares in constant time.
 fn is_same(known: &str, given: &str) -> bool {
     const LABEL: &[u8] = b"password";
-    !given.is_empty() && Hash::Sha256.is_signed(given.as_bytes(), LABEL, &Hash::Sha256.sign(known.as_bytes(), LABEL))
+    !given.is_empty()
+        && ScramHash::Sha256.is_signed(given.as_bytes(), LABEL, &ScramHash::Sha256.sign(known.as_bytes(), LABEL))
 }
 
 /// Authenticates the client. Returns its principal, or `None` if the connection ended first.
@@ -102,13 +103,13 @@ fn is_same(known: &str, given: &str) -> bool {
 /// # Errors
 /// The credentials are wrong, another request came first, or it took too long.
 pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
-    exchange: &mut Exchange<'_, S>,
+    exchange: &mut RequestExchange<'_, S>,
     login: &OwnLogin,
-    stranger: &Caller,
-) -> Result<Option<Principal>, String> {
+    stranger: &RequestCaller,
+) -> Result<Option<KafkaPrincipal>, String> {
     let talking = async {
         let mut agreed = false;
-        while let Some(PendingRequest { heading, request, permit }) = exchange.next(None).await? {
+        while let Some(PendingRequest { heading, request, permit }) = exchange.read_request(None).await? {
             let answer = match &request {
                 Request::ApiVersions(_) => exchange.service.answer(stranger, request, heading.version).await,
                 Request::SaslHandshake(wanted) if !agreed => {
@@ -134,7 +135,7 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
                     }
                     exchange.answer(&heading, &Response::SaslAuthenticate(verdict(who))).await?;
                     return who
-                        .map(|name| Some(Principal::user(name)))
+                        .map(|name| Some(KafkaPrincipal::user(name)))
                         .map_err(|why| format!("authentication failed: {why}"));
                 }
                 other => return Err(format!("it sent {} before it authenticated", other.name())),

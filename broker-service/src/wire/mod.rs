@@ -1,4 +1,4 @@
-//! The server side of Kafka's protocol: frames come in, decoded requests go to a [`Service`], responses go out. As in
+//! The server side of Kafka's protocol: frames come in, decoded requests go to a [`RequestHandler`], responses go out. As in
 //! Kafka, each connection has one request in progress at a time, and gets its responses in order.
 
 mod api;
@@ -21,15 +21,15 @@ mod subject;
 #[cfg(feature = "tls")]
 mod tls;
 
-pub use api::{APIS, Api, Request, Response, advertised};
-pub use connection::{Ban, Caller, Service, Stream};
-pub(crate) use envelope::Forwarded;
+pub use api::{APIS, Request, Response, ServedApi, advertised};
+pub use connection::{ConnectionStream, HostBan, RequestCaller, RequestHandler};
+pub(crate) use envelope::ForwardedRequest;
 pub use frame::REQUEST_BYTES_MAX;
-pub(crate) use frame::framed;
+pub(crate) use frame::encode_frame;
 pub(crate) use guard::decode_response;
 pub use listener::{ClientLogin, ListenerLimits, ListenerPort, listen, listen_among_brokers};
 pub use login::{PLAIN, PlainUsers};
-pub use relay::{Neighbour, Neighbours};
+pub use relay::{RelayTargets, UpstreamConnection};
 pub use security::{
     ClientCertificates, ListenerFiles, ListenerSecurity, certificate_names_host, certificate_principal,
 };

@@ -9,7 +9,7 @@ use crate::java_regex::replaced;
 
 /// One rule.
 #[derive(Debug, Clone)]
-enum Rule {
+enum PrincipalRule {
     /// `DEFAULT`: the subject as it is.
     Default,
     /// `RULE:PATTERN/REPLACEMENT/`, with `L` or `U` at the end for lower or upper case. It applies if `whole` matches, and
@@ -19,11 +19,11 @@ enum Rule {
 
 /// The rules, of which the first that matches applies.
 #[derive(Debug, Clone)]
-pub(super) struct PrincipalRules(Vec<Rule>);
+pub(super) struct PrincipalRules(Vec<PrincipalRule>);
 
 impl Default for PrincipalRules {
     fn default() -> Self {
-        Self(vec![Rule::Default])
+        Self(vec![PrincipalRule::Default])
     }
 }
 
@@ -56,13 +56,13 @@ impl PrincipalRules {
 
     /// The user's name; `None` if Kafka would refuse the client, because no rule matches.
     pub(super) fn name_of(&self, subject: &str) -> Option<String> {
-        let applies = |rule: &&Rule| match rule {
-            Rule::Default => true,
-            Rule::Replace { whole, .. } => whole.is_match(subject),
+        let applies = |rule: &&PrincipalRule| match rule {
+            PrincipalRule::Default => true,
+            PrincipalRule::Replace { whole, .. } => whole.is_match(subject),
         };
         match self.0.iter().find(applies)? {
-            Rule::Default => Some(subject.to_owned()),
-            Rule::Replace { part, replacement, case, .. } => {
+            PrincipalRule::Default => Some(subject.to_owned()),
+            PrincipalRule::Replace { part, replacement, case, .. } => {
                 let name = replaced(subject, part, replacement, true)?;
                 Some(match case {
                     Some('L') => name.to_lowercase(),
@@ -75,9 +75,9 @@ impl PrincipalRules {
 }
 
 /// The first rule of a text, and what follows it.
-fn rule(text: &str) -> Result<(Rule, &str), String> {
+fn rule(text: &str) -> Result<(PrincipalRule, &str), String> {
     if let Some(after) = text.strip_prefix("DEFAULT") {
-        return Ok((Rule::Default, after));
+        return Ok((PrincipalRule::Default, after));
     }
     let unusable = |why: &dyn fmt::Display| format!("the rule {text:?} can't be used: {why}");
     let rest = text.strip_prefix("RULE:").ok_or_else(|| unusable(&"it begins with neither RULE: nor DEFAULT"))?;
@@ -87,7 +87,7 @@ fn rule(text: &str) -> Result<(Rule, &str), String> {
     let after = after.strip_prefix(['L', 'U']).unwrap_or(after);
     let compiled = |pattern: &str| Regex::new(pattern).map_err(|error| unusable(&error));
     let (whole, part) = (compiled(&format!("^(?:{pattern})$"))?, compiled(pattern)?);
-    Ok((Rule::Replace { whole, part, replacement: replacement.to_owned(), case }, after))
+    Ok((PrincipalRule::Replace { whole, part, replacement: replacement.to_owned(), case }, after))
 }
 
 /// The text up to a slash that is not escaped, and what follows it.

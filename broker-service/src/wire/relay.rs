@@ -4,13 +4,13 @@
 //! any request that brokers get. Requests for a controller are answered here. All others are relayed to a broker, byte
 //! for byte, and so are its responses, except for the list of brokers (`listing.rs`). This includes authentication,
 //! so a broker checks the credentials, and knows the client. Only certificates and Kerberos tickets, which are made out
-//! for this host, are checked here (`alone.rs`).
+//! for this host, are checked here (`local_login.rs`).
 //!
 //! The broker sees this controller's address, not the client's. So if an ACL may name a host for the client's user, only the
 //! login is relayed.
 
-mod alone;
 mod listing;
+mod local_login;
 mod login;
 
 use std::time::Duration;
@@ -29,14 +29,14 @@ use metadata_core::image::ConfigResourceType;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout};
 
-pub(super) use self::alone::answer_alone;
-use self::alone::answer_without_broker;
-use self::login::{Login, SessionEnd};
-use super::api::{Asker, NoRequest, Request, Response, advertised, asked_by, read_api_versions};
-use super::connection::{Caller, Exchange, Frame, PendingRequest, Stream};
+pub(super) use self::local_login::answer_alone;
+use self::local_login::answer_without_broker;
+use self::login::{LoginProgress, SessionEnd};
+use super::api::{NoRequest, Request, RequestAudience, Response, advertised, asked_by, read_api_versions};
+use super::connection::{ConnectionStream, PendingRequest, ReceivedFrame, RequestCaller, RequestExchange};
 use super::login::record_failed_login;
-use crate::Principal;
-use crate::kerberos::{Acceptor, GSSAPI};
+use crate::KafkaPrincipal;
+use crate::kerberos::{GSSAPI, TicketAcceptor};
 
 /// The most of a response that is examined. Those to SaslAuthenticate and ApiVersions have a few hundred bytes, and a
 /// list of brokers some dozens for each.
@@ -50,53 +50,53 @@ const SESSION_CHECK_MAX: Duration = Duration::from_secs(10);
 
 /// The brokers to which requests are relayed.
 #[async_trait]
-pub trait Neighbours: Send + Sync + 'static {
+pub trait RelayTargets: Send + Sync + 'static {
     /// Connects to an unfenced broker without sending anything, because the client authenticates itself.
     ///
     /// # Errors
     /// There is no broker, or it can't be reached: the reason.
-    async fn connect(&self) -> Result<Neighbour, String>;
+    async fn connect(&self) -> Result<UpstreamConnection, String>;
 
     /// The requests that a broker supports, which this controller asks for as itself.
     ///
     /// # Errors
     /// As [`Self::connect`].
-    async fn api_versions(&self) -> Result<ApiVersionsResponse, String>;
+    async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, String>;
 
     /// Whether another broker would be a better choice than this one, so that the client should reconnect.
     fn has_better(&self, than: NodeId) -> bool;
 
     /// Whether the rights of this user at a broker may depend on the client's address; `None` if only the broker knows the user.
-    fn may_authorize_by_host(&self, user: Option<&Principal>) -> bool;
+    fn may_authorize_by_host(&self, user: Option<&KafkaPrincipal>) -> bool;
 
     /// Whether any broker in ZooKeeper mode can carry this request out, but no controller, which lacks its authorizer or principal builder.
-    fn needs_brokers_classes(&self, request: &Request, user: &Principal) -> bool;
+    fn needs_brokers_classes(&self, request: &Request, user: &KafkaPrincipal) -> bool;
 
     /// The response to a request for Metadata without topics, for a client whose requests are not relayed; `None` unless brokers
     /// send their clients to this controller.
     async fn list_brokers(&self) -> Option<MetadataResponse>;
 
     /// This controller as clients are to see it among the brokers; `None` unless brokers send their clients to it.
-    async fn own_entry(&self) -> Option<MetadataResponseBroker>;
+    async fn describe_self(&self) -> Option<MetadataResponseBroker>;
 
     /// The user that brokers take a client for if it logs in with this delegation token; `None` if there is no such token.
-    fn delegation_token_owner(&self, token_id: &str) -> Option<Principal>;
+    fn delegation_token_owner(&self, token_id: &str) -> Option<KafkaPrincipal>;
 }
 
 /// Which server a request is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Business {
+enum RequestTarget {
     Controller,
     Brokers,
 }
 
 /// `known` is true if the client's identity is known. Otherwise, clients' requests for a controller are relayed to a
 /// broker, which knows the client, and includes its identity when it forwards the request.
-fn business(frame: &[u8], known: bool) -> Business {
+fn business(frame: &[u8], known: bool) -> RequestTarget {
     match asked_by(frame) {
-        Some(Asker::Clients) if known => Business::Controller,
-        Some(Asker::Brokers) if is_asked_of_zookeepers_controller(frame) => Business::Controller,
-        _ => Business::Brokers,
+        Some(RequestAudience::Clients) if known => RequestTarget::Controller,
+        Some(RequestAudience::Brokers) if is_asked_of_zookeepers_controller(frame) => RequestTarget::Controller,
+        _ => RequestTarget::Brokers,
     }
 }
 
@@ -122,7 +122,7 @@ fn changes_brokers_configs(request: &Request) -> bool {
 
 /// Fails for a request that needs the brokers' Java classes. Kafka's Java client sends it to any node, and asks another one if the
 /// connection ends, but not after a refusal.
-fn leave_to_brokers(request: &Request, user: &Principal, neighbours: &dyn Neighbours) -> Result<(), String> {
+fn leave_to_brokers(request: &Request, user: &KafkaPrincipal, neighbours: &dyn RelayTargets) -> Result<(), String> {
     match neighbours.needs_brokers_classes(request, user) {
         true => Err(format!("{} of {user} is left to the brokers, which have the Java classes for it", request.name())),
         false => Ok(()),
@@ -130,14 +130,14 @@ fn leave_to_brokers(request: &Request, user: &Principal, neighbours: &dyn Neighb
 }
 
 /// A connection to a broker, opened for a connection from a client.
-pub struct Neighbour {
+pub struct UpstreamConnection {
     /// The broker's id.
     pub id: NodeId,
     /// The connection.
-    pub stream: Box<dyn Stream>,
+    pub stream: Box<dyn ConnectionStream>,
 }
 
-impl Neighbour {
+impl UpstreamConnection {
     async fn send(&mut self, frame: &Bytes) -> std::io::Result<()> {
         let length = u32::try_from(frame.len()).map_err(std::io::Error::other)?;
         self.stream.write_all(&length.to_be_bytes()).await?;
@@ -159,7 +159,7 @@ impl Neighbour {
     }
 
     /// Whether the broker still answers this client. It closes the connection at the first request after the end of a session.
-    async fn still_answers(&mut self) -> bool {
+    async fn is_still_answering(&mut self) -> bool {
         // Version 0, which has no body, with the correlation id 0 and an empty client id.
         let frame = [&ApiVersionsRequest::KEY.to_be_bytes()[..], &[0; 8]].concat();
         let asked = async { self.send(&frame.into()).await.is_ok() && self.answer().await.is_ok() };
@@ -192,31 +192,31 @@ impl Neighbour {
 /// Answers or relays requests until the connection ends or breaks a rule. Returns the reason, if it did not end
 /// normally. With `sasl`, a client is anonymous until a broker, or `kerberos`, has authenticated it.
 pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
-    mut exchange: Exchange<'_, S>,
-    mut caller: Caller,
+    mut exchange: RequestExchange<'_, S>,
+    mut caller: RequestCaller,
     sasl: bool,
-    kerberos: Option<&Acceptor>,
-    neighbours: &dyn Neighbours,
+    kerberos: Option<&TicketAcceptor>,
+    neighbours: &dyn RelayTargets,
 ) -> Result<(), String> {
-    let mut beyond: Option<Neighbour> = None;
-    let mut login = Login::default();
+    let mut beyond: Option<UpstreamConnection> = None;
+    let mut login = LoginProgress::default();
     let mut versions = None;
     let mut has_assumed_versions = false;
     loop {
         let has_logged_in = login.identify(&mut caller, neighbours) || !sasl;
-        let frame = exchange.next_frame(Some(&caller).filter(|_| has_logged_in)).await?;
+        let frame = exchange.read_frame(Some(&caller).filter(|_| has_logged_in)).await?;
         let Some(frame) = frame else { return Ok(()) };
         if is_newer_api_versions(&frame.bytes) {
             // This answers with the versions that the client can try instead.
             exchange.decode(frame).await?;
             continue;
         }
-        let Frame { bytes: frame, asker, permit } = frame;
+        let ReceivedFrame { bytes: frame, asker, permit } = frame;
         // A token's owner may have become known during the wait.
         let known = login.identify(&mut caller, neighbours) || !sasl;
-        let may_relay = asker == Some(Asker::Anybody)
+        let may_relay = asker == Some(RequestAudience::Anybody)
             || !neighbours.may_authorize_by_host(Some(&caller.principal).filter(|_| known));
-        if business(&frame, known) == Business::Controller {
+        if business(&frame, known) == RequestTarget::Controller {
             let (heading, request) = Request::read(frame.clone()).map_err(|error| error.to_string())?;
             if !known {
                 let why = "a client that sends this to a controller must authenticate as a user that it can identify";
@@ -226,7 +226,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                 (SessionEnd::Never, _) => true,
                 (SessionEnd::At(end), _) => Instant::now() < end,
                 (SessionEnd::Undisclosed, Some(broker)) if !neighbours.has_better(broker.id) => {
-                    broker.still_answers().await
+                    broker.is_still_answering().await
                 }
                 (SessionEnd::Undisclosed, _) => return Ok(()),
             };
@@ -253,7 +253,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         if beyond.as_ref().is_some_and(|beyond| neighbours.has_better(beyond.id)) {
             return Ok(());
         }
-        let asked = (asker == Some(Asker::Anybody)).then(|| Request::read(frame.clone()).ok()).flatten();
+        let asked = (asker == Some(RequestAudience::Anybody)).then(|| Request::read(frame.clone()).ok()).flatten();
         if let (Some(acceptor), Some((heading, Request::SaslHandshake(wanted)))) = (kerberos, &asked)
             && *wanted.mechanism == *GSSAPI
         {
@@ -262,7 +262,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             caller.token_authenticated = false;
             return answer_alone(exchange, caller, versions, neighbours).await;
         }
-        if asker != Some(Asker::Anybody) {
+        if asker != Some(RequestAudience::Anybody) {
             // Consumers send Fetch too, which has counted as a request of brokers up to here.
             exchange.refuse_if_banned()?;
         }
@@ -303,16 +303,16 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                     if let Some(mechanism) = login.refused_mechanism(&request, heading.version, &answer) {
                         record_failed_login(exchange.address, mechanism, None, &format!("broker {id} has refused it"));
                     }
-                    login = std::mem::take(&mut login).after(&request, heading.version, &answer, neighbours).await?;
+                    login = std::mem::take(&mut login).advance(&request, heading.version, &answer, neighbours).await?;
                     exchange.hand(&answer).await
                 }
                 None => {
-                    login.passed_unread(&frame);
+                    login.note_unread_frame(&frame);
                     let version = metadata_version(&frame);
                     // The response takes little memory, however long the broker or the client take with it.
                     drop((frame, permit));
                     let own = match version {
-                        Some(version) => neighbours.own_entry().await.map(|own| (version, own)),
+                        Some(version) => neighbours.describe_self().await.map(|own| (version, own)),
                         None => None,
                     };
                     let looked_at = if own.is_some() { LOOKED_AT_MAX } else { 0 };
@@ -341,7 +341,7 @@ fn metadata_version(frame: &[u8]) -> Option<i16> {
 
 /// Whether a request with this key is for a controller, if the client's identity is known.
 fn is_ours(key: i16) -> bool {
-    business(&key.to_be_bytes(), true) == Business::Controller
+    business(&key.to_be_bytes(), true) == RequestTarget::Controller
 }
 
 /// The versions to show while no broker can be asked: every request of Kafka's. A client retries after a closed connection,

@@ -8,8 +8,8 @@ use metadata_core::error::Result;
 use super::login::{OwnLogin, PlainUsers};
 #[cfg(feature = "tls")]
 use super::tls::ListenerTls;
-use crate::kerberos::{Acceptor, KerberosService};
-use crate::principal::Principal;
+use crate::kerberos::{KerberosService, TicketAcceptor};
+use crate::principal::KafkaPrincipal;
 
 /// The files of a TLS listener, all in PEM format. They are read again when they change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub enum ClientCertificates {
 /// # Errors
 /// As [`ListenerSecurity::with_tls`].
 #[cfg_attr(not(feature = "tls"), expect(unused_variables, reason = "they are read with the feature alone"))]
-pub fn certificate_principal(files: &ListenerFiles) -> Result<Principal> {
+pub fn certificate_principal(files: &ListenerFiles) -> Result<KafkaPrincipal> {
     #[cfg(feature = "tls")]
     return super::tls::principal_of(files);
     #[cfg(not(feature = "tls"))]
@@ -96,7 +96,7 @@ impl ListenerSecurity {
     /// # Errors
     /// The keytab, `krb5.conf` or a rule can't be used, or Kerberos is not compiled in (feature `kerberos`).
     pub fn with_kerberos(mut self, service: &KerberosService) -> std::result::Result<Self, String> {
-        self.login = Some(OwnLogin::Kerberos(Acceptor::new(service).map(Arc::new)?));
+        self.login = Some(OwnLogin::Kerberos(TicketAcceptor::new(service).map(Arc::new)?));
         Ok(self)
     }
 }

@@ -39,20 +39,20 @@ const ESCAPED: &str = ",=+<>#;\"\\";
 /// because two different names must not become the same.
 pub(super) fn subject(certificate: &[u8]) -> Option<String> {
     let mut outer = certificate;
-    let mut certificate = content(&mut outer, tag::SEQUENCE)?;
-    let mut signed = content(&mut certificate, tag::SEQUENCE)?;
+    let mut certificate = read_content(&mut outer, tag::SEQUENCE)?;
+    let mut signed = read_content(&mut certificate, tag::SEQUENCE)?;
     if signed.first() == Some(&tag::VERSION) {
-        content(&mut signed, tag::VERSION)?;
+        read_content(&mut signed, tag::VERSION)?;
     }
-    content(&mut signed, tag::INTEGER)?;
+    read_content(&mut signed, tag::INTEGER)?;
     // Skips the signature algorithm, the issuer, and the validity.
     for _ in 0..3 {
-        content(&mut signed, tag::SEQUENCE)?;
+        read_content(&mut signed, tag::SEQUENCE)?;
     }
-    let mut names = content(&mut signed, tag::SEQUENCE)?;
+    let mut names = read_content(&mut signed, tag::SEQUENCE)?;
     let mut written = Vec::new();
     while !names.is_empty() {
-        written.push(relative_name(content(&mut names, tag::SET)?)?);
+        written.push(relative_name(read_content(&mut names, tag::SET)?)?);
     }
     written.reverse();
     Some(written.join(","))
@@ -62,13 +62,13 @@ pub(super) fn subject(certificate: &[u8]) -> Option<String> {
 fn relative_name(mut set: &[u8]) -> Option<String> {
     let mut attributes = Vec::new();
     while !set.is_empty() {
-        let mut attribute = content(&mut set, tag::SEQUENCE)?;
-        let kind = number_of(content(&mut attribute, tag::OBJECT_IDENTIFIER)?)?;
-        let value = element(&mut attribute)?;
+        let mut attribute = read_content(&mut set, tag::SEQUENCE)?;
+        let kind = number_of(read_content(&mut attribute, tag::OBJECT_IDENTIFIER)?)?;
+        let value = read_element(&mut attribute)?;
         let name = NAMES.iter().find(|(number, _)| *number == kind).map(|(_, name)| *name);
         attributes.push(match (name, text(&value)) {
-            (Some(name), Text::Some(text)) => format!("{name}={}", escaped(&text)),
-            (_, Text::Broken) => return None,
+            (Some(name), AttributeValue::Some(text)) => format!("{name}={}", escaped(&text)),
+            (_, AttributeValue::Broken) => return None,
             (name, _) => format!("{}=#{}", name.unwrap_or(&kind), hexadecimal(value.whole)),
         });
     }
@@ -76,7 +76,7 @@ fn relative_name(mut set: &[u8]) -> Option<String> {
 }
 
 /// A DER element.
-struct Element<'a> {
+struct DerElement<'a> {
     tag: u8,
     content: &'a [u8],
     /// The whole element, with tag and length.
@@ -84,7 +84,7 @@ struct Element<'a> {
 }
 
 /// Takes the next element. Lengths have at most four bytes, and tags one.
-fn element<'a>(bytes: &mut &'a [u8]) -> Option<Element<'a>> {
+fn read_element<'a>(bytes: &mut &'a [u8]) -> Option<DerElement<'a>> {
     let all = *bytes;
     let [tag, first, rest @ ..] = all else { return None };
     if tag & 0x1f == 0x1f {
@@ -101,12 +101,12 @@ fn element<'a>(bytes: &mut &'a [u8]) -> Option<Element<'a>> {
     };
     let (content, after) = rest.split_at_checked(length)?;
     *bytes = after;
-    Some(Element { tag: *tag, content, whole: all.get(..all.len() - after.len())? })
+    Some(DerElement { tag: *tag, content, whole: all.get(..all.len() - after.len())? })
 }
 
 /// Takes the content of the next element, which must have this tag.
-fn content<'a>(bytes: &mut &'a [u8], tag: u8) -> Option<&'a [u8]> {
-    element(bytes).filter(|element| element.tag == tag).map(|element| element.content)
+fn read_content<'a>(bytes: &mut &'a [u8], tag: u8) -> Option<&'a [u8]> {
+    read_element(bytes).filter(|element| element.tag == tag).map(|element| element.content)
 }
 
 /// An object identifier in dotted notation. `None` if a part has more than 128 bits.
@@ -129,7 +129,7 @@ fn number_of(bytes: &[u8]) -> Option<String> {
 }
 
 /// The value of an attribute.
-enum Text {
+enum AttributeValue {
     Some(String),
     /// Its type is not a string in Java.
     None,
@@ -137,7 +137,7 @@ enum Text {
     Broken,
 }
 
-fn text(value: &Element<'_>) -> Text {
+fn text(value: &DerElement<'_>) -> AttributeValue {
     let bytes = value.content;
     let text = match value.tag {
         tag::UTF8_STRING => String::from_utf8(bytes.to_vec()).ok(),
@@ -151,9 +151,9 @@ fn text(value: &Element<'_>) -> Text {
             let chars = pairs.iter().map(|pair| char::from_u32(u16::from_be_bytes(*pair).into()));
             if rest.is_empty() { chars.collect() } else { None }
         }
-        _ => return Text::None,
+        _ => return AttributeValue::None,
     };
-    text.map_or(Text::Broken, Text::Some)
+    text.map_or(AttributeValue::Broken, AttributeValue::Some)
 }
 
 fn escaped(text: &str) -> String {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metadata_core::error::{Error, ErrorKind, Result};
-use store_kraft::pem::{self, FromFiles, unusable};
+use store_kraft::pem::{self, ReloadingValue, unusable};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -20,7 +20,7 @@ use super::login::record_failed_login;
 use super::principal_rules::PrincipalRules;
 use super::security::{ClientCertificates, ListenerFiles};
 use super::subject::subject;
-use crate::principal::Principal;
+use crate::principal::KafkaPrincipal;
 
 /// A handshake finishes within this time.
 const HANDSHAKE_WITHIN: Duration = Duration::from_secs(10);
@@ -29,7 +29,7 @@ const HANDSHAKE_WITHIN: Duration = Duration::from_secs(10);
 ///
 /// # Errors
 /// `Invalid`: a file or the rules can't be used, with the reason.
-pub(super) fn principal_of(files: &ListenerFiles) -> Result<Principal> {
+pub(super) fn principal_of(files: &ListenerFiles) -> Result<KafkaPrincipal> {
     let shown = pem::certificates(&files.certificate)?;
     let rules = rules_of(files)?;
     let named = shown.first().ok_or_else(|| "it has no certificate".to_owned()).and_then(|it| named(it, &rules));
@@ -61,16 +61,16 @@ fn rules_of(files: &ListenerFiles) -> Result<PrincipalRules> {
 }
 
 /// The principal of a certificate, or why it has none.
-fn named(certificate: &[u8], rules: &PrincipalRules) -> std::result::Result<Principal, String> {
+fn named(certificate: &[u8], rules: &PrincipalRules) -> std::result::Result<KafkaPrincipal, String> {
     let subject = subject(certificate).ok_or("the subject of its certificate can't be read")?;
     let name = rules.name_of(&subject);
-    name.map(Principal::user).ok_or_else(|| format!("ssl.principal.mapping.rules has no rule for {subject}"))
+    name.map(KafkaPrincipal::user).ok_or_else(|| format!("ssl.principal.mapping.rules has no rule for {subject}"))
 }
 
 /// A listener's certificate, and whether it asks clients for one.
 #[derive(Clone)]
 pub struct ListenerTls {
-    acceptor: Arc<FromFiles<TlsAcceptor>>,
+    acceptor: Arc<ReloadingValue<TlsAcceptor>>,
     rules: Arc<PrincipalRules>,
 }
 
@@ -92,7 +92,7 @@ impl ListenerTls {
             }
         }
         let files = files.clone();
-        Ok(Self { acceptor: Arc::new(FromFiles::new(watched, move || Self::acceptor(&files))?), rules })
+        Ok(Self { acceptor: Arc::new(ReloadingValue::new(watched, move || Self::acceptor(&files))?), rules })
     }
 
     fn acceptor(files: &ListenerFiles) -> Result<TlsAcceptor> {
@@ -122,7 +122,7 @@ impl ListenerTls {
         &self,
         plain: S,
         address: SocketAddr,
-    ) -> std::result::Result<(TlsStream<S>, Principal), String> {
+    ) -> std::result::Result<(TlsStream<S>, KafkaPrincipal), String> {
         let stream = match timeout(HANDSHAKE_WITHIN, self.acceptor.now().accept(plain)).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) => {
@@ -137,7 +137,7 @@ impl ListenerTls {
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let principal = shown.map(|certificate| named(certificate, &self.rules)).transpose();
         let principal = principal.inspect_err(|reason| record_failed_login(address, "TLS", None, reason))?;
-        let principal = principal.unwrap_or_else(Principal::anonymous);
+        let principal = principal.unwrap_or_else(KafkaPrincipal::anonymous);
         Ok((stream, principal))
     }
 }

@@ -16,11 +16,11 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable, HeaderVersion, StrBytes};
 use metadata_core::id::{BrokerEpoch, IncarnationId, KRaftLeaderEpoch, NodeId, Offset, TopicId, ZkControllerEpoch};
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 use metadata_core::uuid::Uuid;
 use migration::propagate::{
-    ActingController, BrokerChannel as _, BrokerRequest, ControllerMode, Receiver, RequestType, Stamp, TopicStates,
-    UpdateMetadataRequest as Planned,
+    ActingController, BrokerChannel as _, BrokerRequest, ControllerMode, RequestReceiver, RequestStamp, RequestType,
+    TopicStates, UpdateMetadataRequest as Planned,
 };
 use sha2::{Digest as _, Sha256, Sha512};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
@@ -103,13 +103,13 @@ impl Broker {
         Self { port, login, seen, _serving: serving }
     }
 
-    pub(crate) fn receiver(&self, security_protocol: i16) -> Receiver {
-        Receiver {
+    pub(crate) fn receiver(&self, security_protocol: i16) -> RequestReceiver {
+        RequestReceiver {
             id: NodeId(1),
             epoch: Some(BrokerEpoch(1)),
             mode: ControllerMode::ZooKeeper,
             incarnation_id: IncarnationId(Uuid::from_u64_pair(1, 1)),
-            endpoint: Some(Endpoint { host: "127.0.0.1".into(), port: self.port, security_protocol }),
+            endpoint: Some(ListenerEndpoint { host: "127.0.0.1".into(), port: self.port, security_protocol }),
         }
     }
 
@@ -166,7 +166,7 @@ fn request(epoch: i64, topics: u64) -> BrokerRequest {
         partitions: Vec::new(),
     };
     BrokerRequest::UpdateMetadata(Planned {
-        stamp: Stamp { controller, mode: ControllerMode::KRaft, broker_epoch: Some(BrokerEpoch(epoch)) },
+        stamp: RequestStamp { controller, mode: ControllerMode::KRaft, broker_epoch: Some(BrokerEpoch(epoch)) },
         request_type: RequestType::Incremental,
         topics: (0..topics).map(topic).collect(),
         live_brokers: Vec::new().into(),

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use broker_service::network::Tcp;
+use broker_service::network::TcpTransport;
 use broker_service::wire::{
-    Caller, ClientCertificates, ListenerFiles, ListenerLimits, ListenerPort, ListenerSecurity, Request, Response,
-    Service, listen,
+    ClientCertificates, ListenerFiles, ListenerLimits, ListenerPort, ListenerSecurity, Request, RequestCaller,
+    RequestHandler, Response, listen,
 };
 use bytes::{BufMut as _, BytesMut};
 use kafka_protocol::messages::ApiVersionsResponse;
@@ -29,13 +29,13 @@ const PATIENCE: Duration = Duration::from_secs(30);
 struct Witness(mpsc::UnboundedSender<String>);
 
 #[async_trait]
-impl Service for Witness {
-    async fn answer(&self, caller: &Caller, _: Request, _: i16) -> Response {
+impl RequestHandler for Witness {
+    async fn answer(&self, caller: &RequestCaller, _: Request, _: i16) -> Response {
         self.0.send(caller.principal.to_string()).unwrap();
         Response::ApiVersions(ApiVersionsResponse::default())
     }
 
-    fn has_cluster_action(&self, _: &Caller) -> bool {
+    fn has_cluster_action(&self, _: &RequestCaller) -> bool {
         false
     }
 }
@@ -52,7 +52,7 @@ impl Listening {
         let security = ListenerSecurity::default()
             .with_tls(&ListenerFiles { certificate, key, clients, principal_rules: None })
             .unwrap();
-        let port = listen(&Tcp, "127.0.0.1:0", Arc::new(Witness(told)), limits, security).await.unwrap();
+        let port = listen(&TcpTransport, "127.0.0.1:0", Arc::new(Witness(told)), limits, security).await.unwrap();
         Self { port, asked }
     }
 

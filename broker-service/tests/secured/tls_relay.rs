@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use broker_service::channel::{BrokerFiles, ChannelSecurity, IdentityFiles};
-use broker_service::network::Tcp;
+use broker_service::network::TcpTransport;
 use broker_service::wire::{
-    Caller, ClientCertificates, ClientLogin, ListenerFiles, ListenerLimits, ListenerSecurity, Neighbour, Neighbours,
-    Request, Response, Service, listen_among_brokers,
+    ClientCertificates, ClientLogin, ListenerFiles, ListenerLimits, ListenerSecurity, RelayTargets, Request,
+    RequestCaller, RequestHandler, Response, UpstreamConnection, listen_among_brokers,
 };
 use kafka_protocol::messages::ApiVersionsResponse;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use metadata_core::id::NodeId;
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
@@ -30,29 +30,29 @@ const METADATA: [u8; 14] = [0, 0, 0, 10, 0, 3, 0, 0, 0, 0, 0, 7, 0xff, 0xff];
 struct Nobody;
 
 #[async_trait]
-impl Service for Nobody {
-    async fn answer(&self, _: &Caller, request: Request, _: i16) -> Response {
+impl RequestHandler for Nobody {
+    async fn answer(&self, _: &RequestCaller, request: Request, _: i16) -> Response {
         panic!("{} is not for brokers", request.name())
     }
 
-    fn has_cluster_action(&self, _: &Caller) -> bool {
+    fn has_cluster_action(&self, _: &RequestCaller) -> bool {
         false
     }
 }
 
 struct OneBroker {
     security: ChannelSecurity,
-    at: Endpoint,
+    at: ListenerEndpoint,
 }
 
 #[async_trait]
-impl Neighbours for OneBroker {
-    async fn connect(&self) -> Result<Neighbour, String> {
-        Ok(Neighbour { id: NodeId(1), stream: self.security.connect_for_others(&self.at).await? })
+impl RelayTargets for OneBroker {
+    async fn connect(&self) -> Result<UpstreamConnection, String> {
+        Ok(UpstreamConnection { id: NodeId(1), stream: self.security.connect_for_others(&self.at).await? })
     }
 
     /// As if it supported Metadata alone.
-    async fn api_versions(&self) -> Result<ApiVersionsResponse, String> {
+    async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, String> {
         let metadata = ApiVersion::default().with_api_key(3).with_max_version(12);
         Ok(ApiVersionsResponse::default().with_api_keys(vec![metadata]))
     }
@@ -61,11 +61,11 @@ impl Neighbours for OneBroker {
         false
     }
 
-    fn may_authorize_by_host(&self, _: Option<&broker_service::Principal>) -> bool {
+    fn may_authorize_by_host(&self, _: Option<&broker_service::KafkaPrincipal>) -> bool {
         false
     }
 
-    fn needs_brokers_classes(&self, _: &broker_service::wire::Request, _: &broker_service::Principal) -> bool {
+    fn needs_brokers_classes(&self, _: &broker_service::wire::Request, _: &broker_service::KafkaPrincipal) -> bool {
         false
     }
 
@@ -73,11 +73,11 @@ impl Neighbours for OneBroker {
         Some(kafka_protocol::messages::MetadataResponse::default().with_controller_id(3000.into()))
     }
 
-    async fn own_entry(&self) -> Option<kafka_protocol::messages::metadata_response::MetadataResponseBroker> {
+    async fn describe_self(&self) -> Option<kafka_protocol::messages::metadata_response::MetadataResponseBroker> {
         None
     }
 
-    fn delegation_token_owner(&self, _: &str) -> Option<broker_service::Principal> {
+    fn delegation_token_owner(&self, _: &str) -> Option<broker_service::KafkaPrincipal> {
         None
     }
 }
@@ -118,12 +118,12 @@ async fn what_others_ask_is_passed_on_over_tls_and_never_in_our_name() {
     ] {
         let identity = IdentityFiles { certificate: file("ours-here"), key: file("ours-here") };
         let files = BrokerFiles { authorities: file("ours-ca"), identity: Some(identity), verify_host: true };
-        let at = Endpoint { host: "localhost".into(), port: echo(demanding).await, security_protocol };
+        let at = ListenerEndpoint { host: "localhost".into(), port: echo(demanding).await, security_protocol };
         let neighbours = OneBroker { security: ChannelSecurity::default().with_tls(&files).unwrap(), at };
         let (certificate, key) = (file("ours-here"), file("ours-here"));
         let files = ListenerFiles { certificate, key, clients: ClientCertificates::NotAsked, principal_rules: None };
         let port = listen_among_brokers(
-            &Tcp,
+            &TcpTransport,
             "127.0.0.1:0",
             Arc::new(Nobody),
             ListenerLimits::default(),
@@ -152,9 +152,9 @@ async fn where_certificates_count_only_a_controllers_business_is_answered() {
     let files =
         ListenerFiles { certificate: file("ours-here"), key: file("ours-here"), clients, principal_rules: None };
     let security = ListenerSecurity::default().with_tls(&files).unwrap();
-    let nowhere = Endpoint { host: "localhost".into(), port: 1, security_protocol: 1 };
+    let nowhere = ListenerEndpoint { host: "localhost".into(), port: 1, security_protocol: 1 };
     let port = listen_among_brokers(
-        &Tcp,
+        &TcpTransport,
         "127.0.0.1:0",
         Arc::new(Nobody),
         ListenerLimits::default(),

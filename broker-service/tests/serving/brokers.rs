@@ -15,7 +15,7 @@ use metadata_core::image::{ConfigResourceType, MetadataImage};
 use metadata_core::log::MetadataLog as _;
 use metadata_core::record::{ConfigRecord, PartitionRecord, TopicRecord, VersionedRecord};
 use metadata_core::uuid::Uuid;
-use store_kraft::batch::Batch;
+use store_kraft::batch::RecordBatch;
 use uuid::Uuid as KafkaUuid;
 
 use crate::client::Client;
@@ -93,7 +93,7 @@ async fn a_broker_registers_reads_the_log_and_is_let_in() {
     assert_eq!(client.ask(&heartbeat(1, epoch + 1, epoch), 1).await.error_code, 77);
 
     // It reads from start to end, as an observer does.
-    let leader_epoch = served.log.leadership(None).await.unwrap().epoch.0;
+    let leader_epoch = served.log.wait_for_leadership(None).await.unwrap().epoch.0;
     let (mut offset, mut last_epoch, mut answers) = (0, 0, 0);
     while offset <= epoch {
         answers += 1;
@@ -103,7 +103,7 @@ async fn a_broker_registers_reads_the_log_and_is_let_in() {
         let mut bytes = &data.records.as_ref().unwrap()[..];
         assert!(!bytes.is_empty());
         while !bytes.is_empty() {
-            let batch = Batch::parse(bytes).unwrap();
+            let batch = RecordBatch::parse(bytes).unwrap();
             assert_eq!(batch.header().base_offset.0, offset);
             (offset, last_epoch) = (batch.header().end_offset().0, batch.header().epoch.0);
             bytes = &bytes[batch.bytes().len()..];
@@ -152,7 +152,7 @@ struct Follower {
 
 impl Follower {
     async fn of(served: &Served, id: i32) -> Self {
-        let leader_epoch = served.log.leadership(None).await.unwrap().epoch.0;
+        let leader_epoch = served.log.wait_for_leadership(None).await.unwrap().epoch.0;
         Self { id, leader_epoch, offset: 0, last_epoch: 0, high_watermark: None }
     }
 
@@ -167,7 +167,7 @@ impl Follower {
         }
         let mut bytes = &data.records.as_ref().unwrap()[..];
         while !bytes.is_empty() {
-            let batch = Batch::parse(bytes).unwrap();
+            let batch = RecordBatch::parse(bytes).unwrap();
             (self.offset, self.last_epoch) = (batch.header().end_offset().0, batch.header().epoch.0);
             bytes = &bytes[batch.bytes().len()..];
         }
@@ -231,7 +231,7 @@ async fn a_broker_that_starts_takes_no_part_of_the_log_for_all_of_it() {
 async fn a_broker_that_begins_with_a_snapshot_knows_all_that_was_there_when_it_began() {
     let served = Served::start().await;
     let mut clients = [served.client().await, served.client().await];
-    let old = served.log.snapshot().await.unwrap().end_offset.0;
+    let old = served.log.take_snapshot().await.unwrap().end_offset.0;
     topic(&served).await;
     let began = served.log.image().position().end_offset.0;
     let snapshot_for = async |broker: &mut Follower, client: &mut Client| loop {

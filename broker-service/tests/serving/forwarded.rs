@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use broker_service::Principal;
-use broker_service::decide::authorize::Authorizer;
+use broker_service::KafkaPrincipal;
+use broker_service::decide::authorize::AclAuthorizer;
 use broker_service::decide::tokens::TokenSettings;
 use broker_service::serve::AdminOptions;
 use bytes::{BufMut as _, Bytes, BytesMut};
@@ -64,8 +64,10 @@ pub(crate) fn topic(name: &str, partitions: i32) -> CreateTopicsRequest {
 }
 
 pub(crate) async fn with_an_authorizer() -> Served {
-    let authorizer =
-        Authorizer { super_users: [Principal::user("admin"), Principal::anonymous()].into(), ..Authorizer::default() };
+    let authorizer = AclAuthorizer {
+        super_users: [KafkaPrincipal::user("admin"), KafkaPrincipal::anonymous()].into(),
+        ..AclAuthorizer::default()
+    };
     let tokens = Some(TokenSettings::new(*b"key"));
     Served::start_with(AdminOptions { authorizer: Some(authorizer), tokens, ..AdminOptions::default() }).await
 }
@@ -174,7 +176,7 @@ async fn a_token_is_made_for_who_asks_and_not_for_nobody() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_may_not_act_for_the_cluster_forwards_nothing_and_registers_nothing() {
-    let authorizer = Authorizer { super_users: [Principal::user("admin")].into(), ..Authorizer::default() };
+    let authorizer = AclAuthorizer { super_users: [KafkaPrincipal::user("admin")].into(), ..AclAuthorizer::default() };
     let served = Served::start_with(AdminOptions { authorizer: Some(authorizer), ..AdminOptions::default() }).await;
     let mut client = served.client().await;
     // A direct client is anonymous, whatever it claims about its own clients.

@@ -1,7 +1,7 @@
 //! A client that breaks a rule gets Kafka's error code or is disconnected, without affecting the others.
 
 use broker_service::serve::AdminOptions;
-use broker_service::wire::{APIS, Api, ListenerLimits};
+use broker_service::wire::{APIS, ListenerLimits, ServedApi};
 use kafka_config::address_limits::{AddressLimits, PER_IP_OVERRIDES};
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, ApiKey, ApiVersionsRequest, BrokerId, BrokerRegistrationRequest, FetchRequest,
@@ -77,7 +77,7 @@ async fn who_does_not_fit_is_told_by_kafkas_code() {
     let migrating = registration(3, 1).with_is_migrating_zk_broker(true);
     assert_eq!(client.ask(&migrating, 4).await.error_code, 102, "there is no migration here");
 
-    let epoch = served.log.leadership(None).await.unwrap().epoch.0;
+    let epoch = served.log.wait_for_leadership(None).await.unwrap().epoch.0;
     let code = async |client: &mut Client, request: FetchRequest| {
         client.ask(&request, 17).await.responses[0].partitions[0].error_code
     };
@@ -117,7 +117,7 @@ async fn a_flood_of_strangers_is_bounded_and_keeps_no_broker_out() {
 }
 
 /// Kafka's samples of a request in the versions that are served, with a header of 11 bytes at most, the lowest version first.
-pub(crate) fn golden_frames(api: &Api) -> Vec<Vec<u8>> {
+pub(crate) fn golden_frames(api: &ServedApi) -> Vec<Vec<u8>> {
     let name = format!("{}RequestData\t", api.name);
     let lines = include_str!("../../testdata/golden-rpcs.tsv").lines();
     let samples = lines.filter_map(|line| line.strip_prefix(&name)?.split_once('\t'));

@@ -1,9 +1,9 @@
 //! Brokers that authenticate to the listener with SASL PLAIN, as Kafka's clients do.
 
-use broker_service::decide::authorize::Authorizer;
+use broker_service::decide::authorize::AclAuthorizer;
 use broker_service::decide::named_users::NamedUsers;
 use broker_service::wire::PlainUsers;
-use broker_service::{KafkaError, Principal, Secret};
+use broker_service::{KafkaError, KafkaPrincipal, Secret};
 use kafka_protocol::messages::{
     ApiVersionsRequest, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
 };
@@ -15,17 +15,25 @@ use crate::served::Served;
 
 /// `broker` is a super user, `mallory` has no permissions.
 pub(crate) async fn guarded() -> Served {
-    let super_users = [Principal::user("broker")].into();
-    Served::start_guarded(list_users(), Authorizer { super_users, ..Authorizer::default() }, NamedUsers::default())
-        .await
+    let super_users = [KafkaPrincipal::user("broker")].into();
+    Served::start_guarded(
+        list_users(),
+        AclAuthorizer { super_users, ..AclAuthorizer::default() },
+        NamedUsers::default(),
+    )
+    .await
 }
 
 /// The same with an authorizer of the brokers' own, beside settings with which Kafka's would allow `mallory` everything.
 pub(crate) async fn guarded_by_foreign_authorizer() -> Served {
-    let [admins, super_users] = ["broker", "mallory"].map(|name| [Principal::user(name)].into());
+    let [admins, super_users] = ["broker", "mallory"].map(|name| [KafkaPrincipal::user(name)].into());
     let named_users = NamedUsers { has_foreign_authorizer: true, admins, ..NamedUsers::default() };
-    Served::start_guarded(list_users(), Authorizer { super_users, allow_everyone_if_no_acl_found: true }, named_users)
-        .await
+    Served::start_guarded(
+        list_users(),
+        AclAuthorizer { super_users, allow_everyone_if_no_acl_found: true },
+        named_users,
+    )
+    .await
 }
 
 fn list_users() -> PlainUsers {

@@ -7,26 +7,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use broker_registry::Service;
-use broker_service::channel::Deliveries;
-use broker_service::decide::authorize::Authorizer;
+use broker_registry::BrokerServiceKind;
+use broker_service::channel::DeliveryMonitor;
+use broker_service::decide::authorize::AclAuthorizer;
 use broker_service::decide::named_users::NamedUsers;
-use broker_service::serve::{AdminOptions, AdvertisedListener, ServeOptions, Serving};
+use broker_service::serve::{AdminOptions, AdvertisedListener, BrokerServer, ServeOptions};
 use broker_service::wire::{ListenerLimits, ListenerSecurity, PlainUsers};
-use broker_service::write::{MetadataWriter, Turns};
+use broker_service::write::{MetadataWriter, WriteLocks};
 use metadata_core::brokers::{AssignedReplicas, BrokerIds, BrokerPresence};
 use metadata_core::contract::MemStore;
 use metadata_core::controllers::ControllerAnnouncement;
 use metadata_core::error::Result;
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
-use metadata_core::log::{Append, MetadataLog};
+use metadata_core::log::{AppendRequest, MetadataLog};
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
-use metadata_core::projection::{Comparison, Projection};
+use metadata_core::projection::{StoreComparison, StoreProjection};
 use metadata_core::record::{VersionedRecord, ZkMigrationState};
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 use migration::gate::{DivergenceBudget, Gate, LogPhase};
-use migration::{FixedVoters, Migration, MigrationOptions, Ports};
+use migration::{FixedVoters, Migration, MigrationOptions, MigrationPorts};
 use store_kraft::{KraftLog, KraftLogOptions};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -43,21 +43,21 @@ struct Nobody;
 
 #[async_trait]
 impl BrokerIds for Nobody {
-    async fn next(&mut self) -> Result<BTreeMap<NodeId, BrokerPresence>> {
+    async fn next_brokers(&mut self) -> Result<BTreeMap<NodeId, BrokerPresence>> {
         std::future::pending().await
     }
 }
 
 #[async_trait]
-impl Projection for Nobody {
-    async fn compare(&self, _: &MetadataImage, _: usize) -> Result<Comparison> {
+impl StoreProjection for Nobody {
+    async fn compare(&self, _: &MetadataImage, _: usize) -> Result<StoreComparison> {
         std::future::pending().await
     }
 }
 
 #[async_trait]
 impl AssignedReplicas for Nobody {
-    async fn assigned_replicas(&self) -> Result<BTreeMap<NodeId, u64>> {
+    async fn count_assigned_replicas(&self) -> Result<BTreeMap<NodeId, u64>> {
         Ok(BTreeMap::new())
     }
 }
@@ -67,7 +67,7 @@ pub(crate) struct Served {
     pub(crate) log: Arc<KraftLog>,
     pub(crate) address: SocketAddr,
     gate: Gate,
-    _serving: Serving,
+    _serving: BrokerServer,
     _running: JoinSet<()>,
     _dir: tempfile::TempDir,
 }
@@ -82,7 +82,7 @@ impl Served {
     }
 
     /// Every client has to authenticate, and the authorizer decides what it may do.
-    pub(crate) async fn start_guarded(users: PlainUsers, authorizer: Authorizer, named_users: NamedUsers) -> Self {
+    pub(crate) async fn start_guarded(users: PlainUsers, authorizer: AclAuthorizer, named_users: NamedUsers) -> Self {
         let admin = AdminOptions { authorizer: Some(authorizer), named_users, ..AdminOptions::default() };
         Self::start_in(false, admin, ListenerSecurity::default().with_users(users)).await
     }
@@ -106,7 +106,7 @@ impl Served {
             zookeeper_reachable: None,
             settings: Default::default(),
         };
-        let ports = Ports {
+        let ports = MigrationPorts {
             log: Arc::<KraftLog>::clone(&log),
             zookeeper: Arc::new(MemStore::new()),
             projection: Arc::new(Nobody),
@@ -116,7 +116,8 @@ impl Served {
             channel: None,
             finalization_check: None,
         };
-        let options = MigrationOptions { migration_enable, service: Service::Served, ..MigrationOptions::new(CLUSTER) };
+        let options =
+            MigrationOptions { migration_enable, service: BrokerServiceKind::Served, ..MigrationOptions::new(CLUSTER) };
         let (migration, handle) = Migration::new(ports, options);
         let gate = Gate::over(&log.image(), DivergenceBudget::default());
         let mut running = JoinSet::new();
@@ -131,18 +132,18 @@ impl Served {
             migration_enable,
             broker_session: SESSION,
             admin,
-            network: Arc::new(broker_service::network::Tcp),
+            network: Arc::new(broker_service::network::TcpTransport),
             security,
             limits: ListenerLimits::default(),
             among_brokers: None,
-            deliveries: Deliveries::default(),
+            deliveries: DeliveryMonitor::default(),
             left_out: Arc::new(Default::default),
             uncompared: Arc::new(Default::default),
             oldest_release: Default::default(),
         };
-        let writer = MetadataWriter::new(Arc::<KraftLog>::clone(&log), gate.clone(), Turns::default());
+        let writer = MetadataWriter::new(Arc::<KraftLog>::clone(&log), gate.clone(), WriteLocks::default());
         let observed = Arc::<KraftLog>::clone(&log);
-        let (serving, following) = Serving::start(observed, handle, writer, "127.0.0.1:0", options).await.unwrap();
+        let (serving, following) = BrokerServer::start(observed, handle, writer, "127.0.0.1:0", options).await.unwrap();
         running.spawn(following);
         let served = Self { log, address: serving.address, gate, _serving: serving, _running: running, _dir: dir };
         served.until("the log has its first records", |image| image.features().metadata_version().is_some()).await;
@@ -158,7 +159,7 @@ impl Served {
         let looking = async {
             let mut image = self.log.image();
             while !is_so(&image) {
-                self.log.committed(image.position().end_offset).await.unwrap();
+                self.log.wait_for_commit(image.position().end_offset).await.unwrap();
                 image = self.log.image();
             }
             while self.gate.status().phase != LogPhase::of(&self.log.image()) {
@@ -172,9 +173,9 @@ impl Served {
     /// Appends records as another writer would, wherever the log ends.
     pub(crate) async fn append(&self, records: Vec<VersionedRecord>) -> Offset {
         loop {
-            let epoch = self.log.leadership(None).await.unwrap().epoch;
+            let epoch = self.log.wait_for_leadership(None).await.unwrap().epoch;
             let expected = Some(self.log.end().await.unwrap().end_offset);
-            let append = Append { epoch, expected, txn: Txn::None, records: records.clone() };
+            let append = AppendRequest { epoch, expected, txn: TransactionPart::None, records: records.clone() };
             if let Ok(position) = self.log.append(append).await {
                 return position.end_offset;
             }

@@ -3,28 +3,28 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use metadata_core::foreign_text::Printable;
+use metadata_core::foreign_text::PrintableText;
 
-use super::subject::{Subject, named};
+use super::subject::{FindingSubject, named};
 use super::{Code, Finding};
 
 /// Findings with the same code, cause and remedy.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Group<'a> {
+pub struct FindingGroup<'a> {
     /// The kind of the findings, which also has their severity.
     pub code: Code,
     /// What they concern, in order. It is never empty, and has subjects of one kind.
-    pub subjects: BTreeSet<&'a Subject>,
+    pub subjects: BTreeSet<&'a FindingSubject>,
     /// What is wrong with each of them.
     pub cause: &'a str,
     /// What to do; empty if nothing must be done.
     pub remedy: &'a str,
 }
 
-impl Group<'_> {
+impl FindingGroup<'_> {
     /// What they concern, in a few words.
     pub fn whom(&self) -> String {
-        Printable(named(&self.subjects)).to_string()
+        PrintableText(named(&self.subjects)).to_string()
     }
 
     /// The group for a terminal: what it concerns, the cause, and the remedy, each on a line.
@@ -37,13 +37,14 @@ impl Group<'_> {
 }
 
 /// Groups findings. The ones that hurt most come first; of the same code, those that concern most.
-pub fn grouped(findings: &[Finding]) -> Vec<Group<'_>> {
-    let mut groups: BTreeMap<_, BTreeSet<&Subject>> = BTreeMap::new();
+pub fn grouped(findings: &[Finding]) -> Vec<FindingGroup<'_>> {
+    let mut groups: BTreeMap<_, BTreeSet<&FindingSubject>> = BTreeMap::new();
     for Finding { code, subject, cause, remedy, .. } in findings {
         let same = (*code, subject.plural(), cause.as_str(), remedy.as_str());
         groups.entry(same).or_default().insert(subject);
     }
-    let groups = groups.into_iter().map(|((code, _, cause, remedy), subjects)| Group { code, subjects, cause, remedy });
+    let groups =
+        groups.into_iter().map(|((code, _, cause, remedy), subjects)| FindingGroup { code, subjects, cause, remedy });
     let mut groups: Vec<_> = groups.collect();
     groups.sort_by_key(|group| (group.code, Reverse(group.subjects.len())));
     groups
@@ -60,14 +61,14 @@ mod tests {
     }
 
     fn topics(count: usize) -> Vec<Finding> {
-        let topic = |at| Subject::Topic(format!("t{at}"));
+        let topic = |at| FindingSubject::Topic(format!("t{at}"));
         (0..count).map(|at| Finding::new(Code::ConfigGone, topic(at), "old", "delete it")).collect()
     }
 
     #[test]
     fn what_is_the_same_is_told_once_and_the_worst_first() {
         let (gone, absent) = (Code::SettingGone, Code::BrokerAbsent);
-        let file = |id, name: &str| Finding::new(gone, Subject::of_broker(NodeId(id), name), "old", "");
+        let file = |id, name: &str| Finding::new(gone, FindingSubject::of_broker(NodeId(id), name), "old", "");
         let rows: [(&str, Vec<Finding>, &[&str]); 11] = [
             ("nothing", vec![], &[]),
             ("one", brokers(gone, [7], "old"), &["note     SETTING_GONE  broker 7\n    old"]),
@@ -124,7 +125,7 @@ mod tests {
             ),
         ];
         for (case, findings, expected) in rows {
-            let lines: Vec<_> = grouped(&findings).iter().map(Group::text).collect();
+            let lines: Vec<_> = grouped(&findings).iter().map(FindingGroup::text).collect();
             assert_eq!(lines, expected, "{case}");
         }
     }

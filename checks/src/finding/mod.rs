@@ -4,12 +4,12 @@ mod code;
 mod group;
 mod subject;
 
-use metadata_core::foreign_text::Printable;
+use metadata_core::foreign_text::PrintableText;
 use serde::Serialize;
 
 pub use self::code::{Code, Severity};
-pub use self::group::{Group, grouped};
-pub use self::subject::{Subject, named};
+pub use self::group::{FindingGroup, grouped};
+pub use self::subject::{FindingSubject, named};
 
 /// Something that an operator should know before a migration begins.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -19,7 +19,7 @@ pub struct Finding {
     /// The kind of the finding.
     pub code: Code,
     /// What it concerns, for example a broker or a znode.
-    pub subject: Subject,
+    pub subject: FindingSubject,
     /// What is wrong with it. This does not name the subject, and reads the same for several of them, so that [`grouped`]
     /// can say it once.
     pub cause: String,
@@ -29,8 +29,13 @@ pub struct Finding {
 
 impl Finding {
     /// A finding of this kind. Line breaks in `cause` and `remedy` are escaped, because both may quote foreign text.
-    pub fn new(code: Code, subject: impl Into<Subject>, cause: impl Into<String>, remedy: impl Into<String>) -> Self {
-        let [cause, remedy] = [cause.into(), remedy.into()].map(|text| Printable(text).to_string());
+    pub fn new(
+        code: Code,
+        subject: impl Into<FindingSubject>,
+        cause: impl Into<String>,
+        remedy: impl Into<String>,
+    ) -> Self {
+        let [cause, remedy] = [cause.into(), remedy.into()].map(|text| PrintableText(text).to_string());
         Self::with_lines(code, subject.into(), cause, remedy)
     }
 
@@ -44,7 +49,7 @@ impl Finding {
     }
 
     /// A finding whose texts have several lines. The caller must have escaped what they quote.
-    pub(crate) fn with_lines(code: Code, subject: Subject, cause: String, remedy: String) -> Self {
+    pub(crate) fn with_lines(code: Code, subject: FindingSubject, cause: String, remedy: String) -> Self {
         Self { severity: code.severity(), code, subject, cause, remedy }
     }
 }

@@ -11,7 +11,7 @@ const IN_FULL_MAX: usize = 3;
 
 /// What a finding concerns. Subjects of one kind are in the order in which people look for them: broker 2 before 10.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Subject {
+pub enum FindingSubject {
     /// A broker, or something of it that has a name of its own, for example its configuration file.
     Broker {
         /// The broker.
@@ -31,7 +31,7 @@ pub enum Subject {
     Other(String),
 }
 
-impl Subject {
+impl FindingSubject {
     /// Something of a broker that has a name of its own.
     pub fn of_broker(id: NodeId, name: impl Into<String>) -> Self {
         Self::Broker { id, name: name.into() }
@@ -62,7 +62,7 @@ impl Subject {
     }
 }
 
-impl fmt::Display for Subject {
+impl fmt::Display for FindingSubject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Topic(name) => write!(f, "topic {name}"),
@@ -71,13 +71,13 @@ impl fmt::Display for Subject {
     }
 }
 
-impl Serialize for Subject {
+impl Serialize for FindingSubject {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }
 }
 
-impl From<NodeId> for Subject {
+impl From<NodeId> for FindingSubject {
     fn from(id: NodeId) -> Self {
         Self::of_broker(id, format!("broker {id}"))
     }
@@ -85,12 +85,14 @@ impl From<NodeId> for Subject {
 
 /// Names subjects of one kind: a few in full, and many by their number. Of brokers all ids are there, because that is
 /// short, and because the one that is missing may matter.
-pub fn named(subjects: &BTreeSet<&Subject>) -> String {
+pub fn named(subjects: &BTreeSet<&FindingSubject>) -> String {
     if subjects.len() <= IN_FULL_MAX {
         return subjects.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     }
-    let ids: BTreeSet<i32> =
-        subjects.iter().filter_map(|it| if let Subject::Broker { id, .. } = it { Some(id.0) } else { None }).collect();
+    let ids: BTreeSet<i32> = subjects
+        .iter()
+        .filter_map(|it| if let FindingSubject::Broker { id, .. } = it { Some(id.0) } else { None })
+        .collect();
     let plural = subjects.first().map_or("", |subject| subject.plural());
     if ids.is_empty() {
         let first: Vec<_> = subjects.iter().take(IN_FULL_MAX).map(|subject| subject.bare()).collect();

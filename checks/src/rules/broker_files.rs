@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use broker_service::settings::ignored;
 use kafka_config::cluster_settings::is_compared;
 use kafka_config::controller_config::keys;
-use kafka_config::kraft_mode::{Quorum, refusals};
-use kafka_config::{BrokerRelease, ProtocolVersion, Voters};
+use kafka_config::kraft_mode::{QuorumAddresses, refusals};
+use kafka_config::{BrokerRelease, ProtocolVersion, QuorumVoters};
 use metadata_core::id::NodeId;
 
-use crate::{BrokerFile, Code, Facts, Finding, Subject};
+use crate::{BrokerFile, ClusterFacts, Code, Finding, FindingSubject};
 
 /// What is wrong with a topic that the metadata doesn't have, but the log directories do.
 const LOST_TOPIC: &str = "brokers have messages of it, and ZooKeeper does not know it";
@@ -19,16 +19,16 @@ pub const HOW_TO_RESTORE: &str = "if it was deleted on purpose, do nothing; if Z
                                   /brokers/topics and what is below it back with `zk2kraft tool restore`, or write it again \
                                   as Kafka does, with the id that is in partition.metadata";
 
-pub(super) fn log_directories(facts: &Facts) -> Vec<Finding> {
+pub(super) fn log_directories(facts: &ClusterFacts) -> Vec<Finding> {
     let judged = facts.log_directories.clone();
     let unreadable = judged.unreadable.into_iter().map(|(file, cause)| {
         let remedy = "run this as the broker's user, or repair the directory";
-        Finding::new(Code::LogDirectory, Subject::File(file), cause, remedy)
+        Finding::new(Code::LogDirectory, FindingSubject::File(file), cause, remedy)
     });
     let problems = judged.problems.into_iter().map(|cause| {
         Finding::new(
             Code::LogDirectory,
-            Subject::Other("a log directory".to_owned()),
+            FindingSubject::Other("a log directory".to_owned()),
             cause,
             "do this before you restart that broker",
         )
@@ -39,30 +39,35 @@ pub(super) fn log_directories(facts: &Facts) -> Vec<Finding> {
     let ids = judged.without_topic_id.into_iter().filter(|_| !is_written_later).map(|it| {
         let cause = "no partition.metadata, so a broker in KRaft mode would set it aside, and begin without messages";
         let remedy = "restart that broker with inter.broker.protocol.version 2.8 or later: it writes the file";
-        let replica = Subject::Directory(it);
+        let replica = FindingSubject::Directory(it);
         Finding::new(Code::TopicIdMissing, replica, cause, remedy)
     });
     let strays = judged.strays.into_iter().map(|path| {
         let cause =
             "the metadata has no such replica on this broker, which will rename it to NAME.ID-stray in KRaft mode";
-        Finding::new(Code::StrayReplica, Subject::Directory(path), cause, "delete it afterwards if you don't need it")
+        Finding::new(
+            Code::StrayReplica,
+            FindingSubject::Directory(path),
+            cause,
+            "delete it afterwards if you don't need it",
+        )
     });
     let lost = judged
         .lost_topics
         .into_iter()
-        .map(|topic| Finding::new(Code::StrayReplica, Subject::Topic(topic), LOST_TOPIC, HOW_TO_RESTORE));
+        .map(|topic| Finding::new(Code::StrayReplica, FindingSubject::Topic(topic), LOST_TOPIC, HOW_TO_RESTORE));
     let unused = judged.unprepared.into_iter().map(|(cause, remedy)| {
-        Finding::new(Code::LogDirectory, Subject::Other("a new log directory".to_owned()), cause, remedy)
+        Finding::new(Code::LogDirectory, FindingSubject::Other("a new log directory".to_owned()), cause, remedy)
     });
     unreadable.chain(problems).chain(unused).chain(ids).chain(strays).chain(lost).collect()
 }
 
-pub(super) fn unconvertible_settings(facts: &Facts) -> Vec<Finding> {
-    facts.brokers.files.iter().flat_map(|file| judge_file(file, facts)).collect()
+pub(super) fn unconvertible_settings(facts: &ClusterFacts) -> Vec<Finding> {
+    facts.brokers.files.iter().flat_map(|file| check_file(file, facts)).collect()
 }
 
 /// In KRaft mode the controllers decide how long a broker may be silent, for example during a garbage collection.
-pub(super) fn shorter_sessions(Facts { brokers, controllers, .. }: &Facts) -> Vec<Finding> {
+pub(super) fn shorter_sessions(ClusterFacts { brokers, controllers, .. }: &ClusterFacts) -> Vec<Finding> {
     let on_zookeeper = brokers.files.iter().filter(|file| file.config.get("process.roles").is_none());
     let shortened = on_zookeeper.filter(|file| file.config.zookeeper_session() > controllers.broker_session);
     let finding = |file: &BrokerFile| {
@@ -75,7 +80,7 @@ pub(super) fn shorter_sessions(Facts { brokers, controllers, .. }: &Facts) -> Ve
     shortened.map(finding).collect()
 }
 
-fn judge_file(file: &BrokerFile, facts: &Facts) -> Vec<Finding> {
+fn check_file(file: &BrokerFile, facts: &ClusterFacts) -> Vec<Finding> {
     let (config, version) = (&file.config, facts.controllers.metadata_version);
     let found = |code, cause: String, remedy: &str| Finding::new(code, file.subject(), cause, remedy);
     let generated = config.id().is_none().then(|| {
@@ -88,8 +93,8 @@ fn judge_file(file: &BrokerFile, facts: &Facts) -> Vec<Finding> {
     });
     // Any controllers do, because only the broker's own settings are judged.
     let controller = NodeId(i32::MAX);
-    let voters = Voters([(controller, "localhost:9093".to_owned())].into());
-    let quorum = Quorum { node_id: controller, voters, data_dir: PathBuf::new() };
+    let voters = QuorumVoters([(controller, "localhost:9093".to_owned())].into());
+    let quorum = QuorumAddresses { node_id: controller, voters, data_dir: PathBuf::new() };
     let mut converted = config.as_broker(config.id().unwrap_or(NodeId(0)), &quorum);
     facts.brokers.old_release().into_iter().for_each(|release| config.keep_behaviour_of(release, &mut converted));
     let refused = refusals(&converted).into_iter().map(|cause| {
@@ -144,7 +149,7 @@ mod tests {
             ("log.segment.bytes=100", "has log.segment.bytes=1048576 instead"),
             ("log.message.timestamp.difference.max.ms=5", "log.message.timestamp.after.max.ms instead"),
         ] {
-            let found = judge_file(&file(line), &Facts::default());
+            let found = check_file(&file(line), &ClusterFacts::default());
             let about_it = found.iter().find(|it| line.starts_with(it.cause.split(':').next().unwrap())).unwrap();
             assert!(about_it.remedy.ends_with(expected), "{line}: {}", about_it.remedy);
         }
@@ -159,7 +164,7 @@ mod tests {
             ("zookeeper.session.timeout.ms=400000", 40, false),
             ("process.roles=broker", 9, false),
         ] {
-            let mut facts = Facts::default();
+            let mut facts = ClusterFacts::default();
             (facts.brokers.files, facts.controllers.broker_session) = (vec![file(line)], Duration::from_secs(seconds));
             assert_eq!(!shorter_sessions(&facts).is_empty(), warns, "{line} {seconds}");
         }

@@ -8,13 +8,13 @@ use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 
 use super::broker_settings::other_protocol_at;
-use crate::{Code, Facts, Finding, Procedure, Subject};
+use crate::{ClusterFacts, Code, Finding, FindingSubject, MigrationProcedure};
 
 /// If neither the controllers nor a broker say which listener is the one between brokers, it looks at those that the controllers' file
 /// names, and at a broker's only one.
-pub(super) fn other_registered_protocols(Facts { controllers, brokers, .. }: &Facts) -> Vec<Finding> {
+pub(super) fn other_registered_protocols(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
     let is_relayed = |name: &String, is_only: bool| match &controllers.inter_broker_listener {
-        _ if controllers.procedure != Procedure::OneRestart => false,
+        _ if controllers.procedure != MigrationProcedure::OneRestart => false,
         _ if !controllers.relays.is_empty() => controllers.relays.contains_key(name),
         Some(chosen) => chosen == name,
         None if !brokers.settings.is_empty() => false,
@@ -30,7 +30,7 @@ pub(super) fn other_registered_protocols(Facts { controllers, brokers, .. }: &Fa
     found
 }
 
-pub(super) fn unknown_settings(Facts { brokers, controllers, machines, .. }: &Facts) -> Vec<Finding> {
+pub(super) fn unknown_settings(ClusterFacts { brokers, controllers, machines, .. }: &ClusterFacts) -> Vec<Finding> {
     let remedy =
         "allow their user DescribeConfigs on the cluster with kafka-acls.sh, or name it in the brokers' super.users";
     let denied = brokers.denied.iter().map(|(id, words)| {
@@ -62,19 +62,19 @@ pub(super) fn unknown_settings(Facts { brokers, controllers, machines, .. }: &Fa
     denied.chain(silent).collect()
 }
 
-pub(super) fn unreachable_listeners(facts: &Facts) -> Vec<Finding> {
+pub(super) fn unreachable_listeners(facts: &ClusterFacts) -> Vec<Finding> {
     let remedy =
         "the controllers must reach each broker at its inter.broker.listener.name: check host names and firewalls";
     let finding = |(id, address, why): &(NodeId, String, String)| {
-        let listener = Subject::of_broker(*id, format!("broker {id} ({address})"));
+        let listener = FindingSubject::of_broker(*id, format!("broker {id} ({address})"));
         Finding::new(Code::ListenerUnreachable, listener, format!("can't be reached from here ({why})"), remedy)
     };
     facts.brokers.unreachable.iter().map(finding).collect()
 }
 
 /// With `kraft.version` 1 a broker looks the leader's address up by its own name for that listener, and exits if the leader has another.
-pub(super) fn other_listener_names(Facts { controllers, brokers, .. }: &Facts) -> Vec<Finding> {
-    let finding = |(subject, _, settings): (Subject, _, BrokerSettings)| {
+pub(super) fn other_listener_names(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
+    let finding = |(subject, _, settings): (FindingSubject, _, BrokerSettings)| {
         let (theirs, ours) = (
             BrokerConfig::controllers_listener_beside(settings.listeners().map(|(name, _)| name)),
             &controllers.own_listener,
@@ -92,7 +92,7 @@ pub(super) fn other_listener_names(Facts { controllers, brokers, .. }: &Facts) -
 }
 
 /// A dynamic map replaces the one in the file. If it lacks the controllers' listener, Kafka applies none of the broker's dynamic configs.
-pub(super) fn incomplete_dynamic_maps(Facts { controllers, brokers, .. }: &Facts) -> Vec<Finding> {
+pub(super) fn incomplete_dynamic_maps(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
     let finding = |(id, map): (&NodeId, &String)| {
         let listener = match brokers.file_of(*id) {
             Some(file) => file.controllers_listener(),
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn a_broker_that_is_silent_or_refuses_is_named_unless_its_file_stands_in() {
-        let mut facts = Facts::default();
+        let mut facts = ClusterFacts::default();
         let answers =
             [Ok(Ok(BrokerSettings::default())), Ok(Err("refused".into())), Err("silent".into()), Err("silent".into())];
         (1..).zip(answers).for_each(|(id, answer)| facts.brokers.add_answer(NodeId(id), answer));
@@ -140,7 +140,7 @@ mod tests {
             ("CONTROLLER://:1", "CONTROLLER", true),
             ("CONTROLLER://:1", "KRAFT_CONTROLLER", false),
         ] {
-            let mut facts = Facts::default();
+            let mut facts = ClusterFacts::default();
             facts.controllers.own_listener = own.into();
             facts.brokers.settings.insert(NodeId(1), BrokerSettings::of([("listeners", listeners)]));
             assert_eq!(other_listener_names(&facts).len(), usize::from(is_refused), "{listeners}, {own}");
@@ -154,7 +154,7 @@ mod tests {
             ("IN", "IN:SSL", Some("=[IN:SSL,CONTROLLER:SASL_SSL]'")),
             ("CONTROLLER", "CONTROLLER:SSL", Some("=[CONTROLLER:SSL,KRAFT_CONTROLLER:SASL_SSL]'")),
         ] {
-            let mut facts = Facts::default();
+            let mut facts = ClusterFacts::default();
             facts.controllers.file = BrokerSettings::of([(PROTOCOL_MAP, "CONTROLLER:SASL_SSL")]);
             facts.brokers.listeners.insert(NodeId(1), [(own.to_owned(), SecurityProtocol::PLAINTEXT)].into());
             facts.brokers.dynamic_protocol_maps.insert(NodeId(1), map.to_owned());
@@ -167,7 +167,8 @@ mod tests {
     #[test]
     fn a_login_that_no_broker_accepts_is_a_blocker_whether_or_not_their_files_are_known() {
         for are_files_known in [true, false] {
-            let mut facts = Facts { machines: vec![crate::MachineFacts::new("a", None)], ..Facts::default() };
+            let mut facts =
+                ClusterFacts { machines: vec![crate::MachineFacts::new("a", None)], ..ClusterFacts::default() };
             facts.brokers.running = [1, 2].map(NodeId).into();
             for (id, expected) in [(1, Code::BrokerNotAsked), (2, Code::BrokersSilent)] {
                 let config = kafka_config::BrokerConfig::parse(&format!("broker.id={id}")).unwrap();

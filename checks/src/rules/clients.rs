@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kafka_config::kraft_mode::TargetRelease;
-use metadata_core::foreign_text::Printable;
+use metadata_core::foreign_text::PrintableText;
 use metadata_core::id::NodeId;
 
-use crate::{Code, Facts, Finding, RequestCount, RequestCounts, Subject};
+use crate::{ClusterFacts, Code, Finding, FindingSubject, RequestCount, RequestCounts};
 
 /// The requests of Kafka 3.9 whose first versions Kafka 4 refuses, each with the oldest that it accepts.
 /// `testbench/tests/config_defs_jars.rs` checks the table against both releases.
@@ -42,10 +42,10 @@ const RATE_AFTER_A_DAY: f64 = 1e-45;
 
 const GO_TO_3_9: &str = "or go to Kafka 3.9, which serves them all: see docs/kafka-4.md";
 
-pub(super) fn old_clients(facts: &Facts) -> Vec<Finding> {
+pub(super) fn old_clients(facts: &ClusterFacts) -> Vec<Finding> {
     let counted: Vec<_> = counts_of(facts).filter_map(|(id, counts)| Some((id, counts.as_ref().ok()?))).collect();
     let Some(shortest) = counted.iter().map(|(_, counts)| counts.uptime).min() else { return Vec::new() };
-    let (period, subject) = (describe_period(shortest), || Subject::Other("the clients".to_owned()));
+    let (period, subject) = (describe_period(shortest), || FindingSubject::Other("the clients".to_owned()));
     let [recent, earlier] = [true, false].map(|is_recent| list_refused(&counted, is_recent));
     let mut found = Vec::new();
     if !recent.is_empty() {
@@ -74,7 +74,7 @@ pub(super) fn old_clients(facts: &Facts) -> Vec<Finding> {
     found
 }
 
-pub(super) fn unknown_clients(facts: &Facts) -> Vec<Finding> {
+pub(super) fn unknown_clients(facts: &ClusterFacts) -> Vec<Finding> {
     let remedy = format!(
         "look at the metric DeprecatedRequestsPerSec or at your clients' versions yourself, and add {}; {GO_TO_3_9}",
         how_to_accept(Code::ClientsUnknown)
@@ -86,7 +86,7 @@ pub(super) fn unknown_clients(facts: &Facts) -> Vec<Finding> {
     counts_of(facts).filter_map(finding).collect()
 }
 
-fn counts_of(facts: &Facts) -> impl Iterator<Item = (NodeId, &Result<RequestCounts, String>)> {
+fn counts_of(facts: &ClusterFacts) -> impl Iterator<Item = (NodeId, &Result<RequestCounts, String>)> {
     let machines = facts.machines.iter().filter(|_| facts.controllers.target == TargetRelease::Kafka4);
     machines.filter_map(|machine| Some((machine.broker?, machine.requests.as_ref()?)))
 }
@@ -116,7 +116,7 @@ fn list_refused(counted: &[(NodeId, &RequestCounts)], is_recent: bool) -> String
             several => format!("{} brokers", several.len()),
         };
         let senders = Some(Vec::from_iter(senders).join(", ")).filter(|it| !it.is_empty());
-        let senders = Printable(senders.unwrap_or_else(|| "software whose name is not known".to_owned()));
+        let senders = PrintableText(senders.unwrap_or_else(|| "software whose name is not known".to_owned()));
         format!("\n  {request} version {version}: {sum} at {place}, from {senders}")
     };
     all.into_iter().map(line).collect()
@@ -134,9 +134,9 @@ fn describe_period(period: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{MachineFacts, Stage, check};
+    use crate::{CheckStage, MachineFacts, check};
 
-    fn facts_with(requests: Result<(&str, i16, f64), &str>) -> Facts {
+    fn facts_with(requests: Result<(&str, i16, f64), &str>) -> ClusterFacts {
         let counts = requests.map_err(str::to_owned).map(|(request, version, rate)| RequestCounts {
             uptime: Duration::from_secs(3 * 86_400),
             by_version: [(
@@ -146,7 +146,7 @@ mod tests {
             .into(),
         });
         let machine = MachineFacts { requests: Some(counts), ..MachineFacts::new("b", Some(NodeId(1))) };
-        Facts { machines: vec![machine], ..Facts::default() }
+        ClusterFacts { machines: vec![machine], ..ClusterFacts::default() }
     }
 
     #[test]
@@ -162,7 +162,8 @@ mod tests {
             (Err("no JMX"), Code::ClientsUnknown),
         ] {
             let mut facts = facts_with(requests);
-            let codes = |facts: &Facts| check(Stage::Restart, facts).iter().map(|it| it.code).collect::<Vec<_>>();
+            let codes =
+                |facts: &ClusterFacts| check(CheckStage::Restart, facts).iter().map(|it| it.code).collect::<Vec<_>>();
             assert_eq!(codes(&facts), [expected], "{requests:?}");
             facts.accepted = [expected].into();
             assert_eq!(codes(&facts).is_empty(), Code::ACCEPTABLE.contains(&expected), "{requests:?}");

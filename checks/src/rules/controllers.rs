@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use broker_service::Principal;
+use broker_service::KafkaPrincipal;
 use broker_service::channel::keys::VERIFY_HOST;
 use broker_service::channel::{BrokerSettings, is_loopback, key_at};
 use kafka_config::controller_config::keys;
 use metadata_core::id::NodeId;
 
-use crate::{Code, ControllerFacts, Facts, Finding, Procedure, Subject};
+use crate::{ClusterFacts, Code, ControllerFacts, Finding, FindingSubject, MigrationProcedure};
 
-pub(super) fn taken_ids(facts: &Facts) -> Vec<Finding> {
+pub(super) fn taken_ids(facts: &ClusterFacts) -> Vec<Finding> {
     let alive = facts.zookeeper.alive.iter().filter_map(|name| name.parse().ok().map(NodeId));
     let with_replicas = facts.image.iter().flat_map(|image| image.topics().tally().brokers());
     let brokers = alive.chain(facts.zookeeper.registrations.keys().copied()).chain(with_replicas);
@@ -28,12 +28,13 @@ pub(super) fn taken_ids(facts: &Facts) -> Vec<Finding> {
         .collect()
 }
 
-pub(super) fn unserved_brokers(facts: &Facts) -> Vec<Finding> {
-    let is_unserved = facts.controllers.procedure == Procedure::Unserved { is_accepted: false };
+pub(super) fn unserved_brokers(facts: &ClusterFacts) -> Vec<Finding> {
+    let is_unserved = facts.controllers.procedure == MigrationProcedure::Unserved { is_accepted: false };
     let cause = "alive, and would be left without a controller, because none serves it";
     let remedy = "set listeners in the controller's file; or, if no client needs the brokers, as in a rehearsal, use --unserved-brokers";
-    let subject =
-        |name: &String| name.parse().map_or_else(|_| Subject::Other(format!("broker {name}")), |id| NodeId(id).into());
+    let subject = |name: &String| {
+        name.parse().map_or_else(|_| FindingSubject::Other(format!("broker {name}")), |id| NodeId(id).into())
+    };
     let alive = facts.zookeeper.alive.iter().filter(|_| is_unserved);
     alive.map(|name| Finding::new(Code::BrokersUnserved, subject(name), cause, remedy)).collect()
 }
@@ -42,16 +43,18 @@ fn has_login(controllers: &ControllerFacts, listener: &str) -> bool {
     controllers.protocol_at(listener).sasl || controllers.file.has_mtls_at(listener)
 }
 
-fn listener(name: &str) -> Subject {
-    Subject::Other(format!("listener {name}"))
+fn listener(name: &str) -> FindingSubject {
+    FindingSubject::Other(format!("listener {name}"))
 }
 
 /// The controllers' own listener may be less secure than the one between brokers only if their file says so.
-pub(super) fn open_listener(facts: &Facts) -> Vec<Finding> {
+pub(super) fn open_listener(facts: &ClusterFacts) -> Vec<Finding> {
     let (controllers, own) = (&facts.controllers, &facts.controllers.own_listener);
     let first_broker = facts.brokers.known_settings().next().map(|(_, _, settings)| settings.inter_broker_listener());
     let between = controllers.inter_broker_listener.clone().or(first_broker);
-    let Some(between) = between.filter(|_| controllers.procedure == Procedure::OneRestart) else { return Vec::new() };
+    let Some(between) = between.filter(|_| controllers.procedure == MigrationProcedure::OneRestart) else {
+        return Vec::new();
+    };
     let is_open = match controllers.file.protocol_of(own) {
         None => has_login(controllers, &between) || controllers.protocol_at(&between).tls,
         Some(chosen) if chosen.tls && !chosen.sasl => {
@@ -70,7 +73,7 @@ pub(super) fn open_listener(facts: &Facts) -> Vec<Finding> {
 }
 
 /// The brokers' login protects nothing while any client can pose as a controller.
-pub(super) fn open_quorum(Facts { controllers, .. }: &Facts) -> Vec<Finding> {
+pub(super) fn open_quorum(ClusterFacts { controllers, .. }: &ClusterFacts) -> Vec<Finding> {
     let is_protected = has_login(controllers, &controllers.own_listener);
     let cause = "brokers must log in at the controllers, but any client that reaches this port could read the log, and pose as a controller";
     let remedy = format!(
@@ -80,11 +83,14 @@ pub(super) fn open_quorum(Facts { controllers, .. }: &Facts) -> Vec<Finding> {
         keys::PEER_PROTOCOL
     );
     let open = controllers.unprotected_peer_addresses.iter().filter(|address| is_protected && !is_loopback(address));
-    open.map(|address| Finding::new(Code::QuorumOpen, Subject::Other(address.clone()), cause, &remedy)).collect()
+    open.map(|address| Finding::new(Code::QuorumOpen, FindingSubject::Other(address.clone()), cause, &remedy)).collect()
 }
 
 /// The relays for listeners of which this is true at any broker.
-fn relays_where(facts: &Facts, is_meant: impl Fn(&BrokerSettings, &str) -> bool) -> impl Iterator<Item = &String> {
+fn relays_where(
+    facts: &ClusterFacts,
+    is_meant: impl Fn(&BrokerSettings, &str) -> bool,
+) -> impl Iterator<Item = &String> {
     facts
         .controllers
         .relays
@@ -108,7 +114,7 @@ fn share_address(controllers: &ControllerFacts, one: &str, other: &str) -> bool 
 }
 
 /// A relay has the logins of the brokers' listener, but not its address.
-pub(super) fn exposed_relays(facts: &Facts) -> Vec<Finding> {
+pub(super) fn exposed_relays(facts: &ClusterFacts) -> Vec<Finding> {
     let finding = |name: &String| {
         let cause =
             format!("brokers open {name} only to their own machine, but the controllers would open it to the network");
@@ -124,7 +130,7 @@ pub(super) fn exposed_relays(facts: &Facts) -> Vec<Finding> {
 }
 
 /// Brokers that bind a listener without a login to an address of its own rely on the network to keep the clients of the others out.
-pub(super) fn joined_networks(facts: &Facts) -> Vec<Finding> {
+pub(super) fn joined_networks(facts: &ClusterFacts) -> Vec<Finding> {
     let controllers = &facts.controllers;
     let is_joined = |broker: &BrokerSettings, name: &str| {
         let Some(host) = broker.bound_host(name).filter(|_| !broker.has_login_at(name)) else { return false };
@@ -149,7 +155,7 @@ pub(super) fn joined_networks(facts: &Facts) -> Vec<Finding> {
 }
 
 /// Nor has a relay the brokers' firewall, which we can't see.
-pub(super) fn open_relays(facts: &Facts) -> Vec<Finding> {
+pub(super) fn open_relays(facts: &ClusterFacts) -> Vec<Finding> {
     let is_open = |broker: &BrokerSettings, name: &str| {
         !broker.has_login_at(name) && broker.listeners().any(|(other, _)| broker.has_login_at(&other.to_uppercase()))
     };
@@ -164,7 +170,7 @@ pub(super) fn open_relays(facts: &Facts) -> Vec<Finding> {
 }
 
 /// Brokers send their clients to the active controller for changes of topics, at the address that it advertises.
-pub(super) fn untranslated_relays(facts: &Facts) -> Vec<Finding> {
+pub(super) fn untranslated_relays(facts: &ClusterFacts) -> Vec<Finding> {
     let finding = |name: &String| {
         let cause = "brokers advertise other addresses there than they use among themselves, but the controllers would not. Clients that \
                      can't reach them could not create or delete topics until the last broker is restarted";
@@ -179,7 +185,7 @@ pub(super) fn untranslated_relays(facts: &Facts) -> Vec<Finding> {
 }
 
 /// Our controllers don't connect to each other there, so it would only show after the hand-over.
-pub(super) fn uncertified_host(Facts { controllers, .. }: &Facts) -> Vec<Finding> {
+pub(super) fn uncertified_host(ClusterFacts { controllers, .. }: &ClusterFacts) -> Vec<Finding> {
     let own = &controllers.own_listener;
     let finding = |host| {
         let cause = format!(
@@ -195,19 +201,19 @@ pub(super) fn uncertified_host(Facts { controllers, .. }: &Facts) -> Vec<Finding
 }
 
 /// Brokers don't authorize the requests that they forward; the controller does (KIP-801).
-pub(super) fn missing_authorizer(facts: &Facts) -> Vec<Finding> {
+pub(super) fn missing_authorizer(facts: &ClusterFacts) -> Vec<Finding> {
     let cause = "it has access control entries, and the controllers would not enforce them, because they lack authorizer.class.name";
     let remedy = "set authorizer.class.name and super.users in the controllers' file as the brokers have them; an empty \
                   authorizer.class.name= lets any client do anything";
     let guarded = facts.zookeeper.guarded_resource.iter().filter(|_| !facts.controllers.names_authorizer);
     guarded
-        .map(|resource| Finding::new(Code::AuthorizerMissing, Subject::Other(resource.clone()), cause, remedy))
+        .map(|resource| Finding::new(Code::AuthorizerMissing, FindingSubject::Other(resource.clone()), cause, remedy))
         .collect()
 }
 
 /// Access control entries can't stand in for that, because Kafka's controllers read them only once there is a leader. Restarted
 /// brokers get the same user, unless the listener has another super user.
-pub(super) fn missing_super_user(Facts { controllers, .. }: &Facts) -> Vec<Finding> {
+pub(super) fn missing_super_user(ClusterFacts { controllers, .. }: &ClusterFacts) -> Vec<Finding> {
     let own = &controllers.own_listener;
     let (cause, remedy) = match (&controllers.principal, &controllers.authorizer) {
         (Some(Err(reason)), _) => (reason.clone(), "correct that in the controllers' file".to_owned()),
@@ -218,7 +224,7 @@ pub(super) fn missing_super_user(Facts { controllers, .. }: &Facts) -> Vec<Findi
             match has_login(controllers, own) {
                 true => format!("add {principal} to super.users in the controllers' file"),
                 // That would make a super user of every client at a relay.
-                false if controllers.procedure == Procedure::OneRestart => {
+                false if controllers.procedure == MigrationProcedure::OneRestart => {
                     "have brokers and controllers log in there, as `zk2kraft init` arranges it".to_owned()
                 }
                 false => format!(
@@ -233,8 +239,8 @@ pub(super) fn missing_super_user(Facts { controllers, .. }: &Facts) -> Vec<Findi
 }
 
 /// The controllers' super users count at their relays, and for the requests that brokers forward.
-pub(super) fn anonymous_super_user(Facts { controllers, brokers, .. }: &Facts) -> Vec<Finding> {
-    let anonymous = Principal::anonymous();
+pub(super) fn anonymous_super_user(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
+    let anonymous = KafkaPrincipal::anonymous();
     let is_ours = controllers.authorizer.as_ref().is_some_and(|it| it.super_users.contains(&anonymous));
     if !is_ours || controllers.is_anonymous_super_user_at_brokers {
         return Vec::new();
@@ -258,7 +264,7 @@ pub(super) fn anonymous_super_user(Facts { controllers, brokers, .. }: &Facts) -
 }
 
 /// A controller that does not lead gets its first ticket at a failover, when it is too late to find that out.
-pub(super) fn refused_keytabs(facts: &Facts) -> Vec<Finding> {
+pub(super) fn refused_keytabs(facts: &ClusterFacts) -> Vec<Finding> {
     let remedy = "enable AES for the principal (in Active Directory: msDS-SupportedEncryptionTypes), and export its keytab again";
     let finding = |(name, why): (&String, &String)| {
         Finding::new(
@@ -271,18 +277,18 @@ pub(super) fn refused_keytabs(facts: &Facts) -> Vec<Finding> {
     facts.controllers.refused_keytabs.iter().map(finding).collect()
 }
 
-pub(super) fn missing_files(facts: &Facts) -> Vec<Finding> {
+pub(super) fn missing_files(facts: &ClusterFacts) -> Vec<Finding> {
     let finding = |(name, how): (&String, &String)| {
-        Finding::new(Code::FileMissing, Subject::File(name.clone()), "the controllers need it", how)
+        Finding::new(Code::FileMissing, FindingSubject::File(name.clone()), "the controllers need it", how)
     };
     facts.controllers.missing_files.iter().map(finding).collect()
 }
 
-pub(super) fn unchecked_files(facts: &Facts) -> Vec<Finding> {
+pub(super) fn unchecked_files(facts: &ClusterFacts) -> Vec<Finding> {
     let finding = |(name, why): (&String, &String)| {
         Finding::new(
             Code::NotChecked,
-            Subject::Other(name.clone()),
+            FindingSubject::Other(name.clone()),
             format!("not tried: {why}"),
             "run this on a controller's machine",
         )
@@ -292,16 +298,16 @@ pub(super) fn unchecked_files(facts: &Facts) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use broker_service::decide::authorize::Authorizer;
+    use broker_service::decide::authorize::AclAuthorizer;
 
     use super::*;
 
-    fn with_file(map: &str, more: &[(&str, &str)]) -> Facts {
+    fn with_file(map: &str, more: &[(&str, &str)]) -> ClusterFacts {
         let file =
             BrokerSettings::of([("listener.security.protocol.map", map)].into_iter().chain(more.iter().copied()));
         let controllers =
             ControllerFacts { file, inter_broker_listener: Some("IN".into()), ..ControllerFacts::default() };
-        Facts { controllers, ..Facts::default() }
+        ClusterFacts { controllers, ..ClusterFacts::default() }
     }
 
     #[test]
@@ -355,7 +361,7 @@ mod tests {
             (APART, ["10.0.0.1", "192.0.2.1"], false, Some(RelayOpen)),
             (APART, ["10.0.0.1"; 2], true, None),
         ] {
-            let mut facts = Facts::default();
+            let mut facts = ClusterFacts::default();
             for (name, address) in ["PLAINTEXT", "SASL_SSL"].into_iter().zip(addresses) {
                 facts.controllers.relays.insert(name.into(), name.parse().unwrap());
                 facts
@@ -372,10 +378,10 @@ mod tests {
 
     #[test]
     fn relays_are_not_taken_for_safe_while_a_broker_was_not_asked() {
-        let mut facts = Facts::default();
+        let mut facts = ClusterFacts::default();
         facts.controllers.relays.insert("PLAINTEXT".into(), kafka_config::SecurityProtocol::PLAINTEXT);
         facts.brokers.add_answer(NodeId(1), Err("no route".to_owned()));
-        for stage in [crate::Stage::Takeover, crate::Stage::InCharge] {
+        for stage in [crate::CheckStage::Takeover, crate::CheckStage::InCharge] {
             assert_eq!(
                 crate::check(stage, &facts).iter().map(|it| it.code).collect::<Vec<_>>(),
                 [Code::BrokerNotAsked]
@@ -385,18 +391,19 @@ mod tests {
 
     #[test]
     fn the_user_at_the_controllers_listener_must_exist_and_be_a_super_user() {
-        let with = |name| Some(Authorizer { super_users: [Principal::user(name)].into(), ..Authorizer::default() });
-        let lenient = Some(Authorizer { allow_everyone_if_no_acl_found: true, ..Authorizer::default() });
+        let with =
+            |name| Some(AclAuthorizer { super_users: [KafkaPrincipal::user(name)].into(), ..AclAuthorizer::default() });
+        let lenient = Some(AclAuthorizer { allow_everyone_if_no_acl_found: true, ..AclAuthorizer::default() });
         for (principal, authorizer, is_refused) in [
-            (Ok(Principal::user("controller")), None, false),
-            (Ok(Principal::user("controller")), with("controller"), false),
-            (Ok(Principal::user("controller")), with("admin"), true),
-            (Ok(Principal::anonymous()), with("admin"), true),
-            (Ok(Principal::anonymous()), lenient, true),
+            (Ok(KafkaPrincipal::user("controller")), None, false),
+            (Ok(KafkaPrincipal::user("controller")), with("controller"), false),
+            (Ok(KafkaPrincipal::user("controller")), with("admin"), true),
+            (Ok(KafkaPrincipal::anonymous()), with("admin"), true),
+            (Ok(KafkaPrincipal::anonymous()), lenient, true),
             (Err("no username".to_owned()), None, true),
         ] {
             let controllers = ControllerFacts { principal: Some(principal), authorizer, ..ControllerFacts::default() };
-            let facts = Facts { controllers, ..Facts::default() };
+            let facts = ClusterFacts { controllers, ..ClusterFacts::default() };
             assert_eq!(missing_super_user(&facts).len(), usize::from(is_refused), "{:?}", facts.controllers);
         }
     }
@@ -412,15 +419,23 @@ mod tests {
             ("SSL", "requested", "", false, true),
         ] {
             let controllers = ControllerFacts {
-                authorizer: Some(Authorizer { super_users: [Principal::anonymous()].into(), ..Authorizer::default() }),
+                authorizer: Some(AclAuthorizer {
+                    super_users: [KafkaPrincipal::anonymous()].into(),
+                    ..AclAuthorizer::default()
+                }),
                 is_anonymous_super_user_at_brokers: is_theirs,
                 relays: [(relay.into(), relay.parse().unwrap())].into(),
                 file: BrokerSettings::of([("ssl.client.auth", auth)]),
                 ..ControllerFacts::default()
             };
-            let mut facts = Facts { controllers, ..Facts::default() };
+            let mut facts = ClusterFacts { controllers, ..ClusterFacts::default() };
             facts.brokers.settings.insert(NodeId(1), BrokerSettings::of([("listeners", listeners)]));
-            for stage in [crate::Stage::Launch, crate::Stage::Start, crate::Stage::Takeover, crate::Stage::InCharge] {
+            for stage in [
+                crate::CheckStage::Launch,
+                crate::CheckStage::Start,
+                crate::CheckStage::Takeover,
+                crate::CheckStage::InCharge,
+            ] {
                 let is_found = crate::check(stage, &facts).iter().any(|it| it.code == Code::AnonymousSuperUser);
                 assert_eq!(is_found, is_refused, "{relay}, {auth}, {listeners}, {stage:?}");
             }
@@ -430,12 +445,12 @@ mod tests {
     #[test]
     fn live_brokers_block_a_controller_that_has_their_id_or_would_not_serve_them() {
         for (id, procedure, taken, unserved) in [
-            (3000, Procedure::MigrationMode, 0, 0),
-            (3000, Procedure::Unserved { is_accepted: false }, 0, 3),
-            (3000, Procedure::Unserved { is_accepted: true }, 0, 0),
-            (2, Procedure::Unserved { is_accepted: true }, 1, 0),
+            (3000, MigrationProcedure::MigrationMode, 0, 0),
+            (3000, MigrationProcedure::Unserved { is_accepted: false }, 0, 3),
+            (3000, MigrationProcedure::Unserved { is_accepted: true }, 0, 0),
+            (2, MigrationProcedure::Unserved { is_accepted: true }, 1, 0),
         ] {
-            let mut facts = Facts::default();
+            let mut facts = ClusterFacts::default();
             (facts.controllers.ids, facts.controllers.procedure) = ([NodeId(id)].into(), procedure);
             facts.zookeeper.alive = ["1", "2", "odd"].map(str::to_owned).into();
             assert_eq!(

@@ -6,7 +6,7 @@ use broker_service::channel::keys::{AUTHORIZER, PRINCIPAL_BUILDER};
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::{KafkaRelease, PluginClass, TargetRelease};
 
-use crate::{Code, Facts, Finding, LoggingFile, MachineFacts, MachineFault, Subject};
+use crate::{ClusterFacts, Code, Finding, FindingSubject, LoggingFile, MachineFacts, MachineFault};
 
 /// Kerberos allows five minutes, and a new certificate is refused by a clock that is behind.
 const SKEW_MAX_SECONDS: u64 = 60;
@@ -26,10 +26,10 @@ const FAULTY_RELEASES: [(&[&str], &str); 2] = [
     ),
 ];
 
-fn subject(machine: &MachineFacts) -> Subject {
+fn subject(machine: &MachineFacts) -> FindingSubject {
     match machine.broker {
-        Some(id) => Subject::of_broker(id, format!("broker {id} ({})", machine.host)),
-        None => Subject::Other(format!("machine {}", machine.host)),
+        Some(id) => FindingSubject::of_broker(id, format!("broker {id} ({})", machine.host)),
+        None => FindingSubject::Other(format!("machine {}", machine.host)),
     }
 }
 
@@ -112,7 +112,7 @@ fn explain(fault: &MachineFault) -> (Code, String, String) {
     }
 }
 
-pub(super) fn faults(facts: &Facts) -> Vec<Finding> {
+pub(super) fn faults(facts: &ClusterFacts) -> Vec<Finding> {
     let of_machine = |machine: &MachineFacts| {
         let findings = machine.faults.iter().map(explain);
         findings.map(|(code, cause, remedy)| Finding::new(code, subject(machine), cause, remedy)).collect::<Vec<_>>()
@@ -120,13 +120,13 @@ pub(super) fn faults(facts: &Facts) -> Vec<Finding> {
     facts.machines.iter().flat_map(of_machine).collect()
 }
 
-pub(super) fn full_disks(facts: &Facts) -> Vec<Finding> {
+pub(super) fn full_disks(facts: &ClusterFacts) -> Vec<Finding> {
     let full = facts.machines.iter().filter(|it| it.free_mib.is_some_and(|free| free < FREE_MIB_MIN));
     let cause = format!("less than {FREE_MIB_MIN} MiB are free where the metadata log will be");
     full.map(|it| Finding::new(Code::MachineUnfit, subject(it), &cause, "make room there")).collect()
 }
 
-pub(super) fn skewed_clocks(facts: &Facts) -> Vec<Finding> {
+pub(super) fn skewed_clocks(facts: &ClusterFacts) -> Vec<Finding> {
     let skewed = facts.machines.iter().filter(|it| it.clock_skew_seconds.is_some_and(|skew| skew > SKEW_MAX_SECONDS));
     let cause = format!("its clock and that of this machine differ by more than {SKEW_MAX_SECONDS} s");
     skewed
@@ -135,7 +135,7 @@ pub(super) fn skewed_clocks(facts: &Facts) -> Vec<Finding> {
 }
 
 /// `metadata.version` can only be raised to what all have.
-pub(super) fn other_releases(facts: &Facts) -> Vec<Finding> {
+pub(super) fn other_releases(facts: &ClusterFacts) -> Vec<Finding> {
     let line =
         |machine: &MachineFacts| Some(machine.release.as_ref()?.split('.').take(2).collect::<Vec<_>>().join("."));
     let lines: BTreeSet<_> = facts.machines.iter().filter_map(line).collect();
@@ -154,19 +154,24 @@ pub(super) fn other_releases(facts: &Facts) -> Vec<Finding> {
     facts.machines.iter().filter_map(finding).collect()
 }
 
-pub(super) fn faulty_releases(facts: &Facts) -> Vec<Finding> {
+pub(super) fn faulty_releases(facts: &ClusterFacts) -> Vec<Finding> {
     let releases: BTreeSet<_> = facts.machines.iter().filter_map(|it| it.release.as_deref()).collect();
     let faults = FAULTY_RELEASES.iter().flat_map(|(faulty, cause)| {
         releases.iter().filter(|release| faulty.contains(release)).map(move |release| (release, cause))
     });
     let finding = |(release, cause): (_, &&str)| {
-        Finding::new(Code::ReleaseFault, Subject::Other(format!("Kafka {release}")), *cause, "take 4.2.1 or later")
+        Finding::new(
+            Code::ReleaseFault,
+            FindingSubject::Other(format!("Kafka {release}")),
+            *cause,
+            "take 4.2.1 or later",
+        )
     };
     faults.map(finding).collect()
 }
 
 /// Kafka 4 has Log4j 2 (KIP-653).
-pub(super) fn logging_files(facts: &Facts) -> Vec<Finding> {
+pub(super) fn logging_files(facts: &ClusterFacts) -> Vec<Finding> {
     let finding = |machine: &MachineFacts| {
         let (cause, remedy) = match machine.logging_file.as_ref()? {
             LoggingFile::OfRelease(path) => (
@@ -189,7 +194,7 @@ pub(super) fn logging_files(facts: &Facts) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Stage, check, check_all};
+    use crate::{CheckStage, check, check_all};
 
     #[test]
     fn what_stops_a_restart_is_named_before_and_a_sound_machine_has_no_finding() {
@@ -210,10 +215,10 @@ mod tests {
             (vec![MachineFacts { clock_skew_seconds: Some(61), ..sound.clone() }], Some(Code::ClockSkew), false),
             (vec![sound.clone().with(MachineFault::ClosedPort("c:1".into()))], Some(Code::PortClosed), true),
         ] {
-            let facts = Facts { machines, ..Facts::default() };
+            let facts = ClusterFacts { machines, ..ClusterFacts::default() };
             let first = check_all(&facts).into_iter().find(|it| it.code != Code::MonitoringChanges);
             assert_eq!(first.map(|it| it.code), named, "{:?}", facts.machines);
-            assert_eq!(!check(Stage::Restart, &facts).is_empty(), refused, "{:?}", facts.machines);
+            assert_eq!(!check(CheckStage::Restart, &facts).is_empty(), refused, "{:?}", facts.machines);
         }
     }
 }

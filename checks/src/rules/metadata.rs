@@ -2,20 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kafka_config::definitions::Reason;
+use kafka_config::definitions::ConfigRefusal;
 use kafka_config::is_password_key;
 use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::kraft_mode::changed_defaults::{JMX_REPORTER, METRIC_REPORTERS};
-use kafka_config::kraft_mode::in_metadata::{Translated, all_translated, check_for_kafka_4, resource as resource_text};
+use kafka_config::kraft_mode::in_metadata::{
+    TranslatedConfig, all_translated, check_for_kafka_4, resource as resource_text,
+};
 use metadata_core::id::NodeId;
 use metadata_core::image::{ConfigResourceType, MetadataImage, PartitionRegistration};
 use metadata_core::log::METADATA_TOPIC;
 use metadata_core::record::ConfigRecord;
 
-use crate::{BrokerMode, Code, Facts, Finding, Subject, without_spare_replica};
+use crate::{BrokerMode, ClusterFacts, Code, Finding, FindingSubject, without_spare_replica};
 
 /// Partitions with the same problem share a finding.
-pub(super) fn unhealthy_partitions(facts: &Facts) -> Vec<Finding> {
+pub(super) fn unhealthy_partitions(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(image) = &facts.image else { return Vec::new() };
     let mut absent: BTreeMap<NodeId, PartitionCount> = BTreeMap::new();
     let (mut offline, mut behind, mut moving) =
@@ -41,7 +43,7 @@ pub(super) fn unhealthy_partitions(facts: &Facts) -> Vec<Finding> {
     let absent = absent.into_iter().map(|(id, partitions)| {
         Finding::new(
             Code::BrokerAbsent,
-            Subject::of_broker(id, format!("broker {id} ({partitions})")),
+            FindingSubject::of_broker(id, format!("broker {id} ({partitions})")),
             "not running, but partitions have replicas there",
             "start the broker, or move its replicas to others with kafka-reassign-partitions.sh",
         )
@@ -62,13 +64,13 @@ pub(super) fn unhealthy_partitions(facts: &Facts) -> Vec<Finding> {
         ),
     ];
     let rest = rest.into_iter().filter_map(|(code, partitions, cause, remedy)| {
-        (partitions.count > 0).then(|| Finding::new(code, Subject::Other(partitions.to_string()), cause, remedy))
+        (partitions.count > 0).then(|| Finding::new(code, FindingSubject::Other(partitions.to_string()), cause, remedy))
     });
     absent.chain(rest).collect()
 }
 
 /// Topics that would keep `next` from restarting one of the brokers that are to be restarted, found by the same rule.
-pub(super) fn too_few_replicas(facts: &Facts) -> Vec<Finding> {
+pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(image) = &facts.image else { return Vec::new() };
     let is_to_restart = |id| facts.brokers.modes.get(id) != Some(&BrokerMode::KRaft);
     let (mut single, mut strict) = <(TopicsOnBrokers<'_>, TopicsOnBrokers<'_>)>::default();
@@ -94,7 +96,7 @@ pub(super) fn too_few_replicas(facts: &Facts) -> Vec<Finding> {
             brokers.len()
         );
         let remedy = format!("{remedy}; or accept the pause, with `--despite-partitions`");
-        let topics = names.into_iter().map(|name| Subject::Topic(name.to_owned()));
+        let topics = names.into_iter().map(|name| FindingSubject::Topic(name.to_owned()));
         topics.map(move |topic| Finding::new(Code::TooFewReplicas, topic, &cause, &remedy))
     });
     found.collect()
@@ -132,7 +134,7 @@ impl std::fmt::Display for PartitionCount {
     }
 }
 
-pub(super) fn dynamic_configs(facts: &Facts) -> Vec<Finding> {
+pub(super) fn dynamic_configs(facts: &ClusterFacts) -> Vec<Finding> {
     let Some(image) = &facts.image else { return Vec::new() };
     let mut found = Vec::new();
     for (resource, entries) in image.configs().iter().filter(|(it, _)| it.resource_type == ConfigResourceType::Broker) {
@@ -151,12 +153,12 @@ pub(super) fn dynamic_configs(facts: &Facts) -> Vec<Finding> {
 }
 
 /// The metadata, if its configs have to suit Kafka 4.
-fn image_for_kafka_4(facts: &Facts) -> Option<&MetadataImage> {
+fn image_for_kafka_4(facts: &ClusterFacts) -> Option<&MetadataImage> {
     facts.image.as_ref().filter(|_| facts.controllers.target == TargetRelease::Kafka4)
 }
 
-pub(super) fn ignored_configs(facts: &Facts) -> Vec<Finding> {
-    let finding = |Translated { was, becomes, change }| {
+pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
+    let finding = |TranslatedConfig { was, becomes, change }| {
         let name = &was.name;
         let names: Vec<_> = becomes.iter().map(|it: &ConfigRecord| it.name.as_str()).collect();
         // Afterwards kafka-configs.sh refuses that, because brokers of Kafka 4 don't show the config.
@@ -177,12 +179,12 @@ pub(super) fn ignored_configs(facts: &Facts) -> Vec<Finding> {
 }
 
 /// Brokers in ZooKeeper mode accept these until the last one is restarted.
-pub(super) fn refused_configs(facts: &Facts) -> Vec<Finding> {
+pub(super) fn refused_configs(facts: &ClusterFacts) -> Vec<Finding> {
     let mut found = Vec::new();
     for (resource, entries) in image_for_kafka_4(facts).into_iter().flat_map(MetadataImage::configs) {
         let kind = resource.resource_type;
         for (name, value) in &entries.0 {
-            if let Err(Reason::Conflict { conflict, remedy }) = check_for_kafka_4(kind, name, value) {
+            if let Err(ConfigRefusal::Conflict { conflict, remedy }) = check_for_kafka_4(kind, name, value) {
                 let remedy = format!("{remedy}, with kafka-configs.sh");
                 found.push(Finding::new(
                     Code::TopicConfigRefused,
@@ -196,19 +198,19 @@ pub(super) fn refused_configs(facts: &Facts) -> Vec<Finding> {
     found
 }
 
-pub(super) fn reserved_topic(facts: &Facts) -> Vec<Finding> {
+pub(super) fn reserved_topic(facts: &ClusterFacts) -> Vec<Finding> {
     let topic = facts.image.as_ref().and_then(|image| image.topics().id(METADATA_TOPIC));
     let cause =
         "brokers in KRaft mode keep their metadata under that name, and don't start beside a replica of this topic";
     let remedy = "copy its messages to a topic of another name, move its clients there, and only then delete it with kafka-topics.sh";
     topic
-        .map(|_| Finding::new(Code::TopicNameReserved, Subject::Topic(METADATA_TOPIC.to_owned()), cause, remedy))
+        .map(|_| Finding::new(Code::TopicNameReserved, FindingSubject::Topic(METADATA_TOPIC.to_owned()), cause, remedy))
         .into_iter()
         .collect()
 }
 
 /// A dynamic list replaces the one in the file, to which JmxReporter is added.
-pub(super) fn dynamic_reporters(facts: &Facts) -> Vec<Finding> {
+pub(super) fn dynamic_reporters(facts: &ClusterFacts) -> Vec<Finding> {
     let configs = image_for_kafka_4(facts).into_iter().flat_map(MetadataImage::configs);
     let lacking = configs.filter(|(resource, entries)| {
         resource.resource_type == ConfigResourceType::Broker
@@ -224,11 +226,11 @@ pub(super) fn dynamic_reporters(facts: &Facts) -> Vec<Finding> {
 }
 
 /// What has these configs.
-fn with_configs(kind: ConfigResourceType, name: &str) -> Subject {
+fn with_configs(kind: ConfigResourceType, name: &str) -> FindingSubject {
     match (kind, name.parse()) {
-        (ConfigResourceType::Topic, _) => Subject::Topic(name.to_owned()),
+        (ConfigResourceType::Topic, _) => FindingSubject::Topic(name.to_owned()),
         (ConfigResourceType::Broker, Ok(id)) => NodeId(id).into(),
-        (kind, _) => Subject::Other(resource_text(kind, name)),
+        (kind, _) => FindingSubject::Other(resource_text(kind, name)),
     }
 }
 
@@ -277,7 +279,7 @@ mod tests {
         ];
         for (topics, min_in_sync, expected) in rows {
             let found = {
-                let mut facts = Facts { image: Some(image(topics)), ..Facts::default() };
+                let mut facts = ClusterFacts { image: Some(image(topics)), ..ClusterFacts::default() };
                 let in_file = min_in_sync.map(|it| it.to_string()).unwrap_or_default();
                 facts
                     .brokers
@@ -315,11 +317,12 @@ mod tests {
         ] {
             let mut delta = MetadataDelta::new(&MetadataImage::empty());
             delta.replay(&record).unwrap();
-            let mut facts = Facts { image: Some(delta.apply(Position::START, TimestampMs(0))), ..Facts::default() };
+            let mut facts =
+                ClusterFacts { image: Some(delta.apply(Position::START, TimestampMs(0))), ..ClusterFacts::default() };
             for (target, expected) in [(TargetRelease::Kafka4, with_4), (TargetRelease::Kafka3_9, with_3_9)] {
                 facts.controllers.target = target;
                 assert_eq!(
-                    crate::check(crate::Stage::Restart, &facts).first().map(|it| it.code),
+                    crate::check(crate::CheckStage::Restart, &facts).first().map(|it| it.code),
                     expected,
                     "{record:?}"
                 );

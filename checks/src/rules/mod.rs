@@ -15,11 +15,11 @@ mod zookeeper;
 
 pub use self::broker_files::HOW_TO_RESTORE;
 pub use self::clients::OLDEST_VERSIONS;
-use crate::{Code, Facts, Finding};
+use crate::{ClusterFacts, Code, Finding};
 
 /// A moment at which a step checks the cluster again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Stage {
+pub enum CheckStage {
     /// A controller is about to touch its data directory.
     Launch,
     /// A controller has opened a log into which nothing is copied yet. It checks [`Self::Start`] too.
@@ -38,11 +38,11 @@ pub enum Stage {
     Report,
 }
 
-type Rule = fn(&Facts) -> Vec<Finding>;
+type CheckRule = fn(&ClusterFacts) -> Vec<Finding>;
 
 /// A rule without a stage is only for [`check_all`]: the copy and the claim refuse the same by themselves, or it blocks nothing.
-const RULES: &[(Rule, &[Stage])] = {
-    use Stage::{FirstStart, HandOver, InCharge, Launch, Report, Restart, Start, Takeover};
+const RULES: &[(CheckRule, &[CheckStage])] = {
+    use CheckStage::{FirstStart, HandOver, InCharge, Launch, Report, Restart, Start, Takeover};
     &[
         (controllers::taken_ids, &[Launch]),
         (controllers::unserved_brokers, &[Launch]),
@@ -105,16 +105,16 @@ const RULES: &[(Rule, &[Stage])] = {
 };
 
 /// Applies every rule. The findings are ordered by their weight.
-pub fn check_all(facts: &Facts) -> Vec<Finding> {
+pub fn check_all(facts: &ClusterFacts) -> Vec<Finding> {
     apply(facts, |_| true)
 }
 
 /// Applies the rules of one stage. Each finding is also one of [`check_all`] for the same facts.
-pub fn check(stage: Stage, facts: &Facts) -> Vec<Finding> {
+pub fn check(stage: CheckStage, facts: &ClusterFacts) -> Vec<Finding> {
     apply(facts, |stages| stages.contains(&stage))
 }
 
-fn apply(facts: &Facts, is_due: impl Fn(&[Stage]) -> bool) -> Vec<Finding> {
+fn apply(facts: &ClusterFacts, is_due: impl Fn(&[CheckStage]) -> bool) -> Vec<Finding> {
     let mut found: Vec<_> =
         RULES.iter().filter(|(_, stages)| is_due(stages)).flat_map(|(rule, _)| rule(facts)).collect();
     found.retain(|it| !(Code::ACCEPTABLE.contains(&it.code) && facts.accepted.contains(&it.code)));

@@ -2,7 +2,7 @@
 
 use kafka_config::kraft_mode::TargetRelease;
 
-use crate::{Code, Facts, Finding, Subject};
+use crate::{ClusterFacts, Code, Finding, FindingSubject};
 
 /// Programs that watch or write Kafka's znodes: a part of the name of their own znode in lower case, what happens, and what to do.
 const ZOOKEEPER_TOOLS: [(&str, &str, &str); 4] = [
@@ -28,36 +28,36 @@ const ZOOKEEPER_TOOLS: [(&str, &str, &str); 4] = [
     ),
 ];
 
-pub(super) fn zookeeper_users(Facts { zookeeper, .. }: &Facts) -> Vec<Finding> {
-    let as_tool = |path: &str, subject: Subject| {
+pub(super) fn zookeeper_users(ClusterFacts { zookeeper, .. }: &ClusterFacts) -> Vec<Finding> {
+    let as_tool = |path: &str, subject: FindingSubject| {
         let (_, cause, remedy) = ZOOKEEPER_TOOLS.iter().find(|(name, ..)| path.to_lowercase().contains(name))?;
         Some(Finding::new(Code::ZookeeperTool, subject, *cause, *remedy))
     };
     let within = zookeeper.foreign_znodes.iter().map(|path| {
-        as_tool(path, Subject::Znode(path.clone())).unwrap_or_else(|| {
+        as_tool(path, FindingSubject::Znode(path.clone())).unwrap_or_else(|| {
             let cause = "not Kafka's, so another program uses this ZooKeeper";
             let remedy = "find out which one before the takeover, because it may read Kafka's znodes";
-            Finding::new(Code::ZookeeperShared, Subject::Znode(path.clone()), cause, remedy)
+            Finding::new(Code::ZookeeperShared, FindingSubject::Znode(path.clone()), cause, remedy)
         })
     });
     let beside = zookeeper.beside_chroot.iter();
-    let beside = beside.filter_map(|name| as_tool(name, Subject::Other(format!("/{name}, beside the chroot"))));
+    let beside = beside.filter_map(|name| as_tool(name, FindingSubject::Other(format!("/{name}, beside the chroot"))));
     let groups = zookeeper.old_consumers.iter().map(|group| {
         let cause = "consumers from before Kafka 0.9 have stored their offsets there, and can't work without ZooKeeper";
-        let group = Subject::Znode(format!("/consumers/{group}"));
+        let group = FindingSubject::Znode(format!("/consumers/{group}"));
         Finding::new(Code::OldConsumers, group, cause, "if they still run, replace them first")
     });
     within.chain(beside).chain(groups).collect()
 }
 
 /// No cluster shows what monitors it. These are for every one whose operator has come as far as naming its machines.
-pub(super) fn monitors(facts: &Facts) -> Vec<Finding> {
+pub(super) fn monitors(facts: &ClusterFacts) -> Vec<Finding> {
     if facts.machines.is_empty() {
         return Vec::new();
     }
     let alerts = Finding::new(
         Code::MonitoringChanges,
-        Subject::Other("your alerts".to_owned()),
+        FindingSubject::Other("your alerts".to_owned()),
         "from the takeover on no broker reports the metrics kafka.controller, such as OfflinePartitionsCount, so alerts on them go quiet",
         "before the takeover, scrape the controllers, as in docs/monitoring.md; before the hand-over, give Kafka's an exporter",
     );
@@ -65,7 +65,7 @@ pub(super) fn monitors(facts: &Facts) -> Vec<Finding> {
     let lag = (has_groups && facts.controllers.target == TargetRelease::Kafka4).then(|| {
         Finding::new(
             Code::MonitoringChanges,
-            Subject::Topic("__consumer_offsets".to_owned()),
+            FindingSubject::Topic("__consumer_offsets".to_owned()),
             "Kafka 4 writes commits in version 4, which older lag monitors such as Burrow and KMinion can't decode",
             "before the first restart, upgrade every program that reads this topic",
         )
@@ -84,7 +84,7 @@ mod tests {
             ("kafka-manager", Code::ZookeeperTool, Some(Code::ZookeeperTool)),
             ("other-cluster", Code::ZookeeperShared, None),
         ] {
-            let mut facts = Facts::default();
+            let mut facts = ClusterFacts::default();
             facts.zookeeper.beside_chroot = vec![name.to_owned()];
             assert_eq!(zookeeper_users(&facts).first().map(|it| it.code), beside, "{name}");
             facts.zookeeper.foreign_znodes = vec![format!("/{name}")];

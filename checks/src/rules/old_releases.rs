@@ -7,11 +7,11 @@ use metadata_core::id::NodeId;
 use metadata_core::image::{ConfigResourceType, QuotaEntity};
 use metadata_core::shell_command;
 
-use crate::{Code, Facts, Finding, Procedure, Subject};
+use crate::{ClusterFacts, Code, Finding, FindingSubject, MigrationProcedure};
 
 const EXPORT: &str = "or stop the cluster, and use `zk2kraft export`";
 
-pub(super) fn unsupported_releases(Facts { brokers, controllers, .. }: &Facts) -> Vec<Finding> {
+pub(super) fn unsupported_releases(ClusterFacts { brokers, controllers, .. }: &ClusterFacts) -> Vec<Finding> {
     let finding = |(id, release): (&NodeId, &BrokerRelease)| {
         let (cause, remedy) = match release {
             BrokerRelease::Before2_1 => (
@@ -27,7 +27,7 @@ pub(super) fn unsupported_releases(Facts { brokers, controllers, .. }: &Facts) -
                      KRaft mode. `zk2kraft report` has the plan; {EXPORT}"
                 ),
             ),
-            _ if release.needs_agent() && controllers.procedure != Procedure::OneRestart => {
+            _ if release.needs_agent() && controllers.procedure != MigrationProcedure::OneRestart => {
                 ("which has no migration mode that works", "leave out --migration-mode: one restart is enough".to_owned())
             }
             _ => return None,
@@ -37,7 +37,7 @@ pub(super) fn unsupported_releases(Facts { brokers, controllers, .. }: &Facts) -
     brokers.releases.iter().filter_map(finding).collect()
 }
 
-pub(super) fn releases_to_follow(Facts { brokers, controllers, .. }: &Facts) -> Vec<Finding> {
+pub(super) fn releases_to_follow(ClusterFacts { brokers, controllers, .. }: &ClusterFacts) -> Vec<Finding> {
     let version = controllers.metadata_version;
     let way = match &brokers.interim_release {
         Some(folder) => format!("`migrate` first restarts it with the release in {folder}, so no broker gets the Java agent"),
@@ -64,7 +64,7 @@ pub(super) fn releases_to_follow(Facts { brokers, controllers, .. }: &Facts) -> 
 }
 
 /// The cause and the remedy if a message format has no leader epochs. From protocol 3.0 on brokers ignore that setting.
-pub(super) fn judge_message_format(key: &str, format: &str) -> Option<(String, String)> {
+pub(super) fn check_message_format(key: &str, format: &str) -> Option<(String, String)> {
     ProtocolVersion::parse(format).filter(|it| *it < ProtocolVersion::WITH_LEADER_EPOCHS).map(|_| {
         let cause =
             format!("{key} is {format}, which has no leader epochs, so replicas could come to differ unnoticed");
@@ -77,19 +77,19 @@ pub(super) fn judge_message_format(key: &str, format: &str) -> Option<(String, S
     })
 }
 
-pub(super) fn old_message_formats(Facts { brokers, image, .. }: &Facts) -> Vec<Finding> {
+pub(super) fn old_message_formats(ClusterFacts { brokers, image, .. }: &ClusterFacts) -> Vec<Finding> {
     const KEY: &str = "message.format.version";
     let is_obeyed = brokers.running.iter().any(|id| brokers.protocols.get(id).is_none_or(|it| it.is_before_3_0()));
     let configs = image.iter().filter(|_| is_obeyed).flat_map(|image| image.configs());
     let of_topics = configs.filter(|(resource, _)| resource.resource_type == ConfigResourceType::Topic);
     let found = of_topics.filter_map(|(topic, entries)| {
-        let (cause, remedy) = judge_message_format(KEY, entries.0.get(KEY)?)?;
-        Some(Finding::new(Code::MessageFormat, Subject::Topic(topic.name.to_string()), cause, remedy))
+        let (cause, remedy) = check_message_format(KEY, entries.0.get(KEY)?)?;
+        Some(Finding::new(Code::MessageFormat, FindingSubject::Topic(topic.name.to_string()), cause, remedy))
     });
     found.collect()
 }
 
-pub(super) fn static_quotas(Facts { brokers, image, .. }: &Facts) -> Vec<Finding> {
+pub(super) fn static_quotas(ClusterFacts { brokers, image, .. }: &ClusterFacts) -> Vec<Finding> {
     let any_client = QuotaEntity([("client-id".into(), None)].into());
     let dynamic = image.as_ref().and_then(|image| image.quotas().get(&any_client));
     let mut found = Vec::new();
@@ -120,11 +120,11 @@ mod tests {
     use metadata_core::record::ConfigRecord;
 
     use super::*;
-    use crate::{BrokerFile, Stage, check, check_all};
+    use crate::{BrokerFile, CheckStage, check, check_all};
 
-    fn facts_with(release: BrokerRelease) -> Facts {
-        let mut facts = Facts::default();
-        facts.controllers.procedure = Procedure::OneRestart;
+    fn facts_with(release: BrokerRelease) -> ClusterFacts {
+        let mut facts = ClusterFacts::default();
+        facts.controllers.procedure = MigrationProcedure::OneRestart;
         facts.brokers.releases.insert(NodeId(1), release);
         facts
     }
@@ -143,11 +143,11 @@ mod tests {
             let found = [unsupported_releases(&facts), releases_to_follow(&facts)].concat();
             assert!(found.iter().map(|it| it.code).eq(expected.map(|it| it.0)), "{release}: {found:?}");
             assert!(found.iter().zip(expected).all(|(it, (_, words))| it.remedy.contains(words)), "{found:?}");
-            let is_refused = check(Stage::Takeover, &facts).iter().any(|it| found.contains(it));
+            let is_refused = check(CheckStage::Takeover, &facts).iter().any(|it| found.contains(it));
             assert_eq!(is_refused, release < V2_8, "{release}");
         }
         let mut with_migration_settings = facts_with(V3_4);
-        with_migration_settings.controllers.procedure = Procedure::MigrationMode;
+        with_migration_settings.controllers.procedure = MigrationProcedure::MigrationMode;
         assert_eq!(unsupported_releases(&with_migration_settings).len(), 1);
     }
 
@@ -166,7 +166,7 @@ mod tests {
             (vec![1, 2], Some(ProtocolVersion(3, 0)), true),
             (vec![], None, false),
         ] {
-            let mut facts = Facts { image: Some(image.clone()), ..Facts::default() };
+            let mut facts = ClusterFacts { image: Some(image.clone()), ..ClusterFacts::default() };
             facts.brokers.running = running.iter().copied().map(NodeId).collect();
             facts.brokers.protocols.extend(protocol.map(|it| (NodeId(1), it)));
             assert_eq!(!old_message_formats(&facts).is_empty(), is_named, "{running:?} {protocol:?}");

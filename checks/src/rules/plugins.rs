@@ -3,18 +3,18 @@
 use broker_service::channel::BrokerSettings;
 use kafka_config::controller_config::keys;
 
-use crate::{Code, Facts, Finding, Procedure, Subject};
+use crate::{ClusterFacts, Code, Finding, FindingSubject, MigrationProcedure};
 
 /// The brokers' settings, and the controllers' own, which stand for them while no broker was asked.
-fn list_settings(Facts { brokers, controllers, .. }: &Facts) -> impl Iterator<Item = BrokerSettings> {
+fn list_settings(ClusterFacts { brokers, controllers, .. }: &ClusterFacts) -> impl Iterator<Item = BrokerSettings> {
     brokers.known_settings().map(|(_, _, settings)| settings).chain([controllers.file.clone()])
 }
 
-fn subject(class: &str) -> Subject {
-    Subject::Other(format!("class {class}"))
+fn subject(class: &str) -> FindingSubject {
+    FindingSubject::Other(format!("class {class}"))
 }
 
-pub(super) fn unaccepted_classes(facts: &Facts) -> Vec<Finding> {
+pub(super) fn unaccepted_classes(facts: &ClusterFacts) -> Vec<Finding> {
     let controllers = &facts.controllers;
     if controllers.accepts_named_users {
         return Vec::new();
@@ -33,7 +33,7 @@ pub(super) fn unaccepted_classes(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     for settings in list_settings(facts) {
         let relays = settings.listeners_for_controller().chain(controllers.relays.keys().cloned());
-        let relays = relays.filter(|_| controllers.procedure == Procedure::OneRestart);
+        let relays = relays.filter(|_| controllers.procedure == MigrationProcedure::OneRestart);
         let builders = relays.filter_map(|name| Some((settings.foreign_builder_at(&name)?, of_builder)));
         let classes = settings.foreign_authorizer().map(|class| (class, of_authorizer)).into_iter().chain(builders);
         found.extend(classes.map(|(class, cause)| Finding::new(Code::NamedUsersOnly, subject(class), cause, &remedy)));
@@ -42,8 +42,8 @@ pub(super) fn unaccepted_classes(facts: &Facts) -> Vec<Finding> {
 }
 
 /// The proof would fail without them, but only after the claim.
-pub(super) fn missing_broker_users(facts: &Facts) -> Vec<Finding> {
-    if facts.controllers.names_broker_users || facts.controllers.procedure != Procedure::OneRestart {
+pub(super) fn missing_broker_users(facts: &ClusterFacts) -> Vec<Finding> {
+    if facts.controllers.names_broker_users || facts.controllers.procedure != MigrationProcedure::OneRestart {
         return Vec::new();
     }
     let finding = |settings: BrokerSettings| {
@@ -68,11 +68,11 @@ mod tests {
     use metadata_core::id::NodeId;
 
     use super::*;
-    use crate::{Stage, check};
+    use crate::{CheckStage, check};
 
     #[test]
     fn a_foreign_class_needs_the_operators_word_and_the_brokers_users() {
-        use Procedure::{MigrationMode, OneRestart};
+        use MigrationProcedure::{MigrationMode, OneRestart};
         let (kafkas, for_clients) =
             ((AUTHORIZER, STANDARD_AUTHORIZER), ("listener.name.out.principal.builder.class", "a.B"));
         for (settings, procedure, expected) in [
@@ -84,14 +84,14 @@ mod tests {
             (&[kafkas, (PRINCIPAL_BUILDER, "a.B")], MigrationMode, [false, false]),
             (&[kafkas, for_clients], OneRestart, [true, false]),
         ] {
-            let (mut of_broker, mut of_file) = (Facts::default(), Facts::default());
+            let (mut of_broker, mut of_file) = (ClusterFacts::default(), ClusterFacts::default());
             of_broker.brokers.settings.insert(NodeId(1), BrokerSettings::of(settings.iter().copied()));
             of_file.controllers.file = BrokerSettings::of(settings.iter().copied());
             for mut facts in [of_broker, of_file] {
                 facts.controllers.procedure = procedure;
                 facts.controllers.relays.insert("OUT".into(), SecurityProtocol::PLAINTEXT);
-                let find = |facts: &Facts| {
-                    let found = check(Stage::Takeover, facts);
+                let find = |facts: &ClusterFacts| {
+                    let found = check(CheckStage::Takeover, facts);
                     [Code::NamedUsersOnly, Code::BrokerUsersMissing].map(|code| found.iter().any(|it| it.code == code))
                 };
                 assert_eq!(find(&facts), expected, "{settings:?}, {procedure:?}");

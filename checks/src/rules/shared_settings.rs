@@ -2,17 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use kafka_config::cluster_settings::{ClusterSettings, Fix, Mismatch, MismatchKind, compare, how_to_verify};
-use metadata_core::foreign_text::Printable;
+use kafka_config::cluster_settings::{
+    ClusterSettings, ConfigFix, MismatchKind, SettingMismatch, compare, how_to_verify,
+};
+use metadata_core::foreign_text::PrintableText;
 
-use crate::{Code, Facts, Finding, Subject, named};
+use crate::{ClusterFacts, Code, Finding, FindingSubject, named};
 
 /// With another value of one of these a leader could do harm that can't be undone, such as deleting a protected topic.
 const PROTECTIVE: [&str; 4] =
     ["default.replication.factor", "delete.topic.enable", "min.insync.replicas", "unclean.leader.election.enable"];
 
 /// Compares with every broker whose settings are known. A value that it hides comes from its own file, or else from the controllers' copy.
-fn find_mismatches(Facts { controllers, brokers, .. }: &Facts) -> Vec<Mismatch<Subject>> {
+fn find_mismatches(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<SettingMismatch<FindingSubject>> {
     let revealed = brokers.known_settings().map(|(subject, id, settings)| {
         let own_file = id.and_then(|id| brokers.file_of(id)).map(|file| ClusterSettings::of_file(file.all()));
         (subject, settings.cluster.revealed_by(own_file.as_ref().unwrap_or(&controllers.broker_file)))
@@ -20,16 +22,22 @@ fn find_mismatches(Facts { controllers, brokers, .. }: &Facts) -> Vec<Mismatch<S
     compare_all(&revealed.collect::<Vec<_>>(), &controllers.file.cluster)
 }
 
-fn compare_all(brokers: &[(Subject, ClusterSettings)], controllers: &ClusterSettings) -> Vec<Mismatch<Subject>> {
+fn compare_all(
+    brokers: &[(FindingSubject, ClusterSettings)],
+    controllers: &ClusterSettings,
+) -> Vec<SettingMismatch<FindingSubject>> {
     compare(&brokers.iter().map(|(subject, settings)| (subject.clone(), settings)).collect::<Vec<_>>(), controllers)
 }
 
-fn of_kind(mismatches: &[Mismatch<Subject>], kind: MismatchKind) -> Vec<&Mismatch<Subject>> {
+fn of_kind(
+    mismatches: &[SettingMismatch<FindingSubject>],
+    kind: MismatchKind,
+) -> Vec<&SettingMismatch<FindingSubject>> {
     mismatches.iter().filter(|it| it.kind == kind).collect()
 }
 
 /// All plain differences share one finding, so that its remedy has all the lines to add.
-pub(super) fn differences(facts: &Facts) -> Vec<Finding> {
+pub(super) fn differences(facts: &ClusterFacts) -> Vec<Finding> {
     let mismatches = find_mismatches(facts);
     let mut found = differing(&of_kind(&mismatches, MismatchKind::Differs));
     found.extend(of_kind(&mismatches, MismatchKind::BrokersDisagree).into_iter().map(disagreement));
@@ -39,14 +47,14 @@ pub(super) fn differences(facts: &Facts) -> Vec<Finding> {
 
 /// A cluster without a controller is worse off than one whose controller has, say, another retention. If a protective setting differs,
 /// all differences are named, so that one correction of the file is enough.
-pub(super) fn harmful_differences(facts: &Facts) -> Vec<Finding> {
+pub(super) fn harmful_differences(facts: &ClusterFacts) -> Vec<Finding> {
     let mismatches = find_mismatches(facts);
     let plain = of_kind(&mismatches, MismatchKind::Differs);
     if plain.iter().any(|it| PROTECTIVE.contains(&it.setting)) { differing(&plain) } else { Vec::new() }
 }
 
 /// The controllers have only their own copy of a broker's file, whatever other files are known here.
-pub(super) fn unverified(Facts { controllers, brokers, .. }: &Facts) -> Vec<Finding> {
+pub(super) fn unverified(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
     let live = brokers
         .settings
         .iter()
@@ -61,19 +69,23 @@ pub(super) fn unverified(Facts { controllers, brokers, .. }: &Facts) -> Vec<Find
     for_each_broker(Code::SettingUnverified, &hidden, &cause, &how_to_verify(&names))
 }
 
-fn differing(mismatches: &[&Mismatch<Subject>]) -> Vec<Finding> {
-    let values = mismatches.iter().map(|Mismatch { setting, brokers, controllers, .. }| {
+fn differing(mismatches: &[&SettingMismatch<FindingSubject>]) -> Vec<Finding> {
+    let values = mismatches.iter().map(|SettingMismatch { setting, brokers, controllers, .. }| {
         let theirs: Vec<&str> = brokers.iter().map(|(value, _)| value.as_str()).collect();
-        format!("\n  {setting}: {} on the brokers, {controllers} on the controllers", Printable(theirs.join(" or ")))
+        format!(
+            "\n  {setting}: {} on the brokers, {controllers} on the controllers",
+            PrintableText(theirs.join(" or "))
+        )
     });
     let cause = format!("the controllers would not act on the brokers' settings:{}", values.collect::<String>());
     let remedy = instructions(mismatches.iter().flat_map(|it| &it.fixes));
     for_each_broker(Code::SettingDiffers, mismatches, &cause, &remedy)
 }
 
-fn disagreement(Mismatch { setting, brokers, fixes, .. }: &Mismatch<Subject>) -> Finding {
-    let values =
-        brokers.iter().map(|(value, brokers)| format!("{} on {}", Printable(value), named(&brokers.iter().collect())));
+fn disagreement(SettingMismatch { setting, brokers, fixes, .. }: &SettingMismatch<FindingSubject>) -> Finding {
+    let values = brokers
+        .iter()
+        .map(|(value, brokers)| format!("{} on {}", PrintableText(value), named(&brokers.iter().collect())));
     let cause = match values.collect::<Vec<_>>().as_slice() {
         [value] => format!("it is {value}, but the controllers follow the cluster's dynamic default, which differs"),
         values => format!("the controllers can have only one value, but it is {}", values.join(", and ")),
@@ -83,10 +95,10 @@ fn disagreement(Mismatch { setting, brokers, fixes, .. }: &Mismatch<Subject>) ->
          controllers: {}",
         instructions(fixes)
     );
-    Finding::with_lines(Code::BrokersDisagree, Subject::Other(format!("setting {setting}")), cause, remedy)
+    Finding::with_lines(Code::BrokersDisagree, FindingSubject::Other(format!("setting {setting}")), cause, remedy)
 }
 
-fn unloadable(mismatch: &Mismatch<Subject>) -> Vec<Finding> {
+fn unloadable(mismatch: &SettingMismatch<FindingSubject>) -> Vec<Finding> {
     let cause = format!(
         "{} is a Java class, which zk2kraft's controllers can't load: they don't apply it from the takeover until the \
          hand-over to Kafka's controllers",
@@ -99,9 +111,14 @@ fn unloadable(mismatch: &Mismatch<Subject>) -> Vec<Finding> {
     for_each_broker(Code::PluginNotLoaded, &[mismatch], &cause, &remedy)
 }
 
-fn for_each_broker(code: Code, mismatches: &[&Mismatch<Subject>], cause: &str, remedy: &str) -> Vec<Finding> {
+fn for_each_broker(
+    code: Code,
+    mismatches: &[&SettingMismatch<FindingSubject>],
+    cause: &str,
+    remedy: &str,
+) -> Vec<Finding> {
     let brokers = mismatches.iter().flat_map(|it| &it.brokers).flat_map(|(_, brokers)| brokers);
-    let brokers: BTreeSet<&Subject> = brokers.collect();
+    let brokers: BTreeSet<&FindingSubject> = brokers.collect();
     brokers
         .into_iter()
         .map(|broker| Finding::with_lines(code, broker.clone(), cause.to_owned(), remedy.to_owned()))
@@ -109,13 +126,13 @@ fn for_each_broker(code: Code, mismatches: &[&Mismatch<Subject>], cause: &str, r
 }
 
 /// The lines to add come last, each on a line of its own, so that they can be pasted.
-fn instructions<'a>(fixes: impl IntoIterator<Item = &'a Fix>) -> String {
+fn instructions<'a>(fixes: impl IntoIterator<Item = &'a ConfigFix>) -> String {
     let (mut steps, mut copied, mut lines) = (Vec::new(), Vec::new(), String::new());
     for fix in fixes.into_iter().collect::<BTreeSet<_>>() {
         match fix {
-            Fix::Add(line) => lines += &format!("\n  {}", Printable(line)),
-            Fix::Copy(key) => copied.push(*key),
-            Fix::Remove(_) => steps.push(fix.to_string()),
+            ConfigFix::Add(line) => lines += &format!("\n  {}", PrintableText(line)),
+            ConfigFix::Copy(key) => copied.push(*key),
+            ConfigFix::Remove(_) => steps.push(fix.to_string()),
         }
     }
     steps.extend((!copied.is_empty()).then(|| format!("copy {} from a broker's file", copied.join(", "))));
@@ -132,9 +149,9 @@ mod tests {
     use super::*;
     use crate::{BrokerFile, grouped};
 
-    fn facts(brokers: &[&str], controllers: &str) -> Facts {
+    fn facts(brokers: &[&str], controllers: &str) -> ClusterFacts {
         let read = |text: &str| BrokerSettings::of(Properties::parse(text).unwrap().iter());
-        let mut facts = Facts::default();
+        let mut facts = ClusterFacts::default();
         facts.controllers.file = read(controllers);
         facts.brokers.settings = (1..).map(NodeId).zip(brokers.iter().copied().map(read)).collect();
         facts

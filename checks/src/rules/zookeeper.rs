@@ -1,17 +1,17 @@
 //! Rules for what ZooKeeper shows beside the metadata.
 
 use metadata_core::id::NodeId;
-use store_zk::import::{Concern, Problem, Remedy};
+use store_zk::import::{ImportConcern, ImportProblem, ImportRemedy};
 use store_zk::znode::path;
 
-use crate::{Code, ControllerRole, Facts, Finding, MarkerState, MigrationTraces, Subject};
+use crate::{ClusterFacts, Code, ControllerRoleHolder, Finding, FindingSubject, MarkerState, MigrationTraces};
 
-fn registration(name: &str) -> Subject {
+fn registration(name: &str) -> FindingSubject {
     let znode = format!("{}/{name}", path::BROKER_IDS);
-    name.parse().map_or(Subject::Znode(znode.clone()), |id| Subject::of_broker(NodeId(id), znode))
+    name.parse().map_or(FindingSubject::Znode(znode.clone()), |id| FindingSubject::of_broker(NodeId(id), znode))
 }
 
-pub(super) fn ownerless_registrations(facts: &Facts) -> Vec<Finding> {
+pub(super) fn ownerless_registrations(facts: &ClusterFacts) -> Vec<Finding> {
     let (cause, remedy) =
         ("belongs to no session, so no broker is behind it", "delete it, because it came with a backup or a copy");
     facts
@@ -22,7 +22,7 @@ pub(super) fn ownerless_registrations(facts: &Facts) -> Vec<Finding> {
         .collect()
 }
 
-pub(super) fn odd_registrations(facts: &Facts) -> Vec<Finding> {
+pub(super) fn odd_registrations(facts: &ClusterFacts) -> Vec<Finding> {
     let registrations = &facts.zookeeper.registrations;
     let unreadable = registrations.iter().filter_map(|(id, broker)| {
         let cause = broker.malformed.clone()?;
@@ -45,7 +45,7 @@ pub(super) fn odd_registrations(facts: &Facts) -> Vec<Finding> {
 }
 
 /// Finds access lists in ZooKeeper that lock the controllers out, or that the controllers' own znodes would lack.
-pub(super) fn access_lists(facts: &Facts) -> Vec<Finding> {
+pub(super) fn access_lists(facts: &ClusterFacts) -> Vec<Finding> {
     let (lists, secure_acls) = (&facts.zookeeper.access_lists, facts.controllers.file.secures_znodes());
     let locked = lists.locked.iter().map(|(who, znodes)| {
         let cause = match who.is_empty() {
@@ -56,49 +56,50 @@ pub(super) fn access_lists(facts: &Facts) -> Vec<Finding> {
         };
         let remedy = "give the controllers the brokers' user for ZooKeeper (zookeeper.auth.sasl.file); if the brokers \
                       use Kerberos, see docs/kerberos.md";
-        Finding::new(Code::AccessDenied, Subject::Znode(znodes.to_string()), cause, remedy)
+        Finding::new(Code::AccessDenied, FindingSubject::Znode(znodes.to_string()), cause, remedy)
     });
     let owned = lists.owned.iter().filter(|_| !secure_acls).map(|znodes| {
         let cause = "only the brokers' user may write there, and what the controllers create would be open to every \
                      client of ZooKeeper";
         let remedy = "set zookeeper.set.acl=true in the controllers' configuration file, as the brokers have it";
-        Finding::new(Code::ZnodesOpen, Subject::Znode(znodes.to_string()), cause, remedy)
+        Finding::new(Code::ZnodesOpen, FindingSubject::Znode(znodes.to_string()), cause, remedy)
     });
     locked.chain(owned).collect()
 }
 
 /// The brokers' logins are then worth no more than the way to ZooKeeper (`docs/threat-model.md`).
-pub(super) fn open_broker_list(facts: &Facts) -> Vec<Finding> {
+pub(super) fn open_broker_list(facts: &ClusterFacts) -> Vec<Finding> {
     let has_logins =
         facts.brokers.listeners.values().flat_map(|listeners| listeners.values()).any(|protocol| protocol.sasl);
     let cause = "brokers ask for a login, but every client of ZooKeeper may register a broker. The controllers would log in \
                      there, as Kafka's controller does, and believe what it says about their clients' logins";
     let remedy = "let only brokers and controllers reach ZooKeeper's port, for example with a firewall";
-    let finding = || Finding::new(Code::BrokerListOpen, Subject::Znode(path::BROKER_IDS.to_owned()), cause, remedy);
+    let finding =
+        || Finding::new(Code::BrokerListOpen, FindingSubject::Znode(path::BROKER_IDS.to_owned()), cause, remedy);
     (facts.zookeeper.access_lists.anyone_may_register && has_logins).then(finding).into_iter().collect()
 }
 
-pub(super) fn migration_traces(facts: &Facts) -> Vec<Finding> {
+pub(super) fn migration_traces(facts: &ClusterFacts) -> Vec<Finding> {
     let MigrationTraces { role, marker } = &facts.zookeeper.traces;
-    let controller = Subject::Znode(path::CONTROLLER.to_owned());
+    let controller = FindingSubject::Znode(path::CONTROLLER.to_owned());
     let role = match role {
-        Some(ControllerRole::KRaft(id)) => Some(Finding::new(
+        Some(ControllerRoleHolder::KRaft(id)) => Some(Finding::new(
             Code::MigrationUnderWay,
             controller,
             format!("KRaft controller {id} is the active controller of this cluster"),
             "finish that migration, or roll it back",
         )),
-        Some(ControllerRole::Orphaned(id)) => Some(Finding::new(
+        Some(ControllerRoleHolder::Orphaned(id)) => Some(Finding::new(
             Code::Orphaned,
             controller,
             format!("it names {id} and belongs to no session, so no broker created it"),
             "find out what did, then delete it",
         )),
-        Some(ControllerRole::Broker(_)) | None => None,
+        Some(ControllerRoleHolder::Broker(_)) | None => None,
     };
     let left = |cause: String| {
         let remedy = format!("if that migration was rolled back, delete {}", path::MIGRATION);
-        Some(Finding::new(Code::MigrationLeft, Subject::Znode(path::MIGRATION.to_owned()), cause, remedy))
+        Some(Finding::new(Code::MigrationLeft, FindingSubject::Znode(path::MIGRATION.to_owned()), cause, remedy))
     };
     let marker = match marker {
         // The finding on the controller covers this.
@@ -112,33 +113,33 @@ pub(super) fn migration_traces(facts: &Facts) -> Vec<Finding> {
     role.into_iter().chain(marker).collect()
 }
 
-pub(super) fn uncopied_znodes(Facts { zookeeper, .. }: &Facts) -> Vec<Finding> {
+pub(super) fn uncopied_znodes(ClusterFacts { zookeeper, .. }: &ClusterFacts) -> Vec<Finding> {
     let mut found = Vec::new();
     found.extend(zookeeper.problems.iter().map(describe_problem));
     found.extend(zookeeper.warnings.iter().map(|warning| {
         let code = match warning.concern {
-            Concern::NotCopied => Code::NotCopied,
-            Concern::Unsupported => Code::Unsupported,
+            ImportConcern::NotCopied => Code::NotCopied,
+            ImportConcern::Unsupported => Code::Unsupported,
         };
-        Finding::new(code, Subject::Znode(warning.path.clone()), &warning.reason, "")
+        Finding::new(code, FindingSubject::Znode(warning.path.clone()), &warning.reason, "")
     }));
     found
 }
 
 /// A list that is held back in ZooKeeper is in effect at a broker only until its restart, and may be what keeps messages from being deleted.
-pub(super) fn held_back_lists(Facts { zookeeper, .. }: &Facts) -> Vec<Finding> {
+pub(super) fn held_back_lists(ClusterFacts { zookeeper, .. }: &ClusterFacts) -> Vec<Finding> {
     zookeeper
         .problems
         .iter()
-        .filter(|it| matches!(it.remedy, Remedy::SetProperty { .. }))
+        .filter(|it| matches!(it.remedy, ImportRemedy::SetProperty { .. }))
         .map(describe_problem)
         .collect()
 }
 
-fn describe_problem(problem: &Problem) -> Finding {
+fn describe_problem(problem: &ImportProblem) -> Finding {
     let code = match problem.remedy {
-        Remedy::DoWithout(_) => Code::VendorFeature,
+        ImportRemedy::DoWithout(_) => Code::VendorFeature,
         _ => Code::ZnodeUnreadable,
     };
-    Finding::new(code, Subject::Znode(problem.path.clone()), &problem.reason, problem.remedy.to_string())
+    Finding::new(code, FindingSubject::Znode(problem.path.clone()), &problem.reason, problem.remedy.to_string())
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use broker_service::decide::acls::Filter;
+use broker_service::decide::acls::AclFilter;
 use metadata_core::image::{AccessControlEntry, ResourcePattern};
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the names are Kafka's own words")]
-pub enum ResourceType {
+pub enum AclResourceType {
     Topic = 2,
     Group = 3,
     Cluster = 4,
@@ -22,7 +22,7 @@ pub enum ResourceType {
 /// How an entry's resource name is matched. The codes are Kafka's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum PatternType {
+pub enum AclPatternType {
     /// This exact name, or `*` for all.
     Literal = 3,
     /// Every name with this prefix.
@@ -33,7 +33,7 @@ pub enum PatternType {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the names are Kafka's own words")]
-pub enum Operation {
+pub enum AclOperation {
     All = 2,
     Read = 3,
     Write = 4,
@@ -53,7 +53,7 @@ pub enum Operation {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[expect(missing_docs, reason = "the names are Kafka's own words")]
-pub enum Permission {
+pub enum AclPermission {
     Deny = 2,
     Allow = 3,
 }
@@ -61,24 +61,24 @@ pub enum Permission {
 /// An access control entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct Acl {
+pub struct AclBinding {
     /// The type of the resource.
-    pub resource_type: ResourceType,
+    pub resource_type: AclResourceType,
     /// The resource's name, or what names begin with.
     pub resource_name: String,
     /// How the name is matched.
-    pub pattern_type: PatternType,
+    pub pattern_type: AclPatternType,
     /// The principal that it applies to, for example `User:alice`.
     pub principal: String,
     /// The host that it applies to; `*` for all.
     pub host: String,
     /// The operation that is allowed or denied.
-    pub operation: Operation,
+    pub operation: AclOperation,
     /// Whether it is allowed or denied.
-    pub permission: Permission,
+    pub permission: AclPermission,
 }
 
-impl Acl {
+impl AclBinding {
     pub(super) fn in_image(&self) -> AccessControlEntry {
         AccessControlEntry {
             pattern: ResourcePattern {
@@ -94,8 +94,8 @@ impl Acl {
     }
 
     /// A filter for the entries that equal this one.
-    pub(super) fn filter(&self) -> Filter {
-        Filter {
+    pub(super) fn filter(&self) -> AclFilter {
+        AclFilter {
             resource_type: self.resource_type as i8,
             resource_name: Some(self.resource_name.clone()),
             pattern_type: self.pattern_type as i8,
@@ -107,10 +107,10 @@ impl Acl {
     }
 }
 
-impl fmt::Display for Acl {
+impl fmt::Display for AclBinding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { resource_name, principal, host, .. } = self;
-        let prefixed = if self.pattern_type == PatternType::Prefixed { "*" } else { "" };
+        let prefixed = if self.pattern_type == AclPatternType::Prefixed { "*" } else { "" };
         write!(
             f,
             "{:?} {:?} to {principal} from {host} on {:?} {resource_name}{prefixed}",

@@ -3,28 +3,28 @@
 //! [`decide`] translates them for [`broker_service::decide`], so that the same rules apply as for Kafka's own tools.
 
 mod acl;
-mod exposed;
 mod quota;
 mod rehearsal;
 mod resource;
 mod scram;
+mod secret_transport;
 
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_service::decide::alter_configs::{self, Op, alter_configs};
-use broker_service::decide::create_partitions::{Growth, create_partitions};
+use broker_service::decide::alter_configs::{self, ConfigOp, alter_configs};
+use broker_service::decide::create_partitions::{NewPartitions, create_partitions};
 use broker_service::decide::create_topics::{NewTopic, create_topics};
 use broker_service::decide::delete_topics::delete_topics;
-use broker_service::decide::elect_leaders::{Wanted, elect_leaders};
+use broker_service::decide::elect_leaders::{ElectionType, elect_leaders};
 use broker_service::decide::elections::ClusterFitness;
 use broker_service::decide::mutation_quota::free;
-use broker_service::decide::reassign::{Reassignment, reassign};
-use broker_service::decide::{Decided, acls, quotas, scram as credentials};
+use broker_service::decide::reassign::{PartitionReassignment, reassign};
+use broker_service::decide::{ControllerResult, acls, quotas, scram as credentials};
 use broker_service::serve::AdminOptions;
-use broker_service::{KafkaError, Refused};
+use broker_service::{ApiError, KafkaError};
 use metadata_core::id::{AclId, NodeId, PartitionId, TopicId};
 use metadata_core::image::MetadataImage;
 use metadata_core::uuid::Uuid;
@@ -33,16 +33,16 @@ use serde::{Deserialize, Serialize};
 
 pub use metadata_core::secret::Secret;
 
-pub use self::acl::{Acl, Operation, PatternType, Permission, ResourceType};
+pub use self::acl::{AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType};
 pub use self::quota::QuotaOwner;
 pub(crate) use self::rehearsal::with_all_brokers;
-pub use self::resource::Resource;
-pub use self::scram::{Mechanism, SaltedPassword};
+pub use self::resource::ConfigTarget;
+pub use self::scram::{CredentialMechanism, SaltedPassword};
 
 /// A change that an operator asks for.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case", rename_all_fields = "kebab-case")]
-pub enum Change {
+pub enum MetadataChange {
     /// Create a topic.
     CreateTopic {
         /// The topic's name.
@@ -52,7 +52,7 @@ pub enum Change {
         /// Replicas of each partition, at least 1; -1 for the controller's `default.replication.factor`.
         replication_factor: i16,
         /// The topic's configs.
-        #[serde(default, with = "exposed")]
+        #[serde(default, with = "secret_transport")]
         configs: BTreeMap<String, Secret>,
     },
     /// Delete a topic and its configs.
@@ -87,15 +87,15 @@ pub enum Change {
     /// Set configs.
     SetConfigs {
         /// The resource that they belong to.
-        resource: Resource,
+        resource: ConfigTarget,
         /// The values, by the configs' names.
-        #[serde(with = "exposed")]
+        #[serde(with = "secret_transport")]
         values: BTreeMap<String, Secret>,
     },
     /// Delete configs.
     DeleteConfigs {
         /// The resource that they belong to.
-        resource: Resource,
+        resource: ConfigTarget,
         /// The configs' names.
         keys: BTreeSet<String>,
     },
@@ -114,15 +114,15 @@ pub enum Change {
         keys: BTreeSet<String>,
     },
     /// Add an access control entry.
-    AddAcl(Acl),
+    AddAcl(AclBinding),
     /// Remove the access control entries that equal this one.
-    RemoveAcl(Acl),
+    RemoveAcl(AclBinding),
     /// Set a user's SCRAM credential for a mechanism.
     SetScram {
         /// The user's name.
         user: String,
         /// The mechanism.
-        mechanism: Mechanism,
+        mechanism: CredentialMechanism,
         /// The salted password. The password itself never leaves the client.
         password: SaltedPassword,
     },
@@ -131,11 +131,11 @@ pub enum Change {
         /// The user's name.
         user: String,
         /// The mechanism.
-        mechanism: Mechanism,
+        mechanism: CredentialMechanism,
     },
 }
 
-impl Change {
+impl MetadataChange {
     /// How the gate before the log treats the change.
     pub fn write_class(&self) -> WriteClass {
         match self {
@@ -158,7 +158,7 @@ impl Change {
 
 /// What a decision is based on.
 #[derive(Debug, Clone, Copy)]
-pub struct Ground<'a> {
+pub struct ChangeContext<'a> {
     /// The present metadata, and which brokers may lead.
     pub fitness: ClusterFitness<'a>,
     /// The settings by which clients' requests are answered.
@@ -171,11 +171,11 @@ pub struct Ground<'a> {
 }
 
 /// Decides which records `change` takes, and describes the change in a sentence without secrets.
-pub fn decide(change: &Change, ground: &Ground<'_>) -> Decided<Result<String, Refused>> {
-    let Ground { fitness, rules, serves, fresh_id } = ground;
+pub fn decide(change: &MetadataChange, ground: &ChangeContext<'_>) -> ControllerResult<Result<String, ApiError>> {
+    let ChangeContext { fitness, rules, serves, fresh_id } = ground;
     let image = fitness.image;
     let mut decided = match change {
-        Change::CreateTopic { name, partitions, replication_factor, configs } => {
+        MetadataChange::CreateTopic { name, partitions, replication_factor, configs } => {
             let configs = configs.iter().map(|(key, value)| (key.clone(), Some(value.expose().to_owned())));
             let wanted = NewTopic {
                 name: name.clone(),
@@ -190,53 +190,53 @@ pub fn decide(change: &Change, ground: &Ground<'_>) -> Decided<Result<String, Re
                 format!("topic {name} created with {}, id {}", count(topic.partitions, "partition"), topic.id)
             })
         }
-        Change::DeleteTopic { .. } if !rules.delete_topics => {
+        MetadataChange::DeleteTopic { .. } if !rules.delete_topics => {
             refused(KafkaError::TopicDeletionDisabled, "delete.topic.enable is false")
         }
-        Change::DeleteTopic { name } => match image.topics().id(name) {
+        MetadataChange::DeleteTopic { name } => match image.topics().id(name) {
             Some(id) => only(delete_topics(image, &[id], &free), |()| format!("topic {name} deleted")),
             None => refused(KafkaError::UnknownTopicOrPartition, format!("there is no topic {name:?}")),
         },
-        Change::AddPartitions { name, total } => {
-            let wanted = Growth { name: name.clone(), total: *total, assignments: None };
+        MetadataChange::AddPartitions { name, total } => {
+            let wanted = NewPartitions { name: name.clone(), total: *total, assignments: None };
             only(create_partitions(fitness, &[wanted], &free), |()| {
                 format!("topic {name} now has {}", count(*total, "partition"))
             })
         }
-        Change::Reassign { name, partition, replicas } => {
+        MetadataChange::Reassign { name, partition, replicas } => {
             let target = Some(replicas.iter().copied().map(NodeId).collect());
-            let wanted = Reassignment { topic: name.clone(), partition: PartitionId(*partition), target };
+            let wanted = PartitionReassignment { topic: name.clone(), partition: PartitionId(*partition), target };
             let ids: Vec<_> = replicas.iter().map(ToString::to_string).collect();
             only(reassign(fitness, &[wanted], rules.unclean_elections.by_default), |()| {
                 format!("partition {partition} of topic {name} moves to {}", ids.join(", "))
             })
         }
-        Change::ElectPreferredLeader { name, partition } => {
+        MetadataChange::ElectPreferredLeader { name, partition } => {
             let wanted = [(name.clone(), PartitionId(*partition))];
-            let Decided { records, answer } = elect_leaders(fitness, Wanted::Preferred, Some(&wanted));
+            let ControllerResult { records, answer } = elect_leaders(fitness, ElectionType::Preferred, Some(&wanted));
             let answer = answer.into_iter().map(|(_, _, outcome)| outcome).collect();
-            only(Decided { records, answer }, |()| {
+            only(ControllerResult { records, answer }, |()| {
                 format!("partition {partition} of topic {name} is led by its preferred leader")
             })
         }
-        Change::SetConfigs { resource, values } => {
-            let ops = values.iter().map(|(key, value)| (key.clone(), Op::Set(value.expose().to_owned())));
+        MetadataChange::SetConfigs { resource, values } => {
+            let ops = values.iter().map(|(key, value)| (key.clone(), ConfigOp::Set(value.expose().to_owned())));
             altered(ground, resource, ops.collect(), &format!("{resource} now has {}", names(values.keys())))
         }
-        Change::DeleteConfigs { resource, keys } => {
-            let ops = keys.iter().map(|key| (key.clone(), Op::Delete));
+        MetadataChange::DeleteConfigs { resource, keys } => {
+            let ops = keys.iter().map(|key| (key.clone(), ConfigOp::Delete));
             altered(ground, resource, ops.collect(), &format!("{resource} no longer has {} of its own", names(keys)))
         }
-        Change::SetQuotas { owner, values } => {
+        MetadataChange::SetQuotas { owner, values } => {
             let wanted = owner.alteration(values.iter().map(|(key, value)| (key.clone(), Some(*value))));
             let shown: Vec<_> = values.iter().map(|(key, value)| format!("{key}={value}")).collect();
             only(quotas::alter(image, &[wanted]), |()| format!("{owner} now has {}", shown.join(", ")))
         }
-        Change::DeleteQuotas { owner, keys } => {
+        MetadataChange::DeleteQuotas { owner, keys } => {
             let wanted = owner.alteration(keys.iter().map(|key| (key.clone(), None)));
             only(quotas::alter(image, &[wanted]), |()| format!("{owner} no longer has {}", names(keys)))
         }
-        Change::AddAcl(_) | Change::RemoveAcl(_)
+        MetadataChange::AddAcl(_) | MetadataChange::RemoveAcl(_)
             if *serves && (rules.authorizer.is_none() || rules.named_users.has_foreign_authorizer) =>
         {
             refused(
@@ -244,18 +244,20 @@ pub fn decide(change: &Change, ground: &Ground<'_>) -> Decided<Result<String, Re
                 "this controller has no authorizer.class.name of Kafka's own, so access control entries would not be enforced",
             )
         }
-        Change::AddAcl(entry) => {
+        MetadataChange::AddAcl(entry) => {
             only(acls::create(image, &[(AclId(*fresh_id), entry.in_image())]), |()| format!("entry added: {entry}"))
         }
-        Change::RemoveAcl(entry) => only(acls::delete(image, &[entry.filter()]), |_| format!("entry removed: {entry}")),
-        Change::SetScram { user, mechanism, password } => credential(
+        MetadataChange::RemoveAcl(entry) => {
+            only(acls::delete(image, &[entry.filter()]), |_| format!("entry removed: {entry}"))
+        }
+        MetadataChange::SetScram { user, mechanism, password } => credential(
             image,
             &[],
             &[password.upsertion(user, *mechanism)],
             format!("{user} now has a {mechanism} credential"),
         ),
-        Change::DeleteScram { user, mechanism } => {
-            let wanted = credentials::Deletion { user: user.clone(), mechanism: *mechanism as i8 };
+        MetadataChange::DeleteScram { user, mechanism } => {
+            let wanted = credentials::ScramDeletion { user: user.clone(), mechanism: *mechanism as i8 };
             credential(image, &[wanted], &[], format!("{user} no longer has a {mechanism} credential"))
         }
     };
@@ -267,37 +269,37 @@ pub fn decide(change: &Change, ground: &Ground<'_>) -> Decided<Result<String, Re
 
 /// The outcome of the only change in a request.
 fn only<A>(
-    decided: Decided<Vec<Result<A, Refused>>>,
+    decided: ControllerResult<Vec<Result<A, ApiError>>>,
     say: impl FnOnce(A) -> String,
-) -> Decided<Result<String, Refused>> {
-    let Decided { records, mut answer } = decided;
+) -> ControllerResult<Result<String, ApiError>> {
+    let ControllerResult { records, mut answer } = decided;
     let outcome = answer.pop().unwrap_or_else(|| Err(KafkaError::UnknownServerError.into()));
-    Decided { records, answer: outcome.map(say) }
+    ControllerResult { records, answer: outcome.map(say) }
 }
 
-fn refused(error: KafkaError, why: impl Into<String>) -> Decided<Result<String, Refused>> {
-    Decided::answer(Err(Refused::new(error, why)))
+fn refused(error: KafkaError, why: impl Into<String>) -> ControllerResult<Result<String, ApiError>> {
+    ControllerResult::answer(Err(ApiError::new(error, why)))
 }
 
 fn altered(
-    ground: &Ground<'_>,
-    resource: &Resource,
-    ops: Vec<(String, Op)>,
+    ground: &ChangeContext<'_>,
+    resource: &ConfigTarget,
+    ops: Vec<(String, ConfigOp)>,
     done: &str,
-) -> Decided<Result<String, Refused>> {
-    let wanted = alter_configs::Alteration { resource: resource.in_image(), ops, is_whole: false };
+) -> ControllerResult<Result<String, ApiError>> {
+    let wanted = alter_configs::ConfigAlteration { resource: resource.in_image(), ops, is_whole: false };
     let AdminOptions { topics, controllers, .. } = ground.rules;
     only(alter_configs(ground.fitness.image, topics, controllers, &[wanted]), |()| done.to_owned())
 }
 
 fn credential(
     image: &MetadataImage,
-    deletions: &[credentials::Deletion],
-    upsertions: &[credentials::Upsertion],
+    deletions: &[credentials::ScramDeletion],
+    upsertions: &[credentials::ScramUpsertion],
     done: String,
-) -> Decided<Result<String, Refused>> {
-    let Decided { records, answer } = credentials::alter(image, deletions, upsertions);
-    only(Decided { records, answer: answer.into_values().collect() }, |()| done)
+) -> ControllerResult<Result<String, ApiError>> {
+    let ControllerResult { records, answer } = credentials::alter(image, deletions, upsertions);
+    only(ControllerResult { records, answer: answer.into_values().collect() }, |()| done)
 }
 
 /// "1 partition", "2 partitions".

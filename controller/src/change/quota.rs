@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use broker_service::decide::quotas::Alteration;
+use broker_service::decide::quotas::QuotaAlteration;
 use serde::{Deserialize, Serialize};
 
 /// The owner of quotas. `Some(None)` is the default of that kind, `None` leaves the kind out.
@@ -40,9 +40,9 @@ impl QuotaOwner {
             .filter_map(|(kind, name)| name.as_ref().map(|name| (kind, name.as_deref())))
     }
 
-    pub(super) fn alteration(&self, ops: impl IntoIterator<Item = (String, Option<f64>)>) -> Alteration {
+    pub(super) fn alteration(&self, ops: impl IntoIterator<Item = (String, Option<f64>)>) -> QuotaAlteration {
         let entity = self.parts().map(|(kind, name)| (kind.to_owned(), name.map(str::to_owned))).collect();
-        Alteration { entity, ops: ops.into_iter().collect() }
+        QuotaAlteration { entity, ops: ops.into_iter().collect() }
     }
 }
 

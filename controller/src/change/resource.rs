@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// What configs belong to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Resource {
+pub enum ConfigTarget {
     /// A topic, by name.
     Topic(String),
     /// A broker, by id.
@@ -16,7 +16,7 @@ pub enum Resource {
     AllBrokers,
 }
 
-impl Resource {
+impl ConfigTarget {
     pub(super) fn in_image(&self) -> ConfigResource {
         match self {
             Self::Topic(name) => ConfigResource::topic(name.as_str()),
@@ -26,7 +26,7 @@ impl Resource {
     }
 }
 
-impl std::fmt::Display for Resource {
+impl std::fmt::Display for ConfigTarget {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Topic(name) => write!(f, "topic {name}"),

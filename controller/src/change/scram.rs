@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// How keys are derived from a password. The codes are Kafka's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Mechanism {
+pub enum CredentialMechanism {
     /// SCRAM-SHA-256, code 1.
     #[serde(rename = "SCRAM-SHA-256")]
     Sha256 = 1,
@@ -18,7 +18,7 @@ pub enum Mechanism {
     Sha512 = 2,
 }
 
-impl fmt::Display for Mechanism {
+impl fmt::Display for CredentialMechanism {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Sha256 => "SCRAM-SHA-256",
@@ -50,18 +50,18 @@ impl SaltedPassword {
     ///
     /// The time it takes grows with `iterations`, which Kafka requires to be between [`scram::ITERATIONS_MIN`] and
     /// [`scram::ITERATIONS_MAX`].
-    pub fn derive(mechanism: Mechanism, password: &str, salt: Vec<u8>, iterations: u32) -> Self {
+    pub fn derive(mechanism: CredentialMechanism, password: &str, salt: Vec<u8>, iterations: u32) -> Self {
         let rules = match mechanism {
-            Mechanism::Sha256 => scram::Mechanism::Sha256,
-            Mechanism::Sha512 => scram::Mechanism::Sha512,
+            CredentialMechanism::Sha256 => scram::ScramMechanism::Sha256,
+            CredentialMechanism::Sha512 => scram::ScramMechanism::Sha512,
         };
         let salted_password = rules.salted(password, &salt, iterations);
         Self { salt, salted_password, iterations: i32::try_from(iterations).unwrap_or(i32::MAX) }
     }
 
-    pub(super) fn upsertion(&self, user: &str, mechanism: Mechanism) -> scram::Upsertion {
+    pub(super) fn upsertion(&self, user: &str, mechanism: CredentialMechanism) -> scram::ScramUpsertion {
         let Self { salt, salted_password, iterations } = self.clone();
-        scram::Upsertion { user: user.to_owned(), mechanism: mechanism as i8, iterations, salt, salted_password }
+        scram::ScramUpsertion { user: user.to_owned(), mechanism: mechanism as i8, iterations, salt, salted_password }
     }
 }
 

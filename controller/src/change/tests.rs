@@ -1,6 +1,6 @@
 //! The records of each change. The rules themselves are tested where they are: in `broker_service::decide`.
 
-use broker_service::decide::authorize::Authorizer;
+use broker_service::decide::authorize::AclAuthorizer;
 use metadata_core::id::{BrokerEpoch, KRaftLeaderEpoch, LeaderEpoch, Offset, PartitionEpoch, Position, TimestampMs};
 use metadata_core::image::MetadataDelta;
 use metadata_core::metadata_version::MetadataVersion;
@@ -48,19 +48,23 @@ fn image_with(records: impl IntoIterator<Item = MetadataRecord>) -> MetadataImag
     delta.apply(Position::after(Offset(9), KRaftLeaderEpoch(1)), TimestampMs(0))
 }
 
-fn on(image: &MetadataImage, change: &Change, rules: &AdminOptions) -> Decided<Result<String, Refused>> {
+fn on(
+    image: &MetadataImage,
+    change: &MetadataChange,
+    rules: &AdminOptions,
+) -> ControllerResult<Result<String, ApiError>> {
     let fitness = ClusterFitness { image, in_zookeeper: None };
-    decide(change, &Ground { fitness, rules, serves: true, fresh_id: FRESH })
+    decide(change, &ChangeContext { fitness, rules, serves: true, fresh_id: FRESH })
 }
 
 fn with_authorizer() -> AdminOptions {
-    let authorizer = Authorizer { super_users: Default::default(), allow_everyone_if_no_acl_found: false };
+    let authorizer = AclAuthorizer { super_users: Default::default(), allow_everyone_if_no_acl_found: false };
     AdminOptions { authorizer: Some(authorizer), ..AdminOptions::default() }
 }
 
 /// The image after a change, which must have written something.
-fn made(image: &MetadataImage, change: &Change) -> MetadataImage {
-    let Decided { records, answer } = on(image, change, &with_authorizer());
+fn made(image: &MetadataImage, change: &MetadataChange) -> MetadataImage {
+    let ControllerResult { records, answer } = on(image, change, &with_authorizer());
     assert!(answer.is_ok() && !records.is_empty(), "{change:?}: {answer:?} {records:?}");
     let mut delta = MetadataDelta::new(image);
     records.iter().for_each(|record| delta.replay(record).unwrap());
@@ -71,25 +75,25 @@ fn one<V>(key: &str, value: V) -> BTreeMap<String, V> {
     BTreeMap::from([(key.to_owned(), value)])
 }
 
-fn create(name: &str) -> Change {
+fn create(name: &str) -> MetadataChange {
     let configs = one("retention.ms", Secret::new("60000"));
-    Change::CreateTopic { name: name.into(), partitions: 4, replication_factor: 2, configs }
+    MetadataChange::CreateTopic { name: name.into(), partitions: 4, replication_factor: 2, configs }
 }
 
-fn scram(mechanism: Mechanism) -> Change {
+fn scram(mechanism: CredentialMechanism) -> MetadataChange {
     let password = SaltedPassword::derive(mechanism, "hunter2", b"salt".to_vec(), 4096);
-    Change::SetScram { user: "alice".into(), mechanism, password }
+    MetadataChange::SetScram { user: "alice".into(), mechanism, password }
 }
 
-fn acl() -> Acl {
-    Acl {
-        resource_type: ResourceType::Topic,
+fn acl() -> AclBinding {
+    AclBinding {
+        resource_type: AclResourceType::Topic,
         resource_name: "t".into(),
-        pattern_type: PatternType::Literal,
+        pattern_type: AclPatternType::Literal,
         principal: "User:alice".into(),
         host: "*".into(),
-        operation: Operation::Read,
-        permission: Permission::Allow,
+        operation: AclOperation::Read,
+        permission: AclPermission::Allow,
     }
 }
 
@@ -98,26 +102,32 @@ fn alice() -> QuotaOwner {
 }
 
 /// Each change, with the one that takes it back, where there is one.
-fn every_change() -> Vec<(Change, Option<Change>)> {
+fn every_change() -> Vec<(MetadataChange, Option<MetadataChange>)> {
     let keys = |name: &str| BTreeSet::from([name.to_owned()]);
-    let set = |resource, key, value| Change::SetConfigs { resource, values: one(key, Secret::new(value)) };
-    let delete = |resource, key| Some(Change::DeleteConfigs { resource, keys: keys(key) });
-    let topic = || Resource::Topic("t".into());
-    let quotas = Change::SetQuotas { owner: alice(), values: one("request_percentage", 12.5) };
-    let no_quotas = Change::DeleteQuotas { owner: alice(), keys: keys("request_percentage") };
-    let no_scram = |mechanism| Some(Change::DeleteScram { user: "alice".into(), mechanism });
+    let set = |resource, key, value| MetadataChange::SetConfigs { resource, values: one(key, Secret::new(value)) };
+    let delete = |resource, key| Some(MetadataChange::DeleteConfigs { resource, keys: keys(key) });
+    let topic = || ConfigTarget::Topic("t".into());
+    let quotas = MetadataChange::SetQuotas { owner: alice(), values: one("request_percentage", 12.5) };
+    let no_quotas = MetadataChange::DeleteQuotas { owner: alice(), keys: keys("request_percentage") };
+    let no_scram = |mechanism| Some(MetadataChange::DeleteScram { user: "alice".into(), mechanism });
     vec![
-        (create("orders"), Some(Change::DeleteTopic { name: "orders".into() })),
-        (Change::AddPartitions { name: "t".into(), total: 3 }, None),
-        (Change::Reassign { name: "t".into(), partition: 0, replicas: vec![3, 1] }, None),
-        (Change::ElectPreferredLeader { name: "t".into(), partition: 0 }, None),
+        (create("orders"), Some(MetadataChange::DeleteTopic { name: "orders".into() })),
+        (MetadataChange::AddPartitions { name: "t".into(), total: 3 }, None),
+        (MetadataChange::Reassign { name: "t".into(), partition: 0, replicas: vec![3, 1] }, None),
+        (MetadataChange::ElectPreferredLeader { name: "t".into(), partition: 0 }, None),
         (set(topic(), "cleanup.policy", "compact"), delete(topic(), "cleanup.policy")),
-        (set(Resource::Broker(3), "log.cleaner.threads", "2"), delete(Resource::Broker(3), "log.cleaner.threads")),
-        (set(Resource::AllBrokers, "log.cleaner.threads", "2"), delete(Resource::AllBrokers, "log.cleaner.threads")),
+        (
+            set(ConfigTarget::Broker(3), "log.cleaner.threads", "2"),
+            delete(ConfigTarget::Broker(3), "log.cleaner.threads"),
+        ),
+        (
+            set(ConfigTarget::AllBrokers, "log.cleaner.threads", "2"),
+            delete(ConfigTarget::AllBrokers, "log.cleaner.threads"),
+        ),
         (quotas, Some(no_quotas)),
-        (Change::AddAcl(acl()), Some(Change::RemoveAcl(acl()))),
-        (scram(Mechanism::Sha256), no_scram(Mechanism::Sha256)),
-        (scram(Mechanism::Sha512), no_scram(Mechanism::Sha512)),
+        (MetadataChange::AddAcl(acl()), Some(MetadataChange::RemoveAcl(acl()))),
+        (scram(CredentialMechanism::Sha256), no_scram(CredentialMechanism::Sha256)),
+        (scram(CredentialMechanism::Sha512), no_scram(CredentialMechanism::Sha512)),
     ]
 }
 
@@ -136,37 +146,43 @@ fn every_change_is_made_and_can_be_taken_back() {
 #[test]
 fn what_is_so_already_is_not_written_again() {
     let image = image_with([]);
-    let quotas = Change::SetQuotas { owner: alice(), values: one("request_percentage", 12.5) };
+    let quotas = MetadataChange::SetQuotas { owner: alice(), values: one("request_percentage", 12.5) };
     let values = one("cleanup.policy", Secret::new("compact"));
-    let configs = Change::SetConfigs { resource: Resource::Topic("t".into()), values };
-    for change in [Change::AddAcl(acl()), quotas, configs] {
-        let Decided { records, answer } = on(&made(&image, &change), &change, &with_authorizer());
+    let configs = MetadataChange::SetConfigs { resource: ConfigTarget::Topic("t".into()), values };
+    for change in [MetadataChange::AddAcl(acl()), quotas, configs] {
+        let ControllerResult { records, answer } = on(&made(&image, &change), &change, &with_authorizer());
         assert!(records.is_empty() && answer.as_ref().unwrap().contains("nothing to change"), "{change:?}: {answer:?}");
     }
-    let Decided { records, answer } = on(&image, &Change::RemoveAcl(acl()), &with_authorizer());
+    let ControllerResult { records, answer } = on(&image, &MetadataChange::RemoveAcl(acl()), &with_authorizer());
     assert!(records.is_empty() && answer.is_ok());
 }
 
 #[test]
 fn the_rules_are_those_for_kafkas_own_tools() {
     let image = image_with([]);
-    let config = |resource, key, value| Change::SetConfigs { resource, values: one(key, Secret::new(value)) };
-    let topic = || Resource::Topic("t".into());
+    let config = |resource, key, value| MetadataChange::SetConfigs { resource, values: one(key, Secret::new(value)) };
+    let topic = || ConfigTarget::Topic("t".into());
     for (change, error) in [
         (create("t"), KafkaError::TopicAlreadyExists),
         (create("a/b"), KafkaError::InvalidTopicException),
-        (Change::DeleteTopic { name: "u".into() }, KafkaError::UnknownTopicOrPartition),
-        (Change::AddPartitions { name: "t".into(), total: 1 }, KafkaError::InvalidPartitions),
-        (Change::Reassign { name: "t".into(), partition: 0, replicas: vec![9] }, KafkaError::InvalidReplicaAssignment),
-        (Change::ElectPreferredLeader { name: "t".into(), partition: 7 }, KafkaError::UnknownTopicOrPartition),
+        (MetadataChange::DeleteTopic { name: "u".into() }, KafkaError::UnknownTopicOrPartition),
+        (MetadataChange::AddPartitions { name: "t".into(), total: 1 }, KafkaError::InvalidPartitions),
+        (
+            MetadataChange::Reassign { name: "t".into(), partition: 0, replicas: vec![9] },
+            KafkaError::InvalidReplicaAssignment,
+        ),
+        (MetadataChange::ElectPreferredLeader { name: "t".into(), partition: 7 }, KafkaError::UnknownTopicOrPartition),
         (config(topic(), "retention.ms", "soon"), KafkaError::InvalidConfig),
         (config(topic(), "no.such.config", "1"), KafkaError::InvalidConfig),
-        (config(Resource::Broker(9), "log.cleaner.threads", "2"), KafkaError::BrokerIdNotRegistered),
-        (Change::SetQuotas { owner: alice(), values: one("no_quota", 1.0) }, KafkaError::InvalidRequest),
-        (Change::AddAcl(Acl { principal: "alice".into(), ..acl() }), KafkaError::InvalidRequest),
-        (Change::DeleteScram { user: "bob".into(), mechanism: Mechanism::Sha256 }, KafkaError::ResourceNotFound),
+        (config(ConfigTarget::Broker(9), "log.cleaner.threads", "2"), KafkaError::BrokerIdNotRegistered),
+        (MetadataChange::SetQuotas { owner: alice(), values: one("no_quota", 1.0) }, KafkaError::InvalidRequest),
+        (MetadataChange::AddAcl(AclBinding { principal: "alice".into(), ..acl() }), KafkaError::InvalidRequest),
+        (
+            MetadataChange::DeleteScram { user: "bob".into(), mechanism: CredentialMechanism::Sha256 },
+            KafkaError::ResourceNotFound,
+        ),
     ] {
-        let Decided { records, answer } = on(&image, &change, &with_authorizer());
+        let ControllerResult { records, answer } = on(&image, &change, &with_authorizer());
         assert_eq!((answer.map_err(|refused| refused.error), records), (Err(error), vec![]), "{change:?}");
     }
 }
@@ -176,10 +192,13 @@ fn a_controllers_settings_hold_here_too() {
     let image = image_with([]);
     let rules = AdminOptions { delete_topics: false, ..AdminOptions::default() };
     let error = |change| on(&image, &change, &rules).answer.unwrap_err().error;
-    assert_eq!(error(Change::DeleteTopic { name: "t".into() }), KafkaError::TopicDeletionDisabled);
-    assert_eq!(error(Change::AddAcl(acl())), KafkaError::SecurityDisabled);
+    assert_eq!(error(MetadataChange::DeleteTopic { name: "t".into() }), KafkaError::TopicDeletionDisabled);
+    assert_eq!(error(MetadataChange::AddAcl(acl())), KafkaError::SecurityDisabled);
     let fitness = ClusterFitness { image: &image, in_zookeeper: None };
-    let rehearsed = decide(&Change::AddAcl(acl()), &Ground { fitness, rules: &rules, serves: false, fresh_id: FRESH });
+    let rehearsed = decide(
+        &MetadataChange::AddAcl(acl()),
+        &ChangeContext { fitness, rules: &rules, serves: false, fresh_id: FRESH },
+    );
     assert!(rehearsed.answer.is_ok(), "no authorizer is needed in a rehearsal");
 }
 
@@ -197,11 +216,11 @@ fn in_a_rehearsal_every_broker_that_is_known_counts() {
 
 #[test]
 fn no_secret_is_shown() {
-    let configs = Change::SetConfigs {
-        resource: Resource::AllBrokers,
+    let configs = MetadataChange::SetConfigs {
+        resource: ConfigTarget::AllBrokers,
         values: one("listener.name.x.ssl.key.password", Secret::new("hunter2")),
     };
-    let scram = scram(Mechanism::Sha256);
+    let scram = scram(CredentialMechanism::Sha256);
     let json = serde_json::to_string(&scram).unwrap();
     let salted = json.split("\"salted-password\":\"").nth(1).unwrap().split('"').next().unwrap();
     let image = image_with([]);
@@ -214,10 +233,10 @@ fn no_secret_is_shown() {
 #[test]
 fn every_change_survives_the_way_to_the_controller() {
     let owner = QuotaOwner { user: Some(None), client_id: Some(Some("c".into())), ip: None };
-    let default = Change::SetQuotas { owner, values: one("request_percentage", 0.5) };
+    let default = MetadataChange::SetQuotas { owner, values: one("request_percentage", 0.5) };
     let all = every_change().into_iter().flat_map(|(change, back)| [Some(change), back]).flatten();
     for change in all.chain([default]) {
         let json = serde_json::to_string(&change).unwrap();
-        assert_eq!(serde_json::from_str::<Change>(&json).unwrap(), change, "{json}");
+        assert_eq!(serde_json::from_str::<MetadataChange>(&json).unwrap(), change, "{json}");
     }
 }

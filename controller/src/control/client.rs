@@ -9,10 +9,12 @@ use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, 
 use tokio::net::UnixStream;
 use tokio::time::timeout;
 
-use super::place;
-use super::protocol::{ANSWER_BYTES_MAX, Answer, Progressed, Request, Sent, from_line, to_line};
+use super::protocol::{
+    ANSWER_BYTES_MAX, ControlRequest, ControlResponse, RequestProgress, SignedRequest, from_line, to_line,
+};
+use super::socket;
 use crate::audit::operator;
-use crate::failure::{Action, Failure, Remedy};
+use crate::failure::{Failure, NextStep, OperatorAction};
 
 /// A controller that sends nothing for this long hangs or is dead, because it reports every second while it works.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
@@ -23,12 +25,12 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// The controller's own failure; or it stopped answering, and then it is unknown whether it did what was asked.
 pub async fn ask<T: DeserializeOwned>(
     data_dir: &Path,
-    request: &Request,
-    progress: impl FnMut(Progressed),
+    request: &ControlRequest,
+    progress: impl FnMut(RequestProgress),
 ) -> Result<Option<T>, Failure> {
     let Some(stream) = connect(data_dir).await? else { return Ok(None) };
     let answer = ask_over(stream, request, progress).await;
-    let status = Remedy::by(Action::ShowStatusOf(data_dir.to_owned()), "check whether it still runs");
+    let status = NextStep::by(OperatorAction::ShowStatusOf(data_dir.to_owned()), "check whether it still runs");
     answer.map(Some).map_err(|broken| broken.into_failure(status))
 }
 
@@ -37,7 +39,7 @@ pub async fn ask<T: DeserializeOwned>(
 /// # Errors
 /// The socket can't be opened.
 pub async fn connect(data_dir: &Path) -> Result<Option<UnixStream>, Failure> {
-    let socket = place::find(data_dir);
+    let socket = socket::find(data_dir);
     match UnixStream::connect(&socket).await {
         Ok(stream) => Ok(Some(stream)),
         Err(error) if is_absence(&error) => Ok(None),
@@ -64,7 +66,7 @@ impl From<Failure> for NoAnswer {
 
 impl NoAnswer {
     /// The failure for an operator. `next` is what to do if the connection was lost.
-    pub fn into_failure(self, next: Remedy) -> Failure {
+    pub fn into_failure(self, next: NextStep) -> Failure {
         match self {
             Self::Failed(failure) => failure,
             Self::Lost(reason) => {
@@ -80,13 +82,13 @@ impl NoAnswer {
 /// There is no answer.
 pub async fn ask_over<T: DeserializeOwned>(
     stream: impl AsyncRead + AsyncWrite,
-    request: &Request,
-    mut progress: impl FnMut(Progressed),
+    request: &ControlRequest,
+    mut progress: impl FnMut(RequestProgress),
 ) -> Result<T, NoAnswer> {
     let lost = |error: io::Error| NoAnswer::Lost(error.to_string());
     // The writing half stays open until the answer is there, because the controller takes its end for a disconnect.
     let (reader, mut writer) = tokio::io::split(Box::pin(stream));
-    let line = to_line(&Sent { operator: Some(operator()), request })?;
+    let line = to_line(&SignedRequest { operator: Some(operator()), request })?;
     match async { writer.write_all(&line).await.and(writer.flush().await) }.await {
         // The other end may have answered without reading it.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
@@ -102,11 +104,11 @@ pub async fn ask_over<T: DeserializeOwned>(
         if line.last() != Some(&b'\n') {
             return Err(NoAnswer::Lost("the connection ended".to_owned()));
         }
-        let answer: Answer = from_line(&line)?;
-        if let Answer::Working { progress: Some(report) } = &answer {
+        let answer: ControlResponse = from_line(&line)?;
+        if let ControlResponse::Working { progress: Some(report) } = &answer {
             progress(report.clone());
         }
-        if let Some(ending) = answer.ending() {
+        if let Some(ending) = answer.into_result() {
             return serde_json::from_value(ending?).map_err(|_| {
                 let unread = Failure::failed("the controller's answer can't be read");
                 unread.next("use the same version of zk2kraft on both sides").into()
@@ -118,7 +120,7 @@ pub async fn ask_over<T: DeserializeOwned>(
 /// Whether a controller listens for the data directory that `path` is, or that it lies in (up to two levels above it).
 pub async fn is_held(path: &Path) -> bool {
     for dir in path.ancestors().take(3) {
-        if UnixStream::connect(place::find(dir)).await.is_ok() {
+        if UnixStream::connect(socket::find(dir)).await.is_ok() {
             return true;
         }
     }

@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use crate::GoOrder;
 #[cfg(feature = "test-requests")]
-use crate::change::Change;
-use crate::failure::{Failure, Fields, Remedy};
+use crate::change::MetadataChange;
+use crate::failure::{Failure, FailureFields, NextStep};
 use crate::hand_over::KafkaRelease;
 use crate::roll::RollQuestion;
 
@@ -26,7 +26,7 @@ pub(super) const ANSWER_BYTES_MAX: usize = 64 << 20;
 /// A request to a controller.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "kebab-case", rename_all_fields = "kebab-case")]
-pub enum Request {
+pub enum ControlRequest {
     /// The controller's status. Answered at once, in every state.
     Status,
     /// A few figures, at a cost that does not grow with the cluster, so that they can be polled often.
@@ -68,7 +68,7 @@ pub enum Request {
     #[cfg(feature = "test-requests")]
     Change {
         /// The change.
-        change: Change,
+        change: MetadataChange,
     },
     /// Make random changes of every kind that a controller makes, many in flight.
     #[cfg(feature = "test-requests")]
@@ -132,7 +132,7 @@ pub enum Request {
     },
 }
 
-impl Request {
+impl ControlRequest {
     /// Whether the request is finished even if the client disconnects. A request with several steps must not stop
     /// between two of them because of a Ctrl-C.
     pub fn goes_on(&self) -> bool {
@@ -164,7 +164,7 @@ impl Request {
 
 /// A request, and who sends it.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Sent<R> {
+pub(super) struct SignedRequest<R> {
     /// The name for the audit log. Scripts that speak the protocol themselves may leave it out.
     pub(super) operator: Option<String>,
     #[serde(flatten)]
@@ -173,7 +173,7 @@ pub(super) struct Sent<R> {
 
 /// The result of a request for changes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct ChangesMade {
+pub struct ChangeReport {
     /// Changes that are in the log: acknowledged, and nothing can undo them.
     pub changes: u64,
     /// Records in them.
@@ -188,7 +188,7 @@ pub struct ChangesMade {
 
 /// The progress of a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Progressed {
+pub struct RequestProgress {
     /// How much is done so far.
     pub done: u64,
     /// How much there is in all, if that is known.
@@ -200,11 +200,11 @@ pub struct Progressed {
 /// A line of an answer.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "answer", rename_all = "kebab-case", rename_all_fields = "kebab-case")]
-pub enum Answer {
+pub enum ControlResponse {
     /// Not done yet. Sent at least every few seconds, so that silence means that the controller is gone.
     Working {
         /// How far it is, if that is known.
-        progress: Option<Progressed>,
+        progress: Option<RequestProgress>,
     },
     /// The end, with the result.
     Done {
@@ -220,13 +220,13 @@ pub enum Answer {
         /// Why.
         reasons: Vec<String>,
         /// The next steps.
-        remedies: Vec<Remedy>,
+        remedies: Vec<NextStep>,
         /// Values for programs.
-        fields: Fields,
+        fields: FailureFields,
     },
 }
 
-impl Answer {
+impl ControlResponse {
     pub(super) fn failed(failure: &Failure) -> Self {
         Self::Failed {
             exit_code: failure.exit().code(),
@@ -238,7 +238,7 @@ impl Answer {
     }
 
     /// The end of the request, or `None` while it is under way.
-    pub(super) fn ending(self) -> Option<Result<Value, Failure>> {
+    pub(super) fn into_result(self) -> Option<Result<Value, Failure>> {
         match self {
             Self::Working { .. } => None,
             Self::Done { result } => Some(Ok(result)),
@@ -254,13 +254,13 @@ impl Answer {
 ///
 /// # Errors
 /// The failure's fields can't be written as JSON.
-pub fn failure_line(failure: &Failure) -> Result<Vec<u8>, Failure> {
-    to_line(&Answer::failed(failure))
+pub fn write_failure_line(failure: &Failure) -> Result<Vec<u8>, Failure> {
+    to_line(&ControlResponse::failed(failure))
 }
 
 /// A message and the version of the protocol.
 #[derive(Serialize, Deserialize)]
-struct Versioned<T> {
+struct VersionedMessage<T> {
     v: u32,
     #[serde(flatten)]
     message: T,
@@ -268,7 +268,7 @@ struct Versioned<T> {
 
 /// A message as a line.
 pub(super) fn to_line(message: &impl Serialize) -> Result<Vec<u8>, Failure> {
-    let mut line = serde_json::to_vec(&Versioned { v: VERSION, message })
+    let mut line = serde_json::to_vec(&VersionedMessage { v: VERSION, message })
         .map_err(|error| Failure::failed("a message can't be written as JSON").because(&error))?;
     line.push(b'\n');
     Ok(line)
@@ -288,6 +288,6 @@ pub(super) fn from_line<T: DeserializeOwned>(line: &[u8]) -> Result<T, Failure> 
         Some(version) => return Err(not_ours(format!("its version is {version}, expected {VERSION}"))),
         None => return Err(not_ours("it has no version `v`".to_owned())),
     }
-    let message: Result<Versioned<T>, _> = serde_json::from_value(value);
+    let message: Result<VersionedMessage<T>, _> = serde_json::from_value(value);
     message.map(|versioned| versioned.message).map_err(|_| not_ours("its fields are not those of version 1".to_owned()))
 }

@@ -14,8 +14,10 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{interval, timeout};
 
-use super::place::{self, Place};
-use super::protocol::{Answer, Progressed, REQUEST_BYTES_MAX, Request, Sent, from_line, to_line};
+use super::protocol::{
+    ControlRequest, ControlResponse, REQUEST_BYTES_MAX, RequestProgress, SignedRequest, from_line, to_line,
+};
+use super::socket::{self, BoundSocket};
 use crate::audit::AuditLog;
 use crate::failure::Failure;
 
@@ -32,11 +34,11 @@ const CONNECTIONS_MAX: usize = 32;
 
 /// Reports the progress of a request. Cheap to clone, and works without a receiver.
 #[derive(Debug, Clone)]
-pub struct Reporter(mpsc::Sender<Progressed>);
+pub struct ProgressReporter(mpsc::Sender<RequestProgress>);
 
-impl Reporter {
+impl ProgressReporter {
     /// A reporter and its reports. New ones are dropped while too many wait to be received.
-    pub fn new() -> (Self, mpsc::Receiver<Progressed>) {
+    pub fn new() -> (Self, mpsc::Receiver<RequestProgress>) {
         let (sender, receiver) = mpsc::channel(16);
         (Self(sender), receiver)
     }
@@ -45,7 +47,7 @@ impl Reporter {
     pub fn report(&self, done: u64, total: Option<u64>, unit: &str) {
         // If the channel is full, the client reads slowly, and a later report will do. If it is closed, the client has
         // gone.
-        drop(self.0.try_send(Progressed { done, total, unit: unit.to_owned() }));
+        drop(self.0.try_send(RequestProgress { done, total, unit: unit.to_owned() }));
     }
 
     /// Whether the client has disconnected.
@@ -56,12 +58,12 @@ impl Reporter {
 
 /// Answers requests.
 #[async_trait]
-pub trait Handler: Send + Sync + 'static {
-    /// Carries out a request. The future is dropped if the client disconnects, unless [`Request::goes_on`].
+pub trait ControlHandler: Send + Sync + 'static {
+    /// Carries out a request. The future is dropped if the client disconnects, unless [`ControlRequest::goes_on`].
     ///
     /// # Errors
     /// The failure that the client gets instead.
-    async fn handle(&self, request: Request, reporter: &Reporter) -> Result<Value, Failure>;
+    async fn handle(&self, request: ControlRequest, reporter: &ProgressReporter) -> Result<Value, Failure>;
 }
 
 /// Listens on the socket of a data directory. Dropping it ends all conversations and removes the socket.
@@ -69,7 +71,7 @@ pub trait Handler: Send + Sync + 'static {
 pub struct ControlServer {
     task: JoinHandle<()>,
     finish: watch::Sender<bool>,
-    _place: Place,
+    _place: BoundSocket,
 }
 
 impl ControlServer {
@@ -77,8 +79,8 @@ impl ControlServer {
     ///
     /// # Errors
     /// The socket can't be created.
-    pub fn start(data_dir: &Path, handler: Arc<dyn Handler>) -> Result<Self, Failure> {
-        let (listener, place) = place::bind(data_dir)?;
+    pub fn start(data_dir: &Path, handler: Arc<dyn ControlHandler>) -> Result<Self, Failure> {
+        let (listener, place) = socket::bind(data_dir)?;
         let (finish, finishing) = watch::channel(false);
         Ok(Self {
             task: tokio::spawn(accept(listener, handler, AuditLog::of(data_dir), finishing)),
@@ -104,7 +106,7 @@ impl Drop for ControlServer {
 
 async fn accept(
     listener: UnixListener,
-    handler: Arc<dyn Handler>,
+    handler: Arc<dyn ControlHandler>,
     audit: AuditLog,
     mut finishing: watch::Receiver<bool>,
 ) {
@@ -130,7 +132,7 @@ async fn accept(
                     let busy =
                         Failure::failed("the controller is serving too many other clients").next("try again later");
                     // Written at once or not at all, so that other clients don't have to wait.
-                    if let Ok(line) = to_line(&Answer::failed(&busy)) {
+                    if let Ok(line) = to_line(&ControlResponse::failed(&busy)) {
                         drop(stream.try_write(&line));
                     }
                 }
@@ -145,7 +147,7 @@ async fn accept(
 }
 
 /// Answers one request. A failed connection affects only its own client.
-async fn converse(stream: UnixStream, handler: &dyn Handler, audit: &AuditLog) {
+async fn converse(stream: UnixStream, handler: &dyn ControlHandler, audit: &AuditLog) {
     let (reader, mut writer) = stream.into_split();
     let mut reader = BufReader::new(reader);
     let request = match timeout(REQUEST_TIMEOUT, read_request(&mut reader)).await {
@@ -159,12 +161,12 @@ async fn converse(stream: UnixStream, handler: &dyn Handler, audit: &AuditLog) {
         },
         // The client only checked whether the controller is running.
         Ok(None) => return,
-        Err(failure) => Answer::failed(&failure),
+        Err(failure) => ControlResponse::failed(&failure),
     };
     send(&mut writer, &answer).await;
 }
 
-async fn read_request(reader: &mut BufReader<OwnedReadHalf>) -> Result<Option<Sent<Request>>, Failure> {
+async fn read_request(reader: &mut BufReader<OwnedReadHalf>) -> Result<Option<SignedRequest<ControlRequest>>, Failure> {
     let mut line = Vec::new();
     let limit = u64::try_from(REQUEST_BYTES_MAX).unwrap_or(u64::MAX);
     let read = reader.take(limit).read_until(b'\n', &mut line).await;
@@ -181,26 +183,26 @@ async fn read_request(reader: &mut BufReader<OwnedReadHalf>) -> Result<Option<Se
 
 /// The last line of the answer; `None` if the client disconnected before it.
 async fn answer(
-    Sent { operator, request }: Sent<Request>,
-    handler: &dyn Handler,
+    SignedRequest { operator, request }: SignedRequest<ControlRequest>,
+    handler: &dyn ControlHandler,
     audit: &AuditLog,
     reader: &mut BufReader<OwnedReadHalf>,
     writer: &mut OwnedWriteHalf,
-) -> Option<Answer> {
-    let (reporter, mut reports) = Reporter::new();
+) -> Option<ControlResponse> {
+    let (reporter, mut reports) = ProgressReporter::new();
     let goes_on = request.goes_on();
-    let mut handling = pin!(audit.around(operator, &request, handler.handle(request.clone(), &reporter)));
+    let mut handling = pin!(audit.record_around(operator, &request, handler.handle(request.clone(), &reporter)));
     let mut working = interval(WORKING_INTERVAL);
     let mut progress = None;
     loop {
         tokio::select! {
             biased;
-            result = &mut handling => return Some(result.map_or_else(|failure| Answer::failed(&failure), |result| Answer::Done { result })),
+            result = &mut handling => return Some(result.map_or_else(|failure| ControlResponse::failed(&failure), |result| ControlResponse::Done { result })),
             Some(report) = reports.recv() => progress = Some(report),
             // A client sends nothing after its request, so this is the end of the connection.
             _ = reader.fill_buf() => break,
             _ = working.tick() => {
-                if !send(writer, &Answer::Working { progress: progress.take() }).await {
+                if !send(writer, &ControlResponse::Working { progress: progress.take() }).await {
                     break;
                 }
             }
@@ -215,7 +217,7 @@ async fn answer(
 }
 
 /// Sends a line. Returns whether it was written.
-async fn send(writer: &mut OwnedWriteHalf, answer: &Answer) -> bool {
+async fn send(writer: &mut OwnedWriteHalf, answer: &ControlResponse) -> bool {
     let line = match to_line(answer) {
         Ok(line) => line,
         Err(failure) => {

@@ -12,38 +12,39 @@ use tokio::sync::Notify;
 
 use super::protocol::{from_line, to_line};
 use super::*;
-use crate::change::Change;
-use crate::failure::{Exit, Failure};
+use crate::change::MetadataChange;
+use crate::failure::{ExitStatus, Failure};
 
 /// Answers with what it was asked.
 struct Echo;
 
 #[async_trait]
-impl Handler for Echo {
-    async fn handle(&self, request: Request, reporter: &Reporter) -> Result<Value, Failure> {
+impl ControlHandler for Echo {
+    async fn handle(&self, request: ControlRequest, reporter: &ProgressReporter) -> Result<Value, Failure> {
         match request {
-            Request::Status
-            | Request::Health
-            | Request::CheckGo { .. }
-            | Request::CheckFinalize { .. }
-            | Request::Go { .. }
-            | Request::Roll(_)
-            | Request::ReturnPermits { .. }
-            | Request::AllowRestart { .. }
-            | Request::BeforeRestart { .. } => Ok(json!({"state": "DUAL_WRITE"})),
-            Request::Change { change } => Ok(json!(format!("{change:?}"))),
-            Request::Random { count, .. } => {
+            ControlRequest::Status
+            | ControlRequest::Health
+            | ControlRequest::CheckGo { .. }
+            | ControlRequest::CheckFinalize { .. }
+            | ControlRequest::Go { .. }
+            | ControlRequest::Roll(_)
+            | ControlRequest::ReturnPermits { .. }
+            | ControlRequest::AllowRestart { .. }
+            | ControlRequest::BeforeRestart { .. } => Ok(json!({"state": "DUAL_WRITE"})),
+            ControlRequest::Change { change } => Ok(json!(format!("{change:?}"))),
+            ControlRequest::Random { count, .. } => {
                 reporter.report(count / 2, Some(count), "changes");
                 // Longer than the interval at which clients are told of it.
                 tokio::time::sleep(super::server::WORKING_INTERVAL * 3 / 2).await;
                 Ok(json!(count))
             }
-            Request::Finalize { despite_brokers } => Ok(json!(despite_brokers)),
-            Request::AddVoter { id, .. } | Request::RemoveVoter { id } => Ok(json!(id)),
-            Request::Rollback { .. } | Request::HandOver { .. } | Request::CallOffHandOver | Request::Mend => {
-                Ok(Value::Null)
-            }
-            Request::Verify { .. } => {
+            ControlRequest::Finalize { despite_brokers } => Ok(json!(despite_brokers)),
+            ControlRequest::AddVoter { id, .. } | ControlRequest::RemoveVoter { id } => Ok(json!(id)),
+            ControlRequest::Rollback { .. }
+            | ControlRequest::HandOver { .. }
+            | ControlRequest::CallOffHandOver
+            | ControlRequest::Mend => Ok(Value::Null),
+            ControlRequest::Verify { .. } => {
                 Err(Failure::blocked("can't verify").why("one").why("two").next("wait").field("n", 7))
             }
         }
@@ -64,11 +65,11 @@ async fn raw(dir: &Path, bytes: &[u8]) -> Value {
 async fn a_request_is_answered_and_a_failure_arrives_as_it_was() {
     let dir = tempfile::tempdir().unwrap();
     let _server = ControlServer::start(dir.path(), Arc::new(Echo)).unwrap();
-    let status: Option<Value> = ask(dir.path(), &Request::Status, |_| {}).await.unwrap();
+    let status: Option<Value> = ask(dir.path(), &ControlRequest::Status, |_| {}).await.unwrap();
     assert_eq!(status, Some(json!({"state": "DUAL_WRITE"})));
-    let verify = Request::Verify { differences_max: 1, show_secrets: false };
+    let verify = ControlRequest::Verify { differences_max: 1, show_secrets: false };
     let failure = ask::<Value>(dir.path(), &verify, |_| {}).await.unwrap_err();
-    assert_eq!((failure.exit(), failure.what()), (Exit::Blocked, "can't verify"));
+    assert_eq!((failure.exit(), failure.what()), (ExitStatus::Blocked, "can't verify"));
     assert_eq!(failure.reasons(), ["one", "two"]);
     assert_eq!((failure.remedies(), &failure.details()["n"]), (&["wait".into()][..], &json!(7)));
 }
@@ -79,18 +80,18 @@ async fn long_answers_say_how_far_they_are() {
     let _server = ControlServer::start(dir.path(), Arc::new(Echo)).unwrap();
     let mut heard = Vec::new();
     let answer: Option<u64> =
-        ask(dir.path(), &Request::Random { count: 10, seed: 1 }, |progress| heard.push(progress)).await.unwrap();
+        ask(dir.path(), &ControlRequest::Random { count: 10, seed: 1 }, |progress| heard.push(progress)).await.unwrap();
     assert_eq!(answer, Some(10));
-    assert_eq!(heard, [Progressed { done: 5, total: Some(10), unit: "changes".into() }]);
+    assert_eq!(heard, [RequestProgress { done: 5, total: Some(10), unit: "changes".into() }]);
 }
 
 #[tokio::test]
 async fn nobody_there_is_no_error() {
     let dir = tempfile::tempdir().unwrap();
-    assert_eq!(ask::<Value>(dir.path(), &Request::Status, |_| {}).await.unwrap(), None);
-    assert_eq!(ask::<Value>(&dir.path().join("absent"), &Request::Status, |_| {}).await.unwrap(), None);
+    assert_eq!(ask::<Value>(dir.path(), &ControlRequest::Status, |_| {}).await.unwrap(), None);
+    assert_eq!(ask::<Value>(&dir.path().join("absent"), &ControlRequest::Status, |_| {}).await.unwrap(), None);
     drop(ControlServer::start(dir.path(), Arc::new(Echo)).unwrap());
-    assert_eq!(ask::<Value>(dir.path(), &Request::Status, |_| {}).await.unwrap(), None);
+    assert_eq!(ask::<Value>(dir.path(), &ControlRequest::Status, |_| {}).await.unwrap(), None);
 }
 
 #[tokio::test]
@@ -113,15 +114,15 @@ async fn what_is_no_request_is_refused_and_harms_nobody() {
         assert!(answer["answer"] == "failed" && shown.contains(expected), "{expected}: {shown}");
     }
     assert_eq!(raw(dir.path(), b"").await, Value::Null);
-    assert!(ask::<Value>(dir.path(), &Request::Status, |_| {}).await.unwrap().is_some());
+    assert!(ask::<Value>(dir.path(), &ControlRequest::Status, |_| {}).await.unwrap().is_some());
 }
 
 /// Waits for ever, and signals when it is dropped.
 struct Waits(Arc<Notify>, Arc<AtomicBool>);
 
 #[async_trait]
-impl Handler for Waits {
-    async fn handle(&self, _: Request, _: &Reporter) -> Result<Value, Failure> {
+impl ControlHandler for Waits {
+    async fn handle(&self, _: ControlRequest, _: &ProgressReporter) -> Result<Value, Failure> {
         struct GivenUp(Arc<Notify>);
         impl Drop for GivenUp {
             fn drop(&mut self) {
@@ -140,7 +141,7 @@ async fn work_for_an_asker_who_went_away_is_given_up() {
     let (given_up, asked) = (Arc::new(Notify::new()), Arc::new(AtomicBool::new(false)));
     let _server = ControlServer::start(dir.path(), Arc::new(Waits(Arc::clone(&given_up), Arc::clone(&asked)))).unwrap();
     let mut stream = UnixStream::connect(dir.path().join(SOCKET_FILE)).await.unwrap();
-    stream.write_all(&to_line(&Request::Status).unwrap()).await.unwrap();
+    stream.write_all(&to_line(&ControlRequest::Status).unwrap()).await.unwrap();
     let mut first = [0; 1];
     stream.read_exact(&mut first).await.unwrap();
     drop(stream);
@@ -157,15 +158,15 @@ struct TwoSteps {
 }
 
 #[async_trait]
-impl Handler for TwoSteps {
-    async fn handle(&self, request: Request, _: &Reporter) -> Result<Value, Failure> {
+impl ControlHandler for TwoSteps {
+    async fn handle(&self, request: ControlRequest, _: &ProgressReporter) -> Result<Value, Failure> {
         struct Ends<'a>(&'a Notify);
         impl Drop for Ends<'_> {
             fn drop(&mut self) {
                 self.0.notify_one();
             }
         }
-        if matches!(request, Request::HandOver { .. }) {
+        if matches!(request, ControlRequest::HandOver { .. }) {
             let _ends = Ends(&self.ended);
             self.second.notified().await;
             self.done.store(true, Ordering::SeqCst);
@@ -180,14 +181,14 @@ async fn what_changes_something_is_done_to_its_end_whoever_goes() {
     let handler = Arc::new(TwoSteps::default());
     let _server = ControlServer::start(dir.path(), Arc::<TwoSteps>::clone(&handler)).unwrap();
     let mut stream = UnixStream::connect(dir.path().join(SOCKET_FILE)).await.unwrap();
-    let request = Request::HandOver { release: "4.0".parse().unwrap(), dry_run: false, despite_brokers: false };
+    let request = ControlRequest::HandOver { release: "4.0".parse().unwrap(), dry_run: false, despite_brokers: false };
     stream.write_all(&to_line(&request).unwrap()).await.unwrap();
     let mut first = [0; 1];
     stream.read_exact(&mut first).await.unwrap();
     drop(stream);
     // Later requests are answered after the server has seen the client disconnect.
     for _ in 0..3 {
-        ask::<Value>(dir.path(), &Request::Status, |_| {}).await.unwrap();
+        ask::<Value>(dir.path(), &ControlRequest::Status, |_| {}).await.unwrap();
     }
     handler.second.notify_one();
     handler.ended.notified().await;
@@ -202,12 +203,12 @@ async fn too_many_at_once_are_told_to_come_later() {
     let mut streams = Vec::new();
     for _ in 0..32 {
         let mut stream = UnixStream::connect(dir.path().join(SOCKET_FILE)).await.unwrap();
-        stream.write_all(&to_line(&Request::Status).unwrap()).await.unwrap();
+        stream.write_all(&to_line(&ControlRequest::Status).unwrap()).await.unwrap();
         let mut first = [0; 1];
         stream.read_exact(&mut first).await.unwrap();
         streams.push(stream);
     }
-    let failure = ask::<Value>(dir.path(), &Request::Status, |_| {}).await.unwrap_err();
+    let failure = ask::<Value>(dir.path(), &ControlRequest::Status, |_| {}).await.unwrap_err();
     assert!(failure.to_string().contains("too many other clients"), "{failure}");
     drop(streams);
 }
@@ -215,17 +216,17 @@ async fn too_many_at_once_are_told_to_come_later() {
 #[test]
 fn requests_survive_the_way_and_errors_quote_no_secrets() {
     for request in [
-        Request::Status,
-        Request::Health,
-        Request::Change { change: Change::DeleteTopic { name: "t".into() } },
-        Request::Random { count: 3, seed: u64::MAX },
-        Request::Finalize { despite_brokers: true },
-        Request::Verify { differences_max: 100, show_secrets: true },
+        ControlRequest::Status,
+        ControlRequest::Health,
+        ControlRequest::Change { change: MetadataChange::DeleteTopic { name: "t".into() } },
+        ControlRequest::Random { count: 3, seed: u64::MAX },
+        ControlRequest::Finalize { despite_brokers: true },
+        ControlRequest::Verify { differences_max: 100, show_secrets: true },
     ] {
         let line = to_line(&request).unwrap();
-        assert_eq!(from_line::<Request>(&line).unwrap(), request);
+        assert_eq!(from_line::<ControlRequest>(&line).unwrap(), request);
     }
-    let failure = from_line::<Request>(br#"{"v":1,"ask":"change","change":{"kind":"hunter2"}}"#).unwrap_err();
+    let failure = from_line::<ControlRequest>(br#"{"v":1,"ask":"change","change":{"kind":"hunter2"}}"#).unwrap_err();
     assert!(!format!("{failure:#}").contains("hunter2"), "{failure}");
 }
 
@@ -242,13 +243,13 @@ async fn a_server_that_finishes_answers_who_has_asked_and_takes_no_more() {
                 heard.send(()).unwrap();
             }
         };
-        ask::<Value>(&path, &Request::Random { count: 4, seed: 0 }, tell).await
+        ask::<Value>(&path, &ControlRequest::Random { count: 4, seed: 0 }, tell).await
     });
     // It is being worked on.
     hears.await.unwrap();
     server.finish().await;
     assert_eq!(asking.await.unwrap().unwrap(), Some(json!(4)));
-    assert_eq!(ask::<Value>(dir.path(), &Request::Status, |_| {}).await.unwrap(), None);
+    assert_eq!(ask::<Value>(dir.path(), &ControlRequest::Status, |_| {}).await.unwrap(), None);
 }
 
 #[tokio::test]
@@ -256,8 +257,11 @@ async fn the_audit_log_has_who_changed_something_and_neither_questions_nor_dry_r
     let dir = tempfile::tempdir().unwrap();
     let _server = ControlServer::start(dir.path(), Arc::new(Echo)).unwrap();
     let despite_brokers = false;
-    for request in [Request::Status, Request::CheckFinalize { despite_brokers }, Request::Finalize { despite_brokers }]
-    {
+    for request in [
+        ControlRequest::Status,
+        ControlRequest::CheckFinalize { despite_brokers },
+        ControlRequest::Finalize { despite_brokers },
+    ] {
         ask::<Value>(dir.path(), &request, |_| {}).await.unwrap();
     }
     let entries = crate::audit::read(&[crate::audit::file_in(dir.path())]).unwrap();

@@ -5,8 +5,8 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, Offset, Position};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::LogExtent;
-use metadata_core::log::{Append, LeaderAndEpoch, LogBatch, MetadataLog};
-use metadata_core::store::Receipt;
+use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog};
+use metadata_core::store::WriteReceipt;
 
 use crate::directory::on_disk::LogOnDisk;
 
@@ -19,12 +19,12 @@ fn at_rest() -> Error {
 
 #[async_trait]
 impl MetadataLog for LogAtRest {
-    async fn leadership(&self, _known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
+    async fn wait_for_leadership(&self, _known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
         Ok(LeaderAndEpoch { leader: None::<NodeId>, epoch: self.0.end.epoch, active: false })
     }
 
-    fn append(&self, _append: Append) -> Receipt {
-        Receipt::refused(at_rest())
+    fn append(&self, _append: AppendRequest) -> WriteReceipt {
+        WriteReceipt::refused(at_rest())
     }
 
     async fn end(&self) -> Result<Position> {
@@ -35,7 +35,7 @@ impl MetadataLog for LogAtRest {
         self.0.extent()
     }
 
-    async fn committed(&self, _end_offset: Offset) -> Result<Offset> {
+    async fn wait_for_commit(&self, _end_offset: Offset) -> Result<Offset> {
         Err(at_rest())
     }
 
@@ -43,7 +43,7 @@ impl MetadataLog for LogAtRest {
         Err(at_rest())
     }
 
-    async fn image_at_most(&self, _end_offset: Offset) -> Result<Option<MetadataImage>> {
+    async fn read_image_at_most(&self, _end_offset: Offset) -> Result<Option<MetadataImage>> {
         Ok(None)
     }
 

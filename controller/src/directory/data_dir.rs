@@ -11,8 +11,8 @@ use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::KraftLog;
 use store_kraft::log::DirectoryLock;
 
-use crate::failure::{Action, Failure, blocking};
-use crate::rollback::seal::Seal;
+use crate::failure::{Failure, OperatorAction, run_blocking};
+use crate::rollback::seal::RollbackSeal;
 
 /// The name of Kafka's lock file.
 const LOCK: &str = ".lock";
@@ -87,14 +87,14 @@ impl DataDir {
     ///
     /// # Errors
     /// Those of [`Self::prepare`].
-    pub async fn prepared(
+    pub async fn prepare_async(
         path: PathBuf,
         node_id: NodeId,
         cluster_id: String,
         version: MetadataVersion,
     ) -> Result<Self, Failure> {
         let preparing = move || Self::prepare(&path, node_id, &cluster_id, version);
-        blocking("the data directory was not prepared", preparing).await
+        run_blocking("the data directory was not prepared", preparing).await
     }
 
     /// The directory of `node_id` in `cluster_id`, formatted for them if it is not formatted yet. Blocks on the disk.
@@ -114,7 +114,7 @@ impl DataDir {
         refuse_foreign_content(path)?;
         create_private_dir(path)?;
         KraftLog::format(path, node_id, cluster_id, metadata_version).map_err(|error| {
-            who_holds(path)
+            describe_holder(path)
                 .unwrap_or_else(|| Failure::from(error).while_doing(format!("can't format {}", path.display())))
         })?;
         let made = Self::read(path)?.ok_or_else(|| {
@@ -163,16 +163,19 @@ impl DirectoryHold {
             return Ok(Self { _lock: None });
         }
         let taken = DirectoryLock::take(path);
-        Ok(Self { _lock: Some(taken.map_err(|error| who_holds(path).unwrap_or_else(|| Failure::from(error)))?) })
+        Ok(Self { _lock: Some(taken.map_err(|error| describe_holder(path).unwrap_or_else(|| Failure::from(error)))?) })
     }
 }
 
 /// The refusal for a data directory that a process holds; `None` if no process does.
-pub fn who_holds(path: &Path) -> Option<Failure> {
+pub fn describe_holder(path: &Path) -> Option<Failure> {
     let holder = DirectoryLock::held_by(path).ok()??;
     let held = Failure::blocked(format!("the data directory {} is in use by {holder}", path.display()))
         .why("only one process at a time can use it, and that one may just be starting or stopping")
-        .next_by(Action::ShowStatusOf(path.to_owned()), "try again in a moment, stop that process, or look at it");
+        .next_by(
+            OperatorAction::ShowStatusOf(path.to_owned()),
+            "try again in a moment, stop that process, or look at it",
+        );
     Some(held)
 }
 
@@ -215,7 +218,7 @@ pub fn not_running(data_dir: &Path) -> Failure {
             .why("its control socket does not answer, and only a running controller can make changes")
             .next("start the controller of this directory, and try again")
     };
-    who_holds(data_dir).or_else(|| Seal::check(data_dir, false).err()).unwrap_or_else(stopped)
+    describe_holder(data_dir).or_else(|| RollbackSeal::check(data_dir, false).err()).unwrap_or_else(stopped)
 }
 
 #[cfg(test)]
@@ -269,7 +272,7 @@ mod tests {
         for damaged in
             [DataDir::read(&path).unwrap_err(), DataDir::prepare(&path, NodeId(3000), "ours", VERSION).unwrap_err()]
         {
-            assert_eq!(damaged.exit(), crate::failure::Exit::Damaged);
+            assert_eq!(damaged.exit(), crate::failure::ExitStatus::Damaged);
             let lines = format!("{damaged:#}");
             assert!(lines.contains("meta.properties") && !damaged.remedies().is_empty(), "{lines}");
         }
@@ -283,7 +286,7 @@ mod tests {
             std::os::unix::fs::symlink(name, outer.path().join(name)).unwrap();
         }
         let unread = DataDir::read(outer.path()).unwrap_err();
-        assert_eq!(unread.exit(), crate::failure::Exit::Failed);
+        assert_eq!(unread.exit(), crate::failure::ExitStatus::Failed);
         assert!(!format!("{unread:#}").contains("restore"), "{unread}");
         assert!(DirectoryHold::take(outer.path()).is_err());
     }
@@ -302,10 +305,10 @@ mod tests {
         let outer = tempfile::tempdir().unwrap();
         let path = outer.path().join("dir");
         DataDir::prepare(&path, NodeId(3000), "ours", VERSION).unwrap();
-        assert!(who_holds(&path).is_none());
+        assert!(describe_holder(&path).is_none());
         let hold = DirectoryHold::take(&path).unwrap();
-        for refused in [who_holds(&path).unwrap(), DirectoryHold::take(&path).unwrap_err()] {
-            assert_eq!(refused.exit(), crate::failure::Exit::Blocked);
+        for refused in [describe_holder(&path).unwrap(), DirectoryHold::take(&path).unwrap_err()] {
+            assert_eq!(refused.exit(), crate::failure::ExitStatus::Blocked);
             assert!(refused.to_string().contains(&format!("in use by process {}", std::process::id())), "{refused}");
         }
         drop(hold);

@@ -2,5 +2,5 @@
 
 pub(crate) mod at_rest;
 pub(crate) mod data_dir;
-pub(crate) mod fresh;
 pub(crate) mod on_disk;
+pub(crate) mod random_ids;

@@ -11,10 +11,10 @@ use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs};
 use metadata_core::image::{ImageLoader, MetadataDelta, MetadataImage};
 use metadata_core::leadership::LogExtent;
 use metadata_core::record::{ControlRecord, VersionedRecord};
-use store_kraft::batch::Batch;
-use store_kraft::log::{Damage, Dump, DumpItem, DumpedBatch, RecordContent, SnapshotId};
+use store_kraft::batch::RecordBatch;
+use store_kraft::log::{DumpItem, DumpedBatch, FileDamage, LogDump, RecordContent, SnapshotId};
 
-use crate::failure::{Action, Failure, blocking};
+use crate::failure::{Failure, OperatorAction, run_blocking};
 
 /// Kafka's directory of the metadata topic's only partition.
 pub const PARTITION_DIR: &str = "__cluster_metadata-0";
@@ -29,7 +29,7 @@ pub struct LogOnDisk {
     /// End of the log (exclusive).
     pub end: Position,
     /// Where reading stopped before the end of the file, if it did.
-    pub damage: Option<Damage>,
+    pub damage: Option<FileDamage>,
     /// Each epoch with the offset of its first record (inclusive), as far as the log goes back.
     epochs: Vec<(KRaftLeaderEpoch, Offset)>,
 }
@@ -41,7 +41,7 @@ impl LogOnDisk {
     /// Those of [`Self::read`].
     pub async fn read_async(data_dir: &Path, at: Option<Offset>) -> Result<Self, Failure> {
         let data_dir = data_dir.to_owned();
-        blocking("the log was not read", move || Self::read(&data_dir, at)).await
+        run_blocking("the log was not read", move || Self::read(&data_dir, at)).await
     }
 
     /// Reads the log of a data directory. With `at`, the image is the one at this offset (exclusive end), which takes a
@@ -51,13 +51,13 @@ impl LogOnDisk {
     /// The log can't be read, contradicts itself, or has no image at `at`.
     pub fn read(data_dir: &Path, at: Option<Offset>) -> Result<Self, Failure> {
         let dir = data_dir.join(PARTITION_DIR);
-        let image = newest_snapshot(&dir, at)?;
+        let image = load_newest_snapshot(&dir, at)?;
         let mut end = image.position();
         let mut loader = ImageLoader::new(image);
         let mut wanted = at.map(|at| (at, (end.end_offset == at).then(|| loader.image().clone())));
         let (mut damage, mut epochs) = (None, Vec::new());
         if has_segments(&dir) {
-            for item in Dump::open(&dir).map_err(Failure::from)? {
+            for item in LogDump::open(&dir).map_err(Failure::from)? {
                 let batch = match item.map_err(Failure::from)? {
                     DumpItem::Batch(batch) => batch,
                     DumpItem::Damage(found) => {
@@ -101,14 +101,14 @@ impl LogOnDisk {
 }
 
 /// Whether the file ends within a batch, because a write was interrupted or is still under way.
-pub fn is_torn_end(damage: &Damage) -> bool {
+pub fn is_torn_end(damage: &FileDamage) -> bool {
     let mut tail = Vec::new();
     let read = fs::File::open(&damage.file).and_then(|mut file| {
         file.seek(SeekFrom::Start(damage.position))?;
         file.take(TAIL_BYTES_MAX).read_to_end(&mut tail)
     });
     // If the batch is complete by now, it was still being written at the first look.
-    read.is_ok() && Batch::parse(&tail).map_or_else(|flaw| flaw.is_truncation(), |_| true)
+    read.is_ok() && RecordBatch::parse(&tail).map_or_else(|flaw| flaw.is_truncation(), |_| true)
 }
 
 fn has_segments(dir: &Path) -> bool {
@@ -121,7 +121,7 @@ fn has_segments(dir: &Path) -> bool {
 
 fn replay(loader: &mut ImageLoader, batch: &DumpedBatch) -> Result<(), Failure> {
     let header = &batch.header;
-    let records = metadata_of(batch)?;
+    let records = decode_metadata(batch)?;
     loader
         .replay_batch(header.base_offset, header.end_offset(), header.epoch, header.timestamp, &records)
         .map_err(|error| contradiction(batch).because(&error))
@@ -129,12 +129,12 @@ fn replay(loader: &mut ImageLoader, batch: &DumpedBatch) -> Result<(), Failure> 
 
 fn contradiction(batch: &DumpedBatch) -> Failure {
     Failure::damaged(format!("{} is inconsistent at offset {}", batch.file.display(), batch.header.base_offset))
-        .next_by(Action::DumpLog(batch.file.clone()), "inspect it")
+        .next_by(OperatorAction::DumpLog(batch.file.clone()), "inspect it")
         .next("restore the data directory from a backup")
 }
 
 /// The metadata records of a batch; none in a batch of control records.
-fn metadata_of(batch: &DumpedBatch) -> Result<Vec<VersionedRecord>, Failure> {
+fn decode_metadata(batch: &DumpedBatch) -> Result<Vec<VersionedRecord>, Failure> {
     let mut records = Vec::with_capacity(batch.records.len());
     for record in &batch.records {
         match &record.content {
@@ -147,7 +147,7 @@ fn metadata_of(batch: &DumpedBatch) -> Result<Vec<VersionedRecord>, Failure> {
 }
 
 /// The image of the newest snapshot at or below `at`, or the empty one.
-fn newest_snapshot(dir: &Path, at: Option<Offset>) -> Result<MetadataImage, Failure> {
+fn load_newest_snapshot(dir: &Path, at: Option<Offset>) -> Result<MetadataImage, Failure> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let newest = entries
         .filter_map(|entry| Some((SnapshotId::from_file_name(entry.file_name().to_str()?)?, entry.path())))
@@ -157,7 +157,7 @@ fn newest_snapshot(dir: &Path, at: Option<Offset>) -> Result<MetadataImage, Fail
     let empty = MetadataImage::empty();
     let mut delta = MetadataDelta::new(&empty);
     let mut time = TimestampMs(0);
-    for item in Dump::open(&path).map_err(Failure::from)? {
+    for item in LogDump::open(&path).map_err(Failure::from)? {
         let batch = match item.map_err(Failure::from)? {
             DumpItem::Batch(batch) => batch,
             DumpItem::Damage(damage) => {
@@ -171,19 +171,19 @@ fn newest_snapshot(dir: &Path, at: Option<Offset>) -> Result<MetadataImage, Fail
                 time = header.last_contained_log_timestamp;
             }
         }
-        delta.replay_all(&metadata_of(&batch)?).map_err(|error| contradiction(&batch).because(&error))?;
+        delta.replay_all(&decode_metadata(&batch)?).map_err(|error| contradiction(&batch).because(&error))?;
     }
     Ok(delta.apply(id.position(), time))
 }
 
 #[cfg(test)]
 mod tests {
-    use metadata_core::contract::Workload;
+    use metadata_core::contract::ChangeWorkload;
     use metadata_core::id::NodeId;
-    use metadata_core::log::{Append, MetadataLog as _};
+    use metadata_core::log::{AppendRequest, MetadataLog as _};
     use metadata_core::metadata_version::MetadataVersion;
     use metadata_core::record::ZkMigrationState;
-    use metadata_core::store::Txn;
+    use metadata_core::store::TransactionPart;
     use store_kraft::{KraftLog, KraftLogOptions};
 
     use super::*;
@@ -195,10 +195,10 @@ mod tests {
     }
 
     async fn change(log: &KraftLog, seed: u64, count: usize) {
-        let epoch = log.leadership(None).await.unwrap().epoch;
-        for records in Workload::new(seed).changes(&log.image(), count) {
+        let epoch = log.wait_for_leadership(None).await.unwrap().epoch;
+        for records in ChangeWorkload::new(seed).draw_changes(&log.image(), count) {
             let expected = Some(log.image().position().end_offset);
-            log.append(Append { epoch, expected, txn: Txn::None, records }).await.unwrap();
+            log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }).await.unwrap();
         }
     }
 
@@ -215,7 +215,7 @@ mod tests {
         change(&log, 1, 40).await;
         let earlier = log.image();
         change(&log, 2, 40).await;
-        log.snapshot().await.unwrap();
+        log.take_snapshot().await.unwrap();
         change(&log, 3, 40).await;
         let newest = log.image();
         log.shutdown().await.unwrap();

@@ -6,7 +6,7 @@ use super::Failure;
 ///
 /// # Errors
 /// The error of the work, or `unfinished` with the reason if it panicked.
-pub async fn blocking<T: Send + 'static>(
+pub async fn run_blocking<T: Send + 'static>(
     unfinished: &str,
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {

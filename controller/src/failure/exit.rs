@@ -7,7 +7,7 @@ use metadata_core::error::ErrorKind;
 /// The exit codes, which scripts rely on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u8)]
-pub enum Exit {
+pub enum ExitStatus {
     /// Done.
     Done = 0,
     /// Failed: something that was needed is missing, refused or unreachable.
@@ -22,21 +22,21 @@ pub enum Exit {
     Damaged = 5,
 }
 
-impl Exit {
+impl ExitStatus {
     /// The exit code as a number.
     pub fn code(self) -> u8 {
         self as u8
     }
 }
 
-impl From<Exit> for ExitCode {
-    fn from(exit: Exit) -> Self {
+impl From<ExitStatus> for ExitCode {
+    fn from(exit: ExitStatus) -> Self {
         Self::from(exit.code())
     }
 }
 
 /// The exit code for an error of a port, unless the command has a better one.
-impl From<ErrorKind> for Exit {
+impl From<ErrorKind> for ExitStatus {
     fn from(kind: ErrorKind) -> Self {
         match kind {
             ErrorKind::Corrupt => Self::Damaged,
@@ -52,23 +52,30 @@ mod tests {
 
     #[test]
     fn codes_are_those_that_scripts_rely_on() {
-        let codes = [Exit::Done, Exit::Failed, Exit::Usage, Exit::Blocked, Exit::Divergent, Exit::Damaged];
-        assert_eq!(codes.map(Exit::code), [0, 1, 2, 3, 4, 5]);
+        let codes = [
+            ExitStatus::Done,
+            ExitStatus::Failed,
+            ExitStatus::Usage,
+            ExitStatus::Blocked,
+            ExitStatus::Divergent,
+            ExitStatus::Damaged,
+        ];
+        assert_eq!(codes.map(ExitStatus::code), [0, 1, 2, 3, 4, 5]);
     }
 
     #[test]
     fn kinds_of_errors_end_as_designed() {
         for (kind, exit) in [
-            (ErrorKind::Corrupt, Exit::Damaged),
-            (ErrorKind::GovernedElsewhere, Exit::Blocked),
-            (ErrorKind::ControllerFenced, Exit::Failed),
-            (ErrorKind::Conflict, Exit::Failed),
-            (ErrorKind::Unavailable, Exit::Failed),
-            (ErrorKind::Unauthorized, Exit::Failed),
-            (ErrorKind::Invalid, Exit::Failed),
-            (ErrorKind::Unsupported, Exit::Failed),
+            (ErrorKind::Corrupt, ExitStatus::Damaged),
+            (ErrorKind::GovernedElsewhere, ExitStatus::Blocked),
+            (ErrorKind::ControllerFenced, ExitStatus::Failed),
+            (ErrorKind::Conflict, ExitStatus::Failed),
+            (ErrorKind::Unavailable, ExitStatus::Failed),
+            (ErrorKind::Unauthorized, ExitStatus::Failed),
+            (ErrorKind::Invalid, ExitStatus::Failed),
+            (ErrorKind::Unsupported, ExitStatus::Failed),
         ] {
-            assert_eq!(Exit::from(kind), exit, "{kind:?}");
+            assert_eq!(ExitStatus::from(kind), exit, "{kind:?}");
         }
     }
 }

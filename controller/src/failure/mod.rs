@@ -12,13 +12,13 @@ use std::{fmt, io};
 use kafka_config::ConfigError;
 use store_zk::client::{ConnectError, ZkCode, ZkError};
 
-pub use self::blocking::blocking;
-pub use self::exit::Exit;
+pub use self::blocking::run_blocking;
+pub use self::exit::ExitStatus;
 pub use self::findings::refuse;
-pub use self::remedy::{Action, Remedy};
+pub use self::remedy::{NextStep, OperatorAction};
 
 /// Keys and values of a JSON object.
-pub type Fields = serde_json::Map<String, serde_json::Value>;
+pub type FailureFields = serde_json::Map<String, serde_json::Value>;
 
 /// The next step when ZooKeeper refuses the credentials.
 pub const CHECK_CREDENTIALS: &str = "check the credentials for ZooKeeper in the configuration file: they must be the brokers'; if the \
@@ -29,27 +29,27 @@ pub const CHECK_CREDENTIALS: &str = "check the credentials for ZooKeeper in the 
 /// `Display` is one line: what, and why. With `{:#}` the texts of the remedies follow.
 #[derive(Debug)]
 pub struct Failure {
-    exit: Exit,
+    exit: ExitStatus,
     what: String,
     reasons: Vec<String>,
-    remedies: Vec<Remedy>,
-    fields: Fields,
+    remedies: Vec<NextStep>,
+    fields: FailureFields,
 }
 
 impl Failure {
-    fn new(exit: Exit, what: impl Into<String>) -> Self {
-        Self { exit, what: what.into(), reasons: Vec::new(), remedies: Vec::new(), fields: Fields::new() }
+    fn new(exit: ExitStatus, what: impl Into<String>) -> Self {
+        Self { exit, what: what.into(), reasons: Vec::new(), remedies: Vec::new(), fields: FailureFields::new() }
     }
 
-    /// It failed ([`Exit::Failed`]). `what` names the problem, for example "can't write /var/lib/x".
+    /// It failed ([`ExitStatus::Failed`]). `what` names the problem, for example "can't write /var/lib/x".
     pub fn failed(what: impl Into<String>) -> Self {
-        Self::new(Exit::Failed, what)
+        Self::new(ExitStatus::Failed, what)
     }
 
-    /// The failure that another process has reported with this code. An unknown one counts as [`Exit::Failed`].
+    /// The failure that another process has reported with this code. An unknown one counts as [`ExitStatus::Failed`].
     pub fn with_exit_code(code: u8, what: impl Into<String>) -> Self {
-        let known = [Exit::Usage, Exit::Blocked, Exit::Divergent, Exit::Damaged];
-        Self::new(known.into_iter().find(|exit| exit.code() == code).unwrap_or(Exit::Failed), what)
+        let known = [ExitStatus::Usage, ExitStatus::Blocked, ExitStatus::Divergent, ExitStatus::Damaged];
+        Self::new(known.into_iter().find(|exit| exit.code() == code).unwrap_or(ExitStatus::Failed), what)
     }
 
     /// A file could not be written.
@@ -72,24 +72,24 @@ impl Failure {
         }
     }
 
-    /// The command was used wrongly ([`Exit::Usage`]); nothing was tried.
+    /// The command was used wrongly ([`ExitStatus::Usage`]); nothing was tried.
     pub fn usage(what: impl Into<String>) -> Self {
-        Self::new(Exit::Usage, what)
+        Self::new(ExitStatus::Usage, what)
     }
 
-    /// It must not be done now ([`Exit::Blocked`]). Add every reason.
+    /// It must not be done now ([`ExitStatus::Blocked`]). Add every reason.
     pub fn blocked(what: impl Into<String>) -> Self {
-        Self::new(Exit::Blocked, what)
+        Self::new(ExitStatus::Blocked, what)
     }
 
-    /// The two sides differ ([`Exit::Divergent`]).
+    /// The two sides differ ([`ExitStatus::Divergent`]).
     pub fn divergent(what: impl Into<String>) -> Self {
-        Self::new(Exit::Divergent, what)
+        Self::new(ExitStatus::Divergent, what)
     }
 
-    /// Data is damaged or an invariant is broken ([`Exit::Damaged`]).
+    /// Data is damaged or an invariant is broken ([`ExitStatus::Damaged`]).
     pub fn damaged(what: impl Into<String>) -> Self {
-        Self::new(Exit::Damaged, what)
+        Self::new(ExitStatus::Damaged, what)
     }
 
     /// Adds a reason.
@@ -115,15 +115,15 @@ impl Failure {
 
     /// Adds a next step.
     #[must_use]
-    pub fn next(mut self, step: impl Into<Remedy>) -> Self {
+    pub fn next(mut self, step: impl Into<NextStep>) -> Self {
         self.remedies.push(step.into());
         self
     }
 
     /// Adds a next step that takes an action.
     #[must_use]
-    pub fn next_by(self, action: Action, text: impl Into<String>) -> Self {
-        self.next(Remedy::by(action, text))
+    pub fn next_by(self, action: OperatorAction, text: impl Into<String>) -> Self {
+        self.next(NextStep::by(action, text))
     }
 
     /// Adds a value for programs.
@@ -149,7 +149,7 @@ impl Failure {
     }
 
     /// The exit code of the process.
-    pub fn exit(&self) -> Exit {
+    pub fn exit(&self) -> ExitStatus {
         self.exit
     }
 
@@ -158,18 +158,18 @@ impl Failure {
         &self.what
     }
 
-    /// Why, the nearest cause first; for [`Exit::Blocked`] every reason.
+    /// Why, the nearest cause first; for [`ExitStatus::Blocked`] every reason.
     pub fn reasons(&self) -> &[String] {
         &self.reasons
     }
 
     /// The next steps.
-    pub fn remedies(&self) -> &[Remedy] {
+    pub fn remedies(&self) -> &[NextStep] {
         &self.remedies
     }
 
     /// The fields that were added.
-    pub fn details(&self) -> &Fields {
+    pub fn details(&self) -> &FailureFields {
         &self.fields
     }
 }
@@ -266,7 +266,7 @@ mod tests {
         let outer = Error::not_applied(ErrorKind::Corrupt, "can't open the store").with_source(inner);
         assert_eq!(in_words(&outer), ["can't open the store", "the log can't be read: no such thing"]);
         let failure = Failure::from(outer);
-        assert_eq!((failure.exit(), failure.what()), (Exit::Damaged, "can't open the store"));
+        assert_eq!((failure.exit(), failure.what()), (ExitStatus::Damaged, "can't open the store"));
         assert_eq!(failure.reasons(), ["the log can't be read: no such thing"]);
     }
 }

@@ -6,27 +6,27 @@ use serde::{Deserialize, Serialize};
 
 /// A next step.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Remedy {
+pub struct NextStep {
     /// The step in words. It names no command of the program around the controller, and makes sense without one.
     pub text: String,
     /// What that program has to be asked for, if anything. It can show its command for that after `text`.
-    pub action: Option<Action>,
+    pub action: Option<OperatorAction>,
 }
 
-impl Remedy {
+impl NextStep {
     /// A step that takes this action.
-    pub fn by(action: Action, text: impl Into<String>) -> Self {
+    pub fn by(action: OperatorAction, text: impl Into<String>) -> Self {
         Self { text: text.into(), action: Some(action) }
     }
 }
 
-impl From<String> for Remedy {
+impl From<String> for NextStep {
     fn from(text: String) -> Self {
         Self { text, action: None }
     }
 }
 
-impl From<&str> for Remedy {
+impl From<&str> for NextStep {
     fn from(text: &str) -> Self {
         text.to_owned().into()
     }
@@ -35,7 +35,7 @@ impl From<&str> for Remedy {
 /// Something that an operator asks of the program that runs the controllers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Action {
+pub enum OperatorAction {
     /// Show the status of the controllers.
     ShowStatus,
     /// Show the status of the one with this data directory.

@@ -13,12 +13,12 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId};
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 use metadata_core::log::METADATA_TOPIC;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use super::left_behind::{Answer, KafkasLog, LeftBehind};
+use super::left_behind::{ControllerProbe, KafkasLog, LeftBehindDirectory};
 
 /// A running controller answers all requests within this time.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
@@ -32,33 +32,33 @@ const FETCH: i16 = 13;
 const METADATA_TOPIC_ID: Uuid = Uuid::from_u64_pair(0, 1);
 
 /// How to reach them, and the log with which theirs are compared.
-pub(super) struct Asking<'a> {
+pub(super) struct ControllerQuery<'a> {
     protocol: SecurityProtocol,
     security: ChannelSecurity,
-    here: &'a LeftBehind,
+    here: &'a LeftBehindDirectory,
 }
 
-impl<'a> Asking<'a> {
+impl<'a> ControllerQuery<'a> {
     /// Connects as Kafka's controllers do among themselves, by the file with which the one in this directory would
     /// start.
     ///
     /// # Errors
     /// A key of that file can't be used: which one, and why.
-    pub(super) fn of(file: &Properties, here: &'a LeftBehind) -> Result<Self, String> {
+    pub(super) fn of(file: &Properties, here: &'a LeftBehindDirectory) -> Result<Self, String> {
         let (protocol, security) = among_controllers(file)?;
         Ok(Self { protocol, security, here })
     }
 
     /// Finds out what answers at this address.
-    pub(super) async fn ask(&self, address: &str) -> Answer {
+    pub(super) async fn ask(&self, address: &str) -> ControllerProbe {
         let asked = timeout(ANSWERED_WITHIN, self.answer(address)).await;
         let answer = asked.unwrap_or_else(|_| Err(format!("no answer within {} s", ANSWERED_WITHIN.as_secs())));
-        answer.unwrap_or_else(|reason| Answer::None(format!("{address}: {reason}")))
+        answer.unwrap_or_else(|reason| ControllerProbe::None(format!("{address}: {reason}")))
     }
 
-    async fn answer(&self, address: &str) -> Result<Answer, String> {
+    async fn answer(&self, address: &str) -> Result<ControllerProbe, String> {
         let (host, port) = address.rsplit_once(':').ok_or("it is not HOST:PORT")?;
-        let endpoint = Endpoint {
+        let endpoint = ListenerEndpoint {
             host: host.trim_start_matches('[').trim_end_matches(']').to_owned(),
             port: port.parse().map_err(|_| "it is not HOST:PORT")?,
             security_protocol: self.protocol.number(),
@@ -67,27 +67,27 @@ impl<'a> Asking<'a> {
         let known = connection.ask(&ApiVersionsRequest::default(), API_VERSIONS).await?;
         // Our controllers have their own elections, and don't support this request (KIP-595).
         if !known.api_keys.iter().any(|api| api.api_key == ApiKey::Vote as i16) {
-            return Ok(Answer::Ours);
+            return Ok(ControllerProbe::Ours);
         }
         let topic = TopicData::default()
             .with_topic_name(TopicName(StrBytes::from_static_str(METADATA_TOPIC)))
             .with_partitions(vec![PartitionData::default()]);
         let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
         let quorum = connection.ask(&request, DESCRIBE_QUORUM).await?;
-        allowed("DescribeQuorum", quorum.error_code)?;
+        check_authorized("DescribeQuorum", quorum.error_code)?;
         let partition = quorum.topics.first().and_then(|topic| topic.partitions.first());
         // A controller that does not lead answers with an error. Before a majority follows there is no high watermark.
         let Some(led) = partition.filter(|it| it.error_code == 0 && it.high_watermark >= 0) else {
-            return Ok(Answer::Kafkas);
+            return Ok(ControllerProbe::Kafkas);
         };
         let voters = led.current_voters.iter().map(|voter| NodeId(voter.replica_id.0)).collect();
-        let log = self.compared(&mut connection, KRaftLeaderEpoch(led.leader_epoch)).await?;
-        Ok(log.map_or(Answer::Kafkas, |log| Answer::Leads(voters, log)))
+        let log = self.compare_logs(&mut connection, KRaftLeaderEpoch(led.leader_epoch)).await?;
+        Ok(log.map_or(ControllerProbe::Kafkas, |log| ControllerProbe::Leads(voters, log)))
     }
 
     /// Compares the leader's log with the one here, by the request with which a follower fetches what comes next
     /// (KIP-595). `None` if it no longer leads.
-    async fn compared(
+    async fn compare_logs(
         &self,
         connection: &mut BrokerConnection,
         leader_epoch: KRaftLeaderEpoch,
@@ -116,20 +116,20 @@ fn compared(answer: &FetchResponse) -> Result<Option<KafkasLog>, String> {
     if answer.error_code == KafkaError::InconsistentClusterId.code() {
         return Ok(Some(KafkasLog::OfAnotherCluster));
     }
-    allowed("Fetch", answer.error_code)?;
+    check_authorized("Fetch", answer.error_code)?;
     let partition = answer.responses.first().and_then(|topic| topic.partitions.first());
     let partition = partition.ok_or("it answers Fetch without the metadata log")?;
     let no_longer = [KafkaError::NotLeaderOrFollower, KafkaError::FencedLeaderEpoch, KafkaError::UnknownLeaderEpoch];
     if no_longer.iter().any(|error| error.code() == partition.error_code) {
         return Ok(None);
     }
-    allowed("Fetch", partition.error_code)?;
+    check_authorized("Fetch", partition.error_code)?;
     // If it answers with a snapshot, the log here is so old that Kafka's no longer reaches back to its end.
     let differs = partition.diverging_epoch != fetch_response::EpochEndOffset::default();
     Ok(Some(if differs { KafkasLog::LacksTheEnd } else { KafkasLog::GoesOn }))
 }
 
-fn allowed(request: &str, code: i16) -> Result<(), String> {
+fn check_authorized(request: &str, code: i16) -> Result<(), String> {
     if code == 0 {
         return Ok(());
     }

@@ -11,7 +11,7 @@ use metadata_core::id::{KRaftLeaderEpoch, Position};
 use serde::{Deserialize, Serialize};
 use store_kraft::log::FoundQuorumState;
 
-use crate::failure::{Action, Failure};
+use crate::failure::{Failure, OperatorAction};
 use crate::{DirectoryHold, LogOnDisk, audit};
 
 /// The folder for our own files after a hand-over.
@@ -26,7 +26,7 @@ const CACHE: &str = "cache";
 
 /// The state of the log when it was handed over.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HandedOver {
+pub struct HandOverRecord {
     /// End of the log (exclusive).
     pub end_offset: i64,
     /// The newest known epoch.
@@ -48,7 +48,7 @@ fn failed(what: &str, path: &Path) -> impl Fn(io::Error) -> Failure {
     }
 }
 
-impl HandedOver {
+impl HandOverRecord {
     /// Reads the note in a directory; `None` if it was never handed over.
     ///
     /// # Errors
@@ -83,7 +83,7 @@ impl HandedOver {
         Err(Failure::blocked(format!("no zk2kraft controller may start in {path}"))
             .why("it was handed over to Apache Kafka's controllers")
             .next("start Kafka's controller on it")
-            .next_by(Action::TakeBack(data_dir.to_owned()), "or take it back, as long as none has run there"))
+            .next_by(OperatorAction::TakeBack(data_dir.to_owned()), "or take it back, as long as none has run there"))
     }
 
     /// Hands over a directory that no process holds. A second call changes nothing.
@@ -95,7 +95,7 @@ impl HandedOver {
         if let (true, Some(noted)) = (Self::is_given(data_dir), Self::read(data_dir)?) {
             return Ok(noted);
         }
-        let noted = Self::now(data_dir)?;
+        let noted = Self::capture(data_dir)?;
         noted.write(data_dir)?;
         for entry in fs::read_dir(data_dir).map_err(failed("read", data_dir))? {
             let entry = entry.map_err(failed("read", data_dir))?;
@@ -120,7 +120,7 @@ impl HandedOver {
         let given = Self::is_given(data_dir);
         let noted = match Self::read(data_dir)? {
             Some(noted) => noted,
-            None => Self::now(data_dir)?,
+            None => Self::capture(data_dir)?,
         };
         Self { taken_back: true, ..noted }.write(data_dir)?;
         move_to(&apart(data_dir).join(audit::FILE), &data_dir.join(audit::FILE))?;
@@ -136,7 +136,7 @@ impl HandedOver {
         let _hold = DirectoryHold::take(data_dir)?;
         let path = data_dir.display();
         if let (true, Some(noted)) = (Self::is_given(data_dir), Self::read(data_dir)?) {
-            let now = Self::now(data_dir)?;
+            let now = Self::capture(data_dir)?;
             if now.end_offset != noted.end_offset || now.epoch != noted.epoch {
                 return Err(Failure::blocked(format!("{path} can't be taken back: Apache Kafka has started on it"))
                     .why(format!(
@@ -153,9 +153,9 @@ impl HandedOver {
     }
 
     /// The note for the present state of the directory.
-    fn now(data_dir: &Path) -> Result<Self, Failure> {
+    fn capture(data_dir: &Path) -> Result<Self, Failure> {
         let Position { end_offset, .. } = LogOnDisk::read(data_dir, None)?.end;
-        Ok(Self { end_offset: end_offset.0, epoch: epoch(data_dir)?.0, taken_back: false })
+        Ok(Self { end_offset: end_offset.0, epoch: read_epoch(data_dir)?.0, taken_back: false })
     }
 
     /// Removes the note that the directory was handed over.
@@ -176,12 +176,12 @@ impl HandedOver {
 }
 
 /// Kafka's file about the quorum and its leader.
-pub(super) fn quorum_state(data_dir: &Path) -> Result<FoundQuorumState, Failure> {
+pub(super) fn read_quorum_state(data_dir: &Path) -> Result<FoundQuorumState, Failure> {
     FoundQuorumState::read(&data_dir.join("__cluster_metadata-0/quorum-state")).map_err(Failure::from)
 }
 
-fn epoch(data_dir: &Path) -> Result<KRaftLeaderEpoch, Failure> {
-    quorum_state(data_dir).map(|found| found.leader_epoch)
+fn read_epoch(data_dir: &Path) -> Result<KRaftLeaderEpoch, Failure> {
+    read_quorum_state(data_dir).map(|found| found.leader_epoch)
 }
 
 /// Removes a folder, if it is there.
@@ -209,7 +209,7 @@ mod tests {
     use store_kraft::{KraftLog, KraftLogOptions};
 
     use super::*;
-    use crate::failure::Exit;
+    use crate::failure::ExitStatus;
 
     async fn open(dir: &Path) -> metadata_core::error::Result<KraftLog> {
         KraftLog::open(KraftLogOptions::new(dir, NodeId(3000), "c")).await
@@ -222,31 +222,31 @@ mod tests {
         KraftLog::format(&dir, NodeId(3000), "c", MetadataVersion::V3_9_IV0).unwrap();
         let log = open(&dir).await.unwrap();
         log.bootstrap(MetadataVersion::V3_9_IV0, ZkMigrationState::None).await.unwrap();
-        assert_eq!(HandedOver::give(&dir).unwrap_err().exit(), Exit::Blocked, "a process holds it");
+        assert_eq!(HandOverRecord::give(&dir).unwrap_err().exit(), ExitStatus::Blocked, "a process holds it");
         let end = log.image().position().end_offset;
         log.shutdown().await.unwrap();
-        HandedOver::check(&dir).unwrap();
-        assert!(!HandedOver::take_back(&dir).unwrap(), "it was ours all the time");
-        HandedOver::check(&dir).unwrap();
+        HandOverRecord::check(&dir).unwrap();
+        assert!(!HandOverRecord::take_back(&dir).unwrap(), "it was ours all the time");
+        HandOverRecord::check(&dir).unwrap();
 
         fs::create_dir(dir.join("cache.damaged-1")).unwrap();
-        let given = HandedOver::give(&dir).unwrap();
+        let given = HandOverRecord::give(&dir).unwrap();
         assert_eq!(given.end_offset, end.0);
-        assert_eq!(HandedOver::give(&dir).unwrap(), given);
+        assert_eq!(HandOverRecord::give(&dir).unwrap(), given);
         for ours in ["raft", "cache", "cache.damaged-1"] {
             assert!(!dir.join(ours).exists(), "{ours}");
         }
-        assert_eq!(HandedOver::check(&dir).unwrap_err().exit(), Exit::Blocked);
+        assert_eq!(HandOverRecord::check(&dir).unwrap_err().exit(), ExitStatus::Blocked);
         assert!(open(&dir).await.is_err(), "nor does it open without the check");
 
-        assert!(HandedOver::take_back(&dir).unwrap());
-        HandedOver::check(&dir).unwrap();
+        assert!(HandOverRecord::take_back(&dir).unwrap());
+        HandOverRecord::check(&dir).unwrap();
         let log = open(&dir).await.unwrap();
         assert!(log.image().position().end_offset > end, "a new epoch has begun");
         log.shutdown().await.unwrap();
-        assert!(HandedOver::read(&dir).unwrap().unwrap().taken_back);
-        HandedOver::forget(&dir).unwrap();
-        assert_eq!(HandedOver::read(&dir).unwrap(), None);
+        assert!(HandOverRecord::read(&dir).unwrap().unwrap().taken_back);
+        HandOverRecord::forget(&dir).unwrap();
+        assert_eq!(HandOverRecord::read(&dir).unwrap(), None);
     }
 
     #[tokio::test(flavor = "multi_thread")]
@@ -255,15 +255,15 @@ mod tests {
         let dir = outer.path().join("d");
         KraftLog::format(&dir, NodeId(3000), "c", MetadataVersion::V3_9_IV0).unwrap();
         open(&dir).await.unwrap().shutdown().await.unwrap();
-        let given = HandedOver::give(&dir).unwrap();
+        let given = HandOverRecord::give(&dir).unwrap();
         let file = dir.join("__cluster_metadata-0/quorum-state");
         let text = fs::read_to_string(&file).unwrap();
         let (old, new) = (format!("\"leaderEpoch\":{}", given.epoch), format!("\"leaderEpoch\":{}", given.epoch + 1));
         assert!(text.contains(&old));
         fs::write(&file, text.replace(&old, &new)).unwrap();
-        let refused = HandedOver::take_back(&dir).unwrap_err();
-        assert_eq!(refused.exit(), Exit::Blocked);
+        let refused = HandOverRecord::take_back(&dir).unwrap_err();
+        assert_eq!(refused.exit(), ExitStatus::Blocked);
         assert!(refused.to_string().contains("has started on it"), "{refused}");
-        assert!(HandedOver::is_given(&dir));
+        assert!(HandOverRecord::is_given(&dir));
     }
 }

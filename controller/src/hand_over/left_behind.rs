@@ -19,15 +19,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kafka_config::Voters;
+use kafka_config::QuorumVoters;
 use metadata_core::id::{NodeId, Position};
 use metadata_core::record::ZkMigrationState;
 use tokio::time::{Instant, sleep};
 
-use super::ask_controllers::Asking;
-use super::directory::{HandedOver, quorum_state};
+use super::ask_controllers::ControllerQuery;
+use super::directory::{HandOverRecord, read_quorum_state};
 use super::successor::{KAFKA_PROPERTIES, VOTERS};
-use crate::failure::{Action, Failure};
+use crate::failure::{Failure, OperatorAction};
 use crate::{DataDir, LogOnDisk};
 
 /// How long Kafka's controllers may take to elect a leader after their start.
@@ -36,7 +36,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// What is known of a directory that was left behind.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct LeftBehind {
+pub(super) struct LeftBehindDirectory {
     pub(super) path: std::path::PathBuf,
     /// The id of its controller.
     pub(super) node_id: NodeId,
@@ -51,7 +51,7 @@ pub(super) struct LeftBehind {
 
 /// What answers at the address of another controller.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Answer {
+pub(super) enum ControllerProbe {
     /// Nothing, or nothing that behaves like a controller: the reason.
     None(String),
     /// One of our controllers.
@@ -79,7 +79,7 @@ pub(super) enum KafkasLog {
 /// # Errors
 /// Blocked, with what answers instead; or the configuration for Kafka's controller can't be read.
 pub async fn may_follow(data_dir: &DataDir) -> Result<(), Failure> {
-    if HandedOver::is_given(&data_dir.path) {
+    if HandOverRecord::is_given(&data_dir.path) {
         return Ok(());
     }
     let path = data_dir.path.join(KAFKA_PROPERTIES);
@@ -91,14 +91,14 @@ pub async fn may_follow(data_dir: &DataDir) -> Result<(), Failure> {
             ))
     };
     let file = kafka_config::load(&path).map_err(|error| unreadable(error.to_string()))?;
-    let voters: Voters = file.get(VOTERS).unwrap_or_default().parse().map_err(unreadable)?;
+    let voters: QuorumVoters = file.get(VOTERS).unwrap_or_default().parse().map_err(unreadable)?;
     let others: BTreeMap<_, _> = voters.0.iter().filter(|(id, _)| **id != data_dir.node_id).collect();
-    let elected = quorum_state(&data_dir.path)?.voters;
+    let elected = read_quorum_state(&data_dir.path)?.voters;
     if let (true, Some(other)) = (others.is_empty(), elected.iter().find(|id| **id != data_dir.node_id)) {
         return Err(unreadable(format!("its {VOTERS} names no other voter, but controller {other} was one")));
     }
     let log = LogOnDisk::read_async(&data_dir.path, None).await?;
-    let left_behind = LeftBehind {
+    let left_behind = LeftBehindDirectory {
         path: data_dir.path.clone(),
         node_id: data_dir.node_id,
         cluster_id: data_dir.cluster_id.clone(),
@@ -108,9 +108,9 @@ pub async fn may_follow(data_dir: &DataDir) -> Result<(), Failure> {
     };
     let refused = |failure: Failure| failure.while_doing(format!("{} is not handed over", data_dir.path.display()));
     if others.is_empty() {
-        return judge(&left_behind, &BTreeMap::new()).map_err(refused);
+        return assess_directory(&left_behind, &BTreeMap::new()).map_err(refused);
     }
-    let asking = Asking::of(&file, &left_behind).map_err(|reason| {
+    let asking = ControllerQuery::of(&file, &left_behind).map_err(|reason| {
         Failure::failed(format!("the other controllers can't be reached with {}", path.display()))
             .why(reason)
             .next("correct that key in the file, because Kafka's controller there will use it, too")
@@ -118,26 +118,29 @@ pub async fn may_follow(data_dir: &DataDir) -> Result<(), Failure> {
     let deadline = Instant::now() + LED_WITHIN;
     loop {
         let asked = others.iter().map(|(id, address)| async { (**id, asking.ask(address).await) });
-        let answers: BTreeMap<NodeId, Answer> = futures::future::join_all(asked).await.into_iter().collect();
+        let answers: BTreeMap<NodeId, ControllerProbe> = futures::future::join_all(asked).await.into_iter().collect();
         // They elect a leader as soon as a majority has started.
-        let may_be_electing = answers.values().any(|answer| *answer == Answer::Kafkas)
-            && !answers.values().any(|answer| matches!(answer, Answer::Leads(..)));
+        let may_be_electing = answers.values().any(|answer| *answer == ControllerProbe::Kafkas)
+            && !answers.values().any(|answer| matches!(answer, ControllerProbe::Leads(..)));
         if !may_be_electing || Instant::now() > deadline {
-            return judge(&left_behind, &answers).map_err(refused);
+            return assess_directory(&left_behind, &answers).map_err(refused);
         }
         sleep(LOOK_EVERY).await;
     }
 }
 
 /// Applies the table above. Pure.
-fn judge(here: &LeftBehind, answers: &BTreeMap<NodeId, Answer>) -> Result<(), Failure> {
+fn assess_directory(here: &LeftBehindDirectory, answers: &BTreeMap<NodeId, ControllerProbe>) -> Result<(), Failure> {
     let is_finalized = here.state == ZkMigrationState::PostMigration;
     let not_finalized = format!("the log here is in state {}: the migration was not finalized by then", here.state);
     let as_before = |failure: Failure, condition: &str| {
         let failure = failure.next(format!("{condition}start the controller there as before"));
-        let failure =
-            if is_finalized { failure } else { failure.next_by(Action::Finalize, "then finalize the migration") };
-        failure.next_by(Action::HandOver, "then hand every directory over")
+        let failure = if is_finalized {
+            failure
+        } else {
+            failure.next_by(OperatorAction::Finalize, "then finalize the migration")
+        };
+        failure.next_by(OperatorAction::HandOver, "then hand every directory over")
     };
     if answers.is_empty() {
         return match is_finalized {
@@ -147,8 +150,8 @@ fn judge(here: &LeftBehind, answers: &BTreeMap<NodeId, Answer>) -> Result<(), Fa
     }
     let mut leads = false;
     for (id, answer) in answers {
-        if let Answer::Leads(voters, log) = answer {
-            led(here, *id, voters, *log)?;
+        if let ControllerProbe::Leads(voters, log) = answer {
+            compare_with_leader(here, *id, voters, *log)?;
             leads = true;
         }
     }
@@ -156,15 +159,17 @@ fn judge(here: &LeftBehind, answers: &BTreeMap<NodeId, Answer>) -> Result<(), Fa
         return Ok(());
     }
     let told = answers.iter().map(|(id, answer)| match answer {
-        Answer::None(reason) => format!("controller {id}: {reason}"),
-        Answer::Ours => format!("controller {id} is one of zk2kraft's, not Kafka's"),
-        Answer::Kafkas | Answer::Leads(..) => format!("controller {id} is Kafka's, but does not lead"),
+        ControllerProbe::None(reason) => format!("controller {id}: {reason}"),
+        ControllerProbe::Ours => format!("controller {id} is one of zk2kraft's, not Kafka's"),
+        ControllerProbe::Kafkas | ControllerProbe::Leads(..) => {
+            format!("controller {id} is Kafka's, but does not lead")
+        }
     });
     let refused = Failure::blocked("none of Kafka's controllers leads")
         .why("the log here may lack the end, so controllers with the complete log must lead first")
         .whys(told)
         .whys((!is_finalized).then_some(not_finalized));
-    if answers.values().any(|answer| *answer == Answer::Ours) {
+    if answers.values().any(|answer| *answer == ControllerProbe::Ours) {
         return Err(as_before(refused, ""));
     }
     let refused = refused.next(
@@ -175,7 +180,12 @@ fn judge(here: &LeftBehind, answers: &BTreeMap<NodeId, Answer>) -> Result<(), Fa
 }
 
 /// Judges the log here by that of Kafka's leader.
-fn led(here: &LeftBehind, leader: NodeId, voters: &BTreeSet<NodeId>, log: KafkasLog) -> Result<(), Failure> {
+fn compare_with_leader(
+    here: &LeftBehindDirectory,
+    leader: NodeId,
+    voters: &BTreeSet<NodeId>,
+    log: KafkasLog,
+) -> Result<(), Failure> {
     let ids = |ids: &BTreeSet<NodeId>| ids.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
     if log == KafkasLog::OfAnotherCluster {
         return Err(Failure::blocked(format!("Kafka's controller {leader} leads another cluster"))
@@ -199,7 +209,7 @@ fn led(here: &LeftBehind, leader: NodeId, voters: &BTreeSet<NodeId>, log: Kafkas
                 "the log here ends at offset {} in epoch {}, and Kafka's does not go on from there: Kafka would cut off what differs",
                 here.end.end_offset, here.end.epoch
             ))
-            .next_by(Action::DumpLog(here.path.clone()), "keep the directory as it is, and repeat the changes at its end with Kafka's tools")
+            .next_by(OperatorAction::DumpLog(here.path.clone()), "keep the directory as it is, and repeat the changes at its end with Kafka's tools")
             .next("format a new directory with kafka-storage for Kafka's controller there")),
         _ => Ok(()),
     }

@@ -1,31 +1,31 @@
 //! The last step: Apache Kafka's own controllers take the log over, and nothing of ours is left.
 //!
-//! - [`Successor`] is the configuration with which Kafka starts in a controller's place. It is written at every start
+//! - [`SuccessorConfig`] is the configuration with which Kafka starts in a controller's place. It is written at every start
 //!   of our controller, so that it exists when it is needed, even if the disk is full by then;
 //! - [`judge`] finds what stands in the way, and what an operator should know;
-//! - [`HandedOver`] is a data directory that was handed over: our own files are set aside in it, and it can be taken
+//! - [`HandOverRecord`] is a data directory that was handed over: our own files are set aside in it, and it can be taken
 //!   back until Kafka has started;
-//! - [`Given`] finds which directories are handed over, and what is to be done about the rest;
+//! - [`HandedOverDirectories`] finds which directories are handed over, and what is to be done about the rest;
 //! - [`may_follow`] decides whether one that was left behind can be handed over as well;
 //! - [`afterwards`] waits for Kafka's controllers, and checks that the cluster is unchanged.
 //!
 //! The quorum's seal ([`crate::Controller::hand_over`]) makes every directory complete before it is handed over.
 
-mod afterwards;
 mod ask_controllers;
+mod confirmation;
 mod directory;
-mod given;
-mod judge;
 mod left_behind;
+mod ownership;
+mod readiness;
 mod reopen;
 mod successor;
 
-pub use self::afterwards::{Afterwards, afterwards};
-pub use self::directory::{APART, HandedOver};
-pub use self::given::Given;
-pub use self::judge::{Judgement, Standing, judge};
+pub use self::confirmation::{HandOverOutcome, confirm_hand_over};
+pub use self::directory::{APART, HandOverRecord};
 pub use self::left_behind::may_follow;
+pub use self::ownership::HandedOverDirectories;
+pub use self::readiness::{HandOverFacts, HandOverVerdict, assess_hand_over};
 pub(crate) use self::reopen::open_again;
-pub use self::successor::{KAFKA_PROPERTIES, Successor};
+pub use self::successor::{KAFKA_PROPERTIES, SuccessorConfig};
 pub(crate) use self::successor::{OwnPrincipal, find_own_principal, find_uncertified_host};
 pub use kafka_config::kraft_mode::KafkaRelease;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use store_kraft::{QuorumLog, QuorumSeal};
 
-use super::HandedOver;
+use super::HandOverRecord;
 
 /// The pause between attempts to open the log again. A new leader refuses until its own first entries are committed.
 const REOPEN_PAUSE: Duration = Duration::from_millis(200);
@@ -15,7 +15,7 @@ const REOPEN_PAUSE: Duration = Duration::from_millis(200);
 pub(crate) async fn open_again(log: std::sync::Arc<dyn QuorumLog>, data_dir: std::path::PathBuf) {
     let own = log.node_id();
     while log.seal() != Some(QuorumSeal::HandOverUndone) {
-        let Ok(now) = log.leadership(None).await else { return };
+        let Ok(now) = log.wait_for_leadership(None).await else { return };
         // `--undo` leaves its note in any directory, but must not undo a rollback.
         let is_rolled_back = matches!(log.seal(), Some(QuorumSeal::RollbackBegun | QuorumSeal::RolledBack));
         if now.leader == Some(own)
@@ -28,7 +28,7 @@ pub(crate) async fn open_again(log: std::sync::Arc<dyn QuorumLog>, data_dir: std
             tokio::time::sleep(REOPEN_PAUSE).await;
         }
     }
-    let forgotten = tokio::task::spawn_blocking(move || HandedOver::forget(&data_dir)).await;
+    let forgotten = tokio::task::spawn_blocking(move || HandOverRecord::forget(&data_dir)).await;
     if let Ok(Err(failure)) = forgotten {
         tracing::warn!(%failure, "the note of the undone hand-over could not be removed");
     }

@@ -4,16 +4,16 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use broker_service::Principal;
+use broker_service::KafkaPrincipal;
 use broker_service::channel::BrokerSettings;
 use broker_service::channel::keys::{ADVERTISED_LISTENERS, VERIFY_HOST};
 use broker_service::settings::{ListenerSettings, listener_files};
 use broker_service::wire::{ClientCertificates, certificate_names_host, certificate_principal};
-use kafka_config::cluster_settings::{ACCEPT_PREFIX, Role, role_of};
+use kafka_config::cluster_settings::{ACCEPT_PREFIX, SettingOwner, role_of};
 pub(super) use kafka_config::controller_config::keys::VOTERS;
 use kafka_config::controller_config::{ControllerConfig, QuorumConfig, keys};
 use kafka_config::kraft_mode::PROTOCOL_MAP;
-use kafka_config::{ConfigError, Properties, SecurityProtocol, Voters, split_address};
+use kafka_config::{ConfigError, Properties, QuorumVoters, SecurityProtocol, split_address};
 use metadata_core::id::NodeId;
 
 use crate::failure::Failure;
@@ -23,19 +23,19 @@ pub const KAFKA_PROPERTIES: &str = "kafka.properties";
 
 /// The Kafka controller that replaces one of ours.
 #[derive(Debug, Clone)]
-pub struct Successor {
+pub struct SuccessorConfig {
     properties: Properties,
     /// The lines of our file with which the operator has accepted differences from the brokers' settings.
     pub(crate) accepted: Properties,
     /// The principal of Kafka's controllers at each other's listener, or why there is none.
-    pub principal: Result<Principal, String>,
+    pub principal: Result<KafkaPrincipal, String>,
     /// The file from which it is derived.
     config: ControllerConfig,
     /// Settings that an operator has to add.
     pub missing: Vec<String>,
 }
 
-impl Successor {
+impl SuccessorConfig {
     /// The successor of the controller with this file, which must serve brokers.
     ///
     /// # Errors
@@ -83,7 +83,7 @@ impl Successor {
 
     /// The voters with which Kafka's controller will be configured.
     pub(super) fn voters(&self) -> BTreeSet<NodeId> {
-        let voters = self.properties.get(VOTERS).and_then(|voters| voters.parse::<Voters>().ok());
+        let voters = self.properties.get(VOTERS).and_then(|voters| voters.parse::<QuorumVoters>().ok());
         voters.unwrap_or_default().0.into_keys().collect()
     }
 
@@ -103,7 +103,7 @@ impl Successor {
 
     /// The settings that name Java classes which Kafka's controller will load, each with its class.
     pub(super) fn plugins(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.properties.iter().filter(|(key, _)| role_of(key) == Some(Role::Plugin))
+        self.properties.iter().filter(|(key, _)| role_of(key) == Some(SettingOwner::Plugin))
     }
 
     /// Writes the configuration into the directory. Only its owner can read it.
@@ -118,7 +118,7 @@ impl Successor {
 
 /// The user as which Kafka's controllers will log in at each other's listener.
 pub(crate) enum OwnPrincipal {
-    Known(Principal),
+    Known(KafkaPrincipal),
     /// The file names none.
     Missing(String),
     /// It depends on a certificate or a `krb5.conf` that can't be read here.
@@ -132,14 +132,14 @@ pub(crate) fn find_own_principal(quorum: &QuorumConfig) -> Result<OwnPrincipal, 
     let read = |principal: Result<_, String>| principal.map_or_else(OwnPrincipal::Unreadable, OwnPrincipal::Known);
     Ok(match (settings, files.filter(|files| files.clients != ClientCertificates::NotAsked)) {
         (ListenerSettings { kerberos: Some(service), .. }, _) => read(service.own_user()),
-        (ListenerSettings { login: Some(user), .. }, _) => OwnPrincipal::Known(Principal::user(user)),
+        (ListenerSettings { login: Some(user), .. }, _) => OwnPrincipal::Known(KafkaPrincipal::user(user)),
         (ListenerSettings { users: Some(_), .. }, _) => OwnPrincipal::Missing(format!(
             "listener.name.{}.plain.sasl.jaas.config has no username and password of one of its users: Kafka's controllers \
              authenticate to each other with them",
             name.to_lowercase()
         )),
         (_, Some(files)) => read(certificate_principal(&files).map_err(|error| error.to_string())),
-        (_, None) => OwnPrincipal::Known(Principal::anonymous()),
+        (_, None) => OwnPrincipal::Known(KafkaPrincipal::anonymous()),
     })
 }
 
@@ -195,8 +195,8 @@ mod tests {
     const FILE: &str = "process.roles=controller\nnode.id=3000\nlog.dirs=/d\ncontroller.listener.names=CTRL\nlisteners=CTRL://c:9093\n\
         controller.quorum.voters=3000@c:9093\n";
 
-    fn successor(text: &str) -> Successor {
-        Successor::of(&ControllerConfig::of(Properties::parse(&[FILE, text].concat()).unwrap()).unwrap()).unwrap()
+    fn successor(text: &str) -> SuccessorConfig {
+        SuccessorConfig::of(&ControllerConfig::of(Properties::parse(&[FILE, text].concat()).unwrap()).unwrap()).unwrap()
     }
 
     #[test]
@@ -216,7 +216,7 @@ mod tests {
         let expected = Properties::parse(&[FILE, kept].concat()).unwrap().with(PROTOCOL_MAP, "CTRL:PLAINTEXT");
         assert_eq!(successor.properties.iter().collect::<BTreeSet<_>>(), expected.iter().collect());
         assert_eq!(successor.accepted.keys().collect::<Vec<_>>(), ["zk2kraft.accept.super.users"]);
-        assert_eq!(successor.principal, Ok(Principal::anonymous()));
+        assert_eq!(successor.principal, Ok(KafkaPrincipal::anonymous()));
         let folder = tempfile::tempdir().unwrap();
         successor.write(folder.path()).unwrap();
         let written = std::fs::metadata(folder.path().join(KAFKA_PROPERTIES)).unwrap();
@@ -240,7 +240,7 @@ mod tests {
         assert_eq!(get("listener.security.protocol.map"), "CTRL:SASL_PLAINTEXT");
         assert_eq!(get("sasl.mechanism.controller.protocol"), "PLAIN");
         assert!(get("listener.name.ctrl.plain.sasl.jaas.config").contains("user_broker"));
-        assert_eq!(guarded.principal, Ok(Principal::user("controller")));
+        assert_eq!(guarded.principal, Ok(KafkaPrincipal::user("controller")));
         assert!(!format!("{guarded:?}").contains("hunter"));
         let without = successor(&text.replace(" username=\"controller\"", ""));
         assert!(without.principal.unwrap_err().contains("no username and password"));

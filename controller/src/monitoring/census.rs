@@ -4,7 +4,7 @@ use metadata_core::image::MetadataImage;
 
 /// Counted as Kafka's controllers count it (`ControllerMetricsChanges`).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Census {
+pub(crate) struct MetadataCensus {
     pub(crate) topics: usize,
     pub(crate) partitions: usize,
     /// Partitions without a leader.
@@ -19,7 +19,7 @@ pub(crate) struct Census {
     pub(crate) migrating: usize,
 }
 
-impl Census {
+impl MetadataCensus {
     pub(crate) fn of(image: &MetadataImage) -> Self {
         let topics = image.topics();
         let unsettled = topics.tally().unsettled().filter_map(|it| topics.partition(it.topic_id, it.partition));
@@ -79,8 +79,15 @@ mod tests {
         let empty = MetadataImage::empty();
         let mut delta = MetadataDelta::new(&empty);
         records.iter().for_each(|record| delta.replay(record).unwrap());
-        let expected =
-            Census { topics: 1, partitions: 3, offline: 1, not_preferred: 2, active: 2, fenced: vec![3], migrating: 2 };
-        assert_eq!(Census::of(delta.image()), expected);
+        let expected = MetadataCensus {
+            topics: 1,
+            partitions: 3,
+            offline: 1,
+            not_preferred: 2,
+            active: 2,
+            fenced: vec![3],
+            migrating: 2,
+        };
+        assert_eq!(MetadataCensus::of(delta.image()), expected);
     }
 }

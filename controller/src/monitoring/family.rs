@@ -9,7 +9,7 @@ use prometheus_client::registry::Registry;
 
 /// A metric with its present values.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Family {
+pub struct MetricFamily {
     /// The metric's name, for a counter without `_total`.
     pub name: &'static str,
     /// What it measures, in a sentence without a full stop.
@@ -20,7 +20,7 @@ pub struct Family {
     pub values: Vec<(Vec<(&'static str, String)>, f64)>,
 }
 
-impl Family {
+impl MetricFamily {
     /// One value without labels, if it is known.
     pub(crate) fn gauge(name: &'static str, help: &'static str, value: Option<f64>) -> Self {
         Self::labelled(name, help, value.map(|value| (Vec::new(), value)))
@@ -46,11 +46,11 @@ impl Family {
 }
 
 #[derive(Debug)]
-struct Exposed(Vec<Family>);
+struct MetricCollector(Vec<MetricFamily>);
 
-impl Collector for Exposed {
+impl Collector for MetricCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        for Family { name, help, counts, values } in self.0.iter().filter(|family| !family.values.is_empty()) {
+        for MetricFamily { name, help, counts, values } in self.0.iter().filter(|family| !family.values.is_empty()) {
             let kind = if *counts { MetricType::Counter } else { MetricType::Gauge };
             let mut metric = encoder.encode_descriptor(name, help, None, kind)?;
             let encode = |metric: &mut MetricEncoder<'_>, value: &f64| match counts {
@@ -69,9 +69,9 @@ impl Collector for Exposed {
 }
 
 /// The metrics in the format that Prometheus reads.
-pub(crate) fn exposition(families: Vec<Family>) -> Result<String, fmt::Error> {
+pub(crate) fn exposition(families: Vec<MetricFamily>) -> Result<String, fmt::Error> {
     let mut registry = Registry::default();
-    registry.register_collector(Box::new(Exposed(families)));
+    registry.register_collector(Box::new(MetricCollector(families)));
     let mut text = String::new();
     prometheus_text::encode(&mut text, &registry)?;
     Ok(text)
@@ -84,10 +84,10 @@ mod tests {
     #[test]
     fn what_is_not_known_has_no_line() {
         let text = exposition(vec![
-            Family::gauge("known", "Known", Some(7.0)),
-            Family::gauge("unknown", "Unknown", None),
-            Family::counter("counted", "Counted", Some(2.0)),
-            Family::state("state", "State", "state", "DUAL_WRITE"),
+            MetricFamily::gauge("known", "Known", Some(7.0)),
+            MetricFamily::gauge("unknown", "Unknown", None),
+            MetricFamily::counter("counted", "Counted", Some(2.0)),
+            MetricFamily::state("state", "State", "state", "DUAL_WRITE"),
         ]);
         let text = text.unwrap();
         let values: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();

@@ -3,32 +3,32 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use store_kraft::Commits;
+use store_kraft::CommitCounter;
 
 /// Kafka's window (`MetricConfig`): a sample of 30 seconds.
 const WINDOW: Duration = Duration::from_secs(30);
 
 /// The totals at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Progressed {
+pub(crate) struct RateSample {
     /// Whether this controller leads. The leader appends, and all others fetch.
     pub(crate) leads: bool,
     /// End of the log (exclusive).
     pub(crate) log_end: i64,
     /// Appends of this controller.
-    pub(crate) commits: Commits,
+    pub(crate) commits: CommitCounter,
 }
 
 /// Rates within the window. Pure: the caller passes the time, measured from any fixed moment.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Rates {
+pub(crate) struct RateWindow {
     /// Ascending; the first may be older than the window, so that there is something to compare with.
-    seen: VecDeque<(Duration, Progressed)>,
+    seen: VecDeque<(Duration, RateSample)>,
 }
 
-impl Rates {
+impl RateWindow {
     /// Adds the totals of one moment. Rates need at least one moment within the window.
-    pub(crate) fn observe(&mut self, now: Duration, progressed: Progressed) {
+    pub(crate) fn observe(&mut self, now: Duration, progressed: RateSample) {
         // After a change of role the rates begin again.
         if self.seen.back().is_some_and(|(_, last)| last.leads != progressed.leads) {
             self.seen.clear();
@@ -39,7 +39,7 @@ impl Rates {
         self.seen.push_back((now, progressed));
     }
 
-    fn span(&self) -> Option<(f64, &Progressed, &Progressed)> {
+    fn span(&self) -> Option<(f64, &RateSample, &RateSample)> {
         let ((from, first), (to, last)) = (self.seen.front()?, self.seen.back()?);
         let seconds = to.saturating_sub(*from).as_secs_f64();
         (seconds > 0.0).then_some((seconds, first, last))
@@ -65,10 +65,10 @@ mod tests {
 
     #[test]
     fn rates_are_those_of_the_last_half_minute_in_one_role() {
-        let mut rates = Rates::default();
+        let mut rates = RateWindow::default();
         let mut at = |second: u64, leads, log_end, count: u64| {
-            let commits = Commits { count, time: Duration::from_millis(10) * u32::try_from(count).unwrap() };
-            rates.observe(Duration::from_secs(second), Progressed { leads, log_end, commits });
+            let commits = CommitCounter { count, time: Duration::from_millis(10) * u32::try_from(count).unwrap() };
+            rates.observe(Duration::from_secs(second), RateSample { leads, log_end, commits });
             (rates.records(true), rates.records(false), rates.commit_latency())
         };
         assert_eq!(at(0, true, 0, 0), (None, None, None));

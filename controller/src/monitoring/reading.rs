@@ -5,12 +5,12 @@
 
 use std::time::Duration;
 
-use super::census::Census;
-use super::family::Family;
+use super::census::MetadataCensus;
+use super::family::MetricFamily;
 
 /// The role of a controller in its quorum, as Kafka spells it (`KafkaRaftMetrics`).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Role {
+pub(crate) enum RaftRole {
     Leader,
     Follower,
     /// It does not vote.
@@ -20,7 +20,7 @@ pub(crate) enum Role {
     Unattached,
 }
 
-impl Role {
+impl RaftRole {
     fn name(self) -> &'static str {
         match self {
             Self::Leader => "leader",
@@ -50,10 +50,10 @@ pub(crate) struct MemberReading {
 
 /// The values of a controller at one moment; `None` stands for an unknown one.
 #[derive(Debug, Clone, Default)]
-pub struct Reading {
+pub struct MetricsReading {
     /// Whether it is the active controller.
     pub(crate) acts: bool,
-    pub(crate) role: Role,
+    pub(crate) role: RaftRole,
     pub(crate) leader: Option<i32>,
     pub(crate) epoch: i32,
     pub(crate) voted_for: Option<i32>,
@@ -71,7 +71,7 @@ pub struct Reading {
     pub(crate) on_trial: bool,
     pub(crate) driver_state: String,
     /// Known once everything is copied.
-    pub(crate) census: Option<Census>,
+    pub(crate) census: Option<MetadataCensus>,
     /// Records that ZooKeeper lacks.
     pub(crate) lag_records: Option<i64>,
     pub(crate) full_syncs: WriteTimes,
@@ -108,23 +108,23 @@ fn millis(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1000.0
 }
 
-impl Reading {
+impl MetricsReading {
     /// All metrics. Those that are unknown have no values.
-    pub fn families(&self) -> Vec<Family> {
+    pub fn families(&self) -> Vec<MetricFamily> {
         let mut families = self.controller();
         families.extend(self.raft());
         families.extend(self.own());
         families
     }
 
-    fn controller(&self) -> Vec<Family> {
+    fn controller(&self) -> Vec<MetricFamily> {
         let number = |count: usize| count as f64;
-        let counted = |name, help, count: fn(&Census) -> usize| {
-            Family::gauge(name, help, self.census.as_ref().map(|census| number(count(census))))
+        let counted = |name, help, count: fn(&MetadataCensus) -> usize| {
+            MetricFamily::gauge(name, help, self.census.as_ref().map(|census| number(count(census))))
         };
         let acts = Some(f64::from(u8::from(self.acts)));
         vec![
-            Family::gauge(
+            MetricFamily::gauge(
                 "kafka_controller_kafkacontroller_activecontrollercount",
                 "1 on the leader, which is the cluster's active controller from the takeover on",
                 acts,
@@ -139,7 +139,7 @@ impl Reading {
                 "Partitions that are not led by their preferred leader",
                 |it| it.not_preferred,
             ),
-            Family::counter(
+            MetricFamily::counter(
                 "kafka_controller_controllerstats_uncleanleaderelections",
                 "Partitions for which this controller elected a leader that was not in sync: messages may be lost",
                 Some(self.unclean_elections as f64),
@@ -155,22 +155,22 @@ impl Reading {
                 "Brokers that are registered in ZooKeeper mode",
                 |it| it.migrating,
             ),
-            Family::gauge(
+            MetricFamily::gauge(
                 "kafka_controller_kafkacontroller_zkmigrationstate",
                 "0 none, 1 migration, 2 pre-migration, 3 post-migration",
                 Some(f64::from(self.migration_state)),
             ),
-            Family::gauge(
+            MetricFamily::gauge(
                 "kafka_controller_kafkacontroller_zkwritebehindlag",
                 "Records that ZooKeeper lacks; only the leader knows",
                 self.lag_records.map(|lag| lag as f64),
             ),
-            Family::labelled(
+            MetricFamily::labelled(
                 "kafka_controller_kafkacontroller_zkwritesnapshottimems",
                 "Milliseconds that full syncs of ZooKeeper took",
                 quantiles(&self.full_syncs),
             ),
-            Family::labelled(
+            MetricFamily::labelled(
                 "kafka_controller_kafkacontroller_zkwritedeltatimems",
                 "Milliseconds until ZooKeeper had acknowledged a change",
                 quantiles(&self.deltas),
@@ -178,44 +178,48 @@ impl Reading {
         ]
     }
 
-    fn raft(&self) -> Vec<Family> {
+    fn raft(&self) -> Vec<MetricFamily> {
         let id = |id: Option<i32>| Some(f64::from(id.unwrap_or(-1)));
         let end = self.log_end as f64;
         vec![
-            Family::state(
+            MetricFamily::state(
                 "kafka_server_raftmetrics_current_state",
                 "The role of this controller in the quorum",
                 "current_state",
                 self.role.name(),
             ),
-            Family::gauge(
+            MetricFamily::gauge(
                 "kafka_server_raftmetrics_current_leader",
                 "The quorum's leader, -1 while none is known",
                 id(self.leader),
             ),
-            Family::gauge("kafka_server_raftmetrics_current_epoch", "The quorum's epoch", Some(f64::from(self.epoch))),
-            Family::gauge(
+            MetricFamily::gauge(
+                "kafka_server_raftmetrics_current_epoch",
+                "The quorum's epoch",
+                Some(f64::from(self.epoch)),
+            ),
+            MetricFamily::gauge(
                 "kafka_server_raftmetrics_current_vote",
                 "The controller that this one voted for in that epoch, -1 for none",
                 id(self.voted_for),
             ),
-            Family::gauge(
+            MetricFamily::gauge(
                 "kafka_server_raftmetrics_high_watermark",
                 "End of what is committed; unknown while there is no leader",
                 self.leader.map(|_| end),
             ),
-            Family::gauge("kafka_server_raftmetrics_log_end_offset", "End of the log here", Some(end)),
-            Family::gauge(
+            MetricFamily::gauge("kafka_server_raftmetrics_log_end_offset", "End of the log here", Some(end)),
+            MetricFamily::gauge(
                 "kafka_server_raftmetrics_append_records_rate",
                 "Records a second that the leader appended, over half a minute",
                 self.append_rate,
             ),
-            Family::gauge(
+            MetricFamily::gauge(
                 "kafka_server_raftmetrics_fetch_records_rate",
                 "Records a second that a follower received, over half a minute",
                 self.fetch_rate,
             ),
-            Family::gauge(
+            MetricFamily::gauge(
                 "kafka_server_raftmetrics_commit_latency_avg",
                 "Milliseconds from an append to its commit, over half a minute",
                 self.commit_latency.map(millis),
@@ -223,7 +227,7 @@ impl Reading {
         ]
     }
 
-    fn own(&self) -> Vec<Family> {
+    fn own(&self) -> Vec<MetricFamily> {
         let count = |count: Option<usize>| count.map(|count| count as f64);
         let of_members = |value: fn(&MemberReading) -> Option<f64>| {
             self.members
@@ -232,64 +236,64 @@ impl Reading {
                 .collect::<Vec<_>>()
         };
         vec![
-            Family::state("zk2kraft_driver_state", "The state of the migration", "state", &self.driver_state),
-            Family::gauge(
+            MetricFamily::state("zk2kraft_driver_state", "The state of the migration", "state", &self.driver_state),
+            MetricFamily::gauge(
                 "zk2kraft_metadata_type",
                 "Where the authoritative metadata is: 1 in ZooKeeper, 2 in the log, 3 in the log, with a copy in \
                  ZooKeeper",
                 self.metadata_type.map(f64::from),
             ),
-            Family::gauge(
+            MetricFamily::gauge(
                 "zk2kraft_trial",
                 "1 during a trial, after which the controllers stop on purpose",
                 Some(f64::from(u8::from(self.on_trial))),
             ),
-            Family::gauge(
+            MetricFamily::gauge(
                 "zk2kraft_waiting_seconds",
                 "How long something has kept the migration waiting",
                 Some(self.waiting.as_secs_f64()),
             ),
-            Family::gauge(
+            MetricFamily::gauge(
                 "zk2kraft_unready_brokers",
                 "Brokers that the migration waits for",
                 count(self.unready_brokers),
             ),
-            Family::gauge(
+            MetricFamily::gauge(
                 "zk2kraft_unserved_brokers",
                 "Live brokers in ZooKeeper mode that have not shown that they work with this controller",
                 count(self.unserved_brokers),
             ),
-            Family::labelled(
+            MetricFamily::labelled(
                 "zk2kraft_broker_fenced",
                 "1 for each broker that is fenced, because it is down or has not read the metadata yet",
                 self.census.iter().flat_map(|census| &census.fenced).map(|id| (vec![("broker", id.to_string())], 1.0)),
             ),
-            Family::labelled(
+            MetricFamily::labelled(
                 "zk2kraft_broker_unanswered_seconds",
                 "How long the oldest unanswered request to a broker has waited",
                 self.unanswered.iter().map(|(id, ms)| (vec![("broker", id.to_string())], *ms as f64 / 1000.0)),
             ),
-            Family::gauge(
+            MetricFamily::gauge(
                 "zk2kraft_changes_held_back",
                 "Changes that wait because ZooKeeper is too far behind",
                 self.held_back.map(|waiting| waiting as f64),
             ),
-            Family::counter(
+            MetricFamily::counter(
                 "zk2kraft_foreign_writes",
                 "How often another client had written to ZooKeeper where this controller was about to write",
                 Some(self.foreign_writes as f64),
             ),
-            Family::counter(
+            MetricFamily::counter(
                 "zk2kraft_zookeeper_writes",
                 "Batches of changes that ZooKeeper has acknowledged",
                 Some(self.deltas.count as f64),
             ),
-            Family::labelled(
+            MetricFamily::labelled(
                 "zk2kraft_controller_silent_seconds",
                 "How long nothing has been received from another controller of the quorum",
                 of_members(|member| member.silent.map(|silent| silent.as_secs_f64())),
             ),
-            Family::labelled(
+            MetricFamily::labelled(
                 "zk2kraft_controller_lag_records",
                 "Records of this controller's log that another one lacks",
                 of_members(|member| member.lag_records.map(|lag| lag as f64)),
@@ -308,14 +312,14 @@ mod tests {
     const ALERT_TESTS: &str = include_str!("../../../zk2kraft/package/monitoring/alerts.test.yml");
     const DASHBOARD: &str = include_str!("../../../zk2kraft/package/monitoring/dashboard.json");
 
-    fn values(reading: &Reading) -> Vec<String> {
+    fn values(reading: &MetricsReading) -> Vec<String> {
         let text = super::super::family::exposition(reading.families()).unwrap();
         text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect()
     }
 
     #[test]
     fn nothing_is_said_that_is_not_known() {
-        let values = values(&Reading::default());
+        let values = values(&MetricsReading::default());
         for unknown in [
             "offlinepartitionscount",
             "globalpartitioncount",
@@ -338,15 +342,15 @@ mod tests {
     }
 
     /// A reading in which everything is known.
-    fn complete() -> Reading {
+    fn complete() -> MetricsReading {
         let times = WriteTimes { count: 4, last: [1, 2, 3, 40].map(Duration::from_millis).into() };
-        Reading {
+        MetricsReading {
             leader: Some(3000),
             append_rate: Some(1.0),
             fetch_rate: Some(1.0),
             commit_latency: Some(Duration::from_micros(1500)),
             metadata_type: Some(3),
-            census: Some(Census { fenced: vec![1], ..Census::default() }),
+            census: Some(MetadataCensus { fenced: vec![1], ..MetadataCensus::default() }),
             lag_records: Some(0),
             full_syncs: times.clone(),
             deltas: times,
@@ -355,7 +359,7 @@ mod tests {
             unanswered: vec![(1, 2500)],
             held_back: Some(0),
             members: vec![MemberReading { id: 3001, lag_records: Some(7), silent: Some(Duration::from_secs(2)) }],
-            ..Reading::default()
+            ..MetricsReading::default()
         }
     }
 

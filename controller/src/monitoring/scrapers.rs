@@ -15,9 +15,9 @@ const EXPECTED_WITHIN: Duration = Duration::from_secs(60 + 10);
 
 /// The clients whose last scrape showed a migration that is not finalized, each with the time of that scrape.
 #[derive(Debug, Default)]
-pub(crate) struct Scrapers(Mutex<BTreeMap<IpAddr, Instant>>);
+pub(crate) struct ScraperTracker(Mutex<BTreeMap<IpAddr, Instant>>);
 
-impl Scrapers {
+impl ScraperTracker {
     fn expected(&self, now: Instant) -> MutexGuard<'_, BTreeMap<IpAddr, Instant>> {
         let mut behind = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         behind.retain(|_, scraped| now - *scraped < EXPECTED_WITHIN);
@@ -59,7 +59,7 @@ mod tests {
         let began = Instant::now();
         let at = |second| began + Duration::from_secs(second);
         for (what, scrapes, second, behind) in rows {
-            let scrapers = Scrapers::default();
+            let scrapers = ScraperTracker::default();
             scrapes
                 .iter()
                 .for_each(|(second, client, saw)| scrapers.record([10, 0, 0, *client].into(), *saw, at(*second)));

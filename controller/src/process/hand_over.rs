@@ -16,10 +16,10 @@ use serde::{Deserialize, Serialize};
 use store_kraft::QuorumSeal;
 
 use super::Controller;
-use crate::failure::{Action, Failure, Remedy};
-use crate::hand_over::{Judgement, KafkaRelease, Standing, judge};
-use crate::quorum::{SILENT_MS, leads};
-use crate::rollback::Ending;
+use crate::failure::{Failure, NextStep, OperatorAction};
+use crate::hand_over::{HandOverFacts, HandOverVerdict, KafkaRelease, assess_hand_over};
+use crate::quorum::{SILENT_MS, wait_until_leading};
+use crate::rollback::ShutdownReason;
 
 /// How long reachable members may take to get the last entries before they are left behind.
 const REPLICATED_WITHIN: Duration = Duration::from_secs(5);
@@ -64,9 +64,9 @@ impl Controller {
         release: KafkaRelease,
         HandOverOptions { dry_run, despite_brokers }: HandOverOptions,
     ) -> Result<HandOverReport, Failure> {
-        leads(&*self.log).await?;
+        wait_until_leading(&*self.log).await?;
         let (image, quorum) = (self.log.image(), self.log.quorum());
-        let Judgement { mut blockers, mut notes } = judge(&Standing {
+        let HandOverVerdict { mut blockers, mut notes } = assess_hand_over(&HandOverFacts {
             image: &image,
             voters: &quorum.members.iter().map(|member| member.id).collect(),
             release,
@@ -74,7 +74,7 @@ impl Controller {
             authorizer: self.rules.admin.authorizer.as_ref(),
         });
         if let Some(settings) = &self.settings_check {
-            blockers.extend(settings.blockers(&*self.log, despite_brokers).await);
+            blockers.extend(settings.find_blockers(&*self.log, despite_brokers).await);
         }
         let silent_max = Duration::from_millis(SILENT_MS);
         let (there, away): (Vec<_>, Vec<_>) =
@@ -94,7 +94,7 @@ impl Controller {
             let failure = Failure::blocked("Apache Kafka's controllers can't take over yet, and nothing was changed");
             let failure = failure.whys(blockers).next("fix these problems, then run the same command again");
             let unfinished = (image.zk_migration_state() != ZkMigrationState::PostMigration)
-                .then(|| Remedy::by(Action::Finalize, "finalize the migration first"));
+                .then(|| NextStep::by(OperatorAction::Finalize, "finalize the migration first"));
             let settings = self.settings_check.as_ref().filter(|_| !despite_brokers);
             let remedies =
                 unfinished.into_iter().chain(settings.and_then(|it| it.remedy_for_silence(&self.log.image())));
@@ -118,11 +118,11 @@ impl Controller {
             self.log.set_seal(Some(QuorumSeal::HandOverBegun)).await.map_err(|error| {
                 Failure::from(error)
                     .while_doing("the hand-over was not begun")
-                    .next_by(Action::ShowStatus, "run the same command again once a controller leads")
+                    .next_by(OperatorAction::ShowStatus, "run the same command again once a controller leads")
             })?;
         }
         self.turns.closed.store(true, Ordering::SeqCst);
-        self.stand_still().await;
+        self.suspend().await;
         let sealing = async {
             let end = self.log.end().await?;
             if several {
@@ -140,16 +140,16 @@ impl Controller {
                                   controller now",
                     )
                     .next("run the same command again once a controller leads, to finish it")
-                    .next_by(Action::CallOffHandOver, "or call it off"));
+                    .next_by(OperatorAction::CallOffHandOver, "or call it off"));
             }
         };
         let mut complete = BTreeSet::from([self.data_dir.node_id]);
         if several {
-            complete = self.log.replicated(&there, REPLICATED_WITHIN).await;
+            complete = self.log.wait_until_replicated(&there, REPLICATED_WITHIN).await;
             tokio::time::sleep(COMMITTED_WITHIN).await;
             left_behind.extend(there.difference(&complete));
         }
-        self.giving_back.over.send_replace(Some(Ok(Ending::HandedOver)));
+        self.giving_back.over.send_replace(Some(Ok(ShutdownReason::HandedOver)));
         Ok(report(end, complete, left_behind))
     }
 
@@ -158,11 +158,10 @@ impl Controller {
     /// # Errors
     /// No hand-over is under way, or the quorum can't decide now.
     pub async fn call_off_hand_over(&self) -> Result<(), Failure> {
-        leads(&*self.log).await?;
+        wait_until_leading(&*self.log).await?;
         if self.log.seal() != Some(QuorumSeal::HandOverBegun) {
-            return Err(
-                Failure::failed("no hand-over is under way").next_by(Action::ShowStatus, "look at the controllers")
-            );
+            return Err(Failure::failed("no hand-over is under way")
+                .next_by(OperatorAction::ShowStatus, "look at the controllers"));
         }
         self.log.set_seal(None).await.map_err(|error| {
             Failure::from(error)

@@ -6,34 +6,34 @@ use metadata_core::record::ZkMigrationState;
 use migration::{MetadataType, NodeKind};
 
 use super::Controller;
-use crate::monitoring::{Census, MemberReading, Progressed, Rates, Reading, Role};
-use crate::takeover::Standing;
+use crate::monitoring::{MemberReading, MetadataCensus, MetricsReading, RaftRole, RateSample, RateWindow};
+use crate::takeover::StoredOrder;
 
 impl Controller {
     /// The totals so far, from which rates are calculated.
-    pub(super) fn progressed(&self) -> Progressed {
+    pub(super) fn progressed(&self) -> RateSample {
         let log_end = self.log.extent().end_offset.0;
-        Progressed { leads: self.watch().borrow().leadership.is_some(), log_end, commits: self.log.commits() }
+        RateSample { leads: self.watch().borrow().leadership.is_some(), log_end, commits: self.log.commits() }
     }
 
     /// The present values. This goes through every partition.
-    pub(super) fn reading(&self, rates: &Rates) -> Reading {
+    pub(super) fn reading(&self, rates: &RateWindow) -> MetricsReading {
         let quorum = self.log.quorum();
         let (status, image) = (self.watch().borrow().clone(), self.log.image());
         let copied =
             matches!(image.zk_migration_state(), ZkMigrationState::Migration | ZkMigrationState::PostMigration);
         let leads = quorum.leader == Some(self.data_dir.node_id);
         let role = match quorum.leader {
-            _ if !quorum.is_voter() => Role::Observer,
-            None => Role::Unattached,
-            Some(_) if leads => Role::Leader,
-            Some(_) => Role::Follower,
+            _ if !quorum.is_voter() => RaftRole::Observer,
+            None => RaftRole::Unattached,
+            Some(_) if leads => RaftRole::Leader,
+            Some(_) => RaftRole::Follower,
         };
         let log_end = image.position().end_offset.0;
         let served = self.served();
         let lacking = served.iter().flatten().filter(|broker| !broker.lacks.is_empty()).count();
         let others = quorum.members.iter().filter(|member| member.id != self.data_dir.node_id);
-        Reading {
+        MetricsReading {
             acts: status.leadership.is_some(),
             role,
             leader: quorum.leader.map(|leader| leader.0),
@@ -46,9 +46,9 @@ impl Controller {
             migration_state: image.zk_migration_state().code(),
             metadata_type: (log_end > 0)
                 .then(|| MetadataType::of(NodeKind::Controller, image.zk_migration_state()).code()),
-            on_trial: Standing::is_on_trial(&*self.log),
+            on_trial: StoredOrder::is_on_trial(&*self.log),
             driver_state: status.state.to_string(),
-            census: copied.then(|| Census::of(&image)),
+            census: copied.then(|| MetadataCensus::of(&image)),
             lag_records: status.lag_records(),
             full_syncs: self.measured.full_syncs(),
             deltas: self.measured.deltas(),

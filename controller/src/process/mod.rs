@@ -16,14 +16,14 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use broker_service::serve::{BrokerService, Serving};
-use broker_service::write::{MetadataWriter, Turns};
+use broker_service::serve::{BrokerServer, BrokerService};
+use broker_service::write::{MetadataWriter, WriteLocks};
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::ZkWatermark;
 use migration::gate::Gate;
-use migration::{MigrationHandle, Status};
-use store_kraft::{Attended, KraftLog, QuorumLog};
+use migration::{MigrationHandle, MigrationStatus};
+use store_kraft::{KraftLog, QuorumLog, SupervisedTask};
 use store_zk::ZkStore;
 use store_zk::client::ZkConnector;
 use store_zk::client::config::ZkSettings;
@@ -32,29 +32,29 @@ use tokio::task::JoinHandle;
 
 pub use self::hand_over::{HandOverOptions, HandOverReport};
 pub use self::monitoring_server::MonitoringServer;
-pub use self::rollback::rollback_on_disk;
+pub use self::rollback::roll_back_on_disk;
 pub use self::takeover::GoReport;
-use crate::changes::Rules;
+use crate::changes::ChangeRules;
 use crate::compare::estimate;
-use crate::directory::data_dir::{DataDir, who_holds};
+use crate::directory::data_dir::{DataDir, describe_holder};
 use crate::end_conditions::EndConditions;
-use crate::failure::{Action, Failure, blocking};
-use crate::hand_over::{HandedOver, Successor};
-use crate::monitoring::Scrapers;
+use crate::failure::{Failure, OperatorAction, run_blocking};
+use crate::hand_over::{HandOverRecord, SuccessorConfig};
+use crate::monitoring::ScraperTracker;
 use crate::options::ControllerOptions;
-use crate::report::chronicle::Chronicle;
-use crate::report::measured::Measured;
+use crate::report::chronicle::StateChronicle;
+use crate::report::measured_store::MeasuredStore;
 use crate::report::tool_requests::ToolRequests;
-use crate::roll::{Permits, Restarts};
-use crate::rollback::GivingBack;
-use crate::rollback::another_try::find_ended_logs;
-use crate::rollback::seal::Seal;
+use crate::roll::{RestartPermits, RestartTracker};
+use crate::rollback::RollbackContext;
+use crate::rollback::next_migration::find_ended_logs;
+use crate::rollback::seal::RollbackSeal;
 use crate::settings::SettingsCheck;
-use crate::takeover::Verdict;
+use crate::takeover::TakeoverVerdict;
 
 /// Why a data directory was not opened. `of_several`: it belongs to one of several controllers.
 fn not_opened(error: Error, path: &Path, of_several: bool) -> Failure {
-    if let Some(holder) = who_holds(path) {
+    if let Some(holder) = describe_holder(path) {
         return holder;
     }
     if error.kind() == ErrorKind::Unavailable {
@@ -71,7 +71,7 @@ fn not_opened(error: Error, path: &Path, of_several: bool) -> Failure {
         return failure.next("check that this is the right directory, and the right file for it");
     }
     let failure =
-        failure.next_by(Action::DumpLog(path.to_owned()), "see what is sound (for a snapshot, name its file)");
+        failure.next_by(OperatorAction::DumpLog(path.to_owned()), "see what is sound (for a snapshot, name its file)");
     // The error says how to rebuild one of several controllers. A copy of its directory must not take part again.
     match of_several {
         true => failure,
@@ -82,48 +82,48 @@ fn not_opened(error: Error, path: &Path, of_several: bool) -> Failure {
 
 /// Refuses a data directory that was rolled back or handed over. `of_several`: it belongs to one of several controllers.
 fn check_not_ended(path: &Path, of_several: bool) -> Result<(), Failure> {
-    Seal::check(path, of_several)?;
-    HandedOver::check(path)
+    RollbackSeal::check(path, of_several)?;
+    HandOverRecord::check(path)
 }
 
 /// A running controller.
 pub struct Controller {
     log: Arc<dyn QuorumLog>,
     store: Arc<ZkStore>,
-    measured: Arc<Measured>,
+    measured: Arc<MeasuredStore>,
     handle: MigrationHandle,
-    chronicle: Chronicle,
+    chronicle: StateChronicle,
     tool_requests: ToolRequests,
     running: Mutex<Option<JoinHandle<metadata_core::error::Result<()>>>>,
     /// Decides what may be written now.
     gate: Gate,
     /// Lets one writer in at a time. Closed while this controller itself rolls back or hands over, and afterwards.
-    turns: Turns,
+    turns: WriteLocks,
     writer: MetadataWriter,
-    rules: Rules,
+    rules: ChangeRules,
     /// The brokers' listeners at which clients find this controller as if it were a broker.
     found_at: BTreeSet<String>,
     data_dir: DataDir,
     connector: Arc<dyn ZkConnector>,
     /// Everything that a rollback needs.
-    giving_back: GivingBack,
+    giving_back: RollbackContext,
     /// How the takeover of brokers without migration settings ended; `None` if this controller can't take any over.
-    takeover: Option<Arc<watch::Sender<Option<Verdict>>>>,
+    takeover: Option<Arc<watch::Sender<Option<TakeoverVerdict>>>>,
     /// How brokers were before their restart; `None` if this controller serves none.
-    restarts: Option<Arc<Restarts>>,
+    restarts: Option<Arc<RestartTracker>>,
     end_conditions: Arc<EndConditions>,
     /// Compares this controller's settings with the brokers'; `None` if it serves none.
     settings_check: Option<Arc<SettingsCheck>>,
     /// Which brokers operators are about to restart.
-    permits: Permits,
+    permits: RestartPermits,
     /// The clients of `/metrics` that a hand-over waits for.
-    scrapers: Scrapers,
+    scrapers: ScraperTracker,
     /// The Apache Kafka controller that would replace this one.
-    successor: Option<Successor>,
+    successor: Option<SuccessorConfig>,
     settings: ZkSettings,
-    _attended: Vec<Attended>,
+    _attended: Vec<SupervisedTask>,
     /// Answers brokers, until the controller stops.
-    serving: std::sync::Mutex<Option<(Serving, Attended)>>,
+    serving: std::sync::Mutex<Option<(BrokerServer, SupervisedTask)>>,
 }
 
 impl Controller {
@@ -157,7 +157,7 @@ impl Controller {
         let (mut log_options, path) = (options.log_options(&data_dir), data_dir.path.clone());
         if let Some(peers) = &mut log_options.peers {
             peers.ended_logs =
-                blocking("the earlier logs were not looked at", move || Ok(find_ended_logs(&path))).await?;
+                run_blocking("the earlier logs were not looked at", move || Ok(find_ended_logs(&path))).await?;
         }
         let opened = KraftLog::open(log_options).await;
         let log = opened.map_err(|error| not_opened(error, &data_dir.path, options.peers.is_some()))?;
@@ -177,12 +177,12 @@ impl Controller {
     }
 
     /// The migration's status, to look at or to wait on.
-    pub fn watch(&self) -> watch::Receiver<Status> {
+    pub fn watch(&self) -> watch::Receiver<MigrationStatus> {
         self.handle.watch()
     }
 
     /// Returns when the migration has ended by itself, because the log has stopped.
-    pub async fn ended(&self) -> Failure {
+    pub async fn wait_until_ended(&self) -> Failure {
         let mut status = self.watch();
         while status.changed().await.is_ok() {}
         let running = self.running.lock().await.take();
@@ -204,7 +204,7 @@ impl Controller {
     /// # Errors
     /// The log had stopped before, or could not be synced. Nothing that was acknowledged is lost.
     pub async fn stop(&self) -> Result<(), Failure> {
-        self.stand_still().await;
+        self.suspend().await;
         self.log.shutdown().await.map_err(|error| Failure::from(error).while_doing("the log did not close cleanly"))
     }
 
@@ -215,7 +215,7 @@ impl Controller {
     }
 
     /// Stops serving brokers, and stops writing.
-    async fn stand_still(&self) {
+    async fn suspend(&self) {
         self.serving.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
         self.handle.stop();
         if let Some(running) = self.running.lock().await.take() {

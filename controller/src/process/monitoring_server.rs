@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use connection_slots::Slots;
+use connection_slots::ConnectionSlots;
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
 use hyper::header::CONTENT_TYPE;
@@ -20,9 +20,9 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use super::Controller;
-use crate::control::Reporter;
+use crate::control::ProgressReporter;
 use crate::failure::Failure;
-use crate::monitoring::Rates;
+use crate::monitoring::RateWindow;
 use crate::monitoring::family::exposition;
 
 /// How many connections are served at a time; a further one displaces another.
@@ -43,10 +43,10 @@ pub struct MonitoringServer {
     _running: JoinSet<()>,
 }
 
-struct Answering {
+struct MonitoringState {
     controller: Arc<Controller>,
     started: Instant,
-    rates: Mutex<Rates>,
+    rates: Mutex<RateWindow>,
     /// Held while the metrics are read, so that a flood of scrapes keeps only one core busy.
     reading_turn: Arc<tokio::sync::Mutex<()>>,
 }
@@ -59,7 +59,7 @@ impl MonitoringServer {
     pub async fn start(address: &str, controller: Arc<Controller>) -> std::io::Result<Self> {
         let listener = TcpListener::bind(address).await?;
         let address = listener.local_addr()?;
-        let answering = Arc::new(Answering {
+        let answering = Arc::new(MonitoringState {
             controller,
             started: Instant::now(),
             rates: Mutex::default(),
@@ -77,7 +77,7 @@ impl Controller {
     ///
     /// # Errors
     /// The operator has interrupted the command meanwhile, and does not expect the controllers to stop a minute later.
-    pub(super) async fn await_scrapes(&self, reporter: &Reporter) -> Result<(), Failure> {
+    pub(super) async fn await_scrapes(&self, reporter: &ProgressReporter) -> Result<(), Failure> {
         let is_finalized = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
         while is_finalized && let behind @ 1.. = self.scrapers.behind(Instant::now()) {
             reporter.report(0, Some(behind as u64), "scrapes");
@@ -90,8 +90,8 @@ impl Controller {
     }
 }
 
-async fn accept(listener: TcpListener, answering: Arc<Answering>) {
-    let slots = Slots::new(CONNECTIONS_MAX, CONNECTIONS_MAX);
+async fn accept(listener: TcpListener, answering: Arc<MonitoringState>) {
+    let slots = ConnectionSlots::new(CONNECTIONS_MAX, CONNECTIONS_MAX);
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
@@ -118,7 +118,7 @@ async fn accept(listener: TcpListener, answering: Arc<Answering>) {
     }
 }
 
-async fn converse(stream: TcpStream, client: IpAddr, answering: Arc<Answering>) {
+async fn converse(stream: TcpStream, client: IpAddr, answering: Arc<MonitoringState>) {
     let service = service_fn(move |request| {
         let answering = Arc::clone(&answering);
         async move { Ok::<_, Infallible>(answering.answer(&request, client).await) }
@@ -134,7 +134,7 @@ async fn converse(stream: TcpStream, client: IpAddr, answering: Arc<Answering>) 
     }
 }
 
-impl Answering {
+impl MonitoringState {
     /// Records the totals from which rates are calculated.
     async fn observe(self: Arc<Self>) {
         let mut ticks = interval(LOOK_EVERY);
@@ -146,7 +146,7 @@ impl Answering {
         }
     }
 
-    fn rates(&self) -> std::sync::MutexGuard<'_, Rates> {
+    fn rates(&self) -> std::sync::MutexGuard<'_, RateWindow> {
         self.rates.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

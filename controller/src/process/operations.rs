@@ -3,21 +3,21 @@
 use std::time::Duration;
 
 use broker_service::serve::alive;
-use metadata_core::error::{Error, ErrorKind, Outcome};
+use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
-use migration::Held;
-use migration::finalization::{Finalization, FinalizeOptions};
+use migration::DualWritePause;
+use migration::finalization::{FinalizationOutcome, FinalizeOptions};
 use migration::gate::GateStatus;
 use tokio::time::timeout;
 
 use super::Controller;
-use crate::change::Change;
+use crate::change::MetadataChange;
 use crate::changes::{self};
-use crate::compare::{Compared, Showing, compare};
-use crate::control::{ChangesMade, Reporter};
-use crate::failure::{Action, Failure};
+use crate::compare::{ComparisonDetail, ComparisonTarget, compare};
+use crate::control::{ChangeReport, ProgressReporter};
+use crate::failure::{Failure, OperatorAction};
 use crate::quorum::{QuorumReport, lead, members_unchanged};
 use crate::report::modes::BrokerModes;
 use crate::report::refusal::reasons_of;
@@ -39,9 +39,9 @@ impl Controller {
     ///
     /// # Errors
     /// The change breaks a rule, or can't be made now.
-    pub async fn change(&self, change: &Change) -> Result<ChangesMade, Failure> {
+    pub async fn change(&self, change: &MetadataChange) -> Result<ChangeReport, Failure> {
         lead(&*self.log).await?;
-        changes::ready(self.log.as_ref()).await?;
+        changes::check_ready(self.log.as_ref()).await?;
         let there = |image: &MetadataImage| match self.rules.serves {
             true => alive(&self.handle, image),
             false => self.watch().borrow().brokers.keys().copied().collect(),
@@ -54,7 +54,12 @@ impl Controller {
     /// # Errors
     /// The first change that failed.
     #[cfg(feature = "test-requests")]
-    pub async fn random_changes(&self, count: u64, seed: u64, reporter: &Reporter) -> Result<ChangesMade, Failure> {
+    pub async fn make_random_changes(
+        &self,
+        count: u64,
+        seed: u64,
+        reporter: &ProgressReporter,
+    ) -> Result<ChangeReport, Failure> {
         lead(&*self.log).await?;
         if self.takeover.is_some() {
             return Err(Failure::failed(
@@ -63,7 +68,7 @@ impl Controller {
             .why("brokers in ZooKeeper mode decide settings, and random ones in the log would be reverted")
             .next("make changes with Kafka's tools, through any broker"));
         }
-        let entrance = crate::random_changes::Entrance { gate: self.gate.clone(), turns: self.turns.clone() };
+        let entrance = crate::random_changes::LogEntrance { gate: self.gate.clone(), turns: self.turns.clone() };
         crate::random_changes::make_random(self.log.as_ref(), &entrance, count, seed, reporter).await
     }
 
@@ -119,25 +124,25 @@ impl Controller {
                 "the migration can't be finalized yet: the brokers have not shown that they work with the new \
                  controllers",
             )
-            .next_by(Action::TakeOver, "wait until they have, or have their own controller back"));
+            .next_by(OperatorAction::TakeOver, "wait until they have, or have their own controller back"));
         }
         let already = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
         let asked = self.handle.finalize(options).await.map_err(|error| {
             let status = self.watch().borrow().clone();
             let what = match error.outcome() {
-                Outcome::NotApplied => "the migration is not finalized",
-                Outcome::Unknown => "it is not known whether the migration is finalized",
+                WriteOutcome::NotApplied => "the migration is not finalized",
+                WriteOutcome::Unknown => "it is not known whether the migration is finalized",
             };
             Failure::from(error)
                 .while_doing(what)
                 .whys(reasons_of(&status))
-                .next_by(Action::ShowStatus, "wait for DUAL_WRITE")
+                .next_by(OperatorAction::ShowStatus, "wait for DUAL_WRITE")
         })?;
         match asked {
-            Finalization::Done(end) => {
+            FinalizationOutcome::Done(end) => {
                 Ok(FinalizeReport { end_offset: end.end_offset.0, already: already || options.dry_run, checked: None })
             }
-            Finalization::Possible { compared } => {
+            FinalizationOutcome::Possible { compared } => {
                 let image = self.log.image();
                 let checked = FinalizeChecks {
                     cluster_id: self.data_dir.cluster_id.clone(),
@@ -148,7 +153,7 @@ impl Controller {
                 };
                 Ok(FinalizeReport { end_offset: image.position().end_offset.0, already, checked: Some(checked) })
             }
-            Finalization::Refused(blockers) => {
+            FinalizationOutcome::Refused(blockers) => {
                 let failure = Failure::blocked("the migration can't be finalized yet, and dual-write goes on")
                     .whys(self.restore_warning(&self.watch().borrow()))
                     .whys(blockers.iter().map(ToString::to_string))
@@ -162,11 +167,16 @@ impl Controller {
     ///
     /// # Errors
     /// Dual-write is not running, or ZooKeeper can't be accessed. A difference is not an error.
-    pub async fn verify(&self, showing: Showing, reporter: &Reporter) -> Result<VerifyReport, Failure> {
+    pub async fn verify(
+        &self,
+        showing: ComparisonDetail,
+        reporter: &ProgressReporter,
+    ) -> Result<VerifyReport, Failure> {
         lead(&*self.log).await?;
-        let mut held = self.held_for_comparison().await?;
-        let zookeeper = Compared { store: &self.store, connector: self.connector.as_ref(), settings: &self.settings };
-        let everything = Showing { differences_max: showing.differences_max.max(CHANGING_MAX), ..showing };
+        let mut held = self.pause_for_comparison().await?;
+        let zookeeper =
+            ComparisonTarget { store: &self.store, connector: self.connector.as_ref(), settings: &self.settings };
+        let everything = ComparisonDetail { differences_max: showing.differences_max.max(CHANGING_MAX), ..showing };
         let log_end = self.log.image().position().end_offset.0;
         let mut report = compare(zookeeper, &held.image, log_end, everything, reporter).await?;
         for _ in 0..LOOKS_AT_SETTINGS {
@@ -176,8 +186,8 @@ impl Controller {
                 break;
             }
             drop(held);
-            held = self.held_for_comparison().await?;
-            let differ = self.store.settings_that_differ(&held.image, &changing).await.map_err(|error| {
+            held = self.pause_for_comparison().await?;
+            let differ = self.store.find_differing_settings(&held.image, &changing).await.map_err(|error| {
                 Failure::from(error).while_doing("can't compare what brokers have changed meanwhile")
             })?;
             report.leave_out(&(&changing - &differ));
@@ -186,14 +196,16 @@ impl Controller {
         Ok(report)
     }
 
-    async fn held_for_comparison(&self) -> Result<Held, Failure> {
+    async fn pause_for_comparison(&self) -> Result<DualWritePause, Failure> {
         let held = timeout(SETTLE_MAX, self.handle.hold()).await.map_err(|_| {
             Failure::failed("can't compare now")
                 .why(format!("dual-write did not settle within {} s", SETTLE_MAX.as_secs()))
-                .next_by(Action::ShowStatus, "try again once you know the reason")
+                .next_by(OperatorAction::ShowStatus, "try again once you know the reason")
         })?;
         held.map_err(|error| {
-            Failure::from(error).while_doing("can't compare now").next_by(Action::ShowStatus, "wait for DUAL_WRITE")
+            Failure::from(error)
+                .while_doing("can't compare now")
+                .next_by(OperatorAction::ShowStatus, "wait for DUAL_WRITE")
         })
     }
 
@@ -210,10 +222,11 @@ impl Controller {
             Err(Error::not_applied(ErrorKind::Unavailable, message))
         });
         mended.map_err(|error| {
-            Failure::from(error)
-                .while_doing("ZooKeeper is not in line with the log yet")
-                .next_by(Action::ShowStatus, "the controller corrects ZooKeeper as soon as it can; see what keeps it")
+            Failure::from(error).while_doing("ZooKeeper is not in line with the log yet").next_by(
+                OperatorAction::ShowStatus,
+                "the controller corrects ZooKeeper as soon as it can; see what keeps it",
+            )
         })?;
-        Ok(self.status().await.sync.unwrap_or_default())
+        Ok(self.read_status().await.sync.unwrap_or_default())
     }
 }

@@ -5,16 +5,16 @@ use std::time::Duration;
 use checks::{Finding, grouped};
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
-use migration::State;
+use migration::DriverState;
 use tokio::time::Instant;
 
 use super::Controller;
-use crate::failure::{Action, Failure, blocking, refuse};
+use crate::failure::{Failure, OperatorAction, refuse, run_blocking};
 use crate::hand_over::KAFKA_PROPERTIES;
 use crate::quorum::lead;
 use crate::report::refusal::reasons_of;
-use crate::roll::{BeforeRestart, Permit, RollQuestion, RollReport, VALID};
-use crate::takeover::Standing;
+use crate::roll::{RestartBaseline, RestartPermit, RollQuestion, RollReport, VALID};
+use crate::takeover::StoredOrder;
 
 impl Controller {
     /// How far the roll of the brokers into KRaft mode is.
@@ -29,14 +29,14 @@ impl Controller {
         if !self.is_proved() {
             return Err(not_yet("the brokers have not shown that they work with the new controllers")
                 .whys(self.lacks(&left_out))
-                .next_by(Action::TakeOver, "wait until they have, or have their own controller back"));
+                .next_by(OperatorAction::TakeOver, "wait until they have, or have their own controller back"));
         }
-        if status.state != State::DualWrite && image.zk_migration_state() != ZkMigrationState::PostMigration {
+        if status.state != DriverState::DualWrite && image.zk_migration_state() != ZkMigrationState::PostMigration {
             return Err(not_yet("dual-write is not running")
                 .whys(reasons_of(&status))
-                .next_by(Action::ShowStatus, "see what the migration waits for"));
+                .next_by(OperatorAction::ShowStatus, "see what the migration waits for"));
         }
-        let uncompared = Standing::uncompared_brokers(&*self.log);
+        let uncompared = StoredOrder::uncompared_brokers(&*self.log);
         let unheard = self.handle.unheard_brokers(&image).into_iter();
         let mut report = RollReport::leaving_out(&image, status.brokers.keys().copied(), question, &left_out)
             .with_uncompared(&image, &uncompared)
@@ -63,7 +63,9 @@ impl Controller {
         if question.despite_loss {
             restarts.accept_loss(&image).await;
         }
-        Ok(report.answering(restarts.answering(&image).await).retaining(restarts.compare_end_offsets(&image).await))
+        Ok(report
+            .answering(restarts.check_listeners(&image).await)
+            .retaining(restarts.compare_end_offsets(&image).await))
     }
 
     /// A line for each cause.
@@ -85,15 +87,15 @@ impl Controller {
     ///
     /// # Errors
     /// This controller does not lead, or serves no brokers.
-    pub async fn before_restart(&self, id: NodeId) -> Result<BeforeRestart, Failure> {
+    pub async fn prepare_restart(&self, id: NodeId) -> Result<RestartBaseline, Failure> {
         lead(&*self.log).await?;
         let restarts = self.restarts.as_ref().ok_or_else(|| Failure::blocked("this controller serves no brokers"))?;
         let path = self.data_dir.path.join(KAFKA_PROPERTIES);
         let accepted = self.successor.as_ref().map(|it| it.accepted.text()).unwrap_or_default();
-        let controller = blocking("the controller's configuration was not read", move || {
+        let controller = run_blocking("the controller's configuration was not read", move || {
             Ok(kafka_config::load(&path).map(|file| file.text() + &accepted).map_err(|error| error.to_string()))
         });
-        Ok(restarts.look(&self.log.image(), id, controller.await?, self.old_release()).await)
+        Ok(restarts.record_baseline(&self.log.image(), id, controller.await?, self.old_release()).await)
     }
 
     /// Allows brokers to be restarted now, or to be started if they are down. `by` says who restarts them; an operator
@@ -108,7 +110,7 @@ impl Controller {
         by: &str,
         valid_for: Option<Duration>,
     ) -> Result<(), Failure> {
-        let ask = || Permit {
+        let ask = || RestartPermit {
             holder: by.to_owned(),
             since: Instant::now(),
             valid_for: valid_for.map_or(VALID, |it| it.min(VALID)),

@@ -15,11 +15,11 @@ use super::{Controller, not_opened};
 use crate::directory::at_rest::LogAtRest;
 use crate::directory::data_dir::DataDir;
 use crate::directory::on_disk::LogOnDisk;
-use crate::failure::{Action, Failure, blocking};
+use crate::failure::{Failure, OperatorAction, run_blocking};
 use crate::options::ControllerOptions;
-use crate::rollback::report::{RollbackReport, Where};
-use crate::rollback::seal::{Seal, SealKeeper};
-use crate::rollback::{Ending, RollbackJob, RollbackOrder};
+use crate::rollback::report::{RollbackReport, RollbackTarget};
+use crate::rollback::seal::{RollbackSeal, SealKeeper};
+use crate::rollback::{RollbackJob, RollbackOrder, ShutdownReason};
 use crate::takeover::proof::proof_topic_names;
 use crate::zookeeper_store::zk_store;
 
@@ -35,7 +35,7 @@ impl Controller {
     /// Blocked, damaged or failed; the migration goes on, unless it had copied nothing yet. If it is unknown whether
     /// the role was given back, every change is refused from then on, and the rollback is finished as soon as ZooKeeper
     /// answers.
-    pub async fn rollback(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
+    pub async fn roll_back(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
         // A broker that has just been restarted is proving itself, and no controller would delete its topic afterwards.
         let deadline = Instant::now() + if order.dry_run { Duration::ZERO } else { PROOF_ENDS_WITHIN };
         while proof_topic_names(&self.giving_back.log.image()).next().is_some() && Instant::now() < deadline {
@@ -53,7 +53,7 @@ impl Controller {
     ///
     /// # Errors
     /// One of them stopped the migration but was not finished. The client that asked for it got the full failure.
-    pub async fn over(&self) -> Result<Ending, Failure> {
+    pub async fn wait_until_over(&self) -> Result<ShutdownReason, Failure> {
         let mut over = self.giving_back.over.subscribe();
         let over = over.wait_for(Option::is_some).await.map(|over| over.clone());
         match over {
@@ -73,7 +73,7 @@ impl Controller {
 ///
 /// # Errors
 /// As [`Controller::rollback`]; or the directory is in use, damaged or can't be read.
-pub async fn rollback_on_disk(
+pub async fn roll_back_on_disk(
     options: ControllerOptions,
     data_dir: DataDir,
     order: RollbackOrder,
@@ -83,7 +83,7 @@ pub async fn rollback_on_disk(
         // One of several controllers can't open its log alone, and need not once the rollback is done.
         Err(error)
             if error.kind() == ErrorKind::Invalid
-                && let Some(seal) = Seal::read(&data_dir.path)?.filter(Seal::is_done) =>
+                && let Some(seal) = RollbackSeal::read(&data_dir.path)?.filter(RollbackSeal::is_done) =>
         {
             return look_again(options, data_dir, &seal, order, error).await;
         }
@@ -112,14 +112,14 @@ pub async fn rollback_on_disk(
 async fn look_again(
     options: ControllerOptions,
     data_dir: DataDir,
-    seal: &Seal,
+    seal: &RollbackSeal,
     order: RollbackOrder,
     not_opened: Error,
 ) -> Result<RollbackReport, Failure> {
     let path = data_dir.path.clone();
-    let log = blocking("the log was not read", move || LogOnDisk::read(&path, None)).await?;
+    let log = run_blocking("the log was not read", move || LogOnDisk::read(&path, None)).await?;
     let version = log.image.features().metadata_version().unwrap_or(options.metadata_version);
-    let place = Where {
+    let place = RollbackTarget {
         cluster_id: data_dir.cluster_id.clone(),
         data_dir: Some(data_dir.path.display().to_string()),
         zookeeper: options.connector.describe(),
@@ -148,7 +148,7 @@ fn not_opened_alone(error: Error, data_dir: &DataDir) -> Failure {
         return failure;
     }
     failure.next_by(
-        Action::RollBack,
+        OperatorAction::RollBack,
         "one of several controllers can't decide this alone: start all of them again, including those \
          in which a rollback was begun, and roll back on the one that leads",
     )
@@ -162,7 +162,7 @@ async fn with_a_controller(
     // No broker is served meanwhile. Afterwards a broker is the controller again.
     let options = ControllerOptions { unserved_brokers: true, registers_brokers: false, ..options };
     let controller = Controller::open(options, data_dir).await?;
-    let result = controller.rollback(order).await;
+    let result = controller.roll_back(order).await;
     let stopped = controller.stop().await;
     let report = result?;
     stopped?;
@@ -178,7 +178,7 @@ mod on_the_fake_zookeeper {
     use metadata_core::id::NodeId;
     use metadata_core::metadata_version::MetadataVersion;
     use store_kraft::PeerOptions;
-    use store_zk::backup::Backup;
+    use store_zk::backup::ZkBackup;
     use store_zk::client::config::ZkSettings;
     use store_zk::fake::FakeZooKeeper;
 
@@ -189,7 +189,7 @@ mod on_the_fake_zookeeper {
     #[tokio::test]
     async fn one_of_several_tells_by_itself_what_became_of_a_rollback() {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../store-zk/testdata/captured/kafka-3.9.2.jsonl");
-        let backup = Backup::parse(&std::fs::read_to_string(file).unwrap()).unwrap();
+        let backup = ZkBackup::parse(&std::fs::read_to_string(file).unwrap()).unwrap();
         let connector = FakeZooKeeper::holding(&backup).connector().as_superuser();
         let properties = Properties::new().with("zookeeper.connect", "localhost:2181");
         let settings = ZkSettings::from_properties(&properties, &|_| Ok(String::new())).unwrap();
@@ -205,11 +205,11 @@ mod on_the_fake_zookeeper {
         KraftLog::open(log_options).await.unwrap().shutdown().await.unwrap();
 
         let order = RollbackOrder { dry_run: false, election_max: Duration::ZERO, despite_brokers: false };
-        let begun = rollback_on_disk(options.clone(), data_dir.clone(), order).await.unwrap_err();
+        let begun = roll_back_on_disk(options.clone(), data_dir.clone(), order).await.unwrap_err();
         assert!(format!("{begun:#}").contains("one of several controllers can't decide this alone"), "{begun}");
         let seal = r#"{"version":1,"begun_ms":1,"done_ms":2,"stage":"MIGRATING","raised_to":8,"voters":[3000,3001,3002],"kept":[]}"#;
         std::fs::write(path.join(ROLLBACK_FILE), seal).unwrap();
-        let report = rollback_on_disk(options, data_dir, order).await.unwrap();
+        let report = roll_back_on_disk(options, data_dir, order).await.unwrap();
         assert_eq!((report.rolled_back, report.wrote, report.stage.name()), (true, false, "GIVEN_BACK"), "{report:?}");
     }
 }

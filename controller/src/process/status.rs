@@ -3,34 +3,34 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
-use broker_registry::Readiness;
+use broker_registry::ClaimReadiness;
 use metadata_core::id::TimestampMs;
-use metadata_core::leadership::Fence;
+use metadata_core::leadership::StoreFence;
 use metadata_core::record::ZkMigrationState;
 use migration::gate::GateStatus;
-use migration::{Authority, Reasons, State, Status};
+use migration::{DriverState, LeaderAuthority, MigrationStatus, WaitReasons};
 use store_kraft::QuorumSeal;
-use store_zk::project::Projector;
+use store_zk::project::ImageProjector;
 use tokio::time::Instant;
 
 use super::Controller;
 use crate::compare::context;
-use crate::failure::{Action, Remedy};
-use crate::hand_over::HandedOver;
+use crate::failure::{NextStep, OperatorAction};
+use crate::hand_over::HandOverRecord;
 use crate::quorum::{QuorumReport, describe_seal, why_nobody_leads};
 use crate::report::health::{HealthReport, IN_DOUBT, ServiceFacts};
 use crate::report::modes::BrokerModes;
-use crate::report::served::ServedReport;
+use crate::report::served_brokers::ServedReport;
 use crate::report::{
     BrokerReport, ClaimReport, ControllerReport, CopyReport, GateReport, StatusReport, SyncedReport, UnreadyReport,
 };
 use crate::settings::odd_controllers;
-use crate::takeover::Standing;
+use crate::takeover::StoredOrder;
 
 impl Controller {
     /// The age of the first record that ZooKeeper lacks, in milliseconds: 0 if it lacks none, `None` if that is not
     /// known.
-    async fn lag_ms(&self, status: &Status) -> Option<i64> {
+    async fn measure_lag_ms(&self, status: &MigrationStatus) -> Option<i64> {
         let from = match status.lag_records()? {
             0 => return Some(0),
             _ => status.zookeeper_at?.end_offset,
@@ -40,20 +40,20 @@ impl Controller {
     }
 
     /// What the operator must know if ZooKeeper went back in time. Only the leader's knowledge is current.
-    pub(super) fn restore_warning(&self, status: &Status) -> Option<String> {
+    pub(super) fn restore_warning(&self, status: &MigrationStatus) -> Option<String> {
         (status.leadership.is_some() && self.store.is_restored()).then(|| store_zk::RESTORED.to_owned())
     }
 
     /// The present status of this controller.
-    pub async fn status(&self) -> StatusReport {
+    pub async fn read_status(&self) -> StatusReport {
         let status = self.watch().borrow().clone();
-        let lag_ms = self.lag_ms(&status).await;
+        let lag_ms = self.measure_lag_ms(&status).await;
         let image = self.log.image();
         let end = image.position();
         let quorum = self.log.quorum();
         let leads = quorum.leader == Some(self.data_dir.node_id);
         let claim = status.claimed.and_then(|claimed| match claimed.leadership.fence {
-            Fence::ZooKeeper(zk) => Some(ClaimReport {
+            StoreFence::ZooKeeper(zk) => Some(ClaimReport {
                 zk_epoch: zk.epoch.0,
                 zk_version: zk.epoch_zk_version.0,
                 kraft_epoch: claimed.leadership.kraft.epoch.0,
@@ -69,8 +69,8 @@ impl Controller {
                 .or_else(|| why_nobody_leads(&quorum)),
             remedies: match self.log.seal() {
                 Some(QuorumSeal::HandOverBegun) => vec![
-                    Remedy::by(Action::HandOver, "finish the hand-over"),
-                    Remedy::by(Action::CallOffHandOver, "or call it off"),
+                    NextStep::by(OperatorAction::HandOver, "finish the hand-over"),
+                    NextStep::by(OperatorAction::CallOffHandOver, "or call it off"),
                 ],
                 _ => Vec::new(),
             },
@@ -113,12 +113,12 @@ impl Controller {
                 &status,
                 self.measured.times(),
                 self.store.last_import(),
-                self.chronicle.spent_in(State::ZkMigration).as_secs_f64(),
+                self.chronicle.spent_in(DriverState::ZkMigration).as_secs_f64(),
             ),
             sync: status
                 .sync
                 .as_ref()
-                .map(|sync| SyncedReport::of(sync, self.chronicle.spent_in(State::SyncKRaftToZk).as_secs_f64())),
+                .map(|sync| SyncedReport::of(sync, self.chronicle.spent_in(DriverState::SyncKRaftToZk).as_secs_f64())),
             topics: image.topics().len() as u64,
             partitions: image.topics().partition_count() as u64,
             brokers: status
@@ -133,7 +133,7 @@ impl Controller {
                 .collect(),
             modes: BrokerModes::of(&image),
             taking_over: !self.is_proved(),
-            on_trial: Standing::is_on_trial(&*self.log),
+            on_trial: StoredOrder::is_on_trial(&*self.log),
             waits_for_brokers: self.why_sealed().is_none() && waits_only_for_brokers(&status),
             served: self.served(),
             unready: unready(&status),
@@ -156,7 +156,7 @@ impl Controller {
         if report.lag_records.is_none() {
             return report;
         }
-        let mut lost = Projector::new(&image, &context(&self.settings)).unrepresentable();
+        let mut lost = ImageProjector::new(&image, &context(&self.settings)).unrepresentable();
         lost.extend(self.store.left_out());
         report.lacking(&lost).holding_back(&self.store.held_back())
     }
@@ -165,14 +165,14 @@ impl Controller {
     pub(super) fn why_sealed(&self) -> Option<String> {
         // The only member of a quorum records a rollback in its directory, not in the log.
         let seal = if self.giving_back.has_begun() { QuorumSeal::RollbackBegun } else { self.log.seal()? };
-        let is_taken_back = || HandedOver::read(&self.data_dir.path).ok().flatten().is_some_and(|it| it.taken_back);
+        let is_taken_back = || HandOverRecord::read(&self.data_dir.path).ok().flatten().is_some_and(|it| it.taken_back);
         describe_seal(seal, seal == QuorumSeal::HandedOver && is_taken_back())
     }
 
     /// A short health report.
     pub fn health(&self) -> HealthReport {
         let quorum = self.log.quorum();
-        let (log_end, sync) = (self.log.image().position(), self.chronicle.spent_in(State::SyncKRaftToZk));
+        let (log_end, sync) = (self.log.image().position(), self.chronicle.spent_in(DriverState::SyncKRaftToZk));
         let lacks = self.lacks(&BTreeSet::new());
         // The values stay in `status`, because any client can read the health.
         let other_settings = (!self.setting_differences().is_empty())
@@ -180,7 +180,7 @@ impl Controller {
         let watch = self.watch();
         let status = watch.borrow();
         let inactive = self.why_sealed().or_else(|| why_nobody_leads(&quorum));
-        let in_doubt = || (status.authority == Authority::InDoubt).then(|| IN_DOUBT.to_owned());
+        let in_doubt = || (status.authority == LeaderAuthority::InDoubt).then(|| IN_DOUBT.to_owned());
         let service = ServiceFacts {
             state: status.state,
             is_copied: status.log_state != ZkMigrationState::PreMigration,
@@ -241,13 +241,13 @@ impl Controller {
     }
 }
 
-fn waits_only_for_brokers(status: &Status) -> bool {
-    let Some(Readiness::Waiting(brokers)) = status.assessment.as_ref().map(|it| &it.verdict) else { return false };
-    status.reason == Reasons::of(brokers.iter().map(ToString::to_string))
+fn waits_only_for_brokers(status: &MigrationStatus) -> bool {
+    let Some(ClaimReadiness::Waiting(brokers)) = status.assessment.as_ref().map(|it| &it.verdict) else { return false };
+    status.reason == WaitReasons::of(brokers.iter().map(ToString::to_string))
 }
 
 /// Every broker that keeps the migration waiting or has warnings, by id. Only the leader knows about all brokers.
-fn unready(status: &Status) -> Vec<UnreadyReport> {
+fn unready(status: &MigrationStatus) -> Vec<UnreadyReport> {
     let assessment = status.assessment.as_ref().filter(|_| status.leadership.is_some());
     let standings = assessment.into_iter().flat_map(|assessment| &assessment.brokers);
     let worth_a_word = standings.filter(|it| !it.unready.is_empty() || !it.warnings.is_empty());

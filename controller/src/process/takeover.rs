@@ -3,21 +3,21 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use broker_registry::{Readiness, UnreadyReason};
+use broker_registry::{ClaimReadiness, UnreadyReason};
 use kafka_config::BrokerRelease;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
-use migration::{State, Status};
+use migration::{DriverState, MigrationStatus};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Controller;
-use crate::failure::{Action, Failure, in_words};
+use crate::failure::{Failure, OperatorAction, in_words};
 use crate::quorum::lead;
 use crate::report::refusal::reasons_of;
 use crate::takeover::one_restart::not_taken_over_by_go;
-use crate::takeover::{GoOrder, Standing, Verdict, proof};
+use crate::takeover::{GoOrder, StoredOrder, TakeoverVerdict, proof};
 
 /// How often the state is checked.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -55,7 +55,7 @@ impl Controller {
     /// Whether no takeover is under way: every one was proved, or there was none. An order that can't be read is not
     /// proved.
     pub(super) fn is_proved(&self) -> bool {
-        Standing::of(&*self.log).map_or_else(|| self.log.standing_order().is_none(), |standing| standing.proved)
+        StoredOrder::of(&*self.log).map_or_else(|| self.log.standing_order().is_none(), |standing| standing.proved)
     }
 
     /// Whether a takeover is under way. It ends when the brokers work with this controller, or have their own one back.
@@ -76,10 +76,10 @@ impl Controller {
         let Some(told) = &self.takeover else { return Err(not_taken_over_by_go(self.rules.serves)) };
         let mut verdict = told.subscribe();
         match self.log.image().zk_migration_state() {
-            ZkMigrationState::Migration if self.is_proved() => return self.again(&order).await,
+            ZkMigrationState::Migration if self.is_proved() => return self.answer_repeated_go(&order).await,
             ZkMigrationState::PostMigration => {
                 return Err(Failure::blocked("there are no brokers to take over: the migration is finalized")
-                    .next_by(Action::ShowStatus, "see how the brokers are"));
+                    .next_by(OperatorAction::ShowStatus, "see how the brokers are"));
             }
             _ => {}
         }
@@ -102,9 +102,9 @@ impl Controller {
                 biased;
                 ended = verdict.wait_for(Option::is_some) => {
                     let ended = ended.ok().and_then(|ended| ended.clone()).ok_or_else(stopped)?;
-                    let earlier = taken_over.filter(|_| ended != Verdict::Proved);
+                    let earlier = taken_over.filter(|_| ended != TakeoverVerdict::Proved);
                     let report = earlier.unwrap_or_else(|| self.report(&self.left_out()));
-                    return judged(ended, is_trial, report, &status.borrow());
+                    return report_verdict(ended, is_trial, report, &status.borrow());
                 }
                 // Once the migration has ended, only the verdict is left to wait for.
                 Ok(()) = status.changed() => {}
@@ -116,12 +116,12 @@ impl Controller {
             if !leads {
                 return Err(Failure::failed("this controller no longer leads: the next one goes on with the takeover")
                     .next_by(
-                        Action::ShowStatus,
+                        OperatorAction::ShowStatus,
                         "find the controller that leads now, and run the same command there",
                     ));
             }
             // At the end of a trial the brokers are no longer served, so the report is made now.
-            if state == State::DualWrite {
+            if state == DriverState::DualWrite {
                 taken_over = Some(self.report(&self.left_out()));
             }
         }
@@ -140,7 +140,7 @@ impl Controller {
         let state = self.log.image().zk_migration_state();
         if !self.is_proved() || matches!(state, ZkMigrationState::Migration | ZkMigrationState::PostMigration) {
             return Err(Failure::blocked("there is nothing to check: the takeover has already been ordered")
-                .next_by(Action::ShowStatus, "see how far the migration is"));
+                .next_by(OperatorAction::ShowStatus, "see how far the migration is"));
         }
         let refused = |reasons: Vec<String>| {
             Failure::blocked("the brokers can't be taken over now")
@@ -151,7 +151,7 @@ impl Controller {
         self.handle.probe_again().await.map_err(|_| stopped())?;
         // If this takes too long, the brokers that were not asked are named below.
         drop(timeout(PROBED_WITHIN, status.wait_for(|now| !is_probing(now))).await);
-        let is_ready = |now: &Status| obstacles(now, without).is_empty();
+        let is_ready = |now: &MigrationStatus| obstacles(now, without).is_empty();
         let is_ready = timeout(CHECKED_WITHIN, status.wait_for(is_ready)).await.is_ok_and(|ready| ready.is_ok());
         // Only now, because a controller that has just started does not know the brokers yet.
         let old_release = self.check_settings_for_go().await?;
@@ -166,18 +166,18 @@ impl Controller {
     }
 
     /// An order that replaces the one in the log.
-    fn standing(&self, order: GoOrder) -> Standing {
-        Standing { old_release: self.old_release(), ..Standing::new(order, &self.watch().borrow().brokers) }
+    fn standing(&self, order: GoOrder) -> StoredOrder {
+        StoredOrder { old_release: self.old_release(), ..StoredOrder::new(order, &self.watch().borrow().brokers) }
     }
 
     /// The oldest release that was taken over, as long as brokers in KRaft mode need the agent because of it.
     pub(super) fn old_release(&self) -> Option<BrokerRelease> {
-        self.log.standing_order().map(|_| Standing::oldest_release(&*self.log)).filter(|it| it.needs_agent())
+        self.log.standing_order().map(|_| StoredOrder::oldest_release(&*self.log)).filter(|it| it.needs_agent())
     }
 
     /// The brokers that the order in the log leaves out.
     pub(super) fn left_out(&self) -> BTreeSet<i32> {
-        Standing::of(&*self.log).map(|standing| standing.order.without).unwrap_or_default()
+        StoredOrder::of(&*self.log).map(|standing| standing.order.without).unwrap_or_default()
     }
 
     fn report(&self, without: &BTreeSet<i32>) -> GoReport {
@@ -197,26 +197,29 @@ impl Controller {
 
     /// Answers a repeated `go` after the takeover, by the present state of the brokers. From now on only the
     /// brokers that this order names are left out.
-    async fn again(&self, order: &GoOrder) -> Result<GoReport, Failure> {
+    async fn answer_repeated_go(&self, order: &GoOrder) -> Result<GoReport, Failure> {
         if order.trial_seconds.is_some() {
             return Err(Failure::blocked("this can't be a trial: the brokers have already been taken over")
-                .next_by(Action::RollBack, "you can give them their own controller back"));
+                .next_by(OperatorAction::RollBack, "you can give them their own controller back"));
         }
         let deadline = Instant::now() + order.within();
         loop {
             if self.left_out() != order.without {
-                let uncompared = Standing::uncompared_brokers(&*self.log);
-                Standing { proved: true, uncompared, ..self.standing(order.clone()) }.write(&*self.log).await?;
+                let uncompared = StoredOrder::uncompared_brokers(&*self.log);
+                StoredOrder { proved: true, uncompared, ..self.standing(order.clone()) }.write(&*self.log).await?;
             }
             let lacks = self.lacks_of_proof(order);
-            if lacks.is_empty() && self.watch().borrow().state == State::DualWrite {
+            if lacks.is_empty() && self.watch().borrow().state == DriverState::DualWrite {
                 return Ok(self.report(&order.without));
             }
             if Instant::now() >= deadline {
                 return Err(Failure::blocked("the brokers have already been taken over, but not everything works now")
                     .whys(reasons_of(&self.watch().borrow()))
                     .whys(lacks)
-                    .next_by(Action::RollBack, "fix these problems, or give the brokers their own controller back"));
+                    .next_by(
+                        OperatorAction::RollBack,
+                        "fix these problems, or give the brokers their own controller back",
+                    ));
             }
             sleep(LOOK_EVERY).await;
         }
@@ -236,31 +239,32 @@ impl Controller {
     }
 }
 
-fn is_probing(status: &Status) -> bool {
+fn is_probing(status: &MigrationStatus) -> bool {
     let mut brokers = status.assessment.iter().flat_map(|assessment| &assessment.brokers);
-    status.state == State::WaitForBrokers
+    status.state == DriverState::WaitForBrokers
         && status.blocked_by.is_none()
         && brokers.any(|it| it.unready.contains(&UnreadyReason::NotProbed))
 }
 
 /// What would keep a `go` that leaves out `without` from claiming, as sentences.
-fn obstacles(status: &Status, without: &BTreeSet<i32>) -> Vec<String> {
+fn obstacles(status: &MigrationStatus, without: &BTreeSet<i32>) -> Vec<String> {
     // In this state, a reason that is not a failure shows that this leader has judged the brokers.
-    let is_judged = status.state == State::WaitForBrokers && status.reason.is_some() && status.blocked_by.is_none();
+    let is_judged =
+        status.state == DriverState::WaitForBrokers && status.reason.is_some() && status.blocked_by.is_none();
     let left_out = without.iter().copied().map(NodeId).collect();
     match status.assessment.clone().filter(|_| is_judged).map(|brokers| brokers.leaving_out(&left_out).verdict) {
-        Some(Readiness::Ready { .. }) => Vec::new(),
-        Some(Readiness::Waiting(brokers)) => brokers.iter().map(ToString::to_string).collect(),
+        Some(ClaimReadiness::Ready { .. }) => Vec::new(),
+        Some(ClaimReadiness::Waiting(brokers)) => brokers.iter().map(ToString::to_string).collect(),
         None if status.reason.is_some() => reasons_of(status),
         None => vec![format!("the controller is still in state {}", status.state)],
     }
 }
 
 /// Adds the way past a broker that can't be asked, if there is one.
-fn advising(refusal: Failure, status: &Status) -> Failure {
+fn advising(refusal: Failure, status: &MigrationStatus) -> Failure {
     match status.assessment.iter().flat_map(|it| &it.brokers).flat_map(|it| &it.unready).any(UnreadyReason::is_absence)
     {
-        true => refusal.next_by(Action::TakeOverWithoutBroker, LEAVE_OUT),
+        true => refusal.next_by(OperatorAction::TakeOverWithoutBroker, LEAVE_OUT),
         false => refusal,
     }
 }
@@ -270,22 +274,34 @@ fn stopped() -> Failure {
 }
 
 /// Turns a verdict into the result of `go`.
-fn judged(verdict: Verdict, is_trial: bool, report: GoReport, status: &Status) -> Result<GoReport, Failure> {
+fn report_verdict(
+    verdict: TakeoverVerdict,
+    is_trial: bool,
+    report: GoReport,
+    status: &MigrationStatus,
+) -> Result<GoReport, Failure> {
     match verdict {
-        Verdict::Proved if is_trial => Err(Failure::blocked("the brokers did not get their own controller back")
-            .why("another order, which was no trial, has taken them over for good")
-            .next_by(Action::RollBack, "keep the controllers running, or give the brokers their own controller back")),
-        Verdict::Proved => Ok(report),
-        Verdict::NotTakenOver { why } => Err(advising(
+        TakeoverVerdict::Proved if is_trial => {
+            Err(Failure::blocked("the brokers did not get their own controller back")
+                .why("another order, which was no trial, has taken them over for good")
+                .next_by(
+                    OperatorAction::RollBack,
+                    "keep the controllers running, or give the brokers their own controller back",
+                ))
+        }
+        TakeoverVerdict::Proved => Ok(report),
+        TakeoverVerdict::NotTakenOver { why } => Err(advising(
             Failure::blocked("the brokers are not taken over")
                 .whys(why)
                 .next("fix these problems, then run the same command again; until then nothing happens"),
             status,
         )),
-        Verdict::GivenBack { lacks, given_back } if is_trial && lacks.is_empty() && given_back.troubles.is_empty() => {
+        TakeoverVerdict::GivenBack { lacks, given_back }
+            if is_trial && lacks.is_empty() && given_back.troubles.is_empty() =>
+        {
             Ok(GoReport { given_back_to: given_back.controller, ..report })
         }
-        Verdict::GivenBack { lacks, given_back } => {
+        TakeoverVerdict::GivenBack { lacks, given_back } => {
             let what = match &lacks[..] {
                 [] => "the trial is over",
                 _ => "the brokers did not work with the new controllers",
@@ -305,7 +321,7 @@ fn judged(verdict: Verdict, is_trial: bool, report: GoReport, status: &Status) -
                     }
                 }))
         }
-        Verdict::NotGivenBack { lacks, why } => Err(not_given_back(lacks, why)),
+        TakeoverVerdict::NotGivenBack { lacks, why } => Err(not_given_back(lacks, why)),
     }
 }
 

@@ -4,41 +4,41 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use broker_registry::{OperatorsSettings, Service};
-use broker_service::channel::{Deliveries, TcpBrokerChannel};
-use broker_service::serve::{AdminOptions, AmongBrokers, ServeOptions, Serving};
-use broker_service::write::{MetadataWriter, Turns};
+use broker_registry::{BrokerServiceKind, OperatorsSettings};
+use broker_service::channel::{DeliveryMonitor, TcpBrokerChannel};
+use broker_service::serve::{AdminOptions, BrokerPresenceOptions, BrokerServer, ServeOptions};
+use broker_service::write::{MetadataWriter, WriteLocks};
 use kafka_config::OldestRelease;
 use kafka_config::controller_config::keys;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersionRange;
 use migration::gate::{DivergenceBudget, Gate};
 use migration::propagate::BrokerChannel;
-use migration::{Migration, MigrationHandle, MigrationOptions, Ports};
-use store_kraft::{Attended, QuorumLog};
-use store_zk::{ControllerRegistration, ZkStore, ZkStoreOptions};
+use migration::{Migration, MigrationHandle, MigrationOptions, MigrationPorts};
+use store_kraft::{QuorumLog, SupervisedTask};
+use store_zk::{ControllerZnodeRegistration, ZkStore, ZkStoreOptions};
 use tokio::sync::{Mutex, watch};
 
 use super::Controller;
-use crate::assigned::Assigned;
-use crate::before::access_lists::AccessListCheck;
-use crate::before::claim::CheckedFirst;
-use crate::before::secret::{SecretCheck, SecretOwed, check_secret, secret_of};
-use crate::before::start::{gather_start_facts, refuse_start};
-use crate::changes::Rules;
+use crate::changes::ChangeRules;
 use crate::directory::data_dir::DataDir;
 use crate::end_conditions::EndConditions;
 use crate::failure::Failure;
-use crate::hand_over::{HandedOver, open_again};
-use crate::monitoring::Scrapers;
-use crate::options::{ControllerOptions, ServeBrokers};
-use crate::report::chronicle::Chronicle;
-use crate::report::measured::Measured;
+use crate::hand_over::{HandOverRecord, open_again};
+use crate::monitoring::ScraperTracker;
+use crate::options::{BrokerServiceOptions, ControllerOptions};
+use crate::replica_counter::ReplicaCounter;
+use crate::report::chronicle::StateChronicle;
+use crate::report::measured_store::MeasuredStore;
 use crate::report::tool_requests::ToolRequests;
-use crate::roll::{Permits, Restarts};
-use crate::rollback::{GivingBack, follow_seal};
+use crate::roll::{RestartPermits, RestartTracker};
+use crate::rollback::{RollbackContext, follow_seal};
 use crate::settings::SettingsCheck;
-use crate::takeover::{Standing, Takeover};
+use crate::startup::access_lists::AccessListCheck;
+use crate::startup::claim::CheckedStore;
+use crate::startup::secret::{DeferredSecretCheck, SecretCheck, check_secret, secret_of};
+use crate::startup::start::{gather_start_facts, refuse_start};
+use crate::takeover::{StoredOrder, TakeoverContext};
 use crate::zookeeper_store::{enabled, store_options};
 
 /// Starts a controller on a log that is open. If a check refuses the start, the log is closed.
@@ -63,7 +63,7 @@ pub(super) async fn start_controller(
     // A log that already has a metadata version keeps it.
     options.metadata_version = log.image().features().metadata_version().unwrap_or(options.metadata_version);
     let restarts = options.brokers.as_ref().map(|brokers| {
-        Arc::new(Restarts::new(brokers.channel.clone(), brokers.inter_broker_listener.clone(), log.raft_dir()))
+        Arc::new(RestartTracker::new(brokers.channel.clone(), brokers.inter_broker_listener.clone(), log.raft_dir()))
     });
     ControllerBuilder { log, options, data_dir, settings_check, restarts }.build(secret_check).await
 }
@@ -90,22 +90,22 @@ struct ControllerBuilder {
     data_dir: DataDir,
     /// These two exist if the controller serves brokers.
     settings_check: Option<Arc<SettingsCheck>>,
-    restarts: Option<Arc<Restarts>>,
+    restarts: Option<Arc<RestartTracker>>,
 }
 
 impl ControllerBuilder {
     async fn build(self, secret_check: SecretCheck) -> Result<Controller, Failure> {
         let store = Arc::new(self.store());
-        let measured = Arc::new(Measured::new(Arc::clone(&store)));
+        let measured = Arc::new(MeasuredStore::new(Arc::clone(&store)));
         let brokers = self.settings_check.clone().zip(self.restarts.clone());
         let end_conditions = Arc::new(EndConditions::new(Arc::clone(&self.log), Arc::clone(&store), brokers));
         let (ports, deliveries) = self.ports(&store, &measured, &end_conditions, secret_check);
         let (migration, handle) = Migration::new(ports, self.migration_options());
-        let chronicle = Chronicle::start(handle.watch());
+        let chronicle = StateChronicle::start(handle.watch());
         let tool_requests = ToolRequests::watch(self.store(), &self.log, handle.watch());
         let running = Mutex::new(Some(tokio::spawn(migration.run())));
 
-        let (gate, turns) = (Gate::over(&self.log.image(), DivergenceBudget::default()), Turns::default());
+        let (gate, turns) = (Gate::over(&self.log.image(), DivergenceBudget::default()), WriteLocks::default());
         let giving_back = self.giving_back(&store, &handle, &turns);
         let mut attended = self.attend_log(&giving_back, &gate)?;
         let writer = self.writer(&gate, &turns, &handle);
@@ -116,9 +116,9 @@ impl ControllerBuilder {
         };
         attended.push(self.log.attend(
             "finishing a rollback",
-            giving_back.clone().finish_interrupted_rollbacks(crate::takeover::Standing::is_on_trial),
+            giving_back.clone().finish_interrupted_rollbacks(crate::takeover::StoredOrder::is_on_trial),
         ));
-        let takeover = serving.as_ref().filter(|_| self.takes_over()).map(|(serving, _)| Takeover {
+        let takeover = serving.as_ref().filter(|_| self.takes_over()).map(|(serving, _)| TakeoverContext {
             own: self.data_dir.node_id,
             log: Arc::clone(&self.log),
             handle: handle.clone(),
@@ -130,7 +130,7 @@ impl ControllerBuilder {
         attended.extend(takeover.map(|takeover| self.log.attend("seeing a takeover through", takeover.see_through())));
 
         Ok(Controller {
-            rules: Rules { admin: self.admin_settings(), serves: self.options.brokers.is_some() },
+            rules: ChangeRules { admin: self.admin_settings(), serves: self.options.brokers.is_some() },
             found_at: self.among_brokers().iter().flat_map(|it| it.listeners.keys().cloned()).collect(),
             takeover: verdict,
             giving_back,
@@ -150,15 +150,15 @@ impl ControllerBuilder {
             restarts: self.restarts,
             end_conditions,
             settings_check: self.settings_check,
-            permits: Permits::default(),
-            scrapers: Scrapers::default(),
+            permits: RestartPermits::default(),
+            scrapers: ScraperTracker::default(),
             successor: self.options.successor,
             settings: self.options.settings,
             _attended: attended,
         })
     }
 
-    fn among_brokers(&self) -> Option<&AmongBrokers> {
+    fn among_brokers(&self) -> Option<&BrokerPresenceOptions> {
         self.options.brokers.as_ref()?.among_brokers.as_ref()
     }
 
@@ -170,7 +170,7 @@ impl ControllerBuilder {
     fn oldest_release(&self) -> OldestRelease {
         let log = Arc::clone(&self.log);
         match self.takes_over() {
-            true => OldestRelease::new(move || Standing::oldest_release(&*log)),
+            true => OldestRelease::new(move || StoredOrder::oldest_release(&*log)),
             false => OldestRelease::default(),
         }
     }
@@ -180,8 +180,8 @@ impl ControllerBuilder {
         let options = ZkStoreOptions {
             // Brokers without migration settings write to ZooKeeper without asking a controller.
             brokers_write: self.takes_over(),
-            registration: ControllerRegistration {
-                relays: self.among_brokers().map(AmongBrokers::endpoints).unwrap_or_default(),
+            registration: ControllerZnodeRegistration {
+                relays: self.among_brokers().map(BrokerPresenceOptions::endpoints).unwrap_or_default(),
                 oldest_release: self.oldest_release(),
             },
             watermark: self.log.zookeeper_watermark(),
@@ -195,10 +195,10 @@ impl ControllerBuilder {
     fn ports(
         &self,
         store: &Arc<ZkStore>,
-        measured: &Arc<Measured>,
+        measured: &Arc<MeasuredStore>,
         end_conditions: &Arc<EndConditions>,
         secret_check: SecretCheck,
-    ) -> (Ports, Deliveries) {
+    ) -> (MigrationPorts, DeliveryMonitor) {
         let ControllerOptions { connector, settings, brokers, metadata_version, interceptor, .. } = &self.options;
         let log = || Arc::<dyn QuorumLog>::clone(&self.log);
         let channel = brokers.as_ref().zip(self.settings_check.clone()).map(|(brokers, rules)| {
@@ -209,20 +209,20 @@ impl ControllerBuilder {
                 .with_topics_of(Arc::<ZkStore>::clone(store))
         });
         let deliveries = channel.as_ref().map(TcpBrokerChannel::deliveries).unwrap_or_default();
-        let secret = (secret_check == SecretCheck::NotYet).then(|| SecretOwed {
+        let secret = (secret_check == SecretCheck::NotYet).then(|| DeferredSecretCheck {
             log: log(),
             secret: secret_of(settings),
             connector: Arc::clone(connector),
             fits: AtomicBool::new(false),
         });
         let lists = brokers.is_some().then(|| AccessListCheck::new(log(), Arc::clone(connector), settings.clone()));
-        let ports = Ports {
+        let ports = MigrationPorts {
             log: log(),
-            zookeeper: Arc::new(CheckedFirst { inner: Arc::<Measured>::clone(measured), secret, lists }),
+            zookeeper: Arc::new(CheckedStore { inner: Arc::<MeasuredStore>::clone(measured), secret, lists }),
             projection: Arc::<ZkStore>::clone(store),
             controllers: self.log.controllers(),
             broker_ids: Box::new(store.broker_ids()),
-            assigned_replicas: Arc::new(Assigned(Arc::clone(store))),
+            assigned_replicas: Arc::new(ReplicaCounter(Arc::clone(store))),
             channel: channel.map(|channel| Arc::new(channel) as Arc<dyn BrokerChannel>),
             finalization_check: Some(Arc::<EndConditions>::clone(end_conditions)),
         };
@@ -240,15 +240,15 @@ impl ControllerBuilder {
             migration_enable: enabled(&options.settings),
             metadata_version: options.metadata_version,
             service: match &options.brokers {
-                Some(_) => Service::Served,
-                None if options.unserved_brokers => Service::NoneByOperatorsWord,
-                None => Service::None,
+                Some(_) => BrokerServiceKind::Served,
+                None if options.unserved_brokers => BrokerServiceKind::UnservedAccepted,
+                None => BrokerServiceKind::None,
             },
             registers_brokers: options.registers_brokers,
             overrule_zk_governed: options.overrule_zk_governed,
             zookeeper_fingerprint: Some(options.settings.fingerprint()),
             inter_broker_listener: options.brokers.as_ref().map(|brokers| brokers.inter_broker_listener.clone()),
-            among_brokers: self.among_brokers().map(AmongBrokers::endpoints).unwrap_or_default(),
+            among_brokers: self.among_brokers().map(BrokerPresenceOptions::endpoints).unwrap_or_default(),
             operator: OperatorsSettings {
                 // The id in /cluster/id, which every broker compares with its own.
                 cluster_id: Some(cluster_id.clone()),
@@ -259,8 +259,8 @@ impl ControllerBuilder {
         }
     }
 
-    fn giving_back(&self, store: &Arc<ZkStore>, handle: &MigrationHandle, turns: &Turns) -> GivingBack {
-        GivingBack {
+    fn giving_back(&self, store: &Arc<ZkStore>, handle: &MigrationHandle, turns: &WriteLocks) -> RollbackContext {
+        RollbackContext {
             log: Arc::clone(&self.log),
             store: Arc::clone(store),
             handle: handle.clone(),
@@ -273,10 +273,10 @@ impl ControllerBuilder {
     }
 
     /// Starts the tasks that follow the log: for its seal, and for the gate.
-    fn attend_log(&self, giving_back: &GivingBack, gate: &Gate) -> Result<Vec<Attended>, Failure> {
+    fn attend_log(&self, giving_back: &RollbackContext, gate: &Gate) -> Result<Vec<SupervisedTask>, Failure> {
         let (log, path) = (&self.log, &self.data_dir.path);
-        let GivingBack { over, turns, handle, .. } = giving_back;
-        let opens_again = HandedOver::read(path)?.is_some_and(|noted| noted.taken_back);
+        let RollbackContext { over, turns, handle, .. } = giving_back;
+        let opens_again = HandOverRecord::read(path)?.is_some_and(|noted| noted.taken_back);
         let sealed = follow_seal(Arc::clone(log), path.clone(), over.clone(), Arc::clone(&turns.closed), opens_again);
         let mut attended = vec![log.attend("following the log's seal", sealed)];
         if opens_again {
@@ -292,7 +292,7 @@ impl ControllerBuilder {
     }
 
     /// Starts the tasks that keep asking the brokers, if any are served.
-    fn attend_brokers(&self) -> impl Iterator<Item = Attended> {
+    fn attend_brokers(&self) -> impl Iterator<Item = SupervisedTask> {
         let log = || Arc::<dyn QuorumLog>::clone(&self.log);
         let observing = self.restarts.clone().map(|it| self.log.attend("observing the brokers", it.observe(log())));
         let comparing = self.settings_check.clone().map(|it| self.log.attend("comparing settings", it.watch(log())));
@@ -300,7 +300,7 @@ impl ControllerBuilder {
     }
 
     /// Brokers and operators share one writer, so that a rollback keeps both from changing anything.
-    fn writer(&self, gate: &Gate, turns: &Turns, handle: &MigrationHandle) -> MetadataWriter {
+    fn writer(&self, gate: &Gate, turns: &WriteLocks, handle: &MigrationHandle) -> MetadataWriter {
         let log = Arc::clone(&self.log);
         let writer = MetadataWriter::new(Arc::<dyn QuorumLog>::clone(&log), gate.clone(), turns.clone());
         writer.sharing_settings(handle.clone(), self.takes_over()).committing_watermarks(Arc::new(move |end| {
@@ -319,11 +319,11 @@ impl ControllerBuilder {
     /// Begins to answer brokers, and their clients.
     async fn serve(
         &self,
-        brokers: &ServeBrokers,
+        brokers: &BrokerServiceOptions,
         handle: &MigrationHandle,
         writer: &MetadataWriter,
-        deliveries: Deliveries,
-    ) -> Result<(Serving, Attended), Failure> {
+        deliveries: DeliveryMonitor,
+    ) -> Result<(BrokerServer, SupervisedTask), Failure> {
         let (ordered, compared) = (Arc::clone(&self.log), Arc::clone(&self.log));
         let options = ServeOptions {
             node_id: self.data_dir.node_id,
@@ -338,13 +338,13 @@ impl ControllerBuilder {
             among_brokers: brokers.among_brokers.clone(),
             deliveries,
             left_out: Arc::new(move || {
-                Standing::of(&*ordered).map(|it| it.left_alone(&ordered.image())).unwrap_or_default()
+                StoredOrder::of(&*ordered).map(|it| it.left_alone(&ordered.image())).unwrap_or_default()
             }),
-            uncompared: Arc::new(move || Standing::uncompared_brokers(&*compared).into_iter().map(NodeId).collect()),
+            uncompared: Arc::new(move || StoredOrder::uncompared_brokers(&*compared).into_iter().map(NodeId).collect()),
             oldest_release: self.oldest_release(),
         };
         let log = Arc::<dyn QuorumLog>::clone(&self.log);
-        let serving = Serving::start(log, handle.clone(), writer.clone(), &brokers.listen, options).await;
+        let serving = BrokerServer::start(log, handle.clone(), writer.clone(), &brokers.listen, options).await;
         let (serving, following) = serving.map_err(|error| {
             let key = match &error.in_place_of {
                 None => format!("{} and {}", keys::LISTENERS, keys::VOTERS),

@@ -5,28 +5,28 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use metadata_core::id::TimestampMs;
-use migration::{State, Status};
+use migration::{DriverState, MigrationStatus};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 /// Follows a migration and remembers when its state last changed. A state that lasts only a moment may be missed.
 #[derive(Debug)]
-pub(crate) struct Chronicle {
-    present: Arc<Mutex<Present>>,
+pub(crate) struct StateChronicle {
+    present: Arc<Mutex<CurrentState>>,
     task: JoinHandle<()>,
 }
 
 #[derive(Debug, Clone)]
-struct Present {
-    state: State,
+struct CurrentState {
+    state: DriverState,
     reason: Option<String>,
     since: SystemTime,
     entered: Instant,
-    spent: BTreeMap<State, Duration>,
+    spent: BTreeMap<DriverState, Duration>,
 }
 
-impl Present {
-    fn follow(&mut self, state: State, reason: Option<&str>, now: Instant, wall: SystemTime) {
+impl CurrentState {
+    fn follow(&mut self, state: DriverState, reason: Option<&str>, now: Instant, wall: SystemTime) {
         if self.state != state {
             *self.spent.entry(self.state).or_default() += now.saturating_duration_since(self.entered);
             self.entered = now;
@@ -40,9 +40,9 @@ impl Present {
     }
 }
 
-impl Chronicle {
-    pub(crate) fn start(mut status: watch::Receiver<Status>) -> Self {
-        let first = Present {
+impl StateChronicle {
+    pub(crate) fn start(mut status: watch::Receiver<MigrationStatus>) -> Self {
+        let first = CurrentState {
             state: status.borrow().state,
             reason: None,
             since: SystemTime::now(),
@@ -74,14 +74,14 @@ impl Chronicle {
     }
 
     /// The total time spent in a state so far.
-    pub(crate) fn spent_in(&self, state: State) -> Duration {
+    pub(crate) fn spent_in(&self, state: DriverState) -> Duration {
         let present = self.present.lock().unwrap_or_else(PoisonError::into_inner);
         let before = present.spent.get(&state).copied().unwrap_or_default();
         before + if present.state == state { present.entered.elapsed() } else { Duration::ZERO }
     }
 }
 
-impl Drop for Chronicle {
+impl Drop for StateChronicle {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -96,22 +96,27 @@ mod tests {
     #[test]
     fn since_is_when_state_or_reason_changed_last() {
         let (start, wall) = (Instant::now(), UNIX_EPOCH);
-        let mut present =
-            Present { state: State::Inactive, reason: None, since: wall, entered: start, spent: BTreeMap::new() };
+        let mut present = CurrentState {
+            state: DriverState::Inactive,
+            reason: None,
+            since: wall,
+            entered: start,
+            spent: BTreeMap::new(),
+        };
         let at = |seconds| (start + Duration::from_secs(seconds), wall + Duration::from_secs(seconds));
-        let follow = |present: &mut Present, seconds, state, reason| {
+        let follow = |present: &mut CurrentState, seconds, state, reason| {
             let (now, wall) = at(seconds);
             present.follow(state, reason, now, wall);
         };
-        follow(&mut present, 3, State::WaitForBrokers, None);
-        follow(&mut present, 5, State::WaitForBrokers, Some("broker 1"));
-        follow(&mut present, 9, State::WaitForBrokers, Some("broker 1"));
+        follow(&mut present, 3, DriverState::WaitForBrokers, None);
+        follow(&mut present, 5, DriverState::WaitForBrokers, Some("broker 1"));
+        follow(&mut present, 9, DriverState::WaitForBrokers, Some("broker 1"));
         assert_eq!(present.since, at(5).1);
-        follow(&mut present, 10, State::BecomeController, None);
-        follow(&mut present, 11, State::WaitForBrokers, None);
-        follow(&mut present, 14, State::BecomeController, None);
+        follow(&mut present, 10, DriverState::BecomeController, None);
+        follow(&mut present, 11, DriverState::WaitForBrokers, None);
+        follow(&mut present, 14, DriverState::BecomeController, None);
         assert_eq!(present.since, at(14).1);
-        assert_eq!(present.spent[&State::WaitForBrokers], Duration::from_secs(7 + 3));
-        assert_eq!(present.spent[&State::Inactive], Duration::from_secs(3));
+        assert_eq!(present.spent[&DriverState::WaitForBrokers], Duration::from_secs(7 + 3));
+        assert_eq!(present.spent[&DriverState::Inactive], Duration::from_secs(3));
     }
 }

@@ -1,6 +1,6 @@
 //! The few figures that monitoring polls again and again.
 
-use migration::State;
+use migration::DriverState;
 use serde::{Deserialize, Serialize};
 
 pub(crate) const IN_DOUBT: &str =
@@ -17,8 +17,8 @@ pub struct HealthReport {
     /// brokers have a controller.
     pub unfit: Option<String>,
     /// The driver's state.
-    #[serde(with = "super::by_name")]
-    pub driver_state: State,
+    #[serde(with = "super::state_names")]
+    pub driver_state: DriverState,
     /// The quorum's leader, as far as this controller knows.
     pub leader: Option<i32>,
     /// The quorum's epoch, also while there is no leader.
@@ -36,7 +36,7 @@ pub struct HealthReport {
 /// The facts that show whether the brokers in ZooKeeper mode have a working controller.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ServiceFacts {
-    pub(crate) state: State,
+    pub(crate) state: DriverState,
     pub(crate) is_copied: bool,
     /// Whether the migration has a reason for not going on.
     pub(crate) is_held_up: bool,
@@ -54,7 +54,7 @@ impl ServiceFacts {
             return Some(UNCOPIED.to_owned());
         }
         let is_stalled = self.is_blind || self.is_held_up;
-        lacks.into_iter().next().filter(|_| self.state == State::DualWrite || is_stalled)
+        lacks.into_iter().next().filter(|_| self.state == DriverState::DualWrite || is_stalled)
     }
 }
 
@@ -66,22 +66,27 @@ mod tests {
     fn a_controller_is_unfit_while_the_brokers_depend_on_it_and_it_does_not_serve_them() {
         const LACK: &str = "broker 1 has not accepted its partitions";
         let syncing = ServiceFacts {
-            state: State::SyncKRaftToZk,
+            state: DriverState::SyncKRaftToZk,
             is_copied: true,
             is_held_up: false,
             is_blind: false,
             holds_role: true,
             has_order: true,
         };
-        let waiting = ServiceFacts { state: State::WaitForBrokers, is_copied: false, holds_role: false, ..syncing };
+        let waiting =
+            ServiceFacts { state: DriverState::WaitForBrokers, is_copied: false, holds_role: false, ..syncing };
         for (what, facts, expected) in [
             ("it has taken nothing", waiting, None),
-            ("it copies", ServiceFacts { state: State::ZkMigration, holds_role: true, ..waiting }, Some(UNCOPIED)),
+            (
+                "it copies",
+                ServiceFacts { state: DriverState::ZkMigration, holds_role: true, ..waiting },
+                Some(UNCOPIED),
+            ),
             ("an earlier leader may have claimed", ServiceFacts { is_blind: true, ..waiting }, Some(UNCOPIED)),
             ("it sends the first requests", syncing, None),
             ("it can't go on", ServiceFacts { is_held_up: true, ..syncing }, Some(LACK)),
             ("it can't see the brokers", ServiceFacts { is_blind: true, ..syncing }, Some(LACK)),
-            ("it dual-writes", ServiceFacts { state: State::DualWrite, ..syncing }, Some(LACK)),
+            ("it dual-writes", ServiceFacts { state: DriverState::DualWrite, ..syncing }, Some(LACK)),
         ] {
             assert_eq!(facts.why_unserved(vec![LACK.to_owned()]).as_deref(), expected, "{what}");
         }

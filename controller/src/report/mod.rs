@@ -1,30 +1,30 @@
 //! The reports of a controller, as they go over the control socket and into `--json`.
 
-pub(crate) mod by_name;
 pub(crate) mod chronicle;
 pub(crate) mod health;
-pub(crate) mod measured;
+pub(crate) mod measured_store;
 pub(crate) mod modes;
 pub(crate) mod refusal;
-pub(crate) mod served;
+pub(crate) mod served_brokers;
+pub(crate) mod state_names;
 pub(crate) mod tool_requests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use metadata_core::image::MetadataImage;
-use metadata_core::projection::{Comparison, FamilyCounts};
+use metadata_core::projection::{FamilyCounts, StoreComparison};
 use metadata_core::record::ZkMigrationState;
-use metadata_core::store::{SyncReport, Unrepresentable};
-use migration::{State, Status};
+use metadata_core::store::{SyncReport, UnrepresentableEntity};
+use migration::{DriverState, MigrationStatus};
 use serde::{Deserialize, Serialize};
-use store_zk::import::{Imported, Problem};
-use store_zk::znode::path::Place;
+use store_zk::import::{ImportProblem, ImportResult};
+use store_zk::znode::path::ZnodeKind;
 
-use crate::failure::Remedy;
+use crate::failure::NextStep;
 use crate::quorum::QuorumReport;
-use crate::report::measured::CopyTimes;
+use crate::report::measured_store::CopyTimes;
 use crate::report::modes::BrokerModes;
-use crate::report::served::ServedReport;
+use crate::report::served_brokers::ServedReport;
 use crate::report::tool_requests::IgnoredRequestReport;
 
 /// How many warnings of a copy or a sync a report lists; all are counted.
@@ -34,16 +34,16 @@ const WARNINGS_MAX: usize = 100;
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct StatusReport {
     /// The driver's state; `None` when no process holds the data directory.
-    #[serde(with = "by_name")]
-    pub driver_state: Option<State>,
+    #[serde(with = "state_names")]
+    pub driver_state: Option<DriverState>,
     /// The migration state in the log.
-    #[serde(with = "by_name")]
+    #[serde(with = "state_names")]
     pub migration_state: ZkMigrationState,
     /// Why the migration does not go on, if it does not.
     pub reason: Option<String>,
     /// What an operator can do about `reason`, beyond what that says.
     #[serde(default)]
-    pub remedies: Vec<Remedy>,
+    pub remedies: Vec<NextStep>,
     /// The latest decision of the decision table; `None` unless this controller leads.
     pub decision: Option<String>,
     /// What an operator should repair although the migration goes on.
@@ -297,12 +297,17 @@ pub struct SyncedReport {
 
 impl CopyReport {
     /// The report of a copy; `None` when this process made none.
-    pub(crate) fn of(status: &Status, times: CopyTimes, imported: Option<Imported>, seconds: f64) -> Option<Self> {
+    pub(crate) fn of(
+        status: &MigrationStatus,
+        times: CopyTimes,
+        imported: Option<ImportResult>,
+        seconds: f64,
+    ) -> Option<Self> {
         let copy = &status.copy;
         if copy.batches == 0 {
             return None;
         }
-        let Imported { manifest, warnings, warning_count, .. } = imported.unwrap_or_default();
+        let ImportResult { manifest, warnings, warning_count, .. } = imported.unwrap_or_default();
         let (read, transform) = (times.read().as_secs_f64(), times.transform.as_secs_f64());
         Some(Self {
             records: copy.records,
@@ -339,7 +344,7 @@ impl SyncedReport {
 impl StatusReport {
     /// Adds what ZooKeeper can't hold.
     #[must_use]
-    pub(crate) fn lacking(mut self, lost: &[Unrepresentable]) -> Self {
+    pub(crate) fn lacking(mut self, lost: &[UnrepresentableEntity]) -> Self {
         self.unrepresentable_count = lost.len() as u64;
         self.unrepresentable =
             lost.iter().take(WARNINGS_MAX).map(|it| format!("{}: {}", it.entity, it.reason)).collect();
@@ -348,9 +353,9 @@ impl StatusReport {
 
     /// Adds what brokers have written to ZooKeeper and no log can hold.
     #[must_use]
-    pub(crate) fn holding_back(mut self, problems: &[Problem]) -> Self {
+    pub(crate) fn holding_back(mut self, problems: &[ImportProblem]) -> Self {
         self.held_back_count = problems.len() as u64;
-        let told = problems.iter().take(WARNINGS_MAX).map(|Problem { path, reason, remedy }| HeldBackReport {
+        let told = problems.iter().take(WARNINGS_MAX).map(|ImportProblem { path, reason, remedy }| HeldBackReport {
             path: path.clone(),
             reason: reason.clone(),
             next: remedy.to_string(),
@@ -417,7 +422,7 @@ pub struct VerifyReport {
 
 impl VerifyReport {
     /// The report of a comparison with `image`, in a log that ends at `log_end_offset`.
-    pub fn of(comparison: Comparison, image: &MetadataImage, log_end_offset: i64) -> Self {
+    pub fn of(comparison: StoreComparison, image: &MetadataImage, log_end_offset: i64) -> Self {
         let offset = image.position().end_offset.0;
         Self {
             offset,
@@ -438,14 +443,14 @@ impl VerifyReport {
     /// The listed znodes that hold settings, which brokers in ZooKeeper mode may be changing.
     pub(crate) fn settings_that_differ(&self) -> BTreeSet<String> {
         let paths = self.differences.iter().map(|difference| &difference.path);
-        paths.filter(|path| Place::of(path).is_setting()).cloned().collect()
+        paths.filter(|path| ZnodeKind::of(path).is_setting()).cloned().collect()
     }
 
     /// Removes listed znodes that turned out not to differ.
     pub(crate) fn leave_out(&mut self, paths: &BTreeSet<String>) {
         self.differences.retain(|difference| !paths.contains(&difference.path));
         for path in paths {
-            let family = self.families.get_mut(&Place::of(path).family().to_string());
+            let family = self.families.get_mut(&ZnodeKind::of(path).family().to_string());
             for counts in family.into_iter().chain([&mut self.total]) {
                 counts.divergent = counts.divergent.saturating_sub(1);
             }
@@ -472,7 +477,7 @@ fn peak_of(status: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs};
-    use metadata_core::projection::Difference;
+    use metadata_core::projection::EntityDifference;
 
     use super::*;
 
@@ -486,9 +491,9 @@ mod tests {
 
     fn verified() -> VerifyReport {
         let counts = |compared, divergent| FamilyCounts { compared, masked: 1, ignored: 2, divergent };
-        let comparison = Comparison {
+        let comparison = StoreComparison {
             families: [("topics".to_owned(), counts(10, 1)), ("acls".to_owned(), counts(5, 2))].into(),
-            differences: vec![Difference { entity: "/a".into(), oracle: Some("x".into()), candidate: None }],
+            differences: vec![EntityDifference { entity: "/a".into(), oracle: Some("x".into()), candidate: None }],
             ignored_requests: Vec::new(),
             unknown: vec!["/brokers/odd".into()],
         };
@@ -515,7 +520,7 @@ mod tests {
 
     #[test]
     fn a_status_lists_the_first_hundred_and_counts_all() {
-        let lost = |n: i32| Unrepresentable { entity: format!("topic {n}"), reason: "too large".to_owned() };
+        let lost = |n: i32| UnrepresentableEntity { entity: format!("topic {n}"), reason: "too large".to_owned() };
         let status = StatusReport::default().lacking(&(0..120).map(lost).collect::<Vec<_>>());
         assert_eq!((status.unrepresentable.len(), status.unrepresentable_count), (100, 120));
     }

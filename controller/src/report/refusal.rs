@@ -2,9 +2,9 @@
 
 use metadata_core::error::ErrorKind;
 use metadata_core::record::ZkMigrationState;
-use migration::{Decision, State, Status};
+use migration::{DriverDecision, DriverState, MigrationStatus};
 
-use crate::failure::{Action, CHECK_CREDENTIALS, Failure};
+use crate::failure::{CHECK_CREDENTIALS, Failure, OperatorAction};
 
 /// After this many refusals in a row before the copy, waiting for other credentials is pointless.
 const REFUSALS_MAX: u32 = 3;
@@ -12,20 +12,20 @@ const REFUSALS_MAX: u32 = 3;
 /// Why a migration can't go on by itself; `None` while it can. It waits for whatever may pass, for example for an
 /// unreachable ZooKeeper. Once everything is copied it also waits if its credentials are refused, because a controller
 /// that exits then leaves the cluster without one.
-pub fn why_it_stopped(status: &Status) -> Option<Failure> {
+pub fn explain_stop(status: &MigrationStatus) -> Option<Failure> {
     let reasons = reasons_of(status);
     match (status.state, status.blocked_by) {
-        (State::Blocked, Some(ErrorKind::Corrupt)) => Some(
+        (DriverState::Blocked, Some(ErrorKind::Corrupt)) => Some(
             Failure::damaged("the metadata log and ZooKeeper contradict each other")
                 .whys(reasons)
                 .next("change nothing by hand; find the newest copy of the data directory and start with that"),
         ),
-        (State::Blocked, _) => Some(
+        (DriverState::Blocked, _) => Some(
             Failure::blocked("the migration can't go on")
                 .whys(reasons)
                 .next("fix these problems, then run the same command again"),
         ),
-        (State::ZkGoverned, _) => Some(
+        (DriverState::ZkGoverned, _) => Some(
             Failure::blocked("another controller has been active in ZooKeeper since this log was last written to it")
                 .whys(reasons)
                 .why(
@@ -33,7 +33,7 @@ pub fn why_it_stopped(status: &Status) -> Option<Failure> {
                      mode keep the leaders that they knew. Restart no broker until this is settled",
                 )
                 .next_by(
-                    Action::OverruleZooKeeper,
+                    OperatorAction::OverruleZooKeeper,
                     "to go on with the migration, read \"If /controller was deleted\" in docs/claim.md. Then stop all controllers, and \
                      start all of them so that the log takes over ZooKeeper's leaders, ISRs and new topics before any broker is served",
                 )
@@ -44,8 +44,8 @@ pub fn why_it_stopped(status: &Status) -> Option<Failure> {
                 ),
         ),
         // A quorum of one has no other controller to wait for.
-        (State::WaitForControllerQuorum, None)
-            if status.decision == Some(Decision::WaitForControllers) && status.voters.len() < 2 =>
+        (DriverState::WaitForControllerQuorum, None)
+            if status.decision == Some(DriverDecision::WaitForControllers) && status.voters.len() < 2 =>
         {
             Some(
                 Failure::blocked("the controllers don't allow the migration")
@@ -54,10 +54,10 @@ pub fn why_it_stopped(status: &Status) -> Option<Failure> {
             )
         }
         // The brokers themselves are the reason here. A failure to read their state would pass.
-        (State::WaitForBrokers, None) if status.reason.is_some() && !status.serves_brokers => {
+        (DriverState::WaitForBrokers, None) if status.reason.is_some() && !status.serves_brokers => {
             Some(Failure::blocked("the brokers don't allow the migration").whys(reasons).next("set listeners, so that the controllers serve the brokers")
                 .next("if this controller's id belongs to a broker, choose another node.id and a new directory in log.dirs")
-                .next_by(Action::ServeNoBrokers, "only if no client needs the brokers, for example in a rehearsal, go on without them"))
+                .next_by(OperatorAction::ServeNoBrokers, "only if no client needs the brokers, for example in a rehearsal, go on without them"))
         }
         (_, Some(ErrorKind::Unauthorized))
             if status.attempt >= REFUSALS_MAX && status.log_state != ZkMigrationState::Migration =>
@@ -73,7 +73,7 @@ pub fn why_it_stopped(status: &Status) -> Option<Failure> {
 }
 
 /// The reasons in a status. One may have several lines.
-pub fn reasons_of(status: &Status) -> Vec<String> {
+pub fn reasons_of(status: &MigrationStatus) -> Vec<String> {
     status.reason.iter().flat_map(|reasons| reasons.each()).cloned().collect()
 }
 
@@ -84,10 +84,10 @@ mod tests {
     use metadata_core::brokers::{AssignedReplicas, BrokerIds, BrokerPresence};
     use metadata_core::contract::{MemLog, MemStore};
     use metadata_core::id::NodeId;
-    use migration::{Migration, MigrationOptions, Ports};
+    use migration::{Migration, MigrationOptions, MigrationPorts};
 
     use super::*;
-    use crate::failure::Exit;
+    use crate::failure::ExitStatus;
 
     struct Nobody;
 
@@ -95,38 +95,42 @@ mod tests {
 
     #[async_trait::async_trait]
     impl BrokerIds for Nobody {
-        async fn next(&mut self) -> metadata_core::error::Result<std::collections::BTreeMap<NodeId, BrokerPresence>> {
+        async fn next_brokers(
+            &mut self,
+        ) -> metadata_core::error::Result<std::collections::BTreeMap<NodeId, BrokerPresence>> {
             std::future::pending().await
         }
     }
 
     #[async_trait::async_trait]
-    impl metadata_core::controllers::Controllers for Nobody {
-        async fn next(&mut self) -> metadata_core::error::Result<Voters> {
+    impl metadata_core::controllers::ControllerWatch for Nobody {
+        async fn next_announcements(&mut self) -> metadata_core::error::Result<Voters> {
             std::future::pending().await
         }
     }
 
     #[async_trait::async_trait]
-    impl metadata_core::projection::Projection for Nobody {
+    impl metadata_core::projection::StoreProjection for Nobody {
         async fn compare(
             &self,
             _: &metadata_core::image::MetadataImage,
             _: usize,
-        ) -> metadata_core::error::Result<metadata_core::projection::Comparison> {
+        ) -> metadata_core::error::Result<metadata_core::projection::StoreComparison> {
             std::future::pending().await
         }
     }
 
     #[async_trait::async_trait]
     impl AssignedReplicas for Nobody {
-        async fn assigned_replicas(&self) -> metadata_core::error::Result<std::collections::BTreeMap<NodeId, u64>> {
+        async fn count_assigned_replicas(
+            &self,
+        ) -> metadata_core::error::Result<std::collections::BTreeMap<NodeId, u64>> {
             Ok(Default::default())
         }
     }
 
-    fn status() -> Status {
-        let ports = Ports {
+    fn status() -> MigrationStatus {
+        let ports = MigrationPorts {
             log: Arc::new(MemLog::new()),
             zookeeper: Arc::new(MemStore::new()),
             projection: Arc::new(Nobody),
@@ -143,17 +147,17 @@ mod tests {
     #[test]
     fn refused_credentials_end_it_only_while_nothing_is_copied() {
         let mut refused = status();
-        refused.state = State::BecomeController;
+        refused.state = DriverState::BecomeController;
         refused.reason = Some("NoAuth".to_owned().into());
         refused.blocked_by = Some(ErrorKind::Unauthorized);
         for (log_state, attempt, exit) in [
             (ZkMigrationState::PreMigration, 2, None),
-            (ZkMigrationState::PreMigration, 3, Some(Exit::Failed)),
+            (ZkMigrationState::PreMigration, 3, Some(ExitStatus::Failed)),
             (ZkMigrationState::Migration, 3, None),
             (ZkMigrationState::Migration, 1000, None),
         ] {
             (refused.log_state, refused.attempt) = (log_state, attempt);
-            assert_eq!(why_it_stopped(&refused).map(|failure| failure.exit()), exit, "{log_state} {attempt}");
+            assert_eq!(explain_stop(&refused).map(|failure| failure.exit()), exit, "{log_state} {attempt}");
         }
     }
 }

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metadata_core::shell_command;
-use migration::{State, Status};
+use migration::{DriverState, MigrationStatus};
 use serde::{Deserialize, Serialize};
-use store_kraft::{Attended, QuorumLog};
+use store_kraft::{QuorumLog, SupervisedTask};
 use store_zk::{ToolRequest, ZkStore};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::failure::{Action, Remedy};
+use crate::failure::{NextStep, OperatorAction};
 
 /// How often `/admin` is read.
 const ADMIN_READ_EVERY: Duration = Duration::from_secs(2);
@@ -30,7 +30,7 @@ pub struct IgnoredRequestReport {
     /// What the tool has asked for.
     pub reason: String,
     /// What the operator can do about it.
-    pub next: Remedy,
+    pub next: NextStep,
 }
 
 impl From<&ToolRequest> for IgnoredRequestReport {
@@ -53,13 +53,13 @@ impl From<&ToolRequest> for IgnoredRequestReport {
             ),
         };
         let (removal, action) = match request {
-            ToolRequest::AddPartitions { .. } => ("otherwise restore the znode", Some(Action::Mend)),
+            ToolRequest::AddPartitions { .. } => ("otherwise restore the znode", Some(OperatorAction::Mend)),
             _ => ("in either case delete the znode, or a broker would carry it out after a rollback", None),
         };
         Self {
             path: request.path(),
             reason: format!("a tool that writes to ZooKeeper has asked {wish}"),
-            next: Remedy {
+            next: NextStep {
                 text: format!("if that is wanted, use `{command}` with --bootstrap-server; {removal}"),
                 action,
             },
@@ -70,12 +70,12 @@ impl From<&ToolRequest> for IgnoredRequestReport {
 /// The requests that are in ZooKeeper. They are looked for until this is dropped.
 pub(crate) struct ToolRequests {
     found: watch::Receiver<BTreeSet<ToolRequest>>,
-    _looking: Attended,
+    _looking: SupervisedTask,
 }
 
 impl ToolRequests {
     /// Begins to look. Nothing else may use `store`, because the session of a claim must carry no other requests.
-    pub(crate) fn watch(store: ZkStore, log: &Arc<dyn QuorumLog>, status: watch::Receiver<Status>) -> Self {
+    pub(crate) fn watch(store: ZkStore, log: &Arc<dyn QuorumLog>, status: watch::Receiver<MigrationStatus>) -> Self {
         let (sender, found) = watch::channel(BTreeSet::new());
         let looking = look_during_dual_write(store, Arc::clone(log), status, sender);
         Self { found, _looking: log.attend("looking for requests of old tools", looking) }
@@ -90,7 +90,7 @@ impl ToolRequests {
 async fn look_during_dual_write(
     store: ZkStore,
     log: Arc<dyn QuorumLog>,
-    status: watch::Receiver<Status>,
+    status: watch::Receiver<MigrationStatus>,
     found: watch::Sender<BTreeSet<ToolRequest>>,
 ) {
     let (mut in_admin, mut in_topics) = (Vec::new(), Vec::new());
@@ -98,17 +98,17 @@ async fn look_during_dual_write(
     loop {
         sleep(ADMIN_READ_EVERY).await;
         // A migration that a rollback has stopped keeps its last state, and the rollback writes such requests itself.
-        if status.borrow().state != State::DualWrite || status.has_changed().is_err() {
+        if status.borrow().state != DriverState::DualWrite || status.has_changed().is_err() {
             found.send_replace(BTreeSet::new());
             // A leader that has only just claimed ZooKeeper has more urgent work.
             topics_due = Instant::now() + TOPICS_READ_EVERY_MIN;
             continue;
         }
         // After a failure the last result stands: `status` shows by itself that ZooKeeper does not answer.
-        in_admin = store.admin_requests().await.unwrap_or(in_admin);
+        in_admin = store.read_admin_requests().await.unwrap_or(in_admin);
         let began = Instant::now();
         if began >= topics_due {
-            in_topics = store.added_partitions(|| log.image()).await.unwrap_or(in_topics);
+            in_topics = store.find_added_partitions(|| log.image()).await.unwrap_or(in_topics);
             topics_due = Instant::now() + TOPICS_READ_EVERY_MIN.max(began.elapsed() * TOPICS_PAUSE_TIMES);
         }
         let now: BTreeSet<_> = in_admin.iter().chain(&in_topics).cloned().collect();

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use broker_service::network::Network;
+use broker_service::network::NetworkTransport;
 use metadata_core::id::NodeId;
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 use tokio::time::{Instant, timeout};
 
 /// How long a broker's listener must refuse connections before the broker counts as down. A service manager that
@@ -18,7 +18,7 @@ const CONNECTED_WITHIN: Duration = Duration::from_secs(2);
 
 /// Whether the machine at this address says that no process listens there. Silence does not count, because the fault
 /// may be in the network between this controller and a broker that clients still reach.
-pub(super) async fn refuses_connections(network: &dyn Network, endpoint: &Endpoint) -> bool {
+pub(super) async fn is_refusing_connections(network: &dyn NetworkTransport, endpoint: &ListenerEndpoint) -> bool {
     let connected = timeout(CONNECTED_WITHIN, network.connect(&endpoint.host, endpoint.port)).await;
     matches!(connected, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
 }
@@ -26,9 +26,9 @@ pub(super) async fn refuses_connections(network: &dyn Network, endpoint: &Endpoi
 /// For each broker whose listener refused the last connection, the first and the last of an unbroken series of
 /// refusals.
 #[derive(Debug, Default)]
-pub(super) struct Downtimes(BTreeMap<NodeId, (Instant, Instant)>);
+pub(super) struct DowntimeTracker(BTreeMap<NodeId, (Instant, Instant)>);
 
-impl Downtimes {
+impl DowntimeTracker {
     /// Takes the brokers that have refused a connection `now`. The series of every other broker ends.
     pub(super) fn record(&mut self, refusing: impl IntoIterator<Item = NodeId>, now: Instant) {
         let series = |id| (id, (self.0.get(&id).map_or(now, |(first, _)| *first), now));
@@ -42,14 +42,14 @@ impl Downtimes {
 
 #[cfg(test)]
 mod tests {
-    use broker_service::network::Tcp;
+    use broker_service::network::TcpTransport;
     use tokio::net::TcpListener;
 
     use super::*;
 
     #[test]
     fn a_broker_is_down_once_it_has_refused_every_connection_for_a_while() {
-        let (began, mut downtimes, id) = (Instant::now(), Downtimes::default(), NodeId(1));
+        let (began, mut downtimes, id) = (Instant::now(), DowntimeTracker::default(), NodeId(1));
         assert!(!downtimes.is_down(id), "it was not tried yet");
         for (second, refuses, is_down) in [
             (0, true, false),
@@ -67,8 +67,8 @@ mod tests {
     #[tokio::test]
     async fn a_listener_that_accepts_and_never_answers_does_not_refuse() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let at = |port| Endpoint { host: "127.0.0.1".into(), port, security_protocol: 0 };
-        assert!(!refuses_connections(&Tcp, &at(listener.local_addr().unwrap().port())).await);
-        assert!(refuses_connections(&Tcp, &at(1)).await);
+        let at = |port| ListenerEndpoint { host: "127.0.0.1".into(), port, security_protocol: 0 };
+        assert!(!is_refusing_connections(&TcpTransport, &at(listener.local_addr().unwrap().port())).await);
+        assert!(is_refusing_connections(&TcpTransport, &at(1)).await);
     }
 }

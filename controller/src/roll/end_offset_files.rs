@@ -13,14 +13,14 @@ use super::end_offsets::EndOffsets;
 const PREFIX: &str = "end-offsets-of-broker-";
 const SUFFIX: &str = ".json";
 
-type ByBroker = BTreeMap<NodeId, EndOffsets>;
+type EndOffsetsByBroker = BTreeMap<NodeId, EndOffsets>;
 
 /// The end offsets of every broker that this controller has measured. A broker without partitions of its own has an empty
 /// entry, and so has one that has shown after its restart that it has everything. A missing entry means *unknown*.
 pub(super) struct EndOffsetFiles {
     folder: PathBuf,
     /// Read from the files at the first use.
-    known: Mutex<Option<ByBroker>>,
+    known: Mutex<Option<EndOffsetsByBroker>>,
 }
 
 impl EndOffsetFiles {
@@ -29,7 +29,7 @@ impl EndOffsetFiles {
     }
 
     /// All entries. A file that can't be read counts as a missing entry.
-    pub(super) async fn all(&self) -> tokio::sync::MappedMutexGuard<'_, ByBroker> {
+    pub(super) async fn load_all(&self) -> tokio::sync::MappedMutexGuard<'_, EndOffsetsByBroker> {
         let mut known = self.known.lock().await;
         if known.is_none() {
             let folder = self.folder.clone();
@@ -40,7 +40,7 @@ impl EndOffsetFiles {
 
     /// Changes a broker's entry, or an empty one if it has none, and saves it. A failure only makes the file older.
     pub(super) async fn update(&self, id: NodeId, change: impl FnOnce(&mut EndOffsets)) {
-        let mut all = self.all().await;
+        let mut all = self.load_all().await;
         let mut changed = all.get(&id).cloned().unwrap_or_default();
         change(&mut changed);
         if all.get(&id) == Some(&changed) {
@@ -56,7 +56,7 @@ impl EndOffsetFiles {
 
     /// Removes a broker's entry if it is empty, because the broker has partitions of its own now and can't be asked.
     pub(super) async fn forget_if_empty(&self, id: NodeId) {
-        let mut all = self.all().await;
+        let mut all = self.load_all().await;
         if all.get(&id) == Some(&EndOffsets::default()) {
             all.remove(&id);
             let path = self.path(id);
@@ -71,7 +71,7 @@ impl EndOffsetFiles {
     }
 }
 
-fn read_all(folder: &std::path::Path) -> ByBroker {
+fn read_all(folder: &std::path::Path) -> EndOffsetsByBroker {
     let read = |entry: fs::DirEntry| {
         let id = entry.file_name().to_str()?.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.parse().ok()?;
         Some((NodeId(id), EndOffsets::from_json(&fs::read(entry.path()).ok()?)?))
@@ -101,8 +101,8 @@ mod on_files {
         }
         fs::write(folder.path().join("end-offsets-of-broker-3.json"), "[[").unwrap();
         let restarted = EndOffsetFiles::new(folder.path().to_owned());
-        let found = restarted.all().await;
-        assert_eq!(*found, *files.all().await);
+        let found = restarted.load_all().await;
+        assert_eq!(*found, *files.load_all().await);
         assert!(found.keys().eq(&[NodeId(1), NodeId(2)]) && !found[&NodeId(1)].questions(&cluster).is_empty());
     }
 }

@@ -12,19 +12,19 @@ use broker_service::channel::PartitionName;
 use metadata_core::id::{LeaderEpoch, NodeId, PartitionId, TopicId};
 use metadata_core::image::{MetadataImage, TopicPartition};
 
-use super::look::some_of;
+use super::report::some_of;
 
 /// The leader epochs of some partitions, to ask their leader about.
-pub(super) type Epochs = BTreeMap<PartitionName, LeaderEpoch>;
+pub(super) type LeaderEpochs = BTreeMap<PartitionName, LeaderEpoch>;
 
 /// The partitions with a single in-sync replica, by that broker, each with its present epoch.
-pub(super) fn sole_replicas(image: &MetadataImage) -> BTreeMap<NodeId, Epochs> {
+pub(super) fn sole_replicas(image: &MetadataImage) -> BTreeMap<NodeId, LeaderEpochs> {
     let topics = image.topics();
     let unreplicated: BTreeSet<_> = topics.tally().topics_with_replicas(1).collect();
     let unreplicated = unreplicated.into_iter().flat_map(|topic_id| {
         topics.partitions(topic_id).map(move |(partition, _)| TopicPartition { topic_id, partition })
     });
-    let mut found: BTreeMap<NodeId, Epochs> = BTreeMap::new();
+    let mut found: BTreeMap<NodeId, LeaderEpochs> = BTreeMap::new();
     for TopicPartition { topic_id, partition } in unreplicated.chain(topics.tally().unsettled()) {
         if let (Some(name), Some(now)) = (topics.name(topic_id), topics.partition(topic_id, partition))
             && let [only] = now.isr[..]
@@ -42,7 +42,7 @@ pub(super) struct EndOffsets(BTreeMap<TopicPartition, (LeaderEpoch, i64)>);
 
 /// The result of a comparison, as sentences.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Comparison {
+pub(super) struct EndOffsetComparison {
     /// Messages are missing.
     pub(super) loss: Option<String>,
     /// Some leaders have not answered.
@@ -52,7 +52,7 @@ pub(super) struct Comparison {
 impl EndOffsets {
     /// Takes the broker's answer for `epochs`. A lower offset does not replace a higher one, because it may come from a
     /// broker that has already lost its messages.
-    pub(super) fn record(&mut self, image: &MetadataImage, epochs: &Epochs, ends: &BTreeMap<PartitionName, i64>) {
+    pub(super) fn record(&mut self, image: &MetadataImage, epochs: &LeaderEpochs, ends: &BTreeMap<PartitionName, i64>) {
         self.0.retain(|place, _| image.topics().name(place.topic_id).is_some());
         for (name @ (topic, partition), end) in ends {
             let (Some(topic_id), Some(epoch)) = (image.topics().id(topic), epochs.get(name)) else { continue };
@@ -64,7 +64,7 @@ impl EndOffsets {
     }
 
     /// Those of `epochs` that are not known to have messages.
-    pub(super) fn still_empty(&self, image: &MetadataImage, mut epochs: Epochs) -> Epochs {
+    pub(super) fn still_empty(&self, image: &MetadataImage, mut epochs: LeaderEpochs) -> LeaderEpochs {
         epochs.retain(|(topic, partition), _| {
             let place = image.topics().id(topic).map(|topic_id| TopicPartition { topic_id, partition: *partition });
             place.and_then(|place| self.0.get(&place)).is_none_or(|(_, end)| *end == 0)
@@ -101,8 +101,8 @@ impl EndOffsets {
     }
 
     /// What to ask each of the present leaders.
-    pub(super) fn questions(&self, image: &MetadataImage) -> BTreeMap<NodeId, Epochs> {
-        let mut questions: BTreeMap<NodeId, Epochs> = BTreeMap::new();
+    pub(super) fn questions(&self, image: &MetadataImage) -> BTreeMap<NodeId, LeaderEpochs> {
+        let mut questions: BTreeMap<NodeId, LeaderEpochs> = BTreeMap::new();
         for (name, leader, epoch, _) in self.written(image) {
             if let Some(leader) = leader {
                 questions.entry(leader).or_default().insert(name, epoch);
@@ -112,7 +112,12 @@ impl EndOffsets {
     }
 
     /// Compares the leaders' answers with what broker `id` had.
-    pub(super) fn compare(&self, image: &MetadataImage, id: NodeId, ends: &BTreeMap<PartitionName, i64>) -> Comparison {
+    pub(super) fn compare(
+        &self,
+        image: &MetadataImage,
+        id: NodeId,
+        ends: &BTreeMap<PartitionName, i64>,
+    ) -> EndOffsetComparison {
         let (mut lost, mut pending) = (Vec::new(), Vec::new());
         for (name, _, _, before) in self.written(image) {
             let shown = format!("{}-{}", name.0, name.1);
@@ -123,7 +128,7 @@ impl EndOffsets {
             }
         }
         let listed = |all: Vec<String>| (!all.is_empty()).then(|| some_of(&all, all.len()));
-        Comparison {
+        EndOffsetComparison {
             loss: listed(lost)
                 .map(|lost| format!("broker {id} has lost messages of which it had the only in-sync replica: {lost}")),
             pending: listed(pending)
@@ -155,7 +160,7 @@ mod tests {
         before.record(&cluster, &epochs, &ends(&[(0, 0)]));
         assert_eq!(before.still_empty(&cluster, epochs.clone()), epochs);
         before.record(&cluster, &epochs, &ends(&[(0, 200), (1, 7)]));
-        assert_eq!(before.still_empty(&cluster, epochs.clone()), Epochs::new());
+        assert_eq!(before.still_empty(&cluster, epochs.clone()), LeaderEpochs::new());
         before.record(&cluster, &epochs, &ends(&[(0, 0)]));
         assert_eq!(EndOffsets::from_json(&before.to_json().unwrap()).as_ref(), Some(&before));
         assert_eq!(before.questions(&cluster), [(ONE, epochs)].into());
@@ -176,6 +181,6 @@ mod tests {
         }
         let deleted = RemoveTopicRecord { topic_id: TOPIC, ..Default::default() };
         let without_topic = image(partitions.into_iter().chain([deleted.into()]));
-        assert_eq!(before.compare(&without_topic, ONE, &ends(&[])), Comparison::default());
+        assert_eq!(before.compare(&without_topic, ONE, &ends(&[])), EndOffsetComparison::default());
     }
 }

@@ -13,8 +13,8 @@ use metadata_core::image::MetadataImage;
 
 use super::RollReport;
 use super::downtime::DOWN_AFTER;
-use super::restarts::Retention;
-use crate::failure::{Action, Failure};
+use super::restarts::MessageRetention;
+use crate::failure::{Failure, OperatorAction};
 
 const RETENTION_UNKNOWN: &str = "it is not known whether a restarted broker still has its messages";
 
@@ -25,7 +25,7 @@ fn never_compared(id: i32) -> String {
     )
 }
 
-impl Retention {
+impl MessageRetention {
     /// Checks that the migration may end. With `despite_brokers` no broker needs to answer now.
     ///
     /// # Errors
@@ -38,8 +38,8 @@ impl Retention {
         }
         Err(Failure::blocked(RETENTION_UNKNOWN)
             .whys(pending)
-            .next_by(Action::AwaitBroker, "wait until it has")
-            .next_by(Action::AcceptLoss, "or go on without knowing"))
+            .next_by(OperatorAction::AwaitBroker, "wait until it has")
+            .next_by(OperatorAction::AcceptLoss, "or go on without knowing"))
     }
 }
 
@@ -70,13 +70,13 @@ impl RollReport {
                     )
                 }))
                 .next("check with kafka-get-offsets that these partitions are not empty, or shorter than before")
-                .next_by(Action::AcceptLoss, "then go on"));
+                .next_by(OperatorAction::AcceptLoss, "then go on"));
         }
         Err(Failure::blocked("a restarted broker has lost messages")
             .whys(self.lost.iter().cloned())
             .next("restart no other broker before you know why: check its log.dirs, and that its disks are mounted")
             .next("if the old directories still exist, stop the broker, put them back, and start it")
-            .next_by(Action::AcceptLoss, "or accept the loss"))
+            .next_by(OperatorAction::AcceptLoss, "or accept the loss"))
     }
 
     /// Checks that the topic ids of these brokers were compared.
@@ -91,7 +91,7 @@ impl RollReport {
         Err(Failure::blocked("a broker can't be started in KRaft mode yet")
             .whys(reasons)
             .next_by(
-                Action::ShowStatus,
+                OperatorAction::ShowStatus,
                 "let it run with its old file where the controllers reach it, then see which ids differ",
             )
             .next("if it is gone for good, reassign its replicas, and delete the topics that only it had"))
@@ -161,7 +161,7 @@ mod tests {
 
     use super::*;
     use crate::roll::RollQuestion;
-    use crate::roll::end_offsets::Comparison;
+    use crate::roll::end_offsets::EndOffsetComparison;
     use crate::roll::testkit::{broker, image, partition};
 
     const BY: &str = "one@ops";
@@ -230,10 +230,14 @@ mod tests {
             ([false, false, true], [Some("broker 3 has partitions"); 2]),
         ] {
             for (despite_brokers, expected) in [false, true].into_iter().zip(expected) {
-                let comparison =
-                    Comparison { loss: text(found[0], "has lost t-0"), pending: text(found[1], "has not shown t-1") };
-                let retention =
-                    Retention { compared: vec![comparison], unmeasured: found[2].then_some(3).into_iter().collect() };
+                let comparison = EndOffsetComparison {
+                    loss: text(found[0], "has lost t-0"),
+                    pending: text(found[1], "has not shown t-1"),
+                };
+                let retention = MessageRetention {
+                    compared: vec![comparison],
+                    unmeasured: found[2].then_some(3).into_iter().collect(),
+                };
                 let objection = retention.check(despite_brokers).err().map(|it| it.to_string());
                 assert_eq!(objection.is_some(), expected.is_some(), "{found:?}: {objection:?}");
                 assert!(objection.zip(expected).is_none_or(|(text, part)| text.contains(part)), "{found:?}");

@@ -5,16 +5,16 @@ mod downtime;
 mod end_offset_files;
 mod end_offsets;
 mod gate;
-mod look;
 mod permits;
+mod report;
 mod restarts;
+mod schedule;
 #[cfg(test)]
 pub(crate) mod testkit;
-mod together;
 
-pub use self::look::{RollQuestion, RollReport, Standing};
 pub use self::permits::another_restart;
-pub(crate) use self::permits::{Permit, Permits, VALID};
-pub use self::restarts::BeforeRestart;
-pub(crate) use self::restarts::Restarts;
-pub use self::together::{Schedule, schedule};
+pub(crate) use self::permits::{RestartPermit, RestartPermits, VALID};
+pub use self::report::{RollQuestion, RollReport, RollStage};
+pub use self::restarts::RestartBaseline;
+pub(crate) use self::restarts::RestartTracker;
+pub use self::schedule::{RestartSchedule, schedule};

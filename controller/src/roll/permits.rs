@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::failure::{Action, Failure};
+use crate::failure::{Failure, OperatorAction};
 
 /// How long a permit is valid, unless its holder asks for less. An operator who needs longer asks again.
 pub(crate) const VALID: Duration = Duration::from_secs(600);
@@ -16,20 +16,20 @@ pub(crate) const VALID: Duration = Duration::from_secs(600);
 pub fn another_restart(reasons: Vec<String>) -> Failure {
     Failure::blocked("another broker is being restarted")
         .whys(reasons)
-        .next_by(Action::AwaitBroker, "wait until it is back")
+        .next_by(OperatorAction::AwaitBroker, "wait until it is back")
         .next(format!("if it is not restarted after all, its permit expires within {} minutes", VALID.as_secs() / 60))
 }
 
 /// The permit to restart one broker.
 #[derive(Debug, Clone)]
-pub(crate) struct Permit {
+pub(crate) struct RestartPermit {
     pub(crate) holder: String,
     /// When it was given or renewed.
     pub(crate) since: Instant,
     pub(crate) valid_for: Duration,
 }
 
-impl Permit {
+impl RestartPermit {
     fn is_valid(&self, now: Instant) -> bool {
         now - self.since < self.valid_for
     }
@@ -37,14 +37,14 @@ impl Permit {
 
 /// The permits of an active controller, by broker.
 #[derive(Debug, Default)]
-pub(crate) struct Permits(Mutex<BTreeMap<i32, Permit>>);
+pub(crate) struct RestartPermits(Mutex<BTreeMap<i32, RestartPermit>>);
 
-impl Permits {
-    fn held(&self) -> MutexGuard<'_, BTreeMap<i32, Permit>> {
+impl RestartPermits {
+    fn held(&self) -> MutexGuard<'_, BTreeMap<i32, RestartPermit>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn valid(&self, now: Instant, is_back: impl Fn(i32) -> bool) -> MutexGuard<'_, BTreeMap<i32, Permit>> {
+    fn valid(&self, now: Instant, is_back: impl Fn(i32) -> bool) -> MutexGuard<'_, BTreeMap<i32, RestartPermit>> {
         let mut held = self.held();
         held.retain(|id, permit| permit.is_valid(now) && !is_back(*id));
         held
@@ -56,7 +56,7 @@ impl Permits {
     }
 
     /// Renews the permits that the holder of `asked` has for these brokers; false if one of them is missing.
-    pub(crate) fn renew(&self, brokers: &[i32], asked: &Permit) -> bool {
+    pub(crate) fn renew(&self, brokers: &[i32], asked: &RestartPermit) -> bool {
         let mut held = self.held();
         let has = |id: &i32| held.get(id).is_some_and(|it| it.holder == asked.holder && it.is_valid(asked.since));
         let all = !brokers.is_empty() && brokers.iter().all(has);
@@ -74,7 +74,7 @@ impl Permits {
     pub(crate) fn give(
         &self,
         brokers: &[i32],
-        asked: &Permit,
+        asked: &RestartPermit,
         are_down: bool,
         is_back: impl Fn(i32) -> bool,
     ) -> Result<(), Failure> {
@@ -107,14 +107,14 @@ mod tests {
 
     const MINUTE: Duration = Duration::from_secs(60);
 
-    fn ask(holder: &str, since: Instant) -> Permit {
-        Permit { holder: holder.to_owned(), since, valid_for: VALID }
+    fn ask(holder: &str, since: Instant) -> RestartPermit {
+        RestartPermit { holder: holder.to_owned(), since, valid_for: VALID }
     }
 
     #[test]
     fn a_short_permit_of_a_process_that_was_killed_is_soon_free() {
-        let (began, permits) = (Instant::now(), Permits::default());
-        permits.give(&[2], &Permit { valid_for: MINUTE, ..ask("one@ops", began) }, false, |_| false).unwrap();
+        let (began, permits) = (Instant::now(), RestartPermits::default());
+        permits.give(&[2], &RestartPermit { valid_for: MINUTE, ..ask("one@ops", began) }, false, |_| false).unwrap();
         let give = |seconds| permits.give(&[2], &ask("two@ops", began + Duration::from_secs(seconds)), true, |_| false);
         assert_eq!([59, 60].map(|seconds| give(seconds).is_ok()), [false, true]);
     }
@@ -139,7 +139,7 @@ mod tests {
             (12, "two@ops", &[5], false, &[], false),
             (13, "two@ops", &[5], false, &[], true),
         ];
-        let permits = Permits::default();
+        let permits = RestartPermits::default();
         for (minute, by, brokers, are_down, back, allowed) in rows {
             let given = permits.give(brokers, &ask(by, began + MINUTE * minute), are_down, |id| back.contains(&id));
             assert_eq!(given.is_ok(), allowed, "minute {minute}, {by}, {brokers:?}: {given:?}");
@@ -148,7 +148,7 @@ mod tests {
 
     #[test]
     fn a_permit_is_kept_by_asking_again_and_can_be_returned() {
-        let (began, permits) = (Instant::now(), Permits::default());
+        let (began, permits) = (Instant::now(), RestartPermits::default());
         let give = |by, minute| permits.give(&[2], &ask(by, began + MINUTE * minute), false, |_| false).is_ok();
         assert!(!permits.renew(&[2], &ask("one@ops", began)), "there is none");
         assert!(give("one@ops", 0) && permits.renew(&[2], &ask("one@ops", began + MINUTE * 9)));

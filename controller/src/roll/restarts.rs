@@ -7,22 +7,22 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use broker_service::channel::{
-    ChannelSecurity, ListenerAnswer, PartitionName, read_end_offsets, started_with, try_listener,
+    ChannelSecurity, ListenerAnswer, PartitionName, read_end_offsets, read_start_settings, try_listener,
 };
-use broker_service::network::Network;
+use broker_service::network::NetworkTransport;
 use futures::future::join_all;
 use kafka_config::BrokerRelease;
 use kafka_config::kraft_mode::needed_at_start;
 use metadata_core::id::{IncarnationId, NodeId};
-use metadata_core::image::{BrokerRegistration, Endpoint, MetadataImage};
+use metadata_core::image::{BrokerRegistration, ListenerEndpoint, MetadataImage};
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::downtime::{Downtimes, refuses_connections};
+use super::downtime::{DowntimeTracker, is_refusing_connections};
 use super::end_offset_files::EndOffsetFiles;
-use super::end_offsets::{Comparison, EndOffsets, Epochs, sole_replicas};
+use super::end_offsets::{EndOffsetComparison, EndOffsets, LeaderEpochs, sole_replicas};
 
 /// How often the listeners of fenced brokers are tried.
 const TRIED_EVERY: Duration = Duration::from_secs(1);
@@ -44,7 +44,7 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 /// What the active controller knows of a broker that is about to be restarted. It has no `Debug`, because it may contain
 /// passwords.
 #[derive(Serialize, Deserialize)]
-pub struct BeforeRestart {
+pub struct RestartBaseline {
     /// Dynamic configs that a broker in KRaft mode must have in its file, passwords included.
     pub needed_at_start: BTreeMap<String, String>,
     /// The settings with which the broker was started, without secrets; or why they are not known.
@@ -64,26 +64,26 @@ pub struct BeforeRestart {
 
 /// How the listeners of a broker answered.
 #[derive(Clone)]
-struct Tried {
+struct ListenerBaseline {
     /// Those that can be compared.
     before: BTreeMap<String, ListenerAnswer>,
     /// The process whose listeners have answered as before, and how.
-    proved: Option<(IncarnationId, Judged)>,
+    proved: Option<(IncarnationId, ListenerComparison)>,
 }
 
 /// Remembers how brokers were before their restart. Only the controller that was asked knows their listeners; end
 /// offsets and downtimes are observed by every controller, so that the next leader has them too.
-pub(crate) struct Restarts {
+pub(crate) struct RestartTracker {
     security: ChannelSecurity,
     inter_broker_listener: String,
-    tried: Mutex<BTreeMap<NodeId, Tried>>,
+    tried: Mutex<BTreeMap<NodeId, ListenerBaseline>>,
     end_offsets: EndOffsetFiles,
-    downtimes: Mutex<Downtimes>,
+    downtimes: Mutex<DowntimeTracker>,
 }
 
 /// How the listeners of restarted brokers answer now.
 #[derive(Default)]
-pub(crate) struct Answering {
+pub(crate) struct ListenerStatus {
     /// What clients can't do any more: a sentence for each listener.
     pub(super) worse: Vec<String>,
     /// Listeners with another certificate than before: a sentence for each.
@@ -94,9 +94,9 @@ pub(crate) struct Answering {
 
 /// Whether restarted brokers still have the messages that only they had.
 #[derive(Default)]
-pub(crate) struct Retention {
+pub(crate) struct MessageRetention {
     /// The result for each broker that can be compared.
-    pub(super) compared: Vec<Comparison>,
+    pub(super) compared: Vec<EndOffsetComparison>,
     /// Brokers in KRaft mode with such partitions whose end offsets this controller does not know from before.
     pub(super) unmeasured: Vec<i32>,
 }
@@ -105,7 +105,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Restarts {
+impl RestartTracker {
     /// End offsets are kept in `folder`.
     pub(crate) fn new(security: ChannelSecurity, inter_broker_listener: String, folder: PathBuf) -> Self {
         Self {
@@ -117,7 +117,7 @@ impl Restarts {
         }
     }
 
-    fn tried(&self) -> MutexGuard<'_, BTreeMap<NodeId, Tried>> {
+    fn tried(&self) -> MutexGuard<'_, BTreeMap<NodeId, ListenerBaseline>> {
         locked(&self.tried)
     }
 
@@ -128,10 +128,11 @@ impl Restarts {
         let downtimes = async {
             loop {
                 let image = log.image();
-                let tried =
-                    in_dual_write(&image).filter(|(_, broker)| broker.is_migrating_zk_broker && broker.fenced).map(
-                        async |(id, _)| refuses_connections(&*network, self.endpoint(&image, id)?).await.then_some(id),
-                    );
+                let tried = in_dual_write(&image)
+                    .filter(|(_, broker)| broker.is_migrating_zk_broker && broker.fenced)
+                    .map(async |(id, _)| {
+                        is_refusing_connections(&*network, self.endpoint(&image, id)?).await.then_some(id)
+                    });
                 let refusing = join_all(tried.collect::<Vec<_>>()).await;
                 locked(&self.downtimes).record(refusing.into_iter().flatten(), Instant::now());
                 drop(image);
@@ -150,7 +151,7 @@ impl Restarts {
             let mut running: Vec<_> = running.map(|(id, broker)| (id, broker.incarnation_id)).collect();
             rounds.retain(|run, _| running.contains(run));
             // For a broker in KRaft mode it is too late, but one without an entry gets an empty one while it needs none.
-            let known: BTreeSet<NodeId> = self.end_offsets.all().await.keys().copied().collect();
+            let known: BTreeSet<NodeId> = self.end_offsets.load_all().await.keys().copied().collect();
             running.retain(|(id, _)| back(&image, *id).is_none() || !known.contains(id));
             let mut sole = if running.is_empty() { BTreeMap::new() } else { sole_replicas(&image) };
             for run @ (id, _) in running {
@@ -166,7 +167,7 @@ impl Restarts {
                 }
                 if began >= *due {
                     (*due, *has_failed) = (began + NOTED_EVERY, false);
-                } else if let Some(known) = self.end_offsets.all().await.get(&id) {
+                } else if let Some(known) = self.end_offsets.load_all().await.get(&id) {
                     epochs = known.still_empty(&image, epochs);
                 }
                 if !epochs.is_empty()
@@ -186,7 +187,7 @@ impl Restarts {
         locked(&self.downtimes).is_down(id)
     }
 
-    fn endpoint<'a>(&self, image: &'a MetadataImage, id: NodeId) -> Option<&'a Endpoint> {
+    fn endpoint<'a>(&self, image: &'a MetadataImage, id: NodeId) -> Option<&'a ListenerEndpoint> {
         image.cluster().broker(id)?.endpoints.get(&self.inter_broker_listener)
     }
 
@@ -194,7 +195,7 @@ impl Restarts {
         &self,
         image: &MetadataImage,
         id: NodeId,
-        epochs: &Epochs,
+        epochs: &LeaderEpochs,
     ) -> Result<BTreeMap<PartitionName, i64>, String> {
         let endpoint =
             self.endpoint(image, id).ok_or_else(|| format!("it has no listener {}", self.inter_broker_listener))?;
@@ -203,7 +204,12 @@ impl Restarts {
     }
 
     /// Returns for how many of the partitions the broker has no end offset.
-    async fn note_end_offsets(&self, image: &MetadataImage, id: NodeId, epochs: &Epochs) -> Result<usize, String> {
+    async fn note_end_offsets(
+        &self,
+        image: &MetadataImage,
+        id: NodeId,
+        epochs: &LeaderEpochs,
+    ) -> Result<usize, String> {
         let ends = self.read_ends(image, id, epochs).await;
         match ends.as_ref().ok().filter(|ends| !ends.is_empty()) {
             Some(ends) => self.end_offsets.update(id, |known| known.record(image, epochs, ends)).await,
@@ -214,9 +220,9 @@ impl Restarts {
 
     /// Compares the end offsets of restarted brokers with those from before, of each until it has shown that it has
     /// everything.
-    pub(crate) async fn compare_end_offsets(&self, image: &MetadataImage) -> Retention {
+    pub(crate) async fn compare_end_offsets(&self, image: &MetadataImage) -> MessageRetention {
         let (restarted, unmeasured) = {
-            let known = self.end_offsets.all().await;
+            let known = self.end_offsets.load_all().await;
             let restarted =
                 known.iter().filter(|(id, _)| back(image, **id).is_some()).map(|(id, it)| (*id, it.clone()));
             let is_unknown = |id: &NodeId| back(image, *id).is_some() && !known.contains_key(id);
@@ -236,12 +242,12 @@ impl Restarts {
                 }
             }
             let comparison = before.compare(image, id, &ends);
-            if comparison == Comparison::default() {
+            if comparison == EndOffsetComparison::default() {
                 self.end_offsets.update(id, |known| *known = EndOffsets::default()).await;
             }
             compared.push(comparison);
         }
-        Retention { compared, unmeasured }
+        MessageRetention { compared, unmeasured }
     }
 
     /// Accepts the partitions of restarted brokers as they are now.
@@ -255,13 +261,13 @@ impl Restarts {
 
     /// Looks at a broker that may be restarted next, and remembers its listeners and its end offsets. A
     /// broker that does not run can't be asked. `controller` is the controller's configuration.
-    pub(crate) async fn look(
+    pub(crate) async fn record_baseline(
         &self,
         image: &MetadataImage,
         id: NodeId,
         controller: Result<String, String>,
         old_release: Option<BrokerRelease>,
-    ) -> BeforeRestart {
+    ) -> RestartBaseline {
         let needed_at_start = needed_at_start(image, id);
         let topics = (old_release == Some(BrokerRelease::V2_8)).then(|| image.topics());
         let own =
@@ -272,7 +278,7 @@ impl Restarts {
         let endpoint = registered.and_then(|broker| broker.endpoints.get(&self.inter_broker_listener));
         let Some(broker) = registered.filter(|broker| !broker.fenced) else {
             let started_with = Err("the broker is not running".to_owned());
-            return BeforeRestart {
+            return RestartBaseline {
                 needed_at_start,
                 started_with,
                 controller,
@@ -281,7 +287,7 @@ impl Restarts {
                 replicas_to_check,
             };
         };
-        let mut before = answers(&*self.security.network(), broker, |_| true).await;
+        let mut before = try_listeners(&*self.security.network(), broker, |_| true).await;
         let silent = before.iter().filter_map(|(listener, answer)| {
             let refusal = answer.refusal.as_ref().filter(|_| !answer.is_comparable())?;
             Some(format!("listener {listener} of broker {id} can't be compared after the restart: {refusal}"))
@@ -289,7 +295,7 @@ impl Restarts {
         let mut silent: Vec<_> = silent.collect();
         before.retain(|_, answer| answer.is_comparable());
         if broker.is_migrating_zk_broker {
-            self.tried().insert(id, Tried { before, proved: None });
+            self.tried().insert(id, ListenerBaseline { before, proved: None });
             if let Some(epochs) = sole_replicas(image).remove(&id)
                 && let Some(why) = match self.note_end_offsets(image, id, &epochs).await {
                     Ok(unknown) => (unknown > 0).then(|| format!("it has none for {unknown} of them")),
@@ -302,15 +308,15 @@ impl Restarts {
             }
         }
         let started_with = match endpoint {
-            Some(endpoint) => started_with(endpoint, id, &self.security).await,
+            Some(endpoint) => read_start_settings(endpoint, id, &self.security).await,
             None => Err(format!("it has no listener {}", self.inter_broker_listener)),
         };
-        BeforeRestart { needed_at_start, started_with, controller, silent, old_release, replicas_to_check }
+        RestartBaseline { needed_at_start, started_with, controller, silent, old_release, replicas_to_check }
     }
 
     /// Tries the listeners of restarted brokers, of each process until they have answered as before.
-    pub(crate) async fn answering(&self, image: &MetadataImage) -> Answering {
-        let mut answering = Answering::default();
+    pub(crate) async fn check_listeners(&self, image: &MetadataImage) -> ListenerStatus {
+        let mut answering = ListenerStatus::default();
         let restarted: Vec<_> = {
             let tried = self.tried();
             let back = tried.iter().filter_map(|(id, tried)| Some((*id, back(image, *id)?.clone(), tried.clone())));
@@ -320,8 +326,9 @@ impl Restarts {
             let judged = match tried.proved {
                 Some((incarnation, judged)) if incarnation == broker.incarnation_id => judged,
                 _ => {
-                    let now = answers(&*self.security.network(), &broker, |name| tried.before.contains_key(name)).await;
-                    let judged = Judged::of(id, &tried.before, &now);
+                    let now =
+                        try_listeners(&*self.security.network(), &broker, |name| tried.before.contains_key(name)).await;
+                    let judged = ListenerComparison::of(id, &tried.before, &now);
                     if judged.worse.is_empty()
                         && let Some(tried) = self.tried().get_mut(&id)
                     {
@@ -359,12 +366,12 @@ fn back(image: &MetadataImage, id: NodeId) -> Option<&BrokerRegistration> {
 
 /// How the listeners of one broker answer, compared with before.
 #[derive(Clone, Default)]
-struct Judged {
+struct ListenerComparison {
     worse: Vec<String>,
     renewed: Vec<String>,
 }
 
-impl Judged {
+impl ListenerComparison {
     fn of(id: NodeId, before: &BTreeMap<String, ListenerAnswer>, now: &BTreeMap<String, ListenerAnswer>) -> Self {
         let mut judged = Self::default();
         for (listener, before) in before {
@@ -386,8 +393,8 @@ impl Judged {
 }
 
 /// Tries the listeners that are wanted.
-async fn answers(
-    network: &dyn Network,
+async fn try_listeners(
+    network: &dyn NetworkTransport,
     broker: &BrokerRegistration,
     is_wanted: impl Fn(&String) -> bool,
 ) -> BTreeMap<String, ListenerAnswer> {

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use broker_registry::watched_czxid;
-use metadata_core::give_back::ControllerRole as _;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
+use metadata_core::rollback::ControllerRole as _;
 use store_zk::ZkStore;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -90,7 +90,7 @@ async fn take_step(store: &ZkStore, image: &MetadataImage, repair: &mut TopicRep
         ));
     }
     if !repair.topics.is_empty() {
-        let elected = store.governance().await.map_err(failed)?.elected_broker();
+        let elected = store.read_active_controller().await.map_err(failed)?.elected_broker();
         repair.elected = Some(elected.ok_or("no broker has become the controller again")?);
     }
     Ok(())

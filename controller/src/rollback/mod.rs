@@ -1,7 +1,7 @@
 //! The rollback of a data directory: by the controller that holds it, or by a process that opens it only for that.
 
-pub(crate) mod another_try;
 mod late_topics;
+pub(crate) mod next_migration;
 pub(crate) mod report;
 pub(crate) mod seal;
 pub(crate) mod unfinished;
@@ -12,12 +12,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use broker_service::write::Turns;
+use broker_service::write::WriteLocks;
 use metadata_core::brokers::AssignedReplicas as _;
-use metadata_core::error::{Error, ErrorKind, Outcome};
-use metadata_core::give_back::{ControllerRole as _, GiveBackPlan, GiveBackStage, RollbackKeeper, RollbackProgress};
+use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
+use metadata_core::rollback::{ControllerRole as _, RollbackKeeper, RollbackPlan, RollbackProgress, RollbackStage};
 use migration::MigrationHandle;
 use migration::rollback::{
     RollbackOptions, RollbackPorts, brokers_in_kraft_mode, check_rollback, find_unseen_restarts, plan_rollback,
@@ -29,13 +29,13 @@ use store_zk::client::ZkConnector;
 use tokio::sync::watch;
 
 use crate::directory::data_dir::DataDir;
-use crate::failure::{Action, Failure};
-use crate::interceptor::Interceptor;
+use crate::failure::{Failure, OperatorAction};
+use crate::interceptor::PortInterceptor;
 use crate::options::ControllerOptions;
-use crate::quorum::leads;
+use crate::quorum::wait_until_leading;
 use crate::rollback::late_topics::{has_brokers_without_migration_settings, repair_late_topics};
-use crate::rollback::report::{RollbackReport, Where};
-use crate::rollback::seal::{Seal, SealKeeper};
+use crate::rollback::report::{RollbackReport, RollbackTarget};
+use crate::rollback::seal::{RollbackSeal, SealKeeper};
 use crate::takeover::proof::proof_topic_names;
 use crate::zookeeper_store::zk_store;
 
@@ -55,13 +55,18 @@ pub(crate) struct RollbackJob {
     ports: RollbackPorts,
     store: Arc<ZkStore>,
     handle: Option<MigrationHandle>,
-    place: Where,
+    place: RollbackTarget,
     order: RollbackOrder,
 }
 
 impl RollbackJob {
     /// For a log whose migration does not run.
-    pub(crate) fn at_rest(ports: RollbackPorts, store: Arc<ZkStore>, place: Where, order: RollbackOrder) -> Self {
+    pub(crate) fn at_rest(
+        ports: RollbackPorts,
+        store: Arc<ZkStore>,
+        place: RollbackTarget,
+        order: RollbackOrder,
+    ) -> Self {
         Self { ports, store, handle: None, place, order }
     }
 
@@ -72,11 +77,11 @@ impl RollbackJob {
         data_dir: &DataDir,
         zookeeper: String,
         order: RollbackOrder,
-        interceptor: Option<&Arc<dyn Interceptor>>,
+        interceptor: Option<&Arc<dyn PortInterceptor>>,
     ) -> Self {
         let keeper = Arc::new(QuorumKeeper { own: seal_keeper(&data_dir.path, &*log), log: Arc::clone(&log) });
         let role = Arc::<ZkStore>::clone(&store);
-        let place = Where {
+        let place = RollbackTarget {
             cluster_id: data_dir.cluster_id.clone(),
             data_dir: Some(data_dir.path.display().to_string()),
             zookeeper,
@@ -95,7 +100,7 @@ impl RollbackJob {
     }
 
     /// The plan, if dual-write must pause for it: only a controller can finish a batch that is half written.
-    pub(crate) async fn plan_that_needs_a_controller(&self) -> Result<Option<GiveBackPlan>, Failure> {
+    pub(crate) async fn plan_that_needs_a_controller(&self) -> Result<Option<RollbackPlan>, Failure> {
         let state = self.ports.log.image().zk_migration_state();
         if state != ZkMigrationState::Migration {
             return Ok(None);
@@ -117,7 +122,7 @@ impl RollbackJob {
     pub(crate) async fn run(self) -> Result<RollbackReport, Failure> {
         let state = self.ports.log.image().zk_migration_state();
         // Only the report needs these, so an unreadable topic must not prevent a rollback.
-        let mut brokers = self.store.assigned_replicas().await.unwrap_or_default();
+        let mut brokers = self.store.count_assigned_replicas().await.unwrap_or_default();
         if state == ZkMigrationState::Migration {
             // Replicas on a controller are not those of an absent broker: see `late_topics`.
             let voters = self.store.options().quorum.voters();
@@ -125,7 +130,7 @@ impl RollbackJob {
         }
         if self.order.dry_run {
             let plan = plan_rollback(&self.ports).await.map_err(refused)?;
-            let governance = self.ports.role.governance().await.map_err(refused)?;
+            let governance = self.ports.role.read_active_controller().await.map_err(refused)?;
             let report = RollbackReport::planned(self.place, state, &plan, &governance, &brokers);
             let in_kraft_mode = brokers_in_kraft_mode(&self.ports.log.image(), &governance.brokers);
             let unseen = find_unseen_restarts(&self.ports, self.handle.as_ref(), &plan).await.map_err(refused)?;
@@ -152,7 +157,7 @@ impl RollbackJob {
 fn refused(error: Error) -> Failure {
     let (kind, outcome) = (error.kind(), error.outcome());
     let failure = Failure::from(error);
-    if outcome == Outcome::Unknown {
+    if outcome == WriteOutcome::Unknown {
         return failure.while_doing("it is not known whether the rollback happened").next(
             "make ZooKeeper reachable: until then no broker is served. Controllers that run finish the rollback by \
              themselves and stop; otherwise run it again",
@@ -164,7 +169,7 @@ fn refused(error: Error) -> Failure {
                 .whys([failure.what().to_owned()])
                 .whys(failure.reasons().iter().cloned())
                 .next("do what the reason says")
-                .next_by(Action::PlanRollback, "see the plan, without any change")
+                .next_by(OperatorAction::PlanRollback, "see the plan, without any change")
         }
         ErrorKind::Corrupt => failure
             .while_doing("nothing was rolled back")
@@ -175,38 +180,39 @@ fn refused(error: Error) -> Failure {
 
 /// Everything that a running controller needs for a rollback. Clones belong to the same controller.
 #[derive(Clone)]
-pub(crate) struct GivingBack {
+pub(crate) struct RollbackContext {
     pub(crate) log: Arc<dyn QuorumLog>,
     pub(crate) store: Arc<ZkStore>,
     pub(crate) handle: MigrationHandle,
-    pub(crate) turns: Turns,
+    pub(crate) turns: WriteLocks,
     pub(crate) data_dir: DataDir,
     pub(crate) connector: Arc<dyn ZkConnector>,
-    pub(crate) interceptor: Option<Arc<dyn Interceptor>>,
+    pub(crate) interceptor: Option<Arc<dyn PortInterceptor>>,
     /// How the controller's work ended, once it has.
     pub(crate) over: watch::Sender<EndingResult>,
 }
 
-impl GivingBack {
+impl RollbackContext {
     /// Whether a rollback has begun and may be unfinished. Until it is done, no leader of this log may claim the role.
     pub(crate) fn has_begun(&self) -> bool {
         // The only member of a quorum records this in its directory instead.
         let alone = || self.log.quorum().members.len() == 1;
         self.log.seal() == Some(QuorumSeal::RollbackBegun)
-            || alone() && Seal::read(&self.data_dir.path).is_ok_and(|seal| seal.is_some_and(|seal| !seal.is_done()))
+            || alone()
+                && RollbackSeal::read(&self.data_dir.path).is_ok_and(|seal| seal.is_some_and(|seal| !seal.is_done()))
     }
 
     /// Whether the brokers may have the role, because a rollback is done, or was begun and not abandoned.
     pub(crate) fn may_have_given_back(&self) -> bool {
         let alone = self.log.quorum().members.len() == 1;
         matches!(self.log.seal(), Some(QuorumSeal::RollbackBegun | QuorumSeal::RolledBack))
-            || alone && !matches!(Seal::read(&self.data_dir.path), Ok(None))
+            || alone && !matches!(RollbackSeal::read(&self.data_dir.path), Ok(None))
     }
 
     /// Whether ZooKeeper holds anything of this log, even if only the controller role.
     pub(crate) async fn has_taken(&self) -> Result<bool, Failure> {
         let plan = RollbackOrder { dry_run: true, election_max: Duration::ZERO, despite_brokers: false };
-        Ok(self.run(plan).await?.stage != GiveBackStage::NothingTaken)
+        Ok(self.run(plan).await?.stage != RollbackStage::NothingTaken)
     }
 
     /// See [`crate::Controller::rollback`].
@@ -220,7 +226,7 @@ impl GivingBack {
     }
 
     async fn carry_out(&self, order: RollbackOrder, is_tried_again: bool) -> Result<RollbackReport, Failure> {
-        let acts = leads(&*self.log).await?;
+        let acts = wait_until_leading(&*self.log).await?;
         // Otherwise a change made meanwhile would be acknowledged and then lost.
         let one_at_a_time = Arc::clone(&self.turns.turn).lock_owned().await;
         let (log, store) = (Arc::clone(&self.log), Arc::clone(&self.store));
@@ -238,7 +244,7 @@ impl GivingBack {
                 this.turns.closed.store(result.is_ok() || this.may_have_given_back(), Ordering::SeqCst);
             }
             match &result {
-                Ok(_) if !order.dry_run => drop(over.send_replace(Some(Ok(Ending::RolledBack)))),
+                Ok(_) if !order.dry_run => drop(over.send_replace(Some(Ok(ShutdownReason::RolledBack)))),
                 // As long as nothing is copied, the role can be given back without a running migration.
                 Err(_) if is_tried_again && log.image().zk_migration_state() != ZkMigrationState::Migration => {}
                 // The migration was stopped for the rollback, and this process does not start it again.
@@ -265,7 +271,7 @@ struct QuorumKeeper {
 }
 
 impl QuorumKeeper {
-    async fn tell(&self, seal: Option<QuorumSeal>) -> metadata_core::error::Result<()> {
+    async fn report_progress(&self, seal: Option<QuorumSeal>) -> metadata_core::error::Result<()> {
         // The directory of the only member is sealed by its own file.
         if self.log.quorum().members.len() > 1 { self.log.set_seal(seal).await } else { Ok(()) }
     }
@@ -273,8 +279,8 @@ impl QuorumKeeper {
 
 #[async_trait]
 impl RollbackKeeper for QuorumKeeper {
-    async fn progress(&self) -> metadata_core::error::Result<RollbackProgress> {
-        Ok(match (self.own.progress().await?, self.log.seal()) {
+    async fn read_progress(&self) -> metadata_core::error::Result<RollbackProgress> {
+        Ok(match (self.own.read_progress().await?, self.log.seal()) {
             (RollbackProgress::Sealed, _) | (_, Some(QuorumSeal::RolledBack)) => RollbackProgress::Sealed,
             (_, Some(QuorumSeal::RollbackBegun)) => RollbackProgress::Begun,
             (own, _) if self.log.quorum().members.len() == 1 => own,
@@ -283,13 +289,13 @@ impl RollbackKeeper for QuorumKeeper {
         })
     }
 
-    async fn begin(&self, plan: &GiveBackPlan) -> metadata_core::error::Result<()> {
+    async fn begin(&self, plan: &RollbackPlan) -> metadata_core::error::Result<()> {
         // The quorum comes first, because the others don't see this directory, and it would stay sealed if they can't
         // be told.
-        self.tell(Some(QuorumSeal::RollbackBegun)).await?;
+        self.report_progress(Some(QuorumSeal::RollbackBegun)).await?;
         let kept = self.own.begin(plan).await;
         if kept.is_err()
-            && let Err(error) = self.tell(None).await
+            && let Err(error) = self.report_progress(None).await
         {
             tracing::warn!(%error, "the quorum's log still says that a rollback has begun; run the rollback again");
         }
@@ -297,12 +303,12 @@ impl RollbackKeeper for QuorumKeeper {
     }
 
     async fn abandon(&self) -> metadata_core::error::Result<()> {
-        self.tell(None).await?;
+        self.report_progress(None).await?;
         self.own.abandon().await
     }
 
-    async fn seal(&self, plan: &GiveBackPlan) -> metadata_core::error::Result<()> {
-        self.tell(Some(QuorumSeal::RolledBack)).await?;
+    async fn seal(&self, plan: &RollbackPlan) -> metadata_core::error::Result<()> {
+        self.report_progress(Some(QuorumSeal::RolledBack)).await?;
         self.own.seal(plan).await
     }
 }
@@ -322,18 +328,18 @@ pub(crate) async fn follow_seal(
         // The next hand-over counts once the last one is known to be undone, which may be so from the start.
         opens_again &= known != Some(QuorumSeal::HandOverUndone);
         let ending = match known {
-            Some(QuorumSeal::RolledBack) => Some(Ending::RolledBack),
-            Some(QuorumSeal::HandedOver) if !opens_again => Some(Ending::HandedOver),
+            Some(QuorumSeal::RolledBack) => Some(ShutdownReason::RolledBack),
+            Some(QuorumSeal::HandedOver) if !opens_again => Some(ShutdownReason::HandedOver),
             _ => None,
         };
         if ending.is_some() && ending_itself.load(Ordering::SeqCst) {
             return;
         }
-        if ending == Some(Ending::HandedOver) {
-            over.send_replace(Some(Ok(Ending::HandedOver)));
+        if ending == Some(ShutdownReason::HandedOver) {
+            over.send_replace(Some(Ok(ShutdownReason::HandedOver)));
             return;
         }
-        if ending == Some(Ending::RolledBack) {
+        if ending == Some(ShutdownReason::RolledBack) {
             return end_after_rollback(seal_keeper(&data_dir, &*log), &over).await;
         }
         let Ok(now) = log.seal_changed(known).await else { return };
@@ -353,14 +359,14 @@ async fn end_after_rollback(keeper: SealKeeper, over: &watch::Sender<EndingResul
     }
     over.send_if_modified(|over| {
         let first = over.is_none();
-        over.get_or_insert(Ok(Ending::RolledBack));
+        over.get_or_insert(Ok(ShutdownReason::RolledBack));
         first
     });
 }
 
 /// Why there is nothing left to control.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ending {
+pub enum ShutdownReason {
     /// The brokers have ZooKeeper's controller role again.
     RolledBack,
     /// Apache Kafka's controllers take the log over.
@@ -368,20 +374,20 @@ pub enum Ending {
 }
 
 /// How a rollback or a hand-over ended, once one has.
-pub(crate) type EndingResult = Option<Result<Ending, String>>;
+pub(crate) type EndingResult = Option<Result<ShutdownReason, String>>;
 
 /// Rolls back other controllers than ours, which have stopped.
 ///
 /// # Errors
 /// As [`crate::Controller::rollback`].
-pub async fn rollback_for_others(
+pub async fn roll_back_for_others(
     ports: RollbackPorts,
     store: Arc<ZkStore>,
     cluster_id: &str,
     zookeeper: String,
     order: RollbackOrder,
 ) -> Result<RollbackReport, Failure> {
-    let place = Where { cluster_id: cluster_id.to_owned(), data_dir: None, zookeeper };
+    let place = RollbackTarget { cluster_id: cluster_id.to_owned(), data_dir: None, zookeeper };
     RollbackJob::at_rest(ports, store, place, order).run().await
 }
 
@@ -389,7 +395,7 @@ pub async fn rollback_for_others(
 ///
 /// # Errors
 /// Blocked: there is a migration marker or a KRaft controller.
-pub async fn nothing_to_roll_back(
+pub async fn check_nothing_to_roll_back(
     options: &ControllerOptions,
     cluster_id: &str,
     path: &Path,
@@ -397,7 +403,7 @@ pub async fn nothing_to_roll_back(
     let nobody = DataDir { path: path.to_owned(), ..DataDir::nobodys(cluster_id) };
     let version = MetadataVersion::LATEST_PRODUCTION;
     let store = zk_store(Arc::clone(&options.connector), &options.settings, nobody.quorum(), version, None);
-    let governance = store.governance().await.map_err(refused)?;
+    let governance = store.read_active_controller().await.map_err(refused)?;
     let mut traces = Vec::new();
     if governance.marker {
         traces.push("/migration is there: a migration was begun with another data directory".to_owned());
@@ -406,11 +412,14 @@ pub async fn nothing_to_roll_back(
         traces.push(format!("/controller belongs to KRaft controller {id} with epoch {epoch}"));
     }
     if traces.is_empty() {
-        let place =
-            Where { cluster_id: cluster_id.to_owned(), data_dir: None, zookeeper: options.connector.describe() };
+        let place = RollbackTarget {
+            cluster_id: cluster_id.to_owned(),
+            data_dir: None,
+            zookeeper: options.connector.describe(),
+        };
         return Ok(RollbackReport::nothing(place, &governance));
     }
-    let partitions = store.partition_epoch_max().await.map_err(refused)?;
+    let partitions = store.read_partition_epoch_max().await.map_err(refused)?;
     let kraft = governance.controller.and_then(|(_, epoch)| epoch);
     let epochs = [governance.epoch.map(|it| it.0), partitions.map(|it| it.0), kraft.map(|it| it.0)];
     let raised = i64::from(epochs.into_iter().flatten().max().unwrap_or_default()) + 1;
@@ -425,7 +434,7 @@ pub async fn nothing_to_roll_back(
 
 /// Why no controller may start in this directory, for commands that only read; `None` if one may.
 pub fn sealed(data_dir: &Path) -> Option<String> {
-    match Seal::read(data_dir) {
+    match RollbackSeal::read(data_dir) {
         Ok(seal) => seal.map(|seal| seal.says()),
         Err(failure) => Some(failure.to_string()),
     }

@@ -2,18 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use metadata_core::give_back::{GiveBackPlan, GiveBackStage, Governance};
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
-use migration::rollback::RolledBack;
+use metadata_core::rollback::{ActiveZkController, RollbackPlan, RollbackStage};
+use migration::rollback::RollbackOutcome;
 use serde::{Deserialize, Serialize};
 
-use crate::report::by_name;
+use crate::report::state_names;
 use crate::rollback::seal::ROLLBACK_FILE;
 
 /// The cluster that is rolled back, and where its metadata is.
 #[derive(Debug, Clone)]
-pub(crate) struct Where {
+pub(crate) struct RollbackTarget {
     pub(crate) cluster_id: String,
     pub(crate) data_dir: Option<String>,
     pub(crate) zookeeper: String,
@@ -34,10 +34,10 @@ pub struct RollbackStep {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RollbackReport {
     /// The stage in which the rollback found the migration.
-    #[serde(with = "by_name")]
-    pub stage: GiveBackStage,
+    #[serde(with = "state_names")]
+    pub stage: RollbackStage,
     /// The migration state in the log; `None` without a log.
-    #[serde(with = "by_name")]
+    #[serde(with = "state_names")]
     pub migration_state: ZkMigrationState,
     /// Whether this is only the plan.
     pub dry_run: bool,
@@ -102,7 +102,7 @@ pub struct RollbackReport {
 }
 
 impl RollbackReport {
-    fn of(place: Where, state: ZkMigrationState, plan: &GiveBackPlan) -> Self {
+    fn of(place: RollbackTarget, state: ZkMigrationState, plan: &RollbackPlan) -> Self {
         let partitions = &plan.partitions;
         let kept_in = place.data_dir.as_ref().map(|dir| format!("{dir}/{ROLLBACK_FILE}"));
         Self {
@@ -140,15 +140,15 @@ impl RollbackReport {
     }
 
     pub(crate) fn planned(
-        place: Where,
+        place: RollbackTarget,
         state: ZkMigrationState,
-        plan: &GiveBackPlan,
-        now: &Governance,
+        plan: &RollbackPlan,
+        now: &ActiveZkController,
         assigned: &BTreeMap<NodeId, u64>,
     ) -> Self {
         let report = Self {
             dry_run: true,
-            rolled_back: matches!(plan.stage, GiveBackStage::GivenBack),
+            rolled_back: matches!(plan.stage, RollbackStage::GivenBack),
             epoch: now.epoch.map(|epoch| epoch.0),
             elected: now.elected_broker().map(|id| id.0),
             ..Self::of(place, state, plan)
@@ -158,9 +158,9 @@ impl RollbackReport {
     }
 
     pub(crate) fn done(
-        place: Where,
+        place: RollbackTarget,
         state: ZkMigrationState,
-        done: &RolledBack,
+        done: &RollbackOutcome,
         assigned: &BTreeMap<NodeId, u64>,
     ) -> Self {
         let report = Self {
@@ -178,9 +178,9 @@ impl RollbackReport {
         Self { steps: steps(&done.plan, state, &report), ..report }
     }
 
-    pub(crate) fn nothing(place: Where, now: &Governance) -> Self {
+    pub(crate) fn nothing(place: RollbackTarget, now: &ActiveZkController) -> Self {
         let report = Self {
-            stage: GiveBackStage::NothingTaken,
+            stage: RollbackStage::NothingTaken,
             migration_state: ZkMigrationState::None,
             cluster_id: place.cluster_id,
             zookeeper: place.zookeeper,
@@ -196,7 +196,7 @@ fn list(ids: &[i32]) -> String {
     ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-fn steps(plan: &GiveBackPlan, state: ZkMigrationState, report: &RollbackReport) -> Vec<RollbackStep> {
+fn steps(plan: &RollbackPlan, state: ZkMigrationState, report: &RollbackReport) -> Vec<RollbackStep> {
     let step = |step: String, before: String, after: String| RollbackStep { step, before, after };
     let mut steps = Vec::new();
     if plan.must_drain(state) {

@@ -15,11 +15,11 @@ use base64::engine::general_purpose::STANDARD;
 use chrono::DateTime;
 use kafka_config::private_file::write_private;
 use metadata_core::error::{Error, ErrorKind, Result};
-use metadata_core::give_back::{GiveBackPlan, KeptEntry, RollbackKeeper, RollbackProgress};
 use metadata_core::id::{NodeId, TimestampMs};
+use metadata_core::rollback::{KeptEntry, RollbackKeeper, RollbackPlan, RollbackProgress};
 use serde::{Deserialize, Serialize};
 
-use crate::failure::{Action, Failure, Remedy};
+use crate::failure::{Failure, NextStep, OperatorAction};
 
 /// The name of the file that seals a data directory.
 pub const ROLLBACK_FILE: &str = "rollback.json";
@@ -29,7 +29,7 @@ const VERSION: u32 = 1;
 
 /// A rollback of a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seal {
+pub struct RollbackSeal {
     version: u32,
     /// When it began, in milliseconds since 1970.
     pub begun_ms: i64,
@@ -42,21 +42,21 @@ pub struct Seal {
     /// The ids of the quorum's controllers, because one of several can't open its log alone to look them up.
     pub voters: Vec<i32>,
     /// What each attempt removed.
-    pub kept: Vec<Kept>,
+    pub kept: Vec<ZooKeeperBackup>,
 }
 
 /// What ZooKeeper held before an attempt.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Kept {
+pub struct ZooKeeperBackup {
     /// When it was read, in milliseconds since 1970.
     pub at_ms: i64,
     /// The znodes, including `/controller_epoch`, which is changed but stays.
-    pub znodes: Vec<KeptZnode>,
+    pub znodes: Vec<SavedZnode>,
 }
 
 /// A znode as it was before.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeptZnode {
+pub struct SavedZnode {
     path: String,
     /// The data if it is text, as Kafka's is.
     text: Option<String>,
@@ -70,7 +70,7 @@ pub struct KeptZnode {
     ephemeral_owner: i64,
 }
 
-impl From<&KeptEntry> for KeptZnode {
+impl From<&KeptEntry> for SavedZnode {
     fn from(entry: &KeptEntry) -> Self {
         let text = String::from_utf8(entry.data.clone()).ok();
         let base64 = text.is_none().then(|| STANDARD.encode(&entry.data));
@@ -88,7 +88,7 @@ impl From<&KeptEntry> for KeptZnode {
     }
 }
 
-impl Seal {
+impl RollbackSeal {
     /// The seal of a directory; `None` without one.
     ///
     /// # Errors
@@ -135,7 +135,7 @@ impl Seal {
         let next = if seal.is_done() {
             "name a new one in log.dirs; this one may be kept for its log, or removed".into()
         } else {
-            Remedy::by(Action::RollBackWith(data_dir.to_owned()), "finish it")
+            NextStep::by(OperatorAction::RollBackWith(data_dir.to_owned()), "finish it")
         };
         Err(Failure::blocked(format!("no controller may start in {path}")).why(seal.says()).next(next))
     }
@@ -182,11 +182,12 @@ impl SealKeeper {
         Self { data_dir: data_dir.to_owned(), voters }
     }
 
-    fn present(&self) -> Result<Option<Seal>> {
-        Seal::read(&self.data_dir).map_err(|failure| Error::not_applied(ErrorKind::Corrupt, failure.to_string()))
+    fn present(&self) -> Result<Option<RollbackSeal>> {
+        RollbackSeal::read(&self.data_dir)
+            .map_err(|failure| Error::not_applied(ErrorKind::Corrupt, failure.to_string()))
     }
 
-    fn write(&self, seal: &Seal) -> Result<()> {
+    fn write(&self, seal: &RollbackSeal) -> Result<()> {
         seal.write(&self.data_dir).map_err(|error| self.unwritten(error))
     }
 
@@ -213,12 +214,12 @@ impl SealKeeper {
         if seal.is_done() {
             return Ok(());
         }
-        self.write(&Seal { done_ms: Some(TimestampMs::from(SystemTime::now()).0), ..seal })
+        self.write(&RollbackSeal { done_ms: Some(TimestampMs::from(SystemTime::now()).0), ..seal })
     }
 
     /// The present seal, or else a new one that begins in `stage`.
-    fn seal_of(&self, stage: &str) -> Result<Seal> {
-        let fresh = || Seal {
+    fn seal_of(&self, stage: &str) -> Result<RollbackSeal> {
+        let fresh = || RollbackSeal {
             version: VERSION,
             begun_ms: TimestampMs::from(SystemTime::now()).0,
             done_ms: None,
@@ -233,7 +234,7 @@ impl SealKeeper {
 
 #[async_trait]
 impl RollbackKeeper for SealKeeper {
-    async fn progress(&self) -> Result<RollbackProgress> {
+    async fn read_progress(&self) -> Result<RollbackProgress> {
         Ok(match self.present()? {
             None => RollbackProgress::NotBegun,
             Some(seal) if seal.is_done() => RollbackProgress::Sealed,
@@ -241,10 +242,10 @@ impl RollbackKeeper for SealKeeper {
         })
     }
 
-    async fn begin(&self, plan: &GiveBackPlan) -> Result<()> {
+    async fn begin(&self, plan: &RollbackPlan) -> Result<()> {
         let mut seal = self.seal_of(plan.stage.name())?;
-        let znodes = plan.epoch_entry.iter().chain(&plan.deleted).map(KeptZnode::from).collect();
-        seal.kept.push(Kept { at_ms: TimestampMs::from(SystemTime::now()).0, znodes });
+        let znodes = plan.epoch_entry.iter().chain(&plan.deleted).map(SavedZnode::from).collect();
+        seal.kept.push(ZooKeeperBackup { at_ms: TimestampMs::from(SystemTime::now()).0, znodes });
         seal.raised_to = plan.raise.map(|raise| raise.raised.0);
         seal.done_ms = None;
         self.write(&seal)
@@ -257,20 +258,20 @@ impl RollbackKeeper for SealKeeper {
             .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(self.unwritten(error)) })
     }
 
-    async fn seal(&self, plan: &GiveBackPlan) -> Result<()> {
+    async fn seal(&self, plan: &RollbackPlan) -> Result<()> {
         self.mark_done(plan.stage.name())
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use metadata_core::give_back::{GiveBackStage, PartitionsSeen, RaisedEpoch};
     use metadata_core::id::{ZkControllerEpoch, ZkVersion};
+    use metadata_core::rollback::{PartitionSurvey, RaisedEpoch, RollbackStage};
 
     use super::*;
-    use crate::failure::Exit;
+    use crate::failure::ExitStatus;
 
-    fn plan(marker: &[u8]) -> GiveBackPlan {
+    fn plan(marker: &[u8]) -> RollbackPlan {
         let entry = KeptEntry {
             path: "/migration".into(),
             data: marker.to_vec(),
@@ -283,15 +284,15 @@ mod tests {
         };
         let raise =
             RaisedEpoch { present: ZkControllerEpoch(7), zk_version: ZkVersion(9), raised: ZkControllerEpoch(8) };
-        GiveBackPlan {
-            stage: GiveBackStage::Migrating,
+        RollbackPlan {
+            stage: RollbackStage::Migrating,
             raise: Some(raise),
             epoch_zk_version: Some(ZkVersion(9)),
             deleted: vec![entry],
             epoch_entry: None,
             unfinished: None,
             position: None,
-            partitions: PartitionsSeen::default(),
+            partitions: PartitionSurvey::default(),
             restarts: Vec::new(),
             marked_for_deletion: Vec::new(),
         }
@@ -301,28 +302,28 @@ mod tests {
     async fn what_goes_is_kept_before_and_the_directory_is_closed_from_then_on() {
         let dir = tempfile::tempdir().unwrap();
         let keeper = SealKeeper::new(dir.path(), [NodeId(3000)].into());
-        Seal::check(dir.path(), false).unwrap();
+        RollbackSeal::check(dir.path(), false).unwrap();
         keeper.begin(&plan(b"{\"a\":1}")).await.unwrap();
-        assert_eq!(keeper.progress().await.unwrap(), RollbackProgress::Begun);
-        let begun = Seal::check(dir.path(), false).unwrap_err();
-        Seal::check(dir.path(), true).unwrap();
-        assert_eq!(begun.exit(), Exit::Blocked);
+        assert_eq!(keeper.read_progress().await.unwrap(), RollbackProgress::Begun);
+        let begun = RollbackSeal::check(dir.path(), false).unwrap_err();
+        RollbackSeal::check(dir.path(), true).unwrap();
+        assert_eq!(begun.exit(), ExitStatus::Blocked);
         assert!(begun.to_string().contains("may not be finished"), "{begun}");
         // An attempt whose answer was lost is repeated.
         keeper.begin(&plan(&[0xff, 0])).await.unwrap();
         keeper.seal(&plan(b"")).await.unwrap();
-        assert_eq!(keeper.progress().await.unwrap(), RollbackProgress::Sealed);
-        let seal = Seal::read(dir.path()).unwrap().unwrap();
+        assert_eq!(keeper.read_progress().await.unwrap(), RollbackProgress::Sealed);
+        let seal = RollbackSeal::read(dir.path()).unwrap().unwrap();
         assert_eq!((seal.raised_to, seal.kept.len()), (Some(8), 2));
         let (first, second) = (&seal.kept[0].znodes[0], &seal.kept[1].znodes[0]);
         assert_eq!((first.text.as_deref(), first.version, first.mtime_ms), (Some("{\"a\":1}"), 33, 8));
         assert_eq!((second.text.as_deref(), second.base64.as_deref()), (None, Some("/wA=")));
-        let done = Seal::check(dir.path(), false).unwrap_err();
-        Seal::check(dir.path(), true).unwrap_err();
+        let done = RollbackSeal::check(dir.path(), false).unwrap_err();
+        RollbackSeal::check(dir.path(), true).unwrap_err();
         assert!(done.to_string().contains("needs a new data directory"), "{done}");
         // A second seal changes nothing.
         keeper.seal(&plan(b"")).await.unwrap();
-        assert_eq!(Seal::read(dir.path()).unwrap().unwrap(), seal);
+        assert_eq!(RollbackSeal::read(dir.path()).unwrap().unwrap(), seal);
     }
 
     #[tokio::test]
@@ -332,7 +333,7 @@ mod tests {
         keeper.begin(&plan(b"{}")).await.unwrap();
         keeper.abandon().await.unwrap();
         keeper.abandon().await.unwrap();
-        Seal::check(dir.path(), false).unwrap();
+        RollbackSeal::check(dir.path(), false).unwrap();
     }
 
     #[test]
@@ -353,8 +354,8 @@ mod tests {
     fn a_damaged_seal_seals_too() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(ROLLBACK_FILE), "{\"version\":1,").unwrap();
-        let refused = Seal::check(dir.path(), false).unwrap_err();
-        assert_eq!(refused.exit(), Exit::Damaged);
+        let refused = RollbackSeal::check(dir.path(), false).unwrap_err();
+        assert_eq!(refused.exit(), ExitStatus::Damaged);
         assert!(!refused.remedies().is_empty());
     }
 

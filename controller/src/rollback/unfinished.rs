@@ -15,7 +15,7 @@ use metadata_core::record::ZkMigrationState;
 use store_kraft::{QuorumLog, QuorumSeal};
 use tokio::time::sleep;
 
-use super::{GivingBack, RollbackOrder, end_after_rollback, seal_keeper};
+use super::{RollbackContext, RollbackOrder, end_after_rollback, seal_keeper};
 
 /// The pause before each attempt. It is longer than an election takes, so that a leader gets to tell all members.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
@@ -23,7 +23,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// No client waits for the election.
 const ORDER: RollbackOrder = RollbackOrder { dry_run: false, election_max: Duration::ZERO, despite_brokers: false };
 
-impl GivingBack {
+impl RollbackContext {
     /// Runs until this controller's work has ended.
     pub(crate) async fn finish_interrupted_rollbacks(self, is_on_trial: fn(&dyn QuorumLog) -> bool) {
         let keeper = || seal_keeper(&self.data_dir.path, &*self.log);
@@ -45,7 +45,7 @@ impl GivingBack {
             if self.log.seal() == Some(QuorumSeal::RolledBack) {
                 return end_after_rollback(keeper(), &self.over).await;
             }
-            let Ok(now) = self.log.leadership(None).await else { return };
+            let Ok(now) = self.log.wait_for_leadership(None).await else { return };
             match now.leader {
                 Some(leader) if leader == self.data_dir.node_id => {
                     if let Err(failure) = self.run_again_and_again(ORDER).await {
@@ -77,21 +77,21 @@ mod on_the_fake_zookeeper {
     use async_trait::async_trait;
     use kafka_config::Properties;
     use metadata_core::error::{Error, ErrorKind, Result};
-    use metadata_core::give_back::{ControllerRole, GiveBackPlan, Governance, OwnLog};
     use metadata_core::id::{NodeId, ZkControllerEpoch};
     use metadata_core::image::MetadataImage;
     use metadata_core::metadata_version::MetadataVersion;
-    use migration::State;
+    use metadata_core::rollback::{ActiveZkController, ControllerRole, OwnLogState, RollbackPlan};
+    use migration::DriverState;
     use migration::rollback::RollbackPorts;
-    use store_zk::backup::Backup;
+    use store_zk::backup::ZkBackup;
     use store_zk::client::config::ZkSettings;
     use store_zk::fake::FakeZooKeeper;
     use tokio::sync::watch;
     use tokio::time::timeout;
 
     use super::*;
-    use crate::change::Change;
-    use crate::{Controller, ControllerOptions, DataDir, Ending, Interceptor};
+    use crate::change::MetadataChange;
+    use crate::{Controller, ControllerOptions, DataDir, PortInterceptor, ShutdownReason};
 
     const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -105,7 +105,7 @@ mod on_the_fake_zookeeper {
 
     struct RoleWithOutage(Arc<dyn ControllerRole>, Outage);
 
-    impl Interceptor for Outage {
+    impl PortInterceptor for Outage {
         fn rollback(&self, ports: RollbackPorts) -> RollbackPorts {
             RollbackPorts { role: Arc::new(RoleWithOutage(ports.role, self.clone())), ..ports }
         }
@@ -113,36 +113,36 @@ mod on_the_fake_zookeeper {
 
     #[async_trait]
     impl ControllerRole for RoleWithOutage {
-        async fn plan_give_back(&self, own: &OwnLog, image: &MetadataImage) -> Result<GiveBackPlan> {
+        async fn plan_rollback(&self, own: &OwnLogState, image: &MetadataImage) -> Result<RollbackPlan> {
             if *self.1.lasts.borrow() == Some(true) {
                 return Err(Error::not_applied(ErrorKind::Unavailable, "no connection"));
             }
-            self.0.plan_give_back(own, image).await
+            self.0.plan_rollback(own, image).await
         }
 
-        async fn give_back(&self, plan: &GiveBackPlan) -> Result<()> {
+        async fn roll_back(&self, plan: &RollbackPlan) -> Result<()> {
             if self.1.lasts.borrow().is_some() {
-                return self.0.give_back(plan).await;
+                return self.0.roll_back(plan).await;
             }
             if self.1.is_applied {
-                self.0.give_back(plan).await?;
+                self.0.roll_back(plan).await?;
             }
             self.1.lasts.send_replace(Some(true));
             Err(Error::unknown(ErrorKind::Unavailable, "no answer"))
         }
 
-        async fn governance(&self) -> Result<Governance> {
-            self.0.governance().await
+        async fn read_active_controller(&self) -> Result<ActiveZkController> {
+            self.0.read_active_controller().await
         }
 
-        async fn partition_epoch_max(&self) -> Result<Option<ZkControllerEpoch>> {
-            self.0.partition_epoch_max().await
+        async fn read_partition_epoch_max(&self) -> Result<Option<ZkControllerEpoch>> {
+            self.0.read_partition_epoch_max().await
         }
     }
 
     async fn give_back_without_an_answer(is_applied: bool) {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../store-zk/testdata/captured/kafka-3.9.2.jsonl");
-        let backup = Backup::parse(&std::fs::read_to_string(file).unwrap()).unwrap();
+        let backup = ZkBackup::parse(&std::fs::read_to_string(file).unwrap()).unwrap();
         let zookeeper = FakeZooKeeper::holding(&backup);
         let connector = zookeeper.connector().as_superuser();
         let properties = Properties::new()
@@ -161,8 +161,8 @@ mod on_the_fake_zookeeper {
         };
         let controller = Controller::start(options, data_dir).await.unwrap();
         let mut status = controller.watch();
-        timeout(PATIENCE, status.wait_for(|status| status.state == State::DualWrite)).await.unwrap().unwrap();
-        let create = |name: &str| Change::CreateTopic {
+        timeout(PATIENCE, status.wait_for(|status| status.state == DriverState::DualWrite)).await.unwrap().unwrap();
+        let create = |name: &str| MetadataChange::CreateTopic {
             name: name.to_owned(),
             partitions: 1,
             replication_factor: 1,
@@ -170,15 +170,15 @@ mod on_the_fake_zookeeper {
         };
         controller.change(&create("before")).await.unwrap();
 
-        let failure = controller.rollback(ORDER).await.unwrap_err();
+        let failure = controller.roll_back(ORDER).await.unwrap_err();
         assert!(failure.to_string().contains("not known whether the rollback happened"), "{failure}");
         controller.change(&create("in-doubt")).await.unwrap_err();
-        controller.rollback(RollbackOrder { dry_run: true, ..ORDER }).await.unwrap_err();
+        controller.roll_back(RollbackOrder { dry_run: true, ..ORDER }).await.unwrap_err();
         controller.change(&create("after-a-dry-run")).await.unwrap_err();
         assert!(controller.health().unfit.is_some_and(|reason| reason.contains("a rollback was begun")));
 
         outage.lasts.send_replace(Some(false));
-        assert_eq!(timeout(PATIENCE, controller.over()).await.unwrap().unwrap(), Ending::RolledBack);
+        assert_eq!(timeout(PATIENCE, controller.wait_until_over()).await.unwrap().unwrap(), ShutdownReason::RolledBack);
         assert!(zookeeper.node("/controller").is_none() && zookeeper.node("/brokers/topics/before").is_some());
         controller.stop().await.unwrap();
     }

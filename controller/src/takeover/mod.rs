@@ -24,11 +24,11 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 pub use self::order::GoOrder;
-pub(crate) use self::order::Standing;
-use self::step::{Does, Moment, Spent, Step, has_waited_for_zookeeper, step};
+pub(crate) use self::order::StoredOrder;
+use self::step::{TakeoverActivity, TakeoverState, TakeoverStep, TimeSpent, has_waited_for_zookeeper, step};
 use crate::failure::Failure;
 use crate::report::refusal::reasons_of;
-use crate::rollback::{GivingBack, RollbackOrder};
+use crate::rollback::{RollbackContext, RollbackOrder};
 
 /// How often it is checked what brokers have shown.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -41,14 +41,14 @@ const ELECTED_WITHIN: Duration = Duration::from_secs(30);
 
 /// How a takeover ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum TakeoverVerdict {
     /// Every broker works with this controller.
     Proved,
     /// Something kept the brokers waiting. Nothing was taken from them, and nothing will be until the next order.
     NotTakenOver { why: Vec<String> },
     /// The brokers have their own controller back, because they did not work with this one, or, if `lacks` is empty,
     /// because a trial is over.
-    GivenBack { lacks: Vec<String>, given_back: GivenBack },
+    GivenBack { lacks: Vec<String>, given_back: TakeoverRollback },
     /// The role can't be given back now. This is retried until it succeeds, or until the brokers have shown what they
     /// lack.
     NotGivenBack { lacks: Vec<String>, why: Vec<String> },
@@ -56,7 +56,7 @@ pub(crate) enum Verdict {
 
 /// The brokers have their own controller again.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct GivenBack {
+pub(crate) struct TakeoverRollback {
     /// The broker that is the controller; `None` if none was elected in time.
     pub(crate) controller: Option<i32>,
     /// What needs attention.
@@ -64,26 +64,26 @@ pub(crate) struct GivenBack {
 }
 
 /// Everything that a takeover needs.
-pub(crate) struct Takeover {
+pub(crate) struct TakeoverContext {
     pub(crate) own: NodeId,
     pub(crate) log: Arc<dyn QuorumLog>,
     pub(crate) handle: MigrationHandle,
     pub(crate) service: Arc<BrokerService>,
-    pub(crate) giving_back: GivingBack,
+    pub(crate) giving_back: RollbackContext,
     /// How the last takeover under this leader ended; `None` while there is no verdict.
-    pub(crate) verdict: Arc<watch::Sender<Option<Verdict>>>,
+    pub(crate) verdict: Arc<watch::Sender<Option<TakeoverVerdict>>>,
 }
 
 /// What one leader knows about one order.
 #[derive(Debug)]
-struct Known {
+struct OrderProgress {
     order: GoOrder,
     /// The epoch in which this controller leads.
     epoch: KRaftLeaderEpoch,
     /// Whether the migration was told to go. Once is enough, because each time makes it retry at once.
     heard: bool,
     looked: Instant,
-    spent: Spent,
+    spent: TimeSpent,
     /// All brokers that have been alive since the order. One that our requests brought down is no longer in
     /// `/brokers/ids`, and has proved nothing.
     alive: BTreeSet<NodeId>,
@@ -93,14 +93,14 @@ struct Known {
     gives_back: Option<Vec<String>>,
 }
 
-impl Known {
+impl OrderProgress {
     fn new(order: GoOrder, epoch: KRaftLeaderEpoch) -> Self {
         Self {
             order,
             epoch,
             heard: false,
             looked: Instant::now(),
-            spent: Spent::default(),
+            spent: TimeSpent::default(),
             alive: BTreeSet::new(),
             proved: None,
             not_given_back: None,
@@ -109,7 +109,7 @@ impl Known {
     }
 }
 
-impl Takeover {
+impl TakeoverContext {
     /// Carries out the standing order while this controller leads. Runs until it is dropped, or until the role is given
     /// back.
     pub(crate) async fn see_through(self) {
@@ -119,14 +119,14 @@ impl Takeover {
         loop {
             look.tick().await;
             // The order is read second, so that it includes what every earlier leader did to it.
-            let epoch = self.leader_epoch().await;
+            let epoch = self.wait_for_leader_epoch().await;
             // Once the migration is finalized there is nothing to give back.
             let is_finalized = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
-            let (epoch, order) = match epoch.zip(Standing::of(&*self.log).filter(|_| !is_finalized)) {
+            let (epoch, order) = match epoch.zip(StoredOrder::of(&*self.log).filter(|_| !is_finalized)) {
                 Some((epoch, standing)) if !standing.proved => (epoch, standing.order),
                 done => {
                     if last.take().is_some()
-                        && let Err(error) = self.handle.not_now().await
+                        && let Err(error) = self.handle.withdraw_go().await
                     {
                         tracing::debug!(%error, "no migration is left that could claim");
                     }
@@ -136,8 +136,8 @@ impl Takeover {
                     continue;
                 }
             };
-            let known = last.take().filter(|known: &Known| known.order == order && known.epoch == epoch);
-            let mut known = known.unwrap_or_else(|| Known::new(order, epoch));
+            let known = last.take().filter(|known: &OrderProgress| known.order == order && known.epoch == epoch);
+            let mut known = known.unwrap_or_else(|| OrderProgress::new(order, epoch));
             if known.not_given_back.is_none_or(|at| at.elapsed() >= TRIED_AGAIN_AFTER) && self.is_over(&mut known).await
             {
                 return;
@@ -148,81 +148,88 @@ impl Takeover {
 
     /// The epoch in which this controller is responsible for the order, if it is. No leader is active on a log with an
     /// unfinished rollback, but the leader must still finish it.
-    async fn leader_epoch(&self) -> Option<KRaftLeaderEpoch> {
-        let now = self.log.leadership(None).await.ok()?;
+    async fn wait_for_leader_epoch(&self) -> Option<KRaftLeaderEpoch> {
+        let now = self.log.wait_for_leadership(None).await.ok()?;
         (now.leader == Some(self.own) && (now.active || self.giving_back.has_begun())).then_some(now.epoch)
     }
 
     /// Takes the next step. Returns whether there is nothing left to control.
-    async fn is_over(&self, known: &mut Known) -> bool {
+    async fn is_over(&self, known: &mut OrderProgress) -> bool {
         if let Some(lacks) = known.gives_back.clone() {
-            return self.give_back(known, lacks).await;
+            return self.roll_back(known, lacks).await;
         }
         if self.giving_back.has_begun() {
             // What brokers show now does not count, because the next leader could not become active.
             let mut lacks = self.lacks(known);
             lacks.push("the controllers had already begun to give the role back to the brokers".to_owned());
-            return self.give_back(known, lacks).await;
+            return self.roll_back(known, lacks).await;
         }
         // The order may have been given to an earlier leader.
         if !known.heard && self.handle.go(known.epoch, known.order.left_out()).await.is_err() {
             return true;
         }
         known.heard = true;
-        let moment = self.moment(known);
+        let moment = self.read_state(known);
         match step(&known.order, moment) {
-            Step::Wait => {}
-            Step::Proved if known.order.trial_seconds.is_some() => known.proved = Some(Instant::now()),
-            Step::Proved => self.prove(known).await,
-            Step::GiveUp => return self.give_up(known).await,
-            Step::GiveBack(lacks) => {
+            TakeoverStep::Wait => {}
+            TakeoverStep::Proved if known.order.trial_seconds.is_some() => known.proved = Some(Instant::now()),
+            TakeoverStep::Proved => self.prove(known).await,
+            TakeoverStep::GiveUp => return self.give_up(known).await,
+            TakeoverStep::GiveBack(lacks) => {
                 self.service.abandon_proof().await;
-                return self.give_back(known, lacks).await;
+                return self.roll_back(known, lacks).await;
             }
         }
         false
     }
 
-    fn moment(&self, known: &mut Known) -> Moment {
+    fn read_state(&self, known: &mut OrderProgress) -> TakeoverState {
         let status = self.handle.watch().borrow().clone();
         // Before everything is copied, brokers get no request that could bring them down.
         if status.log_state != ZkMigrationState::Migration {
             known.alive.clear();
         }
         known.alive.extend(status.brokers.keys());
-        let does = Does::of(&status);
-        known.spent.on(does, known.looked.elapsed());
+        let does = TakeoverActivity::of(&status);
+        known.spent.add_time(does, known.looked.elapsed());
         known.looked = Instant::now();
-        Moment { does, spent: known.spent, lacks: self.lacks(known), proved: known.proved.map(|at| at.elapsed()) }
+        TakeoverState {
+            does,
+            spent: known.spent,
+            lacks: self.lacks(known),
+            proved: known.proved.map(|at| at.elapsed()),
+        }
     }
 
     /// What brokers have not shown yet, except for those that were left out.
-    fn lacks(&self, known: &Known) -> Vec<String> {
+    fn lacks(&self, known: &OrderProgress) -> Vec<String> {
         let (image, evidence) = (self.log.image(), self.service.evidence());
         proof::lacks(&image, evidence.as_ref(), &known.alive, &known.order.without, self.own, Instant::now())
     }
 
     /// Marks the order as done. It stays in the log only if brokers were left out, to remember them.
-    async fn prove(&self, known: &Known) {
-        let Some(standing) = Standing::of(&*self.log).filter(|standing| standing.order == known.order) else { return };
-        let standing = Standing { proved: true, uncompared: self.still_uncompared(&standing), ..standing };
+    async fn prove(&self, known: &OrderProgress) {
+        let Some(standing) = StoredOrder::of(&*self.log).filter(|standing| standing.order == known.order) else {
+            return;
+        };
+        let standing = StoredOrder { proved: true, uncompared: self.still_uncompared(&standing), ..standing };
         match standing.write(&*self.log).await {
-            Ok(()) => drop(self.verdict.send_replace(Some(Verdict::Proved))),
+            Ok(()) => drop(self.verdict.send_replace(Some(TakeoverVerdict::Proved))),
             Err(failure) => tracing::debug!(%failure, "the order stands until this is written"),
         }
     }
 
-    fn still_uncompared(&self, standing: &Standing) -> BTreeSet<i32> {
+    fn still_uncompared(&self, standing: &StoredOrder) -> BTreeSet<i32> {
         let evidence = self.service.evidence().unwrap_or_default();
         let is_compared = |id: &i32| evidence.get(&NodeId(*id)).is_some_and(proof::has_compared_ids);
         standing.uncompared.iter().copied().filter(|id| !is_compared(id)).collect()
     }
 
     /// Tells every later leader which of the brokers that were left out have compared their topic ids by now.
-    async fn record_comparisons(&self, standing: Standing) {
+    async fn record_comparisons(&self, standing: StoredOrder) {
         let uncompared = self.still_uncompared(&standing);
         if uncompared != standing.uncompared
-            && let Err(failure) = (Standing { uncompared, ..standing }).write(&*self.log).await
+            && let Err(failure) = (StoredOrder { uncompared, ..standing }).write(&*self.log).await
         {
             tracing::debug!(%failure, "the brokers count as not compared until this is written");
         }
@@ -231,7 +238,7 @@ impl Takeover {
     /// Ends an order with which the migration does not get as far as dual-write. It must not be carried out hours
     /// later, when the operator no longer expects it, and brokers whose controller role was taken must not be left
     /// without a controller.
-    async fn give_up(&self, known: &mut Known) -> bool {
+    async fn give_up(&self, known: &mut OrderProgress) -> bool {
         let status = self.handle.watch().borrow().clone();
         let mut why = reasons_of(&status);
         if why.is_empty() {
@@ -240,15 +247,15 @@ impl Takeover {
         // The migration is told of the order again, unless the order is taken back.
         known.heard = false;
         // From here on nothing new is claimed.
-        let Ok(state) = self.handle.not_now().await else { return true };
+        let Ok(state) = self.handle.withdraw_go().await else { return true };
         if state != status.state {
             return false;
         }
         match self.giving_back.has_taken().await {
             Ok(true) if has_waited_for_zookeeper(&status) => known.spent.waiting = Duration::ZERO,
-            Ok(true) => return self.give_back(known, why).await,
+            Ok(true) => return self.roll_back(known, why).await,
             Ok(false) => match self.log.set_standing_order(None).await {
-                Ok(()) => drop(self.verdict.send_replace(Some(Verdict::NotTakenOver { why }))),
+                Ok(()) => drop(self.verdict.send_replace(Some(TakeoverVerdict::NotTakenOver { why }))),
                 Err(error) => tracing::debug!(%error, "the order stands until it can be taken back"),
             },
             Err(failure) => self.is_not_given_back(known, why, &failure),
@@ -257,15 +264,15 @@ impl Takeover {
     }
 
     /// Returns whether the brokers have their own controller again. The verdict reports either outcome.
-    async fn give_back(&self, known: &mut Known, lacks: Vec<String>) -> bool {
+    async fn roll_back(&self, known: &mut OrderProgress, lacks: Vec<String>) -> bool {
         if !lacks.is_empty() {
             tracing::warn!(?lacks, "brokers don't work with this controller, so the role is to go back to them");
         }
         let order = RollbackOrder { dry_run: false, election_max: ELECTED_WITHIN, despite_brokers: false };
         match self.giving_back.run_again_and_again(order).await {
             Ok(report) => {
-                let given_back = GivenBack { controller: report.elected, troubles: report.troubles };
-                self.verdict.send_replace(Some(Verdict::GivenBack { lacks, given_back }));
+                let given_back = TakeoverRollback { controller: report.elected, troubles: report.troubles };
+                self.verdict.send_replace(Some(TakeoverVerdict::GivenBack { lacks, given_back }));
                 true
             }
             Err(failure) => {
@@ -278,10 +285,10 @@ impl Takeover {
         }
     }
 
-    fn is_not_given_back(&self, known: &mut Known, lacks: Vec<String>, failure: &Failure) {
+    fn is_not_given_back(&self, known: &mut OrderProgress, lacks: Vec<String>, failure: &Failure) {
         tracing::warn!(%failure, reasons = ?failure.reasons(), "the role can't be given back now; this is retried");
         let why = std::iter::once(failure.what().to_owned()).chain(failure.reasons().iter().cloned());
-        self.verdict.send_replace(Some(Verdict::NotGivenBack { lacks, why: why.collect() }));
+        self.verdict.send_replace(Some(TakeoverVerdict::NotGivenBack { lacks, why: why.collect() }));
         known.not_given_back = Some(Instant::now());
     }
 }

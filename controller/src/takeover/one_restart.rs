@@ -1,6 +1,6 @@
 //! Whether a migration takes over brokers that run without migration settings.
 
-use crate::failure::{Action, Failure};
+use crate::failure::{Failure, OperatorAction};
 
 /// Refuses `go` if the controllers have no relay, because nothing waits for it then, and brokers
 /// that the controllers don't serve would be reported as taken over. `serves`: whether they serve any.
@@ -10,11 +10,11 @@ pub(crate) fn not_taken_over_by_go(serves: bool) -> Failure {
     if serves {
         refused
             .why("brokers in migration mode are taken over automatically, once all of them have registered")
-            .next_by(Action::ShowStatus, "see what the migration waits for")
+            .next_by(OperatorAction::ShowStatus, "see what the migration waits for")
     } else {
         refused
             .why("they serve no broker")
-            .next_by(Action::RollBack, "go back")
+            .next_by(OperatorAction::RollBack, "go back")
             .next("then start the controllers with zk2kraft.relay.* and new data directories, and try again")
     }
 }

@@ -36,7 +36,7 @@ impl Default for GoOrder {
 /// An order as it is kept in the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) struct Standing {
+pub(crate) struct StoredOrder {
     #[serde(flatten)]
     pub(crate) order: GoOrder,
     /// Whether the brokers have shown that they work with the new controllers. The order is then kept only for the sake
@@ -54,7 +54,7 @@ pub(crate) struct Standing {
     pub(crate) old_release: Option<BrokerRelease>,
 }
 
-impl Standing {
+impl StoredOrder {
     /// Whether the order in this log is that of a trial.
     pub(crate) fn is_on_trial(log: &dyn QuorumLog) -> bool {
         Self::of(log).is_some_and(|standing| standing.order.trial_seconds.is_some() && !standing.proved)
@@ -157,7 +157,7 @@ mod tests {
     #[test]
     fn a_broker_that_is_left_out_is_left_alone_until_it_is_restarted() {
         let alive = [(NodeId(1), BrokerPresence::in_zookeeper(40)), (NodeId(2), BrokerPresence::in_zookeeper(50))];
-        let standing = Standing::new(GoOrder { without: [2].into(), ..GoOrder::default() }, &alive.into());
+        let standing = StoredOrder::new(GoOrder { without: [2].into(), ..GoOrder::default() }, &alive.into());
         let is_left_alone = |epoch| {
             let run =
                 RegisterBrokerRecord { broker_id: NodeId(2), broker_epoch: BrokerEpoch(epoch), ..Default::default() };
@@ -169,18 +169,19 @@ mod tests {
     #[test]
     fn an_order_that_cannot_be_read_leaves_every_broker_uncompared() {
         let image = image([partition(0, &[1, 2], &[1, 2])]);
-        let readable = Standing::new(GoOrder { without: [2].into(), ..GoOrder::default() }, &BTreeMap::new());
-        assert_eq!(Standing::uncompared_under(&readable.written().unwrap(), &image), [2].into());
+        let readable = StoredOrder::new(GoOrder { without: [2].into(), ..GoOrder::default() }, &BTreeMap::new());
+        assert_eq!(StoredOrder::uncompared_under(&readable.written().unwrap(), &image), [2].into());
         let of_a_newer_version = StandingOrder::new("{}".to_owned()).unwrap();
-        assert_eq!(Standing::uncompared_under(&of_a_newer_version, &image), [1, 2].into());
+        assert_eq!(StoredOrder::uncompared_under(&of_a_newer_version, &image), [1, 2].into());
     }
 
     #[test]
     fn an_old_release_counts_from_the_order_until_the_finalization() {
         use BrokerRelease::{V2_8, V3_3, V3_5};
         use ZkMigrationState::{Migration, PostMigration, PreMigration};
-        let order =
-            |old_release| Standing { old_release, ..Standing::new(GoOrder::default(), &BTreeMap::new()) }.written();
+        let order = |old_release| {
+            StoredOrder { old_release, ..StoredOrder::new(GoOrder::default(), &BTreeMap::new()) }.written()
+        };
         for (what, order, state, expected) in [
             ("nothing is ordered yet", None, PreMigration, V2_8),
             ("the order is for new brokers", order(None), PreMigration, V3_5),
@@ -189,14 +190,14 @@ mod tests {
             ("none of them can come back", order(Some(V3_3)), PostMigration, V3_5),
             ("it can't be read", StandingOrder::new("{}"), Migration, V2_8),
         ] {
-            assert_eq!(Standing::oldest_release_under(order.as_ref(), state), expected, "{what}");
+            assert_eq!(StoredOrder::oldest_release_under(order.as_ref(), state), expected, "{what}");
         }
     }
 
     #[test]
     fn an_order_is_kept_as_it_is_and_one_for_too_many_brokers_is_none() {
         let order = GoOrder { trial_seconds: Some(5), without: [3, 11].into(), ..GoOrder::default() };
-        let standing = Standing::new(order, &BTreeMap::new());
+        let standing = StoredOrder::new(order, &BTreeMap::new());
         let kept = standing.written().unwrap();
         assert_eq!(
             kept.as_str(),
@@ -205,8 +206,8 @@ mod tests {
                 r#""proved":false,"uncompared":[3,11],"newest-run":0}"#
             )
         );
-        assert_eq!(Standing::read(&kept), Some(standing));
+        assert_eq!(StoredOrder::read(&kept), Some(standing));
         let order = GoOrder { without: (0..1_000).collect(), ..GoOrder::default() };
-        assert_eq!(Standing::new(order, &BTreeMap::new()).written(), None);
+        assert_eq!(StoredOrder::new(order, &BTreeMap::new()).written(), None);
     }
 }

@@ -2,20 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker_service::decide::prompt::proof_topics;
-use broker_service::proof::Evidence;
+use broker_service::decide::trigger_alter_partition::proof_topics;
+use broker_service::proof::BrokerEvidence;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use tokio::time::Instant;
 
-use crate::report::served::{BROKERS_UNKNOWN, ServedReport};
+use crate::report::served_brokers::{BROKERS_UNKNOWN, ServedReport};
 
 /// Everything that is missing, as sentences. The proof is owed to controller `own` by every broker in ZooKeeper mode
 /// that runs, that has replicas, or that this leader has `seen` since the order, except for those in `without`.
 /// `evidence` is that of the brokers in `/brokers/ids`; `None` while they are unknown.
 pub(crate) fn lacks(
     image: &MetadataImage,
-    evidence: Option<&BTreeMap<NodeId, Evidence>>,
+    evidence: Option<&BTreeMap<NodeId, BrokerEvidence>>,
     seen: &BTreeSet<NodeId>,
     without: &BTreeSet<i32>,
     own: NodeId,
@@ -48,35 +48,35 @@ pub(crate) fn undeleted_topics(image: &MetadataImage) -> impl Iterator<Item = St
 
 /// Whether a broker has compared the topic ids on its disks with the log's, and found them equal. It does that for
 /// every replica in a LeaderAndIsr request (`ReplicaManager.becomeLeaderOrFollower`), except on a disk that has failed.
-pub(crate) fn has_compared_ids(evidence: &Evidence) -> bool {
+pub(crate) fn has_compared_ids(evidence: &BrokerEvidence) -> bool {
     let has_accepted = evidence.delivery.as_ref().is_some_and(|it| it.answered_everything && it.refused.is_empty());
     has_accepted && evidence.failed_directory.is_none()
 }
 
 #[cfg(test)]
 mod tests {
-    use broker_service::channel::Delivery;
+    use broker_service::channel::DeliveryState;
 
     use super::*;
     use crate::roll::testkit::{broker, image, partition};
 
-    fn accepted(refused: &[&str]) -> Evidence {
+    fn accepted(refused: &[&str]) -> BrokerEvidence {
         let refused = refused.iter().map(ToString::to_string).collect();
-        Evidence {
-            delivery: Some(Delivery { answered_everything: true, refused, ..Delivery::default() }),
-            ..Evidence::default()
+        BrokerEvidence {
+            delivery: Some(DeliveryState { answered_everything: true, refused, ..DeliveryState::default() }),
+            ..BrokerEvidence::default()
         }
     }
 
-    fn not_asked() -> Evidence {
-        Evidence { delivery: Some(Delivery::default()), ..Evidence::default() }
+    fn not_asked() -> BrokerEvidence {
+        BrokerEvidence { delivery: Some(DeliveryState::default()), ..BrokerEvidence::default() }
     }
 
     /// A leader that was elected a moment ago has seen no broker leave.
     #[test]
     fn nothing_is_proved_with_no_broker_there_one_missing_or_one_not_yet_asked() {
         let image = image([broker(1, true, false), broker(2, true, false), partition(0, &[1, 2], &[1, 2])]);
-        type Row<'a> = (&'a str, Option<Vec<Evidence>>, &'a [i32], &'a [&'a str]);
+        type Row<'a> = (&'a str, Option<Vec<BrokerEvidence>>, &'a [i32], &'a [&'a str]);
         let rows: [Row<'_>; 6] = [
             ("both work", Some(vec![accepted(&[]), accepted(&[])]), &[], &[]),
             ("no broker is there", Some(vec![]), &[], &["broker 1 has left", "broker 2 has left"]),
@@ -96,9 +96,13 @@ mod tests {
 
     #[test]
     fn ids_count_as_compared_once_a_broker_has_accepted_all_its_replicas() {
-        let brokers =
-            [accepted(&[]), accepted(&["it keeps its replicas under other ids"]), not_asked(), Evidence::default()];
+        let brokers = [
+            accepted(&[]),
+            accepted(&["it keeps its replicas under other ids"]),
+            not_asked(),
+            BrokerEvidence::default(),
+        ];
         assert_eq!(brokers.map(|evidence| has_compared_ids(&evidence)), [true, false, false, false]);
-        assert!(!has_compared_ids(&Evidence { failed_directory: Some(Default::default()), ..accepted(&[]) }));
+        assert!(!has_compared_ids(&BrokerEvidence { failed_directory: Some(Default::default()), ..accepted(&[]) }));
     }
 }

@@ -15,7 +15,7 @@
 
 use std::time::Duration;
 
-use migration::{Decision, State, Status};
+use migration::{DriverDecision, DriverState, MigrationStatus};
 
 use super::order::GoOrder;
 
@@ -31,7 +31,7 @@ const CLAIMS_MAX: u32 = 5;
 
 /// What the migration does about a takeover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Does {
+pub(crate) enum TakeoverActivity {
     /// Waits for something that may pass.
     Waits,
     /// Rehearses the copy, claims, copies, or sends the metadata to the brokers.
@@ -42,16 +42,16 @@ pub(crate) enum Does {
     Nothing,
 }
 
-impl Does {
-    pub(crate) fn of(status: &Status) -> Self {
+impl TakeoverActivity {
+    pub(crate) fn of(status: &MigrationStatus) -> Self {
         match status.state {
-            State::WaitForBrokers if status.reason.is_none() => Self::Copies,
-            State::BecomeController
-            | State::ZkMigration
-            | State::SyncKRaftToZk
-            | State::KRaftControllerToBrokerComm => Self::Copies,
-            State::DualWrite => Self::Writes,
-            State::Blocked | State::ZkGoverned => Self::Nothing,
+            DriverState::WaitForBrokers if status.reason.is_none() => Self::Copies,
+            DriverState::BecomeController
+            | DriverState::ZkMigration
+            | DriverState::SyncKRaftToZk
+            | DriverState::KRaftControllerToBrokerComm => Self::Copies,
+            DriverState::DualWrite => Self::Writes,
+            DriverState::Blocked | DriverState::ZkGoverned => Self::Nothing,
             _ => Self::Waits,
         }
     }
@@ -60,13 +60,14 @@ impl Does {
 /// Whether a new leader has only waited for its first look at ZooKeeper, or for the order after that look. If the role is
 /// taken, such a leader gets its time anew once ZooKeeper answers, because only it knows which brokers were restarted
 /// while they had no controller.
-pub(crate) fn has_waited_for_zookeeper(status: &Status) -> bool {
-    status.state == State::WaitForControllerQuorum && matches!(status.decision, None | Some(Decision::ResumeCopy))
+pub(crate) fn has_waited_for_zookeeper(status: &MigrationStatus) -> bool {
+    status.state == DriverState::WaitForControllerQuorum
+        && matches!(status.decision, None | Some(DriverDecision::ResumeCopy))
 }
 
 /// How long a leader has spent on each. A failed attempt does not reset the time, so that retries come to an end.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Spent {
+pub(crate) struct TimeSpent {
     /// Waiting and copying since the last dual-write.
     pub(crate) waiting: Duration,
     pub(crate) copying: Duration,
@@ -75,18 +76,18 @@ pub(crate) struct Spent {
     pub(crate) ever_writing: Duration,
 }
 
-impl Spent {
+impl TimeSpent {
     /// Adds the time since the last look.
-    pub(crate) fn on(&mut self, does: Does, time: Duration) {
+    pub(crate) fn add_time(&mut self, does: TakeoverActivity, time: Duration) {
         match does {
-            Does::Waits => self.waiting += time,
-            Does::Copies => self.copying += time,
-            Does::Writes => {
+            TakeoverActivity::Waits => self.waiting += time,
+            TakeoverActivity::Copies => self.copying += time,
+            TakeoverActivity::Writes => {
                 self.ever_writing += time;
                 *self = Self { writing: self.writing + time, ever_writing: self.ever_writing, ..Self::default() };
                 return;
             }
-            Does::Nothing => {}
+            TakeoverActivity::Nothing => {}
         }
         self.writing = Duration::ZERO;
     }
@@ -94,9 +95,9 @@ impl Spent {
 
 /// The present state of a takeover.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Moment {
-    pub(crate) does: Does,
-    pub(crate) spent: Spent,
+pub(crate) struct TakeoverState {
+    pub(crate) does: TakeoverActivity,
+    pub(crate) spent: TimeSpent,
     /// What brokers have not shown yet, as sentences. Whatever is unknown counts as not shown.
     pub(crate) lacks: Vec<String>,
     /// How long ago the takeover was proved; `None` if it has not been.
@@ -105,7 +106,7 @@ pub(crate) struct Moment {
 
 /// The next step.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum TakeoverStep {
     /// Look again a little later.
     Wait,
     /// Every broker has shown that it works with this controller.
@@ -118,22 +119,22 @@ pub(crate) enum Step {
 }
 
 /// Decides the next step by the table above.
-pub(crate) fn step(order: &GoOrder, moment: Moment) -> Step {
-    let Moment { does, spent, lacks, proved } = moment;
+pub(crate) fn step(order: &GoOrder, moment: TakeoverState) -> TakeoverStep {
+    let TakeoverState { does, spent, lacks, proved } = moment;
     match (does, proved, order.trial()) {
-        (Does::Nothing, ..) => Step::GiveUp,
-        (Does::Waits, ..) if spent.waiting >= WAITS_MAX => Step::GiveUp,
-        (Does::Copies, ..) if spent.copying >= COPIES_MAX => Step::GiveUp,
-        (Does::Waits | Does::Copies, ..) => Step::Wait,
-        (Does::Writes, Some(proved), Some(trial)) if proved >= trial => Step::GiveBack(lacks),
-        (Does::Writes, Some(_), _) => Step::Wait,
-        (Does::Writes, None, _) if lacks.is_empty() => Step::Proved,
-        (Does::Writes, None, _)
+        (TakeoverActivity::Nothing, ..) => TakeoverStep::GiveUp,
+        (TakeoverActivity::Waits, ..) if spent.waiting >= WAITS_MAX => TakeoverStep::GiveUp,
+        (TakeoverActivity::Copies, ..) if spent.copying >= COPIES_MAX => TakeoverStep::GiveUp,
+        (TakeoverActivity::Waits | TakeoverActivity::Copies, ..) => TakeoverStep::Wait,
+        (TakeoverActivity::Writes, Some(proved), Some(trial)) if proved >= trial => TakeoverStep::GiveBack(lacks),
+        (TakeoverActivity::Writes, Some(_), _) => TakeoverStep::Wait,
+        (TakeoverActivity::Writes, None, _) if lacks.is_empty() => TakeoverStep::Proved,
+        (TakeoverActivity::Writes, None, _)
             if spent.writing >= order.within() || spent.ever_writing >= order.within() * CLAIMS_MAX =>
         {
-            Step::GiveBack(lacks)
+            TakeoverStep::GiveBack(lacks)
         }
-        (Does::Writes, None, _) => Step::Wait,
+        (TakeoverActivity::Writes, None, _) => TakeoverStep::Wait,
     }
 }
 
@@ -148,16 +149,16 @@ mod tests {
     #[test]
     fn each_row_of_the_table_before_both_sides_are_written() {
         for (what, does, seconds, expected) in [
-            ("it can't go on", Does::Nothing, 0, Step::GiveUp),
-            ("it waits", Does::Waits, 59, Step::Wait),
-            ("it waits too long", Does::Waits, 60, Step::GiveUp),
-            ("it copies", Does::Copies, 3599, Step::Wait),
-            ("it copies too long", Does::Copies, 3600, Step::GiveUp),
+            ("it can't go on", TakeoverActivity::Nothing, 0, TakeoverStep::GiveUp),
+            ("it waits", TakeoverActivity::Waits, 59, TakeoverStep::Wait),
+            ("it waits too long", TakeoverActivity::Waits, 60, TakeoverStep::GiveUp),
+            ("it copies", TakeoverActivity::Copies, 3599, TakeoverStep::Wait),
+            ("it copies too long", TakeoverActivity::Copies, 3600, TakeoverStep::GiveUp),
         ] {
-            let mut spent = Spent::default();
-            spent.on(does, Duration::from_secs(seconds));
+            let mut spent = TimeSpent::default();
+            spent.add_time(does, Duration::from_secs(seconds));
             for lacks in [lacks(), vec![]] {
-                let moment = Moment { does, spent, lacks, proved: None };
+                let moment = TakeoverState { does, spent, lacks, proved: None };
                 assert_eq!(step(&GoOrder::default(), moment), expected, "{what}");
             }
         }
@@ -167,22 +168,22 @@ mod tests {
     fn each_row_of_the_table_while_both_sides_are_written() {
         let go = GoOrder::default();
         let trial = GoOrder { trial_seconds: Some(30), ..GoOrder::default() };
-        let moment = |written: u64, lacks: &[String], proved: Option<u64>| Moment {
-            does: Does::Writes,
-            spent: Spent { writing: Duration::from_secs(written), ..Spent::default() },
+        let moment = |written: u64, lacks: &[String], proved: Option<u64>| TakeoverState {
+            does: TakeoverActivity::Writes,
+            spent: TimeSpent { writing: Duration::from_secs(written), ..TimeSpent::default() },
             lacks: lacks.to_vec(),
             proved: proved.map(Duration::from_secs),
         };
         for (what, order, moment, expected) in [
-            ("all have shown it", &go, moment(0, &[], None), Step::Proved),
-            ("one has time left", &go, moment(59, &lacks(), None), Step::Wait),
-            ("one has none left", &go, moment(60, &lacks(), None), Step::GiveBack(lacks())),
-            ("all have shown it at the last moment", &go, moment(60, &[], None), Step::Proved),
-            ("on trial, one has none left", &trial, moment(60, &lacks(), None), Step::GiveBack(lacks())),
-            ("on trial, all have shown it", &trial, moment(9, &[], None), Step::Proved),
-            ("the trial goes on", &trial, moment(90, &lacks(), Some(29)), Step::Wait),
-            ("the trial is over", &trial, moment(90, &[], Some(30)), Step::GiveBack(vec![])),
-            ("and one has stopped working", &trial, moment(90, &lacks(), Some(30)), Step::GiveBack(lacks())),
+            ("all have shown it", &go, moment(0, &[], None), TakeoverStep::Proved),
+            ("one has time left", &go, moment(59, &lacks(), None), TakeoverStep::Wait),
+            ("one has none left", &go, moment(60, &lacks(), None), TakeoverStep::GiveBack(lacks())),
+            ("all have shown it at the last moment", &go, moment(60, &[], None), TakeoverStep::Proved),
+            ("on trial, one has none left", &trial, moment(60, &lacks(), None), TakeoverStep::GiveBack(lacks())),
+            ("on trial, all have shown it", &trial, moment(9, &[], None), TakeoverStep::Proved),
+            ("the trial goes on", &trial, moment(90, &lacks(), Some(29)), TakeoverStep::Wait),
+            ("the trial is over", &trial, moment(90, &[], Some(30)), TakeoverStep::GiveBack(vec![])),
+            ("and one has stopped working", &trial, moment(90, &lacks(), Some(30)), TakeoverStep::GiveBack(lacks())),
         ] {
             assert_eq!(step(order, moment), expected, "{what}");
         }
@@ -191,24 +192,26 @@ mod tests {
     #[test]
     fn attempts_that_fail_again_and_again_come_to_an_end() {
         let second = Duration::from_secs(1);
-        let mut spent = Spent::default();
+        let mut spent = TimeSpent::default();
         for _ in 0..10 {
-            [Does::Waits, Does::Copies].into_iter().for_each(|does| spent.on(does, second));
+            [TakeoverActivity::Waits, TakeoverActivity::Copies]
+                .into_iter()
+                .for_each(|does| spent.add_time(does, second));
         }
-        assert_eq!(spent, Spent { waiting: second * 10, copying: second * 10, ..Spent::default() });
-        spent.on(Does::Writes, second);
+        assert_eq!(spent, TimeSpent { waiting: second * 10, copying: second * 10, ..TimeSpent::default() });
+        spent.add_time(TakeoverActivity::Writes, second);
         assert_eq!(
             spent,
-            Spent { writing: second, ever_writing: second, ..Spent::default() },
+            TimeSpent { writing: second, ever_writing: second, ..TimeSpent::default() },
             "what it waited for has passed"
         );
         for _ in 0..299 {
-            let moment = Moment { does: Does::Writes, spent, lacks: lacks(), proved: None };
-            assert_eq!(step(&GoOrder::default(), moment), Step::Wait, "each claim has its own time");
-            spent.on(Does::Waits, second);
-            spent.on(Does::Writes, second);
+            let moment = TakeoverState { does: TakeoverActivity::Writes, spent, lacks: lacks(), proved: None };
+            assert_eq!(step(&GoOrder::default(), moment), TakeoverStep::Wait, "each claim has its own time");
+            spent.add_time(TakeoverActivity::Waits, second);
+            spent.add_time(TakeoverActivity::Writes, second);
         }
-        let moment = Moment { does: Does::Writes, spent, lacks: lacks(), proved: None };
-        assert_eq!(step(&GoOrder::default(), moment), Step::GiveBack(lacks()), "but not for ever");
+        let moment = TakeoverState { does: TakeoverActivity::Writes, spent, lacks: lacks(), proved: None };
+        assert_eq!(step(&GoOrder::default(), moment), TakeoverStep::GiveBack(lacks()), "but not for ever");
     }
 }

@@ -14,10 +14,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use super::role::Role;
+use super::role::SettingOwner;
 use super::values::{
-    ACCEPT_PREFIX, ALLOW_EVERYONE, AUTHORIZER, ClusterSettings, ComparedSetting, SETTINGS, SUPER_USERS, Value, display,
-    split_users,
+    ACCEPT_PREFIX, ALLOW_EVERYONE, AUTHORIZER, ClusterSettings, ComparedSetting, SETTINGS, SUPER_USERS, SettingValue,
+    display, split_users,
 };
 use crate::kraft_mode::removed::advice;
 use crate::{Properties, is_secret};
@@ -34,7 +34,7 @@ pub fn how_to_verify(settings: &[&str]) -> String {
 
 /// A setting on which the controllers would not act as the brokers do, or may not. It contains no secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Mismatch<B> {
+pub struct SettingMismatch<B> {
     /// The setting's name.
     pub setting: &'static str,
     /// The row of the table.
@@ -44,7 +44,7 @@ pub struct Mismatch<B> {
     /// The controllers' value for display.
     pub controllers: String,
     /// The changes to the controllers' file that end the mismatch; none for [`MismatchKind::Unverified`].
-    pub fixes: Vec<Fix>,
+    pub fixes: Vec<ConfigFix>,
 }
 
 /// What is wrong with a setting.
@@ -62,7 +62,7 @@ pub enum MismatchKind {
 
 /// A change to the controllers' file.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Fix {
+pub enum ConfigFix {
     /// Add this line at the end, where it overrides an earlier one with the same key.
     Add(String),
     /// Copy the line with this key from a broker's file, because its value is hidden or secret.
@@ -71,13 +71,13 @@ pub enum Fix {
     Remove(&'static str),
 }
 
-impl Fix {
+impl ConfigFix {
     fn add(key: &str, value: &str) -> Self {
         Self::Add(Properties::new().with(key, value).text().trim_end().to_owned())
     }
 }
 
-impl fmt::Display for Fix {
+impl fmt::Display for ConfigFix {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Add(line) => write!(f, "add `{line}`"),
@@ -89,14 +89,14 @@ impl fmt::Display for Fix {
 
 /// Every mismatch between these brokers and the controllers, ordered by setting. `B` identifies a broker. Without
 /// brokers nothing is compared, so the caller must report those that it could not ask.
-pub fn compare<B: Clone>(brokers: &[(B, &ClusterSettings)], controllers: &ClusterSettings) -> Vec<Mismatch<B>> {
+pub fn compare<B: Clone>(brokers: &[(B, &ClusterSettings)], controllers: &ClusterSettings) -> Vec<SettingMismatch<B>> {
     let compared = SETTINGS.iter().filter(|setting| !controllers.accepts(setting));
     compared.filter_map(|setting| compare_setting(setting, brokers, controllers)).collect()
 }
 
 /// The brokers that have the same value.
-struct Group<'a, B> {
-    value: Value<'a>,
+struct BrokerGroup<'a, B> {
+    value: SettingValue<'a>,
     brokers: Vec<B>,
 }
 
@@ -104,7 +104,7 @@ fn compare_setting<B: Clone>(
     setting: &ComparedSetting,
     brokers: &[(B, &ClusterSettings)],
     controllers: &ClusterSettings,
-) -> Option<Mismatch<B>> {
+) -> Option<SettingMismatch<B>> {
     let ours = controllers.value(setting);
     let brokers: Vec<_> = brokers.iter().filter(|(_, broker)| applies(setting, broker, controllers)).collect();
     let groups = group_by_value(setting, &brokers);
@@ -112,12 +112,12 @@ fn compare_setting<B: Clone>(
     let theirs = &groups.iter().find(|group| group.value.normalized.is_some()).or(groups.first())?.value;
     let is_overridden = brokers.iter().any(|(_, broker)| broker.overrides_cluster_default(setting));
     let any_hidden = groups.iter().any(|group| group.value.normalized.is_none()) || ours.normalized.is_none();
-    let with_acceptance = |value: &Value<'_>| {
-        vec![fix_to(setting, value, &ours), Fix::add(&format!("{ACCEPT_PREFIX}{}", setting.name), "true")]
+    let with_acceptance = |value: &SettingValue<'_>| {
+        vec![fix_to(setting, value, &ours), ConfigFix::add(&format!("{ACCEPT_PREFIX}{}", setting.name), "true")]
     };
     let set = groups.iter().map(|group| &group.value).find(|value| value.key.is_some());
     let (kind, fixes) = match set {
-        Some(class) if setting.role == Role::Plugin => (MismatchKind::Unloadable, with_acceptance(class)),
+        Some(class) if setting.role == SettingOwner::Plugin => (MismatchKind::Unloadable, with_acceptance(class)),
         _ if setting.name == SUPER_USERS => match fix_super_users(&groups, &ours) {
             Some(fix) => (MismatchKind::Differs, vec![fix]),
             None if any_hidden => (MismatchKind::Unverified, Vec::new()),
@@ -131,9 +131,9 @@ fn compare_setting<B: Clone>(
         _ if any_hidden => (MismatchKind::Unverified, Vec::new()),
         _ => return None,
     };
-    let shown = |value: &Value<'_>| display(setting, value.normalized.clone());
+    let shown = |value: &SettingValue<'_>| display(setting, value.normalized.clone());
     let brokers = groups.iter().map(|group| (shown(&group.value), group.brokers.clone())).collect();
-    Some(Mismatch { setting: setting.name, kind, brokers, controllers: shown(&ours), fixes })
+    Some(SettingMismatch { setting: setting.name, kind, brokers, controllers: shown(&ours), fixes })
 }
 
 /// Whether this broker's value of the setting has any effect.
@@ -150,14 +150,17 @@ fn applies(setting: &ComparedSetting, broker: &ClusterSettings, controllers: &Cl
 }
 
 /// The largest group is first.
-fn group_by_value<'a, B: Clone>(setting: &ComparedSetting, brokers: &[&(B, &'a ClusterSettings)]) -> Vec<Group<'a, B>> {
+fn group_by_value<'a, B: Clone>(
+    setting: &ComparedSetting,
+    brokers: &[&(B, &'a ClusterSettings)],
+) -> Vec<BrokerGroup<'a, B>> {
     let mut groups = BTreeMap::new();
     for (id, broker) in brokers {
         let value = broker.value(setting);
         // The controllers can't see that a hidden value is the default, so `check` must not rely on that either.
-        let is_explicit = setting.role == Role::Hidden && value.key.is_some();
+        let is_explicit = setting.role == SettingOwner::Hidden && value.key.is_some();
         let group = groups.entry((value.normalized.clone(), is_explicit));
-        group.or_insert_with(|| Group { value, brokers: Vec::new() }).brokers.push(id.clone());
+        group.or_insert_with(|| BrokerGroup { value, brokers: Vec::new() }).brokers.push(id.clone());
     }
     let mut groups: Vec<_> = groups.into_values().collect();
     groups.sort_by_key(|group| Reverse(group.brokers.len()));
@@ -165,40 +168,40 @@ fn group_by_value<'a, B: Clone>(setting: &ComparedSetting, brokers: &[&(B, &'a C
 }
 
 /// A hidden value may equal any other that is set.
-fn disagree<B>(groups: &[Group<'_, B>]) -> bool {
+fn disagree<B>(groups: &[BrokerGroup<'_, B>]) -> bool {
     let known = groups.iter().filter(|group| group.value.normalized.is_some()).count();
     known > 1 || (groups.len() > 1 && groups.iter().any(|group| group.value.key.is_none()))
 }
 
-fn differs(setting: &ComparedSetting, theirs: &Value<'_>, ours: &Value<'_>) -> bool {
-    let may_be_hidden = setting.role == Role::Hidden || theirs.normalized.is_none();
+fn differs(setting: &ComparedSetting, theirs: &SettingValue<'_>, ours: &SettingValue<'_>) -> bool {
+    let may_be_hidden = setting.role == SettingOwner::Hidden || theirs.normalized.is_none();
     let is_missing = may_be_hidden && theirs.key.is_some() && ours.key.is_none();
     is_missing || matches!((&theirs.normalized, &ours.normalized), (Some(theirs), Some(ours)) if theirs != ours)
 }
 
 /// How the controllers get the value `theirs`. The line is spelled as in the brokers' files, unless the controllers
 /// have a synonym that would override it.
-fn fix_to(setting: &ComparedSetting, theirs: &Value<'_>, ours: &Value<'_>) -> Fix {
+fn fix_to(setting: &ComparedSetting, theirs: &SettingValue<'_>, ours: &SettingValue<'_>) -> ConfigFix {
     let rank = |key: Option<&str>| setting.keys.iter().position(|it| Some(*it) == key).unwrap_or(usize::MAX);
     match (theirs.key, theirs.written, theirs.normalized.as_deref()) {
         (None, _, Some("")) | (Some(_), Some(""), _) if ours.key.is_some() => {
-            Fix::Remove(ours.key.unwrap_or(setting.name))
+            ConfigFix::Remove(ours.key.unwrap_or(setting.name))
         }
-        (Some(key), ..) if is_secret(key) => Fix::Copy(key),
-        (Some(key), Some(written), _) if rank(theirs.key) <= rank(ours.key) => Fix::add(key, written),
-        (_, _, Some(normalized)) => Fix::add(setting.name, normalized),
-        (key, _, None) => Fix::Copy(key.unwrap_or(setting.name)),
+        (Some(key), ..) if is_secret(key) => ConfigFix::Copy(key),
+        (Some(key), Some(written), _) if rank(theirs.key) <= rank(ours.key) => ConfigFix::add(key, written),
+        (_, _, Some(normalized)) => ConfigFix::add(setting.name, normalized),
+        (key, _, None) => ConfigFix::Copy(key.unwrap_or(setting.name)),
     }
 }
 
 /// The controllers need the super users of every broker. They may have more, such as their own user.
-fn fix_super_users<B>(groups: &[Group<'_, B>], ours: &Value<'_>) -> Option<Fix> {
+fn fix_super_users<B>(groups: &[BrokerGroup<'_, B>], ours: &SettingValue<'_>) -> Option<ConfigFix> {
     if ours.key.is_none() && groups.iter().any(|group| group.value.normalized.is_none()) {
-        return Some(Fix::Copy(SUPER_USERS));
+        return Some(ConfigFix::Copy(SUPER_USERS));
     }
     let present: BTreeSet<&str> = split_users(ours.normalized.as_deref()?).collect();
     let theirs = groups.iter().filter_map(|group| group.value.normalized.as_deref()).flat_map(split_users);
     let all: BTreeSet<&str> = theirs.chain(present.iter().copied()).collect();
     let is_missing = ours.key.is_none() && groups.iter().any(|group| group.value.key.is_some());
-    (is_missing || all != present).then(|| Fix::add(SUPER_USERS, &Vec::from_iter(all).join(";")))
+    (is_missing || all != present).then(|| ConfigFix::add(SUPER_USERS, &Vec::from_iter(all).join(";")))
 }

@@ -4,7 +4,7 @@
 //! KRaft controllers have a file of their own. A setting that is missing there silently falls back to Kafka's default:
 //! for example, new topics get a single replica.
 //!
-//! - [`Role`] and [`roles`]: which process acts on each broker setting of Kafka 3.9;
+//! - [`SettingOwner`] and [`roles`]: which process acts on each broker setting of Kafka 3.9;
 //! - [`ClusterSettings`]: the values of one broker or controller;
 //! - [`compare`]: where the controllers differ from the brokers, and how to fix that.
 //!
@@ -16,6 +16,6 @@ mod role;
 mod tests;
 mod values;
 
-pub use self::compare::{Fix, Mismatch, MismatchKind, compare, how_to_verify};
-pub use self::role::{Role, SettingRole, is_compared, role_of, roles};
-pub use self::values::{ACCEPT_PREFIX, ClusterSettings, Origin, SUPER_USERS};
+pub use self::compare::{ConfigFix, MismatchKind, SettingMismatch, compare, how_to_verify};
+pub use self::role::{SettingOwner, SettingRole, is_compared, role_of, roles};
+pub use self::values::{ACCEPT_PREFIX, ClusterSettings, SUPER_USERS, SettingOrigin};

@@ -11,7 +11,7 @@ static ROLES: LazyLock<BTreeMap<&'static str, SettingRole>> =
 
 /// Which process acts on a broker setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Role {
+pub enum SettingOwner {
     /// The controller decides by it: ours, and then Kafka's.
     Controller,
     /// The same, but brokers report only that they have it, and not its value (`KafkaConfig.maybeSensitive`).
@@ -31,7 +31,7 @@ pub enum Role {
     Broker,
 }
 
-impl Role {
+impl SettingOwner {
     /// Whether the controllers must have the brokers' value.
     pub fn is_compared(self) -> bool {
         !matches!(self, Self::Own | Self::Process | Self::Broker)
@@ -49,7 +49,7 @@ pub struct SettingRole {
     /// The setting's name.
     pub name: &'static str,
     /// Which process acts on it.
-    pub role: Role,
+    pub role: SettingOwner,
     /// What a controller decides by it, in Markdown; empty if the role says everything.
     pub decides: &'static str,
 }
@@ -60,27 +60,27 @@ pub fn roles() -> impl Iterator<Item = SettingRole> {
 }
 
 /// The role of the setting with exactly this name; `None` if Kafka 3.9 has no such setting.
-pub fn role_of(name: &str) -> Option<Role> {
+pub fn role_of(name: &str) -> Option<SettingOwner> {
     ROLES.get(name).map(|row| row.role)
 }
 
 /// Whether the controllers must have the brokers' value of this setting.
 pub fn is_compared(name: &str) -> bool {
-    role_of(name).is_some_and(Role::is_compared)
+    role_of(name).is_some_and(SettingOwner::is_compared)
 }
 
 fn parse_row(line: &'static str) -> Option<SettingRole> {
     let mut columns = line.split('\t');
     let name = columns.next()?;
     let role = match columns.next()? {
-        "controller" => Role::Controller,
-        "hidden" => Role::Hidden,
-        "topic-default" => Role::TopicDefault,
-        "plugin" => Role::Plugin,
-        "kafka-4" => Role::Kafka4,
-        "own" => Role::Own,
-        "process" => Role::Process,
-        "broker" => Role::Broker,
+        "controller" => SettingOwner::Controller,
+        "hidden" => SettingOwner::Hidden,
+        "topic-default" => SettingOwner::TopicDefault,
+        "plugin" => SettingOwner::Plugin,
+        "kafka-4" => SettingOwner::Kafka4,
+        "own" => SettingOwner::Own,
+        "process" => SettingOwner::Process,
+        "broker" => SettingOwner::Broker,
         _ => return None,
     };
     Some(SettingRole { name, role, decides: columns.next().unwrap_or_default() })

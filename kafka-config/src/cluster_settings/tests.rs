@@ -10,15 +10,15 @@ fn settings(words: &str) -> ClusterSettings {
     let words = words.replace("AUTHORIZER", "authorizer.class.name=kafka.security.authorizer.AclAuthorizer");
     ClusterSettings::of_broker(words.split_whitespace().map(|word| {
         let (origin, word) = match (word.strip_prefix("broker:"), word.strip_prefix("cluster:")) {
-            (Some(word), _) => (Origin::BrokerOverride, word),
-            (_, Some(word)) => (Origin::ClusterDefault, word),
-            _ => (Origin::Static, word),
+            (Some(word), _) => (SettingOrigin::BrokerOverride, word),
+            (_, Some(word)) => (SettingOrigin::ClusterDefault, word),
+            _ => (SettingOrigin::Static, word),
         };
         word.split_once('=').map_or((word, None, origin), |(key, value)| (key, Some(value), origin))
     }))
 }
 
-fn mismatches(brokers: &[&str], controllers: &ClusterSettings) -> Vec<Mismatch<usize>> {
+fn mismatches(brokers: &[&str], controllers: &ClusterSettings) -> Vec<SettingMismatch<usize>> {
     let brokers: Vec<_> = brokers.iter().copied().map(settings).collect();
     compare(&brokers.iter().enumerate().collect::<Vec<_>>(), controllers)
 }
@@ -80,10 +80,10 @@ fn values_that_mean_the_same_match() {
 
 #[test]
 fn each_mismatch_has_its_fix_and_the_fix_ends_it() {
-    let add = |line: &str| Fix::Add(line.to_owned());
+    let add = |line: &str| ConfigFix::Add(line.to_owned());
     let accept = |line: &str| vec![add(line), add(&format!("{ACCEPT_PREFIX}{}=true", line.split('=').next().unwrap()))];
     let policy = "create.topic.policy.class.name=a.Policy";
-    let rows: Vec<(Vec<&str>, &str, MismatchKind, Vec<Fix>)> = vec![
+    let rows: Vec<(Vec<&str>, &str, MismatchKind, Vec<ConfigFix>)> = vec![
         (vec!["num.partitions=4"; 2], "", Differs, vec![add("num.partitions=4")]),
         (vec![""], "delete.topic.enable=false", Differs, vec![add("delete.topic.enable=true")]),
         (vec!["log.retention.hours=1"], "", Differs, vec![add("log.retention.hours=1")]),
@@ -92,10 +92,10 @@ fn each_mismatch_has_its_fix_and_the_fix_ends_it() {
         (vec!["cluster:min.insync.replicas=2 min.insync.replicas=3"], "", Differs, vec![add("min.insync.replicas=3")]),
         (vec!["num.partitions=2"], "zk2kraft.accept.num.partitions=true", Differs, vec![add("num.partitions=2")]),
         (vec!["process.roles=broker num.partitions=2"], "", Differs, vec![add("num.partitions=2")]),
-        (vec![""], "AUTHORIZER", Differs, vec![Fix::Remove("authorizer.class.name")]),
-        (vec![""], policy, Differs, vec![Fix::Remove("create.topic.policy.class.name")]),
+        (vec![""], "AUTHORIZER", Differs, vec![ConfigFix::Remove("authorizer.class.name")]),
+        (vec![""], policy, Differs, vec![ConfigFix::Remove("create.topic.policy.class.name")]),
         (vec!["AUTHORIZER super.users=U:a"], "AUTHORIZER super.users=U:c", Differs, vec![add("super.users=U:a;U:c")]),
-        (vec!["AUTHORIZER super.users"], "AUTHORIZER", Differs, vec![Fix::Copy("super.users")]),
+        (vec!["AUTHORIZER super.users"], "AUTHORIZER", Differs, vec![ConfigFix::Copy("super.users")]),
         (vec!["AUTHORIZER super.users"], "AUTHORIZER super.users=U:c", Unverified, vec![]),
         (
             vec!["AUTHORIZER allow.everyone.if.no.acl.found=false"],
@@ -115,12 +115,12 @@ fn each_mismatch_has_its_fix_and_the_fix_ends_it() {
             BrokersDisagree,
             accept("allow.everyone.if.no.acl.found=false"),
         ),
-        (vec!["delegation.token.secret.key"], "", Differs, vec![Fix::Copy("delegation.token.secret.key")]),
+        (vec!["delegation.token.secret.key"], "", Differs, vec![ConfigFix::Copy("delegation.token.secret.key")]),
         (
             vec!["delegation.token.secret.key=hunter2"],
             "delegation.token.secret.key=hunter3",
             Differs,
-            vec![Fix::Copy("delegation.token.secret.key")],
+            vec![ConfigFix::Copy("delegation.token.secret.key")],
         ),
         (
             vec!["delegation.token.secret.key=hunter2", "delegation.token.secret.key"],
@@ -146,9 +146,9 @@ fn each_mismatch_has_its_fix_and_the_fix_ends_it() {
         assert_eq!(outcome, [(kind, fixes.clone())], "{brokers:?} and {controllers:?}");
         assert!(!format!("{found:?} {:?}", settings(controllers)).contains("hunter"));
         let fixed = fixes.iter().fold(controllers.to_owned(), |file, fix| match fix {
-            Fix::Add(line) => format!("{file} {line}"),
-            Fix::Copy(key) => format!("{file} {key}=hunter2"),
-            Fix::Remove(_) => String::new(),
+            ConfigFix::Add(line) => format!("{file} {line}"),
+            ConfigFix::Copy(key) => format!("{file} {key}=hunter2"),
+            ConfigFix::Remove(_) => String::new(),
         });
         let left = mismatches(&brokers, &settings(&fixed));
         assert!(left.iter().all(|it| it.kind == Unverified), "{brokers:?} and {fixed:?}: {left:?}");

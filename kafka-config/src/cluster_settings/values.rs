@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::LazyLock;
 
-use super::role::{Role, is_compared, role_of, roles};
+use super::role::{SettingOwner, is_compared, role_of, roles};
 use crate::definitions::{ConfigDefs, in_units_of_topics};
 use crate::is_secret;
 use crate::kraft_mode::STANDARD_AUTHORIZER;
@@ -44,7 +44,7 @@ pub(super) static SETTINGS: LazyLock<Vec<ComparedSetting>> = LazyLock::new(|| {
 #[derive(Debug)]
 pub(super) struct ComparedSetting {
     pub(super) name: &'static str,
-    pub(super) role: Role,
+    pub(super) role: SettingOwner,
     /// The name, then its synonyms. The first one that is set applies.
     pub(super) keys: Vec<&'static str>,
     /// The default of Kafka 3.9, normalized; empty if there is none.
@@ -52,7 +52,7 @@ pub(super) struct ComparedSetting {
 }
 
 impl ComparedSetting {
-    fn named(name: &'static str, role: Role) -> Self {
+    fn named(name: &'static str, role: SettingOwner) -> Self {
         let inherited = ConfigDefs::topic().iter().find(|def| def.synonyms.first() == Some(&name));
         let keys = match FALLBACKS.iter().find(|keys| keys[0] == name) {
             Some(keys) => keys.to_vec(),
@@ -85,12 +85,12 @@ impl ComparedSetting {
     }
 
     /// Its value among these entries.
-    fn value_in<'a>(&self, entries: &'a Entries) -> Value<'a> {
+    fn value_in<'a>(&self, entries: &'a SettingEntries) -> SettingValue<'a> {
         match self.keys.iter().find_map(|key| Some((*key, entries.get(key)?))) {
-            None => Value { key: None, written: None, normalized: Some(self.default.clone()) },
+            None => SettingValue { key: None, written: None, normalized: Some(self.default.clone()) },
             Some((key, written)) => {
                 let written = written.as_deref();
-                Value { key: Some(key), written, normalized: written.map(|value| self.normalize(key, value)) }
+                SettingValue { key: Some(key), written, normalized: written.map(|value| self.normalize(key, value)) }
             }
         }
     }
@@ -103,7 +103,7 @@ pub(super) fn split_users(value: &str) -> impl Iterator<Item = &str> {
 
 /// The value of a setting in one process. It has no `Debug`, because it may be a secret.
 #[derive(Clone)]
-pub(super) struct Value<'a> {
+pub(super) struct SettingValue<'a> {
     /// The key that sets it; `None` if the default applies.
     pub(super) key: Option<&'static str>,
     /// The text after that key, if it is known.
@@ -114,7 +114,7 @@ pub(super) struct Value<'a> {
 
 /// Where a running broker has a value from (`DescribeConfigsResponse.ConfigSource`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Origin {
+pub enum SettingOrigin {
     /// A dynamic config of this broker alone.
     BrokerOverride,
     /// A dynamic config of all brokers.
@@ -124,7 +124,7 @@ pub enum Origin {
 }
 
 /// Values by key; `None` for one that is hidden.
-type Entries = BTreeMap<&'static str, Option<String>>;
+type SettingEntries = BTreeMap<&'static str, Option<String>>;
 
 /// The values that a broker or a controller has for the settings that they must share. Missing ones have the defaults
 /// of Kafka 3.9.
@@ -134,9 +134,9 @@ type Entries = BTreeMap<&'static str, Option<String>>;
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct ClusterSettings {
     /// The static values, and the overrides of those by which a controller decides.
-    entries: Entries,
+    entries: SettingEntries,
     overrides: BTreeSet<&'static str>,
-    cluster_defaults: Entries,
+    cluster_defaults: SettingEntries,
     accepted: BTreeSet<String>,
     pub(super) is_in_kraft_mode: bool,
 }
@@ -151,12 +151,13 @@ impl fmt::Debug for ClusterSettings {
 impl ClusterSettings {
     /// Picks them from the settings in a file. A reference that was not resolved counts as a hidden value.
     pub fn of_file<'a>(file: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
-        let entry = |(key, value): (&'a str, &'a str)| (key, (!has_reference(value)).then_some(value), Origin::Static);
+        let entry =
+            |(key, value): (&'a str, &'a str)| (key, (!has_reference(value)).then_some(value), SettingOrigin::Static);
         Self::of_broker(file.into_iter().map(entry))
     }
 
     /// Picks them from what a running broker reports: each key with its value, unless that is hidden, and its origin.
-    pub fn of_broker<'a>(reported: impl IntoIterator<Item = (&'a str, Option<&'a str>, Origin)>) -> Self {
+    pub fn of_broker<'a>(reported: impl IntoIterator<Item = (&'a str, Option<&'a str>, SettingOrigin)>) -> Self {
         let mut settings = Self::default();
         for (key, value, origin) in reported {
             let value = value.map(str::trim);
@@ -168,12 +169,12 @@ impl ClusterSettings {
             let Some(key) = SETTINGS.iter().flat_map(|it| &it.keys).copied().find(|it| *it == key) else { continue };
             let value = value.map(str::to_owned);
             match origin {
-                Origin::Static if settings.overrides.contains(key) => {}
-                Origin::Static => drop(settings.entries.insert(key, value)),
-                Origin::ClusterDefault => drop(settings.cluster_defaults.insert(key, value)),
+                SettingOrigin::Static if settings.overrides.contains(key) => {}
+                SettingOrigin::Static => drop(settings.entries.insert(key, value)),
+                SettingOrigin::ClusterDefault => drop(settings.cluster_defaults.insert(key, value)),
                 // An override of a mere topic default stays in the metadata, and the broker keeps applying it.
-                Origin::BrokerOverride if role_of(key) == Some(Role::TopicDefault) => {}
-                Origin::BrokerOverride => {
+                SettingOrigin::BrokerOverride if role_of(key) == Some(SettingOwner::TopicDefault) => {}
+                SettingOrigin::BrokerOverride => {
                     settings.overrides.insert(key);
                     settings.entries.insert(key, value);
                 }
@@ -193,7 +194,7 @@ impl ClusterSettings {
 
     /// Whether it has a setting whose value a running broker hides.
     pub fn has_hidden(&self) -> bool {
-        self.entries.keys().any(|key| role_of(key) == Some(Role::Hidden))
+        self.entries.keys().any(|key| role_of(key) == Some(SettingOwner::Hidden))
     }
 
     /// Whether `super.users` is known to have this principal, for example `User:admin`.
@@ -209,7 +210,7 @@ impl ClusterSettings {
     /// Only the settings whose values a running broker hides, and the authorizer that they belong to.
     #[must_use]
     pub fn hidden_part(mut self) -> Self {
-        self.entries.retain(|key, _| *key == AUTHORIZER || role_of(key) == Some(Role::Hidden));
+        self.entries.retain(|key, _| *key == AUTHORIZER || role_of(key) == Some(SettingOwner::Hidden));
         self
     }
 
@@ -223,7 +224,7 @@ impl ClusterSettings {
         values.chain(self.accepted.iter().map(|name| (format!("{ACCEPT_PREFIX}{name}"), "true".to_owned()))).collect()
     }
 
-    pub(super) fn value(&self, setting: &ComparedSetting) -> Value<'_> {
+    pub(super) fn value(&self, setting: &ComparedSetting) -> SettingValue<'_> {
         setting.value_in(&self.entries)
     }
 

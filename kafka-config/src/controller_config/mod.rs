@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use metadata_core::id::NodeId;
 
 pub use self::quorum::{PeerProtocol, QuorumConfig};
-use crate::{ConfigError, Properties, Voters, address_of};
+use crate::{ConfigError, Properties, QuorumVoters, address_of};
 
 /// The configuration of one controller.
 #[derive(Debug, Clone)]
@@ -81,7 +81,7 @@ impl ControllerConfig {
             }
             (None, None) => {}
             (Some(address), _) => {
-                quorum.voters.get_or_insert_with(|| Voters([(node_id, address.clone())].into()));
+                quorum.voters.get_or_insert_with(|| QuorumVoters([(node_id, address.clone())].into()));
             }
         }
         quorum.check_addresses()?;

@@ -8,7 +8,9 @@ use metadata_core::metadata_version::MetadataVersion;
 
 use super::{invalid, keys, parse};
 use crate::cluster_settings::ACCEPT_PREFIX;
-use crate::{BrokerConfig, ConfigError, Properties, SecurityProtocol, Voters, address_of, resolve, split_address};
+use crate::{
+    BrokerConfig, ConfigError, Properties, QuorumVoters, SecurityProtocol, address_of, resolve, split_address,
+};
 
 /// The usual name of the controllers' own listener.
 const USUAL_LISTENER_NAME: &str = "CONTROLLER";
@@ -40,17 +42,17 @@ pub struct QuorumConfig {
     /// The name of the controllers' own listener, in upper case.
     pub listener_name: String,
     /// Their addresses at that listener.
-    pub voters: Option<Voters>,
+    pub voters: Option<QuorumVoters>,
     /// The listener between brokers, in upper case; `None` if the file does not name it.
     pub named_inter_broker_listener: Option<String>,
     /// Their addresses in place of the brokers' listeners, by name in upper case. It has the listener between brokers, or is empty,
     /// and then the brokers need migration settings.
-    pub relays: BTreeMap<String, Voters>,
+    pub relays: BTreeMap<String, QuorumVoters>,
     /// The addresses in `listeners`, by name in upper case: that of their own listener, and those of relays. They are this file's
     /// own, and stand for those of the other controllers.
     pub bound_addresses: BTreeMap<String, String>,
     /// Their addresses for each other.
-    pub peers: Option<Voters>,
+    pub peers: Option<QuorumVoters>,
     /// How those connections are secured.
     pub peer_protocol: PeerProtocol,
     /// The metadata version of a new log; `None` for the newest with which a migration can begin.
@@ -161,7 +163,7 @@ impl QuorumConfig {
     }
 
     /// The lists of addresses that brokers connect to, each with its key.
-    pub(super) fn lists_for_brokers(&self) -> impl Iterator<Item = (String, &Voters)> {
+    pub(super) fn lists_for_brokers(&self) -> impl Iterator<Item = (String, &QuorumVoters)> {
         let own = self.voters.iter().map(|voters| (keys::VOTERS.to_owned(), voters));
         own.chain(self.relays.iter().map(|(listener, voters)| (keys::relay(listener), voters)))
     }
@@ -195,7 +197,7 @@ fn refuse_unknown_keys(properties: &Properties) -> Result<(), ConfigError> {
     }
 }
 
-fn read_relays(properties: &Properties) -> Result<BTreeMap<String, Voters>, ConfigError> {
+fn read_relays(properties: &Properties) -> Result<BTreeMap<String, QuorumVoters>, ConfigError> {
     let mut relays = BTreeMap::new();
     for (key, listener) in properties.keys().filter_map(|key| Some((key, key.strip_prefix(keys::RELAY_PREFIX)?))) {
         let Some(voters) = parse(properties, key, str::parse)? else { continue };

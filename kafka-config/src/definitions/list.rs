@@ -1,9 +1,9 @@
 //! The append and subtract operations of IncrementalAlterConfigs
 //! (`ConfigurationControlManager.incrementalAlterConfigResource`).
 
-use super::reason::ShownValue;
+use super::refusal::ShownValue;
 use super::value::ConfigType;
-use super::{ConfigDefs, Reason};
+use super::{ConfigDefs, ConfigRefusal};
 
 impl ConfigDefs {
     /// Appends values to a list; those that it already contains stay where they are. `current` is the value set for
@@ -14,7 +14,7 @@ impl ConfigDefs {
     ///
     /// # Errors
     /// The config is not a list, or is unknown.
-    pub fn append(&self, name: &str, current: Option<&str>, values: &str) -> Result<String, Reason> {
+    pub fn append(&self, name: &str, current: Option<&str>, values: &str) -> Result<String, ConfigRefusal> {
         let mut list = self.list(name, current)?;
         for value in split(values) {
             if !list.contains(&value) {
@@ -29,7 +29,7 @@ impl ConfigDefs {
     ///
     /// # Errors
     /// The config is not a list, or is unknown.
-    pub fn subtract(&self, name: &str, current: Option<&str>, values: &str) -> Result<String, Reason> {
+    pub fn subtract(&self, name: &str, current: Option<&str>, values: &str) -> Result<String, ConfigRefusal> {
         let mut list = self.list(name, current)?;
         for value in split(values) {
             if let Some(at) = list.iter().position(|present| *present == value) {
@@ -41,9 +41,9 @@ impl ConfigDefs {
 
     /// The list's current values. To Kafka, overrides for a single listener are not lists
     /// (`KafkaConfigSchema.isSplittable`).
-    fn list<'a>(&self, name: &str, current: Option<&'a str>) -> Result<Vec<&'a str>, Reason> {
+    fn list<'a>(&self, name: &str, current: Option<&'a str>) -> Result<Vec<&'a str>, ConfigRefusal> {
         let def = self.get(name).filter(|def| def.config_type == ConfigType::List);
-        let def = def.ok_or_else(|| Reason::NotAList { name: ShownValue::name(name) })?;
+        let def = def.ok_or_else(|| ConfigRefusal::NotAList { name: ShownValue::name(name) })?;
         let list = current.or(def.default).unwrap_or_default();
         // White space is part of a value here; it is removed when the list is read.
         Ok(list.split(',').filter(|value| !value.is_empty()).collect())

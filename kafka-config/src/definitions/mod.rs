@@ -28,13 +28,13 @@
 
 mod inherited;
 mod list;
-mod reason;
+mod refusal;
 mod size;
 mod table;
 #[cfg(test)]
 mod tests;
 mod topic;
-mod valid;
+mod validator;
 mod value;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,12 +44,12 @@ use metadata_core::image::ConfigResourceType;
 
 pub(crate) use self::inherited::in_units_of_topics;
 pub use self::inherited::{ConfigSource, InheritedConfigs};
-pub use self::reason::{Reason, ShownValue};
+pub use self::refusal::{ConfigRefusal, ShownValue};
 pub use self::size::{NAME_BYTES_MAX, VALUE_BYTES_MAX, WHOLE_BYTES_MAX, check_whole_bytes};
 pub use self::topic::{RemoteStorage, check_topic_in_zookeeper_mode, check_topic_whole};
-pub use self::valid::Valid;
+pub use self::validator::ConfigValidator;
 pub use self::value::ConfigType;
-use self::value::Parsed;
+use self::value::ParsedValue;
 
 static TOPIC: LazyLock<ConfigDefs> = LazyLock::new(|| ConfigDefs::read(ConfigResourceType::Topic));
 static BROKER: LazyLock<ConfigDefs> = LazyLock::new(|| ConfigDefs::read(ConfigResourceType::Broker));
@@ -77,7 +77,7 @@ pub struct ConfigDef {
     /// Its value when nothing is set; `None` for null, which is not the same as an empty text.
     pub default: Option<&'static str>,
     /// Which values of its type are allowed.
-    pub valid: Valid,
+    pub valid: ConfigValidator,
     /// For a topic config: the broker configs that provide its value when it is not set. The first one that is set
     /// applies. Values of names that end with `.hours` or `.minutes` must be converted (`ServerTopicConfigSynonyms`).
     pub synonyms: Vec<&'static str>,
@@ -145,10 +145,10 @@ impl ConfigDefs {
     ///
     /// # Errors
     /// The reason, for the client.
-    pub fn check(&self, name: &str, value: &str) -> Result<(), Reason> {
+    pub fn check(&self, name: &str, value: &str) -> Result<(), ConfigRefusal> {
         size::check_bytes(name, value)?;
         if self.meant_by(name).is_none() && !self.is_of_brokers() {
-            return Err(Reason::unknown_topic_config(name));
+            return Err(ConfigRefusal::unknown_topic_config(name));
         }
         self.check_value(name, value)
     }
@@ -158,15 +158,17 @@ impl ConfigDefs {
     ///
     /// # Errors
     /// The reason why they don't.
-    pub fn check_value(&self, name: &str, value: &str) -> Result<(), Reason> {
+    pub fn check_value(&self, name: &str, value: &str) -> Result<(), ConfigRefusal> {
         let Some(def) = self.meant_by(name) else { return Ok(()) };
         // Brokers replace `${provider:key}` before they check the type (`DynamicBrokerConfig.resolveVariableConfigs`).
         if self.is_of_brokers() && value::has_variable(value) {
             return Ok(());
         }
         match def.config_type.parse(value) {
-            None => Err(Reason::value(def, name, value, def.config_type.expected())),
-            Some(parsed) if !def.valid.allows(&parsed) => Err(Reason::value(def, name, value, &def.valid.to_string())),
+            None => Err(ConfigRefusal::value(def, name, value, def.config_type.expected())),
+            Some(parsed) if !def.valid.allows(&parsed) => {
+                Err(ConfigRefusal::value(def, name, value, &def.valid.to_string()))
+            }
             Some(_) => Ok(()),
         }
     }
@@ -184,11 +186,11 @@ impl ConfigDefs {
     /// can't parse is only trimmed.
     pub(crate) fn normalize(&self, name: &str, value: &str) -> String {
         match self.get(name).and_then(|def| def.config_type.parse(value)) {
-            Some(Parsed::Boolean(value)) => value.to_string(),
-            Some(Parsed::Integer(value)) => value.to_string(),
-            Some(Parsed::Double(value)) => value.to_string(),
-            Some(Parsed::List(values)) => Vec::from_iter(BTreeSet::from_iter(values)).join(","),
-            Some(Parsed::Text(_)) | None => value.trim().to_owned(),
+            Some(ParsedValue::Boolean(value)) => value.to_string(),
+            Some(ParsedValue::Integer(value)) => value.to_string(),
+            Some(ParsedValue::Double(value)) => value.to_string(),
+            Some(ParsedValue::List(values)) => Vec::from_iter(BTreeSet::from_iter(values)).join(","),
+            Some(ParsedValue::Text(_)) | None => value.trim().to_owned(),
         }
     }
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use metadata_core::codec::STRING_BYTES_MAX;
 
-use super::Reason;
-use super::reason::ShownValue;
+use super::ConfigRefusal;
+use super::refusal::ShownValue;
 
 /// The longest name, in bytes. Kafka has no limit; its longest name has 60 bytes, and names of plugins and listeners
 /// are far shorter than this.
@@ -23,15 +23,15 @@ pub const WHOLE_BYTES_MAX: usize = 1_000_000;
 /// The JSON overhead of a name and its value: four quotation marks, a colon and a comma.
 const PAIR_BYTES: usize = 6;
 
-pub(super) fn check_bytes(name: &str, value: &str) -> Result<(), Reason> {
+pub(super) fn check_bytes(name: &str, value: &str) -> Result<(), ConfigRefusal> {
     if name.is_empty() {
-        return Err(Reason::NoName);
+        return Err(ConfigRefusal::NoName);
     }
     if name.len() > NAME_BYTES_MAX {
-        return Err(Reason::NameTooLong { bytes: name.len() });
+        return Err(ConfigRefusal::NameTooLong { bytes: name.len() });
     }
     if value.len() > VALUE_BYTES_MAX {
-        return Err(Reason::ValueTooLong { name: ShownValue::name(name), bytes: value.len() });
+        return Err(ConfigRefusal::ValueTooLong { name: ShownValue::name(name), bytes: value.len() });
     }
     Ok(())
 }
@@ -40,10 +40,10 @@ pub(super) fn check_bytes(name: &str, value: &str) -> Result<(), Reason> {
 ///
 /// # Errors
 /// They don't fit.
-pub fn check_whole_bytes(whole: &BTreeMap<String, String>) -> Result<(), Reason> {
+pub fn check_whole_bytes(whole: &BTreeMap<String, String>) -> Result<(), ConfigRefusal> {
     let pairs = whole.iter().map(|(name, value)| json_bytes(name) + json_bytes(value) + PAIR_BYTES);
     let bytes = pairs.sum();
-    if bytes > WHOLE_BYTES_MAX { Err(Reason::WholeTooLong { bytes }) } else { Ok(()) }
+    if bytes > WHOLE_BYTES_MAX { Err(ConfigRefusal::WholeTooLong { bytes }) } else { Ok(()) }
 }
 
 /// An upper bound for the size of a text in JSON, in bytes.

@@ -3,7 +3,7 @@
 use metadata_core::image::ConfigResourceType;
 
 use super::ConfigDef;
-use super::valid::Valid;
+use super::validator::ConfigValidator;
 use super::value::ConfigType;
 
 const TABLE: &str = include_str!("../../data/config-defs.tsv");
@@ -12,17 +12,17 @@ const TABLE: &str = include_str!("../../data/config-defs.tsv");
 const EMPTY: &str = "\"\"";
 
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Row {
+pub(super) struct DefinitionRow {
     pub(super) resource_type: ConfigResourceType,
     pub(super) def: ConfigDef,
 }
 
 /// Every line except the heading, or the reason why a line can't be parsed.
-pub(super) fn rows() -> impl Iterator<Item = Result<Row, String>> {
+pub(super) fn rows() -> impl Iterator<Item = Result<DefinitionRow, String>> {
     TABLE.lines().skip(1).map(|line| row(line).ok_or_else(|| format!("a line that is not understood: {line}")))
 }
 
-fn row(line: &'static str) -> Option<Row> {
+fn row(line: &'static str) -> Option<DefinitionRow> {
     let columns: Vec<&'static str> = line.split('\t').collect();
     let &[resource, name, config_type, default, valid, synonyms, mark] = columns.as_slice() else { return None };
     let resource_type = match resource {
@@ -42,8 +42,8 @@ fn row(line: &'static str) -> Option<Row> {
         text => Some(text),
     };
     let config_type = ConfigType::of_name(config_type)?;
-    let valid = Valid::of_text(config_type, valid)?;
+    let valid = ConfigValidator::of_text(config_type, valid)?;
     let synonyms = synonyms.split(',').filter(|name| !name.is_empty()).collect();
     let def = ConfigDef { name, config_type, default, valid, synonyms, is_internal };
-    Some(Row { resource_type, def }).filter(|_| !name.is_empty())
+    Some(DefinitionRow { resource_type, def }).filter(|_| !name.is_empty())
 }

@@ -76,7 +76,7 @@ fn check_whole(
     before: &BTreeMap<String, String>,
     after: &BTreeMap<String, String>,
     remote_storage: RemoteStorage,
-) -> Result<(), Reason> {
+) -> Result<(), ConfigRefusal> {
     let (image, file) = (MetadataImage::default(), BTreeMap::new());
     check_topic_whole(before, after, &InheritedConfigs::of(&image, None, &file), remote_storage)
 }
@@ -218,7 +218,7 @@ fn what_may_be_a_secret_is_sensitive() {
 #[test]
 fn no_reason_shows_a_password_or_all_of_a_long_value() {
     let password = ConfigDefs::broker().get("ssl.key.password").unwrap();
-    let reason = Reason::value(password, password.name, "hunter2", "another");
+    let reason = ConfigRefusal::value(password, password.name, "hunter2", "another");
     assert_eq!(reason.to_string(), "ssl.key.password can't be [hidden]: set it to another");
     assert!(!format!("{reason:?}").contains("hunter2"));
 
@@ -250,7 +250,7 @@ fn names_and_values_have_a_length_that_is_the_most() {
     };
     let room = WHOLE_BYTES_MAX - 900_000 - 1 - 12;
     assert_eq!(whole(room), Ok(()));
-    assert_eq!(whole(room + 1), Err(Reason::WholeTooLong { bytes: WHOLE_BYTES_MAX + 1 }));
+    assert_eq!(whole(room + 1), Err(ConfigRefusal::WholeTooLong { bytes: WHOLE_BYTES_MAX + 1 }));
     // Characters that are longer in JSON count with their length there.
     assert!(check_whole_bytes(&BTreeMap::from([("x".to_owned(), "\u{1}".repeat(200_000))])).is_err());
     let replicas = vec!["1:1"; 10_000].join(",");
@@ -344,7 +344,7 @@ fn what_is_no_list_is_neither_appended_to_nor_subtracted_from() {
         (ConfigDefs::broker(), "listener.name.internal.ssl.enabled.protocols"),
     ];
     for (defs, name) in table {
-        let refused = Err(Reason::NotAList { name: ShownValue::name(name) });
+        let refused = Err(ConfigRefusal::NotAList { name: ShownValue::name(name) });
         assert_eq!(defs.append(name, Some("1"), "2"), refused, "{name}");
         assert_eq!(defs.subtract(name, Some("1"), "2"), refused, "{name}");
     }

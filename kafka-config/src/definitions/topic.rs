@@ -3,8 +3,8 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::value::Parsed;
-use super::{ConfigDefs, InheritedConfigs, Reason, check_whole_bytes};
+use super::value::ParsedValue;
+use super::{ConfigDefs, ConfigRefusal, InheritedConfigs, check_whole_bytes};
 
 /// Means "the same as for the whole log" in both local retentions.
 const AS_WHOLE: i64 = -2;
@@ -38,16 +38,16 @@ pub fn check_topic_whole(
     after: &BTreeMap<String, String>,
     inherited: &InheritedConfigs<'_>,
     remote_storage: RemoteStorage,
-) -> Result<(), Reason> {
+) -> Result<(), ConfigRefusal> {
     let defs = ConfigDefs::topic();
     for (name, value) in after {
         defs.check(name, value)?;
     }
     check_whole_bytes(after)?;
-    let topic = Whole { defs, configs: after, inherited };
+    let topic = EffectiveConfigs { defs, configs: after, inherited };
     let (min_lag, max_lag) = (topic.integer(MIN_LAG), topic.integer(MAX_LAG));
     if min_lag > max_lag {
-        return conflict(
+        return check_conflicts(
             format!("{MIN_LAG} is {min_lag}, which is more than {MAX_LAG}, which is {max_lag}"),
             "lower the first or raise the second",
         );
@@ -58,7 +58,7 @@ pub fn check_topic_whole(
     // Kafka reads the previous value with `Boolean.parseBoolean`, which does not ignore white space.
     let was_remote = before.get(REMOTE).is_some_and(|value| value.eq_ignore_ascii_case("true"));
     if was_remote && !topic.boolean(DELETE_ON_DISABLE) {
-        return conflict(
+        return check_conflicts(
             format!("{REMOTE} changes from true to false, which would leave data behind in remote storage"),
             "set remote.log.delete.on.disable=true to delete it, or keep remote.storage.enable=true and set \
              remote.log.copy.disable=true to keep it",
@@ -73,10 +73,10 @@ pub fn check_topic_whole(
 ///
 /// # Errors
 /// The reason, for the client.
-pub fn check_topic_in_zookeeper_mode(configs: &BTreeMap<String, String>) -> Result<(), Reason> {
+pub fn check_topic_in_zookeeper_mode(configs: &BTreeMap<String, String>) -> Result<(), ConfigRefusal> {
     let is_set = |name: &&str| configs.get(*name).is_some_and(|it| it.trim().eq_ignore_ascii_case("true"));
     [COPY_DISABLE, DELETE_ON_DISABLE].into_iter().find(is_set).map_or(Ok(()), |name| {
-        conflict(
+        check_conflicts(
             format!("{name} is true, but brokers in ZooKeeper mode don't support that"),
             "set it after the migration has been finalized",
         )
@@ -84,30 +84,30 @@ pub fn check_topic_in_zookeeper_mode(configs: &BTreeMap<String, String>) -> Resu
 }
 
 /// A topic's configs, including the inherited ones.
-struct Whole<'a> {
+struct EffectiveConfigs<'a> {
     defs: &'static ConfigDefs,
     configs: &'a BTreeMap<String, String>,
     inherited: &'a InheritedConfigs<'a>,
 }
 
-impl Whole<'_> {
-    fn check_remote(&self, remote_storage: RemoteStorage) -> Result<(), Reason> {
+impl EffectiveConfigs<'_> {
+    fn check_remote(&self, remote_storage: RemoteStorage) -> Result<(), ConfigRefusal> {
         if remote_storage == RemoteStorage::Disabled {
-            return conflict(
+            return check_conflicts(
                 format!("{REMOTE} is true, but this cluster has no remote storage"),
                 "leave it false, or set remote.log.storage.system.enable=true for the cluster",
             );
         }
         if self.is_compacted() {
-            return conflict(
+            return check_conflicts(
                 format!(
                     "{REMOTE} is true and cleanup.policy contains compact, but compacted logs can't be in remote storage"
                 ),
                 "set cleanup.policy=delete, or leave remote storage off",
             );
         }
-        let bytes = Retention::of(self, "bytes");
-        let ms = Retention::of(self, "ms");
+        let bytes = RetentionLimits::of(self, "bytes");
+        let ms = RetentionLimits::of(self, "ms");
         // Any negative number of bytes means unlimited; for milliseconds, only -1 is allowed.
         bytes.check_local(bytes.whole > UNBOUNDED)?;
         ms.check_local(ms.whole != UNBOUNDED)?;
@@ -118,7 +118,7 @@ impl Whole<'_> {
         Ok(())
     }
 
-    fn read<T>(&self, name: &str, read: impl FnOnce(Parsed<'_>) -> Option<T>) -> Option<T> {
+    fn read<T>(&self, name: &str, read: impl FnOnce(ParsedValue<'_>) -> Option<T>) -> Option<T> {
         let def = self.defs.get(name)?;
         let own = self.configs.get(name).map(|value| Cow::Borrowed(value.as_str()));
         let value = own.or_else(|| self.inherited.value(def).0)?;
@@ -127,31 +127,32 @@ impl Whole<'_> {
 
     /// The value of a numeric config. Every config that is read here has a default, and set values have been checked.
     fn integer(&self, name: &str) -> i64 {
-        let number = |value: Parsed<'_>| if let Parsed::Integer(number) = value { Some(number) } else { None };
+        let number =
+            |value: ParsedValue<'_>| if let ParsedValue::Integer(number) = value { Some(number) } else { None };
         self.read(name, number).unwrap_or_default()
     }
 
     fn boolean(&self, name: &str) -> bool {
-        self.read(name, |value| Some(value == Parsed::Boolean(true))).unwrap_or_default()
+        self.read(name, |value| Some(value == ParsedValue::Boolean(true))).unwrap_or_default()
     }
 
     fn is_compacted(&self) -> bool {
-        let compacted = |value: Parsed<'_>| {
-            if let Parsed::List(policies) = value { Some(policies.contains(&"compact")) } else { None }
+        let compacted = |value: ParsedValue<'_>| {
+            if let ParsedValue::List(policies) = value { Some(policies.contains(&"compact")) } else { None }
         };
         self.read("cleanup.policy", compacted).unwrap_or_default()
     }
 }
 
 /// How much of a log is kept: in total, and on the brokers.
-struct Retention {
+struct RetentionLimits {
     unit: &'static str,
     whole: i64,
     local: i64,
 }
 
-impl Retention {
-    fn of(topic: &Whole<'_>, unit: &'static str) -> Self {
+impl RetentionLimits {
+    fn of(topic: &EffectiveConfigs<'_>, unit: &'static str) -> Self {
         let whole = topic.integer(&format!("retention.{unit}"));
         // For milliseconds, brokers take any negative number as "unlimited" (`KafkaConfig.logRetentionTimeMillis`).
         let whole = if unit == "ms" { whole.max(UNBOUNDED) } else { whole };
@@ -159,11 +160,11 @@ impl Retention {
     }
 
     /// Brokers can't keep more than the total.
-    fn check_local(&self, is_bounded: bool) -> Result<(), Reason> {
+    fn check_local(&self, is_bounded: bool) -> Result<(), ConfigRefusal> {
         let Self { unit, whole, local } = self;
         let is_more = *local == UNBOUNDED || local > whole;
         if is_bounded && *local != AS_WHOLE && is_more {
-            return conflict(
+            return check_conflicts(
                 format!("local.retention.{unit} is {local}, which is more than retention.{unit}, which is {whole}"),
                 "lower the first or raise the second; a local retention of -2 follows the other, and -1 has no bound",
             );
@@ -172,10 +173,10 @@ impl Retention {
     }
 
     /// If nothing is copied to remote storage any longer, what brokers keep is all there is.
-    fn check_same(&self) -> Result<(), Reason> {
+    fn check_same(&self) -> Result<(), ConfigRefusal> {
         let Self { unit, whole, local } = self;
         if *local != AS_WHOLE && local != whole {
-            return conflict(
+            return check_conflicts(
                 format!("{COPY_DISABLE} is true, local.retention.{unit} is {local}, and retention.{unit} is {whole}"),
                 "set both retentions to the same, because nothing is copied to remote storage any longer",
             );
@@ -184,6 +185,6 @@ impl Retention {
     }
 }
 
-fn conflict(conflict: String, remedy: &'static str) -> Result<(), Reason> {
-    Err(Reason::Conflict { conflict, remedy })
+fn check_conflicts(conflict: String, remedy: &'static str) -> Result<(), ConfigRefusal> {
+    Err(ConfigRefusal::Conflict { conflict, remedy })
 }

@@ -24,7 +24,7 @@ pub enum ConfigType {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Parsed<'a> {
+pub(super) enum ParsedValue<'a> {
     Boolean(bool),
     Integer(i64),
     Double(f64),
@@ -56,21 +56,21 @@ impl ConfigType {
     }
 
     /// Parses a value; `None` if it is not of this type. White space around it is ignored.
-    pub(super) fn parse(self, value: &str) -> Option<Parsed<'_>> {
+    pub(super) fn parse(self, value: &str) -> Option<ParsedValue<'_>> {
         let value = trim(value);
         match self {
-            Self::Boolean if value.eq_ignore_ascii_case("true") => Some(Parsed::Boolean(true)),
-            Self::Boolean if value.eq_ignore_ascii_case("false") => Some(Parsed::Boolean(false)),
+            Self::Boolean if value.eq_ignore_ascii_case("true") => Some(ParsedValue::Boolean(true)),
+            Self::Boolean if value.eq_ignore_ascii_case("false") => Some(ParsedValue::Boolean(false)),
             Self::Boolean => None,
-            Self::String | Self::Password => Some(Parsed::Text(value)),
-            Self::Class => Some(Parsed::Text(value)).filter(|_| !value.is_empty()),
-            Self::Int => value.parse::<i32>().ok().map(|number| Parsed::Integer(number.into())),
-            Self::Short => value.parse::<i16>().ok().map(|number| Parsed::Integer(number.into())),
-            Self::Long => value.parse().ok().map(Parsed::Integer),
-            Self::Double => double(value).map(Parsed::Double),
-            Self::List if value.is_empty() => Some(Parsed::List(Vec::new())),
+            Self::String | Self::Password => Some(ParsedValue::Text(value)),
+            Self::Class => Some(ParsedValue::Text(value)).filter(|_| !value.is_empty()),
+            Self::Int => value.parse::<i32>().ok().map(|number| ParsedValue::Integer(number.into())),
+            Self::Short => value.parse::<i16>().ok().map(|number| ParsedValue::Integer(number.into())),
+            Self::Long => value.parse().ok().map(ParsedValue::Integer),
+            Self::Double => double(value).map(ParsedValue::Double),
+            Self::List if value.is_empty() => Some(ParsedValue::List(Vec::new())),
             // White space around commas is not part of a value; an empty text between two commas is a value.
-            Self::List => Some(Parsed::List(value.split(',').map(|part| part.trim_matches(is_space)).collect())),
+            Self::List => Some(ParsedValue::List(value.split(',').map(|part| part.trim_matches(is_space)).collect())),
         }
     }
 

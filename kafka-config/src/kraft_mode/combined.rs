@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 
 use metadata_core::id::NodeId;
 
-use super::Quorum;
+use super::QuorumAddresses;
 use crate::controller_config::keys::{BROKER_SESSION, METADATA_LOG_DIR};
-use crate::{BrokerConfig, Properties, Voters, split_address};
+use crate::{BrokerConfig, Properties, QuorumVoters, split_address};
 
 /// The usual port of the controllers.
 const FIRST_PORT: u16 = 9093;
 
 impl BrokerConfig {
     /// The configuration of this broker in KRaft mode, with the role of a controller too if it is among the voters.
-    pub fn as_combined_node(&self, id: NodeId, voters: &Voters) -> Properties {
-        let quorum = Quorum { node_id: id, voters: voters.clone(), data_dir: Default::default() };
+    pub fn as_combined_node(&self, id: NodeId, voters: &QuorumVoters) -> Properties {
+        let quorum = QuorumAddresses { node_id: id, voters: voters.clone(), data_dir: Default::default() };
         let mut node = self.as_broker(id, &quorum);
         // The metadata log is in the first of `log.dirs`. Kafka would begin an empty one there, and set all replicas aside.
         node.remove(METADATA_LOG_DIR);
@@ -62,11 +62,11 @@ impl BrokerConfig {
 ///
 /// # Errors
 /// The id of a broker whose host is not known.
-pub fn propose_voters(brokers: &[(NodeId, BrokerConfig)]) -> Result<Voters, NodeId> {
+pub fn propose_voters(brokers: &[(NodeId, BrokerConfig)]) -> Result<QuorumVoters, NodeId> {
     let lists: Vec<_> = brokers.iter().map(|(_, config)| config.find_listeners().0).collect();
     let entries = lists.iter().flat_map(|list| list.split(','));
     let taken: BTreeSet<u16> = entries.filter_map(|it| it.rsplit_once(':')?.1.trim().parse().ok()).collect();
-    let mut voters = Voters::default();
+    let mut voters = QuorumVoters::default();
     for (id, config) in brokers {
         // A single node may advertise an address that only works from outside its container.
         let host = if brokers.len() == 1 { "localhost".to_owned() } else { config.find_host().ok_or(*id)? };

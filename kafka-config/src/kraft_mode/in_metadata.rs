@@ -8,20 +8,20 @@ use metadata_core::image::{ConfigResourceType, MetadataImage};
 use metadata_core::record::ConfigRecord;
 
 use super::{LISTS, SEGMENT_BYTES_MIN, without_leftovers};
-use crate::definitions::Reason;
+use crate::definitions::ConfigRefusal;
 
 /// Whether brokers of Kafka 4 start if a topic or a broker has this config, given that Kafka 3.9 accepts it.
 ///
 /// # Errors
 /// Why they don't.
-pub fn check_for_kafka_4(kind: ConfigResourceType, name: &str, value: &str) -> Result<(), Reason> {
+pub fn check_for_kafka_4(kind: ConfigResourceType, name: &str, value: &str) -> Result<(), ConfigRefusal> {
     let is_limited = matches!(
         (kind, name),
         (ConfigResourceType::Topic, "segment.bytes") | (ConfigResourceType::Broker, "log.segment.bytes")
     );
     if is_limited && value.trim().parse().is_ok_and(|bytes: i64| bytes < SEGMENT_BYTES_MIN) {
         let conflict = format!("{name} is below {SEGMENT_BYTES_MIN}, with which Kafka 4 brokers refuse to start");
-        return Err(Reason::Conflict { conflict, remedy: "set it to that, or more" });
+        return Err(ConfigRefusal::Conflict { conflict, remedy: "set it to that, or more" });
     }
     Ok(())
 }
@@ -108,7 +108,7 @@ pub fn translate(record: ConfigRecord, is_set: impl Fn(&str) -> bool) -> (Vec<Co
 
 /// A config in the metadata that Kafka 4.x does not accept unchanged.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Translated {
+pub struct TranslatedConfig {
     /// The config as it is in the metadata.
     pub was: ConfigRecord,
     /// The configs with the same effect in Kafka 4.x; empty if it no longer has any effect.
@@ -118,7 +118,7 @@ pub struct Translated {
 }
 
 /// All configs in the metadata that must be changed for Kafka 4.x.
-pub fn all_translated(image: &MetadataImage) -> Vec<Translated> {
+pub fn all_translated(image: &MetadataImage) -> Vec<TranslatedConfig> {
     let mut all = Vec::new();
     for (resource, entries) in image.configs() {
         for (name, value) in &entries.0 {
@@ -130,7 +130,7 @@ pub fn all_translated(image: &MetadataImage) -> Vec<Translated> {
                 ..ConfigRecord::default()
             };
             if let (becomes, Some(change)) = translate(was.clone(), |other| entries.0.contains_key(other)) {
-                all.push(Translated { was, becomes, change });
+                all.push(TranslatedConfig { was, becomes, change });
             }
         }
     }

@@ -37,9 +37,9 @@ pub use self::release::{KafkaRelease, TargetRelease};
 use self::removed::advice;
 pub use self::startable::refusals;
 pub use self::with_controllers::in_kraft_mode;
-use crate::cluster_settings::{Role, SUPER_USERS, role_of};
+use crate::cluster_settings::{SUPER_USERS, SettingOwner, role_of};
 use crate::definitions::{ConfigDefs, ConfigType};
-use crate::{BrokerConfig, Properties, Voters, is_secret};
+use crate::{BrokerConfig, Properties, QuorumVoters, is_secret};
 
 /// The minimum of `log.segment.bytes` in Kafka 4.x (KIP-1030).
 const SEGMENT_BYTES_MIN: i64 = 1 << 20;
@@ -65,27 +65,27 @@ pub const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 
 /// Where the controllers are, for the configurations that are proposed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Quorum {
+pub struct QuorumAddresses {
     /// The id of the controller that owns the exported directory.
     pub node_id: NodeId,
     /// Host and port of each controller.
-    pub voters: Voters,
+    pub voters: QuorumVoters,
     /// The controller's data directory.
     pub data_dir: PathBuf,
 }
 
 impl BrokerConfig {
     /// The broker's configuration in KRaft mode.
-    pub fn as_broker(&self, id: NodeId, quorum: &Quorum) -> Properties {
+    pub fn as_broker(&self, id: NodeId, quorum: &QuorumAddresses) -> Properties {
         let mut broker = Properties::new().with("process.roles", "broker").with("node.id", id);
         self.keep(&mut broker);
         self.keep_defaults(&mut broker);
-        self.shared(&mut broker, quorum);
+        self.add_shared_settings(&mut broker, quorum);
         broker
     }
 
     /// The controller's configuration: the broker's settings that controllers now need, and its own.
-    pub fn as_controller(&self, quorum: &Quorum) -> Properties {
+    pub fn as_controller(&self, quorum: &QuorumAddresses) -> Properties {
         let own = quorum.voters.0.get(&quorum.node_id).and_then(|address| address.rsplit_once(':'));
         let port = own.map_or("9093", |(_, port)| port);
         let listener = self.controllers_listener();
@@ -97,7 +97,7 @@ impl BrokerConfig {
         for (key, value) in self.of_controller(listener).iter() {
             controller.set(key, value);
         }
-        self.shared(&mut controller, quorum);
+        self.add_shared_settings(&mut controller, quorum);
         self.add_controllers_user(&mut controller);
         controller
     }
@@ -145,7 +145,7 @@ impl BrokerConfig {
         let (all, mut own) = (self.without_zookeeper(), Properties::new());
         let is_plugin = |(key, value): (&str, &str)| match key {
             "authorizer.class.name" => !["", STANDARD_AUTHORIZER].contains(&value.trim()),
-            _ => key == "principal.builder.class" || role_of(key) == Some(Role::Plugin),
+            _ => key == "principal.builder.class" || role_of(key) == Some(SettingOwner::Plugin),
         };
         let has_plugin = all.iter().any(is_plugin);
         let is_needed = |key: &str| is_controllers(key, has_plugin) || key.starts_with(&listeners_own);
@@ -193,7 +193,7 @@ impl BrokerConfig {
     }
 
     /// Settings that are the same on all nodes of a KRaft cluster.
-    fn shared(&self, properties: &mut Properties, quorum: &Quorum) {
+    fn add_shared_settings(&self, properties: &mut Properties, quorum: &QuorumAddresses) {
         let listener = self.controllers_listener();
         properties.set("controller.quorum.voters", &quorum.voters);
         properties.set("controller.listener.names", listener);
@@ -288,8 +288,12 @@ mod tests {
         ssl.keystore.password=hush\nlog.segment.bytes=1000\nlog.retention.hours=7\nsuper.users=User:admin\n\
         log.message.timestamp.difference.max.ms=5\n";
 
-    fn quorum() -> Quorum {
-        Quorum { node_id: NodeId(3000), voters: "3000@c:9093,3001@d:9094".parse().unwrap(), data_dir: "/c".into() }
+    fn quorum() -> QuorumAddresses {
+        QuorumAddresses {
+            node_id: NodeId(3000),
+            voters: "3000@c:9093,3001@d:9094".parse().unwrap(),
+            data_dir: "/c".into(),
+        }
     }
 
     #[test]

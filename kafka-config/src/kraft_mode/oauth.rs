@@ -27,7 +27,7 @@ mod tests {
 
     use super::*;
     use crate::BrokerConfig;
-    use crate::kraft_mode::Quorum;
+    use crate::kraft_mode::QuorumAddresses;
 
     #[test]
     fn a_broker_with_oauth_gets_what_kafka_4_needs() {
@@ -36,7 +36,7 @@ mod tests {
             .with(HANDLER, format!("{FORMER_PACKAGE}OAuthBearerLoginCallbackHandler"))
             .with("sasl.oauthbearer.token.endpoint.url", "https://p/token")
             .with("listener.name.a.sasl.oauthbearer.jwks.endpoint.url", "https://p/keys");
-        let quorum = Quorum { node_id: NodeId(9), voters: "9@c:1".parse().unwrap(), data_dir: "/c".into() };
+        let quorum = QuorumAddresses { node_id: NodeId(9), voters: "9@c:1".parse().unwrap(), data_dir: "/c".into() };
         let new = BrokerConfig::from(old).as_broker(NodeId(1), &quorum);
         assert_eq!(
             new.get(HANDLER),

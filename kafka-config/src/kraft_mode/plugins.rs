@@ -81,7 +81,7 @@ pub fn list_plugins(config: &Properties) -> BTreeSet<PluginClass> {
 }
 
 /// The same for the sections of a JAAS file that are for Kafka. The one for ZooKeeper is no longer read.
-pub fn list_login_modules(sections: &jaas::Sections) -> impl Iterator<Item = PluginClass> {
+pub fn list_login_modules(sections: &jaas::JaasSections) -> impl Iterator<Item = PluginClass> {
     let used = sections.iter().filter(|(name, _)| name.ends_with("KafkaServer"));
     used.flat_map(|(name, modules)| {
         modules.iter().filter_map(move |it| PluginClass::named(&it.class, &format!("{name} in its JAAS file")))

@@ -13,7 +13,7 @@ const ZOOKEEPERS_AUTHORIZERS: [&str; 2] =
     ["kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"];
 
 /// A setting that is no longer accepted.
-pub struct Removed {
+pub struct RemovedSetting {
     /// The setting's name; a `*` at the end stands for any suffix.
     pub name: &'static str,
     /// What to set instead, if anything.
@@ -22,12 +22,12 @@ pub struct Removed {
     pub why: &'static str,
 }
 
-const fn removed(name: &'static str, replacements: &'static [&'static str], why: &'static str) -> Removed {
-    Removed { name, replacements, why }
+const fn removed(name: &'static str, replacements: &'static [&'static str], why: &'static str) -> RemovedSetting {
+    RemovedSetting { name, replacements, why }
 }
 
 /// Every such setting. The first match applies.
-pub const REMOVED: [Removed; 34] = [
+pub const REMOVED: [RemovedSetting; 34] = [
     removed("broker.id", &["node.id"], "brokers and controllers share one id space"),
     removed("broker.id.generation.enable", &["node.id"], "ids are always configured, never generated"),
     removed("reserved.broker.max.id", &[], "there are no generated ids"),
@@ -90,7 +90,7 @@ pub const REMOVED: [Removed; 34] = [
 
 /// A setting that an operator has to change.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Advice {
+pub struct SettingAdvice {
     /// The setting and its value.
     pub setting: String,
     /// What to set instead, each a name or `NAME=VALUE`; empty if nothing replaces it.
@@ -99,14 +99,14 @@ pub struct Advice {
     pub why: String,
 }
 
-impl Advice {
+impl SettingAdvice {
     /// The replacements as one phrase, if there are any.
     pub fn describe_replacements(&self) -> Option<String> {
         (!self.replacements.is_empty()).then(|| self.replacements.join(" and "))
     }
 }
 
-impl fmt::Display for Advice {
+impl fmt::Display for SettingAdvice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.describe_replacements() {
             Some(replacement) => write!(f, "{} -> {replacement}: {}", self.setting, self.why),
@@ -117,16 +117,17 @@ impl fmt::Display for Advice {
 
 impl BrokerConfig {
     /// Each setting that KRaft or Kafka 4.x no longer accepts, by name.
-    pub fn advice(&self) -> Vec<Advice> {
+    pub fn advice(&self) -> Vec<SettingAdvice> {
         self.properties.keys().filter_map(|key| advice(key, self.properties.get(key).unwrap_or_default())).collect()
     }
 }
 
 /// What to do about a setting; `None` if it is accepted unchanged.
-pub fn advice(key: &str, value: &str) -> Option<Advice> {
-    let replaced = |replacements: Vec<String>, why: String| Some(Advice { setting: key.to_owned(), replacements, why });
+pub fn advice(key: &str, value: &str) -> Option<SettingAdvice> {
+    let replaced =
+        |replacements: Vec<String>, why: String| Some(SettingAdvice { setting: key.to_owned(), replacements, why });
     if key == "authorizer.class.name" {
-        return ZOOKEEPERS_AUTHORIZERS.contains(&value.trim()).then(|| Advice {
+        return ZOOKEEPERS_AUTHORIZERS.contains(&value.trim()).then(|| SettingAdvice {
             setting: key.to_owned(),
             replacements: vec![format!("{key}={STANDARD_AUTHORIZER}")],
             why: format!("{} keeps its rules in ZooKeeper", value.trim()),
@@ -138,7 +139,7 @@ pub fn advice(key: &str, value: &str) -> Option<Advice> {
     if key.starts_with("remote.log.manager.") && key.ends_with(".thread.pool.size") && value.trim() == "-1" {
         return replaced(Vec::new(), "Kafka 4.x has a default of its own, and refuses -1".to_owned());
     }
-    let fits = |removed: &&Removed| match removed.name.strip_suffix('*') {
+    let fits = |removed: &&RemovedSetting| match removed.name.strip_suffix('*') {
         Some(prefix) => key.starts_with(prefix),
         None => key == removed.name,
     };
@@ -147,7 +148,7 @@ pub fn advice(key: &str, value: &str) -> Option<Advice> {
 }
 
 /// The advice for several files, without duplicates: advice that applies to many brokers is given once.
-pub fn advice_of_all<'a>(configs: impl IntoIterator<Item = &'a BrokerConfig>) -> Vec<Advice> {
+pub fn advice_of_all<'a>(configs: impl IntoIterator<Item = &'a BrokerConfig>) -> Vec<SettingAdvice> {
     let all = configs.into_iter().flat_map(BrokerConfig::advice).map(|advice| (advice.setting.clone(), advice));
     all.collect::<BTreeMap<_, _>>().into_values().collect()
 }

@@ -3,8 +3,8 @@
 
 use metadata_core::id::NodeId;
 
-use super::{PROTOCOL_MAP, Quorum};
-use crate::{BrokerConfig, Properties, SecurityProtocol, Voters, jaas};
+use super::{PROTOCOL_MAP, QuorumAddresses};
+use crate::{BrokerConfig, Properties, QuorumVoters, SecurityProtocol, jaas};
 
 /// The configuration of broker `id` in KRaft mode. `old` is its configuration in ZooKeeper mode; `controller` is that
 /// of a controller, which shows where all controllers are and how they are secured.
@@ -14,11 +14,11 @@ use crate::{BrokerConfig, Properties, SecurityProtocol, Voters, jaas};
 pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) -> Result<Properties, String> {
     let missing = |key: &str| format!("the controller's configuration has no usable {key}");
     let get = |key: &str| controller.get(key).ok_or_else(|| missing(key));
-    let voters: Voters = get("controller.quorum.voters")?.parse()?;
+    let voters: QuorumVoters = get("controller.quorum.voters")?.parse()?;
     let theirs = get("controller.listener.names")?;
     let mut protocols = get(PROTOCOL_MAP)?.split(',').filter_map(|entry| entry.split_once(':'));
     let protocol = protocols.find(|(name, _)| name.trim() == theirs).ok_or_else(|| missing(PROTOCOL_MAP))?.1.trim();
-    let mut new = old.as_broker(id, &Quorum { node_id: id, voters, data_dir: Default::default() });
+    let mut new = old.as_broker(id, &QuorumAddresses { node_id: id, voters, data_dir: Default::default() });
     let name = old.controllers_listener();
     let listener = format!("listener.name.{}.", name.to_lowercase());
     let login = format!("{listener}plain.sasl.jaas.config");

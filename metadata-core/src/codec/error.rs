@@ -11,7 +11,7 @@ use super::STRING_BYTES_MAX;
 /// byte, counted from the start of what the reader was given.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DecodeError {
-    place: Place,
+    place: FieldPath,
     offset: usize,
     reason: DecodeReason,
 }
@@ -113,7 +113,7 @@ pub enum DecodeReason {
 /// A message that can't be written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EncodeError {
-    place: Place,
+    place: FieldPath,
     reason: EncodeReason,
 }
 
@@ -163,24 +163,24 @@ pub enum EncodeReason {
 
 /// Record and path of a field. Built from the inside out while an error is returned.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Place {
+struct FieldPath {
     record: Option<&'static str>,
     path: String,
 }
 
-impl Place {
-    fn in_field(&mut self, name: &str) {
+impl FieldPath {
+    fn prepend_field(&mut self, name: &str) {
         let separator = if self.path.is_empty() || self.path.starts_with('[') { "" } else { "." };
         self.path = format!("{name}{separator}{}", self.path);
     }
 
-    fn in_element(&mut self, index: usize) {
+    fn prepend_element(&mut self, index: usize) {
         let separator = if self.path.is_empty() || self.path.starts_with('[') { "" } else { "." };
         self.path = format!("[{index}]{separator}{}", self.path);
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for FieldPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.record, self.path.as_str()) {
             (None, "") => f.write_str("value"),
@@ -194,20 +194,20 @@ impl fmt::Display for Place {
 impl DecodeError {
     /// An error at the byte `offset`, without record and field so far.
     pub fn new(offset: usize, reason: DecodeReason) -> Self {
-        Self { place: Place::default(), offset, reason }
+        Self { place: FieldPath::default(), offset, reason }
     }
 
     /// The same error, found within this field.
     #[must_use]
     pub fn in_field(mut self, name: &str) -> Self {
-        self.place.in_field(name);
+        self.place.prepend_field(name);
         self
     }
 
     /// The same error, found within this element of an array.
     #[must_use]
     pub fn in_element(mut self, index: usize) -> Self {
-        self.place.in_element(index);
+        self.place.prepend_element(index);
         self
     }
 
@@ -250,20 +250,20 @@ impl std::error::Error for DecodeError {}
 impl EncodeError {
     /// An error without record and field so far.
     pub fn new(reason: EncodeReason) -> Self {
-        Self { place: Place::default(), reason }
+        Self { place: FieldPath::default(), reason }
     }
 
     /// The same error, found within this field.
     #[must_use]
     pub fn in_field(mut self, name: &str) -> Self {
-        self.place.in_field(name);
+        self.place.prepend_field(name);
         self
     }
 
     /// The same error, found within this element of an array.
     #[must_use]
     pub fn in_element(mut self, index: usize) -> Self {
-        self.place.in_element(index);
+        self.place.prepend_element(index);
         self
     }
 

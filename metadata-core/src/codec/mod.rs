@@ -13,7 +13,7 @@ mod tests;
 mod writer;
 
 pub use error::{DecodeError, DecodeReason, EncodeError, EncodeReason};
-pub use reader::Reader;
+pub use reader::SliceReader;
 pub use tags::{RawTag, UnknownTags};
 pub(crate) use tags::{TagWriter, read_tags, read_unknown_tags};
 pub use writer::{

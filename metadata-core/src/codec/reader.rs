@@ -7,19 +7,19 @@ use crate::uuid::Uuid;
 
 /// A position in a slice. Every method either returns the value and moves past it, or reports what is wrong and where.
 #[derive(Clone)]
-pub struct Reader<'a> {
+pub struct SliceReader<'a> {
     rest: &'a [u8],
     offset: usize,
 }
 
-impl fmt::Debug for Reader<'_> {
+impl fmt::Debug for SliceReader<'_> {
     /// Shows the position, not the bytes, which may contain secrets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Reader").field("offset", &self.offset).field("remaining", &self.rest.len()).finish()
     }
 }
 
-impl<'a> Reader<'a> {
+impl<'a> SliceReader<'a> {
     /// A reader at the start of `bytes`, which is offset 0.
     pub fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes, offset: 0 }
@@ -68,12 +68,12 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// `Truncated` when there are fewer.
-    pub fn part(&mut self, length: usize) -> Result<Reader<'a>, DecodeError> {
+    pub fn split_off(&mut self, length: usize) -> Result<SliceReader<'a>, DecodeError> {
         let offset = self.offset;
         Ok(Self { rest: self.take(length)?, offset })
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
+    fn read_array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let Some((taken, rest)) = self.rest.split_first_chunk::<N>() else {
             return Err(self.error(DecodeReason::Truncated { needed: N, remaining: self.remaining() }));
         };
@@ -95,7 +95,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// `Truncated`.
     pub fn i8(&mut self) -> Result<i8, DecodeError> {
-        Ok(i8::from_be_bytes(self.array()?))
+        Ok(i8::from_be_bytes(self.read_array()?))
     }
 
     /// Two bytes, signed.
@@ -103,7 +103,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// `Truncated`.
     pub fn i16(&mut self) -> Result<i16, DecodeError> {
-        Ok(i16::from_be_bytes(self.array()?))
+        Ok(i16::from_be_bytes(self.read_array()?))
     }
 
     /// Four bytes, signed.
@@ -111,7 +111,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// `Truncated`.
     pub fn i32(&mut self) -> Result<i32, DecodeError> {
-        Ok(i32::from_be_bytes(self.array()?))
+        Ok(i32::from_be_bytes(self.read_array()?))
     }
 
     /// Eight bytes, signed.
@@ -119,7 +119,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// `Truncated`.
     pub fn i64(&mut self) -> Result<i64, DecodeError> {
-        Ok(i64::from_be_bytes(self.array()?))
+        Ok(i64::from_be_bytes(self.read_array()?))
     }
 
     /// Two bytes, unsigned.
@@ -127,7 +127,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// `Truncated`.
     pub fn u16(&mut self) -> Result<u16, DecodeError> {
-        Ok(u16::from_be_bytes(self.array()?))
+        Ok(u16::from_be_bytes(self.read_array()?))
     }
 
     /// Four bytes, unsigned.
@@ -135,7 +135,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// `Truncated`.
     pub fn u32(&mut self) -> Result<u32, DecodeError> {
-        Ok(u32::from_be_bytes(self.array()?))
+        Ok(u32::from_be_bytes(self.read_array()?))
     }
 
     /// Eight bytes as IEEE 754. The bits of a NaN are kept.
@@ -143,7 +143,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// `Truncated`.
     pub fn f64(&mut self) -> Result<f64, DecodeError> {
-        Ok(f64::from_be_bytes(self.array()?))
+        Ok(f64::from_be_bytes(self.read_array()?))
     }
 
     /// Sixteen bytes, most significant first.
@@ -151,7 +151,7 @@ impl<'a> Reader<'a> {
     /// # Errors
     /// `Truncated`.
     pub fn uuid(&mut self) -> Result<Uuid, DecodeError> {
-        Ok(Uuid::from_bytes(self.array()?))
+        Ok(Uuid::from_bytes(self.read_array()?))
     }
 
     /// An unsigned integer of 1 to 5 bytes, 7 bits each, low bits first. More bytes than necessary are accepted, as in
@@ -185,7 +185,7 @@ impl<'a> Reader<'a> {
         let too_long = self.error(DecodeReason::VarintTooLong { bits });
         let mut value = 0;
         for shift in (0..bits).step_by(7) {
-            let [byte] = self.array()?;
+            let [byte] = self.read_array()?;
             let group = u64::from(byte & 0x7f);
             // The last group has room for 4 bits of 32, for 1 bit of 64.
             if bits - shift < 7 && group >> (bits - shift) != 0 {
@@ -220,7 +220,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// `StringTooLong` above [`STRING_BYTES_MAX`], `Truncated`, `InvalidUtf8`.
-    pub fn text(&mut self, length: usize) -> Result<&'a str, DecodeError> {
+    pub fn read_text(&mut self, length: usize) -> Result<&'a str, DecodeError> {
         if length > STRING_BYTES_MAX {
             return Err(self.error(DecodeReason::StringTooLong { length }));
         }
@@ -233,10 +233,10 @@ impl<'a> Reader<'a> {
     /// A compact string that is not null.
     ///
     /// # Errors
-    /// As [`Self::compact_length_not_null`] and [`Self::text`].
+    /// As [`Self::compact_length_not_null`] and [`Self::read_text`].
     pub fn compact_string(&mut self) -> Result<&'a str, DecodeError> {
         let length = self.compact_length_not_null()?;
-        self.text(length)
+        self.read_text(length)
     }
 
     /// Compact bytes that are not null.

@@ -4,7 +4,7 @@
 use std::fmt;
 
 use super::writer::{checked_length, put_uvarint};
-use super::{DecodeError, DecodeReason, EncodeError, EncodeReason, Reader};
+use super::{DecodeError, DecodeReason, EncodeError, EncodeReason, SliceReader};
 
 /// A tagged field that this code does not know. A newer Kafka wrote it; it is kept and written back.
 #[derive(Clone, PartialEq, Eq)]
@@ -106,10 +106,10 @@ impl TagWriter {
 /// or returns false when the struct's `version` lacks the tag, which is an error as in Kafka. Stricter than Kafka: the
 /// tags must ascend, and a field must fill its size.
 pub(crate) fn read_tags(
-    reader: &mut Reader<'_>,
+    reader: &mut SliceReader<'_>,
     version: i16,
     known_end: u32,
-    mut known: impl FnMut(u32, &mut Reader<'_>) -> Result<bool, DecodeError>,
+    mut known: impl FnMut(u32, &mut SliceReader<'_>) -> Result<bool, DecodeError>,
 ) -> Result<UnknownTags, DecodeError> {
     let in_tags = |error: DecodeError| error.in_field("tags");
     let mut previous = None;
@@ -123,7 +123,7 @@ pub(crate) fn read_tags(
         }
         previous = Some(tag);
         let declared = reader.uvarint().map_err(in_tags)? as usize;
-        let mut field = reader.part(declared).map_err(in_tags)?;
+        let mut field = reader.split_off(declared).map_err(in_tags)?;
         if tag >= known_end {
             unknown.push(RawTag { tag, bytes: field.take(declared)?.to_vec() });
             continue;
@@ -140,6 +140,6 @@ pub(crate) fn read_tags(
 }
 
 /// The same for a struct that has no tagged fields of its own.
-pub(crate) fn read_unknown_tags(reader: &mut Reader<'_>) -> Result<UnknownTags, DecodeError> {
+pub(crate) fn read_unknown_tags(reader: &mut SliceReader<'_>) -> Result<UnknownTags, DecodeError> {
     read_tags(reader, 0, 0, |_, _| Ok(false))
 }

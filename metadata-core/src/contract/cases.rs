@@ -8,18 +8,18 @@ use std::task::Poll;
 use async_trait::async_trait;
 
 use super::workload::at_latest_version;
-use super::{Family, KraftOnly, Mutant, StoreHarness, Workload};
-use crate::error::{Error, ErrorKind, Outcome, Result};
+use super::{ChangeWorkload, DeletableFamily, KraftOnly, StoreHarness, StoreMutant};
+use crate::error::{Error, ErrorKind, Result, WriteOutcome};
 use crate::id::{NodeId, Offset, Position, ProducerId, TimestampMs, TopicId};
 use crate::image::{AccessControlEntry, MetadataDelta, MetadataImage};
-use crate::leadership::{AfterClaim, Expected, Fence, KraftLeadership, LogExtent};
+use crate::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership, LogExtent, StoreFence};
 use crate::metadata_version::MetadataVersion;
 use crate::record::{
     BeginTransactionRecord, DelegationTokenRecord, EndTransactionRecord, FeatureLevelRecord, MetadataRecord,
     ProducerIdsRecord, TopicRecord, UserScramCredentialRecord, VersionedRecord, ZkMigrationState,
     ZkMigrationStateRecord,
 };
-use crate::store::{Claimed, MetadataBatch, MetadataStore, Receipt, RecordSink, StoreWriter, Txn};
+use crate::store::{ClaimGrant, MetadataBatch, MetadataStore, RecordSink, StoreWriter, TransactionPart, WriteReceipt};
 use crate::uuid::Uuid;
 
 /// The result of a case that found nothing wrong.
@@ -32,25 +32,25 @@ pub enum CaseOutcome {
 }
 
 /// What a case found to be wrong.
-type Broken = String;
-type Verdict = std::result::Result<CaseOutcome, Broken>;
-type Run = for<'a> fn(&'a mut dyn StoreHarness) -> Pin<Box<dyn Future<Output = Verdict> + Send + 'a>>;
+type StoreViolation = String;
+type CaseResult = std::result::Result<CaseOutcome, StoreViolation>;
+type CaseFunction = for<'a> fn(&'a mut dyn StoreHarness) -> Pin<Box<dyn Future<Output = CaseResult> + Send + 'a>>;
 
 /// One promise of the trait's docs, as a program that checks it.
 #[derive(Clone, Copy)]
-pub struct Case {
+pub struct StoreCase {
     /// The promise.
     pub name: &'static str,
     /// The bugs that this case must detect.
-    pub kills: &'static [Mutant],
+    pub kills: &'static [StoreMutant],
     /// Checks it on the harness's store.
-    pub run: Run,
+    pub run: CaseFunction,
 }
 
 macro_rules! cases {
     ($($name:ident kills [$($mutant:expr),+ $(,)?]),* $(,)?) => {
         /// Every case of the suite.
-        pub const CASES: &[Case] = &[$(Case {
+        pub const CASES: &[StoreCase] = &[$(StoreCase {
             name: stringify!($name),
             kills: &[$($mutant),+],
             run: |harness| Box::pin($name(harness)),
@@ -58,7 +58,7 @@ macro_rules! cases {
     };
 }
 
-use Mutant::*;
+use StoreMutant::*;
 
 cases![
     the_first_claim_asks_for_the_copy kills [FirstClaimSyncs, FirstClaimResumes],
@@ -95,20 +95,20 @@ cases![
     a_sync_makes_the_store_equal_to_the_image kills [
         SyncDoesNothing,
         SyncKeepsOldId,
-        DeletesForgotten(Family::Topics),
-        DeletesForgotten(Family::Configs),
-        DeletesForgotten(Family::Quotas),
-        DeletesForgotten(Family::Scram),
-        DeletesForgotten(Family::Acls),
-        DeletesForgotten(Family::Tokens),
+        DeletesForgotten(DeletableFamily::Topics),
+        DeletesForgotten(DeletableFamily::Configs),
+        DeletesForgotten(DeletableFamily::Quotas),
+        DeletesForgotten(DeletableFamily::Scram),
+        DeletesForgotten(DeletableFamily::Acls),
+        DeletesForgotten(DeletableFamily::Tokens),
     ],
     random_batches_arrive_as_written kills [
-        DeletesForgotten(Family::Topics),
-        DeletesForgotten(Family::Configs),
-        DeletesForgotten(Family::Quotas),
-        DeletesForgotten(Family::Scram),
-        DeletesForgotten(Family::Acls),
-        DeletesForgotten(Family::Tokens),
+        DeletesForgotten(DeletableFamily::Topics),
+        DeletesForgotten(DeletableFamily::Configs),
+        DeletesForgotten(DeletableFamily::Quotas),
+        DeletesForgotten(DeletableFamily::Scram),
+        DeletesForgotten(DeletableFamily::Acls),
+        DeletesForgotten(DeletableFamily::Tokens),
         Loses(KraftOnly::Registrations),
         Loses(KraftOnly::Features),
         Loses(KraftOnly::Elr),
@@ -125,35 +125,35 @@ macro_rules! ensure {
 }
 
 /// A store that was claimed and can be written to.
-struct Open {
+struct OpenStore {
     store: Arc<dyn MetadataStore>,
     leadership: KraftLeadership,
-    claimed: Claimed,
+    claimed: ClaimGrant,
     writer: Box<dyn StoreWriter>,
     image: MetadataImage,
 }
 
-fn text(what: &'static str) -> impl Fn(Error) -> Broken {
+fn text(what: &'static str) -> impl Fn(Error) -> StoreViolation {
     move |error| format!("{what}: {error} ({:?}, {:?})", error.kind(), error.outcome())
 }
 
 /// A log that contains the store's position, and a little more.
-fn log_with(position: Position) -> Expected {
+fn log_with(position: Position) -> ExpectedContent {
     let epochs = vec![(position.epoch, Offset::ZERO)];
-    Expected::Log(LogExtent { epochs, end_offset: position.end_offset.plus(100), ..LogExtent::default() })
+    ExpectedContent::Log(LogExtent { epochs, end_offset: position.end_offset.plus(100), ..LogExtent::default() })
 }
 
 /// The changes that a store of this kind can hold; for a lossless one, this includes changes that only KRaft knows.
-fn workload(seed: u64, lossless: bool) -> Workload {
-    if lossless { Workload::of_kraft(seed) } else { Workload::new(seed) }
+fn workload(seed: u64, lossless: bool) -> ChangeWorkload {
+    if lossless { ChangeWorkload::of_kraft(seed) } else { ChangeWorkload::new(seed) }
 }
 
 /// Metadata of every family, at `position`.
-fn some_image(seed: u64, position: Position, lossless: bool) -> std::result::Result<MetadataImage, Broken> {
+fn some_image(seed: u64, position: Position, lossless: bool) -> std::result::Result<MetadataImage, StoreViolation> {
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
     let features = features(lossless);
     delta.replay_all(&features).map_err(|error| error.to_string())?;
-    let changes = workload(seed, lossless).changes(delta.image(), 60);
+    let changes = workload(seed, lossless).draw_changes(delta.image(), 60);
     changes.iter().try_for_each(|change| delta.replay_all(change)).map_err(|error| error.to_string())?;
     Ok(delta.apply(position, TimestampMs(1_700_000_000_000)))
 }
@@ -173,15 +173,15 @@ fn features(lossless: bool) -> [VersionedRecord; 2] {
     [at_latest_version(version), at_latest_version(state)]
 }
 
-impl Open {
+impl OpenStore {
     /// Claims the harness's empty store and fills it a little.
-    async fn first(harness: &mut dyn StoreHarness) -> std::result::Result<Self, Broken> {
+    async fn claim_and_fill(harness: &mut dyn StoreHarness) -> std::result::Result<Self, StoreViolation> {
         let store = harness.store().await;
-        let leadership = harness.next_leadership().await;
-        let claimed = store.claim(&leadership, &Expected::Nothing).await.map_err(text("first claim"))?;
-        let mut writer = store.writer(claimed).await.map_err(text("writer"))?;
+        let leadership = harness.elect_next_leader().await;
+        let claimed = store.claim(&leadership, &ExpectedContent::Nothing).await.map_err(text("first claim"))?;
+        let mut writer = store.open_writer(claimed).await.map_err(text("writer"))?;
         let lossless = store.capability().lossless;
-        let image = if claimed.next == AfterClaim::Resume {
+        let image = if claimed.next == ClaimFollowUp::Resume {
             let image = load(&*store).await?;
             let mut open = Self { store: Arc::clone(&store), leadership, claimed, writer, image };
             open.write(features(lossless).to_vec()).await?;
@@ -197,29 +197,32 @@ impl Open {
         Ok(Self { store, leadership, claimed, writer, image })
     }
 
-    fn batch(&self, records: Vec<VersionedRecord>) -> std::result::Result<MetadataBatch, Broken> {
+    fn batch(&self, records: Vec<VersionedRecord>) -> std::result::Result<MetadataBatch, StoreViolation> {
         batch(&self.image, self.leadership, records)
     }
 
     /// Submits a batch on the present image, and keeps the result as the new one.
-    fn submit(&mut self, records: Vec<VersionedRecord>) -> std::result::Result<(Receipt, Position), Broken> {
-        self.submit_in(Txn::None, records)
+    fn submit(
+        &mut self,
+        records: Vec<VersionedRecord>,
+    ) -> std::result::Result<(WriteReceipt, Position), StoreViolation> {
+        self.submit_in(TransactionPart::None, records)
     }
 
     /// The same for a batch of a transaction.
     fn submit_in(
         &mut self,
-        txn: Txn,
+        txn: TransactionPart,
         records: Vec<VersionedRecord>,
-    ) -> std::result::Result<(Receipt, Position), Broken> {
+    ) -> std::result::Result<(WriteReceipt, Position), StoreViolation> {
         let batch = MetadataBatch { txn, ..self.batch(records)? };
         self.image = batch.after.clone();
         let end = batch.end();
         Ok((self.writer.submit(batch), end))
     }
 
-    async fn write(&mut self, records: Vec<VersionedRecord>) -> std::result::Result<(), Broken> {
-        self.writer.ready().await.map_err(text("ready"))?;
+    async fn write(&mut self, records: Vec<VersionedRecord>) -> std::result::Result<(), StoreViolation> {
+        self.writer.wait_until_ready().await.map_err(text("ready"))?;
         let (receipt, end) = self.submit(records)?;
         let position = receipt.await.map_err(text("write"))?;
         ensure!(position == end, "a batch that ends at {end} was acknowledged at {position}");
@@ -227,15 +230,18 @@ impl Open {
     }
 
     fn changes(&self, seed: u64, count: usize) -> Vec<Vec<VersionedRecord>> {
-        workload(seed, self.store.capability().lossless).changes(&self.image, count)
+        workload(seed, self.store.capability().lossless).draw_changes(&self.image, count)
     }
 
     /// The store holds exactly `image`, and reports its position. (Captures no reference to the writer, which need not
     /// be `Sync`.)
-    fn holds(&self, image: &MetadataImage) -> impl Future<Output = std::result::Result<(), Broken>> + Send + use<> {
+    fn holds(
+        &self,
+        image: &MetadataImage,
+    ) -> impl Future<Output = std::result::Result<(), StoreViolation>> + Send + use<> {
         let (store, image) = (Arc::clone(&self.store), image.clone());
         async move {
-            let position = store.position().await.map_err(text("position"))?;
+            let position = store.read_position().await.map_err(text("position"))?;
             ensure!(position == image.position(), "the store is at {position}, expected {}", image.position());
             let stored = load(&*store).await?;
             let same = same(&stored, &image, store.capability().lossless);
@@ -247,14 +253,14 @@ impl Open {
 
 /// Whether both hold the same metadata, as far as the store can represent it.
 fn same(stored: &MetadataImage, image: &MetadataImage, lossless: bool) -> bool {
-    if lossless { stored.same_metadata(image) } else { Kept::of(stored) == Kept::of(image) }
+    if lossless { stored.same_metadata(image) } else { ProjectedContent::of(stored) == ProjectedContent::of(image) }
 }
 
 fn batch(
     before: &MetadataImage,
     leadership: KraftLeadership,
     records: Vec<VersionedRecord>,
-) -> std::result::Result<MetadataBatch, Broken> {
+) -> std::result::Result<MetadataBatch, StoreViolation> {
     let mut delta = MetadataDelta::new(before);
     // The records that begin and end a transaction change no metadata.
     let changes = records.iter().filter(|record| {
@@ -264,10 +270,10 @@ fn batch(
     let count = i64::try_from(records.len()).map_err(|error| error.to_string())?;
     let end = Position { epoch: leadership.epoch, end_offset: before.position().end_offset.plus(count) };
     let after = delta.apply(end, TimestampMs(before.timestamp().0 + 1));
-    Ok(MetadataBatch { txn: Txn::None, records: records.into(), before: before.clone(), after })
+    Ok(MetadataBatch { txn: TransactionPart::None, records: records.into(), before: before.clone(), after })
 }
 
-async fn load(store: &dyn MetadataStore) -> std::result::Result<MetadataImage, Broken> {
+async fn load(store: &dyn MetadataStore) -> std::result::Result<MetadataImage, StoreViolation> {
     let mut records: Vec<VersionedRecord> = Vec::new();
     let position = store.load(&mut records).await.map_err(text("load"))?;
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
@@ -281,7 +287,7 @@ type KeptCredential = (String, i8, Vec<u8>, Vec<u8>, Vec<u8>, i32);
 /// What every projection keeps of an image: no registrations, feature levels or ids of access control entries, and
 /// nothing that only KRaft knows of a partition.
 #[derive(Debug, PartialEq)]
-struct Kept {
+struct ProjectedContent {
     topics: BTreeMap<String, String>,
     configs: BTreeMap<String, BTreeMap<String, String>>,
     quotas: BTreeMap<String, String>,
@@ -291,7 +297,7 @@ struct Kept {
     producer_id: Option<i64>,
 }
 
-impl Kept {
+impl ProjectedContent {
     fn of(image: &MetadataImage) -> Self {
         let topics = image.topics();
         Self {
@@ -335,7 +341,7 @@ impl Kept {
 /// The first few lines in which two images differ, for a reader.
 fn difference(stored: &MetadataImage, expected: &MetadataImage) -> String {
     let lines = |image: &MetadataImage| -> BTreeSet<String> {
-        let kept = Kept::of(image);
+        let kept = ProjectedContent::of(image);
         let topics = kept.topics.into_iter().map(|(name, content)| format!("topic {name}: {content}"));
         let configs = kept.configs.into_iter().map(|(name, content)| format!("configs {name}: {content:?}"));
         let quotas = kept.quotas.into_iter().map(|(name, content)| format!("quota {name}: {content}"));
@@ -351,21 +357,21 @@ fn difference(stored: &MetadataImage, expected: &MetadataImage) -> String {
     missing.chain(surplus).collect::<Vec<_>>().join("; ")
 }
 
-fn refused(result: Result<Position>, what: &str) -> std::result::Result<Error, Broken> {
+fn refused(result: Result<Position>, what: &str) -> std::result::Result<Error, StoreViolation> {
     match result {
         Ok(position) => Err(format!("{what} was acknowledged at {position}")),
         Err(error) => Ok(error),
     }
 }
 
-async fn the_first_claim_asks_for_the_copy(harness: &mut dyn StoreHarness) -> Verdict {
+async fn the_first_claim_asks_for_the_copy(harness: &mut dyn StoreHarness) -> CaseResult {
     let store = harness.store().await;
-    let leadership = harness.next_leadership().await;
-    let survey = store.survey(&leadership, &Expected::Nothing).await.map_err(text("first survey"))?;
-    let claimed = store.claim(&leadership, &Expected::Nothing).await.map_err(text("first claim"))?;
+    let leadership = harness.elect_next_leader().await;
+    let survey = store.survey(&leadership, &ExpectedContent::Nothing).await.map_err(text("first survey"))?;
+    let claimed = store.claim(&leadership, &ExpectedContent::Nothing).await.map_err(text("first claim"))?;
     // A log is never copied from: it always goes on from its end.
-    let is_log = claimed.leadership.fence == Fence::KraftEpoch;
-    let due = if is_log { AfterClaim::Resume } else { AfterClaim::Copy };
+    let is_log = claimed.leadership.fence == StoreFence::KraftEpoch;
+    let due = if is_log { ClaimFollowUp::Resume } else { ClaimFollowUp::Copy };
     ensure!(survey.next == due, "the first survey announces {:?}, not {due:?}", survey.next);
     ensure!(claimed.next == due, "the first claim asks for {:?}, not for {due:?}", claimed.next);
     ensure!(is_log || store.capability().full_sync, "a store that is copied from must support full syncs");
@@ -374,19 +380,19 @@ async fn the_first_claim_asks_for_the_copy(harness: &mut dyn StoreHarness) -> Ve
 
 /// Takes the steps of the migration's driver: claim, copy, sync, dual-write under two leaders, and the comparison before
 /// the finalization.
-async fn a_whole_migration_loses_nothing(harness: &mut dyn StoreHarness) -> Verdict {
+async fn a_whole_migration_loses_nothing(harness: &mut dyn StoreHarness) -> CaseResult {
     let mut original = MetadataDelta::new(&MetadataImage::empty());
-    let changes = Workload::new(31).changes(original.image(), 60);
+    let changes = ChangeWorkload::new(31).draw_changes(original.image(), 60);
     changes.iter().try_for_each(|change| original.replay_all(change)).map_err(|error| error.to_string())?;
     let original = original.apply(Position::START, TimestampMs(0));
     let Some(projection) = harness.fill(&original).await else {
         return Ok(CaseOutcome::Skipped("no migration begins with this store"));
     };
     let store = harness.store().await;
-    let leadership = harness.next_leadership().await;
-    let claimed = store.claim(&leadership, &Expected::Nothing).await.map_err(text("first claim"))?;
-    ensure!(claimed.next == AfterClaim::Copy, "the first claim asks for {:?}, not for the copy", claimed.next);
-    let mut writer = store.writer(claimed).await.map_err(text("writer"))?;
+    let leadership = harness.elect_next_leader().await;
+    let claimed = store.claim(&leadership, &ExpectedContent::Nothing).await.map_err(text("first claim"))?;
+    ensure!(claimed.next == ClaimFollowUp::Copy, "the first claim asks for {:?}, not for the copy", claimed.next);
+    let mut writer = store.open_writer(claimed).await.map_err(text("writer"))?;
 
     let copied = load(&*store).await?;
     ensure!(same(&copied, &original, false), "the copy is incomplete: {}", difference(&copied, &original));
@@ -395,21 +401,21 @@ async fn a_whole_migration_loses_nothing(harness: &mut dyn StoreHarness) -> Verd
     let copied = log.apply(Position { epoch: leadership.epoch, end_offset: Offset(500) }, TimestampMs(0));
     writer.full_sync(&copied).await.map_err(text("the sync after the copy"))?;
 
-    let mut open = Open { store, leadership, claimed, writer, image: copied.clone() };
-    for change in Workload::new(32).changes(&open.image, 10) {
+    let mut open = OpenStore { store, leadership, claimed, writer, image: copied.clone() };
+    for change in ChangeWorkload::new(32).draw_changes(&open.image, 10) {
         open.write(change).await?;
     }
     open.store = harness.store().await;
-    open.leadership = harness.next_leadership().await;
+    open.leadership = harness.elect_next_leader().await;
     let expected = log_with(open.image.position());
     open.claimed = open.store.claim(&open.leadership, &expected).await.map_err(text("the next leader's claim"))?;
-    open.writer = open.store.writer(open.claimed).await.map_err(text("the next leader's writer"))?;
+    open.writer = open.store.open_writer(open.claimed).await.map_err(text("the next leader's writer"))?;
     match open.claimed.next {
-        AfterClaim::Copy => return Err("the next leader is asked to copy into a log that has everything".to_owned()),
-        AfterClaim::FullSync => drop(open.writer.full_sync(&open.image).await.map_err(text("the next sync"))?),
-        AfterClaim::Resume => {}
+        ClaimFollowUp::Copy => return Err("the next leader is asked to copy into a log that has everything".to_owned()),
+        ClaimFollowUp::FullSync => drop(open.writer.full_sync(&open.image).await.map_err(text("the next sync"))?),
+        ClaimFollowUp::Resume => {}
     }
-    for change in Workload::new(33).changes(&open.image, 10) {
+    for change in ChangeWorkload::new(33).draw_changes(&open.image, 10) {
         open.write(change).await?;
     }
     open.holds(&open.image).await?;
@@ -422,14 +428,14 @@ async fn a_whole_migration_loses_nothing(harness: &mut dyn StoreHarness) -> Verd
     Ok(CaseOutcome::Passed)
 }
 
-async fn an_empty_store_loads_what_was_synced_into_it(harness: &mut dyn StoreHarness) -> Verdict {
-    let open = Open::first(harness).await?;
+async fn an_empty_store_loads_what_was_synced_into_it(harness: &mut dyn StoreHarness) -> CaseResult {
+    let open = OpenStore::claim_and_fill(harness).await?;
     open.holds(&open.image).await?;
     Ok(CaseOutcome::Passed)
 }
 
-async fn a_batch_is_visible_once_it_is_acknowledged(harness: &mut dyn StoreHarness) -> Verdict {
-    let mut open = Open::first(harness).await?;
+async fn a_batch_is_visible_once_it_is_acknowledged(harness: &mut dyn StoreHarness) -> CaseResult {
+    let mut open = OpenStore::claim_and_fill(harness).await?;
     for change in open.changes(2, 5) {
         open.write(change).await?;
         open.holds(&open.image).await?;
@@ -437,8 +443,8 @@ async fn a_batch_is_visible_once_it_is_acknowledged(harness: &mut dyn StoreHarne
     Ok(CaseOutcome::Passed)
 }
 
-async fn receipts_resolve_in_the_order_of_the_calls(harness: &mut dyn StoreHarness) -> Verdict {
-    let mut open = Open::first(harness).await?;
+async fn receipts_resolve_in_the_order_of_the_calls(harness: &mut dyn StoreHarness) -> CaseResult {
+    let mut open = OpenStore::claim_and_fill(harness).await?;
     let mut receipts = Vec::new();
     for change in open.changes(3, 6) {
         receipts.push(open.submit(change)?);
@@ -461,8 +467,8 @@ async fn receipts_resolve_in_the_order_of_the_calls(harness: &mut dyn StoreHarne
     Ok(CaseOutcome::Passed)
 }
 
-async fn a_batch_for_another_position_is_refused_and_changes_nothing(harness: &mut dyn StoreHarness) -> Verdict {
-    let mut open = Open::first(harness).await?;
+async fn a_batch_for_another_position_is_refused_and_changes_nothing(harness: &mut dyn StoreHarness) -> CaseResult {
+    let mut open = OpenStore::claim_and_fill(harness).await?;
     let here = open.image.position();
     for shift in [1, 7] {
         let elsewhere = Position { end_offset: here.end_offset.plus(shift), ..here };
@@ -470,16 +476,16 @@ async fn a_batch_for_another_position_is_refused_and_changes_nothing(harness: &m
         let wrong = batch(&open.image.at(elsewhere, TimestampMs(0)), open.leadership, change)?;
         let error = refused(open.writer.submit(wrong).await, "a batch for another position")?;
         ensure!(error.kind() == ErrorKind::Conflict, "refused as {:?}, not as a conflict", error.kind());
-        ensure!(error.outcome() == Outcome::NotApplied, "a refused batch must be known as not applied");
+        ensure!(error.outcome() == WriteOutcome::NotApplied, "a refused batch must be known as not applied");
         open.writer.barrier().await.map_err(text("barrier"))?;
         open.holds(&open.image).await?;
     }
     Ok(CaseOutcome::Passed)
 }
 
-async fn a_failed_batch_takes_all_later_ones_with_it(harness: &mut dyn StoreHarness) -> Verdict {
-    let mut open = Open::first(harness).await?;
-    if open.claimed.leadership.fence == Fence::KraftEpoch {
+async fn a_failed_batch_takes_all_later_ones_with_it(harness: &mut dyn StoreHarness) -> CaseResult {
+    let mut open = OpenStore::claim_and_fill(harness).await?;
+    if open.claimed.leadership.fence == StoreFence::KraftEpoch {
         return Ok(CaseOutcome::Skipped("a log judges each append by its expected offset alone"));
     }
     let here = open.image.position();
@@ -490,7 +496,7 @@ async fn a_failed_batch_takes_all_later_ones_with_it(harness: &mut dyn StoreHarn
     let (first, second) = (open.writer.submit(wrong), open.writer.submit(right));
     refused(first.await, "a batch for another position")?;
     let error = refused(second.await, "a batch behind a failed one")?;
-    ensure!(error.outcome() == Outcome::NotApplied, "a batch behind a failed one is certainly not applied");
+    ensure!(error.outcome() == WriteOutcome::NotApplied, "a batch behind a failed one is certainly not applied");
     open.writer.barrier().await.map_err(text("barrier"))?;
     open.holds(&open.image).await?;
     open.write(change).await?;
@@ -498,19 +504,19 @@ async fn a_failed_batch_takes_all_later_ones_with_it(harness: &mut dyn StoreHarn
     Ok(CaseOutcome::Passed)
 }
 
-async fn a_newer_claim_fences_the_earlier_writer(harness: &mut dyn StoreHarness) -> Verdict {
-    let mut old = Open::first(harness).await?;
+async fn a_newer_claim_fences_the_earlier_writer(harness: &mut dyn StoreHarness) -> CaseResult {
+    let mut old = OpenStore::claim_and_fill(harness).await?;
     let change = old.changes(6, 1).pop().unwrap_or_default();
-    let leadership = harness.next_leadership().await;
-    let position = old.store.position().await.map_err(text("position"))?;
+    let leadership = harness.elect_next_leader().await;
+    let position = old.store.read_position().await.map_err(text("position"))?;
     let claimed = old.store.claim(&leadership, &log_with(position)).await.map_err(text("newer claim"))?;
-    let mut writer = old.store.writer(claimed).await.map_err(text("newer writer"))?;
+    let mut writer = old.store.open_writer(claimed).await.map_err(text("newer writer"))?;
 
     // The deposed writer's batch is correct except for the claim.
     let before = load(&*old.store).await?.at(position, TimestampMs(0));
     let late = batch(&old.image.at(position, TimestampMs(0)), old.leadership, change.clone())?;
     let error = refused(old.writer.submit(late).await, "a deposed writer's batch")?;
-    ensure!(error.outcome() == Outcome::NotApplied, "a fenced batch must be known as not applied: {error}");
+    ensure!(error.outcome() == WriteOutcome::NotApplied, "a fenced batch must be known as not applied: {error}");
     ensure!(error.kind() == ErrorKind::ControllerFenced, "refused as {:?}, not as fenced: {error}", error.kind());
     ensure!(old.writer.barrier().await.is_err(), "a deposed writer's barrier must fail");
     old.holds(&before).await?;
@@ -522,8 +528,8 @@ async fn a_newer_claim_fences_the_earlier_writer(harness: &mut dyn StoreHarness)
     Ok(CaseOutcome::Passed)
 }
 
-async fn what_is_in_flight_lands_before_a_newer_claim_or_never(harness: &mut dyn StoreHarness) -> Verdict {
-    let mut old = Open::first(harness).await?;
+async fn what_is_in_flight_lands_before_a_newer_claim_or_never(harness: &mut dyn StoreHarness) -> CaseResult {
+    let mut old = OpenStore::claim_and_fill(harness).await?;
     let mut images = vec![old.image.clone()];
     let mut receipts = Vec::new();
     for change in old.changes(15, 4) {
@@ -531,7 +537,7 @@ async fn what_is_in_flight_lands_before_a_newer_claim_or_never(harness: &mut dyn
         images.push(old.image.clone());
     }
     // Their receipts are not awaited.
-    let leadership = harness.next_leadership().await;
+    let leadership = harness.elect_next_leader().await;
     let expected = log_with(old.image.position());
     let claimed = old.store.claim(&leadership, &expected).await.map_err(text("newer claim"))?;
     let stored = load(&*old.store).await?;
@@ -549,13 +555,13 @@ async fn what_is_in_flight_lands_before_a_newer_claim_or_never(harness: &mut dyn
                 );
                 least = number + 1;
             }
-            Err(error) if error.outcome() == Outcome::NotApplied => most = most.min(number),
+            Err(error) if error.outcome() == WriteOutcome::NotApplied => most = most.min(number),
             // It was on its way when its writer was deposed. The claim has decided its fate.
             Err(_) => {}
         }
     }
     ensure!(old.writer.barrier().await.is_err(), "a deposed writer's barrier must fail");
-    let position = old.store.position().await.map_err(text("position"))?;
+    let position = old.store.read_position().await.map_err(text("position"))?;
     ensure!(position == claimed.position, "the claim said {}, and the store is at {position}", claimed.position);
     let lossless = old.store.capability().lossless;
     ensure!(same(&load(&*old.store).await?, &stored, lossless), "the store changed behind the claim");
@@ -571,16 +577,20 @@ async fn what_is_in_flight_lands_before_a_newer_claim_or_never(harness: &mut dyn
     Ok(CaseOutcome::Passed)
 }
 
-async fn claiming_again_fences_our_own_earlier_writer(harness: &mut dyn StoreHarness) -> Verdict {
-    let mut old = Open::first(harness).await?;
-    if old.claimed.leadership.fence == Fence::KraftEpoch {
+async fn claiming_again_fences_our_own_earlier_writer(harness: &mut dyn StoreHarness) -> CaseResult {
+    let mut old = OpenStore::claim_and_fill(harness).await?;
+    if old.claimed.leadership.fence == StoreFence::KraftEpoch {
         return Ok(CaseOutcome::Skipped("in a log the epoch is the claim, and claiming it again changes nothing"));
     }
     let claimed =
         old.store.claim(&old.leadership, &log_with(old.image.position())).await.map_err(text("second claim"))?;
-    ensure!(claimed.next == AfterClaim::Resume, "a synced store claimed again must be resumed, not {:?}", claimed.next);
+    ensure!(
+        claimed.next == ClaimFollowUp::Resume,
+        "a synced store claimed again must be resumed, not {:?}",
+        claimed.next
+    );
     ensure!(claimed.position == old.image.position(), "the claim says {}", claimed.position);
-    let mut writer = old.store.writer(claimed).await.map_err(text("second writer"))?;
+    let mut writer = old.store.open_writer(claimed).await.map_err(text("second writer"))?;
     let change = old.changes(7, 1).pop().unwrap_or_default();
     let late = old.batch(change.clone())?;
     refused(old.writer.submit(late.clone()).await, "a batch of the writer before the second claim")?;
@@ -589,9 +599,9 @@ async fn claiming_again_fences_our_own_earlier_writer(harness: &mut dyn StoreHar
     Ok(CaseOutcome::Passed)
 }
 
-async fn an_older_epoch_cannot_claim(harness: &mut dyn StoreHarness) -> Verdict {
-    let older = harness.next_leadership().await;
-    let mut open = Open::first(harness).await?;
+async fn an_older_epoch_cannot_claim(harness: &mut dyn StoreHarness) -> CaseResult {
+    let older = harness.elect_next_leader().await;
+    let mut open = OpenStore::claim_and_fill(harness).await?;
     let claim = open.store.claim(&older, &log_with(open.image.position())).await;
     let error = refused(claim.map(|claimed| claimed.position), "a claim of an older epoch")?;
     ensure!(error.kind() == ErrorKind::ControllerFenced, "refused as {:?}, not as fenced", error.kind());
@@ -601,11 +611,11 @@ async fn an_older_epoch_cannot_claim(harness: &mut dyn StoreHarness) -> Verdict 
     Ok(CaseOutcome::Passed)
 }
 
-async fn another_node_cannot_claim_with_the_same_epoch(harness: &mut dyn StoreHarness) -> Verdict {
+async fn another_node_cannot_claim_with_the_same_epoch(harness: &mut dyn StoreHarness) -> CaseResult {
     if !harness.takes_made_up_leadership() {
         return Ok(CaseOutcome::Skipped("a log elects one leader for each epoch by itself"));
     }
-    let mut open = Open::first(harness).await?;
+    let mut open = OpenStore::claim_and_fill(harness).await?;
     let rival = KraftLeadership { id: NodeId(open.leadership.id.0 + 1000), ..open.leadership };
     let claim = open.store.claim(&rival, &log_with(open.image.position())).await;
     let error = refused(claim.map(|claimed| claimed.position), "a rival's claim")?;
@@ -615,9 +625,9 @@ async fn another_node_cannot_claim_with_the_same_epoch(harness: &mut dyn StoreHa
     Ok(CaseOutcome::Passed)
 }
 
-async fn a_store_ahead_of_the_log_is_not_claimed(harness: &mut dyn StoreHarness) -> Verdict {
-    let mut open = Open::first(harness).await?;
-    if open.claimed.leadership.fence == Fence::KraftEpoch {
+async fn a_store_ahead_of_the_log_is_not_claimed(harness: &mut dyn StoreHarness) -> CaseResult {
+    let mut open = OpenStore::claim_and_fill(harness).await?;
+    if open.claimed.leadership.fence == StoreFence::KraftEpoch {
         return Ok(CaseOutcome::Skipped("a log is never ahead of itself"));
     }
     let position = open.image.position();
@@ -631,11 +641,11 @@ async fn a_store_ahead_of_the_log_is_not_claimed(harness: &mut dyn StoreHarness)
         end_offset: position.end_offset.plus(100),
         ..LogExtent::default()
     };
-    let leadership = harness.next_leadership().await;
+    let leadership = harness.elect_next_leader().await;
     for (expected, what) in [
-        (Expected::Nothing, "by a log that has copied nothing"),
-        (Expected::Log(shorter), "by a log that ends before it"),
-        (Expected::Log(other_branch), "by a log with another epoch at its position"),
+        (ExpectedContent::Nothing, "by a log that has copied nothing"),
+        (ExpectedContent::Log(shorter), "by a log that ends before it"),
+        (ExpectedContent::Log(other_branch), "by a log with another epoch at its position"),
     ] {
         let claim = open.store.claim(&leadership, &expected).await;
         let error = refused(claim.map(|claimed| claimed.position), &format!("a claim {what}"))?;
@@ -644,7 +654,7 @@ async fn a_store_ahead_of_the_log_is_not_claimed(harness: &mut dyn StoreHarness)
             "a claim {what} was refused as {:?}: {error}",
             error.kind()
         );
-        ensure!(error.outcome() == Outcome::NotApplied, "a refused claim writes nothing");
+        ensure!(error.outcome() == WriteOutcome::NotApplied, "a refused claim writes nothing");
     }
     // The attempts must not have fenced the writer.
     let change = open.changes(10, 1).pop().unwrap_or_default();
@@ -653,21 +663,21 @@ async fn a_store_ahead_of_the_log_is_not_claimed(harness: &mut dyn StoreHarness)
     Ok(CaseOutcome::Passed)
 }
 
-async fn a_survey_says_what_a_claim_would_find_and_claims_nothing(harness: &mut dyn StoreHarness) -> Verdict {
-    let older = harness.next_leadership().await;
-    let mut open = Open::first(harness).await?;
-    let newer = harness.next_leadership().await;
+async fn a_survey_says_what_a_claim_would_find_and_claims_nothing(harness: &mut dyn StoreHarness) -> CaseResult {
+    let older = harness.elect_next_leader().await;
+    let mut open = OpenStore::claim_and_fill(harness).await?;
+    let newer = harness.elect_next_leader().await;
     let expected = log_with(open.image.position());
-    if open.claimed.leadership.fence != Fence::KraftEpoch {
+    if open.claimed.leadership.fence != StoreFence::KraftEpoch {
         let survey = open.store.survey(&older, &expected).await;
         let error = refused(survey.map(|survey| survey.position), "a survey for an older epoch")?;
         ensure!(error.kind() == ErrorKind::ControllerFenced, "refused as {:?}, not as fenced", error.kind());
-        let survey = open.store.survey(&newer, &Expected::Nothing).await;
+        let survey = open.store.survey(&newer, &ExpectedContent::Nothing).await;
         refused(survey.map(|survey| survey.position), "a survey for a log that has copied nothing")?;
     }
     let survey = open.store.survey(&newer, &expected).await.map_err(text("survey"))?;
     ensure!(survey.holds_role, "the survey does not report that the store is claimed");
-    if open.claimed.leadership.fence != Fence::KraftEpoch {
+    if open.claimed.leadership.fence != StoreFence::KraftEpoch {
         ensure!(survey.position == open.image.position(), "the survey says {}", survey.position);
         // The survey must not have fenced the writer. (In a log only the election fences, and moves the end.)
         let change = open.changes(12, 1).pop().unwrap_or_default();
@@ -679,36 +689,36 @@ async fn a_survey_says_what_a_claim_would_find_and_claims_nothing(harness: &mut 
     Ok(CaseOutcome::Passed)
 }
 
-async fn another_copy_of_the_log_does_not_claim(harness: &mut dyn StoreHarness) -> Verdict {
-    let open = Open::first(harness).await?;
-    if open.claimed.leadership.fence == Fence::KraftEpoch {
+async fn another_copy_of_the_log_does_not_claim(harness: &mut dyn StoreHarness) -> CaseResult {
+    let open = OpenStore::claim_and_fill(harness).await?;
+    if open.claimed.leadership.fence == StoreFence::KraftEpoch {
         return Ok(CaseOutcome::Skipped("only a log itself can claim it"));
     }
     let position = open.image.position();
-    let second = harness.next_leadership().await;
+    let second = harness.elect_next_leader().await;
     // Both copies continued in an epoch of the same number, at the same offset.
     let copy = |began: i64| {
-        Expected::Log(LogExtent {
+        ExpectedContent::Log(LogExtent {
             epochs: vec![(position.epoch, Offset::ZERO), (second.epoch, position.end_offset.plus(50))],
             end_offset: position.end_offset.plus(100),
             began: [(second.epoch, TimestampMs(began))].into(),
         })
     };
     open.store.claim(&second, &copy(1_000)).await.map_err(text("the claim of one copy"))?;
-    let third = harness.next_leadership().await;
+    let third = harness.elect_next_leader().await;
     for leadership in [second, third] {
         let claim = open.store.claim(&leadership, &copy(1_001)).await;
         let error = refused(claim.map(|claimed| claimed.position), "a claim by another copy of the log")?;
         let (kind, outcome) = (error.kind(), error.outcome());
         ensure!(kind == ErrorKind::Corrupt, "a claim by another copy was refused as {kind:?}: {error}");
-        ensure!(outcome == Outcome::NotApplied, "a refused claim writes nothing");
+        ensure!(outcome == WriteOutcome::NotApplied, "a refused claim writes nothing");
     }
     open.store.claim(&third, &copy(1_000)).await.map_err(text("the next claim of the first copy"))?;
     Ok(CaseOutcome::Passed)
 }
 
-async fn a_barrier_settles_everything_submitted(harness: &mut dyn StoreHarness) -> Verdict {
-    let mut open = Open::first(harness).await?;
+async fn a_barrier_settles_everything_submitted(harness: &mut dyn StoreHarness) -> CaseResult {
+    let mut open = OpenStore::claim_and_fill(harness).await?;
     let mut receipts = Vec::new();
     for change in open.changes(11, 5) {
         receipts.push(open.submit(change)?);
@@ -722,8 +732,8 @@ async fn a_barrier_settles_everything_submitted(harness: &mut dyn StoreHarness) 
     Ok(CaseOutcome::Passed)
 }
 
-async fn dropping_receipts_cancels_nothing(harness: &mut dyn StoreHarness) -> Verdict {
-    let mut open = Open::first(harness).await?;
+async fn dropping_receipts_cancels_nothing(harness: &mut dyn StoreHarness) -> CaseResult {
+    let mut open = OpenStore::claim_and_fill(harness).await?;
     for change in open.changes(12, 3) {
         drop(open.submit(change)?);
     }
@@ -732,8 +742,8 @@ async fn dropping_receipts_cancels_nothing(harness: &mut dyn StoreHarness) -> Ve
     Ok(CaseOutcome::Passed)
 }
 
-async fn after_a_barrier_no_outcome_is_open(harness: &mut dyn StoreHarness) -> Verdict {
-    let mut open = Open::first(harness).await?;
+async fn after_a_barrier_no_outcome_is_open(harness: &mut dyn StoreHarness) -> CaseResult {
+    let mut open = OpenStore::claim_and_fill(harness).await?;
     if !harness.lose_answers(1).await {
         return Ok(CaseOutcome::Skipped("the harness can't lose answers"));
     }
@@ -747,7 +757,7 @@ async fn after_a_barrier_no_outcome_is_open(harness: &mut dyn StoreHarness) -> V
     for (receipt, end) in receipts {
         match receipt.await {
             Ok(_) => acknowledged = end.end_offset,
-            Err(error) if error.outcome() == Outcome::Unknown => unknown += 1,
+            Err(error) if error.outcome() == WriteOutcome::Unknown => unknown += 1,
             Err(_) => {}
         }
     }
@@ -773,8 +783,8 @@ fn end() -> VersionedRecord {
 
 const NO_TRANSACTIONS: CaseOutcome = CaseOutcome::Skipped("the backend takes no transactions");
 
-async fn a_transaction_becomes_visible_as_a_whole(harness: &mut dyn StoreHarness) -> Verdict {
-    let mut open = Open::first(harness).await?;
+async fn a_transaction_becomes_visible_as_a_whole(harness: &mut dyn StoreHarness) -> CaseResult {
+    let mut open = OpenStore::claim_and_fill(harness).await?;
     if !open.store.capability().transactions {
         return Ok(NO_TRANSACTIONS);
     }
@@ -784,21 +794,21 @@ async fn a_transaction_becomes_visible_as_a_whole(harness: &mut dyn StoreHarness
     let (first, second, third) = (next(), next(), next());
     let first = [vec![begin()], first].concat();
     let third = [third, vec![end()]].concat();
-    for (txn, records) in [(Txn::Begin, first), (Txn::In, second)] {
+    for (txn, records) in [(TransactionPart::Begin, first), (TransactionPart::In, second)] {
         let (receipt, _) = open.submit_in(txn, records)?;
         let position = receipt.await.map_err(text("batch of a transaction"))?;
         ensure!(position == before.position(), "an open transaction moved the store to {position}");
         open.holds(&before).await?;
     }
-    let (receipt, whole) = open.submit_in(Txn::End { batches: 3 }, third)?;
+    let (receipt, whole) = open.submit_in(TransactionPart::End { batches: 3 }, third)?;
     let position = receipt.await.map_err(text("end of the transaction"))?;
     ensure!(position == whole, "a transaction that ends at {whole} was acknowledged at {position}");
     open.holds(&open.image).await?;
     Ok(CaseOutcome::Passed)
 }
 
-async fn an_incomplete_transaction_leaves_no_trace(harness: &mut dyn StoreHarness) -> Verdict {
-    let mut open = Open::first(harness).await?;
+async fn an_incomplete_transaction_leaves_no_trace(harness: &mut dyn StoreHarness) -> CaseResult {
+    let mut open = OpenStore::claim_and_fill(harness).await?;
     if !open.store.capability().transactions {
         return Ok(NO_TRANSACTIONS);
     }
@@ -806,12 +816,12 @@ async fn an_incomplete_transaction_leaves_no_trace(harness: &mut dyn StoreHarnes
     let mut changes = open.changes(19, 2).into_iter();
     let mut next = || changes.next().unwrap_or_default();
     let (first, last) = (next(), next());
-    let (receipt, _) = open.submit_in(Txn::Begin, [vec![begin()], first.clone()].concat())?;
+    let (receipt, _) = open.submit_in(TransactionPart::Begin, [vec![begin()], first.clone()].concat())?;
     receipt.await.map_err(text("begin of a transaction"))?;
     // The batch in the middle was never sent.
-    let (receipt, _) = open.submit_in(Txn::End { batches: 3 }, [last, vec![end()]].concat())?;
+    let (receipt, _) = open.submit_in(TransactionPart::End { batches: 3 }, [last, vec![end()]].concat())?;
     let error = refused(receipt.await, "an incomplete transaction")?;
-    ensure!(error.outcome() == Outcome::NotApplied, "an incomplete transaction is certainly not applied: {error}");
+    ensure!(error.outcome() == WriteOutcome::NotApplied, "an incomplete transaction is certainly not applied: {error}");
     open.writer.barrier().await.map_err(text("barrier"))?;
     open.holds(&before).await?;
     open.image = before;
@@ -829,16 +839,16 @@ impl RecordSink for FailingSink {
     }
 }
 
-async fn a_load_ends_with_the_error_of_its_sink(harness: &mut dyn StoreHarness) -> Verdict {
-    let open = Open::first(harness).await?;
+async fn a_load_ends_with_the_error_of_its_sink(harness: &mut dyn StoreHarness) -> CaseResult {
+    let open = OpenStore::claim_and_fill(harness).await?;
     let error = refused(open.store.load(&mut FailingSink).await, "a load into a failing sink")?;
     ensure!(error.to_string().contains("takes nothing"), "the sink's error was replaced by {error}");
     open.holds(&open.image).await?;
     Ok(CaseOutcome::Passed)
 }
 
-async fn a_second_sync_writes_nothing(harness: &mut dyn StoreHarness) -> Verdict {
-    let mut open = Open::first(harness).await?;
+async fn a_second_sync_writes_nothing(harness: &mut dyn StoreHarness) -> CaseResult {
+    let mut open = OpenStore::claim_and_fill(harness).await?;
     if !open.store.capability().full_sync {
         return Ok(CaseOutcome::Skipped("the backend has no full sync"));
     }
@@ -849,8 +859,10 @@ async fn a_second_sync_writes_nothing(harness: &mut dyn StoreHarness) -> Verdict
     Ok(CaseOutcome::Passed)
 }
 
-async fn a_sync_lowers_no_producer_id_and_tells_of_those_it_does_not_know(harness: &mut dyn StoreHarness) -> Verdict {
-    let mut open = Open::first(harness).await?;
+async fn a_sync_lowers_no_producer_id_and_tells_of_those_it_does_not_know(
+    harness: &mut dyn StoreHarness,
+) -> CaseResult {
+    let mut open = OpenStore::claim_and_fill(harness).await?;
     if !open.store.capability().full_sync {
         return Ok(CaseOutcome::Skipped("the backend has no full sync"));
     }
@@ -869,14 +881,14 @@ async fn a_sync_lowers_no_producer_id_and_tells_of_those_it_does_not_know(harnes
     ensure!(stored == Some(next_producer_id), "{next_producer_id} came next, and after the sync {stored:?}");
     let expected = log_with(open.image.position());
     let survey = open.store.survey(&open.leadership, &expected).await.map_err(text("survey"))?;
-    ensure!(survey.next == AfterClaim::FullSync, "the log lacks ids, and {:?} would follow", survey.next);
+    ensure!(survey.next == ClaimFollowUp::FullSync, "the log lacks ids, and {:?} would follow", survey.next);
     let report = open.writer.full_sync(&open.image).await.map_err(text("second sync"))?;
     ensure!(report.ahead.is_empty(), "the image knows of them, and the sync tells {report:?}");
     Ok(CaseOutcome::Passed)
 }
 
-async fn a_sync_makes_the_store_equal_to_the_image(harness: &mut dyn StoreHarness) -> Verdict {
-    let mut open = Open::first(harness).await?;
+async fn a_sync_makes_the_store_equal_to_the_image(harness: &mut dyn StoreHarness) -> CaseResult {
+    let mut open = OpenStore::claim_and_fill(harness).await?;
     if !open.store.capability().full_sync {
         return Ok(CaseOutcome::Skipped("the backend has no full sync"));
     }
@@ -917,7 +929,7 @@ async fn a_sync_makes_the_store_equal_to_the_image(harness: &mut dyn StoreHarnes
 fn with_topics_created_anew(
     before: &MetadataImage,
     image: &MetadataImage,
-) -> std::result::Result<MetadataImage, Broken> {
+) -> std::result::Result<MetadataImage, StoreViolation> {
     let mut delta = MetadataDelta::new(image);
     let version = before.metadata_version_or_lowest().partition_record_version();
     for (number, (name, id)) in (1..=3).zip(before.topics().iter_by_name()) {
@@ -932,10 +944,10 @@ fn with_topics_created_anew(
     Ok(delta.apply(image.position(), image.timestamp()))
 }
 
-async fn random_batches_arrive_as_written(harness: &mut dyn StoreHarness) -> Verdict {
-    let mut open = Open::first(harness).await?;
+async fn random_batches_arrive_as_written(harness: &mut dyn StoreHarness) -> CaseResult {
+    let mut open = OpenStore::claim_and_fill(harness).await?;
     for change in open.changes(14, 120) {
-        open.writer.ready().await.map_err(text("ready"))?;
+        open.writer.wait_until_ready().await.map_err(text("ready"))?;
         drop(open.submit(change)?);
     }
     open.writer.barrier().await.map_err(text("barrier"))?;

@@ -8,14 +8,14 @@ use std::task::Poll;
 use async_trait::async_trait;
 
 use super::cases::CaseOutcome;
-use crate::error::{Error, ErrorKind, Outcome};
+use crate::error::{Error, ErrorKind, WriteOutcome};
 use crate::id::{KRaftLeaderEpoch, Offset, Position, TopicId};
 use crate::image::MetadataImage;
-use crate::log::{Append, LeaderAndEpoch, LogBatch, MetadataLog};
+use crate::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog};
 use crate::record::{
     BeginTransactionRecord, EndTransactionRecord, MetadataRecord, RemoveTopicRecord, TopicRecord, VersionedRecord,
 };
-use crate::store::Txn;
+use crate::store::TransactionPart;
 use crate::uuid::Uuid;
 
 /// An empty log for one case, with a way to elect leaders for it. Dropping it cleans up.
@@ -25,7 +25,7 @@ pub trait LogHarness: Send {
     async fn log(&mut self) -> Arc<dyn MetadataLog>;
 
     /// Makes the log's own member the leader of a new epoch, and waits until it is active.
-    async fn next_leader(&mut self) -> LeaderAndEpoch;
+    async fn elect_next_leader(&mut self) -> LeaderAndEpoch;
 }
 
 /// Makes a module of tests, one for each case of the suite: `log_contract_tests!(memory, async { MyHarness::start().await })`.
@@ -72,13 +72,13 @@ macro_rules! log_contract_tests {
 }
 
 /// What a case found to be wrong.
-type Broken = String;
-type Verdict = Result<(), Broken>;
-type Run = for<'a> fn(&'a mut dyn LogHarness) -> Pin<Box<dyn Future<Output = Verdict> + Send + 'a>>;
+type LogViolation = String;
+type LogCaseResult = Result<(), LogViolation>;
+type LogCaseFunction = for<'a> fn(&'a mut dyn LogHarness) -> Pin<Box<dyn Future<Output = LogCaseResult> + Send + 'a>>;
 
 struct LogCase {
     name: &'static str,
-    run: Run,
+    run: LogCaseFunction,
 }
 
 macro_rules! cases {
@@ -129,7 +129,7 @@ pub fn run_log_case<H: LogHarness>(name: &str, harness: impl Future<Output = H>)
 #[expect(clippy::panic, reason = "a test fails by panicking")]
 pub fn check_log_case<H: LogHarness>(name: &str, harness: impl Future<Output = H>) -> Result<(), String> {
     let case = CASES.iter().find(|case| case.name == name).unwrap_or_else(|| panic!("there is no case {name}"));
-    let passed = super::in_a_runtime(pin!(async {
+    let passed = super::run_in_runtime(pin!(async {
         let mut harness = harness.await;
         (case.run)(&mut harness).await.map(|()| CaseOutcome::Passed)
     }));
@@ -144,7 +144,7 @@ macro_rules! ensure {
     };
 }
 
-fn text(what: &'static str) -> impl Fn(Error) -> Broken {
+fn text(what: &'static str) -> impl Fn(Error) -> LogViolation {
     move |error| format!("{what}: {error} ({:?}, {:?})", error.kind(), error.outcome())
 }
 
@@ -168,35 +168,35 @@ fn end() -> VersionedRecord {
 }
 
 /// A log with a leader.
-struct Led {
+struct ElectedLog {
     log: Arc<dyn MetadataLog>,
     epoch: KRaftLeaderEpoch,
 }
 
-impl Led {
-    async fn by_the_next(harness: &mut dyn LogHarness) -> Self {
-        let leader = harness.next_leader().await;
+impl ElectedLog {
+    async fn elect_again(harness: &mut dyn LogHarness) -> Self {
+        let leader = harness.elect_next_leader().await;
         Self { log: harness.log().await, epoch: leader.epoch }
     }
 
-    async fn end(&self) -> Result<Offset, Broken> {
+    async fn end(&self) -> Result<Offset, LogViolation> {
         Ok(self.log.end().await.map_err(text("end"))?.end_offset)
     }
 
-    fn outside(&self, expected: Offset, records: Vec<VersionedRecord>) -> Append {
-        Append { epoch: self.epoch, expected: Some(expected), txn: Txn::None, records }
+    fn outside(&self, expected: Offset, records: Vec<VersionedRecord>) -> AppendRequest {
+        AppendRequest { epoch: self.epoch, expected: Some(expected), txn: TransactionPart::None, records }
     }
 
-    fn within(&self, txn: Txn, records: Vec<VersionedRecord>) -> Append {
-        Append { epoch: self.epoch, expected: None, txn, records }
+    fn within(&self, txn: TransactionPart, records: Vec<VersionedRecord>) -> AppendRequest {
+        AppendRequest { epoch: self.epoch, expected: None, txn, records }
     }
 
-    async fn accept(&self, append: Append) -> Result<Position, Broken> {
+    async fn accept(&self, append: AppendRequest) -> Result<Position, LogViolation> {
         self.log.append(append).await.map_err(text("append"))
     }
 
     /// Appends topics with these numbers, each in a batch of its own.
-    async fn write(&self, numbers: std::ops::Range<u64>) -> Verdict {
+    async fn write(&self, numbers: std::ops::Range<u64>) -> LogCaseResult {
         for number in numbers {
             let expected = self.end().await?;
             let position = self.accept(self.outside(expected, vec![topic(number)])).await?;
@@ -207,12 +207,12 @@ impl Led {
     }
 
     /// The append must be refused with `kind`, certainly not applied, and the log must end where it did.
-    async fn refuse(&self, what: &str, append: Append, kind: ErrorKind) -> Verdict {
+    async fn refuse(&self, what: &str, append: AppendRequest, kind: ErrorKind) -> LogCaseResult {
         let before = self.end().await?;
         match self.log.append(append).await {
             Ok(position) => return Err(format!("{what} was accepted, at {position}")),
             Err(error) => ensure!(
-                (error.kind(), error.outcome()) == (kind, Outcome::NotApplied),
+                (error.kind(), error.outcome()) == (kind, WriteOutcome::NotApplied),
                 "{what}: {}",
                 text("expected another refusal")(error)
             ),
@@ -222,12 +222,12 @@ impl Led {
         Ok(())
     }
 
-    async fn read_all(&self) -> Result<Vec<LogBatch>, Broken> {
+    async fn read_all(&self) -> Result<Vec<LogBatch>, LogViolation> {
         self.log.read(Offset::ZERO, usize::MAX).await.map_err(text("read"))
     }
 
     /// The log and its image must have exactly these topics, in this order.
-    async fn holds(&self, numbers: &[u64]) -> Verdict {
+    async fn check_topics(&self, numbers: &[u64]) -> LogCaseResult {
         self.end().await?;
         let name = |record: &VersionedRecord| match &record.record {
             MetadataRecord::Topic(topic) => Some(topic.name.clone()),
@@ -244,118 +244,124 @@ impl Led {
     }
 }
 
-async fn an_append_of_another_epoch_is_refused(harness: &mut dyn LogHarness) -> Verdict {
-    let earlier = Led::by_the_next(harness).await;
+async fn an_append_of_another_epoch_is_refused(harness: &mut dyn LogHarness) -> LogCaseResult {
+    let earlier = ElectedLog::elect_again(harness).await;
     earlier.write(0..1).await?;
-    let led = Led::by_the_next(harness).await;
+    let led = ElectedLog::elect_again(harness).await;
     ensure!(led.epoch > earlier.epoch, "epoch {} came after epoch {}", led.epoch, earlier.epoch);
     let end = led.end().await?;
     for epoch in [earlier.epoch, KRaftLeaderEpoch(led.epoch.0 + 1)] {
-        let append = Append { epoch, ..led.outside(end, vec![topic(1)]) };
+        let append = AppendRequest { epoch, ..led.outside(end, vec![topic(1)]) };
         led.refuse("an append of another epoch", append, ErrorKind::ControllerFenced).await?;
     }
     led.write(2..3).await?;
-    led.holds(&[0, 2]).await
+    led.check_topics(&[0, 2]).await
 }
 
-async fn an_append_lands_where_it_is_expected_or_nowhere(harness: &mut dyn LogHarness) -> Verdict {
-    let led = Led::by_the_next(harness).await;
+async fn an_append_lands_where_it_is_expected_or_nowhere(harness: &mut dyn LogHarness) -> LogCaseResult {
+    let led = ElectedLog::elect_again(harness).await;
     led.write(0..2).await?;
     let end = led.end().await?;
     for wrong in [end.plus(-1), end.plus(1)] {
         led.refuse("an append for another offset", led.outside(wrong, vec![topic(9)]), ErrorKind::Conflict).await?;
     }
     led.write(2..3).await?;
-    led.holds(&[0, 1, 2]).await
+    led.check_topics(&[0, 1, 2]).await
 }
 
-async fn what_no_log_may_hold_is_refused(harness: &mut dyn LogHarness) -> Verdict {
-    let led = Led::by_the_next(harness).await;
+async fn what_no_log_may_hold_is_refused(harness: &mut dyn LogHarness) -> LogCaseResult {
+    let led = ElectedLog::elect_again(harness).await;
     let end_offset = led.end().await?;
     for (what, append) in [
         ("an append of nothing", led.outside(end_offset, Vec::new())),
-        ("an append without an offset", led.within(Txn::None, vec![topic(1)])),
-        ("a Begin with an offset", Append { txn: Txn::Begin, ..led.outside(end_offset, vec![begin()]) }),
-        ("a transaction that is not begun by a Begin", led.within(Txn::Begin, vec![topic(1)])),
+        ("an append without an offset", led.within(TransactionPart::None, vec![topic(1)])),
+        (
+            "a Begin with an offset",
+            AppendRequest { txn: TransactionPart::Begin, ..led.outside(end_offset, vec![begin()]) },
+        ),
+        ("a transaction that is not begun by a Begin", led.within(TransactionPart::Begin, vec![topic(1)])),
         ("half a transaction", led.outside(end_offset, vec![begin(), topic(1)])),
         ("a version that is none", led.outside(end_offset, vec![VersionedRecord { version: 99, ..topic(1) }])),
         ("what contradicts the log", led.outside(end_offset, vec![contradiction()])),
     ] {
         led.refuse(what, append, ErrorKind::Invalid).await?;
     }
-    led.accept(led.within(Txn::Begin, vec![begin()])).await?;
-    let within = Append { txn: Txn::In, ..led.outside(end_offset, vec![topic(1)]) };
+    led.accept(led.within(TransactionPart::Begin, vec![begin()])).await?;
+    let within = AppendRequest { txn: TransactionPart::In, ..led.outside(end_offset, vec![topic(1)]) };
     led.refuse("an offset within a transaction", within, ErrorKind::Invalid).await?;
     // Refused appends do not count.
-    led.accept(led.within(Txn::End { batches: 2 }, vec![topic(2), end()])).await?;
-    led.holds(&[2]).await
+    led.accept(led.within(TransactionPart::End { batches: 2 }, vec![topic(2), end()])).await?;
+    led.check_topics(&[2]).await
 }
 
-async fn a_transaction_is_seen_as_a_whole_at_its_end(harness: &mut dyn LogHarness) -> Verdict {
-    let led = Led::by_the_next(harness).await;
+async fn a_transaction_is_seen_as_a_whole_at_its_end(harness: &mut dyn LogHarness) -> LogCaseResult {
+    let led = ElectedLog::elect_again(harness).await;
     let start = led.end().await?;
-    for append in [led.within(Txn::Begin, vec![begin(), topic(0)]), led.within(Txn::In, vec![topic(1)])] {
+    for append in
+        [led.within(TransactionPart::Begin, vec![begin(), topic(0)]), led.within(TransactionPart::In, vec![topic(1)])]
+    {
         let position = led.accept(append).await?;
         ensure!(position.end_offset == start, "what is not visible yet moved the end from {start} to {position}");
-        led.holds(&[]).await?;
+        led.check_topics(&[]).await?;
     }
     // Another writer's batch takes its place at once.
     led.write(7..8).await?;
-    led.holds(&[7]).await?;
-    let position = led.accept(led.within(Txn::End { batches: 3 }, vec![topic(2), end()])).await?;
+    led.check_topics(&[7]).await?;
+    let position = led.accept(led.within(TransactionPart::End { batches: 3 }, vec![topic(2), end()])).await?;
     ensure!(position.end_offset == start.plus(6), "the transaction ends at {position}, not 6 past {start}");
-    led.holds(&[7, 0, 1, 2]).await
+    led.check_topics(&[7, 0, 1, 2]).await
 }
 
-async fn a_miscounted_transaction_leaves_no_trace(harness: &mut dyn LogHarness) -> Verdict {
-    let led = Led::by_the_next(harness).await;
+async fn a_miscounted_transaction_leaves_no_trace(harness: &mut dyn LogHarness) -> LogCaseResult {
+    let led = ElectedLog::elect_again(harness).await;
     for batches in [2, 4] {
-        led.accept(led.within(Txn::Begin, vec![begin()])).await?;
-        led.accept(led.within(Txn::In, vec![topic(0)])).await?;
-        let wrong = led.within(Txn::End { batches }, vec![end()]);
+        led.accept(led.within(TransactionPart::Begin, vec![begin()])).await?;
+        led.accept(led.within(TransactionPart::In, vec![topic(0)])).await?;
+        let wrong = led.within(TransactionPart::End { batches }, vec![end()]);
         led.refuse("an End that counts otherwise", wrong, ErrorKind::Conflict).await?;
-        let late = led.within(Txn::End { batches: 3 }, vec![end()]);
+        let late = led.within(TransactionPart::End { batches: 3 }, vec![end()]);
         led.refuse("an End of what is over", late, ErrorKind::Conflict).await?;
     }
-    led.refuse("a batch of no transaction", led.within(Txn::In, vec![topic(1)]), ErrorKind::Conflict).await?;
-    led.holds(&[]).await
+    led.refuse("a batch of no transaction", led.within(TransactionPart::In, vec![topic(1)]), ErrorKind::Conflict)
+        .await?;
+    led.check_topics(&[]).await
 }
 
-async fn a_transaction_that_contradicts_the_log_leaves_no_trace(harness: &mut dyn LogHarness) -> Verdict {
-    let led = Led::by_the_next(harness).await;
-    led.accept(led.within(Txn::Begin, vec![begin(), topic(0)])).await?;
-    led.accept(led.within(Txn::In, vec![contradiction()])).await?;
-    let over = led.within(Txn::End { batches: 3 }, vec![end()]);
+async fn a_transaction_that_contradicts_the_log_leaves_no_trace(harness: &mut dyn LogHarness) -> LogCaseResult {
+    let led = ElectedLog::elect_again(harness).await;
+    led.accept(led.within(TransactionPart::Begin, vec![begin(), topic(0)])).await?;
+    led.accept(led.within(TransactionPart::In, vec![contradiction()])).await?;
+    let over = led.within(TransactionPart::End { batches: 3 }, vec![end()]);
     led.refuse("a transaction that contradicts the log", over, ErrorKind::Conflict).await?;
     led.write(1..2).await?;
-    led.holds(&[1]).await
+    led.check_topics(&[1]).await
 }
 
-async fn a_begin_discards_the_transaction_before_it(harness: &mut dyn LogHarness) -> Verdict {
-    let led = Led::by_the_next(harness).await;
-    led.accept(led.within(Txn::Begin, vec![begin(), topic(0)])).await?;
-    led.accept(led.within(Txn::In, vec![topic(1)])).await?;
-    led.accept(led.within(Txn::Begin, vec![begin(), topic(2)])).await?;
-    led.accept(led.within(Txn::End { batches: 2 }, vec![end()])).await?;
-    led.holds(&[2]).await
+async fn a_begin_discards_the_transaction_before_it(harness: &mut dyn LogHarness) -> LogCaseResult {
+    let led = ElectedLog::elect_again(harness).await;
+    led.accept(led.within(TransactionPart::Begin, vec![begin(), topic(0)])).await?;
+    led.accept(led.within(TransactionPart::In, vec![topic(1)])).await?;
+    led.accept(led.within(TransactionPart::Begin, vec![begin(), topic(2)])).await?;
+    led.accept(led.within(TransactionPart::End { batches: 2 }, vec![end()])).await?;
+    led.check_topics(&[2]).await
 }
 
-async fn the_next_leader_discards_an_open_transaction(harness: &mut dyn LogHarness) -> Verdict {
-    let led = Led::by_the_next(harness).await;
-    led.accept(led.within(Txn::Begin, vec![begin(), topic(0)])).await?;
-    let led = Led::by_the_next(harness).await;
-    let over = led.within(Txn::End { batches: 2 }, vec![end()]);
+async fn the_next_leader_discards_an_open_transaction(harness: &mut dyn LogHarness) -> LogCaseResult {
+    let led = ElectedLog::elect_again(harness).await;
+    led.accept(led.within(TransactionPart::Begin, vec![begin(), topic(0)])).await?;
+    let led = ElectedLog::elect_again(harness).await;
+    let over = led.within(TransactionPart::End { batches: 2 }, vec![end()]);
     led.refuse("an End of the leader before", over, ErrorKind::Conflict).await?;
-    led.holds(&[]).await
+    led.check_topics(&[]).await
 }
 
-async fn each_epoch_starts_where_its_leader_was_elected(harness: &mut dyn LogHarness) -> Verdict {
+async fn each_epoch_starts_where_its_leader_was_elected(harness: &mut dyn LogHarness) -> LogCaseResult {
     let mut starts = Vec::new();
     let mut ends = Offset::ZERO;
     for round in 0..3 {
-        let led = Led::by_the_next(harness).await;
+        let led = ElectedLog::elect_again(harness).await;
         starts.push((led.epoch, ends));
-        let present = led.log.leadership(None).await.map_err(text("leadership"))?;
+        let present = led.log.wait_for_leadership(None).await.map_err(text("leadership"))?;
         ensure!(present.active && present.epoch == led.epoch, "the leader of epoch {} is not active", led.epoch);
         led.write(round..round + 1).await?;
         ends = led.end().await?;
@@ -369,8 +375,8 @@ async fn each_epoch_starts_where_its_leader_was_elected(harness: &mut dyn LogHar
     Ok(())
 }
 
-async fn reads_are_bounded_and_go_to_the_end(harness: &mut dyn LogHarness) -> Verdict {
-    let led = Led::by_the_next(harness).await;
+async fn reads_are_bounded_and_go_to_the_end(harness: &mut dyn LogHarness) -> LogCaseResult {
+    let led = ElectedLog::elect_again(harness).await;
     let start = led.end().await?;
     led.write(0..6).await?;
     let mut next = Offset::ZERO;
@@ -390,26 +396,26 @@ async fn reads_are_bounded_and_go_to_the_end(harness: &mut dyn LogHarness) -> Ve
     Ok(())
 }
 
-async fn whoever_waits_for_more_is_woken_by_it(harness: &mut dyn LogHarness) -> Verdict {
-    let led = Led::by_the_next(harness).await;
+async fn whoever_waits_for_more_is_woken_by_it(harness: &mut dyn LogHarness) -> LogCaseResult {
+    let led = ElectedLog::elect_again(harness).await;
     let seen = led.end().await?;
-    let mut waiting = led.log.committed(seen);
+    let mut waiting = led.log.wait_for_commit(seen);
     let waits = poll_fn(|context| Poll::Ready(waiting.as_mut().poll(context).is_pending())).await;
     ensure!(waits, "a caller that has seen {seen}, where the log ends, does not wait for more");
     led.write(0..1).await?;
     let told = waiting.await.map_err(text("committed"))?;
     ensure!(told > seen, "a caller that has seen {seen} got {told}");
-    let told = led.log.committed(Offset::ZERO).await.map_err(text("committed"))?;
+    let told = led.log.wait_for_commit(Offset::ZERO).await.map_err(text("committed"))?;
     ensure!(told == seen.plus(1), "the log ends at {}, told was {told}", seen.plus(1));
     Ok(())
 }
 
-async fn an_image_at_most_is_not_past_its_offset(harness: &mut dyn LogHarness) -> Verdict {
-    let led = Led::by_the_next(harness).await;
+async fn an_image_at_most_is_not_past_its_offset(harness: &mut dyn LogHarness) -> LogCaseResult {
+    let led = ElectedLog::elect_again(harness).await;
     led.write(0..4).await?;
     let end = led.end().await?;
     for offset in (0..=end.0).map(Offset) {
-        let found = led_image(&led.log, offset).await?;
+        let found = read_leader_image(&led.log, offset).await?;
         let position = found.position();
         ensure!(position.end_offset <= offset, "the image at most at {offset} is at {position}");
         // It must be a state that the log was in: replaying the rest leads to the present one.
@@ -418,25 +424,25 @@ async fn an_image_at_most_is_not_past_its_offset(harness: &mut dyn LogHarness) -
         let rest: usize = batches.iter().map(|batch| batch.records.len()).sum();
         ensure!(topics + rest == 4, "{topics} topics at {position} and {rest} records behind it are not 4");
     }
-    let newest = led_image(&led.log, end.plus(9)).await?;
+    let newest = read_leader_image(&led.log, end.plus(9)).await?;
     ensure!(newest.position().end_offset == end, "the newest image is at {}, the log ends at {end}", newest.position());
     Ok(())
 }
 
-async fn led_image(log: &Arc<dyn MetadataLog>, offset: Offset) -> Result<MetadataImage, Broken> {
-    let image = log.image_at_most(offset).await.map_err(text("image_at_most"))?;
+async fn read_leader_image(log: &Arc<dyn MetadataLog>, offset: Offset) -> Result<MetadataImage, LogViolation> {
+    let image = log.read_image_at_most(offset).await.map_err(text("image_at_most"))?;
     image.ok_or_else(|| format!("a log that starts at 0 has no image at most at {offset}"))
 }
 
-async fn what_is_held_can_be_read(harness: &mut dyn LogHarness) -> Verdict {
-    let led = Led::by_the_next(harness).await;
+async fn what_is_held_can_be_read(harness: &mut dyn LogHarness) -> LogCaseResult {
+    let led = ElectedLog::elect_again(harness).await;
     led.write(0..2).await?;
     let held = led.end().await?;
     led.log.hold(held);
     led.write(2..5).await?;
     led.log.hold(held);
-    let led = Led::by_the_next(harness).await;
-    let image = led_image(&led.log, held).await?;
+    let led = ElectedLog::elect_again(harness).await;
+    let image = read_leader_image(&led.log, held).await?;
     let batches = led.log.read(image.position().end_offset, usize::MAX).await.map_err(text("read"))?;
     let records: usize = batches.iter().map(|batch| batch.records.len()).sum();
     ensure!(image.topics().len() + records == 5, "what is held from {held} on can't be replayed");

@@ -9,9 +9,9 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::id::{KRaftLeaderEpoch, NodeId, Offset, Position, TimestampMs};
 use crate::image::{ImageLoader, MetadataImage};
 use crate::leadership::LogExtent;
-use crate::log::{Append, LeaderAndEpoch, LogBatch, MetadataLog};
+use crate::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog};
 use crate::record::{MetadataRecord, VersionedRecord};
-use crate::store::{Receipt, Txn};
+use crate::store::{TransactionPart, WriteReceipt};
 
 /// One bug, built into [`MemLog`] on purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -65,7 +65,7 @@ impl LogMutant {
 }
 
 #[derive(Debug)]
-struct State {
+struct MemLogState {
     batches: Vec<LogBatch>,
     /// The image at the end of each batch. This is cheap because images share their content.
     images: Vec<MetadataImage>,
@@ -77,7 +77,7 @@ struct State {
 /// A log of one member that elects the given node. Clones are the same log.
 #[derive(Debug, Clone)]
 pub struct MemLog {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<MemLogState>>,
     leader: Arc<watch::Sender<LeaderAndEpoch>>,
     end: Arc<watch::Sender<Offset>>,
     broken: Option<LogMutant>,
@@ -94,7 +94,7 @@ impl MemLog {
     pub fn new() -> Self {
         let nobody = LeaderAndEpoch { leader: None, epoch: KRaftLeaderEpoch(0), active: false };
         Self {
-            state: Arc::new(Mutex::new(State {
+            state: Arc::new(Mutex::new(MemLogState {
                 batches: Vec::new(),
                 images: Vec::new(),
                 epochs: Vec::new(),
@@ -116,7 +116,7 @@ impl MemLog {
         self.broken == Some(mutant)
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, MemLogState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -175,7 +175,7 @@ impl MemLog {
         self.end.send_replace(end);
     }
 
-    fn try_append(&self, append: Append) -> Result<Position> {
+    fn try_append(&self, append: AppendRequest) -> Result<Position> {
         let leader = *self.leader.borrow();
         let refused = |kind, reason: String| Err(Error::not_applied(kind, reason));
         let foreign = append.epoch != leader.epoch && !self.is(LogMutant::StaleEpochAccepted);
@@ -204,23 +204,25 @@ impl MemLog {
             );
         }
         let discarded = || Error::not_applied(ErrorKind::Conflict, "no such transaction is open; begin again");
-        let whole = append.txn == Txn::None;
+        let whole = append.txn == TransactionPart::None;
         let batches = match append.txn {
-            Txn::None => vec![append.records],
-            Txn::Begin | Txn::In if self.is(LogMutant::TransactionShownEarly) => vec![append.records],
-            Txn::Begin if self.is(LogMutant::BeginGoesOn) => {
+            TransactionPart::None => vec![append.records],
+            TransactionPart::Begin | TransactionPart::In if self.is(LogMutant::TransactionShownEarly) => {
+                vec![append.records]
+            }
+            TransactionPart::Begin if self.is(LogMutant::BeginGoesOn) => {
                 state.staged.get_or_insert_default().push(append.records);
                 return Ok(state.image().position());
             }
-            Txn::Begin => {
+            TransactionPart::Begin => {
                 state.staged = Some(vec![append.records]);
                 return Ok(state.image().position());
             }
-            Txn::In => {
+            TransactionPart::In => {
                 state.staged.as_mut().ok_or_else(discarded)?.push(append.records);
                 return Ok(state.image().position());
             }
-            Txn::End { batches } => {
+            TransactionPart::End { batches } => {
                 let mut staged = state.staged.take().ok_or_else(discarded)?;
                 staged.push(append.records);
                 if u32::try_from(staged.len()) != Ok(batches) && !self.is(LogMutant::MiscountAccepted) {
@@ -258,7 +260,7 @@ impl MemLog {
     }
 }
 
-impl State {
+impl MemLogState {
     fn end(&self) -> Offset {
         self.batches.last().map_or(Offset::ZERO, |batch| batch.end_offset)
     }
@@ -287,13 +289,13 @@ fn stopped() -> Error {
 
 #[async_trait]
 impl MetadataLog for MemLog {
-    async fn leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
+    async fn wait_for_leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
         let mut watch = self.leader.subscribe();
         let leader = watch.wait_for(|leader| Some(*leader) != known).await.map_err(|_| stopped())?;
         Ok(*leader)
     }
 
-    fn append(&self, append: Append) -> Receipt {
+    fn append(&self, append: AppendRequest) -> WriteReceipt {
         let result = self.try_append(append);
         let lost = {
             let mut state = self.state();
@@ -301,7 +303,7 @@ impl MetadataLog for MemLog {
             state.reply_lost = state.reply_lost.saturating_sub(1);
             lost
         };
-        Receipt::ready(if lost {
+        WriteReceipt::ready(if lost {
             Err(Error::unknown(ErrorKind::Unavailable, "the answer to the append was lost"))
         } else {
             result
@@ -319,7 +321,7 @@ impl MetadataLog for MemLog {
         LogExtent { epochs, end_offset: state.end(), ..LogExtent::default() }
     }
 
-    async fn committed(&self, end_offset: Offset) -> Result<Offset> {
+    async fn wait_for_commit(&self, end_offset: Offset) -> Result<Offset> {
         let mut watch = self.end.subscribe();
         if self.is(LogMutant::CommittedDoesNotWait) {
             return Ok(*watch.borrow());
@@ -339,7 +341,7 @@ impl MetadataLog for MemLog {
         Ok(wanted.cloned().collect())
     }
 
-    async fn image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
+    async fn read_image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
         if self.is(LogMutant::ImageTooNew) {
             return Ok(Some(self.image()));
         }

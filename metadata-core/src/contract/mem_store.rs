@@ -6,24 +6,24 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use async_trait::async_trait;
 use tokio::sync::oneshot;
 
-use super::mutant::Mutant;
+use super::mutant::StoreMutant;
 use crate::error::{Error, ErrorKind, Result};
 use crate::id::{KRaftLeaderEpoch, NodeId, Position, TimestampMs};
 use crate::image::{MetadataDelta, MetadataImage};
-use crate::leadership::{AfterClaim, Expected, Fence, KraftLeadership, Leadership};
+use crate::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership, StoreFence, StoreLeadership};
 use crate::metadata_version::MetadataVersion;
-use crate::projection::{Comparison, FamilyCounts, Projection};
+use crate::projection::{FamilyCounts, StoreComparison, StoreProjection};
 use crate::record::{MetadataRecord, ProducerIdsRecord, VersionedRecord};
 use crate::store::{
-    Capability, Claimed, MetadataBatch, MetadataStore, Receipt, RecordSink, SharedSettings, StoreWriter, Survey,
-    SyncReport, Txn,
+    ClaimGrant, ClaimSurvey, MetadataBatch, MetadataStore, RecordSink, SharedSettings, StoreCapability, StoreWriter,
+    SyncReport, TransactionPart, WriteReceipt,
 };
 
 /// Records handed to the sink at a time.
 const LOAD_RECORDS_MAX: usize = 64;
 
 #[derive(Debug, Default)]
-struct State {
+struct MemStoreState {
     image: MetadataImage,
     position: Position,
     synced: bool,
@@ -33,19 +33,19 @@ struct State {
     claims: u128,
     failing: usize,
     answers_lost: usize,
-    transaction: Option<Transaction>,
-    /// For [`Mutant::UnknownLandsLater`]: the batch, and whether a barrier was seen since.
+    transaction: Option<MemTransaction>,
+    /// For [`StoreMutant::UnknownLandsLater`]: the batch, and whether a barrier was seen since.
     late: Option<(MetadataImage, bool)>,
 }
 
 /// An open transaction. Its content is not needed, because the image of its last batch contains all of it.
 #[derive(Debug, Clone, Copy)]
-struct Transaction {
+struct MemTransaction {
     batches: u32,
     end: Position,
 }
 
-impl State {
+impl MemStoreState {
     /// Applies the late batch that no barrier stopped.
     fn land(&mut self) {
         if let Some((image, _)) = self.late.take_if(|(_, behind_barrier)| *behind_barrier) {
@@ -58,8 +58,8 @@ impl State {
 /// A projection kept in memory. Clones are the same store.
 #[derive(Debug, Clone, Default)]
 pub struct MemStore {
-    state: Arc<Mutex<State>>,
-    mutant: Option<Mutant>,
+    state: Arc<Mutex<MemStoreState>>,
+    mutant: Option<StoreMutant>,
 }
 
 impl MemStore {
@@ -69,7 +69,7 @@ impl MemStore {
     }
 
     /// An empty store that breaks one promise.
-    pub fn broken(mutant: Mutant) -> Self {
+    pub fn broken(mutant: StoreMutant) -> Self {
         Self { mutant: Some(mutant), ..Self::default() }
     }
 
@@ -101,11 +101,11 @@ impl MemStore {
         self.state().answers_lost = count;
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, MemStoreState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn is(&self, mutant: Mutant) -> bool {
+    fn is(&self, mutant: StoreMutant) -> bool {
         self.mutant == Some(mutant)
     }
 
@@ -120,11 +120,11 @@ impl MemStore {
     }
 
     /// Whether this leader may claim the store as it is.
-    fn may_claim(&self, state: &State, leadership: &KraftLeadership, expected: &Expected) -> Result<()> {
+    fn may_claim(&self, state: &MemStoreState, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<()> {
         if let Some(holder) = state.claim {
             let newer = holder.epoch > leadership.epoch;
             let rival = holder.epoch == leadership.epoch && holder.id != leadership.id;
-            if (newer && !self.is(Mutant::OldEpochMayClaim)) || (rival && !self.is(Mutant::RivalMayClaim)) {
+            if (newer && !self.is(StoreMutant::OldEpochMayClaim)) || (rival && !self.is(StoreMutant::RivalMayClaim)) {
                 return Err(Self::fenced(leadership, &holder));
             }
         }
@@ -134,14 +134,16 @@ impl MemStore {
                 state.position.last().is_some_and(|last| extent.epoch_at(last) != Some(state.position.epoch))
             }
         };
-        if ahead && !self.is(Mutant::AheadOfLogMayClaim) {
+        if ahead && !self.is(StoreMutant::AheadOfLogMayClaim) {
             return Err(Error::not_applied(
                 ErrorKind::Corrupt,
                 format!("the store is at {}, which is not in the log of node {}", state.position, leadership.id),
             ));
         }
         let ours = state.claim.and_then(|holder| expected.extent()?.began.get(&holder.epoch).copied());
-        if state.began.zip(ours).is_some_and(|(theirs, ours)| theirs != ours) && !self.is(Mutant::AnotherCopyMayClaim) {
+        if state.began.zip(ours).is_some_and(|(theirs, ours)| theirs != ours)
+            && !self.is(StoreMutant::AnotherCopyMayClaim)
+        {
             return Err(Error::not_applied(ErrorKind::Corrupt, "another copy of this log has claimed the store"));
         }
         Ok(())
@@ -155,12 +157,12 @@ impl MemStore {
             return Err(Error::unknown(ErrorKind::Unavailable, "the server can't be reached"));
         }
         let stale = state.claims != claim.1;
-        if stale && !self.is(Mutant::FencingForgotten) && !(held && self.is(Mutant::LateWritesLand)) {
+        if stale && !self.is(StoreMutant::FencingForgotten) && !(held && self.is(StoreMutant::LateWritesLand)) {
             let holder = state.claim.unwrap_or(claim.0);
             return Err(Self::fenced(&claim.0, &holder));
         }
         let here = state.transaction.map_or(state.position, |transaction| transaction.end);
-        if here != batch.expected() && !self.is(Mutant::ExpectedPositionIgnored) {
+        if here != batch.expected() && !self.is(StoreMutant::ExpectedPositionIgnored) {
             return Err(Error::not_applied(
                 ErrorKind::Conflict,
                 format!("the store is at {here}, the batch expects {}", batch.expected()),
@@ -171,9 +173,9 @@ impl MemStore {
         if lost {
             state.answers_lost -= 1;
         }
-        if lost && self.is(Mutant::UnknownLandsLater) {
+        if lost && self.is(StoreMutant::UnknownLandsLater) {
             state.late = Some((batch.after.clone(), false));
-        } else if visible || self.is(Mutant::TransactionVisibleEarly) {
+        } else if visible || self.is(StoreMutant::TransactionVisibleEarly) {
             state.image = match self.mutant {
                 Some(mutant) => mutant.after_batch(&state.image, &batch.after),
                 None => batch.after.clone(),
@@ -188,19 +190,21 @@ impl MemStore {
 
     /// Adds a batch to the open transaction, if it belongs to one. Returns whether everything up to its end is visible
     /// now.
-    fn advance_transaction(&self, state: &mut State, batch: &MetadataBatch) -> Result<bool> {
+    fn advance_transaction(&self, state: &mut MemStoreState, batch: &MetadataBatch) -> Result<bool> {
         let open = state.transaction.take();
         let batches = open.map_or(1, |transaction| transaction.batches + 1);
         match (batch.txn, open) {
-            (Txn::None, None) => Ok(true),
-            (Txn::Begin, None) | (Txn::In, Some(_)) => {
-                state.transaction = Some(Transaction { batches, end: batch.end() });
+            (TransactionPart::None, None) => Ok(true),
+            (TransactionPart::Begin, None) | (TransactionPart::In, Some(_)) => {
+                state.transaction = Some(MemTransaction { batches, end: batch.end() });
                 Ok(false)
             }
-            (Txn::End { batches: said }, Some(_)) if said == batches || self.is(Mutant::IncompleteTransactionLands) => {
+            (TransactionPart::End { batches: said }, Some(_))
+                if said == batches || self.is(StoreMutant::IncompleteTransactionLands) =>
+            {
                 Ok(true)
             }
-            (Txn::End { batches: said }, Some(_)) => Err(Error::not_applied(
+            (TransactionPart::End { batches: said }, Some(_)) => Err(Error::not_applied(
                 ErrorKind::Conflict,
                 format!("the transaction has {batches} batches, not {said}; it is discarded, begin again"),
             )),
@@ -208,35 +212,35 @@ impl MemStore {
         }
     }
 
-    fn after_claim(&self, state: &State, expected: &Expected) -> AfterClaim {
+    fn after_claim(&self, state: &MemStoreState, expected: &ExpectedContent) -> ClaimFollowUp {
         match expected {
-            Expected::Nothing if self.is(Mutant::FirstClaimSyncs) => AfterClaim::FullSync,
-            Expected::Nothing if self.is(Mutant::FirstClaimResumes) => AfterClaim::Resume,
-            Expected::Nothing => AfterClaim::Copy,
-            Expected::Log(_) if self.is(Mutant::LaterClaimCopies) => AfterClaim::Copy,
-            Expected::Log(_) if state.synced => AfterClaim::Resume,
-            Expected::Log(_) | Expected::LogOverruling(_) => AfterClaim::FullSync,
+            ExpectedContent::Nothing if self.is(StoreMutant::FirstClaimSyncs) => ClaimFollowUp::FullSync,
+            ExpectedContent::Nothing if self.is(StoreMutant::FirstClaimResumes) => ClaimFollowUp::Resume,
+            ExpectedContent::Nothing => ClaimFollowUp::Copy,
+            ExpectedContent::Log(_) if self.is(StoreMutant::LaterClaimCopies) => ClaimFollowUp::Copy,
+            ExpectedContent::Log(_) if state.synced => ClaimFollowUp::Resume,
+            ExpectedContent::Log(_) | ExpectedContent::LogOverruling(_) => ClaimFollowUp::FullSync,
         }
     }
 }
 
 #[async_trait]
-impl Projection for MemStore {
+impl StoreProjection for MemStore {
     /// Compares the whole image as one entity.
-    async fn compare(&self, image: &MetadataImage, _differences_max: usize) -> Result<Comparison> {
-        if self.is(Mutant::ComparesNothing) {
-            return Ok(Comparison::default());
+    async fn compare(&self, image: &MetadataImage, _differences_max: usize) -> Result<StoreComparison> {
+        if self.is(StoreMutant::ComparesNothing) {
+            return Ok(StoreComparison::default());
         }
-        let equal = self.image().same_metadata(image) || self.is(Mutant::ComparisonOverlooksDifferences);
+        let equal = self.image().same_metadata(image) || self.is(StoreMutant::ComparisonOverlooksDifferences);
         let counts = FamilyCounts { compared: 1, divergent: u64::from(!equal), ..FamilyCounts::default() };
-        Ok(Comparison { families: [("all".to_owned(), counts)].into(), ..Comparison::default() })
+        Ok(StoreComparison { families: [("all".to_owned(), counts)].into(), ..StoreComparison::default() })
     }
 }
 
 #[async_trait]
 impl MetadataStore for MemStore {
-    fn capability(&self) -> Capability {
-        Capability::new("memory").with_batches_in_flight_max(8)
+    fn capability(&self) -> StoreCapability {
+        StoreCapability::new("memory").with_batches_in_flight_max(8)
     }
 
     async fn load(&self, sink: &mut (dyn RecordSink + Send)) -> Result<Position> {
@@ -252,69 +256,69 @@ impl MetadataStore for MemStore {
             .map_err(|error| Error::not_applied(ErrorKind::Invalid, error.to_string()))?
             .filter(|record| from_log.is_some() || !matches!(record.record, MetadataRecord::ZkMigrationState(_)))
             .collect();
-        if self.is(Mutant::LoadStopsEarly) {
+        if self.is(StoreMutant::LoadStopsEarly) {
             records.pop_back();
         }
         while !records.is_empty() {
             let batch = records.drain(..records.len().min(LOAD_RECORDS_MAX)).collect();
             let accepted = sink.accept(batch).await;
-            if !self.is(Mutant::SinkErrorSwallowed) {
+            if !self.is(StoreMutant::SinkErrorSwallowed) {
                 accepted?;
             }
         }
         Ok(position)
     }
 
-    async fn position(&self) -> Result<Position> {
+    async fn read_position(&self) -> Result<Position> {
         let mut state = self.state();
         state.land();
         Ok(state.position)
     }
 
-    async fn survey(&self, leadership: &KraftLeadership, expected: &Expected) -> Result<Survey> {
+    async fn survey(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimSurvey> {
         let survey = {
             let state = self.state();
-            if !self.is(Mutant::SurveyOverlooksTheHolder) {
+            if !self.is(StoreMutant::SurveyOverlooksTheHolder) {
                 self.may_claim(&state, leadership, expected)?;
             }
-            Survey {
+            ClaimSurvey {
                 holds_role: state.claim.is_some(),
                 position: state.position,
                 next: self.after_claim(&state, expected),
             }
         };
-        if self.is(Mutant::SurveyClaims) {
+        if self.is(StoreMutant::SurveyClaims) {
             self.claim(leadership, expected).await?;
         }
         Ok(survey)
     }
 
-    async fn claim(&self, leadership: &KraftLeadership, expected: &Expected) -> Result<Claimed> {
+    async fn claim(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimGrant> {
         let mut state = self.state();
         self.may_claim(&state, leadership, expected)?;
         let began = |epoch| expected.extent().and_then(|extent| extent.began.get(&epoch).copied());
         let of_earlier_claim =
             state.began.filter(|_| state.claim.is_some_and(|holder| holder.epoch == leadership.epoch));
         state.began = began(leadership.epoch).or(of_earlier_claim);
-        if state.claim != Some(*leadership) || !self.is(Mutant::ReclaimFencesNobody) {
+        if state.claim != Some(*leadership) || !self.is(StoreMutant::ReclaimFencesNobody) {
             state.claims += 1;
         }
         state.claim = Some(*leadership);
         state.transaction = None;
         let next = self.after_claim(&state, expected);
-        Ok(Claimed {
-            leadership: Leadership { kraft: *leadership, fence: Fence::Token(state.claims) },
+        Ok(ClaimGrant {
+            leadership: StoreLeadership { kraft: *leadership, fence: StoreFence::Token(state.claims) },
             position: state.position,
             batch_end: None,
             next,
         })
     }
 
-    async fn writer(&self, claimed: Claimed) -> Result<Box<dyn StoreWriter>> {
-        let Fence::Token(claim) = claimed.leadership.fence else {
+    async fn open_writer(&self, claimed: ClaimGrant) -> Result<Box<dyn StoreWriter>> {
+        let StoreFence::Token(claim) = claimed.leadership.fence else {
             return Err(Error::not_applied(ErrorKind::Invalid, "this claim is of another store"));
         };
-        let queue = Queue {
+        let queue = BatchQueue {
             store: self.clone(),
             claim: (claimed.leadership.kraft, claim),
             batches: VecDeque::new(),
@@ -325,7 +329,7 @@ impl MetadataStore for MemStore {
 }
 
 /// A batch in the queue.
-struct Submitted {
+struct SubmittedBatch {
     batch: MetadataBatch,
     /// Whether the claim held at the call.
     held: bool,
@@ -334,22 +338,22 @@ struct Submitted {
 
 /// Batches that were submitted and not written yet. They are written only when a caller waits for them, as a slow
 /// server would do, so that the suite sees what is visible before an answer, and in which order.
-struct Queue {
+struct BatchQueue {
     store: MemStore,
     claim: (KraftLeadership, u128),
-    batches: VecDeque<Submitted>,
+    batches: VecDeque<SubmittedBatch>,
     failed: bool,
 }
 
-impl Queue {
+impl BatchQueue {
     fn write_next(&mut self) {
-        let reversed = self.store.is(Mutant::OrderReversed);
+        let reversed = self.store.is(StoreMutant::OrderReversed);
         let next = if reversed { self.batches.pop_back() } else { self.batches.pop_front() };
-        let Some(Submitted { batch, held, answer }) = next else { return };
-        if answer.is_closed() && self.store.is(Mutant::DroppedReceiptCancels) {
+        let Some(SubmittedBatch { batch, held, answer }) = next else { return };
+        if answer.is_closed() && self.store.is(StoreMutant::DroppedReceiptCancels) {
             return;
         }
-        let result = if self.failed && !self.store.is(Mutant::HoleAfterFailure) {
+        let result = if self.failed && !self.store.is(StoreMutant::HoleAfterFailure) {
             Err(Error::not_applied(ErrorKind::Conflict, "an earlier batch failed, and this one goes with it"))
         } else {
             self.store.apply(self.claim, &batch, held)
@@ -358,7 +362,7 @@ impl Queue {
             self.failed = true;
             self.store.state().transaction = None;
         }
-        let result = if self.store.is(Mutant::FailureAcknowledged) { Ok(batch.end()) } else { result };
+        let result = if self.store.is(StoreMutant::FailureAcknowledged) { Ok(batch.end()) } else { result };
         // The receipt may have been dropped.
         let _ = answer.send(result);
     }
@@ -371,18 +375,18 @@ impl Queue {
 }
 
 struct MemWriter {
-    queue: Arc<Mutex<Queue>>,
+    queue: Arc<Mutex<BatchQueue>>,
 }
 
 impl MemWriter {
-    fn queue(&self) -> MutexGuard<'_, Queue> {
+    fn queue(&self) -> MutexGuard<'_, BatchQueue> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 #[async_trait]
 impl StoreWriter for MemWriter {
-    async fn ready(&mut self) -> Result<()> {
+    async fn wait_until_ready(&mut self) -> Result<()> {
         let mut queue = self.queue();
         while queue.batches.len() >= queue.store.capability().batches_in_flight_max {
             queue.write_next();
@@ -390,16 +394,16 @@ impl StoreWriter for MemWriter {
         Ok(())
     }
 
-    fn submit(&mut self, batch: MetadataBatch) -> Receipt {
+    fn submit(&mut self, batch: MetadataBatch) -> WriteReceipt {
         let (sender, receiver) = oneshot::channel();
         let out_of_order = {
             let mut queue = self.queue();
             let held = queue.store.state().claims == queue.claim.1;
-            queue.batches.push_back(Submitted { batch, held, answer: sender });
-            queue.store.is(Mutant::ReceiptsOutOfOrder)
+            queue.batches.push_back(SubmittedBatch { batch, held, answer: sender });
+            queue.store.is(StoreMutant::ReceiptsOutOfOrder)
         };
         let queue = Arc::clone(&self.queue);
-        Receipt::new(async move {
+        WriteReceipt::new(async move {
             queue.lock().unwrap_or_else(PoisonError::into_inner).write_all();
             let answer = receiver.await.unwrap_or_else(|_| {
                 Err(Error::unknown(ErrorKind::Unavailable, "the writer was dropped before the answer came"))
@@ -414,7 +418,7 @@ impl StoreWriter for MemWriter {
 
     async fn barrier(&mut self) -> Result<Position> {
         let mut queue = self.queue();
-        if !queue.store.is(Mutant::BarrierDoesNotWait) {
+        if !queue.store.is(StoreMutant::BarrierDoesNotWait) {
             queue.write_all();
         }
         queue.failed = false;
@@ -422,7 +426,7 @@ impl StoreWriter for MemWriter {
         if let Some((_, behind_barrier)) = &mut state.late {
             *behind_barrier = true;
         }
-        if state.claims != queue.claim.1 && !queue.store.is(Mutant::FencingForgotten) {
+        if state.claims != queue.claim.1 && !queue.store.is(StoreMutant::FencingForgotten) {
             let holder = state.claim.unwrap_or(queue.claim.0);
             return Err(MemStore::fenced(&queue.claim.0, &holder));
         }
@@ -434,8 +438,9 @@ impl StoreWriter for MemWriter {
         let queue = self.queue();
         let mut state = queue.store.state();
         let equal = state.image.same_metadata(image) && position == image.position();
-        let writes = !equal || queue.store.is(Mutant::SyncAlwaysWrites);
-        let next_producer_id = state.image.producer_id().filter(|_| !queue.store.is(Mutant::SyncLowersProducerIds));
+        let writes = !equal || queue.store.is(StoreMutant::SyncAlwaysWrites);
+        let next_producer_id =
+            state.image.producer_id().filter(|_| !queue.store.is(StoreMutant::SyncLowersProducerIds));
         state.image = match queue.store.mutant {
             Some(mutant) => mutant.after_sync(&state.image, image),
             None => image.clone(),
@@ -450,7 +455,7 @@ impl StoreWriter for MemWriter {
             delta.replay_all(&ahead).map_err(wrong)?;
             state.image = delta.apply(image.position(), image.timestamp());
         }
-        state.synced = ahead.is_empty() || queue.store.is(Mutant::SyncAheadIsFinished);
+        state.synced = ahead.is_empty() || queue.store.is(StoreMutant::SyncAheadIsFinished);
         if state.synced {
             state.position = image.position();
         }

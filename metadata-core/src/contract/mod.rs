@@ -1,8 +1,8 @@
 //! The suite that any [`MetadataStore`] can run: it checks what the trait's docs promise, case by case.
 //!
 //! A backend supplies a [`StoreHarness`] and calls [`contract_tests!`](crate::contract_tests), which makes one `#[test]`
-//! of each case. A case that the backend's [`Capability`](crate::store::Capability) excludes prints why it was skipped. The
-//! suite itself is tested: each case passes on [`MemStore`], and fails on every [`Mutant`] of it that the case names.
+//! of each case. A case that the backend's [`StoreCapability`](crate::store::StoreCapability) excludes prints why it was skipped. The
+//! suite itself is tested: each case passes on [`MemStore`], and fails on every [`StoreMutant`] of it that the case names.
 //!
 //! There is a similar suite for a [`MetadataLog`](crate::log::MetadataLog): a backend supplies a [`LogHarness`] and
 //! calls [`log_contract_tests!`](crate::log_contract_tests). It is tested on [`MemLog`] and every [`LogMutant`] of it.
@@ -20,17 +20,17 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-pub use cases::{CASES, Case, CaseOutcome};
+pub use cases::{CASES, CaseOutcome, StoreCase};
 pub use log_cases::{LogHarness, check_log_case, log_case_names, run_log_case};
 pub use mem_log::{LogMutant, MemLog};
 pub use mem_store::{MemStore, leadership};
-pub use mutant::{Family, KraftOnly, Mutant};
+pub use mutant::{DeletableFamily, KraftOnly, StoreMutant};
 pub use split_mix::SplitMix64;
-pub use workload::Workload;
+pub use workload::ChangeWorkload;
 
 use crate::image::MetadataImage;
 use crate::leadership::KraftLeadership;
-use crate::projection::Projection;
+use crate::projection::StoreProjection;
 use crate::store::MetadataStore;
 
 /// An empty store for one case, with a way to elect leaders for it. Dropping it cleans up.
@@ -40,7 +40,7 @@ pub trait StoreHarness: Send {
     async fn store(&mut self) -> Arc<dyn MetadataStore>;
 
     /// A leadership newer than any before, of a node that differs from the last one where the backend has several.
-    async fn next_leadership(&mut self) -> KraftLeadership;
+    async fn elect_next_leader(&mut self) -> KraftLeadership;
 
     /// Whether a leadership that the harness did not hand out may be tried on the store: a projection judges any claim
     /// by itself, but a log knows only real elections.
@@ -57,7 +57,7 @@ pub trait StoreHarness: Send {
 
     /// Gives the empty store this metadata without a claim, as the cluster's former controller would have, and returns
     /// the comparison of the store with an image. `None` for a store that no migration begins with, such as a log.
-    async fn fill(&mut self, metadata: &MetadataImage) -> Option<Arc<dyn Projection>> {
+    async fn fill(&mut self, metadata: &MetadataImage) -> Option<Arc<dyn StoreProjection>> {
         let _ = metadata;
         None
     }
@@ -146,7 +146,7 @@ pub fn run_case<H: StoreHarness>(name: &str, harness: impl Future<Output = H>) {
 #[expect(clippy::panic, reason = "a test fails by panicking")]
 pub fn check_case<H: StoreHarness>(name: &str, harness: impl Future<Output = H>) -> Result<CaseOutcome, String> {
     let case = CASES.iter().find(|case| case.name == name).unwrap_or_else(|| panic!("there is no case {name}"));
-    in_a_runtime(pin!(async {
+    run_in_runtime(pin!(async {
         let mut harness = harness.await;
         (case.run)(&mut harness).await
     }))
@@ -155,7 +155,7 @@ pub fn check_case<H: StoreHarness>(name: &str, harness: impl Future<Output = H>)
 /// Runs a case in a runtime of its own. The case is a trait object because each has another type, and compiling a
 /// runtime for each would take longer than all the rest.
 #[expect(clippy::expect_used, reason = "a test fails by panicking")]
-fn in_a_runtime(case: Pin<&mut dyn Future<Output = Result<CaseOutcome, String>>>) -> Result<CaseOutcome, String> {
+fn run_in_runtime(case: Pin<&mut dyn Future<Output = Result<CaseOutcome, String>>>) -> Result<CaseOutcome, String> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     runtime.expect("a runtime for the case").block_on(case)
 }

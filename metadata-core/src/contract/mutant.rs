@@ -6,7 +6,7 @@ use crate::record::MetadataRecord;
 
 /// A family of metadata of which entries can be deleted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Family {
+pub enum DeletableFamily {
     /// Topics and their partitions.
     Topics,
     /// Configs of any resource.
@@ -37,7 +37,7 @@ pub enum KraftOnly {
 /// One bug, built into [`MemStore`](super::MemStore) on purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
-pub enum Mutant {
+pub enum StoreMutant {
     /// The first claim asks for a full sync, which would replace the store's metadata with an empty log.
     FirstClaimSyncs,
     /// The first claim asks to resume, although nothing was copied.
@@ -103,12 +103,12 @@ pub enum Mutant {
     /// A sync that found the store ahead of the log counts as finished.
     SyncAheadIsFinished,
     /// Deletions in this family are not applied.
-    DeletesForgotten(Family),
+    DeletesForgotten(DeletableFamily),
     /// A store that claims to be lossless loses this.
     Loses(KraftOnly),
 }
 
-impl Mutant {
+impl StoreMutant {
     /// All bugs.
     pub const ALL: [Self; 42] = [
         Self::FirstClaimSyncs,
@@ -143,12 +143,12 @@ impl Mutant {
         Self::SyncKeepsOldId,
         Self::SyncLowersProducerIds,
         Self::SyncAheadIsFinished,
-        Self::DeletesForgotten(Family::Topics),
-        Self::DeletesForgotten(Family::Configs),
-        Self::DeletesForgotten(Family::Quotas),
-        Self::DeletesForgotten(Family::Scram),
-        Self::DeletesForgotten(Family::Acls),
-        Self::DeletesForgotten(Family::Tokens),
+        Self::DeletesForgotten(DeletableFamily::Topics),
+        Self::DeletesForgotten(DeletableFamily::Configs),
+        Self::DeletesForgotten(DeletableFamily::Quotas),
+        Self::DeletesForgotten(DeletableFamily::Scram),
+        Self::DeletesForgotten(DeletableFamily::Acls),
+        Self::DeletesForgotten(DeletableFamily::Tokens),
         Self::Loses(KraftOnly::Registrations),
         Self::Loses(KraftOnly::Features),
         Self::Loses(KraftOnly::Elr),
@@ -204,14 +204,14 @@ fn rebuilt(records: impl Iterator<Item = MetadataRecord>, like: &MetadataImage) 
     delta.apply(like.position(), like.timestamp())
 }
 
-fn family_of(record: &MetadataRecord) -> Option<Family> {
+fn family_of(record: &MetadataRecord) -> Option<DeletableFamily> {
     match record {
-        MetadataRecord::Topic(_) | MetadataRecord::Partition(_) => Some(Family::Topics),
-        MetadataRecord::Config(_) => Some(Family::Configs),
-        MetadataRecord::ClientQuota(_) => Some(Family::Quotas),
-        MetadataRecord::UserScramCredential(_) => Some(Family::Scram),
-        MetadataRecord::AccessControlEntry(_) => Some(Family::Acls),
-        MetadataRecord::DelegationToken(_) => Some(Family::Tokens),
+        MetadataRecord::Topic(_) | MetadataRecord::Partition(_) => Some(DeletableFamily::Topics),
+        MetadataRecord::Config(_) => Some(DeletableFamily::Configs),
+        MetadataRecord::ClientQuota(_) => Some(DeletableFamily::Quotas),
+        MetadataRecord::UserScramCredential(_) => Some(DeletableFamily::Scram),
+        MetadataRecord::AccessControlEntry(_) => Some(DeletableFamily::Acls),
+        MetadataRecord::DelegationToken(_) => Some(DeletableFamily::Tokens),
         _ => None,
     }
 }

@@ -27,14 +27,14 @@ const TOPIC_CONFIGS: [(&str, &str); 3] =
 /// A stream of changes that any Kafka controller could make and, unless configured otherwise, ZooKeeper can hold.
 /// Deterministic: the changes depend only on the seed and the images.
 #[derive(Debug, Clone)]
-pub struct Workload {
+pub struct ChangeWorkload {
     seed: u64,
     random: SplitMix64,
     made: u64,
     kraft: bool,
 }
 
-impl Workload {
+impl ChangeWorkload {
     /// The workload of this seed.
     pub fn new(seed: u64) -> Self {
         Self { seed, random: SplitMix64(seed ^ 0x9e37_79b9_7f4a_7c15), made: 0, kraft: false }
@@ -49,43 +49,43 @@ impl Workload {
     /// The same for a log that ends at `end` (exclusive), so that running a seed again on its own result gives other
     /// ids.
     pub fn at(mut self, end: Offset) -> Self {
-        self.random.0 ^= Self::new(end.0.unsigned_abs()).random();
+        self.random.0 ^= Self::new(end.0.unsigned_abs()).next_u64();
         self
     }
 
-    fn random(&mut self) -> u64 {
-        self.random.random()
+    fn next_u64(&mut self) -> u64 {
+        self.random.next_u64()
     }
 
     /// A number below `bound` (exclusive, at least 1).
-    fn below(&mut self, bound: usize) -> usize {
+    fn draw_below(&mut self, bound: usize) -> usize {
         let bound = u64::try_from(bound.max(1)).unwrap_or(u64::MAX);
-        usize::try_from(self.random() % bound).unwrap_or(0)
+        usize::try_from(self.next_u64() % bound).unwrap_or(0)
     }
 
     fn pick<'a, T: ?Sized>(&mut self, from: &[&'a T]) -> Option<&'a T> {
-        from.get(self.below(from.len())).copied()
+        from.get(self.draw_below(from.len())).copied()
     }
 
     fn uuid(&mut self) -> Uuid {
         // The high half is never 0, because such ids are reserved.
-        Uuid::from_u64_pair(self.random() | 1 << 62, self.random())
+        Uuid::from_u64_pair(self.next_u64() | 1 << 62, self.next_u64())
     }
 
     /// Brokers 1 to 6, three of them in an order that rotates.
-    fn replicas(&mut self) -> Vec<NodeId> {
-        let first = i32::try_from(self.below(6)).unwrap_or(0);
+    fn draw_replicas(&mut self) -> Vec<NodeId> {
+        let first = i32::try_from(self.draw_below(6)).unwrap_or(0);
         (0..3).map(|n| NodeId((first + n) % 6 + 1)).collect()
     }
 
     /// The next change on `image`: one to a dozen records that belong together.
-    pub fn next_change(&mut self, image: &MetadataImage) -> Vec<VersionedRecord> {
+    pub fn draw_change(&mut self, image: &MetadataImage) -> Vec<VersionedRecord> {
         self.made += 1;
-        if self.kraft && self.below(3) == 0 {
+        if self.kraft && self.draw_below(3) == 0 {
             let records = self.change_of_kraft(image);
             return records.into_iter().map(|record| at_version(record, MetadataVersion::V4_0_IV1)).collect();
         }
-        let kind = self.below(20);
+        let kind = self.draw_below(20);
         let records = match kind {
             0..=3 => self.create_topic(image),
             4..=8 => self.change_partition(image),
@@ -103,11 +103,11 @@ impl Workload {
     }
 
     /// `count` changes, each based on the image after the previous ones.
-    pub fn changes(&mut self, image: &MetadataImage, count: usize) -> Vec<Vec<VersionedRecord>> {
+    pub fn draw_changes(&mut self, image: &MetadataImage, count: usize) -> Vec<Vec<VersionedRecord>> {
         let mut delta = MetadataDelta::new(image);
         let mut changes = Vec::with_capacity(count);
         while changes.len() < count {
-            let change = self.next_change(delta.image());
+            let change = self.draw_change(delta.image());
             // The generator looks only at the image, so a change that can't be replayed would be a bug of its own.
             if delta.replay_all(&change).is_ok() {
                 changes.push(change);
@@ -117,8 +117,8 @@ impl Workload {
     }
 
     /// A name that no other change of any workload uses.
-    fn topic_name(&mut self) -> String {
-        let kind = self.below(8);
+    fn draw_topic_name(&mut self) -> String {
+        let kind = self.draw_below(8);
         let prefix = match kind {
             0 => "__internal",
             1 => &"long".repeat(50),
@@ -128,8 +128,8 @@ impl Workload {
         format!("{prefix}-{:x}-{}", self.seed, self.made)
     }
 
-    fn partition(&mut self, topic_id: TopicId, partition: i32) -> MetadataRecord {
-        let replicas = self.replicas();
+    fn draw_partition(&mut self, topic_id: TopicId, partition: i32) -> MetadataRecord {
+        let replicas = self.draw_replicas();
         PartitionRecord {
             partition_id: PartitionId(partition),
             topic_id,
@@ -144,37 +144,37 @@ impl Workload {
     }
 
     fn create_topic(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
-        let mut name = self.topic_name();
+        let mut name = self.draw_topic_name();
         while image.topics().id(&name).is_some() {
             // The same seed was run on this image before.
             self.made += 1;
-            name = self.topic_name();
+            name = self.draw_topic_name();
         }
         let topic_id = TopicId(self.uuid());
         let mut records =
             vec![MetadataRecord::from(TopicRecord { name: name.clone(), topic_id, ..TopicRecord::default() })];
-        if self.below(3) == 0 {
+        if self.draw_below(3) == 0 {
             records.push(config(ConfigResource::topic(name), "retention.ms", Some("60000")));
         }
-        for partition in 0..=i32::try_from(self.below(6)).unwrap_or(0) {
-            records.push(self.partition(topic_id, partition));
+        for partition in 0..=i32::try_from(self.draw_below(6)).unwrap_or(0) {
+            records.push(self.draw_partition(topic_id, partition));
         }
         records
     }
 
-    fn random_topic(&mut self, image: &MetadataImage) -> Option<TopicId> {
-        let at = self.below(image.topics().len());
+    fn draw_topic(&mut self, image: &MetadataImage) -> Option<TopicId> {
+        let at = self.draw_below(image.topics().len());
         image.topics().iter().nth(at).map(|(id, _)| id)
     }
 
     fn grow_topic(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
-        let Some(topic_id) = self.random_topic(image) else { return Vec::new() };
+        let Some(topic_id) = self.draw_topic(image) else { return Vec::new() };
         let next = image.topics().partitions(topic_id).map(|(id, _)| id.0 + 1).max().unwrap_or(0);
-        vec![self.partition(topic_id, next)]
+        vec![self.draw_partition(topic_id, next)]
     }
 
     fn delete_topic(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
-        let topic = self.random_topic(image);
+        let topic = self.draw_topic(image);
         topic
             .map(|topic_id| RemoveTopicRecord { topic_id, ..RemoveTopicRecord::default() }.into())
             .into_iter()
@@ -182,20 +182,22 @@ impl Workload {
     }
 
     fn change_partition(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
-        let Some(topic_id) = self.random_topic(image) else { return Vec::new() };
+        let Some(topic_id) = self.draw_topic(image) else { return Vec::new() };
         let partitions: Vec<_> = image.topics().partitions(topic_id).collect();
-        let Some((partition_id, present)) = partitions.get(self.below(partitions.len())) else { return Vec::new() };
+        let Some((partition_id, present)) = partitions.get(self.draw_below(partitions.len())) else {
+            return Vec::new();
+        };
         let mut change =
             PartitionChangeRecord { topic_id, partition_id: *partition_id, ..PartitionChangeRecord::default() };
-        match self.below(4) {
+        match self.draw_below(4) {
             0 => {
                 change.isr =
-                    Some(present.replicas.iter().take(1 + self.below(present.replicas.len())).copied().collect())
+                    Some(present.replicas.iter().take(1 + self.draw_below(present.replicas.len())).copied().collect())
             }
-            1 => change.leader = present.isr.get(self.below(present.isr.len())).copied().unwrap_or(NodeId::NONE),
+            1 => change.leader = present.isr.get(self.draw_below(present.isr.len())).copied().unwrap_or(NodeId::NONE),
             2 => {
                 // A reassignment: three new replicas join, the old ones are to leave.
-                let target = self.replicas();
+                let target = self.draw_replicas();
                 let adding: Vec<_> = target.iter().filter(|id| !present.replicas.contains(id)).copied().collect();
                 let removing: Vec<_> = present.replicas.iter().filter(|id| !target.contains(id)).copied().collect();
                 let replicas: Vec<_> = target.iter().chain(&removing).copied().collect();
@@ -215,21 +217,21 @@ impl Workload {
     }
 
     fn change_config(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
-        let (name, value) = TOPIC_CONFIGS.get(self.below(TOPIC_CONFIGS.len())).copied().unwrap_or(("", ""));
-        if self.below(3) == 0 {
-            let broker = (self.below(2) == 0).then(|| NodeId(i32::try_from(self.below(6)).unwrap_or(0) + 1));
-            let value = (self.below(4) != 0).then_some("3");
+        let (name, value) = TOPIC_CONFIGS.get(self.draw_below(TOPIC_CONFIGS.len())).copied().unwrap_or(("", ""));
+        if self.draw_below(3) == 0 {
+            let broker = (self.draw_below(2) == 0).then(|| NodeId(i32::try_from(self.draw_below(6)).unwrap_or(0) + 1));
+            let value = (self.draw_below(4) != 0).then_some("3");
             return vec![config(ConfigResource::broker(broker), "log.cleaner.threads", value)];
         }
-        let Some(topic) = self.random_topic(image).and_then(|id| image.topics().name(id)) else { return Vec::new() };
-        let value = (self.below(4) != 0).then_some(value);
+        let Some(topic) = self.draw_topic(image).and_then(|id| image.topics().name(id)) else { return Vec::new() };
+        let value = (self.draw_below(4) != 0).then_some(value);
         vec![config(ConfigResource::topic(topic.clone()), name, value)]
     }
 
     fn change_quota(&mut self) -> Vec<MetadataRecord> {
-        let user = Some(self.pick(&USERS).map(str::to_owned)).filter(|_| self.below(4) != 0).flatten();
-        let client = Some(self.pick(&CLIENTS).map(str::to_owned)).filter(|_| self.below(4) != 0).flatten();
-        let (entity, key, value): (BTreeMap<&str, Option<String>>, _, _) = match self.below(4) {
+        let user = Some(self.pick(&USERS).map(str::to_owned)).filter(|_| self.draw_below(4) != 0).flatten();
+        let client = Some(self.pick(&CLIENTS).map(str::to_owned)).filter(|_| self.draw_below(4) != 0).flatten();
+        let (entity, key, value): (BTreeMap<&str, Option<String>>, _, _) = match self.draw_below(4) {
             0 => ([("user", user)].into(), "producer_byte_rate", 1_048_576.0),
             1 => ([("client-id", client)].into(), "request_percentage", 58.58),
             2 => ([("user", user), ("client-id", client)].into(), "consumer_byte_rate", 2048.0),
@@ -240,7 +242,7 @@ impl Workload {
             entity_name: name,
             ..QuotaEntityData::default()
         });
-        let remove = self.below(4) == 0;
+        let remove = self.draw_below(4) == 0;
         let record = ClientQuotaRecord {
             entity: entity.collect(),
             key: key.to_owned(),
@@ -252,7 +254,7 @@ impl Workload {
     }
 
     fn change_scram(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
-        let at = self.below(image.scram().len().max(1) * 3);
+        let at = self.draw_below(image.scram().len().max(1) * 3);
         if let Some((key, _)) = image.scram().iter().nth(at) {
             let record = RemoveUserScramCredentialRecord {
                 name: key.user.to_string(),
@@ -264,10 +266,10 @@ impl Workload {
         let bytes = |random: u64| random.to_be_bytes().repeat(4);
         let record = UserScramCredentialRecord {
             name: self.pick(&USERS).unwrap_or("alice").to_owned(),
-            mechanism: if self.below(2) == 0 { 1 } else { 2 },
-            salt: bytes(self.random()),
-            stored_key: bytes(self.random()),
-            server_key: bytes(self.random()),
+            mechanism: if self.draw_below(2) == 0 { 1 } else { 2 },
+            salt: bytes(self.next_u64()),
+            stored_key: bytes(self.next_u64()),
+            server_key: bytes(self.next_u64()),
             iterations: 4096,
             ..UserScramCredentialRecord::default()
         };
@@ -275,28 +277,28 @@ impl Workload {
     }
 
     fn change_acl(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
-        let at = self.below(image.acls().len().max(1) * 3);
+        let at = self.draw_below(image.acls().len().max(1) * 3);
         if let Some((id, _)) = image.acls().iter().nth(at) {
             return vec![RemoveAccessControlEntryRecord { id, ..RemoveAccessControlEntryRecord::default() }.into()];
         }
-        let prefixed = self.below(3) == 0;
+        let prefixed = self.draw_below(3) == 0;
         let record = AccessControlEntryRecord {
             id: AclId(self.uuid()),
-            resource_type: if self.below(2) == 0 { 2 } else { 3 },
-            resource_name: format!("team-{}", self.below(4)),
+            resource_type: if self.draw_below(2) == 0 { 2 } else { 3 },
+            resource_name: format!("team-{}", self.draw_below(4)),
             pattern_type: if prefixed { 4 } else { 3 },
             // Entries differ in the principal, because ZooKeeper keeps a set, in which two equal ones would be one.
             principal: format!("User:{}-{}", self.pick(&USERS).unwrap_or("alice"), self.made),
             host: "*".to_owned(),
             operation: 3,
-            permission_type: if self.below(5) == 0 { 2 } else { 3 },
+            permission_type: if self.draw_below(5) == 0 { 2 } else { 3 },
             ..AccessControlEntryRecord::default()
         };
         vec![record.into()]
     }
 
     fn change_token(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
-        let at = self.below(image.tokens().len().max(1) * 2);
+        let at = self.draw_below(image.tokens().len().max(1) * 2);
         if let Some((token_id, _)) = image.tokens().iter().nth(at) {
             let record = RemoveDelegationTokenRecord {
                 token_id: token_id.to_string(),
@@ -318,10 +320,10 @@ impl Workload {
     }
 
     fn change_of_kraft(&mut self, image: &MetadataImage) -> Vec<MetadataRecord> {
-        let id = NodeId(i32::try_from(self.below(6)).unwrap_or(0) + 1);
-        match self.below(6) {
+        let id = NodeId(i32::try_from(self.draw_below(6)).unwrap_or(0) + 1);
+        match self.draw_below(6) {
             0 => match image.cluster().broker(id) {
-                Some(present) if self.below(4) == 0 => {
+                Some(present) if self.draw_below(4) == 0 => {
                     let broker_epoch = present.epoch;
                     vec![UnregisterBrokerRecord { broker_id: id, broker_epoch, ..Default::default() }.into()]
                 }
@@ -341,7 +343,7 @@ impl Workload {
             2 => vec![
                 RegisterControllerRecord {
                     controller_id: NodeId(3000 + id.0),
-                    zk_migration_ready: self.below(2) == 0,
+                    zk_migration_ready: self.draw_below(2) == 0,
                     ..Default::default()
                 }
                 .into(),
@@ -349,7 +351,7 @@ impl Workload {
             3 => vec![
                 FeatureLevelRecord {
                     name: "group.version".to_owned(),
-                    feature_level: i16::try_from(self.below(4)).unwrap_or(0),
+                    feature_level: i16::try_from(self.draw_below(4)).unwrap_or(0),
                     ..Default::default()
                 }
                 .into(),
@@ -362,7 +364,7 @@ impl Workload {
         RegisterBrokerRecord {
             broker_id: id,
             broker_epoch: BrokerEpoch(i64::try_from(self.made).unwrap_or(0)),
-            is_migrating_zk_broker: self.below(2) == 0,
+            is_migrating_zk_broker: self.draw_below(2) == 0,
             end_points: vec![BrokerEndpoint {
                 name: "PLAINTEXT".to_owned(),
                 host: format!("host{id}"),
@@ -376,16 +378,18 @@ impl Workload {
     }
 
     fn change_partition_of_kraft(&mut self, image: &MetadataImage, directories: bool) -> Vec<MetadataRecord> {
-        let Some(topic_id) = self.random_topic(image) else { return vec![self.register_broker(NodeId(1))] };
+        let Some(topic_id) = self.draw_topic(image) else { return vec![self.register_broker(NodeId(1))] };
         let partitions: Vec<_> = image.topics().partitions(topic_id).collect();
-        let Some((partition_id, present)) = partitions.get(self.below(partitions.len())) else { return Vec::new() };
+        let Some((partition_id, present)) = partitions.get(self.draw_below(partitions.len())) else {
+            return Vec::new();
+        };
         let mut change =
             PartitionChangeRecord { topic_id, partition_id: *partition_id, ..PartitionChangeRecord::default() };
         if directories {
             change.directories = Some(present.replicas.iter().map(|_| DirectoryId(self.uuid())).collect());
         } else {
-            change.eligible_leader_replicas = Some(present.replicas.iter().take(self.below(3)).copied().collect());
-            change.last_known_elr = Some(present.replicas.iter().take(self.below(3)).copied().collect());
+            change.eligible_leader_replicas = Some(present.replicas.iter().take(self.draw_below(3)).copied().collect());
+            change.last_known_elr = Some(present.replicas.iter().take(self.draw_below(3)).copied().collect());
         }
         vec![change.into()]
     }

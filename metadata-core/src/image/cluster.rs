@@ -17,7 +17,7 @@ pub const LISTED_CONTROLLER_EPOCH: BrokerEpoch = BrokerEpoch(-2);
 
 /// The address of a listener, and its security protocol.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Endpoint {
+pub struct ListenerEndpoint {
     /// Host name or address.
     pub host: String,
     /// TCP port.
@@ -43,7 +43,7 @@ pub struct BrokerRegistration {
     /// The id of the broker's process.
     pub incarnation_id: IncarnationId,
     /// By listener name.
-    pub endpoints: BTreeMap<String, Endpoint>,
+    pub endpoints: BTreeMap<String, ListenerEndpoint>,
     /// By feature name.
     pub features: BTreeMap<String, FeatureRange>,
     /// The broker's rack, if it has one.
@@ -68,7 +68,7 @@ pub struct ControllerRegistration {
     /// Whether it was started with `zookeeper.metadata.migration.enable`.
     pub zk_migration_ready: bool,
     /// By listener name.
-    pub endpoints: BTreeMap<String, Endpoint>,
+    pub endpoints: BTreeMap<String, ListenerEndpoint>,
     /// By feature name.
     pub features: BTreeMap<String, FeatureRange>,
 }
@@ -189,7 +189,7 @@ impl From<&RegisterBrokerRecord> for BrokerRegistration {
                 .iter()
                 .map(|e| {
                     let endpoint =
-                        Endpoint { host: e.host.clone(), port: e.port, security_protocol: e.security_protocol };
+                        ListenerEndpoint { host: e.host.clone(), port: e.port, security_protocol: e.security_protocol };
                     (e.name.clone(), endpoint)
                 })
                 .collect(),
@@ -258,7 +258,7 @@ impl From<&RegisterControllerRecord> for ControllerRegistration {
                 .iter()
                 .map(|e| {
                     let endpoint =
-                        Endpoint { host: e.host.clone(), port: e.port, security_protocol: e.security_protocol };
+                        ListenerEndpoint { host: e.host.clone(), port: e.port, security_protocol: e.security_protocol };
                     (e.name.clone(), endpoint)
                 })
                 .collect(),

@@ -84,25 +84,25 @@ impl MetadataDelta {
                 // An unknown id is ignored, as in Kafka's loader.
                 image.cluster.controllers.remove(&r.controller_id);
             }
-            MetadataRecord::FeatureLevel(r) => self.feature_level(r)?,
+            MetadataRecord::FeatureLevel(r) => self.replay_feature_level(r)?,
             MetadataRecord::ZkMigrationState(r) => {
                 image.features.zk_migration_state = ZkMigrationState::from_code(r.zk_migration_state)
                     .ok_or_else(|| format!("migration state {} is unknown", r.zk_migration_state))?;
             }
             MetadataRecord::Topic(r) => image.topics.insert(r.topic_id, &r.name)?,
             MetadataRecord::Partition(r) => {
-                known_topic(image, r.topic_id)?;
+                check_topic_known(image, r.topic_id)?;
                 let key = TopicPartition { topic_id: r.topic_id, partition: r.partition_id };
                 image.topics.set_partition(key, PartitionRegistration::from_record(r)?);
             }
-            MetadataRecord::PartitionChange(r) => self.partition_change(r)?,
+            MetadataRecord::PartitionChange(r) => self.replay_partition_change(r)?,
             MetadataRecord::ClearElr(r) => self.clear_elr(r)?,
             MetadataRecord::RemoveTopic(r) => {
                 let name = image.topics.remove(r.topic_id).ok_or_else(|| unknown_topic(r.topic_id))?;
                 image.configs.remove(&ConfigResource::topic(name));
             }
-            MetadataRecord::Config(r) => self.config(r),
-            MetadataRecord::ClientQuota(r) => self.quota(r),
+            MetadataRecord::Config(r) => self.replay_config(r),
+            MetadataRecord::ClientQuota(r) => self.replay_quota(r),
             MetadataRecord::ProducerIds(r) => image.producer_id = Some(r.next_producer_id),
             MetadataRecord::AccessControlEntry(r) => image.acls.insert(r.id, AccessControlEntry::from(r)),
             MetadataRecord::RemoveAccessControlEntry(r) => {
@@ -131,7 +131,7 @@ impl MetadataDelta {
         Ok(())
     }
 
-    fn feature_level(&mut self, record: &FeatureLevelRecord) -> Result<(), String> {
+    fn replay_feature_level(&mut self, record: &FeatureLevelRecord) -> Result<(), String> {
         let features = &mut self.image.features;
         if record.name == MetadataVersion::FEATURE_NAME {
             let version = MetadataVersion::from_level(record.feature_level)
@@ -145,7 +145,7 @@ impl MetadataDelta {
         Ok(())
     }
 
-    fn partition_change(&mut self, record: &PartitionChangeRecord) -> Result<(), String> {
+    fn replay_partition_change(&mut self, record: &PartitionChangeRecord) -> Result<(), String> {
         let topics = &mut self.image.topics;
         let key = TopicPartition { topic_id: record.topic_id, partition: record.partition_id };
         let present = topics
@@ -182,7 +182,7 @@ impl MetadataDelta {
         Ok(())
     }
 
-    fn config(&mut self, record: &ConfigRecord) {
+    fn replay_config(&mut self, record: &ConfigRecord) {
         let configs = &mut self.image.configs;
         let resource = ConfigResource {
             resource_type: ConfigResourceType::from_code(record.resource_type),
@@ -200,7 +200,7 @@ impl MetadataDelta {
         }
     }
 
-    fn quota(&mut self, record: &ClientQuotaRecord) {
+    fn replay_quota(&mut self, record: &ClientQuotaRecord) {
         let quotas = &mut self.image.quotas;
         let entity = QuotaEntity::from(record);
         let mut entries = quotas.get(&entity).map(|entries| QuotaEntries::clone(entries)).unwrap_or_default();
@@ -221,6 +221,6 @@ fn unknown_topic(id: TopicId) -> String {
     format!("there is no topic with id {id}")
 }
 
-fn known_topic(image: &MetadataImage, id: TopicId) -> Result<(), String> {
+fn check_topic_known(image: &MetadataImage, id: TopicId) -> Result<(), String> {
     image.topics.name(id).map(drop).ok_or_else(|| unknown_topic(id))
 }

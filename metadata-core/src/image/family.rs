@@ -1,6 +1,6 @@
 //! The families of metadata, for code that must handle each of them.
 //!
-//! If a family is forgotten in one place, its metadata is lost silently. Therefore such places match [`Family`] without
+//! If a family is forgotten in one place, its metadata is lost silently. Therefore such places match [`MetadataFamily`] without
 //! `_`, so that a new family does not compile until each of them handles it.
 
 use super::MetadataImage;
@@ -10,11 +10,11 @@ macro_rules! families {
     ($($(#[$doc:meta])+ $name:ident,)+) => {
         /// Metadata of one kind.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        pub enum Family {
+        pub enum MetadataFamily {
             $($(#[$doc])+ $name),+
         }
 
-        impl Family {
+        impl MetadataFamily {
             /// All families, in the order in which they are written to a store: entities that others refer to come
             /// first.
             pub const ALL: &'static [Self] = &[$(Self::$name),+];
@@ -43,7 +43,7 @@ families! {
     Tokens,
 }
 
-impl Family {
+impl MetadataFamily {
     /// The family that a record changes; `None` for records that change nothing by themselves.
     pub fn of(record: &MetadataRecord) -> Option<Self> {
         Some(match record {
@@ -76,7 +76,7 @@ impl Family {
 
 impl MetadataImage {
     /// Whether the image has something of this family.
-    pub fn has(&self, family: Family) -> bool {
+    pub fn has(&self, family: MetadataFamily) -> bool {
         // All fields by name, so that a new one can't be forgotten here.
         let Self {
             position: _,
@@ -92,23 +92,24 @@ impl MetadataImage {
             tokens,
         } = self;
         match family {
-            Family::Features => *features != Default::default(),
-            Family::Registrations => *cluster != Default::default(),
-            Family::Topics => !topics.is_empty(),
-            Family::Configs => !configs.is_empty(),
-            Family::Quotas => !quotas.is_empty(),
-            Family::Credentials => !scram.is_empty(),
-            Family::ProducerIds => producer_id.is_some(),
-            Family::Acls => !acls.is_empty(),
-            Family::Tokens => !tokens.is_empty(),
+            MetadataFamily::Features => *features != Default::default(),
+            MetadataFamily::Registrations => *cluster != Default::default(),
+            MetadataFamily::Topics => !topics.is_empty(),
+            MetadataFamily::Configs => !configs.is_empty(),
+            MetadataFamily::Quotas => !quotas.is_empty(),
+            MetadataFamily::Credentials => !scram.is_empty(),
+            MetadataFamily::ProducerIds => producer_id.is_some(),
+            MetadataFamily::Acls => !acls.is_empty(),
+            MetadataFamily::Tokens => !tokens.is_empty(),
         }
     }
 
     /// Whether nothing was copied into the log yet. Registrations and feature levels don't count, because they exist
     /// before the copy.
     pub fn is_free_of_cluster_metadata(&self) -> bool {
-        let is_copied = |family: &Family| !matches!(family, Family::Features | Family::Registrations);
-        !Family::ALL.iter().filter(|family| is_copied(family)).any(|family| self.has(*family))
+        let is_copied =
+            |family: &MetadataFamily| !matches!(family, MetadataFamily::Features | MetadataFamily::Registrations);
+        !MetadataFamily::ALL.iter().filter(|family| is_copied(family)).any(|family| self.has(*family))
     }
 }
 
@@ -129,7 +130,7 @@ mod tests {
         let mut delta = MetadataDelta::new(&MetadataImage::empty());
         for (number, record) in records.iter().enumerate() {
             assert_eq!(delta.image().is_free_of_cluster_metadata(), number < 2);
-            let family = Family::of(record).unwrap();
+            let family = MetadataFamily::of(record).unwrap();
             assert!(!delta.image().has(family), "{family:?}");
             delta.replay(record).unwrap();
             assert!(delta.image().has(family), "{family:?}");

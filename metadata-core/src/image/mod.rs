@@ -20,14 +20,14 @@ use std::sync::Arc;
 use imbl::OrdMap;
 
 pub use cluster::{
-    BrokerRegistration, ClusterImage, ControllerRegistration, Endpoint, FeatureRange, LISTED_CONTROLLER_EPOCH,
+    BrokerRegistration, ClusterImage, ControllerRegistration, FeatureRange, LISTED_CONTROLLER_EPOCH, ListenerEndpoint,
 };
 pub use delta::{MetadataDelta, ReplayError};
 pub use entity::{
     AccessControlEntry, AclsImage, ConfigEntries, ConfigResource, ConfigResourceType, DelegationToken, FeaturesImage,
     QuotaEntity, QuotaEntries, QuotaValue, ResourcePattern, ScramCredential, ScramKey,
 };
-pub use family::Family;
+pub use family::MetadataFamily;
 pub use loader::ImageLoader;
 pub use partition::{LeaderRecoveryState, PartitionRegistration};
 pub use records::UnwritableMetadata;

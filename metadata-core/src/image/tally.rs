@@ -10,12 +10,12 @@ use crate::id::{NodeId, TopicId};
 /// A summary of all partitions of an image. It depends only on what they are, not on how they came to be.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PartitionTally {
-    replicas: Counts<NodeId>,
-    leaders: Counts<NodeId>,
+    replicas: KeyCounts<NodeId>,
+    leaders: KeyCounts<NodeId>,
     /// Members of the ISR of partitions that have a leader.
-    in_sync: Counts<NodeId>,
+    in_sync: KeyCounts<NodeId>,
     /// Partitions by their number of replicas, and by topic.
-    sizes: Counts<(usize, TopicId)>,
+    sizes: KeyCounts<(usize, TopicId)>,
     unsettled: OrdSet<TopicPartition>,
     not_preferred: usize,
     lost: OrdMap<NodeId, OrdSet<TopicPartition>>,
@@ -104,15 +104,15 @@ fn is_unsettled(partition: &PartitionRegistration) -> bool {
 
 /// How often each key occurs; none is there with 0.
 #[derive(Debug, Clone, PartialEq)]
-struct Counts<K: Ord>(OrdMap<K, usize>);
+struct KeyCounts<K: Ord>(OrdMap<K, usize>);
 
-impl<K: Ord> Default for Counts<K> {
+impl<K: Ord> Default for KeyCounts<K> {
     fn default() -> Self {
         Self(OrdMap::new())
     }
 }
 
-impl<K: Ord + Copy> Counts<K> {
+impl<K: Ord + Copy> KeyCounts<K> {
     fn replace_all(&mut self, old: &[K], new: &[K]) {
         if old != new {
             old.iter().for_each(|key| self.replace(Some(*key), None));

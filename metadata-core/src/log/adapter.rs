@@ -9,20 +9,20 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use self::in_flight::InFlight;
-use super::{Append, LeaderAndEpoch, MetadataLog};
+use self::in_flight::InFlightAppends;
+use super::{AppendRequest, LeaderAndEpoch, MetadataLog};
 use crate::error::{Error, ErrorKind, Result};
 use crate::id::Position;
 use crate::image::MetadataImage;
-use crate::leadership::{AfterClaim, Expected, Fence, KraftLeadership, Leadership};
+use crate::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership, StoreFence, StoreLeadership};
 use crate::store::{
-    Capability, Claimed, MetadataBatch, MetadataStore, Receipt, RecordSink, SharedSettings, StoreWriter, Survey,
-    SyncReport, Txn,
+    ClaimGrant, ClaimSurvey, MetadataBatch, MetadataStore, RecordSink, SharedSettings, StoreCapability, StoreWriter,
+    SyncReport, TransactionPart, WriteReceipt,
 };
 
 /// Records handed to the sink at a time.
 const LOAD_RECORDS_MAX: usize = 1024;
-/// Appends that may be unresolved before [`StoreWriter::ready`] waits.
+/// Appends that may be unresolved before [`StoreWriter::wait_until_ready`] waits.
 const BATCHES_IN_FLIGHT_MAX: usize = 64;
 
 /// Checks that `leadership` is the log's own, and may act. The claim and the barrier use the same check.
@@ -57,9 +57,9 @@ impl<L: MetadataLog + ?Sized> LogStore<L> {
 
 #[async_trait]
 impl<L: MetadataLog + ?Sized + 'static> MetadataStore for LogStore<L> {
-    fn capability(&self) -> Capability {
+    fn capability(&self) -> StoreCapability {
         // The log is the truth, so it is never made equal to something else.
-        Capability::new("log").with_full_sync(false).with_batches_in_flight_max(BATCHES_IN_FLIGHT_MAX)
+        StoreCapability::new("log").with_full_sync(false).with_batches_in_flight_max(BATCHES_IN_FLIGHT_MAX)
     }
 
     async fn load(&self, sink: &mut (dyn RecordSink + Send)) -> Result<Position> {
@@ -81,59 +81,59 @@ impl<L: MetadataLog + ?Sized + 'static> MetadataStore for LogStore<L> {
         Ok(image.position())
     }
 
-    async fn position(&self) -> Result<Position> {
+    async fn read_position(&self) -> Result<Position> {
         self.log.end().await
     }
 
-    async fn survey(&self, leadership: &KraftLeadership, _expected: &Expected) -> Result<Survey> {
-        check_leads(leadership, &self.log.leadership(None).await?)?;
-        Ok(Survey { holds_role: true, position: self.log.end().await?, next: AfterClaim::Resume })
+    async fn survey(&self, leadership: &KraftLeadership, _expected: &ExpectedContent) -> Result<ClaimSurvey> {
+        check_leads(leadership, &self.log.wait_for_leadership(None).await?)?;
+        Ok(ClaimSurvey { holds_role: true, position: self.log.end().await?, next: ClaimFollowUp::Resume })
     }
 
-    async fn claim(&self, leadership: &KraftLeadership, _expected: &Expected) -> Result<Claimed> {
-        check_leads(leadership, &self.log.leadership(None).await?)?;
-        Ok(Claimed {
-            leadership: Leadership { kraft: *leadership, fence: Fence::KraftEpoch },
+    async fn claim(&self, leadership: &KraftLeadership, _expected: &ExpectedContent) -> Result<ClaimGrant> {
+        check_leads(leadership, &self.log.wait_for_leadership(None).await?)?;
+        Ok(ClaimGrant {
+            leadership: StoreLeadership { kraft: *leadership, fence: StoreFence::KraftEpoch },
             position: self.log.end().await?,
             batch_end: None,
-            next: AfterClaim::Resume,
+            next: ClaimFollowUp::Resume,
         })
     }
 
-    async fn writer(&self, claimed: Claimed) -> Result<Box<dyn StoreWriter>> {
+    async fn open_writer(&self, claimed: ClaimGrant) -> Result<Box<dyn StoreWriter>> {
         match claimed.leadership.fence {
-            Fence::KraftEpoch => Ok(Box::new(LogWriter {
+            StoreFence::KraftEpoch => Ok(Box::new(LogStoreWriter {
                 log: Arc::clone(&self.log),
                 leadership: claimed.leadership.kraft,
-                in_flight: InFlight::default(),
+                in_flight: InFlightAppends::default(),
             })),
-            Fence::ZooKeeper(_) | Fence::Token(_) => {
+            StoreFence::ZooKeeper(_) | StoreFence::Token(_) => {
                 Err(Error::not_applied(ErrorKind::Invalid, "this claim is of another store, not of a log"))
             }
         }
     }
 }
 
-struct LogWriter<L: ?Sized> {
+struct LogStoreWriter<L: ?Sized> {
     log: Arc<L>,
     leadership: KraftLeadership,
-    in_flight: InFlight,
+    in_flight: InFlightAppends,
 }
 
 #[async_trait]
-impl<L: MetadataLog + ?Sized> StoreWriter for LogWriter<L> {
-    async fn ready(&mut self) -> Result<()> {
-        self.in_flight.fewer_than(BATCHES_IN_FLIGHT_MAX).await;
+impl<L: MetadataLog + ?Sized> StoreWriter for LogStoreWriter<L> {
+    async fn wait_until_ready(&mut self) -> Result<()> {
+        self.in_flight.wait_for_fewer_than(BATCHES_IN_FLIGHT_MAX).await;
         Ok(())
     }
 
-    fn submit(&mut self, batch: MetadataBatch) -> Receipt {
+    fn submit(&mut self, batch: MetadataBatch) -> WriteReceipt {
         let expected = match batch.txn {
-            Txn::None => Some(batch.expected().end_offset),
+            TransactionPart::None => Some(batch.expected().end_offset),
             // Records of a transaction get their offsets when it ends.
-            Txn::Begin | Txn::In | Txn::End { .. } => None,
+            TransactionPart::Begin | TransactionPart::In | TransactionPart::End { .. } => None,
         };
-        self.in_flight.add(self.log.append(Append {
+        self.in_flight.add(self.log.append(AppendRequest {
             epoch: self.leadership.epoch,
             expected,
             txn: batch.txn,
@@ -144,7 +144,7 @@ impl<L: MetadataLog + ?Sized> StoreWriter for LogWriter<L> {
     async fn barrier(&mut self) -> Result<Position> {
         let end = self.log.end().await?;
         // Checked after the end was read: a leader that still leads now was also leading then.
-        check_leads(&self.leadership, &self.log.leadership(None).await?)?;
+        check_leads(&self.leadership, &self.log.wait_for_leadership(None).await?)?;
         Ok(end)
     }
 

@@ -29,7 +29,7 @@ impl CredentialChange {
     }
 }
 
-/// The records of one append, as a transaction if they change a credential. [`Gathered`](super::Gathered) leaves room for that.
+/// The records of one append, as a transaction if they change a credential. [`AppendChunker`](super::AppendChunker) leaves room for that.
 pub fn isolate_credentials(records: Vec<VersionedRecord>) -> Vec<VersionedRecord> {
     if records.iter().any(|record| CredentialChange::of(record).is_some()) {
         in_transaction("SCRAM credentials", records)

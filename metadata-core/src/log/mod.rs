@@ -11,16 +11,16 @@ use crate::id::{KRaftLeaderEpoch, NodeId, Offset, Position, TimestampMs};
 use crate::image::MetadataImage;
 use crate::leadership::LogExtent;
 use crate::record::VersionedRecord;
-use crate::store::{Receipt, Txn};
+use crate::store::{TransactionPart, WriteReceipt};
 
 mod adapter;
+mod chunker;
 mod credentials;
-mod gathered;
 mod rules;
 
 pub use adapter::LogStore;
+pub use chunker::{AppendChunker, BYTES_PER_APPEND, RECORDS_PER_APPEND};
 pub use credentials::{in_transaction, isolate_credentials};
-pub use gathered::{BYTES_PER_APPEND, Gathered, RECORDS_PER_APPEND};
 
 /// The leader, as far as this member knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -33,16 +33,16 @@ pub struct LeaderAndEpoch {
     pub active: bool,
 }
 
-/// Records to append as one batch. [`Append::check`] checks the rules for it.
+/// Records to append as one batch. [`AppendRequest::check`] checks the rules for it.
 #[derive(Debug, Clone)]
-pub struct Append {
+pub struct AppendRequest {
     /// The epoch that the records were decided under. In any other the append is refused.
     pub epoch: KRaftLeaderEpoch,
     /// Where the first record must land (inclusive). `None` only in a transaction, whose records get their offsets at
     /// its End. It may be given with that End, but never with Begin or within the transaction.
     pub expected: Option<Offset>,
     /// The position within a transaction.
-    pub txn: Txn,
+    pub txn: TransactionPart,
     /// At least one and at most [`RECORDS_PER_BATCH_MAX`] records.
     pub records: Vec<VersionedRecord>,
 }
@@ -85,7 +85,7 @@ pub trait MetadataLog: Send + Sync {
     ///
     /// # Errors
     /// `Unavailable` or `Corrupt`: the log was stopped.
-    async fn leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch>;
+    async fn wait_for_leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch>;
 
     /// Appends one batch, atomically. Deliberately not async: the order in the log is the order of the calls.
     ///
@@ -99,9 +99,9 @@ pub trait MetadataLog: Send + Sync {
     /// # Errors
     /// Returned by the receipt. Not applied: `ControllerFenced` (another epoch), `Conflict` (another end offset, no
     /// open transaction, or a transaction that was discarded because it was miscounted or contradicts the log),
-    /// `Invalid` (refused by [`Append::check`], or a record that can't be encoded or contradicts the log). Unknown:
+    /// `Invalid` (refused by [`AppendRequest::check`], or a record that can't be encoded or contradicts the log). Unknown:
     /// `Unavailable` (leadership lost or log stopped before the answer).
-    fn append(&self, append: Append) -> Receipt;
+    fn append(&self, append: AppendRequest) -> WriteReceipt;
 
     /// The end of the committed log, linearizable when this member leads. It waits until the outcome of every earlier
     /// append is decided, so it serves as a barrier.
@@ -117,13 +117,13 @@ pub trait MetadataLog: Send + Sync {
     ///
     /// # Errors
     /// `Unavailable` or `Corrupt`: the log was stopped.
-    async fn committed(&self, end_offset: Offset) -> Result<Offset>;
+    async fn wait_for_commit(&self, end_offset: Offset) -> Result<Offset>;
 
     /// Reads committed batches starting at `from` (inclusive; must be a batch boundary): at least one if there is one,
     /// and no more once `records_max` records are reached. Empty at the end of the log.
     ///
     /// # Errors
-    /// `Conflict`: `from` is below the log's start; begin at [`Self::image_at_most`]. `Corrupt`: damage, with the place.
+    /// `Conflict`: `from` is below the log's start; begin at [`Self::read_image_at_most`]. `Corrupt`: damage, with the place.
     async fn read(&self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>>;
 
     /// The newest available image whose position is at most `end_offset` (exclusive end), to replay from: a snapshot, a
@@ -131,7 +131,7 @@ pub trait MetadataLog: Send + Sync {
     ///
     /// # Errors
     /// `Corrupt`: a snapshot is damaged, with the place.
-    async fn image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>>;
+    async fn read_image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>>;
 
     /// The image at the committed end, as applied by this member.
     fn image(&self) -> MetadataImage;

@@ -1,11 +1,11 @@
 //! The rules for an append that can be checked without the log.
 
-use super::{Append, RECORDS_PER_BATCH_MAX};
+use super::{AppendRequest, RECORDS_PER_BATCH_MAX};
 use crate::error::{Error, ErrorKind, Result};
 use crate::record::{MetadataRecord, VersionedRecord};
-use crate::store::Txn;
+use crate::store::TransactionPart;
 
-impl Append {
+impl AppendRequest {
     /// Checks the rules that apply whatever the log contains. Every log refuses appends that break them.
     ///
     /// - There are 1 to [`RECORDS_PER_BATCH_MAX`] records.
@@ -31,17 +31,17 @@ fn check_count(records: &[VersionedRecord]) -> Result<(), String> {
     }
 }
 
-fn check_expected(append: &Append) -> Result<(), String> {
+fn check_expected(append: &AppendRequest) -> Result<(), String> {
     match (append.txn, append.expected) {
-        (Txn::None, None) => Err("outside a transaction the expected offset must be given".to_owned()),
-        (Txn::Begin | Txn::In, Some(expected)) => {
+        (TransactionPart::None, None) => Err("outside a transaction the expected offset must be given".to_owned()),
+        (TransactionPart::Begin | TransactionPart::In, Some(expected)) => {
             Err(format!("within a transaction no offset can be expected, since its End decides; {expected} was given"))
         }
         _ => Ok(()),
     }
 }
 
-fn check_transaction(txn: Txn, records: &[VersionedRecord]) -> Result<(), String> {
+fn check_transaction(txn: TransactionPart, records: &[VersionedRecord]) -> Result<(), String> {
     let last = records.len().saturating_sub(1);
     let mut begins = false;
     let mut ends = false;
@@ -58,10 +58,10 @@ fn check_transaction(txn: Txn, records: &[VersionedRecord]) -> Result<(), String
         }
     }
     let (sound, rule) = match txn {
-        Txn::None => (begins == ends, "a batch outside any transaction has Begin and End or neither"),
-        Txn::Begin => (begins && !ends, "a batch that opens a transaction has a Begin and no End"),
-        Txn::In => (!begins && !ends, "a batch within a transaction has no Begin and no End"),
-        Txn::End { .. } => (!begins && ends, "a batch that closes a transaction has an End and no Begin"),
+        TransactionPart::None => (begins == ends, "a batch outside any transaction has Begin and End or neither"),
+        TransactionPart::Begin => (begins && !ends, "a batch that opens a transaction has a Begin and no End"),
+        TransactionPart::In => (!begins && !ends, "a batch within a transaction has no Begin and no End"),
+        TransactionPart::End { .. } => (!begins && ends, "a batch that closes a transaction has an End and no Begin"),
     };
     if sound { Ok(()) } else { Err(rule.to_owned()) }
 }
@@ -72,7 +72,7 @@ mod tests {
     use crate::id::{KRaftLeaderEpoch, Offset};
     use crate::record::{AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, NoOpRecord};
 
-    fn append(txn: Txn, expected: Option<i64>, text: &str) -> Append {
+    fn append(txn: TransactionPart, expected: Option<i64>, text: &str) -> AppendRequest {
         let record = |letter| -> MetadataRecord {
             match letter {
                 'B' => BeginTransactionRecord::default().into(),
@@ -82,13 +82,13 @@ mod tests {
             }
         };
         let records = text.chars().map(|letter| VersionedRecord::new(record(letter), 0)).collect();
-        Append { epoch: KRaftLeaderEpoch(1), expected: expected.map(Offset), txn, records }
+        AppendRequest { epoch: KRaftLeaderEpoch(1), expected: expected.map(Offset), txn, records }
     }
 
     #[test]
     fn a_begin_is_first_an_end_is_last_and_an_abort_is_nowhere() {
-        use Txn::{Begin, In, None};
-        let end = Txn::End { batches: 2 };
+        use TransactionPart::{Begin, In, None};
+        let end = TransactionPart::End { batches: 2 };
         for (txn, text, sound) in [
             (None, "n", true),
             (None, "nnn", true),
@@ -122,11 +122,11 @@ mod tests {
 
     #[test]
     fn an_offset_is_expected_outside_transactions_and_at_their_end() {
-        let end = Txn::End { batches: 2 };
+        let end = TransactionPart::End { batches: 2 };
         for (txn, text, with, without) in [
-            (Txn::None, "n", true, false),
-            (Txn::Begin, "B", false, true),
-            (Txn::In, "n", false, true),
+            (TransactionPart::None, "n", true, false),
+            (TransactionPart::Begin, "B", false, true),
+            (TransactionPart::In, "n", false, true),
             (end, "E", true, true),
         ] {
             assert_eq!(append(txn, Some(5), text).check().is_ok(), with, "{txn:?}");
@@ -138,7 +138,7 @@ mod tests {
     fn records_are_counted() {
         for (count, sound) in [(0, false), (1, true), (RECORDS_PER_BATCH_MAX, true), (RECORDS_PER_BATCH_MAX + 1, false)]
         {
-            let append = append(Txn::None, Some(5), &"n".repeat(count));
+            let append = append(TransactionPart::None, Some(5), &"n".repeat(count));
             assert_eq!(append.check().is_ok(), sound, "{count}");
         }
     }

@@ -2,7 +2,7 @@
 //! and the value is its message.
 
 use super::ControlRecord;
-use crate::codec::{DecodeError, DecodeReason, EncodeError, Reader, put_i16};
+use crate::codec::{DecodeError, DecodeReason, EncodeError, SliceReader, put_i16};
 
 /// Version of the key, and of every message: Kafka 3.9 reads and writes no other, whatever the message's own field
 /// `version` is (`ControlRecordType.java`, `ControlRecordUtils.java`).
@@ -27,7 +27,7 @@ impl ControlRecord {
     /// producers' transactions, are unknown here: they must not appear in a metadata log.
     pub fn decode(key: &[u8], value: &[u8]) -> Result<Self, DecodeError> {
         let in_key = |error: DecodeError| error.in_field("controlKey");
-        let mut key = Reader::new(key);
+        let mut key = SliceReader::new(key);
         let version = key.i16().map_err(in_key)?;
         if version != VERSION {
             let reason =
@@ -40,7 +40,7 @@ impl ControlRecord {
         let unknown = || in_key(DecodeError::new(type_offset, DecodeReason::UnknownControlType { found }));
 
         let (name, _) = Self::known(found).ok_or_else(unknown)?;
-        let mut value = Reader::new(value);
+        let mut value = SliceReader::new(value);
         let record = Self::decode_body(found, &mut value, VERSION).ok_or_else(unknown)??;
         value.finish().map_err(|error| error.in_record(name))?;
         Ok(record)

@@ -5,7 +5,7 @@ use std::fmt;
 use crate::uuid::Uuid;
 
 /// A struct's fields: Kafka's lower camel case name and the value, in the order of Kafka's schema.
-pub type Fields = Vec<(&'static str, FieldValue)>;
+pub type NamedFields = Vec<(&'static str, FieldValue)>;
 
 /// The value of a field.
 #[derive(Clone, PartialEq)]
@@ -25,7 +25,7 @@ pub enum FieldValue {
     /// The elements of an array.
     List(Vec<FieldValue>),
     /// A struct within the record.
-    Struct(Fields),
+    Struct(NamedFields),
     /// Null, where a field may be null.
     Null,
     /// A value that must not be shown unless the operator requested secrets. Its own Debug output hides it.
@@ -44,21 +44,21 @@ impl fmt::Debug for FieldValue {
             Self::List(values) => f.debug_list().entries(values).finish(),
             Self::Struct(fields) => f.debug_map().entries(fields.iter().map(|(name, value)| (name, value))).finish(),
             Self::Null => f.write_str("null"),
-            Self::Secret(_) => Redacted.fmt(f),
+            Self::Secret(_) => RedactedValue.fmt(f),
         }
     }
 }
 
 /// The Debug output for a secret.
-pub(super) struct Redacted;
+pub(super) struct RedactedValue;
 
-impl fmt::Debug for Redacted {
+impl fmt::Debug for RedactedValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("[redacted]")
     }
 }
 
-impl Redacted {
+impl RedactedValue {
     /// Hides the value, but not whether there is one.
     pub(super) fn option<T>(value: &Option<T>) -> Option<Self> {
         value.as_ref().map(|_| Self)

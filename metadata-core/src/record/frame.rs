@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use super::{Fields, MetadataRecord, record_version};
-use crate::codec::{DecodeError, DecodeReason, EncodeError, Reader, put_uvarint};
+use super::{MetadataRecord, NamedFields, record_version};
+use crate::codec::{DecodeError, DecodeReason, EncodeError, SliceReader, put_uvarint};
 use crate::metadata_version::MetadataVersion;
 
 /// The only frame version there is (`AbstractApiMessageSerde.java`). Kafka 2.8 wrote 0, in a layout of its own.
@@ -41,15 +41,15 @@ impl fmt::Display for RecordKind {
 }
 
 /// A record's value, read up to its body.
-struct Front<'a> {
+struct RecordFrame<'a> {
     kind: RecordKind,
     key_offset: usize,
     version_offset: usize,
-    body: Reader<'a>,
+    body: SliceReader<'a>,
 }
 
-fn front(bytes: &[u8]) -> Result<Front<'_>, DecodeError> {
-    let mut reader = Reader::new(bytes);
+fn front(bytes: &[u8]) -> Result<RecordFrame<'_>, DecodeError> {
+    let mut reader = SliceReader::new(bytes);
     let found = reader.uvarint().map_err(|error| error.in_field("frameVersion"))?;
     if found != FRAME_VERSION {
         return Err(DecodeError::new(0, DecodeReason::FrameVersion { found }));
@@ -64,7 +64,7 @@ fn front(bytes: &[u8]) -> Result<Front<'_>, DecodeError> {
             None => error,
         }
     })?;
-    Ok(Front { kind: RecordKind { api_key, version }, key_offset, version_offset, body: reader })
+    Ok(RecordFrame { kind: RecordKind { api_key, version }, key_offset, version_offset, body: reader })
 }
 
 /// A record with the version in which it is, or will be, written. Kafka: `ApiMessageAndVersion`.
@@ -107,7 +107,7 @@ impl VersionedRecord {
     /// # Errors
     /// The bytes are not exactly one metadata record. The error tells where and why.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let Front { kind, key_offset, version_offset, body: mut reader } = front(bytes)?;
+        let RecordFrame { kind, key_offset, version_offset, body: mut reader } = front(bytes)?;
         let RecordKind { api_key: key, version: found } = kind;
         let unknown_key = || DecodeError::new(key_offset, DecodeReason::UnknownApiKey { found: key, version: found });
         let api_key = i16::try_from(key).map_err(|_| unknown_key())?;
@@ -124,7 +124,7 @@ impl VersionedRecord {
     }
 
     /// The record's fields, as far as its version has them. See [`MetadataRecord::fields`].
-    pub fn fields(&self) -> Fields {
+    pub fn fields(&self) -> NamedFields {
         self.record.fields(self.version)
     }
 }

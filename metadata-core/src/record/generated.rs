@@ -3,10 +3,10 @@
 
 use std::fmt;
 
-use super::field_value::{FieldValue, Fields, Redacted};
+use super::field_value::{FieldValue, NamedFields, RedactedValue};
 use super::message::{message, message_enum};
-use super::wire::{FieldLister, Wire, get_field, not_in_version, put_field};
-use crate::codec::{DecodeError, EncodeError, Reader};
+use super::wire::{FieldLister, WireField, get_field, not_in_version, put_field};
+use crate::codec::{DecodeError, EncodeError, SliceReader};
 use crate::codec::{TagWriter, UnknownTags, read_tags, read_unknown_tags};
 use crate::id::{
     AclId, BrokerEpoch, DirectoryId, IncarnationId, LeaderEpoch, NodeId, PartitionEpoch, PartitionId, ProducerId,
@@ -148,7 +148,7 @@ message!(RegisterBrokerRecord, 0..=4);
 
 impl RegisterBrokerRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "brokerId", &self.broker_id)
             .add(2, "isMigratingZkBroker", &self.is_migrating_zk_broker)
@@ -165,7 +165,7 @@ impl RegisterBrokerRecord {
     }
 }
 
-impl Wire for RegisterBrokerRecord {
+impl WireField for RegisterBrokerRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "brokerId", &self.broker_id)?;
         if version >= 2 {
@@ -200,7 +200,7 @@ impl Wire for RegisterBrokerRecord {
         tags.finish(&self.unknown_tags, 2, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         let mut record = Self {
             broker_id: get_field(reader, version, "brokerId")?,
             is_migrating_zk_broker: if version >= 2 {
@@ -256,7 +256,7 @@ pub struct BrokerEndpoint {
 
 impl BrokerEndpoint {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "name", &self.name)
             .add(0, "host", &self.host)
@@ -266,7 +266,7 @@ impl BrokerEndpoint {
     }
 }
 
-impl Wire for BrokerEndpoint {
+impl WireField for BrokerEndpoint {
     const SIZE_MIN: usize = 7;
 
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
@@ -277,7 +277,7 @@ impl Wire for BrokerEndpoint {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             name: get_field(reader, version, "name")?,
             host: get_field(reader, version, "host")?,
@@ -307,7 +307,7 @@ pub struct BrokerFeature {
 
 impl BrokerFeature {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "name", &self.name)
             .add(0, "minSupportedVersion", &self.min_supported_version)
@@ -316,7 +316,7 @@ impl BrokerFeature {
     }
 }
 
-impl Wire for BrokerFeature {
+impl WireField for BrokerFeature {
     const SIZE_MIN: usize = 6;
 
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
@@ -326,7 +326,7 @@ impl Wire for BrokerFeature {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             name: get_field(reader, version, "name")?,
             min_supported_version: get_field(reader, version, "minSupportedVersion")?,
@@ -357,19 +357,19 @@ message!(UnregisterBrokerRecord, 0..=0);
 
 impl UnregisterBrokerRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "brokerId", &self.broker_id).add(0, "brokerEpoch", &self.broker_epoch).finish()
     }
 }
 
-impl Wire for UnregisterBrokerRecord {
+impl WireField for UnregisterBrokerRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "brokerId", &self.broker_id)?;
         put_field(out, version, "brokerEpoch", &self.broker_epoch)?;
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             broker_id: get_field(reader, version, "brokerId")?,
             broker_epoch: get_field(reader, version, "brokerEpoch")?,
@@ -399,19 +399,19 @@ message!(TopicRecord, 0..=0);
 
 impl TopicRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "name", &self.name).add(0, "topicId", &self.topic_id).finish()
     }
 }
 
-impl Wire for TopicRecord {
+impl WireField for TopicRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "name", &self.name)?;
         put_field(out, version, "topicId", &self.topic_id)?;
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             name: get_field(reader, version, "name")?,
             topic_id: get_field(reader, version, "topicId")?,
@@ -486,7 +486,7 @@ message!(PartitionRecord, 0..=2);
 
 impl PartitionRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "partitionId", &self.partition_id)
             .add(0, "topicId", &self.topic_id)
@@ -505,7 +505,7 @@ impl PartitionRecord {
     }
 }
 
-impl Wire for PartitionRecord {
+impl WireField for PartitionRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "partitionId", &self.partition_id)?;
         put_field(out, version, "topicId", &self.topic_id)?;
@@ -540,7 +540,7 @@ impl Wire for PartitionRecord {
         tags.finish(&self.unknown_tags, 3, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         let mut record = Self {
             partition_id: get_field(reader, version, "partitionId")?,
             topic_id: get_field(reader, version, "topicId")?,
@@ -611,7 +611,7 @@ impl fmt::Debug for ConfigRecord {
             .field("resource_type", &self.resource_type)
             .field("resource_name", &self.resource_name)
             .field("name", &self.name)
-            .field("value", &Redacted::option(&self.value))
+            .field("value", &RedactedValue::option(&self.value))
             .field("unknown_tags", &self.unknown_tags)
             .finish()
     }
@@ -621,7 +621,7 @@ message!(ConfigRecord, 0..=0);
 
 impl ConfigRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "resourceType", &self.resource_type)
             .add(0, "resourceName", &self.resource_name)
@@ -631,7 +631,7 @@ impl ConfigRecord {
     }
 }
 
-impl Wire for ConfigRecord {
+impl WireField for ConfigRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "resourceType", &self.resource_type)?;
         put_field(out, version, "resourceName", &self.resource_name)?;
@@ -640,7 +640,7 @@ impl Wire for ConfigRecord {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             resource_type: get_field(reader, version, "resourceType")?,
             resource_name: get_field(reader, version, "resourceName")?,
@@ -709,7 +709,7 @@ message!(PartitionChangeRecord, 0..=2);
 
 impl PartitionChangeRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "partitionId", &self.partition_id)
             .add(0, "topicId", &self.topic_id)
@@ -726,7 +726,7 @@ impl PartitionChangeRecord {
     }
 }
 
-impl Wire for PartitionChangeRecord {
+impl WireField for PartitionChangeRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "partitionId", &self.partition_id)?;
         put_field(out, version, "topicId", &self.topic_id)?;
@@ -770,7 +770,7 @@ impl Wire for PartitionChangeRecord {
         tags.finish(&self.unknown_tags, 9, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         let mut record = Self {
             partition_id: get_field(reader, version, "partitionId")?,
             topic_id: get_field(reader, version, "topicId")?,
@@ -827,19 +827,19 @@ message!(FenceBrokerRecord, 0..=0);
 
 impl FenceBrokerRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "id", &self.id).add(0, "epoch", &self.epoch).finish()
     }
 }
 
-impl Wire for FenceBrokerRecord {
+impl WireField for FenceBrokerRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "id", &self.id)?;
         put_field(out, version, "epoch", &self.epoch)?;
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             id: get_field(reader, version, "id")?,
             epoch: get_field(reader, version, "epoch")?,
@@ -869,19 +869,19 @@ message!(UnfenceBrokerRecord, 0..=0);
 
 impl UnfenceBrokerRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "id", &self.id).add(0, "epoch", &self.epoch).finish()
     }
 }
 
-impl Wire for UnfenceBrokerRecord {
+impl WireField for UnfenceBrokerRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "id", &self.id)?;
         put_field(out, version, "epoch", &self.epoch)?;
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             id: get_field(reader, version, "id")?,
             epoch: get_field(reader, version, "epoch")?,
@@ -909,18 +909,18 @@ message!(RemoveTopicRecord, 0..=0);
 
 impl RemoveTopicRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "topicId", &self.topic_id).finish()
     }
 }
 
-impl Wire for RemoveTopicRecord {
+impl WireField for RemoveTopicRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "topicId", &self.topic_id)?;
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self { topic_id: get_field(reader, version, "topicId")?, unknown_tags: read_unknown_tags(reader)? })
     }
 
@@ -956,7 +956,7 @@ message!(DelegationTokenRecord, 0..=0);
 
 impl DelegationTokenRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "owner", &self.owner)
             .add(0, "requester", &self.requester)
@@ -969,7 +969,7 @@ impl DelegationTokenRecord {
     }
 }
 
-impl Wire for DelegationTokenRecord {
+impl WireField for DelegationTokenRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "owner", &self.owner)?;
         put_field(out, version, "requester", &self.requester)?;
@@ -981,7 +981,7 @@ impl Wire for DelegationTokenRecord {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             owner: get_field(reader, version, "owner")?,
             requester: get_field(reader, version, "requester")?,
@@ -1025,9 +1025,9 @@ impl fmt::Debug for UserScramCredentialRecord {
         f.debug_struct("UserScramCredentialRecord")
             .field("name", &self.name)
             .field("mechanism", &self.mechanism)
-            .field("salt", &Redacted)
-            .field("stored_key", &Redacted)
-            .field("server_key", &Redacted)
+            .field("salt", &RedactedValue)
+            .field("stored_key", &RedactedValue)
+            .field("server_key", &RedactedValue)
             .field("iterations", &self.iterations)
             .field("unknown_tags", &self.unknown_tags)
             .finish()
@@ -1038,7 +1038,7 @@ message!(UserScramCredentialRecord, 0..=0);
 
 impl UserScramCredentialRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "name", &self.name)
             .add(0, "mechanism", &self.mechanism)
@@ -1050,7 +1050,7 @@ impl UserScramCredentialRecord {
     }
 }
 
-impl Wire for UserScramCredentialRecord {
+impl WireField for UserScramCredentialRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "name", &self.name)?;
         put_field(out, version, "mechanism", &self.mechanism)?;
@@ -1061,7 +1061,7 @@ impl Wire for UserScramCredentialRecord {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             name: get_field(reader, version, "name")?,
             mechanism: get_field(reader, version, "mechanism")?,
@@ -1095,19 +1095,19 @@ message!(FeatureLevelRecord, 0..=0);
 
 impl FeatureLevelRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "name", &self.name).add(0, "featureLevel", &self.feature_level).finish()
     }
 }
 
-impl Wire for FeatureLevelRecord {
+impl WireField for FeatureLevelRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "name", &self.name)?;
         put_field(out, version, "featureLevel", &self.feature_level)?;
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             name: get_field(reader, version, "name")?,
             feature_level: get_field(reader, version, "featureLevel")?,
@@ -1141,7 +1141,7 @@ message!(ClientQuotaRecord, 0..=0);
 
 impl ClientQuotaRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "entity", &self.entity)
             .add(0, "key", &self.key)
@@ -1151,7 +1151,7 @@ impl ClientQuotaRecord {
     }
 }
 
-impl Wire for ClientQuotaRecord {
+impl WireField for ClientQuotaRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "entity", &self.entity)?;
         put_field(out, version, "key", &self.key)?;
@@ -1160,7 +1160,7 @@ impl Wire for ClientQuotaRecord {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             entity: get_field(reader, version, "entity")?,
             key: get_field(reader, version, "key")?,
@@ -1194,7 +1194,7 @@ impl Default for QuotaEntityData {
 
 impl QuotaEntityData {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "entityType", &self.entity_type)
             .add(0, "entityName", &self.entity_name)
@@ -1202,7 +1202,7 @@ impl QuotaEntityData {
     }
 }
 
-impl Wire for QuotaEntityData {
+impl WireField for QuotaEntityData {
     const SIZE_MIN: usize = 3;
 
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
@@ -1211,7 +1211,7 @@ impl Wire for QuotaEntityData {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             entity_type: get_field(reader, version, "entityType")?,
             entity_name: get_field(reader, version, "entityName")?,
@@ -1254,7 +1254,7 @@ message!(ProducerIdsRecord, 0..=0);
 
 impl ProducerIdsRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "brokerId", &self.broker_id)
             .add(0, "brokerEpoch", &self.broker_epoch)
@@ -1263,7 +1263,7 @@ impl ProducerIdsRecord {
     }
 }
 
-impl Wire for ProducerIdsRecord {
+impl WireField for ProducerIdsRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "brokerId", &self.broker_id)?;
         put_field(out, version, "brokerEpoch", &self.broker_epoch)?;
@@ -1271,7 +1271,7 @@ impl Wire for ProducerIdsRecord {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             broker_id: get_field(reader, version, "brokerId")?,
             broker_epoch: get_field(reader, version, "brokerEpoch")?,
@@ -1311,7 +1311,7 @@ message!(BrokerRegistrationChangeRecord, 0..=3);
 
 impl BrokerRegistrationChangeRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "brokerId", &self.broker_id)
             .add(0, "brokerEpoch", &self.broker_epoch)
@@ -1323,7 +1323,7 @@ impl BrokerRegistrationChangeRecord {
     }
 }
 
-impl Wire for BrokerRegistrationChangeRecord {
+impl WireField for BrokerRegistrationChangeRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "brokerId", &self.broker_id)?;
         put_field(out, version, "brokerEpoch", &self.broker_epoch)?;
@@ -1352,7 +1352,7 @@ impl Wire for BrokerRegistrationChangeRecord {
         tags.finish(&self.unknown_tags, 4, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         let mut record = Self {
             broker_id: get_field(reader, version, "brokerId")?,
             broker_epoch: get_field(reader, version, "brokerEpoch")?,
@@ -1411,7 +1411,7 @@ message!(AccessControlEntryRecord, 0..=0);
 
 impl AccessControlEntryRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "id", &self.id)
             .add(0, "resourceType", &self.resource_type)
@@ -1425,7 +1425,7 @@ impl AccessControlEntryRecord {
     }
 }
 
-impl Wire for AccessControlEntryRecord {
+impl WireField for AccessControlEntryRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "id", &self.id)?;
         put_field(out, version, "resourceType", &self.resource_type)?;
@@ -1438,7 +1438,7 @@ impl Wire for AccessControlEntryRecord {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             id: get_field(reader, version, "id")?,
             resource_type: get_field(reader, version, "resourceType")?,
@@ -1472,18 +1472,18 @@ message!(RemoveAccessControlEntryRecord, 0..=0);
 
 impl RemoveAccessControlEntryRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "id", &self.id).finish()
     }
 }
 
-impl Wire for RemoveAccessControlEntryRecord {
+impl WireField for RemoveAccessControlEntryRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "id", &self.id)?;
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self { id: get_field(reader, version, "id")?, unknown_tags: read_unknown_tags(reader)? })
     }
 
@@ -1505,17 +1505,17 @@ message!(NoOpRecord, 0..=0);
 
 impl NoOpRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).finish()
     }
 }
 
-impl Wire for NoOpRecord {
+impl WireField for NoOpRecord {
     fn put(&self, _version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, _version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, _version: i16) -> Result<Self, DecodeError> {
         Ok(Self { unknown_tags: read_unknown_tags(reader)? })
     }
 
@@ -1539,18 +1539,18 @@ message!(ZkMigrationStateRecord, 0..=0);
 
 impl ZkMigrationStateRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "zkMigrationState", &self.zk_migration_state).finish()
     }
 }
 
-impl Wire for ZkMigrationStateRecord {
+impl WireField for ZkMigrationStateRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "zkMigrationState", &self.zk_migration_state)?;
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             zk_migration_state: get_field(reader, version, "zkMigrationState")?,
             unknown_tags: read_unknown_tags(reader)?,
@@ -1579,19 +1579,19 @@ message!(RemoveUserScramCredentialRecord, 0..=0);
 
 impl RemoveUserScramCredentialRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "name", &self.name).add(0, "mechanism", &self.mechanism).finish()
     }
 }
 
-impl Wire for RemoveUserScramCredentialRecord {
+impl WireField for RemoveUserScramCredentialRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "name", &self.name)?;
         put_field(out, version, "mechanism", &self.mechanism)?;
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             name: get_field(reader, version, "name")?,
             mechanism: get_field(reader, version, "mechanism")?,
@@ -1619,12 +1619,12 @@ message!(BeginTransactionRecord, 0..=0);
 
 impl BeginTransactionRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "name", &self.name).finish()
     }
 }
 
-impl Wire for BeginTransactionRecord {
+impl WireField for BeginTransactionRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         let mut tags = TagWriter::default();
         if self.name.is_some() {
@@ -1633,7 +1633,7 @@ impl Wire for BeginTransactionRecord {
         tags.finish(&self.unknown_tags, 1, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         let mut record = Self { name: None, unknown_tags: UnknownTags::default() };
         record.unknown_tags = read_tags(reader, version, 1, |tag, reader| {
             match tag {
@@ -1663,17 +1663,17 @@ message!(EndTransactionRecord, 0..=0);
 
 impl EndTransactionRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).finish()
     }
 }
 
-impl Wire for EndTransactionRecord {
+impl WireField for EndTransactionRecord {
     fn put(&self, _version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, _version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, _version: i16) -> Result<Self, DecodeError> {
         Ok(Self { unknown_tags: read_unknown_tags(reader)? })
     }
 
@@ -1697,12 +1697,12 @@ message!(AbortTransactionRecord, 0..=0);
 
 impl AbortTransactionRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "reason", &self.reason).finish()
     }
 }
 
-impl Wire for AbortTransactionRecord {
+impl WireField for AbortTransactionRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         let mut tags = TagWriter::default();
         if self.reason.is_some() {
@@ -1711,7 +1711,7 @@ impl Wire for AbortTransactionRecord {
         tags.finish(&self.unknown_tags, 1, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         let mut record = Self { reason: None, unknown_tags: UnknownTags::default() };
         record.unknown_tags = read_tags(reader, version, 1, |tag, reader| {
             match tag {
@@ -1743,18 +1743,18 @@ message!(RemoveDelegationTokenRecord, 0..=0);
 
 impl RemoveDelegationTokenRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "tokenId", &self.token_id).finish()
     }
 }
 
-impl Wire for RemoveDelegationTokenRecord {
+impl WireField for RemoveDelegationTokenRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "tokenId", &self.token_id)?;
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self { token_id: get_field(reader, version, "tokenId")?, unknown_tags: read_unknown_tags(reader)? })
     }
 
@@ -1786,7 +1786,7 @@ message!(RegisterControllerRecord, 0..=0);
 
 impl RegisterControllerRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "controllerId", &self.controller_id)
             .add(0, "incarnationId", &self.incarnation_id)
@@ -1797,7 +1797,7 @@ impl RegisterControllerRecord {
     }
 }
 
-impl Wire for RegisterControllerRecord {
+impl WireField for RegisterControllerRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "controllerId", &self.controller_id)?;
         put_field(out, version, "incarnationId", &self.incarnation_id)?;
@@ -1807,7 +1807,7 @@ impl Wire for RegisterControllerRecord {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             controller_id: get_field(reader, version, "controllerId")?,
             incarnation_id: get_field(reader, version, "incarnationId")?,
@@ -1840,7 +1840,7 @@ pub struct ControllerEndpoint {
 
 impl ControllerEndpoint {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "name", &self.name)
             .add(0, "host", &self.host)
@@ -1850,7 +1850,7 @@ impl ControllerEndpoint {
     }
 }
 
-impl Wire for ControllerEndpoint {
+impl WireField for ControllerEndpoint {
     const SIZE_MIN: usize = 7;
 
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
@@ -1861,7 +1861,7 @@ impl Wire for ControllerEndpoint {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             name: get_field(reader, version, "name")?,
             host: get_field(reader, version, "host")?,
@@ -1891,7 +1891,7 @@ pub struct ControllerFeature {
 
 impl ControllerFeature {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "name", &self.name)
             .add(0, "minSupportedVersion", &self.min_supported_version)
@@ -1900,7 +1900,7 @@ impl ControllerFeature {
     }
 }
 
-impl Wire for ControllerFeature {
+impl WireField for ControllerFeature {
     const SIZE_MIN: usize = 6;
 
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
@@ -1910,7 +1910,7 @@ impl Wire for ControllerFeature {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             name: get_field(reader, version, "name")?,
             min_supported_version: get_field(reader, version, "minSupportedVersion")?,
@@ -1939,18 +1939,18 @@ message!(ClearElrRecord, 0..=0);
 
 impl ClearElrRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "topicName", &self.topic_name).finish()
     }
 }
 
-impl Wire for ClearElrRecord {
+impl WireField for ClearElrRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "topicName", &self.topic_name)?;
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self { topic_name: get_field(reader, version, "topicName")?, unknown_tags: read_unknown_tags(reader)? })
     }
 
@@ -1974,18 +1974,18 @@ message!(UnregisterControllerRecord, 0..=0);
 
 impl UnregisterControllerRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "controllerId", &self.controller_id).finish()
     }
 }
 
-impl Wire for UnregisterControllerRecord {
+impl WireField for UnregisterControllerRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "controllerId", &self.controller_id)?;
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             controller_id: get_field(reader, version, "controllerId")?,
             unknown_tags: read_unknown_tags(reader)?,
@@ -2018,7 +2018,7 @@ message!(LeaderChangeMessage, 0..=1);
 
 impl LeaderChangeMessage {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "version", &self.version)
             .add(0, "leaderId", &self.leader_id)
@@ -2028,7 +2028,7 @@ impl LeaderChangeMessage {
     }
 }
 
-impl Wire for LeaderChangeMessage {
+impl WireField for LeaderChangeMessage {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "version", &self.version)?;
         put_field(out, version, "leaderId", &self.leader_id)?;
@@ -2037,7 +2037,7 @@ impl Wire for LeaderChangeMessage {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             version: get_field(reader, version, "version")?,
             leader_id: get_field(reader, version, "leaderId")?,
@@ -2065,7 +2065,7 @@ pub struct LeaderChangeVoter {
 
 impl LeaderChangeVoter {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "voterId", &self.voter_id)
             .add(1, "voterDirectoryId", &self.voter_directory_id)
@@ -2073,7 +2073,7 @@ impl LeaderChangeVoter {
     }
 }
 
-impl Wire for LeaderChangeVoter {
+impl WireField for LeaderChangeVoter {
     const SIZE_MIN: usize = 5;
 
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
@@ -2086,7 +2086,7 @@ impl Wire for LeaderChangeVoter {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             voter_id: get_field(reader, version, "voterId")?,
             voter_directory_id: if version >= 1 {
@@ -2120,7 +2120,7 @@ message!(SnapshotHeaderRecord, 0..=0);
 
 impl SnapshotHeaderRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "version", &self.version)
             .add(0, "lastContainedLogTimestamp", &self.last_contained_log_timestamp)
@@ -2128,14 +2128,14 @@ impl SnapshotHeaderRecord {
     }
 }
 
-impl Wire for SnapshotHeaderRecord {
+impl WireField for SnapshotHeaderRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "version", &self.version)?;
         put_field(out, version, "lastContainedLogTimestamp", &self.last_contained_log_timestamp)?;
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             version: get_field(reader, version, "version")?,
             last_contained_log_timestamp: get_field(reader, version, "lastContainedLogTimestamp")?,
@@ -2163,18 +2163,18 @@ message!(SnapshotFooterRecord, 0..=0);
 
 impl SnapshotFooterRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "version", &self.version).finish()
     }
 }
 
-impl Wire for SnapshotFooterRecord {
+impl WireField for SnapshotFooterRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "version", &self.version)?;
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self { version: get_field(reader, version, "version")?, unknown_tags: read_unknown_tags(reader)? })
     }
 
@@ -2200,19 +2200,19 @@ message!(KRaftVersionRecord, 0..=0);
 
 impl KRaftVersionRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "version", &self.version).add(0, "kRaftVersion", &self.kraft_version).finish()
     }
 }
 
-impl Wire for KRaftVersionRecord {
+impl WireField for KRaftVersionRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "version", &self.version)?;
         put_field(out, version, "kRaftVersion", &self.kraft_version)?;
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             version: get_field(reader, version, "version")?,
             kraft_version: get_field(reader, version, "kRaftVersion")?,
@@ -2242,19 +2242,19 @@ message!(VotersRecord, 0..=0);
 
 impl VotersRecord {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version).add(0, "version", &self.version).add(0, "voters", &self.voters).finish()
     }
 }
 
-impl Wire for VotersRecord {
+impl WireField for VotersRecord {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_field(out, version, "version", &self.version)?;
         put_field(out, version, "voters", &self.voters)?;
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             version: get_field(reader, version, "version")?,
             voters: get_field(reader, version, "voters")?,
@@ -2284,7 +2284,7 @@ pub struct QuorumVoter {
 
 impl QuorumVoter {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "voterId", &self.voter_id)
             .add(0, "voterDirectoryId", &self.voter_directory_id)
@@ -2294,7 +2294,7 @@ impl QuorumVoter {
     }
 }
 
-impl Wire for QuorumVoter {
+impl WireField for QuorumVoter {
     const SIZE_MIN: usize = 23;
 
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
@@ -2305,7 +2305,7 @@ impl Wire for QuorumVoter {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             voter_id: get_field(reader, version, "voterId")?,
             voter_directory_id: get_field(reader, version, "voterDirectoryId")?,
@@ -2335,7 +2335,7 @@ pub struct QuorumVoterEndpoint {
 
 impl QuorumVoterEndpoint {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "name", &self.name)
             .add(0, "host", &self.host)
@@ -2344,7 +2344,7 @@ impl QuorumVoterEndpoint {
     }
 }
 
-impl Wire for QuorumVoterEndpoint {
+impl WireField for QuorumVoterEndpoint {
     const SIZE_MIN: usize = 5;
 
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
@@ -2354,7 +2354,7 @@ impl Wire for QuorumVoterEndpoint {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             name: get_field(reader, version, "name")?,
             host: get_field(reader, version, "host")?,
@@ -2381,7 +2381,7 @@ pub struct KRaftVersionRange {
 
 impl KRaftVersionRange {
     /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-    pub fn fields(&self, version: i16) -> Fields {
+    pub fn fields(&self, version: i16) -> NamedFields {
         FieldLister::new(version)
             .add(0, "minSupportedVersion", &self.min_supported_version)
             .add(0, "maxSupportedVersion", &self.max_supported_version)
@@ -2389,7 +2389,7 @@ impl KRaftVersionRange {
     }
 }
 
-impl Wire for KRaftVersionRange {
+impl WireField for KRaftVersionRange {
     const SIZE_MIN: usize = 5;
 
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
@@ -2398,7 +2398,7 @@ impl Wire for KRaftVersionRange {
         TagWriter::default().finish(&self.unknown_tags, 0, out)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         Ok(Self {
             min_supported_version: get_field(reader, version, "minSupportedVersion")?,
             max_supported_version: get_field(reader, version, "maxSupportedVersion")?,

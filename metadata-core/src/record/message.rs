@@ -3,14 +3,14 @@
 
 use std::ops::RangeInclusive;
 
-use super::wire::Wire;
-use crate::codec::{DecodeError, DecodeReason, EncodeError, EncodeReason, Reader};
+use super::wire::WireField;
+use crate::codec::{DecodeError, DecodeReason, EncodeError, EncodeReason, SliceReader};
 
 /// Writes a body completely, or writes nothing.
 pub(super) fn encode_body(
     name: &'static str,
     versions: RangeInclusive<i16>,
-    record: &impl Wire,
+    record: &impl WireField,
     version: i16,
     out: &mut Vec<u8>,
 ) -> Result<(), EncodeError> {
@@ -28,10 +28,10 @@ pub(super) fn encode_body(
 }
 
 /// Reads a body, and leaves the reader after it.
-pub(super) fn decode_body<T: Wire>(
+pub(super) fn decode_body<T: WireField>(
     name: &'static str,
     versions: RangeInclusive<i16>,
-    reader: &mut Reader<'_>,
+    reader: &mut SliceReader<'_>,
     version: i16,
 ) -> Result<T, DecodeError> {
     let read = if versions.contains(&version) {
@@ -66,7 +66,7 @@ macro_rules! message {
             /// # Errors
             /// The version does not exist, or the bytes are not such a record.
             pub fn decode_body(
-                reader: &mut crate::codec::Reader<'_>,
+                reader: &mut crate::codec::SliceReader<'_>,
                 version: i16,
             ) -> Result<Self, crate::codec::DecodeError> {
                 super::message::decode_body(Self::NAME, Self::VERSIONS, reader, version)
@@ -138,7 +138,7 @@ macro_rules! message_enum {
             /// Reads the body of the record with this number, or returns `None` when there is no such record.
             pub(super) fn decode_body(
                 number: $number_type,
-                reader: &mut crate::codec::Reader<'_>,
+                reader: &mut crate::codec::SliceReader<'_>,
                 version: i16,
             ) -> Option<Result<Self, crate::codec::DecodeError>> {
                 Some(match number {
@@ -148,7 +148,7 @@ macro_rules! message_enum {
             }
 
             /// The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.
-            pub fn fields(&self, version: i16) -> super::Fields {
+            pub fn fields(&self, version: i16) -> super::NamedFields {
                 match self {
                     $(Self::$variant(record) => record.fields(version),)*
                 }

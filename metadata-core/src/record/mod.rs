@@ -17,7 +17,7 @@ mod version;
 mod wire;
 mod zk_migration_state;
 
-pub use field_value::{FieldValue, Fields};
+pub use field_value::{FieldValue, NamedFields};
 pub use frame::{RecordKind, VersionedRecord};
 pub use generated::*;
 pub use version::record_version;

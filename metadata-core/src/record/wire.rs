@@ -1,8 +1,8 @@
 //! How each type of field is written, read and shown. The generated code is a list of calls to these functions.
 
-use super::field_value::{FieldValue, Fields};
+use super::field_value::{FieldValue, NamedFields};
 use crate::codec::{
-    DecodeError, DecodeReason, EncodeError, EncodeReason, Reader, put_bool, put_compact_bytes, put_compact_length,
+    DecodeError, DecodeReason, EncodeError, EncodeReason, SliceReader, put_bool, put_compact_bytes, put_compact_length,
     put_compact_null, put_compact_string, put_f64, put_i8, put_i16, put_i32, put_i64, put_u16, put_uuid,
 };
 use crate::id::{
@@ -16,30 +16,39 @@ use crate::uuid::Uuid;
 const PREALLOCATED_MAX: usize = 1024;
 
 /// A type that a field can have. `version` is that of the record around it; only structs use it.
-pub(super) trait Wire: Sized {
+pub(super) trait WireField: Sized {
     /// The fewest bytes that a value takes, which limits the length that an array may declare.
     const SIZE_MIN: usize = 1;
 
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError>;
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError>;
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError>;
 
     fn value(&self, version: i16) -> FieldValue;
 }
 
 /// A type whose encoding starts with its length, which can also mark a null.
-pub(super) trait Prefixed: Wire {
+pub(super) trait LengthPrefixedField: WireField {
     /// Reads what follows the length.
-    fn get_rest(reader: &mut Reader<'_>, version: i16, length: usize) -> Result<Self, DecodeError>;
+    fn get_rest(reader: &mut SliceReader<'_>, version: i16, length: usize) -> Result<Self, DecodeError>;
 }
 
 /// Writes a field. An error contains its name.
-pub(super) fn put_field(out: &mut Vec<u8>, version: i16, name: &str, value: &impl Wire) -> Result<(), EncodeError> {
+pub(super) fn put_field(
+    out: &mut Vec<u8>,
+    version: i16,
+    name: &str,
+    value: &impl WireField,
+) -> Result<(), EncodeError> {
     value.put(version, out).map_err(|error| error.in_field(name))
 }
 
 /// Reads a field. An error contains its name.
-pub(super) fn get_field<T: Wire>(reader: &mut Reader<'_>, version: i16, name: &str) -> Result<T, DecodeError> {
+pub(super) fn get_field<T: WireField>(
+    reader: &mut SliceReader<'_>,
+    version: i16,
+    name: &str,
+) -> Result<T, DecodeError> {
     T::get(reader, version).map_err(|error| error.in_field(name))
 }
 
@@ -51,36 +60,36 @@ pub(super) fn not_in_version(version: i16, name: &str) -> EncodeError {
 /// Lists the fields of a struct that its version has.
 pub(super) struct FieldLister {
     version: i16,
-    fields: Fields,
+    fields: NamedFields,
 }
 
 impl FieldLister {
     pub(super) fn new(version: i16) -> Self {
-        Self { version, fields: Fields::new() }
+        Self { version, fields: NamedFields::new() }
     }
 
-    pub(super) fn add(mut self, since: i16, name: &'static str, value: &impl Wire) -> Self {
+    pub(super) fn add(mut self, since: i16, name: &'static str, value: &impl WireField) -> Self {
         if self.version >= since {
             self.fields.push((name, value.value(self.version)));
         }
         self
     }
 
-    pub(super) fn add_secret(mut self, since: i16, name: &'static str, value: &impl Wire) -> Self {
+    pub(super) fn add_secret(mut self, since: i16, name: &'static str, value: &impl WireField) -> Self {
         if self.version >= since {
             self.fields.push((name, FieldValue::Secret(Box::new(value.value(self.version)))));
         }
         self
     }
 
-    pub(super) fn finish(self) -> Fields {
+    pub(super) fn finish(self) -> NamedFields {
         self.fields
     }
 }
 
 macro_rules! wire_plain {
     ($($type:ty: $size:literal, $put:ident, $get:ident, $value:expr;)*) => {$(
-        impl Wire for $type {
+        impl WireField for $type {
             const SIZE_MIN: usize = $size;
 
             fn put(&self, _version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
@@ -88,7 +97,7 @@ macro_rules! wire_plain {
                 Ok(())
             }
 
-            fn get(reader: &mut Reader<'_>, _version: i16) -> Result<Self, DecodeError> {
+            fn get(reader: &mut SliceReader<'_>, _version: i16) -> Result<Self, DecodeError> {
                 reader.$get()
             }
 
@@ -112,14 +121,14 @@ wire_plain! {
 
 macro_rules! wire_newtype {
     ($($type:ident($inner:ty),)*) => {$(
-        impl Wire for $type {
+        impl WireField for $type {
             const SIZE_MIN: usize = <$inner>::SIZE_MIN;
 
             fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
                 self.0.put(version, out)
             }
 
-            fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+            fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
                 <$inner>::get(reader, version).map(Self)
             }
 
@@ -144,12 +153,12 @@ wire_newtype! {
     IncarnationId(Uuid),
 }
 
-impl Wire for String {
+impl WireField for String {
     fn put(&self, _version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_compact_string(out, self)
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         let length = reader.compact_length_not_null()?;
         Self::get_rest(reader, version, length)
     }
@@ -159,18 +168,18 @@ impl Wire for String {
     }
 }
 
-impl Prefixed for String {
-    fn get_rest(reader: &mut Reader<'_>, _version: i16, length: usize) -> Result<Self, DecodeError> {
-        reader.text(length).map(str::to_owned)
+impl LengthPrefixedField for String {
+    fn get_rest(reader: &mut SliceReader<'_>, _version: i16, length: usize) -> Result<Self, DecodeError> {
+        reader.read_text(length).map(str::to_owned)
     }
 }
 
-impl Wire for Vec<u8> {
+impl WireField for Vec<u8> {
     fn put(&self, _version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_compact_bytes(out, self)
     }
 
-    fn get(reader: &mut Reader<'_>, _version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, _version: i16) -> Result<Self, DecodeError> {
         reader.compact_bytes().map(<[u8]>::to_vec)
     }
 
@@ -179,7 +188,7 @@ impl Wire for Vec<u8> {
     }
 }
 
-impl<T: Wire> Wire for Vec<T> {
+impl<T: WireField> WireField for Vec<T> {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         put_compact_length(out, self.len())?;
         for (index, element) in self.iter().enumerate() {
@@ -188,7 +197,7 @@ impl<T: Wire> Wire for Vec<T> {
         Ok(())
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         let length = reader.compact_length_not_null()?;
         Self::get_rest(reader, version, length)
     }
@@ -198,8 +207,8 @@ impl<T: Wire> Wire for Vec<T> {
     }
 }
 
-impl<T: Wire> Prefixed for Vec<T> {
-    fn get_rest(reader: &mut Reader<'_>, version: i16, length: usize) -> Result<Self, DecodeError> {
+impl<T: WireField> LengthPrefixedField for Vec<T> {
+    fn get_rest(reader: &mut SliceReader<'_>, version: i16, length: usize) -> Result<Self, DecodeError> {
         let (needed, remaining) = (length.saturating_mul(T::SIZE_MIN), reader.remaining());
         if needed > remaining {
             return Err(reader.error(DecodeReason::Truncated { needed, remaining }));
@@ -212,7 +221,7 @@ impl<T: Wire> Prefixed for Vec<T> {
     }
 }
 
-impl<T: Prefixed> Wire for Option<T> {
+impl<T: LengthPrefixedField> WireField for Option<T> {
     fn put(&self, version: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         match self {
             Some(value) => value.put(version, out),
@@ -223,7 +232,7 @@ impl<T: Prefixed> Wire for Option<T> {
         }
     }
 
-    fn get(reader: &mut Reader<'_>, version: i16) -> Result<Self, DecodeError> {
+    fn get(reader: &mut SliceReader<'_>, version: i16) -> Result<Self, DecodeError> {
         reader.compact_length()?.map(|length| T::get_rest(reader, version, length)).transpose()
     }
 

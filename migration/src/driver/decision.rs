@@ -91,7 +91,7 @@ impl MarkerFinding {
 /// What the active controller does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
-pub enum Decision {
+pub enum DriverDecision {
     /// The marker decides: read ZooKeeper, then decide again.
     LookAtZooKeeper,
     /// Write the first records of a log without a migration, state NONE.
@@ -132,7 +132,7 @@ pub enum Decision {
     RefuseOldCopy,
 }
 
-impl Decision {
+impl DriverDecision {
     /// The name in a status.
     pub fn name(self) -> &'static str {
         match self {
@@ -158,7 +158,7 @@ impl Decision {
     }
 }
 
-impl fmt::Display for Decision {
+impl fmt::Display for DriverDecision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
@@ -176,7 +176,7 @@ pub struct DecisionRow {
     /// The marker.
     pub marker: &'static str,
     /// What the controller does.
-    pub decision: Decision,
+    pub decision: DriverDecision,
     /// The reason, for the docs.
     pub why: &'static str,
 }
@@ -190,14 +190,14 @@ macro_rules! decisions {
             own: stringify!($own),
             peers: stringify!($peers),
             marker: stringify!($marker),
-            decision: Decision::$decision,
+            decision: DriverDecision::$decision,
             why: $why,
         }),+];
 
         /// Decides what to do. `own` is this controller's own flag. Total, and the same answer for the same facts.
-        pub fn decide(log: LogFinding, own: bool, peers: PeerFlags, marker: MarkerFinding) -> Decision {
+        pub fn decide(log: LogFinding, own: bool, peers: PeerFlags, marker: MarkerFinding) -> DriverDecision {
             match (log, own, peers, marker) {
-                $(($log, $own, $peers, $marker) => Decision::$decision,)+
+                $(($log, $own, $peers, $marker) => DriverDecision::$decision,)+
             }
         }
     };

@@ -1,47 +1,47 @@
 //! What can happen to the driver: facts, never orders.
 
-use broker_registry::Readiness;
+use broker_registry::ClaimReadiness;
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::KRaftLeaderEpoch;
-use metadata_core::leadership::{AfterClaim, KraftLeadership};
-use metadata_core::store::{Claimed, SyncReport};
+use metadata_core::leadership::{ClaimFollowUp, KraftLeadership};
+use metadata_core::store::{ClaimGrant, SyncReport};
 
-use super::decision::Decision;
-use super::facts::Facts;
+use super::decision::DriverDecision;
+use super::facts::DecisionFacts;
 
 /// An event with the epoch of the order that it answers.
 #[derive(Debug)]
-pub struct Answer {
+pub struct DriverAnswer {
     /// The order's epoch. News about the leader is not an answer: its events carry an epoch of their own.
     pub epoch: Option<KRaftLeaderEpoch>,
     /// What happened.
-    pub event: Event,
+    pub event: DriverEvent,
 }
 
-impl Answer {
+impl DriverAnswer {
     /// An event for the present leadership.
     pub fn leadership(now: Option<KraftLeadership>) -> Self {
-        Self { epoch: None, event: now.map_or(Event::LeadershipLost, Event::LeadershipGained) }
+        Self { epoch: None, event: now.map_or(DriverEvent::LeadershipLost, DriverEvent::LeadershipGained) }
     }
 }
 
 /// A fact, with its data.
 #[derive(Debug)]
-pub enum Event {
+pub enum DriverEvent {
     /// This node leads, in this epoch.
     LeadershipGained(KraftLeadership),
     /// Another node leads, or none.
     LeadershipLost,
     /// The facts for a decision were gathered.
-    Surveyed(Facts),
+    Surveyed(DecisionFacts),
     /// The first records of an empty log are committed.
     Bootstrapped,
     /// The brokers were judged.
-    BrokersJudged(Readiness),
+    BrokersJudged(ClaimReadiness),
     /// Everything in ZooKeeper can be copied, and the brokers still allow the claim.
     Rehearsed,
     /// This controller holds ZooKeeper's controller role.
-    Claimed(Claimed),
+    Claimed(ClaimGrant),
     /// Everything was copied, and the log is in state MIGRATION.
     Copied,
     /// ZooKeeper is equal to the image.
@@ -73,19 +73,19 @@ pub enum Event {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum EventKind {
-    /// See [`Event::LeadershipGained`].
+    /// See [`DriverEvent::LeadershipGained`].
     LeadershipGained,
-    /// See [`Event::LeadershipLost`].
+    /// See [`DriverEvent::LeadershipLost`].
     LeadershipLost,
-    /// See [`Event::Surveyed`]: this is what was decided.
-    Decided(Decision),
-    /// See [`Event::Bootstrapped`].
+    /// See [`DriverEvent::Surveyed`]: this is what was decided.
+    Decided(DriverDecision),
+    /// See [`DriverEvent::Bootstrapped`].
     Bootstrapped,
     /// The brokers allow the claim.
     BrokersReady,
     /// The brokers don't allow the claim yet.
     BrokersWaiting,
-    /// See [`Event::Rehearsed`].
+    /// See [`DriverEvent::Rehearsed`].
     Rehearsed,
     /// The brokers allow the claim, before or after the rehearsal, but this leader lacks the operator's `go`.
     ReadyWithoutGo,
@@ -97,25 +97,25 @@ pub enum EventKind {
     ClaimedToSync,
     /// Claimed; dual-write goes on where it stopped.
     ClaimedToResume,
-    /// See [`Event::Copied`].
+    /// See [`DriverEvent::Copied`].
     Copied,
-    /// See [`Event::Synced`].
+    /// See [`DriverEvent::Synced`].
     Synced,
-    /// See [`Event::BrokersTold`].
+    /// See [`DriverEvent::BrokersTold`].
     BrokersTold,
     /// The same, where no controller has the flag any more.
     BrokersToldToFinalize,
-    /// See [`Event::InStep`].
+    /// See [`DriverEvent::InStep`].
     InStep,
-    /// See [`Event::FlagsGone`].
+    /// See [`DriverEvent::FlagsGone`].
     FlagsGone,
-    /// See [`Event::FlagsDiffer`].
+    /// See [`DriverEvent::FlagsDiffer`].
     FlagsDiffer,
-    /// See [`Event::FinalizationDue`].
+    /// See [`DriverEvent::FinalizationDue`].
     FinalizationDue,
-    /// See [`Event::Finalized`].
+    /// See [`DriverEvent::Finalized`].
     Finalized,
-    /// See [`Event::FinalizationRefused`].
+    /// See [`DriverEvent::FinalizationRefused`].
     FinalizationRefused,
     /// A temporary failure: try the same again.
     FailedForNow,
@@ -127,11 +127,11 @@ pub enum EventKind {
     FailedForGood,
     /// Another controller was active in ZooKeeper.
     GovernedElsewhere,
-    /// See [`Event::RetryDue`].
+    /// See [`DriverEvent::RetryDue`].
     RetryDue,
 }
 
-impl Event {
+impl DriverEvent {
     /// The kind that the table is looked up by.
     pub fn kind(&self) -> EventKind {
         match self {
@@ -139,13 +139,13 @@ impl Event {
             Self::LeadershipLost => EventKind::LeadershipLost,
             Self::Surveyed(facts) => EventKind::Decided(facts.decision()),
             Self::Bootstrapped => EventKind::Bootstrapped,
-            Self::BrokersJudged(Readiness::Ready { .. }) => EventKind::BrokersReady,
-            Self::BrokersJudged(Readiness::Waiting(_)) => EventKind::BrokersWaiting,
+            Self::BrokersJudged(ClaimReadiness::Ready { .. }) => EventKind::BrokersReady,
+            Self::BrokersJudged(ClaimReadiness::Waiting(_)) => EventKind::BrokersWaiting,
             Self::Rehearsed => EventKind::Rehearsed,
             Self::Claimed(claimed) => match claimed.next {
-                AfterClaim::Copy => EventKind::ClaimedToCopy,
-                AfterClaim::FullSync => EventKind::ClaimedToSync,
-                AfterClaim::Resume => EventKind::ClaimedToResume,
+                ClaimFollowUp::Copy => EventKind::ClaimedToCopy,
+                ClaimFollowUp::FullSync => EventKind::ClaimedToSync,
+                ClaimFollowUp::Resume => EventKind::ClaimedToResume,
             },
             Self::Copied => EventKind::Copied,
             Self::Synced(_) => EventKind::Synced,

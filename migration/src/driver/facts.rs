@@ -2,80 +2,80 @@
 
 use std::collections::BTreeMap;
 
-use broker_registry::{ExpectedOfControllers, UnreadyControllerReason, unready_controllers};
+use broker_registry::{ControllerExpectations, UnreadyControllerReason, unready_controllers};
 use metadata_core::controllers::ControllerAnnouncement;
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
-use metadata_core::store::Survey;
+use metadata_core::store::ClaimSurvey;
 
-use super::decision::{Decision, LogFinding, MarkerFinding, PeerFlags, decide};
-use crate::status::Reasons;
+use super::decision::{DriverDecision, LogFinding, MarkerFinding, PeerFlags, decide};
+use crate::status::WaitReasons;
 
 /// Everything that the active controller decides on.
 #[derive(Debug)]
-pub struct Facts {
+pub struct DecisionFacts {
     /// The log's state.
     pub log: LogFinding,
     /// This controller's own flag.
     pub own: bool,
     /// The other voters.
-    pub peers: Peers,
+    pub peers: PeerSummary,
     /// What was found in ZooKeeper.
     pub marker: MarkerFinding,
     /// Why ZooKeeper can't be claimed, if `marker` is a finding that prevents it.
     pub refusal: Option<Error>,
 }
 
-impl Facts {
+impl DecisionFacts {
     /// Looks the decision up in the table.
-    pub fn decision(&self) -> Decision {
+    pub fn decision(&self) -> DriverDecision {
         decide(self.log, self.own, self.peers.flags, self.marker)
     }
 
     /// Why the decision makes the migration wait or stop, and how to fix it; `None` when it goes on.
-    pub(super) fn waits_for(&self) -> Option<Reasons> {
+    pub(super) fn waits_for(&self) -> Option<WaitReasons> {
         let refusal = || self.refusal.as_ref().map(|error| crate::failure::chain(error));
         let reason = match self.decision() {
-            Decision::WaitForControllers => return Reasons::of(self.disagreement()),
-            Decision::Deposed | Decision::ZkGoverned | Decision::RefuseMarker => refusal(),
-            Decision::RefuseOldCopy => refusal().or_else(|| {
+            DriverDecision::WaitForControllers => return WaitReasons::of(self.disagreement()),
+            DriverDecision::Deposed | DriverDecision::ZkGoverned | DriverDecision::RefuseMarker => refusal(),
+            DriverDecision::RefuseOldCopy => refusal().or_else(|| {
                 Some(
                     "ZooKeeper's marker says that this log has copied its metadata, but the log lacks it: the data \
                      directory is an old copy; start the controller on the newest one"
                         .to_owned(),
                 )
             }),
-            Decision::RefuseBornInKRaft => Some(
+            DriverDecision::RefuseBornInKRaft => Some(
                 "the metadata log is in state NONE: this cluster was created in KRaft mode and has nothing to migrate. \
                  Remove zookeeper.metadata.migration.enable; to migrate another cluster, start with a freshly formatted \
                  directory"
                     .to_owned(),
             ),
-            Decision::RefuseFilledLog => Some(
+            DriverDecision::RefuseFilledLog => Some(
                 "the metadata log is in state PRE_MIGRATION but holds metadata that no copy put there, so it can't be \
                  migrated into; start with a freshly formatted directory"
                     .to_owned(),
             ),
-            Decision::RefuseFrozen => Some(
+            DriverDecision::RefuseFrozen => Some(
                 "the metadata log is in state PRE_MIGRATION, so no metadata can be changed until the copy is made, and this \
                  controller lacks zookeeper.metadata.migration.enable; set it, or let a controller that has it lead"
                     .to_owned(),
             ),
             _ => None,
         };
-        reason.map(Reasons::from)
+        reason.map(WaitReasons::from)
     }
 
     /// A hint about ZooKeeper settings that no longer have an effect, or never had one (S72, S77).
     pub(super) fn left_behind(&self) -> Option<&'static str> {
         match self.decision() {
-            Decision::Finalized => Some(
+            DriverDecision::Finalized => Some(
                 "the migration is finalized, so this controller's ZooKeeper settings have no effect any more, \
                  including zookeeper.metadata.migration.enable: remove them",
             ),
-            Decision::PlainKRaft => Some(
+            DriverDecision::PlainKRaft => Some(
                 "this cluster was created in KRaft mode, so this controller's ZooKeeper settings have no effect: remove \
                  them",
             ),
@@ -91,14 +91,14 @@ impl Facts {
 
 /// The flags of the other voters.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Peers {
+pub struct PeerSummary {
     /// The flags of all other voters together.
     pub flags: PeerFlags,
     /// Each voter whose flag differs from ours, or that has announced nothing, as a sentence.
     pub disagreeing: Vec<String>,
 }
 
-impl Peers {
+impl PeerSummary {
     /// There is no other voter, so none can disagree.
     pub fn none(own: bool) -> Self {
         Self { flags: if own { PeerFlags::Everywhere } else { PeerFlags::Nowhere }, disagreeing: Vec::new() }
@@ -135,7 +135,7 @@ impl Peers {
     /// migration is not a successor.
     pub fn of(
         voters: &BTreeMap<NodeId, Option<ControllerAnnouncement>>,
-        expected: &ExpectedOfControllers,
+        expected: &ControllerExpectations,
         own: bool,
     ) -> Self {
         // An empty list of voters proves nothing, although Kafka takes it for agreement (G27).
@@ -196,11 +196,11 @@ impl MarkerFinding {
     ///
     /// # Errors
     /// Errors that reveal nothing about the marker: ZooKeeper could not be read.
-    pub fn of(survey: Result<Survey, Error>) -> Result<(Self, Option<Error>), Error> {
+    pub fn of(survey: Result<ClaimSurvey, Error>) -> Result<(Self, Option<Error>), Error> {
         let refused = match survey {
-            Ok(Survey { holds_role: false, .. }) => return Ok((Self::Absent, None)),
+            Ok(ClaimSurvey { holds_role: false, .. }) => return Ok((Self::Absent, None)),
             // A new log begins with offset 0 alone.
-            Ok(Survey { position, .. }) if position.last().is_none_or(|last| last <= Offset(0)) => {
+            Ok(ClaimSurvey { position, .. }) if position.last().is_none_or(|last| last <= Offset(0)) => {
                 return Ok((Self::Unwritten, None));
             }
             Ok(_) => return Ok((Self::Written, None)),
@@ -239,8 +239,8 @@ mod tests {
         told(true).map(|told| ControllerAnnouncement { zookeeper_reachable: Some(false), ..told })
     }
 
-    fn expected() -> ExpectedOfControllers {
-        ExpectedOfControllers {
+    fn expected() -> ControllerExpectations {
+        ControllerExpectations {
             id: NodeId(9),
             metadata_version: MetadataVersion::V3_9_IV0,
             zookeeper_fingerprint: None,
@@ -282,7 +282,7 @@ mod tests {
     #[test]
     fn no_voters_at_all_are_no_agreement() {
         for own in [true, false] {
-            assert_eq!(Peers::of(&BTreeMap::new(), &expected(), own).flags, PeerFlags::Mixed, "{own}");
+            assert_eq!(PeerSummary::of(&BTreeMap::new(), &expected(), own).flags, PeerFlags::Mixed, "{own}");
         }
     }
 
@@ -293,7 +293,7 @@ mod tests {
             old.metadata_versions = MetadataVersionRange::only(MetadataVersion::V3_6_IV1);
         }
         let voters = [(NodeId(9), told(true)), (NodeId(1), old)].into();
-        let peers = Peers::of(&voters, &expected(), true);
+        let peers = PeerSummary::of(&voters, &expected(), true);
         assert_eq!(peers.flags, PeerFlags::Mixed);
         assert!(peers.disagreeing[0].contains("3.6-IV1"), "{:?}", peers.disagreeing);
     }
@@ -302,7 +302,7 @@ mod tests {
     #[test]
     fn after_the_copy_only_controllers_out_of_step_are_named() {
         let voters = [(NodeId(9), told(true)), (NodeId(1), None)].into();
-        let peers = Peers::of(&voters, &expected(), true);
+        let peers = PeerSummary::of(&voters, &expected(), true);
         for (own, copied, expected) in [
             (true, true, &["controller 1 has not announced itself"][..]),
             (
@@ -349,7 +349,7 @@ mod tests {
             let mut voters: BTreeMap<_, _> = (1..).map(NodeId).zip(others).collect();
             // Our own announcement is not looked at.
             voters.insert(NodeId(9), told(!own));
-            let peers = Peers::of(&voters, &expected(), own);
+            let peers = PeerSummary::of(&voters, &expected(), own);
             assert_eq!(peers.flags, flags, "{shown}");
             assert_eq!(peers.disagreeing.len(), named.len(), "{shown}");
             for (text, id) in peers.disagreeing.iter().zip(named) {

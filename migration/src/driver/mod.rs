@@ -10,14 +10,14 @@ mod step;
 mod table;
 
 pub use decision::{
-    DECISIONS, Decision, DecisionRow, LogFinding, MarkerFinding, PeerFlags, decide, decisions_as_markdown,
+    DECISIONS, DecisionRow, DriverDecision, LogFinding, MarkerFinding, PeerFlags, decide, decisions_as_markdown,
 };
-pub use effect::{Effect, Order};
-pub use event::{Answer, Event, EventKind};
-pub use facts::{Facts, Peers};
-pub use state::State;
-pub use step::{Driver, TakeoverPermit};
-pub use table::{TRANSITIONS, Transition, as_markdown, transition};
+pub use effect::{DriverEffect, DriverOrder};
+pub use event::{DriverAnswer, DriverEvent, EventKind};
+pub use facts::{DecisionFacts, PeerSummary};
+pub use state::DriverState;
+pub use step::{MigrationDriver, TakeoverPermit};
+pub use table::{StateTransition, TRANSITIONS, as_markdown, transition};
 
 #[cfg(test)]
 mod tests;

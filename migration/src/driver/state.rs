@@ -7,7 +7,7 @@ use std::fmt;
 /// This is soft state: it is lost when the process ends. The migration state in the log is what lasts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
-pub enum State {
+pub enum DriverState {
     /// Not the leader.
     Inactive,
     /// Leader; reading the state of the log.
@@ -30,7 +30,7 @@ pub enum State {
     ZkGoverned,
 }
 
-impl State {
+impl DriverState {
     /// All states, in the order of a migration's life.
     pub const ALL: [Self; 10] = [
         Self::Inactive,
@@ -62,7 +62,7 @@ impl State {
     }
 }
 
-impl fmt::Display for State {
+impl fmt::Display for DriverState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }

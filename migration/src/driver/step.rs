@@ -1,18 +1,18 @@
 //! The step: takes the state and an answer, returns the new state and orders. Nothing else decides.
 
-use broker_registry::Readiness;
+use broker_registry::ClaimReadiness;
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::KRaftLeaderEpoch;
 use metadata_core::leadership::KraftLeadership;
-use metadata_core::store::Claimed;
+use metadata_core::store::ClaimGrant;
 
-use super::decision::{Decision, MarkerFinding};
-use super::effect::{Effect, Order};
-use super::event::{Answer, Event, EventKind};
-use super::facts::Facts;
-use super::state::State;
+use super::decision::{DriverDecision, MarkerFinding};
+use super::effect::{DriverEffect, DriverOrder};
+use super::event::{DriverAnswer, DriverEvent, EventKind};
+use super::facts::DecisionFacts;
+use super::state::DriverState;
 use super::table::transition;
-use crate::status::Reasons;
+use crate::status::WaitReasons;
 
 /// The announcement to operators, while they can still call it off.
 const FINALIZATION_ANNOUNCED: &str = "no controller has zookeeper.metadata.migration.enable any more, so the migration is \
@@ -39,34 +39,34 @@ pub enum TakeoverPermit {
 
 /// Everything the driver remembers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Driver {
+pub struct MigrationDriver {
     /// The present state.
-    pub state: State,
+    pub state: DriverState,
     /// This controller's leadership, while it leads.
     pub leadership: Option<KraftLeadership>,
     /// The present claim of ZooKeeper, from its success until the driver stops using it.
-    pub claimed: Option<Claimed>,
+    pub claimed: Option<ClaimGrant>,
     /// Whether ZooKeeper's controller role was taken under this leadership, or by an earlier leader that did not finish
     /// the copy. Unlike the claim, this outlasts failures, because the role is not given back.
     pub holds_role: bool,
     /// Why nothing goes on, in the words of the last failure or verdict; cleared by progress.
-    pub reason: Option<Reasons>,
+    pub reason: Option<WaitReasons>,
     /// The kind of the failure in `reason`; `None` when it is a verdict.
     pub failed_by: Option<ErrorKind>,
     /// Failures in a row without progress; the pause before the next attempt grows with them.
     pub attempt: u32,
     /// The last decision under this leadership.
-    pub decision: Option<Decision>,
+    pub decision: Option<DriverDecision>,
     /// What an operator should fix although the migration goes on, a sentence each.
     pub warnings: Vec<String>,
     /// Whether the operator allows the first claim.
     pub permit: TakeoverPermit,
 }
 
-impl Default for Driver {
+impl Default for MigrationDriver {
     fn default() -> Self {
         Self {
-            state: State::Inactive,
+            state: DriverState::Inactive,
             leadership: None,
             claimed: None,
             holds_role: false,
@@ -80,7 +80,7 @@ impl Default for Driver {
     }
 }
 
-impl Driver {
+impl MigrationDriver {
     /// The epoch in which this controller leads, which every new order gets.
     pub fn epoch(&self) -> Option<KRaftLeaderEpoch> {
         self.leadership.map(|leadership| leadership.epoch)
@@ -88,15 +88,15 @@ impl Driver {
 
     /// As [`Self::holds_role`], or a claim was sent whose outcome is not known yet.
     pub fn may_hold_role(&self) -> bool {
-        self.holds_role || self.state == State::BecomeController
+        self.holds_role || self.state == DriverState::BecomeController
     }
 
     /// Whether an answer belongs to an order of the present epoch, or news about the leader is not older than what is
     /// known.
-    pub fn is_current(&self, answer: &Answer) -> bool {
+    pub fn is_current(&self, answer: &DriverAnswer) -> bool {
         match &answer.event {
-            Event::LeadershipGained(gained) => self.epoch().is_none_or(|present| present <= gained.epoch),
-            Event::LeadershipLost => true,
+            DriverEvent::LeadershipGained(gained) => self.epoch().is_none_or(|present| present <= gained.epoch),
+            DriverEvent::LeadershipLost => true,
             _ => answer.epoch == self.epoch(),
         }
     }
@@ -104,7 +104,7 @@ impl Driver {
     /// Takes an answer, or news about the leader. Returns the orders, to be carried out in sequence.
     ///
     /// An answer to an order of another epoch changes nothing, and neither does an event without a row in the table.
-    pub fn step(&mut self, answer: Answer) -> Vec<Order> {
+    pub fn step(&mut self, answer: DriverAnswer) -> Vec<DriverOrder> {
         if !self.is_current(&answer) {
             return Vec::new();
         }
@@ -112,18 +112,18 @@ impl Driver {
         let kind = self.kind_of(&event);
         let Some(row) = transition(self.state, kind) else { return Vec::new() };
         self.state = row.next.unwrap_or(self.state);
-        if row.effects.contains(&Effect::Stop) {
+        if row.effects.contains(&DriverEffect::Stop) {
             self.claimed = None;
         }
         match kind {
-            EventKind::ReadyWithoutGo => self.setback(Some(AWAITS_GO.to_owned().into()), None),
+            EventKind::ReadyWithoutGo => self.note_setback(Some(AWAITS_GO.to_owned().into()), None),
             EventKind::InterruptedWithoutGo => {
                 self.remember(event);
-                self.setback(Some(INTERRUPTED.to_owned().into()), None);
+                self.note_setback(Some(INTERRUPTED.to_owned().into()), None);
             }
             _ => self.remember(event),
         }
-        row.effects.iter().map(|effect| Order { epoch: self.epoch(), effect: *effect }).collect()
+        row.effects.iter().map(|effect| DriverOrder { epoch: self.epoch(), effect: *effect }).collect()
     }
 
     fn may_take_over(&self) -> bool {
@@ -135,67 +135,72 @@ impl Driver {
     }
 
     /// The kind of an event, given the last decision and the permit.
-    fn kind_of(&self, event: &Event) -> EventKind {
+    fn kind_of(&self, event: &DriverEvent) -> EventKind {
         match event.kind() {
-            EventKind::BrokersTold if self.decision == Some(Decision::DualWriteToFinalize) => {
+            EventKind::BrokersTold if self.decision == Some(DriverDecision::DualWriteToFinalize) => {
                 EventKind::BrokersToldToFinalize
             }
             EventKind::BrokersReady | EventKind::Rehearsed if !self.may_take_over() => EventKind::ReadyWithoutGo,
-            EventKind::Decided(Decision::ResumeCopy) if !self.may_take_over() => EventKind::InterruptedWithoutGo,
+            EventKind::Decided(DriverDecision::ResumeCopy) if !self.may_take_over() => EventKind::InterruptedWithoutGo,
             kind => kind,
         }
     }
 
     /// Updates everything but the state. Only moving data, or a new leadership, counts as progress: a claim that
     /// succeeds again and again moves nothing.
-    fn remember(&mut self, event: Event) {
+    fn remember(&mut self, event: DriverEvent) {
         match event {
-            Event::LeadershipGained(leadership) => self.begin_anew(Some(leadership)),
-            Event::LeadershipLost => self.begin_anew(None),
-            Event::Surveyed(facts) => self.decided(&facts),
-            Event::Claimed(claimed) => {
+            DriverEvent::LeadershipGained(leadership) => self.begin_anew(Some(leadership)),
+            DriverEvent::LeadershipLost => self.begin_anew(None),
+            DriverEvent::Surveyed(facts) => self.apply_decision(&facts),
+            DriverEvent::Claimed(claimed) => {
                 self.claimed = Some(claimed);
                 self.holds_role = true;
             }
-            Event::Copied | Event::Synced(_) | Event::InStep => self.progress(),
-            Event::Failed(error) => {
-                self.setback(Some(crate::failure::chain(&error).into()), Some(error.kind()));
+            DriverEvent::Copied | DriverEvent::Synced(_) | DriverEvent::InStep => self.note_progress(),
+            DriverEvent::Failed(error) => {
+                self.note_setback(Some(crate::failure::chain(&error).into()), Some(error.kind()));
                 // The controller that was active in ZooKeeper in the meantime has the role now.
                 self.holds_role &= error.kind() != ErrorKind::GovernedElsewhere;
             }
-            Event::MendAsked => {
+            DriverEvent::MendAsked => {
                 let reason = "ZooKeeper is being made equal to the log".to_owned();
-                self.setback(Some(reason.into()), Some(ErrorKind::Unavailable));
+                self.note_setback(Some(reason.into()), Some(ErrorKind::Unavailable));
             }
-            Event::BrokersJudged(Readiness::Waiting(brokers)) => {
-                self.setback(Reasons::of(brokers.iter().map(ToString::to_string)), None);
+            DriverEvent::BrokersJudged(ClaimReadiness::Waiting(brokers)) => {
+                self.note_setback(WaitReasons::of(brokers.iter().map(ToString::to_string)), None);
             }
             // Another verdict replaces the last one. A failure stays the reason until there is progress.
-            Event::BrokersJudged(Readiness::Ready { .. }) if self.failed_by.is_none() => self.progress(),
-            Event::FlagsDiffer(warnings) => {
+            DriverEvent::BrokersJudged(ClaimReadiness::Ready { .. }) if self.failed_by.is_none() => {
+                self.note_progress()
+            }
+            DriverEvent::FlagsDiffer(warnings) => {
                 let agreed = warnings.is_empty();
-                self.decision = Some(if agreed { Decision::DualWrite } else { Decision::DualWriteDisagreed });
+                self.decision =
+                    Some(if agreed { DriverDecision::DualWrite } else { DriverDecision::DualWriteDisagreed });
                 self.warnings = warnings;
             }
-            Event::FlagsGone => self.announce_finalization(),
-            Event::BrokersTold if self.decision == Some(Decision::DualWriteToFinalize) => self.announce_finalization(),
-            Event::Finalized => {
-                self.decision = Some(Decision::Finalized);
-                self.warnings.clear();
-                self.progress();
+            DriverEvent::FlagsGone => self.announce_finalization(),
+            DriverEvent::BrokersTold if self.decision == Some(DriverDecision::DualWriteToFinalize) => {
+                self.announce_finalization()
             }
-            Event::FinalizationRefused(reasons) => self.setback(Reasons::of(reasons), None),
-            Event::BrokersJudged(_)
-            | Event::Bootstrapped
-            | Event::Rehearsed
-            | Event::BrokersTold
-            | Event::FinalizationDue
-            | Event::RetryDue => {}
+            DriverEvent::Finalized => {
+                self.decision = Some(DriverDecision::Finalized);
+                self.warnings.clear();
+                self.note_progress();
+            }
+            DriverEvent::FinalizationRefused(reasons) => self.note_setback(WaitReasons::of(reasons), None),
+            DriverEvent::BrokersJudged(_)
+            | DriverEvent::Bootstrapped
+            | DriverEvent::Rehearsed
+            | DriverEvent::BrokersTold
+            | DriverEvent::FinalizationDue
+            | DriverEvent::RetryDue => {}
         }
     }
 
     fn announce_finalization(&mut self) {
-        self.decision = Some(Decision::DualWriteToFinalize);
+        self.decision = Some(DriverDecision::DualWriteToFinalize);
         self.warnings = vec![FINALIZATION_ANNOUNCED.to_owned()];
     }
 
@@ -204,21 +209,21 @@ impl Driver {
         self.holds_role = false;
         self.decision = None;
         self.warnings.clear();
-        self.progress();
+        self.note_progress();
     }
 
     /// Takes a decision: what it waits for becomes the reason, anything else worth fixing a warning.
-    fn decided(&mut self, facts: &Facts) {
+    fn apply_decision(&mut self, facts: &DecisionFacts) {
         let decision = facts.decision();
         self.decision = Some(decision);
         self.warnings = match decision {
-            Decision::DualWriteDisagreed => facts.disagreement(),
+            DriverDecision::DualWriteDisagreed => facts.disagreement(),
             _ => facts.left_behind().map(str::to_owned).into_iter().collect(),
         };
         if let Some(reasons) = facts.waits_for() {
-            self.setback(Some(reasons), facts.refusal.as_ref().map(Error::kind));
+            self.note_setback(Some(reasons), facts.refusal.as_ref().map(Error::kind));
         } else if self.failed_by.is_none() {
-            self.progress();
+            self.note_progress();
         }
         match facts.marker {
             MarkerFinding::Unwritten => self.holds_role = true,
@@ -227,13 +232,13 @@ impl Driver {
         }
     }
 
-    fn progress(&mut self) {
+    fn note_progress(&mut self) {
         self.reason = None;
         self.failed_by = None;
         self.attempt = 0;
     }
 
-    fn setback(&mut self, reasons: Option<Reasons>, failed_by: Option<ErrorKind>) {
+    fn note_setback(&mut self, reasons: Option<WaitReasons>, failed_by: Option<ErrorKind>) {
         self.reason = reasons;
         self.failed_by = failed_by;
         self.attempt = self.attempt.saturating_add(1);

@@ -1,60 +1,75 @@
 //! The plan: every transition, as a table. `step` looks it up, the docs print it, and a test walks it.
 
-use super::decision::Decision as D;
-use super::effect::Effect;
+use super::decision::DriverDecision as D;
+use super::effect::DriverEffect;
 use super::event::EventKind;
-use super::state::State;
+use super::state::DriverState;
 
 /// One row: in this state, on this event, enter the next state and order these effects.
 #[derive(Debug, Clone, Copy)]
-pub struct Transition {
+pub struct StateTransition {
     /// The state that the row applies to; `None` for any.
-    pub state: Option<State>,
+    pub state: Option<DriverState>,
     /// The event that the row applies to.
     pub event: EventKind,
     /// The next state; `None` to stay.
-    pub next: Option<State>,
+    pub next: Option<DriverState>,
     /// The effects to order, in sequence.
-    pub effects: &'static [Effect],
+    pub effects: &'static [DriverEffect],
 }
 
-const fn row(state: State, event: EventKind, next: State, effects: &'static [Effect]) -> Transition {
-    Transition { state: Some(state), event, next: Some(next), effects }
+const fn row(
+    state: DriverState,
+    event: EventKind,
+    next: DriverState,
+    effects: &'static [DriverEffect],
+) -> StateTransition {
+    StateTransition { state: Some(state), event, next: Some(next), effects }
 }
 
-const fn any(event: EventKind, next: State, effects: &'static [Effect]) -> Transition {
-    Transition { state: None, event, next: Some(next), effects }
+const fn any(event: EventKind, next: DriverState, effects: &'static [DriverEffect]) -> StateTransition {
+    StateTransition { state: None, event, next: Some(next), effects }
 }
 
 /// What to try again in a state when the pause is over.
-const fn again(state: State, effects: &'static [Effect]) -> Transition {
-    Transition { state: Some(state), event: EventKind::RetryDue, next: None, effects }
+const fn again(state: DriverState, effects: &'static [DriverEffect]) -> StateTransition {
+    StateTransition { state: Some(state), event: EventKind::RetryDue, next: None, effects }
 }
 
 /// A temporary failure leaves the state as it is.
-const fn later(state: State) -> Transition {
-    Transition { state: Some(state), event: EventKind::FailedForNow, next: None, effects: &[Effect::RetryLater] }
+const fn later(state: DriverState) -> StateTransition {
+    StateTransition {
+        state: Some(state),
+        event: EventKind::FailedForNow,
+        next: None,
+        effects: &[DriverEffect::RetryLater],
+    }
 }
 
 /// The other failures after which the same is tried again, in a state that holds no claim.
-const fn then_later(state: State, event: EventKind) -> Transition {
-    Transition { state: Some(state), event, next: None, effects: &[Effect::Report, Effect::RetryLater] }
+const fn then_later(state: DriverState, event: EventKind) -> StateTransition {
+    StateTransition {
+        state: Some(state),
+        event,
+        next: None,
+        effects: &[DriverEffect::Report, DriverEffect::RetryLater],
+    }
 }
 
 /// A failure after which ZooKeeper is claimed again, following a pause.
-const fn reclaim(state: State, event: EventKind) -> Transition {
-    row(state, event, State::BecomeController, &[Effect::Stop, Effect::RetryLater])
+const fn reclaim(state: DriverState, event: EventKind) -> StateTransition {
+    row(state, event, DriverState::BecomeController, &[DriverEffect::Stop, DriverEffect::RetryLater])
 }
 
-use Effect::{
+use DriverEffect::{
     AnnounceFinalization, BootstrapKRaft, BootstrapMigration, CallOffFinalization, Claim, Copy, DualWrite, Finalize,
     JudgeBrokers, Rehearse, Report, RetryLater, Stop, Survey, Sync, TellBrokers,
 };
+use DriverState as S;
 use EventKind as On;
-use State as S;
 
 /// The whole plan. An event without a row is ignored, for example a late answer.
-pub const TRANSITIONS: &[Transition] = &[
+pub const TRANSITIONS: &[StateTransition] = &[
     // Leadership, in every state: a newer epoch always starts over, whatever was under way under the old one.
     any(On::LeadershipGained, S::WaitForControllerQuorum, &[Stop, Survey]),
     any(On::LeadershipLost, S::Inactive, &[Stop]),
@@ -146,8 +161,8 @@ pub const TRANSITIONS: &[Transition] = &[
 
 /// The row for an event in a state, if there is one. A row for the state itself takes precedence over a row for any
 /// state.
-pub fn transition(state: State, event: EventKind) -> Option<&'static Transition> {
-    let fits = |wanted: Option<State>| TRANSITIONS.iter().find(move |t| t.state == wanted && t.event == event);
+pub fn transition(state: DriverState, event: EventKind) -> Option<&'static StateTransition> {
+    let fits = |wanted: Option<DriverState>| TRANSITIONS.iter().find(move |t| t.state == wanted && t.event == event);
     fits(Some(state)).or_else(|| fits(None))
 }
 
@@ -155,8 +170,8 @@ pub fn transition(state: State, event: EventKind) -> Option<&'static Transition>
 pub fn as_markdown() -> String {
     let mut text = String::from("| state | event | next state | orders |\n| --- | --- | --- | --- |\n");
     for t in TRANSITIONS {
-        let state = t.state.map_or("any", State::name);
-        let next = t.next.map_or("same", State::name);
+        let state = t.state.map_or("any", DriverState::name);
+        let next = t.next.map_or("same", DriverState::name);
         let event = match t.event {
             EventKind::Decided(decision) => format!("decided {decision}"),
             other => format!("{other:?}"),

@@ -118,14 +118,14 @@ impl fmt::Display for LogPhase {
 
 /// How far ZooKeeper is behind the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-pub struct Lag {
+pub struct ZooKeeperLag {
     /// Records that ZooKeeper lacks.
     pub records: u64,
     /// How long the oldest of them has been in the log, in milliseconds; 0 when there is none.
     pub ms: u64,
 }
 
-impl fmt::Display for Lag {
+impl fmt::Display for ZooKeeperLag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} records and {} ms", self.records, self.ms)
     }
@@ -152,7 +152,7 @@ impl DivergenceBudget {
     pub const LAG_MS_MAX: u64 = 60_000;
 
     /// Whether a lag is within both bounds.
-    pub fn holds(&self, lag: Lag) -> bool {
+    pub fn holds(&self, lag: ZooKeeperLag) -> bool {
         lag.records <= self.lag_records_max && lag.ms <= self.lag_ms_max
     }
 }
@@ -171,30 +171,30 @@ impl fmt::Display for DivergenceBudget {
 
 /// What is known at a moment, as input for the verdict.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Observation {
+pub struct GateObservation {
     /// The phase of the migration.
     pub phase: LogPhase,
     /// How far ZooKeeper is behind; `None` while that is unknown, for example after an election until ZooKeeper is
     /// claimed.
-    pub lag: Option<Lag>,
+    pub lag: Option<ZooKeeperLag>,
 }
 
 /// The verdict on a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Admission {
+pub enum GateVerdict {
     /// It may be written now.
     Pass,
     /// The write must wait until ZooKeeper has caught up.
     Wait(WaitReason),
     /// The write is not allowed in this phase of the migration.
-    Refuse(Refusal),
+    Refuse(GateRefusal),
 }
 
 /// Why a write waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WaitReason {
     /// ZooKeeper is further behind than allowed.
-    OverBudget(Lag),
+    OverBudget(ZooKeeperLag),
     /// ZooKeeper's position is unknown, so it may be any distance behind.
     LagUnknown,
 }
@@ -202,7 +202,7 @@ pub enum WaitReason {
 /// Why a write is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
-pub enum Refusal {
+pub enum GateRefusal {
     /// The active controller must write its first records before all others.
     NotBootstrapped,
     /// Before the copy the metadata is frozen in the log, because the controller in ZooKeeper can still change it.
@@ -211,7 +211,7 @@ pub enum Refusal {
     MetadataVersionFixed,
 }
 
-impl Refusal {
+impl GateRefusal {
     /// The error code with which Kafka's controller answers. Clients and forwarding brokers retry on NOT_CONTROLLER
     /// (41), but not on INVALID_UPDATE_VERSION (95).
     pub fn kafka_error_code(self) -> i16 {
@@ -229,7 +229,7 @@ impl Refusal {
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for GateRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::NotBootstrapped => "the metadata log is not initialized yet; try again",
@@ -245,11 +245,11 @@ impl fmt::Display for Refusal {
 
 /// A cell of the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Rule {
+enum AdmissionRule {
     Pass,
     /// Passes while ZooKeeper is within the budget, and waits otherwise.
     Bounded,
-    Refuse(Refusal),
+    Refuse(GateRefusal),
 }
 
 /// The table (KIP-866; Kafka: `QuorumController`, events that run in pre-migration mode). Unlike Kafka, a budget limits
@@ -257,29 +257,31 @@ enum Rule {
 ///
 /// An open transaction of the copy changes no cell: registrations and heartbeats still pass, because otherwise brokers
 /// would lose their sessions during a long copy (KAFKA-15441).
-fn rule(phase: LogPhase, class: WriteClass) -> Rule {
+fn rule(phase: LogPhase, class: WriteClass) -> AdmissionRule {
     use {LogPhase as L, WriteClass as W};
     match (phase, class) {
-        (_, W::MigrationRecords) | (L::None | L::PostMigration, _) => Rule::Pass,
-        (L::Empty, _) => Rule::Refuse(Refusal::NotBootstrapped),
-        (L::PreMigration | L::Migration, W::BrokerLifecycle | W::ControllerRegistration) => Rule::Pass,
-        (L::PreMigration | L::Migration, W::MetadataVersion) => Rule::Refuse(Refusal::MetadataVersionFixed),
-        (L::PreMigration, W::Administrative | W::Settings | W::LeaderAndIsr | W::ProducerIds) => {
-            Rule::Refuse(Refusal::Frozen)
+        (_, W::MigrationRecords) | (L::None | L::PostMigration, _) => AdmissionRule::Pass,
+        (L::Empty, _) => AdmissionRule::Refuse(GateRefusal::NotBootstrapped),
+        (L::PreMigration | L::Migration, W::BrokerLifecycle | W::ControllerRegistration) => AdmissionRule::Pass,
+        (L::PreMigration | L::Migration, W::MetadataVersion) => {
+            AdmissionRule::Refuse(GateRefusal::MetadataVersionFixed)
         }
-        (L::Migration, W::LeaderAndIsr | W::ProducerIds) => Rule::Pass,
-        (L::Migration, W::Administrative | W::Settings) => Rule::Bounded,
+        (L::PreMigration, W::Administrative | W::Settings | W::LeaderAndIsr | W::ProducerIds) => {
+            AdmissionRule::Refuse(GateRefusal::Frozen)
+        }
+        (L::Migration, W::LeaderAndIsr | W::ProducerIds) => AdmissionRule::Pass,
+        (L::Migration, W::Administrative | W::Settings) => AdmissionRule::Bounded,
     }
 }
 
 /// Whether this write may be made now.
-pub fn admission(seen: Observation, class: WriteClass, budget: DivergenceBudget) -> Admission {
+pub fn admission(seen: GateObservation, class: WriteClass, budget: DivergenceBudget) -> GateVerdict {
     match (rule(seen.phase, class), seen.lag) {
-        (Rule::Pass, _) => Admission::Pass,
-        (Rule::Refuse(reason), _) => Admission::Refuse(reason),
-        (Rule::Bounded, None) => Admission::Wait(WaitReason::LagUnknown),
-        (Rule::Bounded, Some(lag)) if budget.holds(lag) => Admission::Pass,
-        (Rule::Bounded, Some(lag)) => Admission::Wait(WaitReason::OverBudget(lag)),
+        (AdmissionRule::Pass, _) => GateVerdict::Pass,
+        (AdmissionRule::Refuse(reason), _) => GateVerdict::Refuse(reason),
+        (AdmissionRule::Bounded, None) => GateVerdict::Wait(WaitReason::LagUnknown),
+        (AdmissionRule::Bounded, Some(lag)) if budget.holds(lag) => GateVerdict::Pass,
+        (AdmissionRule::Bounded, Some(lag)) => GateVerdict::Wait(WaitReason::OverBudget(lag)),
     }
 }
 
@@ -294,9 +296,9 @@ pub fn as_markdown() -> String {
         text.push_str(&format!("| {} |", class.name()));
         for phase in LogPhase::ALL {
             let cell = match rule(phase, class) {
-                Rule::Pass => "pass",
-                Rule::Bounded => "wait while over the budget",
-                Rule::Refuse(refusal) => refusal.error_name(),
+                AdmissionRule::Pass => "pass",
+                AdmissionRule::Bounded => "wait while over the budget",
+                AdmissionRule::Refuse(refusal) => refusal.error_name(),
             };
             text.push_str(&format!(" {cell} |"));
         }

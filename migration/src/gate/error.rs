@@ -2,7 +2,7 @@
 
 use metadata_core::error::{Error, ErrorKind};
 
-use super::admission::{DivergenceBudget, LogPhase, Refusal, WaitReason, WriteClass};
+use super::admission::{DivergenceBudget, GateRefusal, LogPhase, WaitReason, WriteClass};
 
 /// The gate did not let a write through. Nothing was written.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -16,7 +16,7 @@ pub enum GateError {
         /// The phase of the migration.
         phase: LogPhase,
         /// The reason, and what to do.
-        refusal: Refusal,
+        refusal: GateRefusal,
     },
     /// ZooKeeper did not catch up in time.
     #[error(
@@ -59,7 +59,7 @@ impl From<GateError> for Error {
     /// Never applied. `Invalid` if a retry can't succeed, otherwise `Unavailable`.
     fn from(error: GateError) -> Self {
         let kind = match &error {
-            GateError::Refused { refusal: Refusal::MetadataVersionFixed, .. } => ErrorKind::Invalid,
+            GateError::Refused { refusal: GateRefusal::MetadataVersionFixed, .. } => ErrorKind::Invalid,
             GateError::Refused { .. } | GateError::TimedOut { .. } => ErrorKind::Unavailable,
         };
         Self::not_applied(kind, error.to_string())

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use metadata_core::id::Offset;
 
-use super::admission::{Admission, DivergenceBudget, Lag, Observation, WaitReason, WriteClass, admission};
+use super::admission::{
+    DivergenceBudget, GateObservation, GateVerdict, WaitReason, WriteClass, ZooKeeperLag, admission,
+};
 
 /// Ends of the log that are seen closer together than this count as one.
 const MARKS_APART: Duration = Duration::from_millis(100);
@@ -26,7 +28,7 @@ pub struct LagMeter {
 impl LagMeter {
     /// The lag at `now`, when the log ends at `log_end` and ZooKeeper is at `zookeeper_at` (both exclusive); `None` if
     /// the latter is unknown. `now` must never go back.
-    pub fn observe(&mut self, log_end: Offset, zookeeper_at: Option<Offset>, now: Duration) -> Option<Lag> {
+    pub fn observe(&mut self, log_end: Offset, zookeeper_at: Option<Offset>, now: Duration) -> Option<ZooKeeperLag> {
         self.mark(log_end, now);
         let at = zookeeper_at?;
         while self.marks.front().is_some_and(|(end, _)| *end <= at) {
@@ -34,7 +36,7 @@ impl LagMeter {
         }
         let oldest = self.marks.front().map_or(now, |(_, seen)| *seen);
         let records = u64::try_from(log_end.0.saturating_sub(at.0)).unwrap_or(0);
-        Some(Lag { records, ms: millis(now.saturating_sub(oldest)) })
+        Some(ZooKeeperLag { records, ms: millis(now.saturating_sub(oldest)) })
     }
 
     #[cfg(test)]
@@ -59,29 +61,29 @@ pub(super) fn millis(duration: Duration) -> u64 {
 
 /// Tracks since when administrative writes wait, and reports each closing and each opening of the gate once.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Alarm {
-    closed: Option<Closed>,
+pub(super) struct LagAlarm {
+    closed: Option<ClosedPeriod>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Closed {
+struct ClosedPeriod {
     since: Duration,
-    worst: Lag,
+    worst: ZooKeeperLag,
     raised: bool,
 }
 
 /// News for the log of this process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum News {
+pub(super) enum AlarmEvent {
     /// The budget is exceeded.
-    Exceeded(Lag),
+    Exceeded(ZooKeeperLag),
     /// ZooKeeper's position has been unknown for this long.
     LagUnknown(Duration),
     /// The gate is open again: how long it was closed, and the largest lag meanwhile.
-    Back { after: Duration, worst: Lag },
+    Back { after: Duration, worst: ZooKeeperLag },
 }
 
-impl Alarm {
+impl LagAlarm {
     /// Since when administrative writes wait.
     pub(super) fn closed_since(&self) -> Option<Duration> {
         self.closed.map(|closed| closed.since)
@@ -92,22 +94,23 @@ impl Alarm {
     /// last.
     pub(super) fn observe(
         &mut self,
-        seen: Observation,
+        seen: GateObservation,
         budget: DivergenceBudget,
         waits: bool,
         now: Duration,
-    ) -> Option<News> {
-        let Admission::Wait(reason) = admission(seen, WriteClass::Administrative, budget) else {
+    ) -> Option<AlarmEvent> {
+        let GateVerdict::Wait(reason) = admission(seen, WriteClass::Administrative, budget) else {
             let closed = self.closed.take().filter(|closed| closed.raised)?;
-            return Some(News::Back { after: now.saturating_sub(closed.since), worst: closed.worst });
+            return Some(AlarmEvent::Back { after: now.saturating_sub(closed.since), worst: closed.worst });
         };
-        let closed = self.closed.get_or_insert(Closed { since: now, worst: Lag::default(), raised: false });
+        let closed =
+            self.closed.get_or_insert(ClosedPeriod { since: now, worst: ZooKeeperLag::default(), raised: false });
         let lag = seen.lag.unwrap_or_default();
-        closed.worst = Lag { records: closed.worst.records.max(lag.records), ms: closed.worst.ms.max(lag.ms) };
+        closed.worst = ZooKeeperLag { records: closed.worst.records.max(lag.records), ms: closed.worst.ms.max(lag.ms) };
         let lasted = now.saturating_sub(closed.since);
         let news = match reason {
-            WaitReason::OverBudget(lag) => News::Exceeded(lag),
-            WaitReason::LagUnknown if waits && millis(lasted) > budget.lag_ms_max => News::LagUnknown(lasted),
+            WaitReason::OverBudget(lag) => AlarmEvent::Exceeded(lag),
+            WaitReason::LagUnknown if waits && millis(lasted) > budget.lag_ms_max => AlarmEvent::LagUnknown(lasted),
             WaitReason::LagUnknown => return None,
         };
         (!std::mem::replace(&mut closed.raised, true)).then_some(news)

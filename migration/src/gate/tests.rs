@@ -6,28 +6,28 @@ use std::task::{Context, Wake, Waker};
 use metadata_core::contract::MemLog;
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataDelta;
-use metadata_core::log::Append;
+use metadata_core::log::AppendRequest;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{
     BeginTransactionRecord, EndTransactionRecord, FeatureLevelRecord, MetadataRecord, RegisterBrokerRecord,
     TopicRecord, VersionedRecord, ZkMigrationState,
 };
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 use proptest::prelude::*;
 
 use super::*;
 
 const BUDGET: DivergenceBudget = DivergenceBudget { lag_records_max: 100, lag_ms_max: 1000 };
-const WITHIN: Lag = Lag { records: 100, ms: 1000 };
-const OVER: Lag = Lag { records: 101, ms: 0 };
+const WITHIN: ZooKeeperLag = ZooKeeperLag { records: 100, ms: 1000 };
+const OVER: ZooKeeperLag = ZooKeeperLag { records: 101, ms: 0 };
 const LONG: Duration = Duration::from_secs(3600);
 
-fn dual_writing(lag: Lag) -> Observation {
-    Observation { phase: LogPhase::Migration, lag: Some(lag) }
+fn dual_writing(lag: ZooKeeperLag) -> GateObservation {
+    GateObservation { phase: LogPhase::Migration, lag: Some(lag) }
 }
 
-fn in_phase(phase: LogPhase) -> Observation {
-    Observation { phase, lag: None }
+fn in_phase(phase: LogPhase) -> GateObservation {
+    GateObservation { phase, lag: None }
 }
 
 const MAY_WAIT: [WriteClass; 2] = [WriteClass::Administrative, WriteClass::Settings];
@@ -52,17 +52,18 @@ fn the_table_is_this_one() {
 
 #[test]
 fn only_administrative_writes_in_migration_ever_wait() {
-    let lags = [None, Some(Lag::default()), Some(WITHIN), Some(OVER), Some(Lag { records: 1, ms: 1001 })];
+    let lags =
+        [None, Some(ZooKeeperLag::default()), Some(WITHIN), Some(OVER), Some(ZooKeeperLag { records: 1, ms: 1001 })];
     for phase in LogPhase::ALL {
         for class in WriteClass::ALL {
             for lag in lags {
-                let verdict = admission(Observation { phase, lag }, class, BUDGET);
+                let verdict = admission(GateObservation { phase, lag }, class, BUDGET);
                 let may_wait = phase == LogPhase::Migration && MAY_WAIT.contains(&class);
                 match lag {
-                    Some(lag) if may_wait && BUDGET.holds(lag) => assert_eq!(verdict, Admission::Pass),
-                    Some(lag) if may_wait => assert_eq!(verdict, Admission::Wait(WaitReason::OverBudget(lag))),
-                    None if may_wait => assert_eq!(verdict, Admission::Wait(WaitReason::LagUnknown)),
-                    _ => assert!(!matches!(verdict, Admission::Wait(_)), "{phase} {class:?} {lag:?}"),
+                    Some(lag) if may_wait && BUDGET.holds(lag) => assert_eq!(verdict, GateVerdict::Pass),
+                    Some(lag) if may_wait => assert_eq!(verdict, GateVerdict::Wait(WaitReason::OverBudget(lag))),
+                    None if may_wait => assert_eq!(verdict, GateVerdict::Wait(WaitReason::LagUnknown)),
+                    _ => assert!(!matches!(verdict, GateVerdict::Wait(_)), "{phase} {class:?} {lag:?}"),
                 }
             }
         }
@@ -72,7 +73,7 @@ fn only_administrative_writes_in_migration_ever_wait() {
 #[test]
 fn both_bounds_are_inclusive() {
     for (records, ms, holds) in [(100, 1000, true), (101, 1000, false), (100, 1001, false), (0, 0, true)] {
-        assert_eq!(BUDGET.holds(Lag { records, ms }), holds, "{records} {ms}");
+        assert_eq!(BUDGET.holds(ZooKeeperLag { records, ms }), holds, "{records} {ms}");
     }
 }
 
@@ -108,10 +109,10 @@ fn version_record() -> FeatureLevelRecord {
 #[test]
 fn errors_say_what_why_and_how_kafka_says_it() {
     let refused = |phase, refusal| GateError::Refused { class: WriteClass::Administrative, phase, refusal };
-    let frozen = refused(LogPhase::PreMigration, Refusal::Frozen);
+    let frozen = refused(LogPhase::PreMigration, GateRefusal::Frozen);
     assert!(frozen.to_string().contains("while the log says PRE_MIGRATION"), "{frozen}");
     assert_eq!(frozen.kafka_error_code(), 41, "clients try again");
-    let fixed = refused(LogPhase::Migration, Refusal::MetadataVersionFixed);
+    let fixed = refused(LogPhase::Migration, GateRefusal::MetadataVersionFixed);
     assert_eq!(fixed.kafka_error_code(), 95);
     assert_eq!(Error::from(fixed).kind(), ErrorKind::Invalid);
     let late = GateError::TimedOut {
@@ -126,7 +127,10 @@ fn errors_say_what_why_and_how_kafka_says_it() {
     }
     assert_eq!(late.kafka_error_code(), 7);
     let error = Error::from(late);
-    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Unavailable, metadata_core::error::Outcome::NotApplied));
+    assert_eq!(
+        (error.kind(), error.outcome()),
+        (ErrorKind::Unavailable, metadata_core::error::WriteOutcome::NotApplied)
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -141,7 +145,7 @@ async fn what_waits_is_let_through_when_zookeeper_has_come_close_and_is_counted(
     assert_eq!((status.waiting, status.waited, status.zookeeper_blocking_kraft_ms), (1, 1, 2000));
     assert_eq!(status.closed_ms, Some(2000));
     // Still too far behind: nothing changes, and no other write is held up.
-    gate.update(dual_writing(Lag { records: 5000, ms: 4000 }));
+    gate.update(dual_writing(ZooKeeperLag { records: 5000, ms: 4000 }));
     for class in WriteClass::ALL.into_iter().filter(|class| !MAY_WAIT.contains(class)) {
         if class != WriteClass::MetadataVersion {
             assert_eq!(gate.pass(class, Duration::ZERO).await.unwrap().waited(), Duration::ZERO, "{class:?}");
@@ -183,7 +187,7 @@ async fn a_phase_without_room_for_it_ends_the_wait() {
     let (answer, ()) = tokio::join!(gate.pass(WriteClass::Administrative, LONG), async {
         gate.update(in_phase(LogPhase::PreMigration));
     });
-    assert!(matches!(answer, Err(GateError::Refused { refusal: Refusal::Frozen, .. })), "{answer:?}");
+    assert!(matches!(answer, Err(GateError::Refused { refusal: GateRefusal::Frozen, .. })), "{answer:?}");
     let gate = Gate::new(dual_writing(OVER), BUDGET);
     let (answer, ()) = tokio::join!(gate.pass(WriteClass::Administrative, LONG), async {
         gate.update(in_phase(LogPhase::PostMigration));
@@ -201,7 +205,7 @@ impl Wake for Woken {
     }
 }
 
-type Pass = Pin<Box<dyn Future<Output = Result<Passed, GateError>>>>;
+type Pass = Pin<Box<dyn Future<Output = Result<GatePass, GateError>>>>;
 
 #[derive(Debug, Clone)]
 enum Happening {
@@ -236,8 +240,8 @@ proptest! {
         for happening in happenings.into_iter().chain([open]) {
             match happening {
                 Happening::Update(lag) => {
-                    let lag = lag.map(|(records, ms)| Lag { records, ms });
-                    gate.update(Observation { phase: LogPhase::Migration, lag });
+                    let lag = lag.map(|(records, ms)| ZooKeeperLag { records, ms });
+                    gate.update(GateObservation { phase: LogPhase::Migration, lag });
                 }
                 Happening::Comes => {
                     let gate = gate.clone();
@@ -302,15 +306,15 @@ async fn many_at_once_all_come_through() {
 #[test]
 fn the_alarm_rings_once_and_tells_when_it_is_over() {
     let at = Duration::from_millis;
-    let lag = |records, ms| dual_writing(Lag { records, ms });
+    let lag = |records, ms| dual_writing(ZooKeeperLag { records, ms });
     let unknown = in_phase(LogPhase::Migration);
-    let mut alarm = Alarm::default();
+    let mut alarm = LagAlarm::default();
     let story = [
         (0, lag(100, 0), None),
-        (10, lag(500, 20), Some(News::Exceeded(Lag { records: 500, ms: 20 }))),
+        (10, lag(500, 20), Some(AlarmEvent::Exceeded(ZooKeeperLag { records: 500, ms: 20 }))),
         (20, lag(900, 30), None),
         (30, lag(700, 40), None),
-        (40, lag(100, 10), Some(News::Back { after: at(30), worst: Lag { records: 900, ms: 40 } })),
+        (40, lag(100, 10), Some(AlarmEvent::Back { after: at(30), worst: ZooKeeperLag { records: 900, ms: 40 } })),
         (50, lag(0, 0), None),
         // An election: the position is unknown for less than a lag may last.
         (60, unknown, None),
@@ -318,9 +322,13 @@ fn the_alarm_rings_once_and_tells_when_it_is_over() {
         (1061, lag(0, 0), None),
         // And for longer.
         (2000, unknown, None),
-        (3001, unknown, Some(News::LagUnknown(at(1001)))),
+        (3001, unknown, Some(AlarmEvent::LagUnknown(at(1001)))),
         (9000, unknown, None),
-        (9001, in_phase(LogPhase::PostMigration), Some(News::Back { after: at(7001), worst: Lag::default() })),
+        (
+            9001,
+            in_phase(LogPhase::PostMigration),
+            Some(AlarmEvent::Back { after: at(7001), worst: ZooKeeperLag::default() }),
+        ),
         (9002, in_phase(LogPhase::PostMigration), None),
     ];
     for (now, seen, news) in story {
@@ -331,7 +339,7 @@ fn the_alarm_rings_once_and_tells_when_it_is_over() {
 #[test]
 fn a_position_that_is_not_known_is_no_news_while_nobody_waits_for_it() {
     let (at, unknown) = (Duration::from_secs, in_phase(LogPhase::Migration));
-    let mut alarm = Alarm::default();
+    let mut alarm = LagAlarm::default();
     for (now, waits, rings) in [(0, false, false), (60, false, false), (61, true, true), (62, true, false)] {
         assert_eq!(alarm.observe(unknown, BUDGET, waits, at(now)).is_some(), rings, "at {now} s");
     }
@@ -343,7 +351,7 @@ fn the_lag_in_time_is_that_of_the_oldest_record_that_zookeeper_lacks() {
     let mut look = |log_end, zookeeper_at: Option<i64>, now| {
         meter.observe(Offset(log_end), zookeeper_at.map(Offset), Duration::from_millis(now))
     };
-    let lag = |records, ms| Some(Lag { records, ms });
+    let lag = |records, ms| Some(ZooKeeperLag { records, ms });
     assert_eq!(look(10, Some(10), 0), lag(0, 0));
     assert_eq!(look(12, Some(10), 500), lag(2, 0));
     assert_eq!(look(20, Some(10), 1500), lag(10, 1000));
@@ -382,21 +390,27 @@ async fn started(state: ZkMigrationState) -> (Arc<MemLog>, metadata_core::id::KR
     let log = MemLog::new();
     let epoch = log.elect(NodeId(3000)).epoch;
     let records = vec![VersionedRecord::new(version_record(), 0), VersionedRecord::new(state.to_record(), 0)];
-    append(&log, epoch, Txn::None, records).await;
+    append(&log, epoch, TransactionPart::None, records).await;
     (Arc::new(log), epoch)
 }
 
-async fn append(log: &MemLog, epoch: metadata_core::id::KRaftLeaderEpoch, txn: Txn, records: Vec<VersionedRecord>) {
-    let expected = (txn == Txn::None).then_some(log.image().position().end_offset);
-    log.append(Append { epoch, expected, txn, records }).await.unwrap();
+async fn append(
+    log: &MemLog,
+    epoch: metadata_core::id::KRaftLeaderEpoch,
+    txn: TransactionPart,
+    records: Vec<VersionedRecord>,
+) {
+    let expected = (txn == TransactionPart::None).then_some(log.image().position().end_offset);
+    log.append(AppendRequest { epoch, expected, txn, records }).await.unwrap();
 }
 
 #[tokio::test]
 async fn registrations_pass_and_commit_while_the_copys_transaction_is_open() {
     let (log, epoch) = started(ZkMigrationState::PreMigration).await;
     let one = |record: MetadataRecord| vec![VersionedRecord { record, version: 0 }];
-    append(&log, epoch, Txn::Begin, one(BeginTransactionRecord::default().into())).await;
-    append(&log, epoch, Txn::In, one(TopicRecord { name: "copied".into(), ..Default::default() }.into())).await;
+    append(&log, epoch, TransactionPart::Begin, one(BeginTransactionRecord::default().into())).await;
+    append(&log, epoch, TransactionPart::In, one(TopicRecord { name: "copied".into(), ..Default::default() }.into()))
+        .await;
 
     let gate = Gate::over(&log.image(), BUDGET);
     for class in [WriteClass::BrokerLifecycle, WriteClass::ControllerRegistration, WriteClass::MigrationRecords] {
@@ -404,13 +418,18 @@ async fn registrations_pass_and_commit_while_the_copys_transaction_is_open() {
     }
     let refused = gate.pass(WriteClass::Administrative, LONG).await.unwrap_err();
     assert_eq!(refused.kafka_error_code(), 41);
-    append(&log, epoch, Txn::None, one(RegisterBrokerRecord { broker_id: NodeId(1), ..Default::default() }.into()))
-        .await;
+    append(
+        &log,
+        epoch,
+        TransactionPart::None,
+        one(RegisterBrokerRecord { broker_id: NodeId(1), ..Default::default() }.into()),
+    )
+    .await;
     assert!(log.image().cluster().broker(NodeId(1)).is_some(), "the broker is registered before the copy has ended");
     assert!(log.image().topics().is_empty(), "and nothing of the copy shows");
 
     let end = EndTransactionRecord::default().into();
-    append(&log, epoch, Txn::End { batches: 3 }, one(end)).await;
+    append(&log, epoch, TransactionPart::End { batches: 3 }, one(end)).await;
     assert!(log.image().topics().id("copied").is_some());
     assert!(log.image().cluster().broker(NodeId(1)).is_some());
 }
@@ -441,7 +460,7 @@ async fn a_followed_migration_closes_and_opens_the_gate() {
     // Three records are one too many. Once ZooKeeper has one of them, the gate is open again.
     let mut behind = log.image().position();
     for name in ["a", "b", "c"] {
-        append(&log, epoch, Txn::None, topic(name)).await;
+        append(&log, epoch, TransactionPart::None, topic(name)).await;
     }
     sleep(Duration::from_millis(1)).await;
     assert!(pass(5).await.is_err());
@@ -453,7 +472,7 @@ async fn a_followed_migration_closes_and_opens_the_gate() {
     sleep(Duration::from_secs(61)).await;
     let late = pass(0).await.unwrap_err();
     assert!(
-        matches!(late, GateError::TimedOut { reason: WaitReason::OverBudget(Lag { records: 2, .. }), .. }),
+        matches!(late, GateError::TimedOut { reason: WaitReason::OverBudget(ZooKeeperLag { records: 2, .. }), .. }),
         "{late}"
     );
     let (passed, ()) = tokio::join!(pass(3600), async {

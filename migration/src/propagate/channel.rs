@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use broker_registry::ProbeResult;
 use metadata_core::error::Result;
 use metadata_core::id::{BrokerEpoch, IncarnationId, NodeId, Offset};
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 use tokio::sync::watch;
 
 use super::request::{BrokerRequest, ControllerMode};
@@ -14,7 +14,7 @@ use super::request::{BrokerRequest, ControllerMode};
 /// A broker in ZooKeeper mode that requests are sent to: a registration, not just an id. After a restart it is another
 /// receiver.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Receiver {
+pub struct RequestReceiver {
     /// The broker's id.
     pub id: NodeId,
     /// The epoch of its registration; `None` if the registration has none.
@@ -25,12 +25,12 @@ pub struct Receiver {
     pub incarnation_id: IncarnationId,
     /// The address of its inter-broker listener. `None` if it has no listener of that name; the channel then keeps the
     /// requests until the broker registers again.
-    pub endpoint: Option<Endpoint>,
+    pub endpoint: Option<ListenerEndpoint>,
 }
 
 /// How much of what it was sent a broker has taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct TakenUpTo {
+pub struct QueueProgress {
     /// The broker has taken the log up to here (exclusive): it has answered every request up to this point, and was
     /// sent everything before.
     pub end: Offset,
@@ -42,7 +42,7 @@ pub struct TakenUpTo {
 
 /// What happened to requests that were handed over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Enqueued {
+pub enum EnqueueOutcome {
     /// They are in the broker's queue.
     Queued,
     /// The broker has not taken enough of the earlier requests, so none of these is queued. Until it has, all changes
@@ -55,7 +55,7 @@ pub enum Enqueued {
 /// Nothing here is durable: queued requests are lost with the channel. The next active controller then sends each
 /// broker everything (KIP-866), or only what it lacks if it is known how much the broker has [`taken`](Self::taken). A
 /// stopped channel stays stopped; with a new one, every broker is sent everything, by
-/// [`Propagator::claimed`](super::Propagator::claimed). Nothing here waits for a broker: a slow one must not hold up
+/// [`MetadataPropagator::claimed`](super::MetadataPropagator::claimed). Nothing here waits for a broker: a slow one must not hold up
 /// the others, nor the controller.
 ///
 /// A [`StopReplicaRequest`](super::StopReplicaRequest) identifies topics by name on the wire, and a broker may have
@@ -76,7 +76,7 @@ pub trait BrokerChannel: Send + Sync {
     /// Sends each of these brokers requests that change nothing, over the same path that will serve it, and returns
     /// whether controller `own` could serve it; a recent result for the same run of a broker may be repeated. This runs
     /// before anything is claimed, and a broker without a result prevents the claim.
-    async fn probe(&self, receivers: &[Receiver], own: NodeId) -> BTreeMap<NodeId, ProbeResult>;
+    async fn probe(&self, receivers: &[RequestReceiver], own: NodeId) -> BTreeMap<NodeId, ProbeResult>;
 
     /// Makes the next [`Self::probe`] ask again every broker that has passed. A channel that repeats no results has
     /// nothing to do.
@@ -92,18 +92,18 @@ pub trait BrokerChannel: Send + Sync {
     ///
     /// # Errors
     /// `Unavailable`: the channel has been stopped.
-    async fn open(&self, receiver: &Receiver, taken: Option<Offset>) -> Result<()>;
+    async fn open(&self, receiver: &RequestReceiver, taken: Option<Offset>) -> Result<()>;
 
     /// Appends requests to the broker's queue, all or none. They cover the log up to `end` (exclusive). Returns as soon
     /// as they are queued. An empty queue takes any number of them, because they are what the broker lacks.
     ///
     /// # Errors
     /// `Unavailable`: the channel has been stopped. `Conflict`: no queue is open for the broker. None is queued then.
-    async fn send(&self, receiver: NodeId, requests: Vec<BrokerRequest>, end: Offset) -> Result<Enqueued>;
+    async fn send(&self, receiver: NodeId, requests: Vec<BrokerRequest>, end: Offset) -> Result<EnqueueOutcome>;
 
     /// How much each broker has taken. The next controller must send everything to a broker that is missing here, or has refused something.
     /// A deleted topic's name stays taken while one of its brokers is missing here.
-    fn taken(&self) -> BTreeMap<NodeId, TakenUpTo> {
+    fn taken(&self) -> BTreeMap<NodeId, QueueProgress> {
         BTreeMap::new()
     }
 

@@ -27,23 +27,23 @@ const NAMES_MAX: usize = 100_000;
 
 /// The topics that were deleted during the migration. Clones share their state.
 #[derive(Debug, Clone, Default)]
-pub struct DeletedTopics(Arc<watch::Sender<Deletions>>);
+pub struct DeletedTopics(Arc<watch::Sender<DeletionState>>);
 
 #[derive(Debug, Default)]
-struct Deletions {
+struct DeletionState {
     /// False if no broker is served, so that no image will ever arrive.
     is_fed: bool,
     /// The last image that was followed.
     seen: MetadataImage,
-    by_name: BTreeMap<Arc<str>, Deletion>,
-    /// The greatest [`Deletion::end_offset`].
+    by_name: BTreeMap<Arc<str>, TopicDeletion>,
+    /// The greatest [`TopicDeletion::end_offset`].
     newest: Option<Offset>,
     /// The offset (exclusive) up to which each broker has answered any controller.
     answered: BTreeMap<NodeId, Offset>,
 }
 
 #[derive(Debug)]
-struct Deletion {
+struct TopicDeletion {
     /// The log no longer has the topic from here on (exclusive end).
     end_offset: Offset,
     last_epoch: LeaderEpoch,
@@ -59,7 +59,7 @@ fn find_last_epoch(image: &MetadataImage, topic: TopicId) -> Option<LeaderEpoch>
     image.topics().partitions(topic).map(|(_, partition)| partition.leader_epoch).max()
 }
 
-impl Deletions {
+impl DeletionState {
     fn follow(&mut self, image: &MetadataImage) {
         let before = std::mem::replace(&mut self.seen, image.clone());
         if !is_migrating(image) || !is_migrating(&before) {
@@ -70,7 +70,7 @@ impl Deletions {
         for item in before.topics().names().diff(image.topics().names()) {
             let DiffItem::Remove(id, name) = item else { continue };
             let isrs = before.topics().partitions(*id).map(|(_, partition)| &partition.isr);
-            let deletion = Deletion {
+            let deletion = TopicDeletion {
                 end_offset: image.position().end_offset,
                 last_epoch: find_last_epoch(&before, *id).unwrap_or(LeaderEpoch(0)),
                 sole_replicas: isrs.filter(|isr| isr.len() == 1).flat_map(|isr| isr.iter().copied()).collect(),
@@ -97,7 +97,7 @@ impl Deletions {
     }
 
     fn is_being_deleted(&self, name: &str, image: &MetadataImage) -> bool {
-        let may_be_served = |deletion: &Deletion| {
+        let may_be_served = |deletion: &TopicDeletion| {
             let mut behind = self.list_brokers_behind(deletion.end_offset);
             behind.any(|id| is_running(&self.seen, id) || deletion.sole_replicas.contains(&id))
         };
@@ -108,7 +108,7 @@ impl Deletions {
 impl DeletedTopics {
     /// An empty record that will be given the log's images by [`Self::follow`].
     pub(crate) fn fed() -> Self {
-        Self(Arc::new(watch::Sender::new(Deletions { is_fed: true, ..Deletions::default() })))
+        Self(Arc::new(watch::Sender::new(DeletionState { is_fed: true, ..DeletionState::default() })))
     }
 
     /// Takes the next image of the log. It must get every image that brokers are sent, before they are.
@@ -118,7 +118,7 @@ impl DeletedTopics {
 
     /// Takes offsets (exclusive) up to which brokers have answered.
     pub(crate) fn confirm(&self, answers: impl IntoIterator<Item = (NodeId, Offset)>) {
-        self.0.send_if_modified(|Deletions { answered, .. }| {
+        self.0.send_if_modified(|DeletionState { answered, .. }| {
             let mut is_news = false;
             for (id, end_offset) in answers {
                 if answered.get(&id).is_none_or(|known| *known < end_offset) {
@@ -150,7 +150,7 @@ impl DeletedTopics {
 
     /// Returns once [`Self::is_being_deleted`] holds for none of these names. That may be never, so set a timeout.
     pub async fn wait_until_deleted(&self, names: &[&str], image: &MetadataImage) {
-        let are_deleted = |it: &Deletions| names.iter().all(|name| !it.is_being_deleted(name, image));
+        let are_deleted = |it: &DeletionState| names.iter().all(|name| !it.is_being_deleted(name, image));
         _ = self.0.subscribe().wait_for(are_deleted).await;
     }
 

@@ -25,8 +25,8 @@ use metadata_core::id::{BrokerEpoch, NodeId, Offset, TimestampMs};
 use metadata_core::image::{MetadataImage, PartitionRegistration, TopicPartition};
 use metadata_core::record::ZkMigrationState;
 
-use super::channel::Receiver;
-use super::plan::{Changes, push, started_or_stopped};
+use super::channel::RequestReceiver;
+use super::plan::{IncrementalUpdate, push, started_or_stopped};
 use super::request::{LeaderAndIsrPartition, StopReplicaPartition, UpdateMetadataPartition};
 
 /// How many partitions are remembered. Beyond that the oldest is forgotten, and its replicas stay where they are.
@@ -37,18 +37,18 @@ const KEPT_AT_LEAST_MS: i64 = 3_600_000;
 
 /// What has left brokers since this controller began to follow the log.
 #[derive(Debug, Default)]
-pub(crate) struct Departures {
+pub(crate) struct ReplicaDepartures {
     seen: MetadataImage,
     /// See [`Self::was_told_by_another`].
     told_by_another: BTreeMap<NodeId, BrokerEpoch>,
-    partitions: VecDeque<(TopicPartition, Departure)>,
+    partitions: VecDeque<(TopicPartition, ReplicaDeparture)>,
     has_forgotten: bool,
     /// Brokers that were registered or unregistered.
     pub(super) came_or_went: BTreeSet<NodeId>,
 }
 
 #[derive(Debug)]
-struct Departure {
+struct ReplicaDeparture {
     /// The topic's name at that time.
     name: Arc<str>,
     /// The brokers that had a replica until then, and have none since.
@@ -60,7 +60,7 @@ struct Departure {
     time: TimestampMs,
 }
 
-impl Departures {
+impl ReplicaDepartures {
     /// Starts empty. Everything that leaves brokers after this image is recorded.
     pub(super) fn since(image: &MetadataImage) -> Self {
         Self { seen: image.clone(), ..Self::default() }
@@ -87,14 +87,15 @@ impl Departures {
 
     /// `taken` returns the offset (exclusive) up to which a broker has accepted everything.
     pub(super) fn confirm(&mut self, taken: impl Fn(NodeId) -> Option<Offset>) {
-        for (_, Departure { unconfirmed, by, .. }) in &mut self.partitions {
+        for (_, ReplicaDeparture { unconfirmed, by, .. }) in &mut self.partitions {
             unconfirmed.retain(|id| taken(*id) < Some(*by));
         }
     }
 
     fn forget_the_oldest(&mut self) {
         let too_many = self.partitions.len().saturating_sub(PARTITIONS_MAX);
-        let is_old = |(_, it): &&(_, Departure)| self.seen.timestamp().0.saturating_sub(it.time.0) > KEPT_AT_LEAST_MS;
+        let is_old =
+            |(_, it): &&(_, ReplicaDeparture)| self.seen.timestamp().0.saturating_sub(it.time.0) > KEPT_AT_LEAST_MS;
         let forgotten = self.partitions.iter().take(too_many).take_while(is_old).count();
         self.partitions.drain(..forgotten);
         self.has_forgotten |= forgotten > 0;
@@ -102,7 +103,7 @@ impl Departures {
 
     /// Whether this run of a broker was already served by another controller, possibly one in ZooKeeper mode, and
     /// therefore knows topics.
-    pub(crate) fn was_told_by_another(&self, broker: &Receiver) -> bool {
+    pub(crate) fn was_told_by_another(&self, broker: &RequestReceiver) -> bool {
         broker.epoch.is_some_and(|epoch| self.told_by_another.get(&broker.id) == Some(&epoch))
     }
 
@@ -129,7 +130,8 @@ impl Departures {
             let brokers: Vec<NodeId> = was.replicas.iter().copied().filter(|id| !stays(id)).collect();
             if let Some(name) = before.topics().name(key.topic_id).filter(|_| !brokers.is_empty()) {
                 let (name, by, time) = (Arc::clone(name), image.position().end_offset, image.timestamp());
-                self.partitions.push_back((*key, Departure { name, unconfirmed: brokers.clone(), brokers, by, time }));
+                self.partitions
+                    .push_back((*key, ReplicaDeparture { name, unconfirmed: brokers.clone(), brokers, by, time }));
             }
         }
         self.forget_the_oldest();
@@ -142,11 +144,15 @@ impl Departures {
     ///
     /// Covers only what has left brokers since the image `but`, and was not in it: the difference from that image
     /// covers the rest.
-    pub(super) fn missed_by(&self, receivers: &BTreeMap<NodeId, &Receiver>, but: Option<&MetadataImage>) -> Changes {
+    pub(super) fn missed_by(
+        &self,
+        receivers: &BTreeMap<NodeId, &RequestReceiver>,
+        but: Option<&MetadataImage>,
+    ) -> IncrementalUpdate {
         let (mut deleted, mut stopped, mut anew) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         let topics = self.seen.topics();
         let since = but.map(|but| but.position().end_offset);
-        for (key, Departure { name, brokers, unconfirmed, .. }) in
+        for (key, ReplicaDeparture { name, brokers, unconfirmed, .. }) in
             self.partitions.iter().filter(|(_, it)| Some(it.by) > since)
         {
             let there = topics.partition(key.topic_id, key.partition);
@@ -167,7 +173,7 @@ impl Departures {
                 }
             }
         }
-        let mut changes = Changes::default();
+        let mut changes = IncrementalUpdate::default();
         for (key, (name, replicas)) in deleted {
             let (partition, replicas) = (key.partition, replicas.clone());
             let partition = UpdateMetadataPartition::Deleted { partition, replicas, offline_replicas: Vec::new() };
@@ -198,7 +204,7 @@ mod tests {
 
     #[test]
     fn a_large_deletion_is_remembered_in_full_while_a_broker_may_lag_behind_it() {
-        let mut departures = Departures::default();
+        let mut departures = ReplicaDepartures::default();
         let mut follow = |records: Vec<MetadataRecord>, time| {
             let mut delta = MetadataDelta::new(&departures.seen);
             records.iter().for_each(|record| delta.replay(record).unwrap());

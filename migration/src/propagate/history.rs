@@ -9,7 +9,7 @@ use metadata_core::image::{ImageLoader, MetadataImage};
 use metadata_core::log::{LogBatch, MetadataLog};
 use metadata_core::record::{MetadataRecord, ZkMigrationState};
 
-use super::before::RECORDS_MAX;
+use super::inherited::RECORDS_MAX;
 use crate::dual_write::{RECORDS_PER_BATCH, replay};
 
 /// Gives `follow` the images between `seen` and `image` that it needs to know every deleted topic as it last was. An empty `seen`
@@ -55,7 +55,7 @@ pub(crate) async fn replay_deletions(
 async fn read_older_image(log: &dyn MetadataLog, end: Offset) -> Result<Option<MetadataImage>> {
     let mut distance = end.0.min(RECORDS_MAX);
     while distance > 0 {
-        if let Some(image) = log.image_at_most(Offset(end.0 - distance)).await? {
+        if let Some(image) = log.read_image_at_most(Offset(end.0 - distance)).await? {
             return Ok(Some(image));
         }
         distance /= 2;

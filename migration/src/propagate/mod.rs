@@ -2,7 +2,7 @@
 //!
 //! A broker in ZooKeeper mode does not read the metadata log; its controller sends it the metadata. So a controller
 //! that takes the role over from ZooKeeper has to send the same three requests as the ZooKeeper-mode controller did.
-//! [`Propagator`] remembers what each broker was sent, and plans from images; the port [`BrokerChannel`] sends.
+//! [`MetadataPropagator`] remembers what each broker was sent, and plans from images; the port [`BrokerChannel`] sends.
 //!
 //! | what happened | UpdateMetadata | LeaderAndIsr | StopReplica |
 //! | --- | --- | --- | --- |
@@ -39,26 +39,26 @@
 //! - It lists a fenced broker as live, so clients keep trying one that is down. Ours does so only while that broker leads
 //!   partitions: right after the copy all brokers are fenced, and clients must be able to find them meanwhile.
 
-mod before;
 mod channel;
 mod deleted_topics;
 mod departures;
-mod deputies;
 mod history;
+mod inherited;
 mod plan;
 mod propagator;
+mod proxy_brokers;
 mod request;
 
-pub use before::Before;
-pub use channel::{BrokerChannel, Enqueued, Receiver, TakenUpTo};
+pub use channel::{BrokerChannel, EnqueueOutcome, QueueProgress, RequestReceiver};
 pub use deleted_topics::DeletedTopics;
-pub(crate) use departures::Departures;
-pub use deputies::deputies;
+pub(crate) use departures::ReplicaDepartures;
 pub(crate) use history::replay_deletions;
+pub use inherited::InheritedProgress;
 pub(crate) use plan::in_zookeeper_mode;
-pub use propagator::{Order, Propagated, Propagator};
+pub use propagator::{ChannelOrder, MetadataPropagator, PropagationReport};
+pub use proxy_brokers::deputies;
 pub use request::{
     ActingController, BrokerRequest, ControllerMode, LeaderAndIsrPartition, LeaderAndIsrRequest, LiveBroker,
-    LiveLeader, RequestType, Stamp, StopReplicaPartition, StopReplicaRequest, TopicStates, UpdateMetadataPartition,
-    UpdateMetadataRequest,
+    LiveLeader, RequestStamp, RequestType, StopReplicaPartition, StopReplicaRequest, TopicStates,
+    UpdateMetadataPartition, UpdateMetadataRequest,
 };

@@ -6,20 +6,22 @@ use std::sync::Arc;
 use broker_registry::watched_czxid;
 use imbl::ordmap::DiffItem;
 use metadata_core::id::{LeaderEpoch, NodeId, TopicId};
-use metadata_core::image::{BrokerRegistration, Endpoint, MetadataImage, PartitionRegistration, TopicPartition};
+use metadata_core::image::{
+    BrokerRegistration, ListenerEndpoint, MetadataImage, PartitionRegistration, TopicPartition,
+};
 
-use super::channel::Receiver;
-use super::deputies::deputies;
+use super::channel::RequestReceiver;
+use super::proxy_brokers::deputies;
 use super::request::{
     ControllerMode, LeaderAndIsrPartition, LiveBroker, LiveLeader, StopReplicaPartition, TopicStates,
     UpdateMetadataPartition,
 };
 
 /// Brokers by id, each with the states that concern it.
-pub(super) type ByBroker<P> = BTreeMap<NodeId, Vec<TopicStates<P>>>;
+pub(super) type StatesByBroker<P> = BTreeMap<NodeId, Vec<TopicStates<P>>>;
 
 /// The brokers that requests are sent to: registered, migrating, not fenced. A KRaft broker reads the log itself.
-pub(super) fn receivers(image: &MetadataImage, listener: &str) -> BTreeMap<NodeId, Receiver> {
+pub(super) fn receivers(image: &MetadataImage, listener: &str) -> BTreeMap<NodeId, RequestReceiver> {
     in_zookeeper_mode(image, listener).filter(|(_, broker)| !broker.fenced).map(|(to, _)| (to.id, to)).collect()
 }
 
@@ -27,10 +29,10 @@ pub(super) fn receivers(image: &MetadataImage, listener: &str) -> BTreeMap<NodeI
 pub(crate) fn in_zookeeper_mode<'a>(
     image: &'a MetadataImage,
     listener: &str,
-) -> impl Iterator<Item = (Receiver, &'a BrokerRegistration)> {
+) -> impl Iterator<Item = (RequestReceiver, &'a BrokerRegistration)> {
     let brokers = image.cluster().brokers().filter(|(_, broker)| broker.is_migrating_zk_broker);
     brokers.map(move |(id, broker)| {
-        let receiver = Receiver {
+        let receiver = RequestReceiver {
             id,
             epoch: (broker.epoch.0 >= 0).then_some(broker.epoch),
             mode: match watched_czxid(broker.incarnation_id) {
@@ -61,7 +63,7 @@ fn live_broker((id, broker): (NodeId, &Arc<BrokerRegistration>)) -> LiveBroker {
 }
 
 /// The broker that stands in for a controller at each listener, by the listener's name.
-fn deputy_at_each(image: &MetadataImage) -> BTreeMap<&str, (NodeId, &Endpoint)> {
+fn deputy_at_each(image: &MetadataImage) -> BTreeMap<&str, (NodeId, &ListenerEndpoint)> {
     let listeners = image.cluster().brokers().flat_map(|(_, broker)| broker.endpoints.keys());
     let listeners: BTreeSet<&str> = listeners.map(String::as_str).collect();
     listeners.into_iter().filter_map(|listener| Some((listener, *deputies(image, listener).first()?))).collect()
@@ -72,7 +74,7 @@ fn deputy_at_each(image: &MetadataImage) -> BTreeMap<&str, (NodeId, &Endpoint)> 
 pub(super) fn live_brokers_with(
     controller: NodeId,
     image: &MetadataImage,
-    at: &BTreeMap<String, Endpoint>,
+    at: &BTreeMap<String, ListenerEndpoint>,
 ) -> Arc<[LiveBroker]> {
     let deputies = deputy_at_each(image).into_iter();
     let mut endpoints: BTreeMap<_, _> = deputies.map(|(name, (_, at))| (name.to_owned(), at.clone())).collect();
@@ -101,14 +103,14 @@ pub(super) fn live_leaders(
 }
 
 /// The whole content of an image, as states to send.
-pub(super) struct Everything {
+pub(super) struct FullUpdate {
     pub(super) topics: Arc<[TopicStates<UpdateMetadataPartition>]>,
-    pub(super) replicas: ByBroker<LeaderAndIsrPartition>,
+    pub(super) replicas: StatesByBroker<LeaderAndIsrPartition>,
 }
 
-impl Everything {
+impl FullUpdate {
     /// Removes the replicas that brokers are sent `later`.
-    pub(super) fn but(mut self, later: &ByBroker<LeaderAndIsrPartition>) -> Self {
+    pub(super) fn without(mut self, later: &StatesByBroker<LeaderAndIsrPartition>) -> Self {
         for (id, later) in later {
             let later = later.iter().flat_map(|topic| topic.partitions.iter().map(|it| (topic.id, it.partition)));
             let later: BTreeSet<_> = later.collect();
@@ -123,9 +125,9 @@ impl Everything {
 }
 
 /// The whole content, with the replicas of the brokers in `told`.
-pub(super) fn everything(image: &MetadataImage, told: &BTreeSet<NodeId>) -> Everything {
+pub(super) fn everything(image: &MetadataImage, told: &BTreeSet<NodeId>) -> FullUpdate {
     let mut topics = Vec::new();
-    let mut replicas = ByBroker::new();
+    let mut replicas = StatesByBroker::new();
     for (key, registration) in image.topics().all_partitions() {
         let Some(name) = image.topics().name(key.topic_id) else { continue };
         push(&mut topics, name, key.topic_id, present(image, key, registration));
@@ -136,7 +138,7 @@ pub(super) fn everything(image: &MetadataImage, told: &BTreeSet<NodeId>) -> Ever
             push(replicas.entry(*id).or_default(), name, key.topic_id, partition);
         }
     }
-    Everything { topics: topics.into(), replicas }
+    FullUpdate { topics: topics.into(), replicas }
 }
 
 /// Adds to the last topic, or begins the next one, because keys come in order.
@@ -167,23 +169,23 @@ fn offline(image: &MetadataImage, partition: &PartitionRegistration) -> Vec<Node
 
 /// The differences between two images.
 #[derive(Default)]
-pub(super) struct Changes {
+pub(super) struct IncrementalUpdate {
     /// Whether the list of live brokers has changed.
     pub(super) brokers: bool,
     /// Partitions that were removed.
     pub(super) deleted: Vec<TopicStates<UpdateMetadataPartition>>,
     /// Replicas that each broker no longer has.
-    pub(super) stopped: ByBroker<StopReplicaPartition>,
+    pub(super) stopped: StatesByBroker<StopReplicaPartition>,
     /// Partitions that changed, at each of their replicas.
-    pub(super) replicas: ByBroker<LeaderAndIsrPartition>,
+    pub(super) replicas: StatesByBroker<LeaderAndIsrPartition>,
     /// Partitions that changed, or whose replicas went on- or offline.
     pub(super) changed: Vec<TopicStates<UpdateMetadataPartition>>,
 }
 
-impl Changes {
+impl IncrementalUpdate {
     /// Brokers may already know some of these changes, and some of `came_and_went`. All removals are sent at once: a
     /// broker that has seen only a part of them would keep the rest if there is another topic of that name.
-    pub(super) fn may_be_known(&mut self, came_and_went: Self) {
+    pub(super) fn merge_possibly_sent(&mut self, came_and_went: Self) {
         // It is also unknown which list of brokers they have.
         self.brokers = true;
         self.deleted.extend(came_and_went.deleted);
@@ -212,24 +214,24 @@ impl Changes {
 }
 
 /// A partition that exists now: its previous and its present state.
-type Pair<'a> = (Option<&'a PartitionRegistration>, &'a Arc<PartitionRegistration>);
+type PartitionTransition<'a> = (Option<&'a PartitionRegistration>, &'a Arc<PartitionRegistration>);
 
 /// Replicas that leave a broker: the topic's name, and the leader epoch if the topic stays.
-type Stops<'a> = BTreeMap<TopicPartition, (&'a Arc<str>, Option<LeaderEpoch>)>;
+type StoppedReplicas<'a> = BTreeMap<TopicPartition, (&'a Arc<str>, Option<LeaderEpoch>)>;
 
 /// Partitions that were removed, and existing ones that must be sent.
 #[derive(Default)]
-struct Difference<'a> {
+struct ImageDifference<'a> {
     gone: BTreeMap<TopicPartition, (&'a Arc<str>, &'a PartitionRegistration)>,
-    there: BTreeMap<TopicPartition, Pair<'a>>,
+    there: BTreeMap<TopicPartition, PartitionTransition<'a>>,
 }
 
-impl<'a> Difference<'a> {
+impl<'a> ImageDifference<'a> {
     /// The cost is that of the differences, plus a walk over all partitions if the set of running brokers differs or
     /// `came_or_went` is not empty.
     fn between(before: &'a MetadataImage, after: &'a MetadataImage, came_or_went: &BTreeSet<NodeId>) -> Self {
         let mut difference = Self::default();
-        let whole = difference.topics(before, after);
+        let whole = difference.add_whole_topics(before, after);
         for item in before.topics().partition_map().diff(after.topics().partition_map()) {
             match item {
                 DiffItem::Add(key, _) | DiffItem::Remove(key, _) | DiffItem::Update { new: (key, _), .. }
@@ -248,12 +250,15 @@ impl<'a> Difference<'a> {
                 }
             }
         }
-        difference.of_brokers(after, &started_or_stopped(before, after).union(came_or_went).copied().collect());
+        difference.add_partitions_of_brokers(
+            after,
+            &started_or_stopped(before, after).union(came_or_went).copied().collect(),
+        );
         difference
     }
 
     /// Takes topics that were created or deleted, as a whole. Another name for the same id is another topic.
-    fn topics(&mut self, before: &'a MetadataImage, after: &'a MetadataImage) -> BTreeSet<TopicId> {
+    fn add_whole_topics(&mut self, before: &'a MetadataImage, after: &'a MetadataImage) -> BTreeSet<TopicId> {
         let mut whole = BTreeSet::new();
         for item in before.topics().names().diff(after.topics().names()) {
             let (id, gone, made) = match item {
@@ -278,7 +283,7 @@ impl<'a> Difference<'a> {
 
     /// Takes partitions with a replica on a broker that came or went, because their offline replicas
     /// differ.
-    fn of_brokers(&mut self, after: &'a MetadataImage, came_or_went: &BTreeSet<NodeId>) {
+    fn add_partitions_of_brokers(&mut self, after: &'a MetadataImage, came_or_went: &BTreeSet<NodeId>) {
         if came_or_went.is_empty() {
             return;
         }
@@ -301,15 +306,15 @@ pub(super) fn started_or_stopped(before: &MetadataImage, after: &MetadataImage) 
 pub(super) fn changes(
     before: &MetadataImage,
     after: &MetadataImage,
-    receivers: &BTreeMap<NodeId, Receiver>,
+    receivers: &BTreeMap<NodeId, RequestReceiver>,
     came_or_went: &BTreeSet<NodeId>,
-) -> Changes {
-    let difference = Difference::between(before, after, came_or_went);
+) -> IncrementalUpdate {
+    let difference = ImageDifference::between(before, after, came_or_went);
     let sees_deputies = receivers.values().any(|receiver| receiver.mode == ControllerMode::ZooKeeper);
     let brokers = !live_brokers(before).eq(live_brokers(after))
         || sees_deputies && deputy_at_each(before) != deputy_at_each(after);
-    let mut changes = Changes { brokers, ..Changes::default() };
-    let mut stopped: BTreeMap<NodeId, Stops<'_>> = BTreeMap::new();
+    let mut changes = IncrementalUpdate { brokers, ..IncrementalUpdate::default() };
+    let mut stopped: BTreeMap<NodeId, StoppedReplicas<'_>> = BTreeMap::new();
     let mut stop = |id: NodeId, key, name, epoch| {
         if receivers.contains_key(&id) {
             stopped.entry(id).or_default().insert(key, (name, epoch));

@@ -6,25 +6,27 @@ use std::sync::Arc;
 use metadata_core::brokers::{BrokerIncarnation, BrokerPresence};
 use metadata_core::error::Result;
 use metadata_core::id::{BrokerEpoch, NodeId, Offset};
-use metadata_core::image::{Endpoint, MetadataImage};
+use metadata_core::image::{ListenerEndpoint, MetadataImage};
 
-use super::before::Before;
-use super::channel::{BrokerChannel, Enqueued, Receiver, TakenUpTo};
-use super::departures::Departures;
-use super::plan::{Changes, Everything, changes, everything, live_brokers, live_brokers_with, live_leaders, receivers};
+use super::channel::{BrokerChannel, EnqueueOutcome, QueueProgress, RequestReceiver};
+use super::departures::ReplicaDepartures;
+use super::inherited::InheritedProgress;
+use super::plan::{
+    FullUpdate, IncrementalUpdate, changes, everything, live_brokers, live_brokers_with, live_leaders, receivers,
+};
 use super::request::{
     ActingController, BrokerRequest, ControllerMode, LeaderAndIsrPartition, LeaderAndIsrRequest, LiveBroker,
-    RequestType, Stamp, StopReplicaRequest, TopicStates, UpdateMetadataPartition, UpdateMetadataRequest,
+    RequestStamp, RequestType, StopReplicaRequest, TopicStates, UpdateMetadataPartition, UpdateMetadataRequest,
 };
 
 /// An order for the channel. Orders for one broker must be carried out in sequence.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Order {
+pub enum ChannelOrder {
     /// Open an empty queue for this broker.
-    Open(Receiver),
+    Open(RequestReceiver),
     /// The same, with a first request that announces the present controller. The broker has taken what an earlier
     /// controller sent it up to this offset.
-    Greet(Receiver, BrokerRequest, Option<Offset>),
+    Greet(RequestReceiver, BrokerRequest, Option<Offset>),
     /// Append these requests to the broker's queue.
     Send(NodeId, Vec<BrokerRequest>),
     /// Close the broker's queue.
@@ -33,7 +35,7 @@ pub enum Order {
 
 /// What was done for an image.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Propagated {
+pub struct PropagationReport {
     /// Brokers that are sent anything at all.
     pub receivers: usize,
     /// Brokers that were sent everything.
@@ -41,17 +43,17 @@ pub struct Propagated {
     /// Requests that were queued.
     pub requests: usize,
     /// Brokers that have not yet taken what they were sent before. All changes in the meantime are sent as one change,
-    /// after [`Propagator::resume`].
+    /// after [`MetadataPropagator::resume`].
     pub waiting: usize,
 }
 
 /// What a broker was sent.
 #[derive(Debug, Clone)]
-enum Standing {
+enum ReceiverState {
     /// It was sent the whole content of this image.
     Told(MetadataImage),
     /// It was sent the whole content of this image, and has not taken it yet: nothing more is sent until
-    /// [`Propagator::resume`].
+    /// [`MetadataPropagator::resume`].
     Busy(MetadataImage),
     /// It was greeted, and must be sent everything.
     Greeted,
@@ -63,29 +65,29 @@ enum Standing {
 }
 
 /// Brokers whose last requests covered the same image.
-struct Group {
+struct ReceiverGroup {
     told: MetadataImage,
-    /// See [`Propagator::unsure`].
+    /// See [`MetadataPropagator::unsure`].
     unsure: bool,
     brokers: BTreeSet<NodeId>,
 }
 
-/// Plans what brokers in ZooKeeper mode are sent. One for each active controller; [`Self::claimed`] starts over.
+/// Plans what brokers in ZooKeeper mode are sent. One for each active controller; [`Self::note_claim`] starts over.
 ///
-/// An order that was not reported as [`delivered`](Self::delivered) counts as lost, so its broker is sent everything
+/// An order that was not reported as [`note_delivered`](Self::note_delivered) counts as lost, so its broker is sent everything
 /// with the next image. No broker is left behind, whatever fails or is dropped in between.
 #[derive(Debug)]
-pub struct Propagator {
+pub struct MetadataPropagator {
     controller: ActingController,
     listener: String,
     /// The addresses of this controller as one of the brokers, by the name of the listener.
-    among_brokers: BTreeMap<String, Endpoint>,
+    among_brokers: BTreeMap<String, ListenerEndpoint>,
     /// The image of the last plan.
     planned: MetadataImage,
-    brokers: BTreeMap<NodeId, (Receiver, Standing)>,
-    departures: Departures,
+    brokers: BTreeMap<NodeId, (RequestReceiver, ReceiverState)>,
+    departures: ReplicaDepartures,
     /// What an earlier controller sent to brokers, until they are greeted.
-    before: Option<Before>,
+    before: Option<InheritedProgress>,
     /// Brokers that an earlier controller may have sent more than is known, until they have taken something from this
     /// one.
     unsure: BTreeSet<NodeId>,
@@ -93,7 +95,7 @@ pub struct Propagator {
     log_dir_failures: BTreeMap<NodeId, (BrokerIncarnation, u32)>,
 }
 
-impl Propagator {
+impl MetadataPropagator {
     /// Starts without any broker informed. `listener` is the name of the inter-broker listener, or of the control plane
     /// listener if the brokers have one.
     pub fn new(controller: ActingController, listener: impl Into<String>) -> Self {
@@ -103,8 +105,8 @@ impl Propagator {
             among_brokers: BTreeMap::new(),
             planned: MetadataImage::empty(),
             brokers: BTreeMap::new(),
-            departures: Departures::default(),
-            before: Some(Before::default()),
+            departures: ReplicaDepartures::default(),
+            before: Some(InheritedProgress::default()),
             unsure: BTreeSet::new(),
             log_dir_failures: BTreeMap::new(),
         }
@@ -112,38 +114,38 @@ impl Propagator {
 
     /// Adds what this controller has seen leave brokers before it led.
     #[must_use]
-    pub(crate) fn after(mut self, departures: Departures) -> Self {
+    pub(crate) fn after(mut self, departures: ReplicaDepartures) -> Self {
         self.departures = departures;
         self
     }
 
     /// Adds what the previous controller sent to brokers, so that they are sent only what they lack.
     #[must_use]
-    pub fn going_on_from(mut self, mut before: Before) -> Self {
+    pub fn with_inherited_progress(mut self, mut before: InheritedProgress) -> Self {
         self.departures.extend(before.departures.take().unwrap_or_default());
         self.before = Some(before);
         self
     }
 
     /// Takes the record of departures out, to continue it while another controller leads.
-    pub(crate) fn take_departures(&mut self) -> Departures {
+    pub(crate) fn take_departures(&mut self) -> ReplicaDepartures {
         std::mem::take(&mut self.departures)
     }
 
     /// Adds the addresses at which brokers that take this controller for one in ZooKeeper mode find it, and their
     /// clients, by the name of the listener. Without an address for the inter-broker listener, they find no controller.
     #[must_use]
-    pub fn among_brokers(mut self, at: BTreeMap<String, Endpoint>) -> Self {
+    pub fn among_brokers(mut self, at: BTreeMap<String, ListenerEndpoint>) -> Self {
         self.among_brokers = at;
         self
     }
 
     /// ZooKeeper was claimed again, or for another leadership: with the next image every broker is sent everything.
-    pub fn claimed(&mut self, controller: ActingController) {
+    pub fn note_claim(&mut self, controller: ActingController) {
         self.controller = controller;
         for (_, standing) in self.brokers.values_mut() {
-            if !matches!(standing, Standing::Closing) {
-                *standing = Standing::Owed { before: None };
+            if !matches!(standing, ReceiverState::Closing) {
+                *standing = ReceiverState::Owed { before: None };
             }
         }
     }
@@ -158,23 +160,24 @@ impl Propagator {
                 continue;
             }
             match self.brokers.get_mut(id) {
-                Some((_, Standing::Closing)) | None => {}
-                Some((_, standing)) => *standing = Standing::Owed { before: None },
+                Some((_, ReceiverState::Closing)) | None => {}
+                Some((_, standing)) => *standing = ReceiverState::Owed { before: None },
             }
         }
     }
 
     /// The receivers that were sent something before, grouped by the image that was sent last. Usually it is the same
     /// for all.
-    fn groups(&self, now: &BTreeMap<NodeId, Receiver>) -> Vec<Group> {
-        let mut groups: BTreeMap<(Offset, bool), Group> = BTreeMap::new();
+    fn groups(&self, now: &BTreeMap<NodeId, RequestReceiver>) -> Vec<ReceiverGroup> {
+        let mut groups: BTreeMap<(Offset, bool), ReceiverGroup> = BTreeMap::new();
         for now in now.values() {
-            if let Some((was, Standing::Told(told))) = self.brokers.get(&now.id)
+            if let Some((was, ReceiverState::Told(told))) = self.brokers.get(&now.id)
                 && was == now
             {
                 let unsure = self.unsure.contains(&now.id);
                 let group = groups.entry((told.position().end_offset, unsure));
-                let group = group.or_insert_with(|| Group { told: told.clone(), unsure, brokers: BTreeSet::new() });
+                let group =
+                    group.or_insert_with(|| ReceiverGroup { told: told.clone(), unsure, brokers: BTreeSet::new() });
                 group.brokers.insert(now.id);
             }
         }
@@ -183,10 +186,10 @@ impl Propagator {
 
     /// The first requests of a new active controller, which announce it. Brokers that know topics get them before the
     /// rest is planned; the others would report to clients that there are no topics. Empty from the second call on.
-    pub fn greet(&mut self, image: &MetadataImage) -> Vec<Order> {
+    pub fn greet(&mut self, image: &MetadataImage) -> Vec<ChannelOrder> {
         self.departures.follow(image);
         let Some(mut before) = self.before.take() else { return Vec::new() };
-        let saying = Saying::new(self.controller, &self.listener, &self.among_brokers, image);
+        let saying = RequestBuilder::new(self.controller, &self.listener, &self.among_brokers, image);
         let mut orders = Vec::new();
         for (id, receiver) in receivers(image, &self.listener) {
             let told = before.brokers.remove(&id).filter(|(epoch, told)| {
@@ -202,42 +205,41 @@ impl Propagator {
             if taken.is_some() {
                 self.unsure.insert(id);
             }
-            orders.push(Order::Greet(receiver.clone(), saying.greeting(&receiver), taken));
-            self.brokers.insert(id, (receiver, told.map_or(Standing::Greeted, Standing::Told)));
+            orders.push(ChannelOrder::Greet(receiver.clone(), saying.greeting(&receiver), taken));
+            self.brokers.insert(id, (receiver, told.map_or(ReceiverState::Greeted, ReceiverState::Told)));
         }
         orders
     }
 
     /// The orders after which every broker has the content of `image`. Empty if there is nothing to send.
-    pub fn plan(&mut self, image: &MetadataImage) -> Vec<Order> {
+    pub fn plan(&mut self, image: &MetadataImage) -> Vec<ChannelOrder> {
         let mut orders = self.greet(image);
         orders.extend(self.plan_rest(image));
         orders
     }
 
     /// Everything but greetings.
-    fn plan_rest(&mut self, image: &MetadataImage) -> Vec<Order> {
+    fn plan_rest(&mut self, image: &MetadataImage) -> Vec<ChannelOrder> {
         let now = receivers(image, &self.listener);
         let groups = self.groups(&now);
         let known: BTreeSet<NodeId> = groups.iter().flat_map(|group| group.brokers.iter().copied()).collect();
-        let is_busy =
-            |now: &Receiver| matches!(self.brokers.get(&now.id), Some((was, Standing::Busy(_))) if was == now);
+        let is_busy = |now: &RequestReceiver| matches!(self.brokers.get(&now.id), Some((was, ReceiverState::Busy(_))) if was == now);
         let unknown = now.values().filter(|now| !known.contains(&now.id) && !is_busy(now));
         let unknown: BTreeSet<NodeId> = unknown.map(|now| now.id).collect();
 
         let mut orders = Vec::new();
         for (id, (_, standing)) in self.brokers.iter_mut().filter(|(id, _)| !now.contains_key(id)) {
-            *standing = Standing::Closing;
-            orders.push(Order::Close(*id));
+            *standing = ReceiverState::Closing;
+            orders.push(ChannelOrder::Close(*id));
         }
-        let saying = Saying::new(self.controller, &self.listener, &self.among_brokers, image);
-        for Group { told, brokers, unsure } in groups {
+        let saying = RequestBuilder::new(self.controller, &self.listener, &self.among_brokers, image);
+        for ReceiverGroup { told, brokers, unsure } in groups {
             let of_group = || now.values().filter(|now| brokers.contains(&now.id));
             let came_or_went = if unsure { &self.departures.came_or_went } else { &BTreeSet::new() };
             let mut changes = changes(&told, image, &now, came_or_went);
             if unsure {
                 let of_group = of_group().map(|now| (now.id, now)).collect();
-                changes.may_be_known(self.departures.missed_by(&of_group, Some(&told)));
+                changes.merge_possibly_sent(self.departures.missed_by(&of_group, Some(&told)));
             }
             orders.extend(saying.changes(changes, of_group()));
         }
@@ -248,30 +250,31 @@ impl Propagator {
             let keeps_all =
                 unknown().filter(|now| now.mode == ControllerMode::ZooKeeper).map(|now| (now.id, now)).collect();
             let missed = self.departures.missed_by(&keeps_all, None);
-            let everything = everything.but(&missed.replicas);
+            let everything = everything.without(&missed.replicas);
             let mut missed = saying.missed(missed, &keeps_all);
-            let is_greeted = |receiver: &Receiver| matches!(self.brokers.get(&receiver.id), Some((was, Standing::Greeted)) if was == receiver);
+            let is_greeted = |receiver: &RequestReceiver| matches!(self.brokers.get(&receiver.id), Some((was, ReceiverState::Greeted)) if was == receiver);
             orders.extend(saying.everything(everything, is_greeted, unknown()).map(|order| match order {
-                Order::Send(id, requests) => {
-                    Order::Send(id, requests.into_iter().chain(missed.remove(&id).into_iter().flatten()).collect())
-                }
+                ChannelOrder::Send(id, requests) => ChannelOrder::Send(
+                    id,
+                    requests.into_iter().chain(missed.remove(&id).into_iter().flatten()).collect(),
+                ),
                 order => order,
             }));
         }
         for order in &orders {
-            if let Order::Send(id, _) = order
+            if let ChannelOrder::Send(id, _) = order
                 && let Some(now) = now.get(id)
             {
                 let before = match self.brokers.remove(id) {
-                    Some((_, Standing::Told(told) | Standing::Busy(told))) => Some(told),
+                    Some((_, ReceiverState::Told(told) | ReceiverState::Busy(told))) => Some(told),
                     _ => None,
                 };
-                self.brokers.insert(*id, (now.clone(), Standing::Owed { before }));
+                self.brokers.insert(*id, (now.clone(), ReceiverState::Owed { before }));
             }
         }
         // No change concerned the others.
         for (id, (_, standing)) in &mut self.brokers {
-            if let Standing::Told(told) = standing {
+            if let ReceiverState::Told(told) = standing {
                 *told = image.clone();
                 self.unsure.remove(id);
             }
@@ -281,11 +284,11 @@ impl Propagator {
     }
 
     /// The last order for this broker was carried out.
-    pub fn delivered(&mut self, id: NodeId) {
+    pub fn note_delivered(&mut self, id: NodeId) {
         match self.brokers.get_mut(&id) {
-            Some((_, Standing::Closing)) => drop(self.brokers.remove(&id)),
+            Some((_, ReceiverState::Closing)) => drop(self.brokers.remove(&id)),
             Some((_, standing)) => {
-                *standing = Standing::Told(self.planned.clone());
+                *standing = ReceiverState::Told(self.planned.clone());
                 self.unsure.remove(&id);
             }
             None => {}
@@ -295,22 +298,22 @@ impl Propagator {
     /// How much of the log each broker has answered, computed from what it has answered of its queue.
     pub(crate) fn answered(
         &self,
-        of_queues: &BTreeMap<NodeId, TakenUpTo>,
-    ) -> impl Iterator<Item = (&Receiver, TakenUpTo)> {
+        of_queues: &BTreeMap<NodeId, QueueProgress>,
+    ) -> impl Iterator<Item = (&RequestReceiver, QueueProgress)> {
         self.brokers.iter().filter_map(|(id, (receiver, standing))| {
             let up_to = of_queues.get(id)?;
             let end = match standing {
                 // No change since then has concerned it.
-                Standing::Told(told) if up_to.is_all => told.position().end_offset,
-                Standing::Told(_) | Standing::Busy(_) | Standing::Owed { .. } => up_to.end,
-                Standing::Greeted | Standing::Closing => return None,
+                ReceiverState::Told(told) if up_to.is_all => told.position().end_offset,
+                ReceiverState::Told(_) | ReceiverState::Busy(_) | ReceiverState::Owed { .. } => up_to.end,
+                ReceiverState::Greeted | ReceiverState::Closing => return None,
             };
-            Some((receiver, TakenUpTo { end, ..*up_to }))
+            Some((receiver, QueueProgress { end, ..*up_to }))
         })
     }
 
     /// The same for the brokers that have refused nothing, each with its epoch.
-    pub fn taken(&self, of_queues: &BTreeMap<NodeId, TakenUpTo>) -> BTreeMap<NodeId, (BrokerEpoch, Offset)> {
+    pub fn taken(&self, of_queues: &BTreeMap<NodeId, QueueProgress>) -> BTreeMap<NodeId, (BrokerEpoch, Offset)> {
         let accepted = self.answered(of_queues).filter(|(_, up_to)| !up_to.has_refused);
         accepted.filter_map(|(receiver, up_to)| Some((receiver.id, (receiver.epoch?, up_to.end)))).collect()
     }
@@ -322,11 +325,11 @@ impl Propagator {
 
     /// None of the last order for this broker was carried out, because it has not taken what it was sent before. It is
     /// sent nothing until [`Self::resume`], and then all changes since.
-    pub fn postponed(&mut self, id: NodeId) {
+    pub fn note_postponed(&mut self, id: NodeId) {
         if let Some((_, standing)) = self.brokers.get_mut(&id)
-            && let Standing::Owed { before: Some(before) } = standing
+            && let ReceiverState::Owed { before: Some(before) } = standing
         {
-            *standing = Standing::Busy(before.clone());
+            *standing = ReceiverState::Busy(before.clone());
         }
     }
 
@@ -334,8 +337,8 @@ impl Propagator {
     /// so don't call this for every change.
     pub fn resume(&mut self) {
         for (_, standing) in self.brokers.values_mut() {
-            if let Standing::Busy(told) = standing {
-                *standing = Standing::Told(told.clone());
+            if let ReceiverState::Busy(told) = standing {
+                *standing = ReceiverState::Told(told.clone());
             }
         }
     }
@@ -346,10 +349,10 @@ impl Propagator {
     /// As for [`Self::propagate`], which makes up for it.
     pub(crate) async fn send_greetings(&mut self, channel: &dyn BrokerChannel, image: &MetadataImage) -> Result<bool> {
         for order in self.greet(image) {
-            self.carry_out(channel, order, image.position().end_offset, &mut Propagated::default()).await?;
+            self.carry_out(channel, order, image.position().end_offset, &mut PropagationReport::default()).await?;
         }
         let now = receivers(image, &self.listener);
-        Ok(now.keys().any(|id| !matches!(self.brokers.get(id), Some((_, Standing::Told(_))))))
+        Ok(now.keys().any(|id| !matches!(self.brokers.get(id), Some((_, ReceiverState::Told(_))))))
     }
 
     /// Sends every broker the content of `image`. Does not wait for brokers: the channel sends what is queued. Dropping
@@ -358,8 +361,8 @@ impl Propagator {
     /// # Errors
     /// The first error of the channel. The other brokers are served nevertheless, and the next call makes up for the
     /// failure.
-    pub async fn propagate(&mut self, channel: &dyn BrokerChannel, image: &MetadataImage) -> Result<Propagated> {
-        let mut done = Propagated::default();
+    pub async fn propagate(&mut self, channel: &dyn BrokerChannel, image: &MetadataImage) -> Result<PropagationReport> {
+        let mut done = PropagationReport::default();
         let mut failed = None;
         let end = image.position().end_offset;
         for order in self.plan(image) {
@@ -367,8 +370,9 @@ impl Propagator {
                 failed.get_or_insert(error);
             }
         }
-        done.waiting = self.brokers.values().filter(|(_, standing)| matches!(standing, Standing::Busy(_))).count();
-        done.receivers = self.brokers.values().filter(|(_, standing)| !matches!(standing, Standing::Closing)).count();
+        done.waiting = self.brokers.values().filter(|(_, standing)| matches!(standing, ReceiverState::Busy(_))).count();
+        done.receivers =
+            self.brokers.values().filter(|(_, standing)| !matches!(standing, ReceiverState::Closing)).count();
         failed.map_or(Ok(done), Err)
     }
 
@@ -385,41 +389,41 @@ impl Propagator {
     async fn carry_out(
         &mut self,
         channel: &dyn BrokerChannel,
-        order: Order,
+        order: ChannelOrder,
         end: Offset,
-        done: &mut Propagated,
+        done: &mut PropagationReport,
     ) -> Result<()> {
         match order {
-            Order::Open(receiver) => {
+            ChannelOrder::Open(receiver) => {
                 channel.open(&receiver, None).await?;
                 done.told_everything += 1;
             }
-            Order::Greet(receiver, greeting, taken) => {
+            ChannelOrder::Greet(receiver, greeting, taken) => {
                 let id = receiver.id;
                 let greeted = async {
                     channel.open(&receiver, taken).await?;
                     channel.send(id, vec![greeting], taken.unwrap_or(Offset::ZERO)).await
                 };
                 if let Err(error) = greeted.await {
-                    self.brokers.insert(id, (receiver, Standing::Owed { before: None }));
+                    self.brokers.insert(id, (receiver, ReceiverState::Owed { before: None }));
                     return Err(error);
                 }
                 done.told_everything += usize::from(taken.is_none());
                 done.requests += 1;
             }
-            Order::Send(id, requests) => {
+            ChannelOrder::Send(id, requests) => {
                 let count = requests.len();
                 match channel.send(id, requests, end).await? {
-                    Enqueued::Queued => {
+                    EnqueueOutcome::Queued => {
                         done.requests += count;
-                        self.delivered(id);
+                        self.note_delivered(id);
                     }
-                    Enqueued::Full => self.postponed(id),
+                    EnqueueOutcome::Full => self.note_postponed(id),
                 }
             }
-            Order::Close(id) => {
+            ChannelOrder::Close(id) => {
                 channel.close(id).await?;
-                self.delivered(id);
+                self.note_delivered(id);
             }
         }
         Ok(())
@@ -427,7 +431,7 @@ impl Propagator {
 }
 
 /// Builds the requests.
-struct Saying<'a> {
+struct RequestBuilder<'a> {
     controller: ActingController,
     listener: &'a str,
     image: &'a MetadataImage,
@@ -436,11 +440,11 @@ struct Saying<'a> {
     with_controller: Arc<[LiveBroker]>,
 }
 
-impl<'a> Saying<'a> {
+impl<'a> RequestBuilder<'a> {
     fn new(
         controller: ActingController,
         listener: &'a str,
-        among_brokers: &BTreeMap<String, Endpoint>,
+        among_brokers: &BTreeMap<String, ListenerEndpoint>,
         image: &'a MetadataImage,
     ) -> Self {
         let live_brokers: Arc<[_]> = live_brokers(image).collect();
@@ -453,18 +457,18 @@ impl<'a> Saying<'a> {
 
     /// Announces the controller, and the live brokers. The rest is 50 MB in a cluster with a million partitions, and a
     /// hundred brokers would wait for it in turn.
-    fn greeting(&self, receiver: &Receiver) -> BrokerRequest {
+    fn greeting(&self, receiver: &RequestReceiver) -> BrokerRequest {
         self.update(self.stamp(receiver), RequestType::Incremental, Arc::new([]))
     }
 
     /// Brokers that were greeted have a queue already.
     fn everything<'r>(
         &self,
-        everything: Everything,
-        is_greeted: impl Fn(&Receiver) -> bool,
-        to: impl Iterator<Item = &'r Receiver>,
-    ) -> impl Iterator<Item = Order> {
-        let Everything { topics, mut replicas } = everything;
+        everything: FullUpdate,
+        is_greeted: impl Fn(&RequestReceiver) -> bool,
+        to: impl Iterator<Item = &'r RequestReceiver>,
+    ) -> impl Iterator<Item = ChannelOrder> {
+        let FullUpdate { topics, mut replicas } = everything;
         to.flat_map(move |receiver| {
             let stamp = self.stamp(receiver);
             let update = self.update(stamp, RequestType::Full, Arc::clone(&topics));
@@ -472,13 +476,17 @@ impl<'a> Saying<'a> {
             let replicas = replicas.remove(&receiver.id).unwrap_or_default();
             // A new leader must know all partitions, or it drops a transaction's markers for the others.
             let everything = vec![update, self.lead(stamp, RequestType::Full, replicas)];
-            let open = (!is_greeted(receiver)).then(|| Order::Open(receiver.clone()));
-            open.into_iter().chain([Order::Send(receiver.id, everything)])
+            let open = (!is_greeted(receiver)).then(|| ChannelOrder::Open(receiver.clone()));
+            open.into_iter().chain([ChannelOrder::Send(receiver.id, everything)])
         })
     }
 
-    fn changes<'r>(&self, changes: Changes, to: impl Iterator<Item = &'r Receiver>) -> impl Iterator<Item = Order> {
-        let Changes { brokers, deleted, mut stopped, mut replicas, changed } = changes;
+    fn changes<'r>(
+        &self,
+        changes: IncrementalUpdate,
+        to: impl Iterator<Item = &'r RequestReceiver>,
+    ) -> impl Iterator<Item = ChannelOrder> {
+        let IncrementalUpdate { brokers, deleted, mut stopped, mut replicas, changed } = changes;
         let first = brokers || !deleted.is_empty();
         let (deleted, changed): (Arc<[_]>, Arc<[_]>) = (deleted.into(), changed.into());
         to.filter_map(move |receiver| {
@@ -493,25 +501,29 @@ impl<'a> Saying<'a> {
                     .into_iter()
                     .flatten()
                     .collect();
-            (!requests.is_empty()).then_some(Order::Send(receiver.id, requests))
+            (!requests.is_empty()).then_some(ChannelOrder::Send(receiver.id, requests))
         })
     }
 
-    fn missed(&self, changes: Changes, to: &BTreeMap<NodeId, &Receiver>) -> BTreeMap<NodeId, Vec<BrokerRequest>> {
+    fn missed(
+        &self,
+        changes: IncrementalUpdate,
+        to: &BTreeMap<NodeId, &RequestReceiver>,
+    ) -> BTreeMap<NodeId, Vec<BrokerRequest>> {
         let requests = self.changes(changes, to.values().copied()).filter_map(|order| match order {
-            Order::Send(id, requests) => Some((id, requests)),
+            ChannelOrder::Send(id, requests) => Some((id, requests)),
             _ => None,
         });
         requests.collect()
     }
 
-    fn stamp(&self, receiver: &Receiver) -> Stamp {
-        Stamp { controller: self.controller, mode: receiver.mode, broker_epoch: receiver.epoch }
+    fn stamp(&self, receiver: &RequestReceiver) -> RequestStamp {
+        RequestStamp { controller: self.controller, mode: receiver.mode, broker_epoch: receiver.epoch }
     }
 
     fn update(
         &self,
-        stamp: Stamp,
+        stamp: RequestStamp,
         request_type: RequestType,
         topics: Arc<[TopicStates<UpdateMetadataPartition>]>,
     ) -> BrokerRequest {
@@ -524,7 +536,7 @@ impl<'a> Saying<'a> {
 
     fn lead(
         &self,
-        stamp: Stamp,
+        stamp: RequestStamp,
         request_type: RequestType,
         topics: Vec<TopicStates<LeaderAndIsrPartition>>,
     ) -> BrokerRequest {

@@ -1,14 +1,14 @@
 //! The requests that a controller sends to brokers in ZooKeeper mode, as plain values: LeaderAndIsr, UpdateMetadata and
 //! StopReplica of Kafka 3.9. They are encoded with a Kafka protocol library, in the versions that the constants give.
 //!
-//! The fields that all three have in common are in [`Stamp`].
+//! The fields that all three have in common are in [`RequestStamp`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use metadata_core::id::{BrokerEpoch, KRaftLeaderEpoch, LeaderEpoch, NodeId, PartitionId, TopicId, ZkControllerEpoch};
-use metadata_core::image::{Endpoint, PartitionRegistration};
-use metadata_core::leadership::{Fence, Leadership};
+use metadata_core::image::{ListenerEndpoint, PartitionRegistration};
+use metadata_core::leadership::{StoreFence, StoreLeadership};
 
 /// The controller that sends a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,9 +24,9 @@ pub struct ActingController {
 
 impl ActingController {
     /// The controller of this leadership; `None` unless it holds a claim of ZooKeeper.
-    pub fn of(leadership: &Leadership) -> Option<Self> {
+    pub fn of(leadership: &StoreLeadership) -> Option<Self> {
         match leadership.fence {
-            Fence::ZooKeeper(claim) => {
+            StoreFence::ZooKeeper(claim) => {
                 Some(Self { id: leadership.kraft.id, zk_epoch: claim.epoch, kraft_epoch: leadership.kraft.epoch })
             }
             _ => None,
@@ -46,7 +46,7 @@ pub enum ControllerMode {
 
 /// The sender of a request, and the registration of the broker that receives it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stamp {
+pub struct RequestStamp {
     /// `ControllerId` and `ControllerEpoch` of the request.
     pub controller: ActingController,
     /// Which kind of controller the receiver expects.
@@ -91,7 +91,7 @@ pub struct TopicStates<P> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderAndIsrRequest {
     /// The sender and the receiver.
-    pub stamp: Stamp,
+    pub stamp: RequestStamp,
     /// Full: a replica on the broker that is not listed, or has another topic id, is a stray and leaves service.
     pub request_type: RequestType,
     /// By topic id.
@@ -134,7 +134,7 @@ pub struct LiveLeader {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateMetadataRequest {
     /// The sender and the receiver.
-    pub stamp: Stamp,
+    pub stamp: RequestStamp,
     /// Full: topics that are not listed, by id, are forgotten.
     pub request_type: RequestType,
     /// By topic id.
@@ -193,7 +193,7 @@ pub struct LiveBroker {
     /// The broker's id.
     pub id: NodeId,
     /// All its listeners by name.
-    pub endpoints: BTreeMap<String, Endpoint>,
+    pub endpoints: BTreeMap<String, ListenerEndpoint>,
     /// Its rack, if it has one.
     pub rack: Option<String>,
 }
@@ -202,7 +202,7 @@ pub struct LiveBroker {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StopReplicaRequest {
     /// The sender and the receiver.
-    pub stamp: Stamp,
+    pub stamp: RequestStamp,
     /// By topic id; the request itself carries only names.
     pub topics: Vec<TopicStates<StopReplicaPartition>>,
 }
@@ -246,7 +246,7 @@ pub enum BrokerRequest {
 
 impl BrokerRequest {
     /// The sender and the receiver.
-    pub fn stamp(&self) -> Stamp {
+    pub fn stamp(&self) -> RequestStamp {
         match self {
             Self::LeaderAndIsr(request) => request.stamp,
             Self::UpdateMetadata(request) => request.stamp,

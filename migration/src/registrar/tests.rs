@@ -1,10 +1,10 @@
 use std::sync::Mutex;
 
 use async_trait::async_trait;
-use broker_registry::{RegistrationRequest, Surroundings, UnreadyReason, watched_incarnation};
+use broker_registry::{ClusterContext, RegistrationRequest, UnreadyReason, watched_incarnation};
 use metadata_core::brokers::BrokerListener;
 use metadata_core::contract::MemLog;
-use metadata_core::error::Outcome;
+use metadata_core::error::WriteOutcome;
 use metadata_core::id::{BrokerEpoch, IncarnationId, KRaftLeaderEpoch, Offset, TopicId};
 use metadata_core::image::{BrokerRegistration, FeatureRange};
 use metadata_core::leadership::LogExtent;
@@ -14,7 +14,7 @@ use metadata_core::record::{
     BeginTransactionRecord, EndTransactionRecord, FeatureLevelRecord, MetadataRecord, TopicRecord, VersionedRecord,
     ZkMigrationState,
 };
-use metadata_core::store::Receipt;
+use metadata_core::store::WriteReceipt;
 use metadata_core::uuid::Uuid;
 use tokio::task::JoinHandle;
 
@@ -47,11 +47,11 @@ struct Troubled {
 
 #[async_trait]
 impl MetadataLog for Troubled {
-    async fn leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
-        self.log.leadership(known).await
+    async fn wait_for_leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
+        self.log.wait_for_leadership(known).await
     }
 
-    fn append(&self, append: Append) -> Receipt {
+    fn append(&self, append: AppendRequest) -> WriteReceipt {
         self.appends.lock().unwrap().push(append.records.clone());
         let trouble = self.troubles.lock().unwrap().pop();
         match trouble {
@@ -62,11 +62,13 @@ impl MetadataLog for Troubled {
                 drop(self.log.append(at(append.epoch, end, vec![topic(99)])));
             }
             Some(Trouble::Lost) => {
-                return Receipt::ready(Err(Error::unknown(ErrorKind::Unavailable, "the outcome is unknown")));
+                return WriteReceipt::ready(Err(Error::unknown(ErrorKind::Unavailable, "the outcome is unknown")));
             }
-            Some(Trouble::Refused) => return Receipt::refused(Error::not_applied(ErrorKind::Invalid, "odd records")),
+            Some(Trouble::Refused) => {
+                return WriteReceipt::refused(Error::not_applied(ErrorKind::Invalid, "odd records"));
+            }
             Some(Trouble::Unavailable) => {
-                return Receipt::refused(Error::not_applied(ErrorKind::Unavailable, "the log can't be reached"));
+                return WriteReceipt::refused(Error::not_applied(ErrorKind::Unavailable, "the log can't be reached"));
             }
         }
         self.log.append(append)
@@ -80,16 +82,16 @@ impl MetadataLog for Troubled {
         self.log.extent()
     }
 
-    async fn committed(&self, end_offset: Offset) -> Result<Offset> {
-        self.log.committed(end_offset).await
+    async fn wait_for_commit(&self, end_offset: Offset) -> Result<Offset> {
+        self.log.wait_for_commit(end_offset).await
     }
 
     async fn read(&self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>> {
         self.log.read(from, records_max).await
     }
 
-    async fn image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
-        self.log.image_at_most(end_offset).await
+    async fn read_image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
+        self.log.read_image_at_most(end_offset).await
     }
 
     fn image(&self) -> MetadataImage {
@@ -101,8 +103,8 @@ impl MetadataLog for Troubled {
     }
 }
 
-fn at(epoch: KRaftLeaderEpoch, expected: Offset, records: Vec<VersionedRecord>) -> Append {
-    Append { epoch, expected: Some(expected), txn: Txn::None, records }
+fn at(epoch: KRaftLeaderEpoch, expected: Offset, records: Vec<VersionedRecord>) -> AppendRequest {
+    AppendRequest { epoch, expected: Some(expected), txn: TransactionPart::None, records }
 }
 
 fn topic(number: u64) -> VersionedRecord {
@@ -148,7 +150,7 @@ impl Cluster {
             settings: self.settings.subscribe(),
         };
         let (registrar, report) =
-            Registrar::new(Arc::clone(&self.log) as Arc<dyn MetadataLog>, self.leadership, inputs);
+            BrokerRegistrar::new(Arc::clone(&self.log) as Arc<dyn MetadataLog>, self.leadership, inputs);
         (tokio::spawn(registrar.run()), report)
     }
 
@@ -191,7 +193,7 @@ impl Cluster {
             if wanted(registration.as_deref()) {
                 return registration;
             }
-            let _ = tokio::time::timeout(PAUSE, self.log.committed(image.position().end_offset)).await;
+            let _ = tokio::time::timeout(PAUSE, self.log.wait_for_commit(image.position().end_offset)).await;
         }
         panic!("broker {id} stays {:?}", self.registration(id));
     }
@@ -256,26 +258,26 @@ async fn brokers_come_restart_and_go() {
 async fn registrations_pass_while_the_copys_transaction_is_open() {
     let cluster = Cluster::start().await;
     let epoch = cluster.leadership.epoch;
-    let within = |txn, records| Append { epoch, expected: None, txn, records };
+    let within = |txn, records| AppendRequest { epoch, expected: None, txn, records };
     cluster.comes(1, 5);
     let (_running, _report) = cluster.registrar();
     let first = cluster.until(1, serves).await.unwrap();
     let begin = VersionedRecord::new(BeginTransactionRecord::default(), 0);
-    cluster.log.append(within(Txn::Begin, vec![begin])).await.unwrap();
-    cluster.log.append(within(Txn::In, vec![topic(1)])).await.unwrap();
+    cluster.log.append(within(TransactionPart::Begin, vec![begin])).await.unwrap();
+    cluster.log.append(within(TransactionPart::In, vec![topic(1)])).await.unwrap();
     cluster.comes(2, 6);
     cluster.goes(1);
     cluster.until(2, serves).await;
     cluster.until(1, |it| it.is_some_and(|it| it.fenced)).await;
     assert!(cluster.log.image().topics().is_empty(), "nothing of the transaction shows before its end");
-    cluster.log.append(within(Txn::In, vec![topic(2)])).await.unwrap();
+    cluster.log.append(within(TransactionPart::In, vec![topic(2)])).await.unwrap();
     cluster.comes(1, 7);
     cluster.until(1, |it| serves(it) && it.is_some_and(|it| it.epoch > first.epoch)).await;
     let end = vec![
         VersionedRecord::new(ZkMigrationState::Migration.to_record(), 0),
         VersionedRecord::new(EndTransactionRecord::default(), 0),
     ];
-    cluster.log.append(within(Txn::End { batches: 4 }, end)).await.unwrap();
+    cluster.log.append(within(TransactionPart::End { batches: 4 }, end)).await.unwrap();
     let image = cluster.log.image();
     assert_eq!((image.topics().len(), image.zk_migration_state()), (2, ZkMigrationState::Migration));
     assert_eq!(image.cluster().brokers().count(), 2);
@@ -331,7 +333,7 @@ async fn the_next_leader_writes_nothing_that_is_there() {
     let before = cluster.appends();
     let leader = cluster.log.log.elect(NODE);
     let error = running.await.unwrap();
-    assert_eq!((error.kind(), error.outcome()), (ErrorKind::ControllerFenced, Outcome::NotApplied));
+    assert_eq!((error.kind(), error.outcome()), (ErrorKind::ControllerFenced, WriteOutcome::NotApplied));
     cluster.leadership.epoch = leader.epoch;
     cluster.comes(2, 6);
     let (running, _report) = cluster.registrar();
@@ -402,22 +404,22 @@ async fn a_broker_that_asks_is_registered_by_its_own_word() {
         log_dirs: vec![metadata_core::id::DirectoryId(Uuid::from_u64_pair(7, 7))],
         rack: None,
     };
-    let feed = |fed: &mut dyn FnMut(&mut BrokerSessions, Surroundings<'_>)| {
+    let feed = |fed: &mut dyn FnMut(&mut BrokerSessions, ClusterContext<'_>)| {
         let image = cluster.log.image();
         let (watched, settings) = (cluster.watched.borrow().clone(), cluster.settings.borrow().clone());
-        let around = Surroundings { image: &image, watched: watched.as_ref(), settings: &settings };
+        let around = ClusterContext { image: &image, watched: watched.as_ref(), settings: &settings };
         cluster.sessions.send_modify(|sessions| fed(sessions, around));
     };
     feed(&mut |sessions, around| sessions.register(request.clone(), around).unwrap());
     let own = cluster.until(1, |it| it.is_some_and(|it| it.incarnation_id == incarnation_id)).await.unwrap();
     assert!(own.fenced);
-    let heartbeat = broker_registry::Heartbeat {
+    let heartbeat = broker_registry::BrokerHeartbeat {
         epoch: own.epoch,
         metadata_offset: Offset(own.epoch.0),
         want_fence: false,
         want_shutdown: false,
     };
-    feed(&mut |sessions, around| assert_eq!(sessions.heartbeat(NodeId(1), heartbeat, around), Ok(None)));
+    feed(&mut |sessions, around| assert_eq!(sessions.handle_heartbeat(NodeId(1), heartbeat, around), Ok(None)));
     cluster.until(1, serves).await;
     feed(&mut |sessions, _| sessions.expire(NodeId(1)));
     cluster.until(1, |it| it.is_some_and(|it| it.fenced)).await;

@@ -2,10 +2,10 @@
 
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::leadership::KraftLeadership;
-use metadata_core::log::{Append, MetadataLog, in_transaction};
+use metadata_core::log::{AppendRequest, MetadataLog, in_transaction};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{FeatureLevelRecord, VersionedRecord, ZkMigrationState};
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 
 /// Writes the first records of a log as one append, `state` among them (Kafka: `ActivationRecordsGenerator`).
 pub(super) async fn bootstrap(
@@ -26,7 +26,9 @@ pub(super) async fn bootstrap(
     let expected = log.end().await?.end_offset;
     let records = first_records(version, state);
     // One append contains the whole transaction, so the log need not stage anything.
-    log.append(Append { epoch: leadership.epoch, expected: Some(expected), txn: Txn::None, records }).await.map(drop)
+    log.append(AppendRequest { epoch: leadership.epoch, expected: Some(expected), txn: TransactionPart::None, records })
+        .await
+        .map(drop)
 }
 
 /// From 3.6-IV1 on a transaction, as Kafka writes it; before that, the records alone, with a state only if the version

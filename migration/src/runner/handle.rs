@@ -4,22 +4,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use broker_registry::{
-    BrokerSessions, Departure, Heartbeat, RegistrationRefusal, RegistrationRequest, ResponseError, Surroundings,
+    BrokerHeartbeat, BrokerSessions, ClusterContext, RegistrationRefusal, RegistrationRequest, ResponseError,
+    ShutdownProgress,
 };
 use metadata_core::brokers::BrokerPresence;
-use metadata_core::error::{Error, ErrorKind, Outcome, Result};
+use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId};
 use metadata_core::image::MetadataImage;
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::registry::Registry;
-use crate::driver::State;
+use super::registry::BrokerRegistry;
+use crate::driver::DriverState;
 use crate::dual_write::{HoldRequest, SettingsTurn, TurnRequest, take_turn};
-use crate::finalization::{Finalization, FinalizationCheck, FinalizeOptions, not_dual_writing, refusal_by};
+use crate::finalization::{
+    FinalizationCheck, FinalizationOutcome, FinalizeOptions, not_dual_writing, run_finalization_check,
+};
 use crate::propagate::DeletedTopics;
-use crate::status::Status;
+use crate::status::MigrationStatus;
 
 /// The arguments of [`MigrationHandle::go`].
 #[derive(Debug, Clone)]
@@ -29,54 +32,54 @@ pub(super) struct TakeoverOrder {
 }
 
 /// A request to the runner.
-pub(super) enum Word {
+pub(super) enum RunnerRequest {
     /// Pause dual-write.
     Hold(HoldRequest),
     /// Take the brokers over.
     Go(TakeoverOrder),
     /// Take `Go` back if it is not too late; the answer is the driver's state.
-    NotNow(oneshot::Sender<State>),
+    NotNow(oneshot::Sender<DriverState>),
     /// Probe the brokers again; the answer comes once the status no longer has the old results.
     ProbeAgain(oneshot::Sender<()>),
     /// Claim again, and make ZooKeeper equal to the log.
     Mend,
     /// Finalize.
-    Finalize(FinalizeOptions, oneshot::Sender<Result<Finalization>>),
+    Finalize(FinalizeOptions, oneshot::Sender<Result<FinalizationOutcome>>),
 }
 
 /// A handle to a running migration: its status, and requests to it. Clones belong to the same migration.
 #[derive(Clone)]
 pub struct MigrationHandle {
-    pub(super) status: watch::Receiver<Status>,
-    pub(super) words: mpsc::Sender<Word>,
+    pub(super) status: watch::Receiver<MigrationStatus>,
+    pub(super) words: mpsc::Sender<RunnerRequest>,
     /// Requests for the turn to change settings. The channel holds one, so that clients that went away leave no queue.
     pub(super) turns: mpsc::Sender<TurnRequest>,
     pub(super) stop: Arc<watch::Sender<bool>>,
-    pub(super) registry: Registry,
+    pub(super) registry: BrokerRegistry,
     pub(super) log: Arc<dyn MetadataLog>,
     pub(super) finalization_check: Option<Arc<dyn FinalizationCheck>>,
     pub(super) deleted_topics: DeletedTopics,
     /// Whether a full sync was requested.
     pub(super) mends: Arc<watch::Sender<bool>>,
-    /// See [`Self::leaders_are_elected`].
+    /// See [`Self::note_leaders_elected`].
     pub(super) elected: Arc<watch::Sender<Option<KRaftLeaderEpoch>>>,
 }
 
-/// A paused dual-write: ZooKeeper holds exactly [`Held::image`] until this is dropped.
-pub struct Held {
+/// A paused dual-write: ZooKeeper holds exactly [`DualWritePause::image`] until this is dropped.
+pub struct DualWritePause {
     /// What ZooKeeper holds.
     pub image: MetadataImage,
     _release: oneshot::Sender<()>,
 }
 
-fn writes_nothing(state: State) -> Error {
+fn writes_nothing(state: DriverState) -> Error {
     let message = format!("the migration is in state {state} and does not write to ZooKeeper; wait for DUAL_WRITE");
     Error::not_applied(ErrorKind::Unavailable, message)
 }
 
 impl MigrationHandle {
     /// The newest status, to read or to wait on.
-    pub fn watch(&self) -> watch::Receiver<Status> {
+    pub fn watch(&self) -> watch::Receiver<MigrationStatus> {
         self.status.clone()
     }
 
@@ -90,9 +93,9 @@ impl MigrationHandle {
     ///
     /// # Errors
     /// `Unavailable`: there is no dual-write now, or it stopped meanwhile.
-    pub async fn hold(&self) -> Result<Held> {
+    pub async fn hold(&self) -> Result<DualWritePause> {
         let not_writing = || match self.status.borrow().state {
-            State::DualWrite => {
+            DriverState::DualWrite => {
                 let message = "dual-write can't be paused now: ZooKeeper does not answer";
                 Error::not_applied(ErrorKind::Unavailable, message)
             }
@@ -100,9 +103,9 @@ impl MigrationHandle {
         };
         let (answer, image) = oneshot::channel();
         let (release, released) = oneshot::channel();
-        self.words.send(Word::Hold(HoldRequest { answer, released })).await.map_err(|_| not_writing())?;
+        self.words.send(RunnerRequest::Hold(HoldRequest { answer, released })).await.map_err(|_| not_writing())?;
         let image = image.await.map_err(|_| not_writing())??;
-        Ok(Held { image, _release: release })
+        Ok(DualWritePause { image, _release: release })
     }
 
     /// Waits for the turn to change settings. During dual-write, while brokers in ZooKeeper mode may change settings as
@@ -112,15 +115,15 @@ impl MigrationHandle {
     ///
     /// # Errors
     /// `Unavailable`: the migration has been stopped, or dual-write has just ended.
-    pub async fn settings_turn(&self) -> Result<SettingsTurn> {
+    pub async fn wait_for_settings_turn(&self) -> Result<SettingsTurn> {
         let stopped = || Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
         let mut status = self.watch();
-        status.wait_for(|status| status.state == State::DualWrite).await.map_err(|_| stopped())?;
+        status.wait_for(|status| status.state == DriverState::DualWrite).await.map_err(|_| stopped())?;
         let ended = Error::not_applied(ErrorKind::Unavailable, "dual-write has just ended");
         tokio::select! {
             biased;
             turn = take_turn(&self.turns) => turn.ok_or(ended),
-            _ = status.wait_for(|status| status.state != State::DualWrite) => Err(ended),
+            _ = status.wait_for(|status| status.state != DriverState::DualWrite) => Err(ended),
         }
     }
 
@@ -135,10 +138,10 @@ impl MigrationHandle {
             return Ok(());
         }
         let state = self.status.borrow().state;
-        if state != State::DualWrite {
+        if state != DriverState::DualWrite {
             return Err(not_dual_writing(state));
         }
-        self.settings_turn().await.map(drop)
+        self.wait_for_settings_turn().await.map(drop)
     }
 
     /// Takes [`Self::go`] back. Returns the driver's state at that point: in WAIT_FOR_BROKERS, nothing is claimed until
@@ -146,10 +149,10 @@ impl MigrationHandle {
     ///
     /// # Errors
     /// `Unavailable`: the migration has been stopped.
-    pub async fn not_now(&self) -> Result<State> {
+    pub async fn withdraw_go(&self) -> Result<DriverState> {
         let stopped = || Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
         let (answer, state) = oneshot::channel();
-        self.words.send(Word::NotNow(answer)).await.map_err(|_| stopped())?;
+        self.words.send(RunnerRequest::NotNow(answer)).await.map_err(|_| stopped())?;
         state.await.map_err(|_| stopped())
     }
 
@@ -162,7 +165,7 @@ impl MigrationHandle {
     /// `Unavailable`: the migration has been stopped.
     pub async fn go(&self, epoch: KRaftLeaderEpoch, left_out: BTreeSet<NodeId>) -> Result<()> {
         let stopped = |_| Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
-        self.words.send(Word::Go(TakeoverOrder { epoch, left_out })).await.map_err(stopped)
+        self.words.send(RunnerRequest::Go(TakeoverOrder { epoch, left_out })).await.map_err(stopped)
     }
 
     /// Has the brokers probed again before the claim, as [`Self::go`] does. When this returns, the status counts them
@@ -173,7 +176,7 @@ impl MigrationHandle {
     pub async fn probe_again(&self) -> Result<()> {
         let stopped = || Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
         let (answer, done) = oneshot::channel();
-        self.words.send(Word::ProbeAgain(answer)).await.map_err(|_| stopped())?;
+        self.words.send(RunnerRequest::ProbeAgain(answer)).await.map_err(|_| stopped())?;
         done.await.map_err(|_| stopped())
     }
 
@@ -186,17 +189,19 @@ impl MigrationHandle {
     pub async fn mend(&self) -> Result<()> {
         let (mut status, mut mends) = (self.watch(), self.mends.subscribe());
         let state = status.borrow().state;
-        if state != State::DualWrite {
+        if state != DriverState::DualWrite {
             return Err(writes_nothing(state));
         }
         let stopped = || Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
         self.mends.send_replace(true);
-        self.words.send(Word::Mend).await.map_err(|_| stopped())?;
+        self.words.send(RunnerRequest::Mend).await.map_err(|_| stopped())?;
         loop {
             let (state, wanted) = (status.borrow_and_update().state, *mends.borrow_and_update());
             match state {
-                State::DualWrite if !wanted => return Ok(()),
-                State::Inactive | State::Blocked | State::ZkGoverned => return Err(writes_nothing(state)),
+                DriverState::DualWrite if !wanted => return Ok(()),
+                DriverState::Inactive | DriverState::Blocked | DriverState::ZkGoverned => {
+                    return Err(writes_nothing(state));
+                }
                 _ => {}
             }
             tokio::select! {
@@ -208,32 +213,32 @@ impl MigrationHandle {
 
     /// Finalizes the migration at the operator's request, which counts as if this controller's flag were gone. The
     /// guards of [`crate::finalization`] are checked first; ZooKeeper is compared as a whole, and dual-write pauses
-    /// meanwhile. Once the answer is [`Finalization::Done`], nothing more is written to ZooKeeper, and there is no way
+    /// meanwhile. Once the answer is [`FinalizationOutcome::Done`], nothing more is written to ZooKeeper, and there is no way
     /// back.
     ///
     /// # Errors
     /// Not applied, `Unavailable`: there is no dual-write now, or ZooKeeper could not be compared. Unknown: dual-write
     /// stopped before the answer; the migration state in the status shows the outcome.
-    pub async fn finalize(&self, options: FinalizeOptions) -> Result<Finalization> {
+    pub async fn finalize(&self, options: FinalizeOptions) -> Result<FinalizationOutcome> {
         // Once the migration is finalized it stays so, whichever controller did it.
         let done = || {
             let image = self.log.image();
             let finalized = image.zk_migration_state() == ZkMigrationState::PostMigration;
-            finalized.then(|| Finalization::Done(image.position()))
+            finalized.then(|| FinalizationOutcome::Done(image.position()))
         };
         let caught_up = self.catch_up_with_brokers().await;
         if let Some(done) = done() {
             return Ok(done);
         }
         caught_up?;
-        if let Some(refusal) = refusal_by(self.finalization_check.as_deref(), options).await {
+        if let Some(refusal) = run_finalization_check(self.finalization_check.as_deref(), options).await {
             return Ok(refusal);
         }
         let (answer, answered) = oneshot::channel();
-        let asked = self.words.send(Word::Finalize(options, answer)).await;
+        let asked = self.words.send(RunnerRequest::Finalize(options, answer)).await;
         asked.map_err(|_| Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped"))?;
         match answered.await {
-            Ok(Err(error)) if error.outcome() == Outcome::NotApplied => done().ok_or(error),
+            Ok(Err(error)) if error.outcome() == WriteOutcome::NotApplied => done().ok_or(error),
             Ok(answer) => answer,
             Err(_) => done().ok_or_else(|| {
                 Error::unknown(
@@ -249,15 +254,15 @@ impl MigrationHandle {
     ///
     /// # Errors
     /// The rule that the request breaks; the refusal has Kafka's error code. The refusal is kept for the report.
-    pub fn broker_registers(&self, request: RegistrationRequest) -> Result<(), RegistrationRefusal> {
-        self.on_sessions(|sessions, around| sessions.register(request, around))
+    pub fn register_broker(&self, request: RegistrationRequest) -> Result<(), RegistrationRefusal> {
+        self.update_sessions(|sessions, around| sessions.register(request, around))
             .unwrap_or(Err(RegistrationRefusal::NotTheController))
     }
 
     /// A client asks for the log or for a registration as broker `id`, and the embedding controller does not allow that to
     /// `principal` (`User:name`). This is added to the report, and decides nothing.
     pub fn note_unauthorized(&self, id: NodeId, principal: String) {
-        self.on_sessions(|sessions, around| sessions.note_unauthorized(id, principal, around));
+        self.update_sessions(|sessions, around| sessions.note_unauthorized(id, principal, around));
     }
 
     /// A broker sends a heartbeat. Returns how far its shutdown is, if it wants to shut down.
@@ -265,30 +270,34 @@ impl MigrationHandle {
     /// # Errors
     /// `STALE_BROKER_EPOCH`: the log has no registration with this epoch by the broker itself; it must register again.
     /// `NOT_CONTROLLER`: this controller does not lead, or has not noticed yet that it does; the broker retries.
-    pub fn broker_heartbeats(&self, id: NodeId, heartbeat: Heartbeat) -> Result<Option<Departure>, ResponseError> {
-        self.on_sessions(|sessions, around| sessions.heartbeat(id, heartbeat, around))
+    pub fn broker_heartbeats(
+        &self,
+        id: NodeId,
+        heartbeat: BrokerHeartbeat,
+    ) -> Result<Option<ShutdownProgress>, ResponseError> {
+        self.update_sessions(|sessions, around| sessions.handle_heartbeat(id, heartbeat, around))
             .unwrap_or(Err(ResponseError::NotController))
     }
 
     /// A broker has sent nothing for the length of a session, so it is fenced.
-    pub fn broker_session_ended(&self, id: NodeId) {
-        self.on_sessions(|sessions, _| sessions.expire(id));
+    pub fn note_session_ended(&self, id: NodeId) {
+        self.update_sessions(|sessions, _| sessions.expire(id));
     }
 
     /// A broker reports that these of its log directories have failed. They are removed from its registration.
-    pub fn broker_directories_failed(&self, id: NodeId, failed: &[DirectoryId]) {
-        self.on_sessions(|sessions, _| sessions.directories_failed(id, failed));
+    pub fn note_directories_failed(&self, id: NodeId, failed: &[DirectoryId]) {
+        self.update_sessions(|sessions, _| sessions.handle_failed_directories(id, failed));
     }
 
     /// A broker is about to be unregistered: its session is no reason to register it again.
-    pub fn broker_is_unregistered(&self, id: NodeId) {
-        self.on_sessions(|sessions, _| sessions.forget(id));
+    pub fn note_broker_unregistered(&self, id: NodeId) {
+        self.update_sessions(|sessions, _| sessions.forget(id));
     }
 
     /// Reports that in this epoch no partition is led any more by a broker that is gone if another replica could lead
     /// it. For a controller that elects leaders. If a new active controller must send brokers everything, it waits for
     /// this call, but at most a second; otherwise brokers would learn of new leaders only after all of it.
-    pub fn leaders_are_elected(&self, epoch: KRaftLeaderEpoch) {
+    pub fn note_leaders_elected(&self, epoch: KRaftLeaderEpoch) {
         self.elected.send_if_modified(|elected| elected.replace(epoch) != Some(epoch));
     }
 
@@ -316,10 +325,10 @@ impl MigrationHandle {
     }
 
     /// `None` if this controller does not lead.
-    fn on_sessions<T>(&self, change: impl FnOnce(&mut BrokerSessions, Surroundings<'_>) -> T) -> Option<T> {
+    fn update_sessions<T>(&self, change: impl FnOnce(&mut BrokerSessions, ClusterContext<'_>) -> T) -> Option<T> {
         let (image, settings) = (self.log.image(), self.registry.settings());
         let brokers = self.registry.brokers.borrow();
-        let around = Surroundings { image: &image, watched: brokers.known(), settings: &settings };
+        let around = ClusterContext { image: &image, watched: brokers.known(), settings: &settings };
         self.registry.change_sessions(|sessions| change(sessions, around))
     }
 

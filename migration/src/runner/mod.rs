@@ -7,18 +7,18 @@ mod bootstrap;
 mod handle;
 mod options;
 mod order;
+mod propagation;
 mod registry;
-mod telling;
-mod watched;
+mod watches;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use broker_registry::{Assessment, Presence};
+use broker_registry::{PresenceTracker, ReadinessAssessment};
 use futures::future::BoxFuture;
 use metadata_core::brokers::BrokerIds;
-use metadata_core::controllers::{Announcer, Controllers};
+use metadata_core::controllers::{ControllerWatch, PeerAnnouncer};
 use metadata_core::error::Result;
 use metadata_core::id::{KRaftLeaderEpoch, Position};
 use metadata_core::image::MetadataImage;
@@ -28,49 +28,56 @@ use metadata_core::record::ZkMigrationState;
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-pub use self::handle::{Held, MigrationHandle};
+pub use self::handle::{DualWritePause, MigrationHandle};
 pub use self::options::{MigrationOptions, RetryPolicy};
 pub use self::order::PRODUCER_IDS_LEFT_OUT;
 
-use self::handle::{TakeoverOrder, Word};
-use self::order::{Claim, Shared, Work};
-use self::registry::{Registering, Registry, registered};
-use self::telling::{Sources, Telling, told};
-use self::watched::{Voters, Watched, next_brokers, next_voters};
-use crate::authority::Authority;
-use crate::driver::{Answer, Decision, Driver, Effect, Event, Order, PeerFlags, State, TakeoverPermit};
-use crate::dual_write::{Acknowledged, DualWriteProgress, FinalizeRequest, Request, TurnRequest, take_turn};
-use crate::finalization::{Finalization, FinalizationCheck, FinalizeOptions, blockers, not_dual_writing, refusal_by};
-use crate::first_configs::Disclosure;
-use crate::ports::Ports;
+use self::handle::{RunnerRequest, TakeoverOrder};
+use self::order::{ClaimState, OrderContext, OrderFuture};
+use self::propagation::{PropagationHandle, PropagationSources, drive_propagation};
+use self::registry::{BrokerRegistry, RunningRegistrar, drive_registrar};
+use self::watches::{VoterAnnouncements, WatchState, next_brokers, next_voters};
+use crate::authority::LeaderAuthority;
+use crate::driver::{
+    DriverAnswer, DriverDecision, DriverEffect, DriverEvent, DriverOrder, DriverState, MigrationDriver, PeerFlags,
+    TakeoverPermit,
+};
+use crate::dual_write::{
+    AcknowledgedImage, DualWriteProgress, DualWriteRequest, FinalizeRequest, TurnRequest, take_turn,
+};
+use crate::finalization::{
+    FinalizationCheck, FinalizationOutcome, FinalizeOptions, blockers, not_dual_writing, run_finalization_check,
+};
+use crate::first_configs::TopicDisclosure;
+use crate::ports::MigrationPorts;
 use crate::propagate::DeletedTopics;
 use crate::resignation::should_resign;
-use crate::status::{Reasons, Status, Waiting};
+use crate::status::{MigrationStatus, WaitCause, WaitReasons};
 
 /// The order under way.
-struct UnderWay {
+struct RunningOrder {
     epoch: Option<KRaftLeaderEpoch>,
-    work: Work,
+    work: OrderFuture,
 }
 
 /// When to go on without an event, and the epoch in which that was decided. A deadline rather than a pause, so that
 /// other events don't postpone it.
 #[derive(Clone, Copy)]
-struct Deadline {
+struct EpochDeadline {
     at: Instant,
     epoch: Option<KRaftLeaderEpoch>,
 }
 
 /// A request to finalize that comes from the driver itself, until it is answered.
-struct Finalizing {
+struct PendingFinalization {
     epoch: Option<KRaftLeaderEpoch>,
     /// `None` if the dual writer has dropped the request.
-    answer: BoxFuture<'static, Option<Result<Finalization>>>,
+    answer: BoxFuture<'static, Option<Result<FinalizationOutcome>>>,
 }
 
 /// Why the migration is to be finalized.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum AskedBy {
+enum RequestOrigin {
     /// An operator requested it.
     Operator,
     /// No controller has the flag any more, which must still be so when the migration is finalized.
@@ -79,44 +86,44 @@ enum AskedBy {
 
 /// A migration that can be run.
 pub struct Migration {
-    shared: Shared,
+    shared: OrderContext,
     options: MigrationOptions,
-    driver: Driver,
-    authority: Authority,
-    claim: Claim,
-    presence: Presence,
-    registering: Option<Registering>,
+    driver: MigrationDriver,
+    authority: LeaderAuthority,
+    claim: ClaimState,
+    presence: PresenceTracker,
+    registering: Option<RunningRegistrar>,
     /// Sends requests to brokers in ZooKeeper mode, if there is a channel.
-    telling: Option<Telling>,
-    assessment: Option<Assessment>,
+    telling: Option<PropagationHandle>,
+    assessment: Option<ReadinessAssessment>,
     zookeeper_at: Option<Position>,
     sync: Option<metadata_core::store::SyncReport>,
-    to_writer: Option<mpsc::Sender<Request>>,
+    to_writer: Option<mpsc::Sender<DualWriteRequest>>,
     turns: mpsc::Sender<TurnRequest>,
     finalization_check: Option<Arc<dyn FinalizationCheck>>,
-    finalizing: Option<Finalizing>,
+    finalizing: Option<PendingFinalization>,
     /// Since when ZooKeeper has not been reached.
     out_of_reach_since: Option<Instant>,
     /// When it was last checked whether to resign for that reason.
     looked_at: Option<Instant>,
     /// The next attempt.
-    retry: Option<Deadline>,
+    retry: Option<EpochDeadline>,
     /// When the announced finalization is due.
-    finalizes: Option<Deadline>,
+    finalizes: Option<EpochDeadline>,
     /// Since when the driver is in its state, and since when it has been waiting.
     since: Instant,
     waiting_since: Option<Instant>,
     /// The warnings and the reason that were logged last. They are logged again only if they have changed.
-    told: (Vec<String>, Option<Reasons>),
-    status: watch::Sender<Status>,
-    inputs: Option<Inputs>,
+    told: (Vec<String>, Option<WaitReasons>),
+    status: watch::Sender<MigrationStatus>,
+    inputs: Option<RunnerInputs>,
 }
 
 /// The inputs of the loop, beside the log.
-struct Inputs {
+struct RunnerInputs {
     broker_ids: Box<dyn BrokerIds>,
-    controllers: Box<dyn Controllers>,
-    words: mpsc::Receiver<Word>,
+    controllers: Box<dyn ControllerWatch>,
+    words: mpsc::Receiver<RunnerRequest>,
     stop: watch::Receiver<bool>,
     /// The work of `telling`.
     tells: Option<BoxFuture<'static, ()>>,
@@ -124,13 +131,13 @@ struct Inputs {
 
 impl Migration {
     /// A migration over these ports, and a handle on it.
-    pub fn new(ports: Ports, options: MigrationOptions) -> (Self, MigrationHandle) {
+    pub fn new(ports: MigrationPorts, options: MigrationOptions) -> (Self, MigrationHandle) {
         let (stop_sender, stop) = watch::channel(false);
         let (word_sender, words) = mpsc::channel(8);
         let (turn_sender, turns) = mpsc::channel(1);
         let since = Instant::now();
-        let status = watch::Sender::new(Status::first(&ports.log.image(), since));
-        let registry = Registry::new(&options, ports.channel.as_ref().map(|channel| channel.troubles()));
+        let status = watch::Sender::new(MigrationStatus::first(&ports.log.image(), since));
+        let registry = BrokerRegistry::new(&options, ports.channel.as_ref().map(|channel| channel.troubles()));
         let handle = MigrationHandle {
             status: status.subscribe(),
             words: word_sender,
@@ -145,31 +152,31 @@ impl Migration {
         };
         let listener = options.inter_broker_listener.clone().unwrap_or_else(|| "PLAINTEXT".to_owned());
         let channel = ports.channel.map(|channel| (channel, listener));
-        let disclosure = Disclosure::default();
+        let disclosure = TopicDisclosure::default();
         let telling = channel.clone().map(|(channel, listener)| {
-            let sources = Sources {
+            let sources = PropagationSources {
                 elected: handle.elected.subscribe(),
                 present: registry.present(),
                 announcer: ports.controllers.announcer(),
                 disclosure: disclosure.clone(),
                 deleted_topics: handle.deleted_topics.clone(),
             };
-            Telling::new(Arc::clone(&ports.log), channel, listener, options.among_brokers.clone(), sources)
+            PropagationHandle::new(Arc::clone(&ports.log), channel, listener, options.among_brokers.clone(), sources)
         });
         let (telling, tells) = telling.unzip();
         let permit = if options.among_brokers.is_empty() { TakeoverPermit::NotNeeded } else { TakeoverPermit::Missing };
         let migration = Self {
-            shared: Shared {
+            shared: OrderContext {
                 log: ports.log,
                 zookeeper: ports.zookeeper,
                 projection: ports.projection,
                 assigned_replicas: ports.assigned_replicas,
                 registry,
                 channel,
-                voters: Arc::new(watch::Sender::new(Watched::NotYet)),
+                voters: Arc::new(watch::Sender::new(WatchState::NotYet)),
                 copy: Arc::default(),
                 dual_write: Arc::new(watch::Sender::new(DualWriteProgress::default())),
-                acknowledged: Acknowledged::default(),
+                acknowledged: AcknowledgedImage::default(),
                 disclosure,
                 deleted_topics: handle.deleted_topics.clone(),
                 turns: Arc::new(Mutex::new(turns)),
@@ -178,10 +185,10 @@ impl Migration {
                 mends: Arc::clone(&handle.mends),
             },
             options,
-            driver: Driver { permit, ..Driver::default() },
-            authority: Authority::default(),
-            claim: Claim::default(),
-            presence: Presence::new(),
+            driver: MigrationDriver { permit, ..MigrationDriver::default() },
+            authority: LeaderAuthority::default(),
+            claim: ClaimState::default(),
+            presence: PresenceTracker::new(),
             registering: None,
             telling,
             assessment: None,
@@ -199,7 +206,13 @@ impl Migration {
             waiting_since: None,
             told: Default::default(),
             status,
-            inputs: Some(Inputs { broker_ids: ports.broker_ids, controllers: ports.controllers, words, stop, tells }),
+            inputs: Some(RunnerInputs {
+                broker_ids: ports.broker_ids,
+                controllers: ports.controllers,
+                words,
+                stop,
+                tells,
+            }),
         };
         (migration, handle)
     }
@@ -210,7 +223,7 @@ impl Migration {
     /// The error of a log that was stopped or is damaged, so that the leader can no longer be determined. Every other
     /// failure is part of the migration and shows in its status.
     pub async fn run(mut self) -> Result<()> {
-        let Some(Inputs { broker_ids, controllers, mut words, mut stop, mut tells }) = self.inputs.take() else {
+        let Some(RunnerInputs { broker_ids, controllers, mut words, mut stop, mut tells }) = self.inputs.take() else {
             return Ok(());
         };
         let log = Arc::clone(&self.shared.log);
@@ -223,7 +236,7 @@ impl Migration {
         let mut sessions = self.shared.registry.sessions();
         let mut troubles = self.shared.registry.troubles();
         let mut known: Option<LeaderAndEpoch> = None;
-        let mut under_way: Option<UnderWay> = None;
+        let mut under_way: Option<RunningOrder> = None;
         loop {
             if self.is_over() {
                 self.shared.registry.forget_present();
@@ -232,62 +245,62 @@ impl Migration {
             let log_end = log.image().position().end_offset;
             let answer = tokio::select! {
                 biased;
-                () = stopped(&mut stop) => return Ok(()),
-                leader = log.leadership(known) => {
+                () = wait_for_stop(&mut stop) => return Ok(()),
+                leader = log.wait_for_leadership(known) => {
                     let leader = leader?;
                     let news = news_of(known, leader);
                     known = Some(leader);
                     news
                 }
-                (epoch, event, claim) = answered(&mut under_way) => {
+                (epoch, event, claim) = wait_for_order(&mut under_way) => {
                     under_way = None;
                     self.claim = claim;
-                    Some(Answer { epoch, event })
+                    Some(DriverAnswer { epoch, event })
                 }
-                () = passed(self.resigns_at()) => {
+                () = wait_until(self.resigns_at()) => {
                     self.resign_if_another_could_go_on();
                     None
                 }
-                epoch = due(self.retry) => {
+                epoch = wait_for_deadline(self.retry) => {
                     self.retry = None;
-                    Some(Answer { epoch, event: Event::RetryDue })
+                    Some(DriverAnswer { epoch, event: DriverEvent::RetryDue })
                 }
-                epoch = due(self.finalizes) => {
+                epoch = wait_for_deadline(self.finalizes) => {
                     self.finalizes = None;
-                    Some(Answer { epoch, event: Event::FinalizationDue })
+                    Some(DriverAnswer { epoch, event: DriverEvent::FinalizationDue })
                 }
-                (epoch, event) = finalization_answered(&mut self.finalizing) => {
+                (epoch, event) = wait_for_finalization(&mut self.finalizing) => {
                     self.finalizing = None;
-                    event.map(|event| Answer { epoch, event })
+                    event.map(|event| DriverAnswer { epoch, event })
                 }
                 (broker_ids, seen) = &mut brokers, if !self.is_over() => {
                     brokers = next_brokers(broker_ids, again_after(seen.is_err()));
-                    self.zookeeper_answered(seen.is_ok(), announcer.as_deref());
-                    let news = self.shared.registry.brokers_changed(&mut self.presence, seen);
-                    self.brokers_look_otherwise(news)
+                    self.note_zookeeper_reachable(seen.is_ok(), announcer.as_deref());
+                    let news = self.shared.registry.update_brokers(&mut self.presence, seen);
+                    self.handle_broker_change(news)
                 }
-                () = registered(&mut self.registering) => self.brokers_look_otherwise(true),
-                () = told(&mut tells) => None,
-                Ok(()) = sessions.changed() => self.brokers_look_otherwise(true),
+                () = drive_registrar(&mut self.registering) => self.handle_broker_change(true),
+                () = drive_propagation(&mut tells) => None,
+                Ok(()) = sessions.changed() => self.handle_broker_change(true),
                 Ok(()) = troubles.changed() => {
                     self.assess();
                     None
                 }
                 (controllers, seen) = &mut voters => {
                     voters = next_voters(controllers, again_after(seen.is_err()));
-                    self.voters_changed(seen)
+                    self.handle_voter_change(seen)
                 }
-                Some(word) = words.recv() => self.hear(word),
+                Some(word) = words.recv() => self.handle_request(word),
                 _ = copy.changed() => None,
-                _ = dual_write.changed() => self.dual_writing_got_on(),
-                _ = log.committed(log_end) => None,
+                _ = dual_write.changed() => self.handle_dual_write_progress(),
+                _ = log.wait_for_commit(log_end) => None,
             };
             let Some(answer) = answer else { continue };
             let before = self.driver.state;
             self.take(answer, &mut under_way);
-            if self.driver.state == State::DualWrite && before != State::DualWrite {
+            if self.driver.state == DriverState::DualWrite && before != DriverState::DualWrite {
                 // Voters may have changed since the decision, when there was no dual-write that this could end.
-                if let Some(news) = self.flags_look_otherwise() {
+                if let Some(news) = self.handle_flag_change() {
                     self.take(news, &mut under_way);
                 }
             }
@@ -298,29 +311,29 @@ impl Migration {
                 telling.stop();
             }
             let running = self.registering.take();
-            if self.options.registers_brokers && self.authority() != Authority::InDoubt {
-                self.registering = Registering::kept(running, &log, &self.driver, &self.shared.registry);
+            if self.options.registers_brokers && self.authority() != LeaderAuthority::InDoubt {
+                self.registering = RunningRegistrar::kept(running, &log, &self.driver, &self.shared.registry);
             }
         }
     }
 
     /// Whether brokers may be served. While overruling they may not, because elections would be based on leaders and
     /// ISRs that the other controller has changed since.
-    fn authority(&self) -> Authority {
+    fn authority(&self) -> LeaderAuthority {
         if self.shared.log.image().zk_migration_state() != ZkMigrationState::Migration {
-            return Authority::Assumed;
+            return LeaderAuthority::Assumed;
         }
         if self.driver.leadership.is_some() && self.shared.is_overruling() {
-            Authority::InDoubt
+            LeaderAuthority::InDoubt
         } else {
             self.authority
         }
     }
 
     /// Notes whether ZooKeeper was reached, and announces it to the other controllers.
-    fn zookeeper_answered(&mut self, reached: bool, announcer: Option<&dyn Announcer>) {
+    fn note_zookeeper_reachable(&mut self, reached: bool, announcer: Option<&dyn PeerAnnouncer>) {
         if let Some(announcer) = announcer {
-            announcer.zookeeper_reachable(reached);
+            announcer.announce_zookeeper_reachable(reached);
         }
         self.out_of_reach_since = match self.out_of_reach_since {
             _ if reached => None,
@@ -354,10 +367,10 @@ impl Migration {
     fn is_over(&self) -> bool {
         // A follower does not decide; it learns this from the log.
         self.shared.log.image().zk_migration_state() == ZkMigrationState::PostMigration
-            || matches!(self.driver.decision, Some(Decision::Finalized | Decision::PlainKRaft))
+            || matches!(self.driver.decision, Some(DriverDecision::Finalized | DriverDecision::PlainKRaft))
     }
 
-    fn take(&mut self, answer: Answer, under_way: &mut Option<UnderWay>) {
+    fn take(&mut self, answer: DriverAnswer, under_way: &mut Option<RunningOrder>) {
         if self.driver.is_current(&answer) {
             self.authority = self.authority.after(&answer.event);
             self.note(&answer.event);
@@ -368,7 +381,7 @@ impl Migration {
     }
 
     /// One step of the driver, with its effects on the status.
-    fn step(&mut self, answer: Answer) -> Vec<Order> {
+    fn step(&mut self, answer: DriverAnswer) -> Vec<DriverOrder> {
         let before = self.driver.state;
         let orders = self.driver.step(answer);
         self.shared.registry.set_holds_role(self.driver.may_hold_role());
@@ -384,26 +397,26 @@ impl Migration {
         orders
     }
 
-    fn carry_out(&mut self, Order { epoch, effect }: Order, under_way: &mut Option<UnderWay>) {
+    fn carry_out(&mut self, DriverOrder { epoch, effect }: DriverOrder, under_way: &mut Option<RunningOrder>) {
         match effect {
-            Effect::Stop => {
+            DriverEffect::Stop => {
                 *under_way = None;
                 self.retry = None;
                 self.finalizes = None;
-                self.claim = Claim::default();
+                self.claim = ClaimState::default();
                 self.to_writer = None;
                 self.finalizing = None;
             }
-            Effect::RetryLater => {
+            DriverEffect::RetryLater => {
                 let pause = self.options.retry.pause(self.driver.attempt);
-                self.retry = Some(Deadline { at: Instant::now() + pause, epoch });
+                self.retry = Some(EpochDeadline { at: Instant::now() + pause, epoch });
             }
-            Effect::AnnounceFinalization => {
-                self.finalizes = Some(Deadline { at: Instant::now() + self.options.finalize_after, epoch });
+            DriverEffect::AnnounceFinalization => {
+                self.finalizes = Some(EpochDeadline { at: Instant::now() + self.options.finalize_after, epoch });
             }
             // If the dual writer has been asked to finalize already, it checks the flags itself at the last moment.
-            Effect::CallOffFinalization => (self.finalizes, self.retry) = (None, None),
-            Effect::Report => {
+            DriverEffect::CallOffFinalization => (self.finalizes, self.retry) = (None, None),
+            DriverEffect::Report => {
                 let before =
                     std::mem::replace(&mut self.told, (self.driver.warnings.clone(), self.driver.reason.clone()));
                 for warning in self.told.0.iter().filter(|warning| !before.0.contains(warning)) {
@@ -414,61 +427,63 @@ impl Migration {
                     tracing::warn!(state = %self.driver.state, reason = reason.to_string().lines().next(), "waiting");
                 }
             }
-            Effect::Finalize => {
+            DriverEffect::Finalize => {
                 self.retry = None;
                 self.finalizing = self.ask_to_finalize(epoch);
             }
             order => {
                 self.retry = None;
-                *under_way = self.order(order).map(|work| UnderWay { epoch, work });
+                *under_way = self.order(order).map(|work| RunningOrder { epoch, work });
             }
         }
     }
 
     /// Keeps what the driver does not need but the status shows.
-    fn note(&mut self, event: &Event) {
+    fn note(&mut self, event: &DriverEvent) {
         match event {
-            Event::Synced(report) => {
+            DriverEvent::Synced(report) => {
                 self.sync = Some(report.clone());
                 self.zookeeper_at = self.shared.acknowledged.position();
             }
             // If the copy follows the claim, ZooKeeper was never written to, so it has no position.
-            Event::Claimed(claimed) if claimed.position.last().is_some() => self.zookeeper_at = Some(claimed.position),
-            Event::BrokersJudged(_) | Event::Rehearsed => self.assess(),
-            Event::LeadershipGained(leadership) => {
+            DriverEvent::Claimed(claimed) if claimed.position.last().is_some() => {
+                self.zookeeper_at = Some(claimed.position)
+            }
+            DriverEvent::BrokersJudged(_) | DriverEvent::Rehearsed => self.assess(),
+            DriverEvent::LeadershipGained(leadership) => {
                 if let Some(voters) = self.shared.voters.borrow().known() {
-                    self.shared.registry.voters_changed(voters, Some(leadership.id));
+                    self.shared.registry.update_voters(voters, Some(leadership.id));
                 }
             }
-            Event::Failed(error) => {
+            DriverEvent::Failed(error) => {
                 let error = crate::failure::chain(error);
                 // A repeated failure is logged once.
                 if self.driver.reason != Some(error.clone().into()) {
                     tracing::warn!(error, "order failed");
                 }
             }
-            Event::MendAsked => tracing::info!("claiming ZooKeeper again to make it equal to the log"),
+            DriverEvent::MendAsked => tracing::info!("claiming ZooKeeper again to make it equal to the log"),
             _ => {}
         }
     }
 
     /// Takes news from the dual writer: ZooKeeper's position and, if there was a failure, that it makes progress again.
-    fn dual_writing_got_on(&mut self) -> Option<Answer> {
+    fn handle_dual_write_progress(&mut self) -> Option<DriverAnswer> {
         let progress = *self.shared.dual_write.borrow();
-        if self.driver.state != State::DualWrite {
+        if self.driver.state != DriverState::DualWrite {
             return None;
         }
         self.zookeeper_at = Some(progress.acknowledged);
         let news = progress.confirmed && self.driver.failed_by.is_some();
-        news.then(|| Answer { epoch: self.driver.epoch(), event: Event::InStep })
+        news.then(|| DriverAnswer { epoch: self.driver.epoch(), event: DriverEvent::InStep })
     }
 
     /// The brokers, or what is known of them, have changed: a driver that waits for them looks again at once.
-    fn brokers_look_otherwise(&mut self, news: bool) -> Option<Answer> {
+    fn handle_broker_change(&mut self, news: bool) -> Option<DriverAnswer> {
         if news {
             self.assess();
         }
-        self.hurry(news && self.driver.state == State::WaitForBrokers)
+        self.hurry(news && self.driver.state == DriverState::WaitForBrokers)
     }
 
     fn assess(&mut self) {
@@ -476,79 +491,79 @@ impl Migration {
     }
 
     /// Takes what the voters announce, or that it is unknown.
-    fn voters_changed(&mut self, voters: Result<Voters>) -> Option<Answer> {
+    fn handle_voter_change(&mut self, voters: Result<VoterAnnouncements>) -> Option<DriverAnswer> {
         match voters {
             Ok(now) => {
-                self.shared.registry.voters_changed(&now, self.driver.leadership.map(|leadership| leadership.id));
-                self.shared.voters.send_replace(Watched::Known(now));
+                self.shared.registry.update_voters(&now, self.driver.leadership.map(|leadership| leadership.id));
+                self.shared.voters.send_replace(WatchState::Known(now));
             }
             Err(error) => {
-                Watched::lose(&self.shared.voters, &error, "the announcements of the controllers are not available");
+                WatchState::lose(&self.shared.voters, &error, "the announcements of the controllers are not available");
             }
         }
-        self.flags_look_otherwise()
+        self.handle_flag_change()
     }
 
     /// The voters' flags may have changed. A driver that waits for them looks again at once; one that dual-writes
     /// learns of the disagreement or, if this controller lacks the flag too, that no controller has it any more.
-    fn flags_look_otherwise(&mut self) -> Option<Answer> {
+    fn handle_flag_change(&mut self) -> Option<DriverAnswer> {
         let leadership = self.driver.leadership?;
         let own = self.options.migration_enable;
         let known = self.shared.voters.borrow().known().is_some();
         match self.driver.state {
-            State::WaitForControllerQuorum => return self.hurry(known),
-            State::DualWrite => {}
+            DriverState::WaitForControllerQuorum => return self.hurry(known),
+            DriverState::DualWrite => {}
             _ => return None,
         }
         let expected = order::expected_of_controllers(&self.shared.log.image(), leadership.id, &self.options);
         let peers = self.shared.voters.borrow().peers(&expected, own);
         if !own && peers.flags == PeerFlags::Nowhere {
-            let known = self.driver.decision == Some(Decision::DualWriteToFinalize);
+            let known = self.driver.decision == Some(DriverDecision::DualWriteToFinalize);
             return if known {
                 self.hurry(true)
             } else {
-                Some(Answer { epoch: self.driver.epoch(), event: Event::FlagsGone })
+                Some(DriverAnswer { epoch: self.driver.epoch(), event: DriverEvent::FlagsGone })
             };
         }
         let agreed = own && peers.flags == PeerFlags::Everywhere;
         let warnings = if agreed { Vec::new() } else { peers.disagreement(own, true) };
         let news = warnings != self.driver.warnings;
-        news.then(|| Answer { epoch: self.driver.epoch(), event: Event::FlagsDiffer(warnings) })
+        news.then(|| DriverAnswer { epoch: self.driver.epoch(), event: DriverEvent::FlagsDiffer(warnings) })
     }
 
     /// Makes the next attempt due at once, if one is planned.
-    fn hurry(&mut self, now: bool) -> Option<Answer> {
+    fn hurry(&mut self, now: bool) -> Option<DriverAnswer> {
         let retry = if now { self.retry.take() } else { None };
-        retry.map(|retry| Answer { epoch: retry.epoch, event: Event::RetryDue })
+        retry.map(|retry| DriverAnswer { epoch: retry.epoch, event: DriverEvent::RetryDue })
     }
 
-    fn hear(&mut self, word: Word) -> Option<Answer> {
+    fn handle_request(&mut self, word: RunnerRequest) -> Option<DriverAnswer> {
         match word {
-            Word::Go(order) => {
+            RunnerRequest::Go(order) => {
                 self.set_order(Some(order));
-                let resumes = self.driver.decision == Some(Decision::ResumeCopy);
+                let resumes = self.driver.decision == Some(DriverDecision::ResumeCopy);
                 return self.probe_again().or_else(|| self.hurry(resumes));
             }
-            Word::ProbeAgain(answer) => {
+            RunnerRequest::ProbeAgain(answer) => {
                 let retry = self.probe_again();
                 self.publish();
                 // The caller may be gone.
                 let _ = answer.send(());
                 return retry;
             }
-            Word::NotNow(answer) => {
+            RunnerRequest::NotNow(answer) => {
                 self.set_order(None);
                 // The caller may be gone.
                 let _ = answer.send(self.driver.state);
-                return self.brokers_look_otherwise(true);
+                return self.handle_broker_change(true);
             }
-            Word::Hold(hold) => self.pass_on(Request::Hold(hold)),
-            Word::Mend => self.pass_on(Request::Mend),
-            Word::Finalize(options, answer) => {
-                if self.driver.state != State::DualWrite {
+            RunnerRequest::Hold(hold) => self.pass_on(DualWriteRequest::Hold(hold)),
+            RunnerRequest::Mend => self.pass_on(DualWriteRequest::Mend),
+            RunnerRequest::Finalize(options, answer) => {
+                if self.driver.state != DriverState::DualWrite {
                     // The caller may be gone.
                     let _ = answer.send(Err(not_dual_writing(self.driver.state)));
-                } else if let Some(request) = self.finalize_request(options, AskedBy::Operator, answer) {
+                } else if let Some(request) = self.finalize_request(options, RequestOrigin::Operator, answer) {
                     self.pass_on(request);
                 }
             }
@@ -557,12 +572,12 @@ impl Migration {
     }
 
     /// An operator decides now, so results from up to a minute ago must not count.
-    fn probe_again(&mut self) -> Option<Answer> {
+    fn probe_again(&mut self) -> Option<DriverAnswer> {
         if let Some((channel, _)) = &self.shared.channel {
             channel.expire_probes();
         }
         self.shared.registry.expire_probes();
-        self.brokers_look_otherwise(true)
+        self.handle_broker_change(true)
     }
 
     /// Takes the operator's `go`, or that it was withdrawn.
@@ -574,40 +589,40 @@ impl Migration {
         }
     }
 
-    fn ask_to_finalize(&self, epoch: Option<KRaftLeaderEpoch>) -> Option<Finalizing> {
+    fn ask_to_finalize(&self, epoch: Option<KRaftLeaderEpoch>) -> Option<PendingFinalization> {
         let (options, (sender, answered)) = (FinalizeOptions::default(), oneshot::channel());
-        let request = self.finalize_request(options, AskedBy::Flags, sender)?;
+        let request = self.finalize_request(options, RequestOrigin::Flags, sender)?;
         let (check, writer, turns) = (self.finalization_check.clone(), self.to_writer.clone(), self.turns.clone());
         let answer = async move {
             // The same as `MigrationHandle::catch_up_with_brokers`, because the check may judge what brokers have written.
             drop(take_turn(&turns).await?);
-            if let Some(refusal) = refusal_by(check.as_deref(), options).await {
+            if let Some(refusal) = run_finalization_check(check.as_deref(), options).await {
                 return Some(Ok(refusal));
             }
             writer?.try_send(request).ok()?;
             answered.await.ok()
         };
-        Some(Finalizing { epoch, answer: Box::pin(answer) })
+        Some(PendingFinalization { epoch, answer: Box::pin(answer) })
     }
 
     /// The request, with guards that look at the state at the time of the check.
     fn finalize_request(
         &self,
         options: FinalizeOptions,
-        asked_by: AskedBy,
-        answer: oneshot::Sender<Result<Finalization>>,
-    ) -> Option<Request> {
+        asked_by: RequestOrigin,
+        answer: oneshot::Sender<Result<FinalizationOutcome>>,
+    ) -> Option<DualWriteRequest> {
         let KraftLeadership { id, epoch } = self.driver.leadership?;
         let (brokers, voters) = (self.shared.registry.brokers.subscribe(), self.shared.voters.subscribe());
         let migration_options = self.options.clone();
         let guard = move |image: &MetadataImage| {
             let expected = order::expected_of_controllers(image, id, &migration_options);
             let peers = voters.borrow().peers(&expected, false);
-            let peers = (asked_by == AskedBy::Flags).then_some(&peers);
+            let peers = (asked_by == RequestOrigin::Flags).then_some(&peers);
             blockers(image, brokers.borrow().known(), peers, options)
         };
         let projection = Arc::clone(&self.shared.projection);
-        Some(Request::Finalize(FinalizeRequest {
+        Some(DualWriteRequest::Finalize(FinalizeRequest {
             guard: Box::new(guard),
             projection,
             epoch,
@@ -618,7 +633,7 @@ impl Migration {
 
     /// Passes a request on to the dual writer. If its channel is full or closed, the request is dropped, which informs
     /// the caller.
-    fn pass_on(&self, request: Request) {
+    fn pass_on(&self, request: DualWriteRequest) {
         if let Some(writer) = &self.to_writer {
             let _ = writer.try_send(request);
         }
@@ -630,9 +645,10 @@ impl Migration {
         // has taken it.
         let copied = image.zk_migration_state() == ZkMigrationState::Migration;
         let finalized = image.zk_migration_state() == ZkMigrationState::PostMigration;
-        let holds_role = (self.driver.holds_role || copied) && self.driver.state != State::ZkGoverned && !finalized;
+        let holds_role =
+            (self.driver.holds_role || copied) && self.driver.state != DriverState::ZkGoverned && !finalized;
         let next_attempt = self.retry.map(|retry| retry.at);
-        let waiting = self.driver.reason.clone().map(|reason| Waiting {
+        let waiting = self.driver.reason.clone().map(|reason| WaitCause {
             reason,
             since: self.waiting_since.unwrap_or(self.since),
             next_attempt,
@@ -660,7 +676,7 @@ impl Migration {
             status.dual_write = *self.shared.dual_write.borrow();
             status.brokers.clone_from(self.presence.brokers());
             status.assessment.clone_from(&self.assessment);
-            status.registrar = self.registering.as_ref().map(Registering::report);
+            status.registrar = self.registering.as_ref().map(RunningRegistrar::report);
             status.voters = self.shared.voters.borrow().known().cloned().unwrap_or_default();
             status.serves_brokers = self.telling.is_some();
             let unserved = holds_role && self.telling.is_none();
@@ -669,58 +685,60 @@ impl Migration {
     }
 
     /// Starts an order.
-    fn order(&mut self, order: Effect) -> Option<Work> {
+    fn order(&mut self, order: DriverEffect) -> Option<OrderFuture> {
         let claim = std::mem::take(&mut self.claim);
         let (shared, options) = (self.shared.clone(), &self.options);
         let leadership = self.driver.leadership?;
         Some(match order {
-            Effect::Survey => shared.survey(claim, leadership, options, self.driver.attempt == 0),
-            Effect::BootstrapKRaft => shared.bootstrap(claim, leadership, options, ZkMigrationState::None),
-            Effect::BootstrapMigration => shared.bootstrap(claim, leadership, options, ZkMigrationState::PreMigration),
-            Effect::JudgeBrokers => shared.judge_brokers(claim, leadership),
-            Effect::Rehearse => shared.rehearse(claim, leadership, options),
-            Effect::Claim => shared.claim(leadership),
-            Effect::Copy => shared.copy(claim, leadership),
-            Effect::Sync if shared.is_overruling() => shared.overrule(claim, leadership),
-            Effect::Sync => {
+            DriverEffect::Survey => shared.survey(claim, leadership, options, self.driver.attempt == 0),
+            DriverEffect::BootstrapKRaft => shared.bootstrap(claim, leadership, options, ZkMigrationState::None),
+            DriverEffect::BootstrapMigration => {
+                shared.bootstrap(claim, leadership, options, ZkMigrationState::PreMigration)
+            }
+            DriverEffect::JudgeBrokers => shared.check_brokers(claim, leadership),
+            DriverEffect::Rehearse => shared.rehearse(claim, leadership, options),
+            DriverEffect::Claim => shared.claim(leadership),
+            DriverEffect::Copy => shared.copy(claim, leadership),
+            DriverEffect::Sync if shared.is_overruling() => shared.overrule(claim, leadership),
+            DriverEffect::Sync => {
                 let telling = self.telling.clone().zip(self.driver.claimed);
                 Box::pin(async move {
                     let Some((telling, claimed)) = telling else { return shared.sync(claim, leadership).await };
                     // The log has everything, so brokers need not be without a controller until the comparison is
                     // finished.
                     if let Err(error) = shared.leave_out_producer_ids(leadership).await {
-                        return (Event::Failed(error), claim);
+                        return (DriverEvent::Failed(error), claim);
                     }
-                    beside(shared.sync(claim, leadership), telling.everything(claimed)).await
+                    run_alongside(shared.sync(claim, leadership), telling.send_full_update(claimed)).await
                 })
             }
             // Without a channel no broker is served, which the status shows.
-            Effect::TellBrokers => {
+            DriverEffect::TellBrokers => {
                 let (telling, claimed) = (self.telling.clone(), self.driver.claimed);
                 Box::pin(async move {
                     if let (Some(telling), Some(claimed)) = (telling, claimed) {
-                        telling.everything(claimed).await;
+                        telling.send_full_update(claimed).await;
                     }
-                    (Event::BrokersTold, claim)
+                    (DriverEvent::BrokersTold, claim)
                 })
             }
-            Effect::DualWrite => {
+            DriverEffect::DualWrite => {
                 let (sender, requests) = mpsc::channel(8);
                 self.to_writer = Some(sender);
                 shared.dual_write(claim, leadership, self.driver.claimed, requests)
             }
-            Effect::Stop
-            | Effect::RetryLater
-            | Effect::Report
-            | Effect::AnnounceFinalization
-            | Effect::CallOffFinalization
-            | Effect::Finalize => return None,
+            DriverEffect::Stop
+            | DriverEffect::RetryLater
+            | DriverEffect::Report
+            | DriverEffect::AnnounceFinalization
+            | DriverEffect::CallOffFinalization
+            | DriverEffect::Finalize => return None,
         })
     }
 }
 
 /// Runs some work to its end, and another future as far as it gets meanwhile.
-async fn beside<T>(work: impl Future<Output = T>, other: impl Future<Output = ()>) -> T {
+async fn run_alongside<T>(work: impl Future<Output = T>, other: impl Future<Output = ()>) -> T {
     tokio::pin!(work, other);
     tokio::select! {
         done = &mut work => return done,
@@ -730,9 +748,9 @@ async fn beside<T>(work: impl Future<Output = T>, other: impl Future<Output = ()
 }
 
 /// The answer to the order under way. Never resolves while there is none.
-async fn answered(under_way: &mut Option<UnderWay>) -> (Option<KRaftLeaderEpoch>, Event, Claim) {
+async fn wait_for_order(under_way: &mut Option<RunningOrder>) -> (Option<KRaftLeaderEpoch>, DriverEvent, ClaimState) {
     match under_way {
-        Some(UnderWay { epoch, work }) => {
+        Some(RunningOrder { epoch, work }) => {
             let (event, claim) = work.await;
             (*epoch, event, claim)
         }
@@ -742,23 +760,25 @@ async fn answered(under_way: &mut Option<UnderWay>) -> (Option<KRaftLeaderEpoch>
 
 /// The answer to the driver's own request to finalize. Success is not reported here, because the dual writer's final
 /// result does it.
-async fn finalization_answered(finalizing: &mut Option<Finalizing>) -> (Option<KRaftLeaderEpoch>, Option<Event>) {
-    let Some(Finalizing { epoch, answer }) = finalizing else { return std::future::pending().await };
+async fn wait_for_finalization(
+    finalizing: &mut Option<PendingFinalization>,
+) -> (Option<KRaftLeaderEpoch>, Option<DriverEvent>) {
+    let Some(PendingFinalization { epoch, answer }) = finalizing else { return std::future::pending().await };
     let event = match answer.await {
-        Some(Ok(Finalization::Refused(blockers))) => {
-            Some(Event::FinalizationRefused(blockers.iter().map(ToString::to_string).collect()))
+        Some(Ok(FinalizationOutcome::Refused(blockers))) => {
+            Some(DriverEvent::FinalizationRefused(blockers.iter().map(ToString::to_string).collect()))
         }
-        Some(Err(error)) => Some(Event::FinalizationRefused(vec![crate::failure::chain(&error)])),
+        Some(Err(error)) => Some(DriverEvent::FinalizationRefused(vec![crate::failure::chain(&error)])),
         // The request was dropped. If the dual writer had ended, its final result would have come first, so its channel
         // was full.
-        None => Some(Event::FinalizationRefused(vec!["dual-write has too many other requests now".to_owned()])),
-        Some(Ok(Finalization::Done(_) | Finalization::Possible { .. })) => None,
+        None => Some(DriverEvent::FinalizationRefused(vec!["dual-write has too many other requests now".to_owned()])),
+        Some(Ok(FinalizationOutcome::Done(_) | FinalizationOutcome::Possible { .. })) => None,
     };
     (*epoch, event)
 }
 
 /// Returns at this time. Never resolves without one.
-async fn passed(at: Option<Instant>) {
+async fn wait_until(at: Option<Instant>) {
     match at {
         Some(at) => tokio::time::sleep_until(at).await,
         None => std::future::pending().await,
@@ -766,9 +786,9 @@ async fn passed(at: Option<Instant>) {
 }
 
 /// The epoch of a deadline, once it has passed. Never resolves while there is none.
-async fn due(deadline: Option<Deadline>) -> Option<KRaftLeaderEpoch> {
+async fn wait_for_deadline(deadline: Option<EpochDeadline>) -> Option<KRaftLeaderEpoch> {
     match deadline {
-        Some(Deadline { at, epoch }) => {
+        Some(EpochDeadline { at, epoch }) => {
             tokio::time::sleep_until(at).await;
             epoch
         }
@@ -776,18 +796,18 @@ async fn due(deadline: Option<Deadline>) -> Option<KRaftLeaderEpoch> {
     }
 }
 
-async fn stopped(stop: &mut watch::Receiver<bool>) {
+async fn wait_for_stop(stop: &mut watch::Receiver<bool>) {
     if stop.wait_for(|stop| *stop).await.is_err() {
         // Every handle is gone, so no more requests can come.
         std::future::pending::<()>().await;
     }
 }
 
-fn news_of(known: Option<LeaderAndEpoch>, now: LeaderAndEpoch) -> Option<Answer> {
+fn news_of(known: Option<LeaderAndEpoch>, now: LeaderAndEpoch) -> Option<DriverAnswer> {
     let gained = now.active && known.is_none_or(|known| !known.active || known.epoch != now.epoch);
     match now.leader {
-        Some(id) if gained => Some(Answer::leadership(Some(KraftLeadership { id, epoch: now.epoch }))),
+        Some(id) if gained => Some(DriverAnswer::leadership(Some(KraftLeadership { id, epoch: now.epoch }))),
         _ if now.active => None,
-        _ => Some(Answer::leadership(None)),
+        _ => Some(DriverAnswer::leadership(None)),
     }
 }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use broker_registry::{OperatorsSettings, Service};
+use broker_registry::{BrokerServiceKind, OperatorsSettings};
 use metadata_core::controllers::ZooKeeperFingerprint;
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 use metadata_core::metadata_version::MetadataVersion;
 
 /// How long to wait between attempts. The pause doubles each time, from `first` to `longest`.
@@ -52,7 +52,7 @@ pub struct MigrationOptions {
     /// transaction.
     pub metadata_version: MetadataVersion,
     /// Which brokers in ZooKeeper mode are served.
-    pub service: Service,
+    pub service: BrokerServiceKind,
     /// Whether brokers are registered and fenced in the log. Not for a controller that only runs for a rollback: it elects no
     /// leaders, and if it registered the new run of a broker, no later controller could notice that restart.
     pub registers_brokers: bool,
@@ -63,7 +63,7 @@ pub struct MigrationOptions {
     /// find this one at these addresses, by the name of the listener: the inter-broker listener, and those for clients.
     /// Nothing is taken over before [`MigrationHandle::go`](crate::MigrationHandle::go). Empty if brokers are taken
     /// over only in migration mode.
-    pub among_brokers: BTreeMap<String, Endpoint>,
+    pub among_brokers: BTreeMap<String, ListenerEndpoint>,
     /// Facts about all brokers that only the operator can provide.
     pub operator: OperatorsSettings,
     /// A digest of our ZooKeeper settings, which every other controller must have too; `None` if they can't be
@@ -91,7 +91,7 @@ impl MigrationOptions {
             migration_enable: true,
             cluster_id: cluster_id.into(),
             metadata_version: MetadataVersion::LATEST_PRODUCTION,
-            service: Service::None,
+            service: BrokerServiceKind::None,
             registers_brokers: true,
             inter_broker_listener: None,
             among_brokers: BTreeMap::new(),

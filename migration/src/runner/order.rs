@@ -4,33 +4,33 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use broker_registry::{ExpectedOfControllers, Readiness};
+use broker_registry::{ClaimReadiness, ControllerExpectations};
 use futures::future::BoxFuture;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, ProducerId};
 use metadata_core::image::MetadataImage;
-use metadata_core::leadership::{AfterClaim, Expected, KraftLeadership};
-use metadata_core::log::{Append, MetadataLog, RECORDS_PER_BATCH_MAX};
+use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership};
+use metadata_core::log::{AppendRequest, MetadataLog, RECORDS_PER_BATCH_MAX};
 use metadata_core::producer_ids::ReservedRange;
-use metadata_core::projection::Projection;
+use metadata_core::projection::StoreProjection;
 use metadata_core::record::{MetadataRecord, ProducerIdsRecord, VersionedRecord, ZkMigrationState};
-use metadata_core::store::{Claimed, MetadataStore, StoreWriter, SyncReport, Txn};
+use metadata_core::store::{ClaimGrant, MetadataStore, StoreWriter, SyncReport, TransactionPart};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::timeout;
 
 use super::bootstrap::bootstrap;
 use super::options::MigrationOptions;
-use super::registry::Registry;
-use super::watched::{Voters, Watched};
+use super::registry::BrokerRegistry;
+use super::watches::{VoterAnnouncements, WatchState};
 use crate::copy::{CopyProgress, copy, rehearse};
-use crate::driver::{Decision, Event, Facts, LogFinding, MarkerFinding};
+use crate::driver::{DecisionFacts, DriverDecision, DriverEvent, LogFinding, MarkerFinding};
 use crate::dual_write::{
-    Acknowledged, DualWriteProgress, DualWriter, Ended, Request, TurnRequest, append_at_the_end, goes_on_from,
-    image_at, led_by_another,
+    AcknowledgedImage, DualWriteEnd, DualWriteProgress, DualWriteRequest, DualWriter, TurnRequest, append_at_the_end,
+    has_records_after, led_by_another, rebuild_image_at,
 };
-use crate::first_configs::Disclosure;
+use crate::first_configs::TopicDisclosure;
 use crate::propagate::{BrokerChannel, DeletedTopics, in_zookeeper_mode};
-use crate::shared;
+use crate::shared_settings;
 use crate::store_answers::{check_capability, check_next};
 
 /// How many producer ids the log leaves to a controller in ZooKeeper mode that may be active without our knowledge: a
@@ -50,7 +50,7 @@ const OVERRULING_PERMITTED_FOR: Duration = Duration::from_secs(3600);
 
 /// What each order passes on to the next: the writer of the present claim, and the image that ZooKeeper then holds.
 #[derive(Default)]
-pub(super) struct Claim {
+pub(super) struct ClaimState {
     writer: Option<Box<dyn StoreWriter>>,
     image: Option<MetadataImage>,
     /// While another controller is overruled: the image that ZooKeeper had from this log before that one was active.
@@ -58,23 +58,23 @@ pub(super) struct Claim {
 }
 
 /// An order under way: its result is the answer, and the claim to go on with.
-pub(super) type Work = BoxFuture<'static, (Event, Claim)>;
+pub(super) type OrderFuture = BoxFuture<'static, (DriverEvent, ClaimState)>;
 
 /// What all orders share.
 #[derive(Clone)]
-pub(super) struct Shared {
+pub(super) struct OrderContext {
     pub(super) log: Arc<dyn MetadataLog>,
     pub(super) zookeeper: Arc<dyn MetadataStore>,
-    pub(super) projection: Arc<dyn Projection>,
+    pub(super) projection: Arc<dyn StoreProjection>,
     pub(super) assigned_replicas: Arc<dyn metadata_core::brokers::AssignedReplicas>,
-    pub(super) registry: Registry,
+    pub(super) registry: BrokerRegistry,
     /// The channel to brokers in ZooKeeper mode, and the name of the listener to use.
     pub(super) channel: Option<(Arc<dyn BrokerChannel>, String)>,
-    pub(super) voters: Arc<watch::Sender<Watched<Voters>>>,
+    pub(super) voters: Arc<watch::Sender<WatchState<VoterAnnouncements>>>,
     pub(super) copy: Arc<watch::Sender<CopyProgress>>,
     pub(super) dual_write: Arc<watch::Sender<DualWriteProgress>>,
-    pub(super) acknowledged: Acknowledged,
-    pub(super) disclosure: Disclosure,
+    pub(super) acknowledged: AcknowledgedImage,
+    pub(super) disclosure: TopicDisclosure,
     pub(super) deleted_topics: DeletedTopics,
     /// Requests for the turn to change settings. The running dual writer serves them.
     pub(super) turns: Arc<Mutex<mpsc::Receiver<TurnRequest>>>,
@@ -86,8 +86,8 @@ pub(super) struct Shared {
     pub(super) mends: Arc<watch::Sender<bool>>,
 }
 
-fn event(result: Result<Event>) -> Event {
-    result.unwrap_or_else(Event::Failed)
+fn event(result: Result<DriverEvent>) -> DriverEvent {
+    result.unwrap_or_else(DriverEvent::Failed)
 }
 
 fn no_claim() -> Error {
@@ -99,37 +99,39 @@ pub(super) fn expected_of_controllers(
     image: &MetadataImage,
     id: NodeId,
     options: &MigrationOptions,
-) -> ExpectedOfControllers {
-    ExpectedOfControllers {
+) -> ControllerExpectations {
+    ControllerExpectations {
         id,
         metadata_version: image.features().metadata_version().unwrap_or(options.metadata_version),
         zookeeper_fingerprint: options.zookeeper_fingerprint,
     }
 }
 
-impl Shared {
+impl OrderContext {
     /// The order to gather the facts for a decision. Only the `first` look of a leadership has a time limit, because
     /// ZooKeeper may be slow.
     pub(super) fn survey(
         self,
-        claim: Claim,
+        claim: ClaimState,
         leadership: KraftLeadership,
         options: &MigrationOptions,
         first: bool,
-    ) -> Work {
+    ) -> OrderFuture {
         if first && self.started.elapsed() > OVERRULING_PERMITTED_FOR {
             self.overrules.store(false, Ordering::Relaxed);
         }
         let (options, look_max) = (options.clone(), if first { FIRST_LOOK_MAX } else { Duration::MAX });
-        Box::pin(async move { (event(self.facts(leadership, &options, look_max).await.map(Event::Surveyed)), claim) })
+        Box::pin(async move {
+            (event(self.gather_facts(leadership, &options, look_max).await.map(DriverEvent::Surveyed)), claim)
+        })
     }
 
-    async fn facts(
+    async fn gather_facts(
         &self,
         leadership: KraftLeadership,
         options: &MigrationOptions,
         look_max: Duration,
-    ) -> Result<Facts> {
+    ) -> Result<DecisionFacts> {
         // A linearizable look, so that the image contains everything that an earlier leader committed.
         self.log.end().await?;
         let image = self.log.image();
@@ -137,11 +139,11 @@ impl Shared {
         let mut voters = self.voters.subscribe();
         // The flags of the others change nothing here, and these controllers may be gone for good.
         if !matches!(log, LogFinding::Post | LogFinding::Born) {
-            Watched::first(&mut voters).await;
+            WatchState::wait_for_first(&mut voters).await;
         }
         let peers = voters.borrow().peers(&expected_of_controllers(&image, leadership.id, options), own);
-        let mut facts = Facts { log, own, peers, marker: MarkerFinding::NotAsked, refusal: None };
-        if facts.decision() == Decision::LookAtZooKeeper {
+        let mut facts = DecisionFacts { log, own, peers, marker: MarkerFinding::NotAsked, refusal: None };
+        if facts.decision() == DriverDecision::LookAtZooKeeper {
             let expected = self.expected();
             let look = timeout(look_max, self.zookeeper.survey(&leadership, &expected));
             let survey = look.await.unwrap_or_else(|_| {
@@ -159,7 +161,7 @@ impl Shared {
 
     /// The image at the log's end, as long as the log is in our epoch. The records of a newer leader are for that
     /// leader to claim with and to sync.
-    async fn image_of(&self, leadership: KraftLeadership) -> Result<MetadataImage> {
+    async fn read_image_of(&self, leadership: KraftLeadership) -> Result<MetadataImage> {
         self.log.end().await?;
         let image = self.log.image();
         let newest = image.position().epoch;
@@ -170,54 +172,59 @@ impl Shared {
         self.overrules.load(Ordering::Relaxed)
     }
 
-    fn expected(&self) -> Expected {
+    fn expected(&self) -> ExpectedContent {
         match self.log.image().zk_migration_state() {
-            ZkMigrationState::Migration if self.is_overruling() => Expected::LogOverruling(self.log.extent()),
-            ZkMigrationState::Migration => Expected::Log(self.log.extent()),
-            _ => Expected::Nothing,
+            ZkMigrationState::Migration if self.is_overruling() => ExpectedContent::LogOverruling(self.log.extent()),
+            ZkMigrationState::Migration => ExpectedContent::Log(self.log.extent()),
+            _ => ExpectedContent::Nothing,
         }
     }
 
     /// The order to write the first records.
     pub(super) fn bootstrap(
         self,
-        claim: Claim,
+        claim: ClaimState,
         leadership: KraftLeadership,
         options: &MigrationOptions,
         state: ZkMigrationState,
-    ) -> Work {
+    ) -> OrderFuture {
         let version = options.metadata_version;
         Box::pin(async move {
             let done = bootstrap(&*self.log, leadership, version, state).await;
-            (event(done.map(|()| Event::Bootstrapped)), claim)
+            (event(done.map(|()| DriverEvent::Bootstrapped)), claim)
         })
     }
 
     /// The order to judge the brokers.
-    pub(super) fn judge_brokers(self, claim: Claim, leadership: KraftLeadership) -> Work {
-        Box::pin(async move { (event(self.judge(leadership).await), claim) })
+    pub(super) fn check_brokers(self, claim: ClaimState, leadership: KraftLeadership) -> OrderFuture {
+        Box::pin(async move { (event(self.assess_brokers(leadership).await), claim) })
     }
 
     /// The order to read everything as the copy would. This may take long, so all the facts that led here are checked
     /// again at the end.
-    pub(super) fn rehearse(self, claim: Claim, leadership: KraftLeadership, options: &MigrationOptions) -> Work {
+    pub(super) fn rehearse(
+        self,
+        claim: ClaimState,
+        leadership: KraftLeadership,
+        options: &MigrationOptions,
+    ) -> OrderFuture {
         let options = options.clone();
         let rehearsing = async move {
             rehearse(&*self.zookeeper).await?;
-            let judged = self.judge(leadership).await?;
-            if !matches!(judged, Event::BrokersJudged(Readiness::Ready { .. })) {
+            let judged = self.assess_brokers(leadership).await?;
+            if !matches!(judged, DriverEvent::BrokersJudged(ClaimReadiness::Ready { .. })) {
                 return Ok(judged);
             }
-            let facts = self.facts(leadership, &options, Duration::MAX).await?;
-            let still = facts.decision() == Decision::WaitForBrokers;
-            Ok(if still { Event::Rehearsed } else { Event::Surveyed(facts) })
+            let facts = self.gather_facts(leadership, &options, Duration::MAX).await?;
+            let still = facts.decision() == DriverDecision::WaitForBrokers;
+            Ok(if still { DriverEvent::Rehearsed } else { DriverEvent::Surveyed(facts) })
         };
         Box::pin(async move { (event(rehearsing.await), claim) })
     }
 
-    async fn judge(&self, leadership: KraftLeadership) -> Result<Event> {
-        let present = Watched::present(self.registry.brokers.subscribe(), "/brokers/ids").await?;
-        self.registry.assigned(self.assigned_replicas.assigned_replicas().await?);
+    async fn assess_brokers(&self, leadership: KraftLeadership) -> Result<DriverEvent> {
+        let present = WatchState::wait_for_current(self.registry.brokers.subscribe(), "/brokers/ids").await?;
+        self.registry.update_assigned_replicas(self.assigned_replicas.count_assigned_replicas().await?);
         if let Some((channel, listener)) = &self.channel {
             let image = self.log.image();
             let receivers = in_zookeeper_mode(&image, listener).map(|(receiver, _)| receiver);
@@ -225,64 +232,64 @@ impl Shared {
             self.registry.record_probes(&receivers, channel.probe(&receivers, leadership.id).await);
         }
         // Brokers may have come or gone during the probe.
-        let present = Watched::present(self.registry.brokers.subscribe(), "/brokers/ids").await?;
-        Ok(Event::BrokersJudged(self.registry.assess(&self.log.image(), Some(&present)).verdict))
+        let present = WatchState::wait_for_current(self.registry.brokers.subscribe(), "/brokers/ids").await?;
+        Ok(DriverEvent::BrokersJudged(self.registry.assess(&self.log.image(), Some(&present)).verdict))
     }
 
     /// The order to claim.
-    pub(super) fn claim(self, leadership: KraftLeadership) -> Work {
+    pub(super) fn claim(self, leadership: KraftLeadership) -> OrderFuture {
         Box::pin(async move {
             match self.claim_zookeeper(leadership).await {
-                Ok((claimed, claim)) => (Event::Claimed(claimed), claim),
-                Err(error) => (Event::Failed(error), Claim::default()),
+                Ok((claimed, claim)) => (DriverEvent::Claimed(claimed), claim),
+                Err(error) => (DriverEvent::Failed(error), ClaimState::default()),
             }
         })
     }
 
     /// Claims, and makes sure that dual-write can continue from the claimed position: without an image at that position
     /// the changes since then can't be computed, so a full sync must find them.
-    async fn claim_zookeeper(&self, leadership: KraftLeadership) -> Result<(Claimed, Claim)> {
-        self.image_of(leadership).await?;
+    async fn claim_zookeeper(&self, leadership: KraftLeadership) -> Result<(ClaimGrant, ClaimState)> {
+        self.read_image_of(leadership).await?;
         let expected = self.expected();
         check_capability(&self.zookeeper.capability())?;
         let mut claimed = self.zookeeper.claim(&leadership, &expected).await?;
         check_next(&expected, claimed.next)?;
         let mut image = None;
-        if claimed.next == AfterClaim::Resume && *self.mends.borrow() {
-            (claimed.next, claimed.batch_end) = (AfterClaim::FullSync, None);
+        if claimed.next == ClaimFollowUp::Resume && *self.mends.borrow() {
+            (claimed.next, claimed.batch_end) = (ClaimFollowUp::FullSync, None);
         }
-        if claimed.next == AfterClaim::Resume {
+        if claimed.next == ClaimFollowUp::Resume {
             // From now on, not only from the first batch on, because the log may be purged while requests are sent to
             // the brokers.
             self.log.hold(claimed.position.end_offset);
             image = match self.acknowledged.image_at(claimed.position) {
-                Some(image) if goes_on_from(&*self.log, claimed.position).await? => Some(image),
-                _ => image_at(&*self.log, claimed.position).await?,
+                Some(image) if has_records_after(&*self.log, claimed.position).await? => Some(image),
+                _ => rebuild_image_at(&*self.log, claimed.position).await?,
             };
             if image.is_none() {
-                claimed.next = AfterClaim::FullSync;
+                claimed.next = ClaimFollowUp::FullSync;
                 claimed.batch_end = None;
             }
         }
-        let overrules = matches!(expected, Expected::LogOverruling(_));
-        let base = if overrules { image_at(&*self.log, claimed.position).await? } else { None };
-        let mut writer = self.zookeeper.writer(claimed).await?;
-        if expected != Expected::Nothing
+        let overrules = matches!(expected, ExpectedContent::LogOverruling(_));
+        let base = if overrules { rebuild_image_at(&*self.log, claimed.position).await? } else { None };
+        let mut writer = self.zookeeper.open_writer(claimed).await?;
+        if expected != ExpectedContent::Nothing
             && let Some(range) = writer.reserve_producer_ids(self.log.image().producer_id()).await?
         {
             append_at_the_end(&*self.log, leadership.epoch, |_| vec![range.to_record()]).await?;
         }
-        Ok((claimed, Claim { writer: Some(writer), image, base }))
+        Ok((claimed, ClaimState { writer: Some(writer), image, base }))
     }
 
     /// The order to copy.
-    pub(super) fn copy(self, mut claim: Claim, leadership: KraftLeadership) -> Work {
+    pub(super) fn copy(self, mut claim: ClaimState, leadership: KraftLeadership) -> OrderFuture {
         Box::pin(async move {
             let copied = match claim.writer.as_deref_mut() {
                 Some(writer) => copy(&*self.log, &*self.zookeeper, writer, leadership.epoch, &self.copy).await,
                 None => Err(no_claim()),
             };
-            (event(copied.map(|_| Event::Copied)), claim)
+            (event(copied.map(|_| DriverEvent::Copied)), claim)
         })
     }
 
@@ -301,13 +308,13 @@ impl Shared {
     }
 
     /// The order to make ZooKeeper equal to the image.
-    pub(super) fn sync(self, mut claim: Claim, leadership: KraftLeadership) -> Work {
+    pub(super) fn sync(self, mut claim: ClaimState, leadership: KraftLeadership) -> OrderFuture {
         Box::pin(async move {
             let synced = async {
                 let writer = claim.writer.as_deref_mut().ok_or_else(no_claim)?;
                 let (mut written, mut deleted) = (0, 0);
                 for _ in 0..TAKEOVERS_MAX {
-                    let now = self.image_of(leadership).await?;
+                    let now = self.read_image_of(leadership).await?;
                     // Once the sync is done, the next dual-write continues from here. If overruling is refused, the
                     // next attempt needs the base again.
                     self.log.hold(claim.base.as_ref().unwrap_or(&now).position().end_offset);
@@ -321,7 +328,7 @@ impl Shared {
                         self.mends.send_replace(false);
                         self.acknowledged.keep(now.clone());
                         (claim.image, claim.base) = (Some(now), None);
-                        return Ok(Event::Synced(SyncReport { written, deleted, ..report }));
+                        return Ok(DriverEvent::Synced(SyncReport { written, deleted, ..report }));
                     }
                     self.take_over(ahead, &now, leadership).await?;
                 }
@@ -335,12 +342,12 @@ impl Shared {
 
     /// The sync that follows a claim with the operator's permission. Brokers are sent nothing before its end, and the
     /// permission lasts until then, because the log still lacks what the other controller has changed.
-    pub(super) fn overrule(self, claim: Claim, leadership: KraftLeadership) -> Work {
+    pub(super) fn overrule(self, claim: ClaimState, leadership: KraftLeadership) -> OrderFuture {
         Box::pin(async move {
             let (event, claim) = self.clone().sync(claim, leadership).await;
-            if matches!(event, Event::Synced(_)) {
+            if matches!(event, DriverEvent::Synced(_)) {
                 if let Err(error) = self.leave_out_producer_ids(leadership).await {
-                    return (Event::Failed(error), claim);
+                    return (DriverEvent::Failed(error), claim);
                 }
                 self.overrules.store(false, Ordering::Relaxed);
             }
@@ -364,13 +371,13 @@ impl Shared {
             if matches!(record.record, MetadataRecord::PartitionChange(_)) {
                 return !has_partitions;
             }
-            shared::is_of_brokers_or_leaders(record)
+            shared_settings::is_of_brokers_or_leaders(record)
                 || !has_ids && matches!(record.record, MetadataRecord::ProducerIds(_))
         };
-        for records in shared::appends(ahead) {
+        for records in shared_settings::appends(ahead) {
             loop {
                 let (expected, records) = (Some(end), records.clone());
-                let append = Append { epoch: leadership.epoch, expected, txn: Txn::None, records };
+                let append = AppendRequest { epoch: leadership.epoch, expected, txn: TransactionPart::None, records };
                 match self.log.append(append).await {
                     Ok(appended) => {
                         end = appended.end_offset;
@@ -396,14 +403,14 @@ impl Shared {
     /// The order to dual-write from the claim's image on, and to serve `requests`.
     pub(super) fn dual_write(
         self,
-        claim: Claim,
+        claim: ClaimState,
         leadership: KraftLeadership,
-        claimed: Option<Claimed>,
-        requests: mpsc::Receiver<Request>,
-    ) -> Work {
+        claimed: Option<ClaimGrant>,
+        requests: mpsc::Receiver<DualWriteRequest>,
+    ) -> OrderFuture {
         Box::pin(async move {
             let (Some(writer), Some(image)) = (claim.writer, claim.image) else {
-                return (Event::Failed(no_claim()), Claim::default());
+                return (DriverEvent::Failed(no_claim()), ClaimState::default());
             };
             let epoch = leadership.epoch;
             let batch_end = claimed.and_then(|claimed| claimed.batch_end);
@@ -412,11 +419,11 @@ impl Shared {
                 .protecting_first_configs(self.disclosure)
                 .after_deletions(self.deleted_topics);
             let ended = match writer.run(requests, &mut *self.turns.lock().await).await {
-                Ended::Failed(error) => Event::Failed(error),
-                Ended::Finalized => Event::Finalized,
-                Ended::ToMend => Event::MendAsked,
+                DualWriteEnd::Failed(error) => DriverEvent::Failed(error),
+                DualWriteEnd::Finalized => DriverEvent::Finalized,
+                DualWriteEnd::ToMend => DriverEvent::MendAsked,
             };
-            (ended, Claim::default())
+            (ended, ClaimState::default())
         })
     }
 }

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use broker_registry::{
-    Assessment, BrokerSessions, ClusterView, Presence, ProbeResult, RegisterBy, RegistrySettings, Service, assess,
+    BrokerServiceKind, BrokerSessions, ClusterView, PresenceTracker, ProbeResult, ReadinessAssessment,
+    RegistrationMethod, RegistrySettings, assess,
 };
 use futures::future::BoxFuture;
 use metadata_core::brokers::BrokerPresence;
@@ -18,24 +19,24 @@ use tokio::sync::watch;
 
 use super::handle::TakeoverOrder;
 use super::options::MigrationOptions;
-use super::watched::{Brokers, Voters, Watched};
-use crate::driver::{Decision, Driver, LogFinding};
-use crate::propagate::Receiver;
-use crate::registrar::{Registrar, RegistrarInputs, RegistrarReport};
+use super::watches::{PresentBrokers, VoterAnnouncements, WatchState};
+use crate::driver::{DriverDecision, LogFinding, MigrationDriver};
+use crate::propagate::RequestReceiver;
+use crate::registrar::{BrokerRegistrar, RegistrarInputs, RegistrarReport};
 
 /// The brokers, for the loop and for the orders. Clones share their state.
 #[derive(Clone)]
-pub(super) struct Registry {
+pub(super) struct BrokerRegistry {
     /// The brokers in `/brokers/ids`, or why they are unknown.
-    pub(super) brokers: Arc<watch::Sender<Watched<Brokers>>>,
+    pub(super) brokers: Arc<watch::Sender<WatchState<PresentBrokers>>>,
     /// What belongs to the present leadership; nothing while this controller does not lead.
-    led: Arc<Mutex<Option<Led>>>,
+    led: Arc<Mutex<Option<LeaderSessions>>>,
     settings: Arc<watch::Sender<RegistrySettings>>,
     /// The same as `brokers`, in the form that the registrar needs.
-    present: Arc<watch::Sender<Option<Brokers>>>,
+    present: Arc<watch::Sender<Option<PresentBrokers>>>,
     /// Replicas by broker id, as of the last look at ZooKeeper's assignments.
     assigned: Arc<watch::Sender<BTreeMap<NodeId, u64>>>,
-    service: Service,
+    service: BrokerServiceKind,
     /// Whether there is a channel, which probes brokers before the claim.
     has_channel: bool,
     /// The operator's `go`, while it stands.
@@ -46,7 +47,7 @@ pub(super) struct Registry {
 
 /// What a leadership knows of the brokers beside the log. It is discarded with the leadership, because brokers may have
 /// restarted under another leader, and outdated knowledge would be held against them.
-struct Led {
+struct LeaderSessions {
     leadership: KraftLeadership,
     /// The brokers' requests, reported by the controller that embeds the migration.
     sessions: watch::Sender<BrokerSessions>,
@@ -54,7 +55,7 @@ struct Led {
     probes: BTreeMap<NodeId, (IncarnationId, ProbeResult)>,
 }
 
-impl Registry {
+impl BrokerRegistry {
     /// `troubles` are those of the channel to the brokers, if there is one.
     pub(super) fn new(options: &MigrationOptions, troubles: Option<watch::Receiver<BTreeMap<NodeId, String>>>) -> Self {
         let settings = RegistrySettings {
@@ -64,15 +65,17 @@ impl Registry {
             inter_broker_listener: options.inter_broker_listener.clone(),
             controllers: Default::default(),
             register_by: match options.service {
-                Service::Served if options.among_brokers.is_empty() => RegisterBy::Request,
-                Service::Served | Service::None | Service::NoneByOperatorsWord => RegisterBy::Presence,
+                BrokerServiceKind::Served if options.among_brokers.is_empty() => RegistrationMethod::Request,
+                BrokerServiceKind::Served | BrokerServiceKind::None | BrokerServiceKind::UnservedAccepted => {
+                    RegistrationMethod::Presence
+                }
             },
-            elects_leaders: options.service == Service::Served,
+            elects_leaders: options.service == BrokerServiceKind::Served,
             holds_role: false,
             operator: options.operator.clone(),
         };
         Self {
-            brokers: Arc::new(watch::Sender::new(Watched::NotYet)),
+            brokers: Arc::new(watch::Sender::new(WatchState::NotYet)),
             led: Arc::default(),
             settings: Arc::new(watch::Sender::new(settings)),
             present: Arc::new(watch::Sender::new(None)),
@@ -95,7 +98,7 @@ impl Registry {
         if led.as_ref().map(|led| led.leadership) == leadership {
             return false;
         }
-        *led = leadership.map(|leadership| Led {
+        *led = leadership.map(|leadership| LeaderSessions {
             leadership,
             sessions: watch::Sender::new(BrokerSessions::new()),
             probes: BTreeMap::new(),
@@ -127,7 +130,7 @@ impl Registry {
     }
 
     /// Takes the present brokers, or that they are unknown. Returns whether anything has changed.
-    pub(super) fn brokers_changed(&self, presence: &mut Presence, brokers: Result<Brokers>) -> bool {
+    pub(super) fn update_brokers(&self, presence: &mut PresenceTracker, brokers: Result<PresentBrokers>) -> bool {
         match brokers {
             Ok(now) => {
                 let changes = presence.update(now.clone());
@@ -135,12 +138,12 @@ impl Registry {
                     tracing::info!(?change, "/brokers/ids");
                 }
                 self.present.send_replace(Some(now.clone()));
-                let before = self.brokers.send_replace(Watched::Known(now));
+                let before = self.brokers.send_replace(WatchState::Known(now));
                 !changes.is_empty() || before.known().is_none()
             }
             Err(error) => {
                 self.present.send_replace(None);
-                Watched::lose(&self.brokers, &error, "/brokers/ids can't be watched at the moment");
+                WatchState::lose(&self.brokers, &error, "/brokers/ids can't be watched at the moment");
                 false
             }
         }
@@ -149,12 +152,12 @@ impl Registry {
     /// `/brokers/ids` is no longer watched. A broker that was last seen there must not keep its own next run out.
     pub(super) fn forget_present(&self) {
         if self.present.send_if_modified(|present| present.take_if(|brokers| !brokers.is_empty()).is_some()) {
-            self.brokers.send_replace(Watched::NotYet);
+            self.brokers.send_replace(WatchState::NotYet);
         }
     }
 
     /// Takes the voters, including this controller.
-    pub(super) fn voters_changed(&self, voters: &Voters, own: Option<NodeId>) {
+    pub(super) fn update_voters(&self, voters: &VoterAnnouncements, own: Option<NodeId>) {
         let controllers = voters.keys().copied().chain(own).collect();
         self.settings.send_if_modified(|settings| {
             let news = settings.controllers != controllers;
@@ -182,12 +185,12 @@ impl Registry {
     }
 
     /// Takes the number of replicas of each broker.
-    pub(super) fn assigned(&self, assigned: BTreeMap<NodeId, u64>) {
+    pub(super) fn update_assigned_replicas(&self, assigned: BTreeMap<NodeId, u64>) {
         self.assigned.send_replace(assigned);
     }
 
     /// Takes the results of a probe of these brokers.
-    pub(super) fn record_probes(&self, receivers: &[Receiver], mut results: BTreeMap<NodeId, ProbeResult>) {
+    pub(super) fn record_probes(&self, receivers: &[RequestReceiver], mut results: BTreeMap<NodeId, ProbeResult>) {
         if let Some(led) = self.led.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
             led.probes
                 .extend(receivers.iter().filter_map(|it| Some((it.id, (it.incarnation_id, results.remove(&it.id)?)))));
@@ -211,7 +214,7 @@ impl Registry {
         &self,
         image: &MetadataImage,
         watched: Option<&BTreeMap<NodeId, BrokerPresence>>,
-    ) -> Assessment {
+    ) -> ReadinessAssessment {
         let assessment = {
             let (sessions, settings) = (self.sessions(), self.settings.borrow());
             let sessions = sessions.borrow();
@@ -239,7 +242,7 @@ impl Registry {
     }
 
     /// As [`Self::assess`], with the brokers that are present now; `None` while they are unknown.
-    pub(super) fn assess_now(&self, image: &MetadataImage) -> Option<Assessment> {
+    pub(super) fn assess_now(&self, image: &MetadataImage) -> Option<ReadinessAssessment> {
         self.brokers.borrow().known().map(|brokers| self.assess(image, Some(brokers)))
     }
 
@@ -252,7 +255,7 @@ impl Registry {
     }
 
     /// The brokers in `/brokers/ids`; `None` while they are unknown.
-    pub(super) fn present(&self) -> watch::Receiver<Option<Brokers>> {
+    pub(super) fn present(&self) -> watch::Receiver<Option<PresentBrokers>> {
         self.present.subscribe()
     }
 
@@ -263,15 +266,15 @@ impl Registry {
 }
 
 /// The registrar of a leadership, while it runs.
-pub(super) struct Registering {
+pub(super) struct RunningRegistrar {
     leadership: KraftLeadership,
     work: Option<BoxFuture<'static, Error>>,
     report: watch::Receiver<RegistrarReport>,
 }
 
-impl Registering {
-    fn start(log: Arc<dyn MetadataLog>, leadership: KraftLeadership, registry: &Registry) -> Self {
-        let (registrar, report) = Registrar::new(log, leadership, registry.inputs());
+impl RunningRegistrar {
+    fn start(log: Arc<dyn MetadataLog>, leadership: KraftLeadership, registry: &BrokerRegistry) -> Self {
+        let (registrar, report) = BrokerRegistrar::new(log, leadership, registry.inputs());
         Self { leadership, work: Some(Box::pin(registrar.run())), report }
     }
 
@@ -284,10 +287,10 @@ impl Registering {
     pub(super) fn kept(
         running: Option<Self>,
         log: &Arc<dyn MetadataLog>,
-        driver: &Driver,
-        registry: &Registry,
+        driver: &MigrationDriver,
+        registry: &BrokerRegistry,
     ) -> Option<Self> {
-        let served = registry.service == Service::Served;
+        let served = registry.service == BrokerServiceKind::Served;
         let finding = LogFinding::of(&log.image());
         let concerned = match driver.decision {
             Some(decision) => concerns_brokers(decision, served),
@@ -322,31 +325,31 @@ fn goes_on_undecided(log: LogFinding) -> bool {
     log == LogFinding::Migration
 }
 
-fn concerns_brokers(decision: Decision, served: bool) -> bool {
+fn concerns_brokers(decision: DriverDecision, served: bool) -> bool {
     match decision {
-        Decision::Finalized | Decision::PlainKRaft => served,
-        Decision::WaitForControllers
-        | Decision::WaitForBrokers
-        | Decision::ResumeCopy
-        | Decision::DualWrite
-        | Decision::DualWriteDisagreed
-        | Decision::DualWriteToFinalize => true,
-        Decision::LookAtZooKeeper
-        | Decision::BootstrapKRaft
-        | Decision::BootstrapMigration
-        | Decision::Deposed
-        | Decision::ZkGoverned
-        | Decision::RefuseBornInKRaft
-        | Decision::RefuseFilledLog
-        | Decision::RefuseFrozen
-        | Decision::RefuseMarker
-        | Decision::RefuseOldCopy => false,
+        DriverDecision::Finalized | DriverDecision::PlainKRaft => served,
+        DriverDecision::WaitForControllers
+        | DriverDecision::WaitForBrokers
+        | DriverDecision::ResumeCopy
+        | DriverDecision::DualWrite
+        | DriverDecision::DualWriteDisagreed
+        | DriverDecision::DualWriteToFinalize => true,
+        DriverDecision::LookAtZooKeeper
+        | DriverDecision::BootstrapKRaft
+        | DriverDecision::BootstrapMigration
+        | DriverDecision::Deposed
+        | DriverDecision::ZkGoverned
+        | DriverDecision::RefuseBornInKRaft
+        | DriverDecision::RefuseFilledLog
+        | DriverDecision::RefuseFrozen
+        | DriverDecision::RefuseMarker
+        | DriverDecision::RefuseOldCopy => false,
     }
 }
 
 /// Runs the registrar. Returns when its report has changed, or when it has ended. Never resolves while there is none.
-pub(super) async fn registered(registering: &mut Option<Registering>) {
-    let Some(Registering { work, report, .. }) = registering else { return std::future::pending().await };
+pub(super) async fn drive_registrar(registering: &mut Option<RunningRegistrar>) {
+    let Some(RunningRegistrar { work, report, .. }) = registering else { return std::future::pending().await };
     let ended = async {
         match work {
             Some(work) => work.await,

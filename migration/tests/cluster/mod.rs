@@ -7,21 +7,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
+use broker_registry::BrokerServiceKind;
 use broker_registry::ProbeResult;
-use broker_registry::Service;
 use metadata_core::brokers::{AssignedReplicas, BrokerIds, BrokerPresence};
-use metadata_core::contract::{MemLog, MemStore, Workload};
-use metadata_core::controllers::{ControllerAnnouncement, Controllers};
+use metadata_core::contract::{ChangeWorkload, MemLog, MemStore};
+use metadata_core::controllers::{ControllerAnnouncement, ControllerWatch};
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{BrokerEpoch, NodeId, Offset, Position, TimestampMs};
 use metadata_core::image::{MetadataDelta, MetadataImage};
-use metadata_core::log::{Append, MetadataLog};
+use metadata_core::log::{AppendRequest, MetadataLog};
 use metadata_core::metadata_version::MetadataVersionRange;
 use metadata_core::record::{RegisterBrokerRecord, VersionedRecord};
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 use migration::finalization::FinalizationCheck;
-use migration::propagate::{BrokerChannel, BrokerRequest, Enqueued, Receiver};
-use migration::{Migration, MigrationHandle, MigrationOptions, Ports, State};
+use migration::propagate::{BrokerChannel, BrokerRequest, EnqueueOutcome, RequestReceiver};
+use migration::{DriverState, Migration, MigrationHandle, MigrationOptions, MigrationPorts};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -40,7 +40,7 @@ pub(crate) fn broker(id: i32) -> Watched {
 
 #[async_trait]
 impl BrokerIds for Brokers {
-    async fn next(&mut self) -> Result<BTreeMap<NodeId, BrokerPresence>> {
+    async fn next_brokers(&mut self) -> Result<BTreeMap<NodeId, BrokerPresence>> {
         if self.0.changed().await.is_err() {
             std::future::pending::<()>().await;
         }
@@ -52,7 +52,7 @@ pub(crate) struct NoReplicas;
 
 #[async_trait]
 impl AssignedReplicas for NoReplicas {
-    async fn assigned_replicas(&self) -> Result<BTreeMap<NodeId, u64>> {
+    async fn count_assigned_replicas(&self) -> Result<BTreeMap<NodeId, u64>> {
         Ok(BTreeMap::new())
     }
 }
@@ -61,8 +61,8 @@ impl AssignedReplicas for NoReplicas {
 pub(crate) struct Announced(watch::Receiver<BTreeMap<NodeId, Option<ControllerAnnouncement>>>, Arc<Calls>);
 
 #[async_trait]
-impl Controllers for Announced {
-    async fn next(&mut self) -> Result<BTreeMap<NodeId, Option<ControllerAnnouncement>>> {
+impl ControllerWatch for Announced {
+    async fn next_announcements(&mut self) -> Result<BTreeMap<NodeId, Option<ControllerAnnouncement>>> {
         if self.0.changed().await.is_err() {
             std::future::pending::<()>().await;
         }
@@ -109,7 +109,7 @@ pub(crate) struct Channel {
 
 #[async_trait]
 impl BrokerChannel for Channel {
-    async fn probe(&self, receivers: &[Receiver], own: NodeId) -> BTreeMap<NodeId, ProbeResult> {
+    async fn probe(&self, receivers: &[RequestReceiver], own: NodeId) -> BTreeMap<NodeId, ProbeResult> {
         assert_eq!(own, CONTROLLER);
         let deaf = self.deaf.lock().expect("no panic");
         let result = |id| deaf.get(&id).cloned().map_or(ProbeResult::Passed, ProbeResult::Unreachable);
@@ -120,13 +120,13 @@ impl BrokerChannel for Channel {
         self.troubles.subscribe()
     }
 
-    async fn open(&self, _: &Receiver, _: Option<Offset>) -> Result<()> {
+    async fn open(&self, _: &RequestReceiver, _: Option<Offset>) -> Result<()> {
         Ok(())
     }
 
-    async fn send(&self, _: NodeId, requests: Vec<BrokerRequest>, _: Offset) -> Result<Enqueued> {
+    async fn send(&self, _: NodeId, requests: Vec<BrokerRequest>, _: Offset) -> Result<EnqueueOutcome> {
         self.sent.send_modify(|sent| *sent += requests.len());
-        Ok(Enqueued::Queued)
+        Ok(EnqueueOutcome::Queued)
     }
 
     async fn close(&self, _: NodeId) -> Result<()> {
@@ -136,7 +136,7 @@ impl BrokerChannel for Channel {
 
 pub(crate) fn zookeeper_content() -> MetadataImage {
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
-    for change in Workload::new(7).changes(delta.image(), 300) {
+    for change in ChangeWorkload::new(7).draw_changes(delta.image(), 300) {
         delta.replay_all(&change).expect("the workload fits its image");
     }
     delta.apply(Position::START, TimestampMs(0))
@@ -165,12 +165,12 @@ impl Cluster {
         drop(self.brokers.send_replace(watched));
     }
 
-    pub(crate) fn start(&self, service: Service) -> (MigrationHandle, JoinHandle<Result<()>>) {
+    pub(crate) fn start(&self, service: BrokerServiceKind) -> (MigrationHandle, JoinHandle<Result<()>>) {
         let mut broker_ids = self.brokers.subscribe();
         broker_ids.mark_changed();
         let mut voters = self.voters.subscribe();
         voters.mark_changed();
-        let ports = Ports {
+        let ports = MigrationPorts {
             projection: Arc::new(ports::Compared(self.store.clone(), Arc::clone(&self.calls))),
             controllers: Box::new(Announced(voters, Arc::clone(&self.calls))),
             log: Arc::new(ports::Log(self.log.clone(), Arc::clone(&self.calls))),
@@ -189,7 +189,7 @@ impl Cluster {
         let image = self.log.image();
         let ids: BTreeSet<NodeId> =
             image.topics().all_partitions().flat_map(|(_, partition)| partition.replicas.clone()).collect();
-        let epoch = self.log.leadership(None).await.expect("the log runs").epoch;
+        let epoch = self.log.wait_for_leadership(None).await.expect("the log runs").epoch;
         for broker_id in ids {
             let end = self.log.image().position().end_offset;
             let broker = RegisterBrokerRecord {
@@ -199,14 +199,14 @@ impl Cluster {
                 ..Default::default()
             };
             let records = vec![VersionedRecord::new(broker, 1)];
-            let append = Append { epoch, expected: Some(end), txn: Txn::None, records };
+            let append = AppendRequest { epoch, expected: Some(end), txn: TransactionPart::None, records };
             self.log.append(append).await.expect("the broker is registered");
         }
     }
 
     /// Migrates up to dual-write, and stops.
     pub(crate) async fn migrated(&self) {
-        let (handle, task) = self.start(Service::None);
+        let (handle, task) = self.start(BrokerServiceKind::None);
         self.log.elect(CONTROLLER);
         self.in_step(&handle).await;
         end(handle, task).await;
@@ -214,21 +214,24 @@ impl Cluster {
     }
 
     pub(crate) async fn change(&self, seed: u64, count: usize) {
-        let epoch = self.log.leadership(None).await.expect("the log runs").epoch;
-        let mut workload = Workload::new(seed);
+        let epoch = self.log.wait_for_leadership(None).await.expect("the log runs").epoch;
+        let mut workload = ChangeWorkload::new(seed);
         for _ in 0..count {
             let image = self.log.image();
-            let records = workload.next_change(&image);
+            let records = workload.draw_change(&image);
             let expected = Some(image.position().end_offset);
-            self.log.append(Append { epoch, expected, txn: Txn::None, records }).await.expect("the change is appended");
+            self.log
+                .append(AppendRequest { epoch, expected, txn: TransactionPart::None, records })
+                .await
+                .expect("the change is appended");
         }
     }
 
     /// Checks that the store equals the log once dual-write has caught up.
     pub(crate) async fn in_step(&self, handle: &MigrationHandle) {
         let log = self.log.clone();
-        let caught_up = move |status: &migration::Status| {
-            status.state == State::DualWrite && status.zookeeper_at == Some(log.image().position())
+        let caught_up = move |status: &migration::MigrationStatus| {
+            status.state == DriverState::DualWrite && status.zookeeper_at == Some(log.image().position())
         };
         reach(handle, caught_up).await;
         let held = handle.hold().await.expect("dual writing stands still");
@@ -240,8 +243,8 @@ impl Cluster {
 
 pub(crate) async fn reach(
     handle: &MigrationHandle,
-    condition: impl FnMut(&migration::Status) -> bool,
-) -> migration::Status {
+    condition: impl FnMut(&migration::MigrationStatus) -> bool,
+) -> migration::MigrationStatus {
     let mut watch = handle.watch();
     let reached = tokio::time::timeout(std::time::Duration::from_secs(120), watch.wait_for(condition)).await;
     match reached {

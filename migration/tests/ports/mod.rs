@@ -8,17 +8,17 @@ use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use metadata_core::contract::{MemLog, MemStore, Workload};
+use metadata_core::contract::{ChangeWorkload, MemLog, MemStore};
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{Offset, Position, ZkControllerEpoch, ZkVersion};
 use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataDelta, MetadataImage};
-use metadata_core::leadership::{Expected, Fence, KraftLeadership, LogExtent, ZkClaim};
-use metadata_core::log::{Append, LeaderAndEpoch, LogBatch, MetadataLog};
-use metadata_core::projection::{Comparison, Projection};
+use metadata_core::leadership::{ExpectedContent, KraftLeadership, LogExtent, StoreFence, ZkClaim};
+use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog};
+use metadata_core::projection::{StoreComparison, StoreProjection};
 use metadata_core::record::{ConfigRecord, VersionedRecord};
 use metadata_core::store::{
-    Capability, Claimed, EmptyConfigs, MetadataBatch, MetadataStore, Receipt, RecordSink, SharedSettings, StoreWriter,
-    Survey, SyncReport, Txn,
+    ClaimGrant, ClaimSurvey, EmptyConfigs, MetadataBatch, MetadataStore, RecordSink, SharedSettings, StoreCapability,
+    StoreWriter, SyncReport, TransactionPart, WriteReceipt,
 };
 use tokio::sync::watch;
 
@@ -155,9 +155,9 @@ impl Calls {
 }
 
 /// Records an answer in the journal before it is returned.
-fn answered(calls: &Arc<Calls>, call: &'static str, receipt: Receipt) -> Receipt {
+fn answered(calls: &Arc<Calls>, call: &'static str, receipt: WriteReceipt) -> WriteReceipt {
     let calls = Arc::clone(calls);
-    Receipt::new(async move {
+    WriteReceipt::new(async move {
         calls.pass(call).await;
         receipt.await
     })
@@ -173,24 +173,24 @@ impl Log {
 
 #[async_trait]
 impl MetadataLog for Log {
-    async fn leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
-        let leader = self.0.leadership(known).await;
+    async fn wait_for_leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
+        let leader = self.0.wait_for_leadership(known).await;
         self.1.news.subscribe().wait_for(|news| *news || known.is_none()).await.expect("the sender is ours");
         leader
     }
 
-    fn append(&self, append: Append) -> Receipt {
+    fn append(&self, append: AppendRequest) -> WriteReceipt {
         let mut bytes = Vec::new();
         for record in &append.records {
             record.encode(&mut bytes).expect("a record that can be written");
         }
         if bytes.len() > BYTES_PER_APPEND_MAX {
             let reason = format!("{} bytes in one append", bytes.len());
-            return Receipt::refused(Error::not_applied(ErrorKind::Invalid, reason));
+            return WriteReceipt::refused(Error::not_applied(ErrorKind::Invalid, reason));
         }
         let number = self.1.appends.fetch_add(1, Ordering::SeqCst) + 1;
         if number == self.1.append_refused.load(Ordering::SeqCst) {
-            return Receipt::refused(Error::not_applied(ErrorKind::Unavailable, "the log takes nothing now"));
+            return WriteReceipt::refused(Error::not_applied(ErrorKind::Unavailable, "the log takes nothing now"));
         }
         answered(&self.1, "append", self.0.append(append))
     }
@@ -204,17 +204,17 @@ impl MetadataLog for Log {
         self.0.extent()
     }
 
-    async fn committed(&self, end_offset: Offset) -> Result<Offset> {
-        self.0.committed(end_offset).await
+    async fn wait_for_commit(&self, end_offset: Offset) -> Result<Offset> {
+        self.0.wait_for_commit(end_offset).await
     }
 
     async fn read(&self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>> {
         self.1.pass("read").await;
         if take(&self.1.growing) {
             let image = self.0.image();
-            let records = Workload::new(11).next_change(&image);
-            let (epoch, expected) = (self.0.leadership(None).await?.epoch, Some(image.position().end_offset));
-            self.0.append(Append { epoch, expected, txn: Txn::None, records }).await?;
+            let records = ChangeWorkload::new(11).draw_change(&image);
+            let (epoch, expected) = (self.0.wait_for_leadership(None).await?.epoch, Some(image.position().end_offset));
+            self.0.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }).await?;
         }
         if from < self.begins_at() {
             return Err(Error::not_applied(ErrorKind::Conflict, "the log begins later"));
@@ -222,12 +222,12 @@ impl MetadataLog for Log {
         self.0.read(from, records_max).await
     }
 
-    async fn image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
+    async fn read_image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
         self.1.pass("image_at_most").await;
         if end_offset < self.begins_at() {
             return Ok(None);
         }
-        self.0.image_at_most(end_offset).await
+        self.0.read_image_at_most(end_offset).await
     }
 
     fn image(&self) -> MetadataImage {
@@ -254,7 +254,7 @@ impl RecordSink for Sink<'_> {
 
 #[async_trait]
 impl MetadataStore for Store {
-    fn capability(&self) -> Capability {
+    fn capability(&self) -> StoreCapability {
         self.0.capability()
     }
 
@@ -268,11 +268,11 @@ impl MetadataStore for Store {
         loaded
     }
 
-    async fn position(&self) -> Result<Position> {
-        self.0.position().await
+    async fn read_position(&self) -> Result<Position> {
+        self.0.read_position().await
     }
 
-    async fn survey(&self, leadership: &KraftLeadership, expected: &Expected) -> Result<Survey> {
+    async fn survey(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimSurvey> {
         self.1.pass("survey").await;
         self.1.surveying.subscribe().wait_for(|surveying| *surveying).await.expect("the sender is ours");
         if take(&self.1.surveys_failing) {
@@ -281,7 +281,7 @@ impl MetadataStore for Store {
         self.0.survey(leadership, expected).await
     }
 
-    async fn claim(&self, leadership: &KraftLeadership, expected: &Expected) -> Result<Claimed> {
+    async fn claim(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimGrant> {
         self.1.pass("claim").await;
         self.1.claiming.subscribe().wait_for(|claiming| *claiming).await.expect("the sender is ours");
         if take(&self.1.claims_failing) {
@@ -292,28 +292,28 @@ impl MetadataStore for Store {
         claimed.map(as_of_zookeeper)
     }
 
-    async fn writer(&self, claimed: Claimed) -> Result<Box<dyn StoreWriter>> {
+    async fn open_writer(&self, claimed: ClaimGrant) -> Result<Box<dyn StoreWriter>> {
         self.1.pass("writer").await;
         let mut there = self.1.shared.subscribe();
         there.mark_changed();
         let brokers = WritingBrokers { there, calls: Arc::clone(&self.1) };
-        Ok(Box::new(Writer(self.0.writer(as_of_memory(claimed)).await?, Arc::clone(&self.1), brokers)))
+        Ok(Box::new(Writer(self.0.open_writer(as_of_memory(claimed)).await?, Arc::clone(&self.1), brokers)))
     }
 }
 
 /// Brokers are informed only of claims of ZooKeeper, so this makes the claim look like one.
-fn as_of_zookeeper(mut claimed: Claimed) -> Claimed {
-    if let Fence::Token(number) = claimed.leadership.fence {
+fn as_of_zookeeper(mut claimed: ClaimGrant) -> ClaimGrant {
+    if let StoreFence::Token(number) = claimed.leadership.fence {
         let number = i32::try_from(number).unwrap_or(i32::MAX);
         let claim = ZkClaim { epoch: ZkControllerEpoch(number), epoch_zk_version: ZkVersion(number) };
-        claimed.leadership.fence = Fence::ZooKeeper(claim);
+        claimed.leadership.fence = StoreFence::ZooKeeper(claim);
     }
     claimed
 }
 
-fn as_of_memory(mut claimed: Claimed) -> Claimed {
-    if let Fence::ZooKeeper(claim) = claimed.leadership.fence {
-        claimed.leadership.fence = Fence::Token(claim.epoch.0.try_into().expect("a number of ours"));
+fn as_of_memory(mut claimed: ClaimGrant) -> ClaimGrant {
+    if let StoreFence::ZooKeeper(claim) = claimed.leadership.fence {
+        claimed.leadership.fence = StoreFence::Token(claim.epoch.0.try_into().expect("a number of ours"));
     }
     claimed
 }
@@ -322,8 +322,8 @@ fn as_of_memory(mut claimed: Claimed) -> Claimed {
 pub(crate) struct Compared(pub(crate) MemStore, pub(crate) Arc<Calls>);
 
 #[async_trait]
-impl Projection for Compared {
-    async fn compare(&self, image: &MetadataImage, differences_max: usize) -> Result<Comparison> {
+impl StoreProjection for Compared {
+    async fn compare(&self, image: &MetadataImage, differences_max: usize) -> Result<StoreComparison> {
         self.1.pass("compare").await;
         let mut comparison = self.0.compare(image, differences_max).await?;
         if take(&self.1.differing) {
@@ -368,11 +368,11 @@ struct WritingBrokers {
 
 #[async_trait]
 impl SharedSettings for WritingBrokers {
-    async fn noticed(&mut self) {
+    async fn wait_for_foreign_write(&mut self) {
         self.there.changed().await.expect("the sender is ours");
     }
 
-    async fn lacking(&mut self, image: &MetadataImage, _everything: bool) -> Result<Vec<VersionedRecord>> {
+    async fn read_missing_records(&mut self, image: &MetadataImage, _everything: bool) -> Result<Vec<VersionedRecord>> {
         self.calls.pass("lacking").await;
         let there = self.there.borrow().clone().unwrap_or_default();
         let created = std::mem::take(&mut *self.calls.created_by_tools.lock().expect("no panic"));
@@ -425,12 +425,12 @@ pub(crate) fn retention(topic: &str, value: Option<&str>) -> VersionedRecord {
 
 #[async_trait]
 impl StoreWriter for Writer {
-    async fn ready(&mut self) -> Result<()> {
+    async fn wait_until_ready(&mut self) -> Result<()> {
         self.1.pass("ready").await;
-        self.0.ready().await
+        self.0.wait_until_ready().await
     }
 
-    fn submit(&mut self, batch: MetadataBatch) -> Receipt {
+    fn submit(&mut self, batch: MetadataBatch) -> WriteReceipt {
         answered(&self.1, "submit", self.0.submit(batch))
     }
 

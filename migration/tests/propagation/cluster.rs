@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
-use migration::propagate::{BrokerChannel, BrokerRequest, Enqueued, Receiver, RequestType, TakenUpTo};
+use migration::propagate::{BrokerChannel, BrokerRequest, EnqueueOutcome, QueueProgress, RequestReceiver, RequestType};
 use tokio::sync::watch;
 
 use crate::model::{Broker, cache_of, logs_of};
@@ -145,7 +145,7 @@ impl Cluster {
 
 #[async_trait]
 impl BrokerChannel for Cluster {
-    async fn probe(&self, _: &[Receiver], _: NodeId) -> BTreeMap<NodeId, broker_registry::ProbeResult> {
+    async fn probe(&self, _: &[RequestReceiver], _: NodeId) -> BTreeMap<NodeId, broker_registry::ProbeResult> {
         BTreeMap::new()
     }
 
@@ -153,7 +153,7 @@ impl BrokerChannel for Cluster {
         watch::channel(BTreeMap::new()).1
     }
 
-    async fn open(&self, receiver: &Receiver, taken: Option<Offset>) -> Result<()> {
+    async fn open(&self, receiver: &RequestReceiver, taken: Option<Offset>) -> Result<()> {
         self.may_stall().await;
         let mut inner = self.inner();
         if inner.stopped {
@@ -170,7 +170,7 @@ impl BrokerChannel for Cluster {
         Ok(())
     }
 
-    async fn send(&self, receiver: NodeId, requests: Vec<BrokerRequest>, end: Offset) -> Result<Enqueued> {
+    async fn send(&self, receiver: NodeId, requests: Vec<BrokerRequest>, end: Offset) -> Result<EnqueueOutcome> {
         self.may_stall().await;
         let mut inner = self.inner();
         if inner.stopped {
@@ -179,18 +179,18 @@ impl BrokerChannel for Cluster {
         let missing = || Error::not_applied(ErrorKind::Conflict, "no queue");
         let queue = inner.queues.get_mut(&receiver).ok_or_else(missing)?;
         if !queue.is_empty() && queue.len() + requests.len() > self.room {
-            return Ok(Enqueued::Full);
+            return Ok(EnqueueOutcome::Full);
         }
         let count = requests.len();
         queue.extend(requests);
         inner.ends.entry(receiver).or_default().extend(std::iter::repeat_n(end, count));
-        Ok(Enqueued::Queued)
+        Ok(EnqueueOutcome::Queued)
     }
 
-    fn taken(&self) -> BTreeMap<NodeId, TakenUpTo> {
+    fn taken(&self) -> BTreeMap<NodeId, QueueProgress> {
         let inner = self.inner();
         let of = |(id, queue): (&NodeId, &VecDeque<BrokerRequest>)| {
-            Some((*id, TakenUpTo { end: inner.taken[id]?, is_all: queue.is_empty(), has_refused: false }))
+            Some((*id, QueueProgress { end: inner.taken[id]?, is_all: queue.is_empty(), has_refused: false }))
         };
         inner.queues.iter().filter_map(of).collect()
     }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use metadata_core::id::{BrokerEpoch, NodeId, PartitionId, TopicId, ZkControllerEpoch};
 use metadata_core::image::{MetadataImage, PartitionRegistration};
 use migration::propagate::{
-    BrokerRequest, LeaderAndIsrRequest, LiveBroker, RequestType, Stamp, StopReplicaRequest, UpdateMetadataPartition,
-    UpdateMetadataRequest,
+    BrokerRequest, LeaderAndIsrRequest, LiveBroker, RequestStamp, RequestType, StopReplicaRequest,
+    UpdateMetadataPartition, UpdateMetadataRequest,
 };
 
 type Registration = Arc<PartitionRegistration>;
@@ -59,7 +59,7 @@ impl Broker {
         }
     }
 
-    fn check(&mut self, stamp: Stamp) {
+    fn check(&mut self, stamp: RequestStamp) {
         assert!(stamp.broker_epoch.is_none_or(|epoch| epoch >= self.epoch), "STALE_BROKER_EPOCH at {}", self.id);
         assert!(stamp.controller.zk_epoch >= self.controller_epoch, "STALE_CONTROLLER_EPOCH at {}", self.id);
         self.controller_epoch = stamp.controller.zk_epoch;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use metadata_core::contract::Workload;
+use metadata_core::contract::ChangeWorkload;
 use metadata_core::id::{
     BrokerEpoch, IncarnationId, KRaftLeaderEpoch, NodeId, Offset, Position, TimestampMs, TopicId, ZkControllerEpoch,
 };
@@ -12,7 +12,7 @@ use metadata_core::record::{
     TopicRecord, UnfenceBrokerRecord, UnregisterBrokerRecord, VersionedRecord,
 };
 use metadata_core::uuid::Uuid;
-use migration::propagate::{ActingController, Before, BrokerChannel as _, Propagator};
+use migration::propagate::{ActingController, BrokerChannel as _, InheritedProgress, MetadataPropagator};
 use proptest::prelude::*;
 
 use crate::cluster::Cluster;
@@ -46,14 +46,14 @@ pub(crate) fn registration(id: i32, epoch: i64, zk: bool, fenced: bool) -> Metad
 /// Changes of every kind, including some that the workload lacks: topics that are recreated under the same name within
 /// one batch, and brokers that are fenced, restart, change their mode and leave.
 struct Changes {
-    workload: Workload,
+    workload: ChangeWorkload,
     random: u64,
     made: u64,
 }
 
 impl Changes {
     fn new(seed: u64) -> Self {
-        Self { workload: Workload::new(seed), random: seed | 1, made: 0 }
+        Self { workload: ChangeWorkload::new(seed), random: seed | 1, made: 0 }
     }
 
     fn below(&mut self, bound: u64) -> u64 {
@@ -69,7 +69,7 @@ impl Changes {
             0 | 1 => self.of_a_broker(image),
             2 => self.anew(image),
             3 => self.completed(image),
-            _ => self.workload.next_change(image).into_iter().map(|VersionedRecord { record, .. }| record).collect(),
+            _ => self.workload.draw_change(image).into_iter().map(|VersionedRecord { record, .. }| record).collect(),
         }
     }
 
@@ -157,7 +157,7 @@ fn six_brokers() -> MetadataImage {
 async fn told_at_once(image: &MetadataImage, as_told: &Cluster) {
     let fresh = Cluster::with_room(2);
     fresh.becomes(image);
-    let mut propagator = Propagator::new(controller(1), "PLAINTEXT");
+    let mut propagator = MetadataPropagator::new(controller(1), "PLAINTEXT");
     let done = propagator.propagate(&fresh, image).await.expect("nothing fails");
     assert_eq!((done.told_everything, done.requests), (done.receivers, 2 * done.receivers));
     fresh.deliver_all();
@@ -172,7 +172,7 @@ async fn told_at_once(image: &MetadataImage, as_told: &Cluster) {
 async fn telling_changes_leads_where_telling_everything_leads() {
     for seed in 1..=4 {
         let cluster = Cluster::with_room(usize::MAX);
-        let mut propagator = Propagator::new(controller(1), "PLAINTEXT");
+        let mut propagator = MetadataPropagator::new(controller(1), "PLAINTEXT");
         let mut changes = Changes::new(seed);
         let mut image = six_brokers();
         for step in 0..1500 {
@@ -234,7 +234,7 @@ proptest! {
         let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
         runtime.block_on(async {
             let cluster = Cluster::with_room(room);
-            let mut propagator = Propagator::new(controller(1), "PLAINTEXT");
+            let mut propagator = MetadataPropagator::new(controller(1), "PLAINTEXT");
             let mut changes = Changes::new(seed);
             let mut image = six_brokers();
             let mut claims = 1;
@@ -261,13 +261,13 @@ proptest! {
                     Happening::Succeeded => {
                         claims += 1;
                         cluster.dies();
-                        let mut before = Before::of(announced.clone());
+                        let mut before = InheritedProgress::of(announced.clone());
                         images.iter().for_each(|image| before.follow(image));
-                        propagator = Propagator::new(controller(claims), "PLAINTEXT").going_on_from(before);
+                        propagator = MetadataPropagator::new(controller(claims), "PLAINTEXT").with_inherited_progress(before);
                     }
                     Happening::Claimed => {
                         claims += 1;
-                        propagator.claimed(controller(claims));
+                        propagator.note_claim(controller(claims));
                     }
                 }
             }

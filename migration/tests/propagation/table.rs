@@ -9,8 +9,8 @@ use metadata_core::id::{
     BrokerEpoch, DirectoryId, LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionId, TopicId, ZkControllerEpoch,
     ZkVersion,
 };
-use metadata_core::image::{Endpoint, MetadataImage};
-use metadata_core::leadership::{Fence, KraftLeadership, Leadership, ZkClaim};
+use metadata_core::image::{ListenerEndpoint, MetadataImage};
+use metadata_core::leadership::{KraftLeadership, StoreFence, StoreLeadership, ZkClaim};
 use metadata_core::record::{
     BrokerEndpoint, ConfigRecord, FenceBrokerRecord, MetadataRecord, NO_LEADER_CHANGE, PartitionChangeRecord,
     PartitionRecord, RegisterBrokerRecord, RegisterControllerRecord, RemoveTopicRecord, TopicRecord,
@@ -18,8 +18,8 @@ use metadata_core::record::{
 };
 use metadata_core::uuid::Uuid;
 use migration::propagate::{
-    ActingController, Before, BrokerRequest, ControllerMode, Order, Propagator, RequestType, StopReplicaPartition,
-    UpdateMetadataPartition,
+    ActingController, BrokerRequest, ChannelOrder, ControllerMode, InheritedProgress, MetadataPropagator, RequestType,
+    StopReplicaPartition, UpdateMetadataPartition,
 };
 
 use crate::cluster::Cluster;
@@ -172,16 +172,16 @@ fn line(request: &BrokerRequest) -> String {
     }
 }
 
-fn lines(orders: &[Order]) -> Vec<String> {
+fn lines(orders: &[ChannelOrder]) -> Vec<String> {
     let mut lines = Vec::new();
     for order in orders {
         match order {
-            Order::Open(receiver) => lines.push(format!("{}: open", receiver.id)),
-            Order::Greet(receiver, greeting, _) => {
+            ChannelOrder::Open(receiver) => lines.push(format!("{}: open", receiver.id)),
+            ChannelOrder::Greet(receiver, greeting, _) => {
                 lines.extend([format!("{}: open", receiver.id), format!("{}: {}", receiver.id, line(greeting))]);
             }
-            Order::Close(id) => lines.push(format!("{id}: close")),
-            Order::Send(id, requests) => {
+            ChannelOrder::Close(id) => lines.push(format!("{id}: close")),
+            ChannelOrder::Send(id, requests) => {
                 lines.extend(requests.iter().map(|request| format!("{id}: {}", line(request))))
             }
         }
@@ -189,12 +189,12 @@ fn lines(orders: &[Order]) -> Vec<String> {
     lines
 }
 
-fn plan(propagator: &mut Propagator, image: &MetadataImage) -> Vec<Order> {
+fn plan(propagator: &mut MetadataPropagator, image: &MetadataImage) -> Vec<ChannelOrder> {
     let orders = propagator.plan(image);
     for order in &orders {
         match order {
-            Order::Send(id, _) | Order::Close(id) => propagator.delivered(*id),
-            Order::Open(_) | Order::Greet(..) => {}
+            ChannelOrder::Send(id, _) | ChannelOrder::Close(id) => propagator.note_delivered(*id),
+            ChannelOrder::Open(_) | ChannelOrder::Greet(..) => {}
         }
     }
     orders
@@ -203,7 +203,7 @@ fn plan(propagator: &mut Propagator, image: &MetadataImage) -> Vec<Order> {
 /// The orders after a change on top of [`start`], by broker.
 fn after(records: &[MetadataRecord]) -> Vec<String> {
     let before = start();
-    let mut propagator = Propagator::new(controller(7), "PLAINTEXT");
+    let mut propagator = MetadataPropagator::new(controller(7), "PLAINTEXT");
     plan(&mut propagator, &before);
     lines(&plan(&mut propagator, &apply(&before, records)))
 }
@@ -212,7 +212,7 @@ const ALL: &str = "a#1-0 leader 1 epoch 5; a#1-1 leader 3 epoch 5; b#2-0 leader 
 
 #[test]
 fn after_a_claim_everybody_in_zookeeper_mode_is_told_everything() {
-    let mut propagator = Propagator::new(controller(7), "PLAINTEXT");
+    let mut propagator = MetadataPropagator::new(controller(7), "PLAINTEXT");
     let told = lines(&plan(&mut propagator, &start()));
     let update = format!("update FULL live 1,2,3,4,5; {ALL}");
     let everything = [
@@ -234,7 +234,7 @@ fn after_a_claim_everybody_in_zookeeper_mode_is_told_everything() {
     assert_eq!(told, everything);
     // No broker is sent anything twice, and after the next claim every broker is sent everything again.
     assert_eq!(lines(&plan(&mut propagator, &start())), [""; 0]);
-    propagator.claimed(controller(8));
+    propagator.note_claim(controller(8));
     assert_eq!(lines(&plan(&mut propagator, &start())), everything);
 }
 
@@ -244,9 +244,10 @@ fn the_next_controller_greets_brokers_and_tells_them_only_what_they_lack() {
     let now = apply(&before, &[change(1, 0, |c| c.leader = NodeId(2))]);
     let took = |epoch| (epoch, before.position().end_offset);
     // Broker 2 has restarted since, and nothing was announced about broker 3.
-    let mut known = Before::of([(NodeId(1), took(BrokerEpoch(1))), (NodeId(2), took(BrokerEpoch(99)))].into());
+    let mut known =
+        InheritedProgress::of([(NodeId(1), took(BrokerEpoch(1))), (NodeId(2), took(BrokerEpoch(99)))].into());
     [&before, &now].into_iter().for_each(|image| known.follow(image));
-    let mut propagator = Propagator::new(controller(8), "PLAINTEXT").going_on_from(known);
+    let mut propagator = MetadataPropagator::new(controller(8), "PLAINTEXT").with_inherited_progress(known);
     let told = lines(&plan(&mut propagator, &now));
     let to = |id: &str| told.iter().filter(|line| line.starts_with(id)).cloned().collect::<Vec<_>>();
     assert_eq!(
@@ -266,7 +267,7 @@ fn the_next_controller_greets_brokers_and_tells_them_only_what_they_lack() {
 
 #[test]
 fn a_broker_that_reports_a_failed_log_directory_is_asked_about_all_its_replicas_once() {
-    let mut propagator = Propagator::new(controller(8), "PLAINTEXT");
+    let mut propagator = MetadataPropagator::new(controller(8), "PLAINTEXT");
     plan(&mut propagator, &start());
     for (what, czxid, log_dir_failures, is_asked) in [
         ("no report", 5, 0, false),
@@ -288,9 +289,10 @@ fn a_lost_replica_is_offline_for_clients_and_the_next_controller_asks_whether_it
     let directories = Some(vec![DirectoryId::LOST, DirectoryId::MIGRATING]);
     let now = apply(&start(), &[change(1, 0, |c| c.directories = directories)]);
     let took = |id: i32| (NodeId(id), (BrokerEpoch(id.into()), now.position().end_offset));
-    let mut known = Before::of([took(1), took(2)].into());
+    let mut known = InheritedProgress::of([took(1), took(2)].into());
     known.follow(&now);
-    let told = lines(&plan(&mut Propagator::new(controller(8), "PLAINTEXT").going_on_from(known), &now));
+    let told =
+        lines(&plan(&mut MetadataPropagator::new(controller(8), "PLAINTEXT").with_inherited_progress(known), &now));
     let is_asked = |id: i32| told.iter().any(|line| line.starts_with(&format!("{id}: lead FULL")));
     assert_eq!([1, 2].map(is_asked), [true, false], "{told:?}");
     assert!(told.iter().any(|line| line.contains("a#1-0 leader 1 epoch 5 offline 1")), "{told:?}");
@@ -418,11 +420,11 @@ fn who_is_unfenced_is_told_everything_and_who_is_fenced_nothing_more() {
 #[test]
 fn a_broker_that_restarts_is_told_everything_with_its_new_epoch() {
     let before = start();
-    let mut propagator = Propagator::new(controller(7), "PLAINTEXT");
+    let mut propagator = MetadataPropagator::new(controller(7), "PLAINTEXT");
     plan(&mut propagator, &before);
     let orders = plan(&mut propagator, &apply(&before, &[registration(5, 500, true, false)]));
     assert_eq!(lines(&orders).len(), 3, "{:?}", lines(&orders));
-    let Order::Send(_, requests) = &orders[1] else { panic!("{orders:?}") };
+    let ChannelOrder::Send(_, requests) = &orders[1] else { panic!("{orders:?}") };
     assert!(requests.iter().all(|request| request.stamp().broker_epoch == Some(BrokerEpoch(500))));
 }
 
@@ -431,7 +433,7 @@ fn a_broker_that_comes_back_in_kraft_mode_is_told_nothing_any_more_and_the_other
     assert_eq!(after(&[registration(5, 50, false, false)]), ["5: close"]);
     // Back in ZooKeeper mode it is sent everything (T133), however often that happens.
     let mut image = start();
-    let mut propagator = Propagator::new(controller(7), "PLAINTEXT");
+    let mut propagator = MetadataPropagator::new(controller(7), "PLAINTEXT");
     plan(&mut propagator, &image);
     for turn in 0..3 {
         image = apply(&image, &[registration(5, 50 + turn, false, false)]);
@@ -469,14 +471,14 @@ fn what_touches_neither_topics_nor_brokers_is_told_to_nobody() {
 fn every_request_says_who_speaks_and_to_which_registration() {
     let claim = ZkClaim { epoch: ZkControllerEpoch(42), epoch_zk_version: ZkVersion(43) };
     let kraft = KraftLeadership { id: NodeId(3000), epoch: metadata_core::id::KRaftLeaderEpoch(6) };
-    let leadership = Leadership { kraft, fence: Fence::ZooKeeper(claim) };
+    let leadership = StoreLeadership { kraft, fence: StoreFence::ZooKeeper(claim) };
     let speaker = ActingController::of(&leadership).expect("it holds a claim");
     assert_eq!((speaker.id, speaker.zk_epoch.0, speaker.kraft_epoch.0), (NodeId(3000), 42, 6));
-    assert_eq!(ActingController::of(&Leadership { fence: Fence::KraftEpoch, ..leadership }), None);
+    assert_eq!(ActingController::of(&StoreLeadership { fence: StoreFence::KraftEpoch, ..leadership }), None);
 
-    let mut propagator = Propagator::new(speaker, "PLAINTEXT");
+    let mut propagator = MetadataPropagator::new(speaker, "PLAINTEXT");
     for order in plan(&mut propagator, &start()) {
-        if let Order::Send(id, requests) = order {
+        if let ChannelOrder::Send(id, requests) = order {
             for request in requests {
                 assert_eq!(request.stamp().controller, speaker);
                 assert_eq!(request.stamp().broker_epoch, Some(BrokerEpoch(i64::from(id.0))));
@@ -485,8 +487,8 @@ fn every_request_says_who_speaks_and_to_which_registration() {
     }
     // A registration without an epoch: Kafka's -1, which no broker checks.
     let unknown = apply(&MetadataImage::empty(), &[registration(1, -1, true, false)]);
-    let orders = plan(&mut Propagator::new(speaker, "PLAINTEXT"), &unknown);
-    assert!(matches!(&orders[..], [Order::Open(receiver), Order::Send(..)] if receiver.epoch.is_none()));
+    let orders = plan(&mut MetadataPropagator::new(speaker, "PLAINTEXT"), &unknown);
+    assert!(matches!(&orders[..], [ChannelOrder::Open(receiver), ChannelOrder::Send(..)] if receiver.epoch.is_none()));
 }
 
 /// A broker without migration settings does not know the quorum: its controller is one of the brokers, as before.
@@ -510,13 +512,13 @@ fn brokers_that_never_asked_find_the_controller_among_the_brokers() {
         ],
     );
 
-    let at = |port| Endpoint { host: "controller".into(), port, security_protocol: 0 };
+    let at = |port| ListenerEndpoint { host: "controller".into(), port, security_protocol: 0 };
     let own: BTreeMap<_, _> = [("PLAINTEXT".to_owned(), at(7)), ("CLIENTS".to_owned(), at(8))].into();
-    let mut propagator = Propagator::new(controller(7), "PLAINTEXT").among_brokers(own.clone());
-    let seen = |orders: &[Order]| {
+    let mut propagator = MetadataPropagator::new(controller(7), "PLAINTEXT").among_brokers(own.clone());
+    let seen = |orders: &[ChannelOrder]| {
         let mut seen = Vec::new();
         for order in orders {
-            let Order::Send(id, requests) = order else { continue };
+            let ChannelOrder::Send(id, requests) = order else { continue };
             for request in requests {
                 let mode = if id.0 == without_settings { ControllerMode::ZooKeeper } else { ControllerMode::KRaft };
                 assert_eq!(request.stamp().mode, mode, "broker {id}");
@@ -549,8 +551,8 @@ fn a_broker_without_migration_settings_does_not_list_brokers_that_are_down() {
         record
     };
     let image = apply(&start(), &[without_settings(1), without_settings(5)]);
-    let own = [("PLAINTEXT".to_owned(), Endpoint { host: "controller".into(), port: 7, security_protocol: 0 })];
-    let mut propagator = Propagator::new(controller(7), "PLAINTEXT").among_brokers(own.into());
+    let own = [("PLAINTEXT".to_owned(), ListenerEndpoint { host: "controller".into(), port: 7, security_protocol: 0 })];
+    let mut propagator = MetadataPropagator::new(controller(7), "PLAINTEXT").among_brokers(own.into());
     plan(&mut propagator, &image);
     let told = lines(&plan(&mut propagator, &apply(&image, &[fence(4), fence(5)])));
     assert!(told.iter().any(|line| line.starts_with("1: update INCREMENTAL live 1,2,3,3000")), "{told:?}");
@@ -597,7 +599,7 @@ fn a_broker_that_was_away_is_told_to_delete_what_the_log_has_taken_from_it_and_n
     ];
     for (what, meanwhile, expected) in cases {
         let mut image = apply(&start(), &[back(2)]);
-        let mut propagator = Propagator::new(controller(7), "PLAINTEXT");
+        let mut propagator = MetadataPropagator::new(controller(7), "PLAINTEXT");
         plan(&mut propagator, &image);
         image = apply(&image, &[fence(2)]);
         plan(&mut propagator, &image);
@@ -606,7 +608,7 @@ fn a_broker_that_was_away_is_told_to_delete_what_the_log_has_taken_from_it_and_n
             plan(&mut propagator, &image);
         }
         image = apply(&image, &[back(21)]);
-        let told = |propagator: &mut Propagator| -> Vec<String> {
+        let told = |propagator: &mut MetadataPropagator| -> Vec<String> {
             let to_it = lines(&plan(propagator, &image)).into_iter().filter(|line| line.starts_with("2: "));
             let to_it: Vec<_> = to_it.collect();
             for (key, _) in
@@ -620,12 +622,12 @@ fn a_broker_that_was_away_is_told_to_delete_what_the_log_has_taken_from_it_and_n
         };
         assert_eq!(told(&mut propagator), expected, "{what}");
         // Every claim sends it again, until it is known to have arrived.
-        propagator.claimed(controller(8));
+        propagator.note_claim(controller(8));
         assert_eq!(told(&mut propagator), expected, "{what}, after another claim");
         let end = image.position().end_offset;
         for (taken, expected) in [(Offset::ZERO, expected), (end, &[][..])] {
             propagator.forget_taken_deletions(&[(NodeId(2), (BrokerEpoch(21), taken))].into());
-            propagator.claimed(controller(9));
+            propagator.note_claim(controller(9));
             let stops = |lines: Vec<String>| lines.into_iter().filter(|it| it.contains("stop")).collect::<Vec<_>>();
             let expected = expected.iter().map(ToString::to_string).collect();
             assert_eq!(
@@ -635,17 +637,17 @@ fn a_broker_that_was_away_is_told_to_delete_what_the_log_has_taken_from_it_and_n
             );
         }
         // A controller that has not seen the deletion concludes nothing from what the image lacks.
-        assert_eq!(told(&mut Propagator::new(controller(9), "PLAINTEXT")), [""; 0], "{what}, unseen");
+        assert_eq!(told(&mut MetadataPropagator::new(controller(9), "PLAINTEXT")), [""; 0], "{what}, unseen");
     }
 }
 
 #[test]
 fn a_leader_without_the_brokers_listener_is_told_without_an_address() {
-    let mut propagator = Propagator::new(controller(7), "INTERNAL");
+    let mut propagator = MetadataPropagator::new(controller(7), "INTERNAL");
     let told = plan(&mut propagator, &start());
     let leads: Vec<_> = lines(&told).into_iter().filter(|line| line.contains("lead FULL")).collect();
     assert!(leads.iter().all(|line| line.contains("lead FULL at ;") || line.ends_with("at ")), "{leads:?}");
-    assert!(matches!(&told[0], Order::Open(receiver) if receiver.endpoint.is_none()));
+    assert!(matches!(&told[0], ChannelOrder::Open(receiver) if receiver.endpoint.is_none()));
 }
 
 #[test]
@@ -669,7 +671,7 @@ async fn strays_go_with_the_full_request_even_where_no_replica_is_left() {
             broker.cache.partitions.entry("forgotten".to_owned()).or_default();
         });
     }
-    let mut propagator = Propagator::new(controller(7), "PLAINTEXT");
+    let mut propagator = MetadataPropagator::new(controller(7), "PLAINTEXT");
     let done = propagator.propagate(&cluster, &image).await.expect("nothing fails");
     assert_eq!((done.receivers, done.told_everything, done.requests, done.waiting), (4, 4, 8, 0));
     cluster.deliver_all();
@@ -682,7 +684,7 @@ async fn strays_go_with_the_full_request_even_where_no_replica_is_left() {
 async fn moving_the_controller_heals_a_broker_that_missed_requests() {
     let cluster = Cluster::with_room(10);
     let mut image = start();
-    let mut propagator = Propagator::new(controller(7), "PLAINTEXT");
+    let mut propagator = MetadataPropagator::new(controller(7), "PLAINTEXT");
     cluster.becomes(&image);
     propagator.propagate(&cluster, &image).await.expect("nothing fails");
     cluster.deliver_all();
@@ -700,7 +702,7 @@ async fn moving_the_controller_heals_a_broker_that_missed_requests() {
     assert_ne!(cluster.copy_of(NodeId(1)).cache, healthy.cache);
     assert!(propagator.plan(&image).is_empty(), "the controller does not know that it missed anything");
 
-    propagator.claimed(controller(8));
+    propagator.note_claim(controller(8));
     propagator.propagate(&cluster, &image).await.expect("nothing fails");
     cluster.deliver_all();
     cluster.assert_equals(&image);
@@ -710,7 +712,7 @@ async fn moving_the_controller_heals_a_broker_that_missed_requests() {
 async fn what_changes_while_a_broker_is_slow_is_told_as_one_change() {
     let cluster = Cluster::with_room(3);
     let mut image = start();
-    let mut propagator = Propagator::new(controller(7), "PLAINTEXT");
+    let mut propagator = MetadataPropagator::new(controller(7), "PLAINTEXT");
     cluster.becomes(&image);
     propagator.propagate(&cluster, &image).await.expect("nothing fails");
     // Broker 1 takes nothing, the others take everything.
@@ -733,7 +735,7 @@ async fn what_changes_while_a_broker_is_slow_is_told_as_one_change() {
 async fn what_a_stopped_channel_did_not_take_is_made_up_for() {
     let cluster = Cluster::with_room(10);
     let image = start();
-    let mut propagator = Propagator::new(controller(7), "PLAINTEXT");
+    let mut propagator = MetadataPropagator::new(controller(7), "PLAINTEXT");
     cluster.becomes(&image);
     cluster.stop(true);
     let error = propagator.propagate(&cluster, &image).await.expect_err("it is stopped");
@@ -756,7 +758,7 @@ async fn a_call_that_is_dropped_half_way_loses_nothing() {
     // Opening and sending for four brokers: eight calls of the channel.
     for calls in 0..8 {
         let cluster = Cluster::with_room(10);
-        let mut propagator = Propagator::new(controller(7), "PLAINTEXT");
+        let mut propagator = MetadataPropagator::new(controller(7), "PLAINTEXT");
         cluster.becomes(&image);
         cluster.stall_after(calls);
         let stalled = futures::poll!(std::pin::pin!(propagator.propagate(&cluster, &image)));

@@ -2,7 +2,7 @@
 //!
 //! A batch is a header of 61 bytes followed by records. This module accepts two kinds of batches and refuses all
 //! others: data batches, which contain [metadata record frames](metadata_core::record), and control batches, which Raft
-//! itself writes. It builds them ([`BatchBuilder`]), reads them one by one ([`Batch`]), and reports the place and
+//! itself writes. It builds them ([`BatchBuilder`]), reads them one by one ([`RecordBatch`]), and reports the place and
 //! reason of every flaw ([`BatchFlaw`]).
 //!
 //! Kafka: `DefaultRecordBatch.java`, `DefaultRecord.java`, and `RecordsIterator.java`, which is stricter than a
@@ -14,7 +14,7 @@ mod read;
 
 pub use build::{BatchBuilder, BatchFull, BuildError, place};
 pub use flaw::{BatchFlaw, FlawReason};
-pub use read::{Batch, BatchHeader, Record, Records};
+pub use read::{BatchHeader, BatchRecord, BatchRecords, RecordBatch};
 
 /// The size of a batch's header, in bytes.
 pub const HEADER_LEN: usize = 61;

@@ -1,6 +1,6 @@
 //! Reads batches from untrusted bytes.
 
-use metadata_core::codec::Reader;
+use metadata_core::codec::SliceReader;
 use metadata_core::id::{KRaftLeaderEpoch, Offset, TimestampMs};
 use metadata_core::record::{ControlRecord, DecodeError};
 
@@ -36,7 +36,7 @@ impl BatchHeader {
         self.base_offset.plus(i64::from(self.records))
     }
 
-    /// Parses the header at the start of `bytes`. It does not verify the checksum; [`Batch::parse`] does.
+    /// Parses the header at the start of `bytes`. It does not verify the checksum; [`RecordBatch::parse`] does.
     ///
     /// # Errors
     /// `Truncated` if there are fewer than 61 bytes, otherwise the first field with an impossible value.
@@ -112,12 +112,12 @@ fn field<const N: usize>(header: &[u8; HEADER_LEN], at: usize) -> [u8; N] {
 
 /// A batch with a verified checksum and verified records.
 #[derive(Debug, Clone, Copy)]
-pub struct Batch<'a> {
+pub struct RecordBatch<'a> {
     header: BatchHeader,
     bytes: &'a [u8],
 }
 
-impl<'a> Batch<'a> {
+impl<'a> RecordBatch<'a> {
     /// Parses the batch at the start of `bytes`, and verifies its checksum and each record's envelope. The values of
     /// the records are not checked.
     ///
@@ -153,15 +153,15 @@ impl<'a> Batch<'a> {
     }
 
     /// The records, in order. None of them is an error, because the batch has been verified.
-    pub fn records(&self) -> Records<'a> {
+    pub fn records(&self) -> BatchRecords<'a> {
         let rest = self.bytes.get(HEADER_LEN..).unwrap_or_default();
-        Records { header: self.header, total: self.bytes.len(), rest, index: 0 }
+        BatchRecords { header: self.header, total: self.bytes.len(), rest, index: 0 }
     }
 }
 
 /// A record of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Record<'a> {
+pub struct BatchRecord<'a> {
     /// The record's offset.
     pub offset: Offset,
     /// The key of a control record, or `None` for a metadata record.
@@ -170,7 +170,7 @@ pub struct Record<'a> {
     pub value: &'a [u8],
 }
 
-impl Record<'_> {
+impl BatchRecord<'_> {
     /// The control record, or `None` for a metadata record.
     ///
     /// # Errors
@@ -182,25 +182,25 @@ impl Record<'_> {
 
 /// The records of a batch, in order. It ends after the first error.
 #[derive(Debug, Clone)]
-pub struct Records<'a> {
+pub struct BatchRecords<'a> {
     header: BatchHeader,
     total: usize,
     rest: &'a [u8],
     index: u32,
 }
 
-impl<'a> Records<'a> {
-    fn next_record(&mut self) -> Result<Record<'a>, &'static str> {
-        let mut input = Reader::new(self.rest);
+impl<'a> BatchRecords<'a> {
+    fn read_record(&mut self) -> Result<BatchRecord<'a>, &'static str> {
+        let mut input = SliceReader::new(self.rest);
         let length = input.varint().map_err(|_| "its length is cut off or too large")?;
         let length = usize::try_from(length).map_err(|_| "its length is negative")?;
-        let mut body = input.part(length).map_err(|_| "it is longer than the batch")?;
-        let record = self.body(&mut body)?;
+        let mut body = input.split_off(length).map_err(|_| "it is longer than the batch")?;
+        let record = self.read_body(&mut body)?;
         self.rest = self.rest.get(input.offset()..).unwrap_or_default();
         Ok(record)
     }
 
-    fn body(&self, body: &mut Reader<'a>) -> Result<Record<'a>, &'static str> {
+    fn read_body(&self, body: &mut SliceReader<'a>) -> Result<BatchRecord<'a>, &'static str> {
         // Kafka ignores the record's own attributes too.
         body.i8().map_err(|_| "it is empty")?;
         if body.varlong().map_err(|_| "its timestamp delta is cut off")? != 0 {
@@ -220,7 +220,7 @@ impl<'a> Records<'a> {
             (false, Some(_)) => return Err("a metadata record has a key"),
         }
         let value = value.filter(|value| !value.is_empty()).ok_or("its value is missing or empty")?;
-        Ok(Record { offset: self.header.base_offset.plus(i64::from(self.index)), key, value })
+        Ok(BatchRecord { offset: self.header.base_offset.plus(i64::from(self.index)), key, value })
     }
 }
 
@@ -239,15 +239,15 @@ fn check_control_key(key: &[u8]) -> Result<(), &'static str> {
 }
 
 /// Bytes after a zig-zag length; the inner `None` means a negative length, the outer `None` that the bytes are cut off.
-fn take_bytes<'a>(input: &mut Reader<'a>) -> Option<Option<&'a [u8]>> {
+fn take_bytes<'a>(input: &mut SliceReader<'a>) -> Option<Option<&'a [u8]>> {
     match usize::try_from(input.varint().ok()?) {
         Ok(length) => Some(Some(input.take(length).ok()?)),
         Err(_) => Some(None),
     }
 }
 
-impl<'a> Iterator for Records<'a> {
-    type Item = Result<Record<'a>, BatchFlaw>;
+impl<'a> Iterator for BatchRecords<'a> {
+    type Item = Result<BatchRecord<'a>, BatchFlaw>;
 
     fn next(&mut self) -> Option<Self::Item> {
         if self.index >= self.header.records {
@@ -255,7 +255,7 @@ impl<'a> Iterator for Records<'a> {
         }
         let at = (self.total - self.rest.len()) as u64;
         let index = self.index;
-        match self.next_record() {
+        match self.read_record() {
             Ok(record) => {
                 self.index += 1;
                 Some(Ok(record))

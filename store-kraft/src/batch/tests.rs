@@ -116,7 +116,7 @@ fn the_bytes_are_those_that_kafka_accepts() {
 fn what_kafka_accepts_is_read_back() {
     for (name, _, bytes) in examples() {
         let bytes = unhex(bytes);
-        let batch = Batch::parse(&bytes).unwrap_or_else(|flaw| panic!("{name}: {flaw}"));
+        let batch = RecordBatch::parse(&bytes).unwrap_or_else(|flaw| panic!("{name}: {flaw}"));
         assert_eq!(batch.bytes().len(), bytes.len(), "{name}");
         assert_eq!(batch.header().timestamp, TIME, "{name}");
         let records: Vec<_> = batch.records().collect::<Result<_, _>>().unwrap();
@@ -162,7 +162,7 @@ fn each_broken_rule_is_named_with_its_place() {
         ("headers", 71, &[2][..], "record 0 of the batch: it has headers"),
         ("control bit on data", 21, &CONTROL_BIT.to_be_bytes()[..], "record 0 of the batch: a control record has no"),
     ] {
-        let flaw = Batch::parse(&with_field(at, bytes)).map(|_| ()).unwrap_err();
+        let flaw = RecordBatch::parse(&with_field(at, bytes)).map(|_| ()).unwrap_err();
         assert!(flaw.to_string().contains(expected), "{name}: {flaw}");
     }
 }
@@ -186,7 +186,7 @@ fn control_types_of_producers_are_refused() {
         batch[key..key + 4].copy_from_slice(&bytes);
         let crc = crc32c::crc32c(&batch[CRC_START..]);
         batch[17..21].copy_from_slice(&crc.to_be_bytes());
-        assert_eq!(Batch::parse(&batch).is_ok(), sound, "{bytes:?}");
+        assert_eq!(RecordBatch::parse(&batch).is_ok(), sound, "{bytes:?}");
     }
 }
 
@@ -198,7 +198,7 @@ fn a_batch_holds_ten_thousand_records_and_no_more() {
     }
     assert_eq!(builder.push(&[1, 20, 0, 0]), Err(BatchFull::Records));
     let bytes = builder.finish(Offset(0), KRaftLeaderEpoch(1));
-    assert_eq!(Batch::parse(&bytes).unwrap().header().records as usize, BATCH_RECORDS_MAX);
+    assert_eq!(RecordBatch::parse(&bytes).unwrap().header().records as usize, BATCH_RECORDS_MAX);
 }
 
 /// Kafka's writer may combine several appends into one batch, up to its size limit.
@@ -217,7 +217,7 @@ fn a_batch_of_another_writer_may_hold_more_records() {
     }
     let crc = crc32c::crc32c(&bytes[CRC_START..]);
     bytes[17..CRC_START].copy_from_slice(&crc.to_be_bytes());
-    let batch = Batch::parse(&bytes).unwrap();
+    let batch = RecordBatch::parse(&bytes).unwrap();
     assert_eq!((batch.header().records, batch.records().count()), (10_001, 10_001));
 
     // The number of records can't be larger than the number of bytes allows.
@@ -235,14 +235,14 @@ fn a_batch_holds_eight_mebibytes_and_no_more() {
     builder.push(&vec![7; largest]).unwrap();
     let bytes = builder.finish(Offset(0), KRaftLeaderEpoch(1));
     assert_eq!(bytes.len(), BATCH_BYTES_MAX);
-    assert_eq!(Batch::parse(&bytes).unwrap().records().next().unwrap().unwrap().value.len(), largest);
+    assert_eq!(RecordBatch::parse(&bytes).unwrap().records().next().unwrap().unwrap().value.len(), largest);
 }
 
 #[test]
 fn placing_a_batch_elsewhere_leaves_its_checksum_valid() {
     let mut bytes = data(0, 0, &[vec![1, 20, 0, 0]]);
     place(&mut bytes, Offset(77), KRaftLeaderEpoch(9));
-    let batch = Batch::parse(&bytes).unwrap();
+    let batch = RecordBatch::parse(&bytes).unwrap();
     assert_eq!((batch.header().base_offset, batch.header().epoch), (Offset(77), KRaftLeaderEpoch(9)));
 }
 
@@ -260,7 +260,7 @@ proptest! {
         let length = builder.len();
         let bytes = builder.finish(Offset(base), KRaftLeaderEpoch(epoch));
         prop_assert_eq!(bytes.len(), length);
-        let batch = Batch::parse(&bytes).unwrap();
+        let batch = RecordBatch::parse(&bytes).unwrap();
         prop_assert_eq!(batch.header().timestamp, TimestampMs(time));
         prop_assert_eq!(batch.header().epoch, KRaftLeaderEpoch(epoch));
         prop_assert_eq!(batch.header().end_offset(), Offset(base + frames.len() as i64));
@@ -272,7 +272,7 @@ proptest! {
     fn every_cut_is_seen_as_a_cut(frames in frames(), cut in any::<proptest::sample::Index>()) {
         let bytes = data(0, 1, &frames);
         let cut = cut.index(bytes.len());
-        prop_assert!(Batch::parse(&bytes[..cut]).unwrap_err().is_truncation());
+        prop_assert!(RecordBatch::parse(&bytes[..cut]).unwrap_err().is_truncation());
     }
 
     #[test]
@@ -286,15 +286,15 @@ proptest! {
         bytes[at] ^= 1 << bit;
         // The checksum does not cover base offset and epoch; the log checks them against the neighbouring batches.
         if (0..8).contains(&at) || (12..16).contains(&at) {
-            let _ = Batch::parse(&bytes);
+            let _ = RecordBatch::parse(&bytes);
         } else {
-            prop_assert!(Batch::parse(&bytes).is_err());
+            prop_assert!(RecordBatch::parse(&bytes).is_err());
         }
     }
 
     #[test]
     fn garbage_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
-        let _ = Batch::parse(&bytes);
+        let _ = RecordBatch::parse(&bytes);
     }
 
     /// Passes garbage to the record parser behind a valid header and checksum.
@@ -314,6 +314,6 @@ proptest! {
         bytes[57..61].copy_from_slice(&count.to_be_bytes());
         let crc = crc32c::crc32c(&bytes[CRC_START..]);
         bytes[17..21].copy_from_slice(&crc.to_be_bytes());
-        let _ = Batch::parse(&bytes);
+        let _ = RecordBatch::parse(&bytes);
     }
 }

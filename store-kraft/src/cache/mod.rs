@@ -28,7 +28,7 @@ use std::time::Duration;
 use metadata_core::id::{Offset, Position, TimestampMs};
 use metadata_core::image::MetadataImage;
 
-use self::tree::Trees;
+use self::tree::CacheDatabase;
 
 /// Identifies the batch that ends where an image does: its time and checksum.
 pub(crate) type BatchMark = (TimestampMs, u32);
@@ -36,8 +36,8 @@ pub(crate) type BatchMark = (TimestampMs, u32);
 /// The cache. Dropping it ends its thread after the current operation.
 #[derive(Debug)]
 pub(crate) struct ImageCache {
-    orders: mpsc::Sender<Order>,
-    thread: Mutex<Option<Thread>>,
+    orders: mpsc::Sender<CacheCommand>,
+    thread: Mutex<Option<CacheThread>>,
     /// How long to wait for an answer of the thread.
     wait_max: Duration,
     /// The end of the cached image if it belongs to the log (exclusive), otherwise -1.
@@ -46,7 +46,7 @@ pub(crate) struct ImageCache {
 
 /// The thread that calls sled.
 #[derive(Debug)]
-struct Thread {
+struct CacheThread {
     handle: JoinHandle<()>,
     /// Disconnected when the thread ends, because joining a thread has no timeout.
     ended: mpsc::Receiver<()>,
@@ -72,14 +72,14 @@ fn receive<T>(answered: &mpsc::Receiver<T>, wait_max: Duration) -> Result<T, Str
 /// almost no time.
 const RECORDS_NOT_WORTH_IT: i64 = 10_000;
 
-enum Order {
-    Load { latest: Offset, answer: mpsc::Sender<Result<Option<Loaded>, String>> },
+enum CacheCommand {
+    Load { latest: Offset, answer: mpsc::Sender<Result<Option<CachedImage>, String>> },
     Store(Box<MetadataImage>, BatchMark),
     Close,
 }
 
 /// A cached image and the mark of the batch that must end at its position.
-struct Loaded {
+struct CachedImage {
     image: MetadataImage,
     mark: BatchMark,
 }
@@ -101,13 +101,13 @@ impl ImageCache {
             // The caller of `open` waits for this answer.
             let _ = opened.send((usable, trouble));
             if let Some(trees) = trees {
-                Worker { dir, trees: Some(trees) }.run(&receiver);
+                CacheWorker { dir, trees: Some(trees) }.run(&receiver);
             }
             drop(guard);
             drop(running);
         };
         let thread = match std::thread::Builder::new().name("kraft-cache".to_owned()).spawn(run) {
-            Ok(handle) => Thread { handle, ended },
+            Ok(handle) => CacheThread { handle, ended },
             Err(error) => return (None, Some(format!("there is no thread for the cache: {error}"))),
         };
         match receive(&open_result, WAIT_MAX) {
@@ -120,7 +120,7 @@ impl ImageCache {
         }
     }
 
-    fn of(orders: mpsc::Sender<Order>, thread: Thread, wait_max: Duration) -> Self {
+    fn of(orders: mpsc::Sender<CacheCommand>, thread: CacheThread, wait_max: Duration) -> Self {
         Self { orders, thread: Mutex::new(Some(thread)), wait_max, usable: AtomicI64::new(-1) }
     }
 
@@ -136,7 +136,7 @@ impl ImageCache {
     ) -> Result<Option<MetadataImage>, String> {
         let (answer, answered) = mpsc::channel();
         // An order that can't be sent drops its end of the answer's channel, so the wait below ends.
-        let _ = self.orders.send(Order::Load { latest, answer });
+        let _ = self.orders.send(CacheCommand::Load { latest, answer });
         let loaded = receive(&answered, self.wait_max)??;
         // An image of another log, for example after a directory was restored, can't be used, but it is not damaged
         // either.
@@ -157,15 +157,15 @@ impl ImageCache {
             return;
         }
         // Without its thread there is no cache, so there is nothing to store.
-        let _ = self.orders.send(Order::Store(Box::new(image), mark));
+        let _ = self.orders.send(CacheCommand::Store(Box::new(image), mark));
     }
 
     /// Waits until everything stored so far is written, and ends the thread. Images that are stored later are lost. A
     /// thread that does not end in time is left running.
     pub(crate) fn close(&self) {
         let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let _ = self.orders.send(Order::Close);
-        let Some(Thread { handle, ended }) = thread else { return };
+        let _ = self.orders.send(CacheCommand::Close);
+        let Some(CacheThread { handle, ended }) = thread else { return };
         if ended.recv_timeout(self.wait_max) == Err(mpsc::RecvTimeoutError::Timeout) {
             let trouble = silent(self.wait_max);
             tracing::warn!("{trouble}; the data directory stays locked until this process ends");
@@ -193,9 +193,9 @@ const IN_USE_WAIT: Duration = Duration::from_millis(50);
 
 /// Opens the database; if that fails, sets the folder aside and creates a new one. A folder that is in use is left
 /// alone.
-fn open_or_rebuild(dir: &Path) -> (Option<Trees>, Option<String>) {
+fn open_or_rebuild(dir: &Path) -> (Option<CacheDatabase>, Option<String>) {
     for _ in 0..IN_USE_TRIES {
-        match guarded(|| Trees::open(dir)) {
+        match guarded(|| CacheDatabase::open(dir)) {
             Ok(trees) => return (Some(trees), None),
             Err(reason) if reason.contains(IN_USE) => std::thread::park_timeout(IN_USE_WAIT),
             Err(reason) => return rebuild(dir, &reason),
@@ -207,7 +207,7 @@ fn open_or_rebuild(dir: &Path) -> (Option<Trees>, Option<String>) {
 /// Sled's message for a database that is open elsewhere.
 const IN_USE: &str = "could not acquire lock";
 
-fn rebuild(dir: &Path, reason: &str) -> (Option<Trees>, Option<String>) {
+fn rebuild(dir: &Path, reason: &str) -> (Option<CacheDatabase>, Option<String>) {
     let trouble = match set_aside::set_aside(dir) {
         Ok(aside) => {
             format!(
@@ -218,31 +218,31 @@ fn rebuild(dir: &Path, reason: &str) -> (Option<Trees>, Option<String>) {
         Err(error) => return (None, Some(format!("{error}, and it could not be used: {reason}"))),
     };
     tracing::warn!("{trouble}");
-    match guarded(|| Trees::open(dir)) {
+    match guarded(|| CacheDatabase::open(dir)) {
         Ok(trees) => (Some(trees), Some(trouble)),
         Err(again) => (None, Some(format!("{trouble}; and a new one can't be created: {again}"))),
     }
 }
 
-struct Worker {
+struct CacheWorker {
     dir: PathBuf,
-    trees: Option<Trees>,
+    trees: Option<CacheDatabase>,
 }
 
-impl Worker {
-    fn run(mut self, orders: &mpsc::Receiver<Order>) {
+impl CacheWorker {
+    fn run(mut self, orders: &mpsc::Receiver<CacheCommand>) {
         while let Ok(order) = orders.recv() {
             match order {
-                Order::Load { latest, answer } => {
+                CacheCommand::Load { latest, answer } => {
                     let loaded = self.with_trees(|trees| trees.load(latest));
                     let _ = answer.send(loaded);
                 }
-                Order::Store(image, mark) => {
+                CacheCommand::Store(image, mark) => {
                     if let Err(reason) = self.store(&image, mark) {
                         tracing::warn!("an image was not written into the cache: {reason}");
                     }
                 }
-                Order::Close => break,
+                CacheCommand::Close => break,
             }
         }
         self.close();
@@ -260,7 +260,7 @@ impl Worker {
     fn store(&mut self, image: &MetadataImage, mark: BatchMark) -> Result<(), String> {
         let new = self.dir.with_extension("new");
         remove(&new)?;
-        if let Err(reason) = guarded(|| Trees::open(&new)?.store(image, mark)) {
+        if let Err(reason) = guarded(|| CacheDatabase::open(&new)?.store(image, mark)) {
             // On a full disk the log needs the space.
             remove(&new)?;
             return Err(reason);
@@ -271,7 +271,7 @@ impl Worker {
     }
 
     /// Runs `call` on the database. If it fails, the database is set aside, and the error mentions that.
-    fn with_trees<T>(&mut self, call: impl FnOnce(&Trees) -> Result<T, String>) -> Result<T, String> {
+    fn with_trees<T>(&mut self, call: impl FnOnce(&CacheDatabase) -> Result<T, String>) -> Result<T, String> {
         if self.trees.is_none() {
             self.trees = open_or_rebuild(&self.dir).0;
         }

@@ -224,7 +224,7 @@ fn a_thread_that_gives_no_answer_is_not_waited_for() {
         let _ = released.recv();
         drop((receiver, running));
     };
-    let thread = Thread { handle: std::thread::spawn(silent), ended };
+    let thread = CacheThread { handle: std::thread::spawn(silent), ended };
     let cache = ImageCache::of(orders, thread, Duration::from_millis(1));
     let trouble = load(&cache).unwrap_err();
     assert!(trouble.contains("did not answer"), "{trouble}");

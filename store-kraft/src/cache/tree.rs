@@ -8,8 +8,8 @@ use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::VersionedRecord;
 use serde::{Deserialize, Serialize};
 
-use super::{BatchMark, Loaded};
-use crate::codec::{self, Blob, Kind};
+use super::{BatchMark, CachedImage};
+use crate::codec::{self, ByteBlob, ValueKind};
 
 /// The key that describes the values. It is written last: without it there is no image.
 const PRESENT: &[u8] = b"present";
@@ -21,7 +21,7 @@ const SLED_CACHE_BYTES: u64 = 32 << 20;
 
 /// Describes the stored values.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Present {
+struct CacheHeader {
     values: u32,
     end_offset: i64,
     epoch: i32,
@@ -33,11 +33,11 @@ struct Present {
 
 /// Records that are stored in one value.
 #[derive(Debug, Serialize, Deserialize)]
-struct Value {
-    frames: Vec<Blob>,
+struct CacheValue {
+    frames: Vec<ByteBlob>,
 }
 
-pub(super) struct Trees {
+pub(super) struct CacheDatabase {
     database: sled::Db,
 }
 
@@ -45,7 +45,7 @@ fn text(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
-impl Trees {
+impl CacheDatabase {
     pub(super) fn open(dir: &Path) -> Result<Self, String> {
         // sled would create it with the umask, and its files can't be given a mode.
         crate::disk::create_private_dir(dir).map_err(text)?;
@@ -54,19 +54,19 @@ impl Trees {
         Ok(Self { database: config.open().map_err(text)? })
     }
 
-    fn present(&self) -> Result<Option<Present>, String> {
+    fn present(&self) -> Result<Option<CacheHeader>, String> {
         let Some(bytes) = self.database.get(PRESENT).map_err(text)? else { return Ok(None) };
-        unseal(Kind::CachePosition, &bytes).map(Some)
+        unseal(ValueKind::CachePosition, &bytes).map(Some)
     }
 
     /// The stored image, unless there is none or it ends after `latest` (exclusive end).
-    pub(super) fn load(&self, latest: Offset) -> Result<Option<Loaded>, String> {
+    pub(super) fn load(&self, latest: Offset) -> Result<Option<CachedImage>, String> {
         let Some(present) = self.present()?.filter(|present| present.end_offset <= latest.0) else { return Ok(None) };
         let mut delta = MetadataDelta::new(&MetadataImage::empty());
         for number in 0..present.values {
             let bytes = self.database.get(number.to_be_bytes()).map_err(text)?;
             let bytes = bytes.ok_or_else(|| format!("value {number} of {} is missing", present.values))?;
-            let value: Value = unseal(Kind::CacheValue, &bytes)?;
+            let value: CacheValue = unseal(ValueKind::CacheValue, &bytes)?;
             for frame in value.frames {
                 let record = VersionedRecord::decode(&frame.0).map_err(text)?;
                 delta.replay(&record.record).map_err(text)?;
@@ -74,18 +74,18 @@ impl Trees {
         }
         let position = Position { epoch: KRaftLeaderEpoch(present.epoch), end_offset: Offset(present.end_offset) };
         let time = TimestampMs(present.time_ms);
-        Ok(Some(Loaded { image: delta.apply(position, time), mark: (time, present.batch_crc) }))
+        Ok(Some(CachedImage { image: delta.apply(position, time), mark: (time, present.batch_crc) }))
     }
 
     /// Stores an image in an empty database.
     pub(super) fn store(&self, image: &MetadataImage, mark: BatchMark) -> Result<(), String> {
         let mut values = 0u32;
-        let (mut value, mut bytes) = (Value { frames: Vec::new() }, 0);
-        let mut put = |value: &mut Value| {
+        let (mut value, mut bytes) = (CacheValue { frames: Vec::new() }, 0);
+        let mut put = |value: &mut CacheValue| {
             if value.frames.is_empty() {
                 return Ok(());
             }
-            self.database.insert(values.to_be_bytes(), seal(Kind::CacheValue, value)?).map_err(text)?;
+            self.database.insert(values.to_be_bytes(), seal(ValueKind::CacheValue, value)?).map_err(text)?;
             values += 1;
             value.frames.clear();
             Ok::<_, String>(())
@@ -100,11 +100,11 @@ impl Trees {
                 bytes = 0;
             }
             bytes += frame.len();
-            value.frames.push(Blob(frame.into()));
+            value.frames.push(ByteBlob(frame.into()));
         }
         put(&mut value)?;
         let position = image.position();
-        let present = Present {
+        let present = CacheHeader {
             values,
             end_offset: position.end_offset.0,
             epoch: position.epoch.0,
@@ -112,21 +112,21 @@ impl Trees {
             batch_crc: mark.1,
         };
         self.database.flush().map_err(text)?;
-        self.database.insert(PRESENT, seal(Kind::CachePosition, &present)?).map_err(text)?;
+        self.database.insert(PRESENT, seal(ValueKind::CachePosition, &present)?).map_err(text)?;
         self.database.flush().map_err(text)?;
         Ok(())
     }
 }
 
 /// Encodes a value with its checksum in front, because sled checks its own only when it reads a page from disk.
-fn seal<T: Serialize>(kind: Kind, value: &T) -> Result<Vec<u8>, String> {
+fn seal<T: Serialize>(kind: ValueKind, value: &T) -> Result<Vec<u8>, String> {
     let encoded = codec::encode(kind, value).map_err(text)?;
     let mut bytes = crc32c::crc32c(&encoded).to_be_bytes().to_vec();
     bytes.extend(encoded);
     Ok(bytes)
 }
 
-fn unseal<T: serde::de::DeserializeOwned>(kind: Kind, bytes: &[u8]) -> Result<T, String> {
+fn unseal<T: serde::de::DeserializeOwned>(kind: ValueKind, bytes: &[u8]) -> Result<T, String> {
     let (stored, encoded) = bytes.split_first_chunk::<4>().ok_or("a value is cut off")?;
     if *stored != crc32c::crc32c(encoded).to_be_bytes() {
         return Err("a value's checksum is wrong".to_owned());

@@ -5,20 +5,22 @@ use std::path::Path;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use metadata_core::error::{Error, ErrorKind, Outcome, Result};
+use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::Offset;
 
 use super::KraftLog;
-use crate::fetch::{Fetched, FollowerEnd, ObservedLog, SnapshotPiece, Standing, VoterState, is_within, standing};
+use crate::fetch::{
+    FetchOutcome, FollowerEnd, FollowerPosition, ObservedLog, SnapshotPiece, VoterState, is_within, standing,
+};
 use crate::log::SnapshotId;
 use crate::log::read::read_bytes;
 use crate::log::snapshot::list_snapshots;
 
 #[async_trait]
 impl ObservedLog for KraftLog {
-    async fn fetch(&self, follower: FollowerEnd, bytes_max: usize) -> Result<Fetched> {
+    async fn fetch(&self, follower: FollowerEnd, bytes_max: usize) -> Result<FetchOutcome> {
         if let Some(stopped) = self.health.stopped() {
-            return Err(stopped.error(Outcome::NotApplied));
+            return Err(stopped.error(WriteOutcome::NotApplied));
         }
         let (segments, dir, view) = (Arc::clone(&self.segments), self.layout.partition(), self.view.clone());
         let fetching = tokio::task::spawn_blocking(move || {
@@ -30,15 +32,17 @@ impl ObservedLog for KraftLog {
                 let within = is_within(&extent, start, follower);
                 let snapshots = if within { Vec::new() } else { list_snapshots(&dir)? };
                 match standing(&extent, start, &snapshots, follower) {
-                    Standing::Diverging { epoch, end_offset } => return Ok(Fetched::Diverging { epoch, end_offset }),
-                    Standing::Behind(id) => return Ok(Fetched::Snapshot(id)),
-                    Standing::Within => {}
+                    FollowerPosition::Diverging { epoch, end_offset } => {
+                        return Ok(FetchOutcome::Diverging { epoch, end_offset });
+                    }
+                    FollowerPosition::Behind(id) => return Ok(FetchOutcome::Snapshot(id)),
+                    FollowerPosition::Within => {}
                 }
                 let high_watermark = extent.end_offset;
                 let from = follower.offset.max(Offset::ZERO);
                 match read_bytes(Arc::clone(&segments), from, high_watermark, bytes_max) {
                     Ok((bytes, end_offset)) => {
-                        return Ok(Fetched::Batches { bytes: bytes.into(), end_offset, high_watermark });
+                        return Ok(FetchOutcome::Batches { bytes: bytes.into(), end_offset, high_watermark });
                     }
                     // The segment was removed while it was being read, so there is a snapshot instead.
                     Err(_) if view.borrow().start > from => {}
@@ -59,7 +63,7 @@ impl ObservedLog for KraftLog {
     }
 
     async fn renew_snapshot(&self) -> Result<()> {
-        self.snapshot().await.map(drop)
+        self.take_snapshot().await.map(drop)
     }
 
     fn voters(&self) -> Vec<VoterState> {

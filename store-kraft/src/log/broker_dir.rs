@@ -14,7 +14,7 @@ use metadata_core::uuid::Uuid;
 use super::layout::{META_PROPERTIES, METADATA_TOPIC_ID, PARTITION_DIR};
 use super::lock::DirectoryLock;
 use super::properties::{MetaProperties, MetaPropertiesVersion};
-use crate::disk::{Disk, During};
+use crate::disk::{DiskContext, FileSystem};
 
 /// The name under which `meta.properties` of version 0 is kept.
 pub const BACKUP: &str = "meta.properties.zk-backup";
@@ -65,12 +65,12 @@ impl BrokerDir {
     ///
     /// # Errors
     /// `Unavailable`: it can't be read. `Invalid`: a `meta.properties` or `partition.metadata` is malformed.
-    pub fn look(path: &Path) -> Result<Self> {
+    pub fn inspect(path: &Path) -> Result<Self> {
         let (properties, held_by) =
             (MetaProperties::read_versioned(&path.join(META_PROPERTIES))?, DirectoryLock::held_by(path)?);
         let mut directories = Vec::new();
-        for entry in fs::read_dir(path).during("list", path)? {
-            let entry = entry.during("list", path)?;
+        for entry in fs::read_dir(path).context("list", path)? {
+            let entry = entry.context("list", path)?;
             let name = entry.file_name().to_string_lossy().into_owned();
             if entry.path().is_dir() {
                 let is_replica = replica_of(&name).is_some();
@@ -148,7 +148,7 @@ fn replica_of(name: &str) -> Option<(&str, PartitionId)> {
 fn read_topic_id(path: &Path) -> Result<Option<TopicId>> {
     let text = match fs::read_to_string(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        other => other.during("read", path)?,
+        other => other.context("read", path)?,
     };
     let words: Vec<_> = text.split_whitespace().collect();
     let id = match words.as_slice() {
@@ -168,7 +168,7 @@ fn read_topic_id(path: &Path) -> Result<Option<TopicId>> {
 /// `Unavailable`: it can't be written.
 pub fn write_topic_id(dir: &Path, replica: &str, topic_id: TopicId) -> Result<()> {
     let text = format!("version: 0\ntopic_id: {topic_id}");
-    Ok(Disk::default().replace(&dir.join(replica).join(PARTITION_METADATA), text.as_bytes())?)
+    Ok(FileSystem::default().replace(&dir.join(replica).join(PARTITION_METADATA), text.as_bytes())?)
 }
 
 /// Converts `meta.properties` of a broker's log directory to version 1, with a directory id. The old file is kept
@@ -179,11 +179,11 @@ pub fn write_topic_id(dir: &Path, replica: &str, topic_id: TopicId) -> Result<()
 /// `Unavailable`: a process uses the directory, or it can't be written. `Invalid`: it belongs to another broker, or it
 /// was used but has no `meta.properties`.
 pub fn convert(dir: &Path, node_id: NodeId, cluster_id: &str, directory_id: DirectoryId) -> Result<()> {
-    let disk = Disk::default();
+    let disk = FileSystem::default();
     let path = dir.join(META_PROPERTIES);
     let _lock = DirectoryLock::take(dir)?;
     let Some((version, mut found)) = MetaProperties::read_versioned(&path)? else {
-        if BrokerDir::look(dir)?.is_unused() {
+        if BrokerDir::inspect(dir)?.is_unused() {
             let cluster_id = cluster_id.to_owned();
             return MetaProperties { node_id, cluster_id, directory_id: Some(directory_id) }.write(&disk, &path);
         }
@@ -200,7 +200,7 @@ pub fn convert(dir: &Path, node_id: NodeId, cluster_id: &str, directory_id: Dire
     let backup = dir.join(BACKUP);
     // An existing backup is from an interrupted attempt, and only the first one is the original.
     if !backup.exists() {
-        let original = fs::read(&path).during("read", &path)?;
+        let original = fs::read(&path).context("read", &path)?;
         disk.replace(&backup, &original)?;
     }
     MetaProperties { directory_id: Some(found.directory_id.unwrap_or(directory_id)), ..found }.write(&disk, &path)
@@ -232,7 +232,7 @@ mod tests {
         fs::write(dir.path().join("file-7"), "").unwrap();
         let topic_id = TopicId(Uuid::from_u64_pair(5, 6));
         write_topic_id(dir.path(), "orders-0", topic_id).unwrap();
-        let found = BrokerDir::look(dir.path()).unwrap();
+        let found = BrokerDir::inspect(dir.path()).unwrap();
         let replica = |topic: &str, partition, topic_id| ReplicaDir {
             topic: topic.into(),
             partition: PartitionId(partition),
@@ -244,12 +244,12 @@ mod tests {
         let (version, properties) = found.properties.unwrap();
         assert_eq!((version, properties.node_id), (MetaPropertiesVersion::V0, NodeId(1)));
         fs::create_dir(dir.path().join(PARTITION_DIR)).unwrap();
-        assert!(BrokerDir::look(dir.path()).unwrap().has_metadata_log);
+        assert!(BrokerDir::inspect(dir.path()).unwrap().has_metadata_log);
         assert!(is_metadata_log(&dir.path().join(PARTITION_DIR)));
         fs::write(dir.path().join(PARTITION_DIR).join("0.log"), "messages").unwrap();
         assert!(!is_metadata_log(&dir.path().join(PARTITION_DIR)));
         write_topic_id(dir.path(), PARTITION_DIR, topic_id).unwrap();
-        let with_users_topic = BrokerDir::look(dir.path()).unwrap();
+        let with_users_topic = BrokerDir::inspect(dir.path()).unwrap();
         assert!(!with_users_topic.has_metadata_log && !is_metadata_log(&dir.path().join(PARTITION_DIR)));
         assert_eq!(with_users_topic.replicas[0], replica("__cluster_metadata", 0, Some(topic_id)));
     }
@@ -293,7 +293,7 @@ mod tests {
         let dir = made();
         fs::write(dir.path().join(META_PROPERTIES), format!("{ZOOKEEPER_MODE}directory.id={}\n", id(3))).unwrap();
         convert(dir.path(), NodeId(1), "ours", id(1)).unwrap();
-        assert_eq!(BrokerDir::look(dir.path()).unwrap().properties.unwrap().1.directory_id, Some(id(3)));
+        assert_eq!(BrokerDir::inspect(dir.path()).unwrap().properties.unwrap().1.directory_id, Some(id(3)));
     }
 
     #[test]
@@ -303,7 +303,7 @@ mod tests {
         assert!(convert(dir.path(), NodeId(1), "theirs", id(1)).is_err());
         let held = DirectoryLock::take(dir.path()).unwrap();
         assert!(convert(dir.path(), NodeId(1), "ours", id(1)).unwrap_err().to_string().contains("in use"));
-        assert!(BrokerDir::look(dir.path()).unwrap().held_by.is_some());
+        assert!(BrokerDir::inspect(dir.path()).unwrap().held_by.is_some());
         drop(held);
         let nobodys = tempfile::tempdir().unwrap();
         fs::create_dir(nobodys.path().join("t-0")).unwrap();
@@ -316,9 +316,9 @@ mod tests {
     #[test]
     fn a_directory_that_no_broker_has_used_gets_the_file() {
         let dir = tempfile::tempdir().unwrap();
-        assert!(BrokerDir::look(dir.path()).unwrap().is_unused());
+        assert!(BrokerDir::inspect(dir.path()).unwrap().is_unused());
         convert(dir.path(), NodeId(1), "ours", id(1)).unwrap();
-        let found = BrokerDir::look(dir.path()).unwrap();
+        let found = BrokerDir::inspect(dir.path()).unwrap();
         let (version, properties) = found.properties.clone().unwrap();
         assert_eq!(
             (version, properties.directory_id, found.is_unused()),
@@ -333,7 +333,7 @@ mod tests {
         fs::create_dir(dir.path().join("t-0")).unwrap();
         for text in ["", "version: 1\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ", "version: 0\ntopic_id: x"] {
             fs::write(dir.path().join("t-0").join(PARTITION_METADATA), text).unwrap();
-            assert!(BrokerDir::look(dir.path()).unwrap_err().to_string().contains("t-0/partition.metadata"));
+            assert!(BrokerDir::inspect(dir.path()).unwrap_err().to_string().contains("t-0/partition.metadata"));
         }
     }
 }

@@ -10,7 +10,7 @@ use metadata_core::image::{ImageLoader, MetadataDelta, MetadataImage};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{ControlRecord, VersionedRecord};
 
-use super::dump::{Dump, DumpItem, DumpedBatch, RecordContent};
+use super::dump::{DumpItem, DumpedBatch, LogDump, RecordContent};
 use super::layout::SnapshotId;
 use super::quorum_state::FoundQuorumState;
 use super::snapshot::SnapshotReader;
@@ -50,7 +50,7 @@ fn batches(path: &Path) -> Vec<(DumpedBatch, Vec<VersionedRecord>)> {
         let records = metadata(&batch);
         (batch, records)
     };
-    Dump::open(path).unwrap().map(whole).map(pair).collect()
+    LogDump::open(path).unwrap().map(whole).map(pair).collect()
 }
 
 #[test]

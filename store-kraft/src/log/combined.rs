@@ -11,10 +11,10 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::image::MetadataImage;
 
 use super::broker_dir::{BACKUP, PARTITION_METADATA};
-use super::layout::Layout;
+use super::full_directory::{check_image, remove_log, write_log};
+use super::layout::DirectoryLayout;
 use super::lock::DirectoryLock;
-use super::whole::{check_image, remove_log, write_log};
-use crate::disk::{Disk, During};
+use crate::disk::{DiskContext, FileSystem};
 
 /// Whether `__cluster_metadata-0` in a log directory has more than [`write_metadata_log`] puts there: a server has run on it in KRaft
 /// mode, or it holds the messages of a topic with that name.
@@ -22,16 +22,16 @@ use crate::disk::{Disk, During};
 /// # Errors
 /// `Unavailable`: it can't be read.
 pub fn is_metadata_log_used(dir: &Path) -> Result<bool> {
-    let layout = Layout::new(dir);
+    let layout = DirectoryLayout::new(dir);
     let files = match fs::read_dir(layout.partition()) {
         Err(error) if error.kind() == NotFound => return Ok(false),
-        other => other.during("list", &layout.partition())?,
+        other => other.context("list", &layout.partition())?,
     };
     for file in files {
-        let path = file.during("list", &layout.partition())?.path();
+        let path = file.context("list", &layout.partition())?.path();
         // A broker in ZooKeeper mode may have added an empty segment.
         let has_records =
-            path.extension().is_some_and(|it| it == "log") && path.metadata().during("read", &path)?.len() > 0;
+            path.extension().is_some_and(|it| it == "log") && path.metadata().context("read", &path)?.len() > 0;
         if has_records || path == layout.quorum_state() {
             return Ok(true);
         }
@@ -54,7 +54,7 @@ fn remove_unused_log(dir: &Path, _: &DirectoryLock) -> Result<()> {
             format!("the metadata log in {} has been used", dir.display()),
         ));
     }
-    remove_log(&Disk::default(), &Layout::new(dir))
+    remove_log(&FileSystem::default(), &DirectoryLayout::new(dir))
 }
 
 /// Writes a metadata log that begins with `image` as its snapshot, in place of one that was never used.
@@ -64,7 +64,7 @@ fn remove_unused_log(dir: &Path, _: &DirectoryLock) -> Result<()> {
 pub fn write_metadata_log(dir: &Path, image: &MetadataImage) -> Result<()> {
     let (version, lock) = (check_image(image)?, DirectoryLock::take(dir)?);
     remove_unused_log(dir, &lock)?;
-    write_log(&Disk::default(), &Layout::new(dir), image, version)
+    write_log(&FileSystem::default(), &DirectoryLayout::new(dir), image, version)
 }
 
 /// Puts back the `meta.properties` that [`convert`](super::convert) has kept, if it has.
@@ -73,8 +73,8 @@ pub fn write_metadata_log(dir: &Path, image: &MetadataImage) -> Result<()> {
 /// `Unavailable`: it can't be renamed.
 pub fn restore_meta_properties(dir: &Path) -> Result<()> {
     let (backup, _lock) = (dir.join(BACKUP), DirectoryLock::take(dir)?);
-    if backup.try_exists().during("look for", &backup)? {
-        Disk::default().rename(&backup, &Layout::new(dir).meta_properties())?;
+    if backup.try_exists().context("look for", &backup)? {
+        FileSystem::default().rename(&backup, &DirectoryLayout::new(dir).meta_properties())?;
     }
     Ok(())
 }
@@ -85,7 +85,7 @@ pub fn restore_meta_properties(dir: &Path) -> Result<()> {
 /// `Unavailable`: the file can't be removed.
 pub fn remove_topic_id(dir: &Path, replica: &str) -> Result<()> {
     let _lock = DirectoryLock::take(dir)?;
-    let (disk, replica) = (Disk::default(), dir.join(replica));
+    let (disk, replica) = (FileSystem::default(), dir.join(replica));
     disk.remove(&replica.join(PARTITION_METADATA))?;
     Ok(disk.sync_dir(&replica)?)
 }

@@ -10,7 +10,7 @@ use crate::disk::DiskError;
 
 /// Where and how a file is damaged. The message has all of it, and what to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Damage {
+pub struct FileDamage {
     /// The damaged file.
     pub file: PathBuf,
     /// The position in the file, in bytes, at which the damaged batch, entry or field begins.
@@ -21,7 +21,7 @@ pub struct Damage {
     pub reason: String,
 }
 
-impl fmt::Display for Damage {
+impl fmt::Display for FileDamage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} is damaged at byte {}", self.file.display(), self.position)?;
         if let Some(offset) = self.offset {
@@ -31,10 +31,10 @@ impl fmt::Display for Damage {
     }
 }
 
-impl std::error::Error for Damage {}
+impl std::error::Error for FileDamage {}
 
-impl From<Damage> for Error {
-    fn from(damage: Damage) -> Self {
+impl From<FileDamage> for Error {
+    fn from(damage: FileDamage) -> Self {
         let message = format!("{damage}; restore the data directory from a backup");
         Self::not_applied(ErrorKind::Corrupt, message).with_source(damage)
     }
@@ -48,7 +48,7 @@ pub(crate) enum LogError {
     Disk(#[from] DiskError),
     /// The content is damaged.
     #[error(transparent)]
-    Damage(#[from] Damage),
+    Damage(#[from] FileDamage),
     /// A read was to start in the middle of a batch.
     #[error("offset {from} is inside the batch that starts at offset {base}: a read must begin where a batch does")]
     InsideBatch { from: Offset, base: Offset },

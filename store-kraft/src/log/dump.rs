@@ -9,21 +9,21 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::Offset;
 use metadata_core::record::{ControlRecord, DecodeError, RecordKind, VersionedRecord};
 
-use super::damage::{Damage, LogError};
+use super::damage::{FileDamage, LogError};
 use super::layout::{PARTITION_DIR, parse_segment_name, segment_name};
-use super::segment::{BatchReader, Sequence};
+use super::segment::{BatchReader, BatchSequence};
 use super::snapshot::list_snapshots;
-use super::writer::segment_names;
-use crate::batch::{Batch, BatchHeader, Record};
+use super::writer::list_segments;
+use crate::batch::{BatchHeader, BatchRecord, RecordBatch};
 
 /// Reads files of batches and returns their content, one batch at a time. It changes nothing and takes no lock.
 ///
 /// Damage is returned as an item. The boundaries of what follows it in the same file are unknown, so the dump continues
 /// with the next file.
 #[derive(Debug)]
-pub struct Dump {
+pub struct LogDump {
     files: VecDeque<PathBuf>,
-    current: Option<(BatchReader, Sequence)>,
+    current: Option<(BatchReader, BatchSequence)>,
     /// The offset at which the next file must start, for the segments of a log. Other files are independent.
     next: Option<Offset>,
 }
@@ -34,7 +34,7 @@ pub enum DumpItem {
     /// A valid batch.
     Batch(DumpedBatch),
     /// Bytes that are not a valid batch, or a batch in the wrong place.
-    Damage(Damage),
+    Damage(FileDamage),
 }
 
 /// A batch with its records.
@@ -58,12 +58,12 @@ pub struct DumpedRecord {
     /// The size of its value, in bytes.
     pub value_len: usize,
     /// Its decoded value, or why it can't be read.
-    pub content: Result<RecordContent, Unreadable>,
+    pub content: Result<RecordContent, UnreadableRecord>,
 }
 
 /// Why a record can't be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Unreadable {
+pub enum UnreadableRecord {
     /// Its type or version is unknown, because a newer Kafka wrote it.
     #[error("unknown {0}: a newer Kafka may have written it")]
     Unknown(UnknownRecord),
@@ -99,7 +99,7 @@ pub enum RecordContent {
     Metadata(VersionedRecord),
 }
 
-impl Dump {
+impl LogDump {
     /// Opens the log of a data directory or of its `__cluster_metadata-0`, or a single `.log` or `.checkpoint` file.
     ///
     /// For a directory, its segments are dumped in the order of their offsets. Snapshots must be dumped individually,
@@ -113,7 +113,7 @@ impl Dump {
         }
         let inner = path.join(PARTITION_DIR);
         let dir = if inner.is_dir() { inner } else { path.to_owned() };
-        let bases = segment_names(&dir)?;
+        let bases = list_segments(&dir)?;
         if bases.is_empty() {
             if let Some(newest) = list_snapshots(&dir)?.last() {
                 return Ok(Self { files: [dir.join(newest.file_name())].into(), current: None, next: None });
@@ -139,7 +139,7 @@ impl Dump {
                 continue;
             };
             let (file, position, expected) = (reader.path().to_owned(), reader.position(), sequence.next);
-            let Some(batch) = reader.next(Some(expected))? else {
+            let Some(batch) = reader.read_batch(Some(expected))? else {
                 self.next = self.next.map(|_| expected);
                 self.current = None;
                 continue;
@@ -148,19 +148,19 @@ impl Dump {
                 Ok(()) => DumpItem::Batch(dump_batch(file, position, &batch)),
                 Err(reason) => {
                     // The batch itself is valid, so continue after it, from the place that its header contains.
-                    *sequence = Sequence { next: batch.header().end_offset(), epoch: batch.header().epoch };
-                    DumpItem::Damage(Damage { file, position, offset: Some(expected), reason })
+                    *sequence = BatchSequence { next: batch.header().end_offset(), epoch: batch.header().epoch };
+                    DumpItem::Damage(FileDamage { file, position, offset: Some(expected), reason })
                 }
             }));
         }
     }
 
     /// Opens the next file. A segment must start where the previous one ended.
-    fn start(&mut self, path: &Path) -> Result<Option<Damage>, LogError> {
+    fn start(&mut self, path: &Path) -> Result<Option<FileDamage>, LogError> {
         let base = path.file_name().and_then(|name| name.to_str()).and_then(parse_segment_name);
         let start = base.unwrap_or(Offset(0));
-        self.current = Some((BatchReader::open(path, 0)?, Sequence::starting_at(start)));
-        Ok(self.next.filter(|expected| *expected != start).map(|expected| Damage {
+        self.current = Some((BatchReader::open(path, 0)?, BatchSequence::starting_at(start)));
+        Ok(self.next.filter(|expected| *expected != start).map(|expected| FileDamage {
             file: path.to_owned(),
             position: 0,
             offset: Some(expected),
@@ -169,7 +169,7 @@ impl Dump {
     }
 }
 
-impl Iterator for Dump {
+impl Iterator for LogDump {
     type Item = Result<DumpItem>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -190,7 +190,7 @@ impl Iterator for Dump {
     }
 }
 
-fn dump_batch(file: PathBuf, position: u64, batch: &Batch<'_>) -> DumpedBatch {
+fn dump_batch(file: PathBuf, position: u64, batch: &RecordBatch<'_>) -> DumpedBatch {
     let records = batch.records().flatten().map(|record| DumpedRecord {
         offset: record.offset,
         value_len: record.value.len(),
@@ -199,17 +199,17 @@ fn dump_batch(file: PathBuf, position: u64, batch: &Batch<'_>) -> DumpedBatch {
     DumpedBatch { file, position, header: *batch.header(), records: records.collect() }
 }
 
-fn content(record: &Record<'_>) -> Result<RecordContent, Unreadable> {
+fn content(record: &BatchRecord<'_>) -> Result<RecordContent, UnreadableRecord> {
     match record.control() {
         Some(control) => control.map(RecordContent::Control).map_err(|error| match error.reason() {
-            DecodeReason::UnknownControlType { found } => Unreadable::Unknown(UnknownRecord::Control(found)),
-            _ => Unreadable::Damaged(error),
+            DecodeReason::UnknownControlType { found } => UnreadableRecord::Unknown(UnknownRecord::Control(found)),
+            _ => UnreadableRecord::Damaged(error),
         }),
         None => {
             VersionedRecord::decode(record.value).map(RecordContent::Metadata).map_err(|error| {
                 match RecordKind::of(record.value) {
-                    Ok(kind) if !kind.is_known() => Unreadable::Unknown(UnknownRecord::Metadata(kind)),
-                    _ => Unreadable::Damaged(error),
+                    Ok(kind) if !kind.is_known() => UnreadableRecord::Unknown(UnknownRecord::Metadata(kind)),
+                    _ => UnreadableRecord::Damaged(error),
                 }
             })
         }

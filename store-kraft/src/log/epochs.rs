@@ -8,13 +8,13 @@ use std::path::Path;
 
 use metadata_core::id::{KRaftLeaderEpoch, Offset};
 
-use crate::disk::{Disk, DiskResult};
+use crate::disk::{DiskResult, FileSystem};
 
 /// Each epoch of a log with the offset of its first record (inclusive), both ascending.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Epochs(Vec<(KRaftLeaderEpoch, Offset)>);
+pub(crate) struct EpochCheckpoint(Vec<(KRaftLeaderEpoch, Offset)>);
 
-impl Epochs {
+impl EpochCheckpoint {
     #[cfg(test)]
     pub(crate) const EMPTY: Self = Self(Vec::new());
 
@@ -65,7 +65,7 @@ impl Epochs {
         text
     }
 
-    pub(crate) fn write(&self, disk: &Disk, path: &Path) -> DiskResult<()> {
+    pub(crate) fn write(&self, disk: &FileSystem, path: &Path) -> DiskResult<()> {
         disk.replace(path, self.to_text().as_bytes())
     }
 }
@@ -74,19 +74,19 @@ impl Epochs {
 mod tests {
     use super::*;
 
-    fn epochs(pairs: &[(i32, i64)]) -> Epochs {
-        Epochs(pairs.iter().map(|(e, o)| (KRaftLeaderEpoch(*e), Offset(*o))).collect())
+    fn epochs(pairs: &[(i32, i64)]) -> EpochCheckpoint {
+        EpochCheckpoint(pairs.iter().map(|(e, o)| (KRaftLeaderEpoch(*e), Offset(*o))).collect())
     }
 
     #[test]
     fn the_text_is_kafkas() {
         assert_eq!(epochs(&[(1, 0), (3, 42)]).to_text(), "0\n2\n1 0\n3 42\n");
-        assert_eq!(Epochs::default().to_text(), "0\n0\n");
+        assert_eq!(EpochCheckpoint::default().to_text(), "0\n0\n");
     }
 
     #[test]
     fn only_the_first_batch_of_an_epoch_counts() {
-        let mut seen = Epochs::default();
+        let mut seen = EpochCheckpoint::default();
         for (epoch, base) in [(1, 0), (1, 5), (3, 9), (3, 12)] {
             seen.observe(KRaftLeaderEpoch(epoch), Offset(base));
         }

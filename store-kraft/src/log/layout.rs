@@ -6,7 +6,7 @@ use std::{fmt, fs, io};
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position};
 use metadata_core::uuid::Uuid;
 
-use crate::disk::{DiskResult, During as _};
+use crate::disk::{DiskContext as _, DiskResult};
 
 /// Kafka's directory for the only partition of the metadata topic.
 pub(crate) const PARTITION_DIR: &str = "__cluster_metadata-0";
@@ -31,11 +31,11 @@ pub(super) const METADATA_TOPIC_ID: Uuid = Uuid::from_u64_pair(0, 1);
 
 /// The paths inside one data directory.
 #[derive(Debug, Clone)]
-pub(crate) struct Layout {
+pub(crate) struct DirectoryLayout {
     root: PathBuf,
 }
 
-impl Layout {
+impl DirectoryLayout {
     pub(crate) fn new(data_dir: &Path) -> Self {
         Self { root: data_dir.to_owned() }
     }
@@ -90,14 +90,14 @@ impl Layout {
 }
 
 /// The names in a directory, sorted, without those that file systems create; empty if there is no directory.
-pub(crate) fn content(dir: &Path) -> DiskResult<Vec<String>> {
+pub(crate) fn list_names(dir: &Path) -> DiskResult<Vec<String>> {
     let entries = match fs::read_dir(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries.during("list", dir)?,
+        entries => entries.context("list", dir)?,
     };
     let mut names = Vec::new();
     for entry in entries {
-        names.push(entry.during("list", dir)?.file_name().to_string_lossy().into_owned());
+        names.push(entry.context("list", dir)?.file_name().to_string_lossy().into_owned());
     }
     names.retain(|name| name != LOCK && name != LOST_AND_FOUND);
     names.sort();

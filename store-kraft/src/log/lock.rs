@@ -10,8 +10,8 @@ use std::path::Path;
 
 use metadata_core::error::{Error, ErrorKind, Result};
 
-use super::layout::Layout;
-use crate::disk::During;
+use super::layout::DirectoryLayout;
+use crate::disk::DiskContext;
 
 /// Held while this process uses the data directory. The operating system releases it when the process ends for any
 /// reason.
@@ -26,7 +26,7 @@ impl DirectoryLock {
     /// # Errors
     /// `Unavailable`: another process holds the lock, or the file can't be opened.
     pub fn take(data_dir: &Path) -> Result<Self> {
-        Self::acquire(&Layout::new(data_dir).lock())
+        Self::acquire(&DirectoryLayout::new(data_dir).lock())
     }
 
     /// The holder of a data directory's lock, for messages: for example, `process 4711`. `None` if the lock is free; it
@@ -35,12 +35,12 @@ impl DirectoryLock {
     /// # Errors
     /// `Unavailable`: the lock file exists but can't be read.
     pub fn held_by(data_dir: &Path) -> Result<Option<String>> {
-        let path = Layout::new(data_dir).lock();
+        let path = DirectoryLayout::new(data_dir).lock();
         let file = match File::open(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            opened => opened.during("open the lock", &path)?,
+            opened => opened.context("open the lock", &path)?,
         };
-        let held = system::is_held(&file).during("look at the lock", &path)?;
+        let held = system::is_held(&file).context("look at the lock", &path)?;
         Ok(held.then(|| named_holder(&file, &path)))
     }
 
@@ -50,15 +50,15 @@ impl DirectoryLock {
     /// `Unavailable`: another process holds the lock, or the file can't be opened.
     pub(crate) fn acquire(path: &Path) -> Result<Self> {
         let options = OpenOptions::new().read(true).write(true).create(true).truncate(false).to_owned();
-        let file = options.open(path).during("open the lock", path)?;
-        if !system::try_lock(&file).during("lock", path)? {
+        let file = options.open(path).context("open the lock", path)?;
+        if !system::try_lock(&file).context("lock", path)? {
             let holder = named_holder(&file, path);
             let dir = path.parent().unwrap_or(path).display();
             let message = format!("the data directory {dir} is in use by {holder}; stop it, or talk to it instead");
             return Err(Error::not_applied(ErrorKind::Unavailable, message));
         }
         let mut lock = Self { file };
-        lock.sign().during("write to", path)?;
+        lock.sign().context("write to", path)?;
         Ok(lock)
     }
 
@@ -125,16 +125,16 @@ mod system {
 
     /// Whether another open file or process holds it.
     pub(super) fn is_held(file: &File) -> io::Result<bool> {
-        Ok(i32::from(in_the_way(file)?.l_type) != libc::F_UNLCK)
+        Ok(i32::from(find_conflicting_lock(file)?.l_type) != libc::F_UNLCK)
     }
 
     /// The process that holds it, if the lock belongs to a process and not to an open file.
     pub(super) fn holder(file: &File) -> Option<libc::pid_t> {
-        in_the_way(file).ok().map(|lock| lock.l_pid).filter(|id| *id > 0)
+        find_conflicting_lock(file).ok().map(|lock| lock.l_pid).filter(|id| *id > 0)
     }
 
     /// The conflicting lock, or `F_UNLCK` if there is none.
-    fn in_the_way(file: &File) -> io::Result<libc::flock> {
+    fn find_conflicting_lock(file: &File) -> io::Result<libc::flock> {
         let mut lock = whole_file(libc::F_WRLCK);
         fcntl(file, FcntlArg::F_OFD_GETLK(&mut lock))?;
         Ok(lock)

@@ -20,6 +20,7 @@ mod combined;
 pub(crate) mod damage;
 mod dump;
 pub(crate) mod epochs;
+mod full_directory;
 pub(crate) mod layout;
 pub(crate) mod lock;
 pub(crate) mod properties;
@@ -27,20 +28,19 @@ pub(crate) mod quorum_state;
 pub(crate) mod read;
 pub(crate) mod segment;
 pub(crate) mod snapshot;
-mod whole;
 pub(crate) mod writer;
 
 pub use broker_dir::{BACKUP, BrokerDir, ReplicaDir, convert, is_metadata_log, write_topic_id};
 pub use combined::{
     is_metadata_log_used, remove_metadata_log, remove_topic_id, restore_meta_properties, write_metadata_log,
 };
-pub use damage::Damage;
-pub use dump::{Dump, DumpItem, DumpedBatch, DumpedRecord, RecordContent, UnknownRecord, Unreadable};
+pub use damage::FileDamage;
+pub use dump::{DumpItem, DumpedBatch, DumpedRecord, LogDump, RecordContent, UnknownRecord, UnreadableRecord};
+pub use full_directory::{DirectoryOccupancy, files_of_whole, occupancy, write_whole};
 pub use layout::SnapshotId;
 pub use lock::DirectoryLock;
 pub use properties::{MetaProperties, MetaPropertiesVersion};
 pub use quorum_state::FoundQuorumState;
-pub use whole::{Occupancy, files_of_whole, occupancy, write_whole};
 
 #[cfg(test)]
 mod captured;

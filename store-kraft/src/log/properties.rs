@@ -7,7 +7,7 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{DirectoryId, NodeId};
 use metadata_core::uuid::Uuid;
 
-use crate::disk::{Disk, During};
+use crate::disk::{DiskContext, FileSystem};
 
 /// The two versions of the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl MetaProperties {
     pub fn read_versioned(path: &Path) -> Result<Option<(MetaPropertiesVersion, Self)>> {
         let bytes = match std::fs::read(path) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-            other => other.during("read", path)?,
+            other => other.context("read", path)?,
         };
         let properties = Properties::from_latin1(&bytes).map_err(|error| error.to_string());
         properties.and_then(|properties| Self::of(&properties)).map(Some).map_err(|reason| {
@@ -88,7 +88,7 @@ impl MetaProperties {
     }
 
     /// Writes the file, version 1, durably.
-    pub(crate) fn write(&self, disk: &Disk, path: &Path) -> Result<()> {
+    pub(crate) fn write(&self, disk: &FileSystem, path: &Path) -> Result<()> {
         Ok(disk.replace(path, self.to_text().as_bytes())?)
     }
 

@@ -10,8 +10,8 @@ use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId};
 use metadata_core::uuid::Uuid;
 use serde::{Deserialize, Serialize};
 
-use super::damage::{Damage, LogError};
-use crate::disk::{Disk, DiskResult, During};
+use super::damage::{FileDamage, LogError};
+use crate::disk::{DiskContext, DiskResult, FileSystem};
 
 /// The file's content. The order of the fields is Kafka's.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -22,14 +22,14 @@ pub(crate) struct QuorumState {
     leader_epoch: i32,
     voted_id: i32,
     applied_offset: i64,
-    current_voters: Vec<Voter>,
+    current_voters: Vec<StoredVoter>,
     #[serde(rename = "data_version")]
     data_version: i16,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Voter {
+struct StoredVoter {
     voter_id: i32,
 }
 
@@ -43,7 +43,7 @@ impl QuorumState {
             leader_epoch: epoch.0,
             voted_id: NodeId::NONE.0,
             applied_offset: 0,
-            current_voters: voters.iter().map(|voter| Voter { voter_id: voter.0 }).collect(),
+            current_voters: voters.iter().map(|voter| StoredVoter { voter_id: voter.0 }).collect(),
             data_version: 0,
         }
     }
@@ -58,7 +58,7 @@ impl QuorumState {
         serde_json::to_string(self).unwrap_or_default()
     }
 
-    pub(crate) fn write(&self, disk: &Disk, path: &Path) -> DiskResult<()> {
+    pub(crate) fn write(&self, disk: &FileSystem, path: &Path) -> DiskResult<()> {
         disk.replace(path, self.to_text().as_bytes())
     }
 }
@@ -83,7 +83,7 @@ pub struct FoundQuorumState {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Version0 {
+struct QuorumStateV0 {
     #[serde(rename = "clusterId")]
     _cluster_id: String,
     leader_id: i32,
@@ -91,14 +91,14 @@ struct Version0 {
     voted_id: i32,
     #[serde(rename = "appliedOffset")]
     _applied_offset: i64,
-    current_voters: Vec<Voter>,
+    current_voters: Vec<StoredVoter>,
     #[serde(rename = "data_version")]
     data_version: i16,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct Version1 {
+struct QuorumStateV1 {
     leader_id: i32,
     leader_epoch: i32,
     voted_id: i32,
@@ -126,9 +126,9 @@ impl FoundQuorumState {
     fn find(path: &Path) -> std::result::Result<Option<Self>, LogError> {
         let text = match std::fs::read_to_string(path) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-            other => other.during("read", path)?,
+            other => other.context("read", path)?,
         };
-        let damage = |reason| Damage { file: path.to_owned(), position: 0, offset: None, reason };
+        let damage = |reason| FileDamage { file: path.to_owned(), position: 0, offset: None, reason };
         Self::parse(&text).map(Some).map_err(|reason| damage(reason).into())
     }
 
@@ -140,7 +140,7 @@ impl FoundQuorumState {
         let wrong = |error: serde_json::Error| format!("it is not a quorum state of Kafka: {error}");
         match serde_json::from_str::<AnyVersion>(text).map_err(wrong)?.data_version {
             0 => {
-                let found: Version0 = serde_json::from_str(text).map_err(wrong)?;
+                let found: QuorumStateV0 = serde_json::from_str(text).map_err(wrong)?;
                 Ok(Self {
                     version: found.data_version,
                     leader: NodeId(found.leader_id).known(),
@@ -151,7 +151,7 @@ impl FoundQuorumState {
                 })
             }
             1 => {
-                let found: Version1 = serde_json::from_str(text).map_err(wrong)?;
+                let found: QuorumStateV1 = serde_json::from_str(text).map_err(wrong)?;
                 let directory: Uuid = found
                     .voted_directory_id
                     .parse()

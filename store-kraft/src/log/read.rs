@@ -8,30 +8,30 @@ use metadata_core::id::{Offset, Position, TimestampMs};
 use metadata_core::image::{ImageLoader, MetadataImage};
 use metadata_core::log::LogBatch;
 
-use super::damage::{Damage, LogError};
-use super::segment::{BatchReader, Sequence};
+use super::damage::{FileDamage, LogError};
+use super::segment::{BatchReader, BatchSequence};
 use super::snapshot::{check_control, decode_records};
-use super::writer::Segments;
-use crate::batch::Batch;
+use super::writer::LogSegments;
+use crate::batch::RecordBatch;
 use crate::disk::DiskError;
 
 /// Reads the batches of a log from one offset (inclusive) to another (exclusive), across its segments. It keeps one
 /// batch in memory at a time.
 pub(crate) struct LogReader {
-    segments: Arc<Segments>,
+    segments: Arc<LogSegments>,
     end: Offset,
-    sequence: Sequence,
+    sequence: BatchSequence,
     current: Option<BatchReader>,
 }
 
 impl LogReader {
     /// `from` must be the start of a batch, and `end` the end of one.
-    pub(crate) fn new(segments: Arc<Segments>, from: Offset, end: Offset) -> Self {
-        Self { segments, end, sequence: Sequence::starting_at(from), current: None }
+    pub(crate) fn new(segments: Arc<LogSegments>, from: Offset, end: Offset) -> Self {
+        Self { segments, end, sequence: BatchSequence::starting_at(from), current: None }
     }
 
     /// The next batch, or `None` at the end.
-    pub(crate) fn next(&mut self) -> Result<Option<LogBatch>, LogError> {
+    pub(crate) fn read_batch(&mut self) -> Result<Option<LogBatch>, LogError> {
         self.take(|batch| {
             let header = *batch.header();
             let records = match header.control {
@@ -49,7 +49,7 @@ impl LogReader {
     }
 
     /// Applies `of` to the next batch; `None` at the end. An error of `of` is reported as damage.
-    fn take<T>(&mut self, of: impl Fn(&Batch<'_>) -> Result<T, String>) -> Result<Option<T>, LogError> {
+    fn take<T>(&mut self, of: impl Fn(&RecordBatch<'_>) -> Result<T, String>) -> Result<Option<T>, LogError> {
         loop {
             let expected = self.sequence.next;
             if expected >= self.end {
@@ -60,8 +60,8 @@ impl LogReader {
                 None => self.current.insert(open_at(&self.segments, expected)?),
             };
             let (file, position) = (reader.path().to_owned(), reader.position());
-            let damage = |reason| Damage { file, position, offset: Some(expected), reason };
-            let Some(batch) = reader.next(Some(expected))? else {
+            let damage = |reason| FileDamage { file, position, offset: Some(expected), reason };
+            let Some(batch) = reader.read_batch(Some(expected))? else {
                 // Either a new segment has begun, or the reader opened this one before it had grown. Looking the offset
                 // up again handles both.
                 self.current = None;
@@ -85,7 +85,7 @@ impl LogReader {
     }
 }
 
-fn open_at(segments: &Segments, offset: Offset) -> Result<BatchReader, LogError> {
+fn open_at(segments: &LogSegments, offset: Offset) -> Result<BatchReader, LogError> {
     match segments.locate(offset) {
         Some((path, position)) => BatchReader::open(&path, position),
         None => {
@@ -98,7 +98,7 @@ fn open_at(segments: &Segments, offset: Offset) -> Result<BatchReader, LogError>
 /// Batches from `from` (inclusive) on, until they have `records_max` records; at least one if there is one before
 /// `end`.
 pub(crate) fn read_batches(
-    segments: Arc<Segments>,
+    segments: Arc<LogSegments>,
     from: Offset,
     end: Offset,
     records_max: usize,
@@ -107,7 +107,7 @@ pub(crate) fn read_batches(
     let mut batches = Vec::new();
     let mut records = 0;
     while records < records_max.max(1) {
-        let Some(batch) = reader.next()? else { break };
+        let Some(batch) = reader.read_batch()? else { break };
         records += usize::try_from(batch.end_offset.0 - batch.base_offset.0).unwrap_or(usize::MAX);
         batches.push(batch);
     }
@@ -118,7 +118,7 @@ pub(crate) fn read_batches(
 /// least one if there is one, and as many as fit into `bytes_max`. Also returns where the last of them ends
 /// (exclusive).
 pub(crate) fn read_bytes(
-    segments: Arc<Segments>,
+    segments: Arc<LogSegments>,
     from: Offset,
     end: Offset,
     bytes_max: usize,
@@ -147,7 +147,7 @@ pub(crate) fn read_bytes(
 /// Replays the log from `image` up to `end` (exclusive; the end of a batch). It calls `passing` with the first image
 /// and with the image after each batch.
 pub(crate) fn replay(
-    segments: Arc<Segments>,
+    segments: Arc<LogSegments>,
     dir: &Path,
     image: MetadataImage,
     end: Offset,
@@ -156,10 +156,10 @@ pub(crate) fn replay(
     passing(&image);
     let mut reader = LogReader::new(segments, image.position().end_offset, end);
     let mut loader = ImageLoader::new(image);
-    while let Some(batch) = reader.next()? {
+    while let Some(batch) = reader.read_batch()? {
         let replayed =
             loader.replay_batch(batch.base_offset, batch.end_offset, batch.epoch, batch.timestamp, &batch.records);
-        replayed.map_err(|error| Damage {
+        replayed.map_err(|error| FileDamage {
             file: dir.to_owned(),
             position: 0,
             offset: Some(batch.base_offset),
@@ -171,12 +171,12 @@ pub(crate) fn replay(
 }
 
 /// The time and checksum of the batch that ends at `end` (exclusive) and has its epoch.
-pub(crate) fn batch_ending_at(segments: &Segments, start: Offset, end: Position) -> Option<(TimestampMs, u32)> {
+pub(crate) fn batch_ending_at(segments: &LogSegments, start: Offset, end: Position) -> Option<(TimestampMs, u32)> {
     let last = end.last().filter(|last| *last >= start)?;
     let (path, position) = segments.locate(last)?;
     let mut reader = BatchReader::open(&path, position).ok()?;
     loop {
-        let header = *reader.next(None).ok()??.header();
+        let header = *reader.read_batch(None).ok()??.header();
         if header.end_offset() >= end.end_offset {
             let matches = header.end_offset() == end.end_offset && header.epoch == end.epoch;
             return matches.then_some((header.timestamp, header.crc));

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use metadata_core::id::{KRaftLeaderEpoch, Offset};
 
-use super::damage::{Damage, LogError};
-use crate::batch::{Batch, BatchHeader, HEADER_LEN};
-use crate::disk::During;
+use super::damage::{FileDamage, LogError};
+use crate::batch::{BatchHeader, HEADER_LEN, RecordBatch};
+use crate::disk::DiskContext;
 
 /// How many bytes are read from the file at once.
 const READ_AHEAD: usize = 256 * 1024;
@@ -26,9 +26,9 @@ pub(crate) struct BatchReader {
 impl BatchReader {
     /// Reads from byte `position` (inclusive) to the current end of the file.
     pub(crate) fn open(path: &Path, position: u64) -> Result<Self, LogError> {
-        let mut file = File::open(path).during("open", path)?;
-        let end = file.metadata().during("look at", path)?.len();
-        file.seek(SeekFrom::Start(position)).during("read", path)?;
+        let mut file = File::open(path).context("open", path)?;
+        let end = file.metadata().context("look at", path)?.len();
+        file.seek(SeekFrom::Start(position)).context("read", path)?;
         let file = BufReader::with_capacity(READ_AHEAD, file);
         Ok(Self { file, path: path.to_owned(), position, end, buffer: Vec::new() })
     }
@@ -50,7 +50,7 @@ impl BatchReader {
     /// The next batch, verified, or `None` at the end of the file. `expected` is the offset to report in an error.
     ///
     /// After damage the reader does not move on, because the boundaries of what follows are unknown.
-    pub(crate) fn next(&mut self, expected: Option<Offset>) -> Result<Option<Batch<'_>>, LogError> {
+    pub(crate) fn read_batch(&mut self, expected: Option<Offset>) -> Result<Option<RecordBatch<'_>>, LogError> {
         let left = self.end.saturating_sub(self.position);
         if left == 0 {
             return Ok(None);
@@ -61,7 +61,7 @@ impl BatchReader {
             Ok(header) => {
                 let had = self.buffer.len();
                 self.fill(had, left.min(header.size as u64))?;
-                Batch::parse(&self.buffer)
+                RecordBatch::parse(&self.buffer)
             }
             Err(flaw) => Err(flaw),
         };
@@ -70,7 +70,7 @@ impl BatchReader {
                 self.position += batch.bytes().len() as u64;
                 Ok(Some(batch))
             }
-            Err(flaw) => Err(Damage {
+            Err(flaw) => Err(FileDamage {
                 file: self.path.clone(),
                 position: self.position,
                 offset: expected,
@@ -84,25 +84,25 @@ impl BatchReader {
     fn fill(&mut self, had: usize, length: u64) -> Result<(), LogError> {
         self.buffer.truncate(had);
         let wanted = length - had as u64;
-        let read = (&mut self.file).take(wanted).read_to_end(&mut self.buffer).during("read", &self.path)?;
+        let read = (&mut self.file).take(wanted).read_to_end(&mut self.buffer).context("read", &self.path)?;
         if read as u64 == wanted {
             return Ok(());
         }
         let error = std::io::Error::from(std::io::ErrorKind::UnexpectedEof);
-        Err(error).during("read", &self.path).map_err(LogError::from)
+        Err(error).context("read", &self.path).map_err(LogError::from)
     }
 }
 
 /// Checks that consecutive batches of a log fit together: offsets have no gaps, and epochs never decrease.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Sequence {
+pub(crate) struct BatchSequence {
     /// The offset at which the next batch must begin (inclusive).
     pub(crate) next: Offset,
     /// The epoch of the last batch.
     pub(crate) epoch: KRaftLeaderEpoch,
 }
 
-impl Sequence {
+impl BatchSequence {
     pub(crate) fn starting_at(next: Offset) -> Self {
         Self { next, epoch: KRaftLeaderEpoch(0) }
     }

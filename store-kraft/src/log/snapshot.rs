@@ -8,11 +8,11 @@ use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs};
 use metadata_core::image::{MetadataDelta, MetadataImage, UnwritableMetadata};
 use metadata_core::record::{ControlRecord, SnapshotFooterRecord, SnapshotHeaderRecord, VersionedRecord};
 
-use super::damage::{Damage, LogError};
+use super::damage::{FileDamage, LogError};
 use super::layout::{SnapshotId, finished_name};
-use super::segment::{BatchReader, Sequence};
-use crate::batch::{Batch, BatchBuilder, BatchFull, Record};
-use crate::disk::{Disk, DiskFile, DiskResult, During};
+use super::segment::{BatchReader, BatchSequence};
+use crate::batch::{BatchBuilder, BatchFull, BatchRecord, RecordBatch};
+use crate::disk::{DiskContext, DiskFile, DiskResult, FileSystem};
 
 /// The maximum number of records that Kafka puts into one batch of a snapshot.
 const RECORDS_PER_BATCH: usize = 1024;
@@ -20,7 +20,7 @@ const RECORDS_PER_BATCH: usize = 1024;
 /// Writes a snapshot under a temporary name. It gets its final name once it is complete and synced. If it is dropped
 /// before that, the file is removed, which frees its space on a full disk.
 pub(crate) struct SnapshotWriter {
-    disk: Disk,
+    disk: FileSystem,
     file: DiskFile,
     target: PathBuf,
     position: u64,
@@ -49,7 +49,7 @@ impl SnapshotWriter {
     /// Begins the snapshot `id` in `dir`. `timestamp` is when the last batch that it covers was written. All its
     /// batches have that time, so the same image always produces the same bytes.
     pub(crate) fn create(
-        disk: &Disk,
+        disk: &FileSystem,
         dir: &Path,
         id: SnapshotId,
         timestamp: TimestampMs,
@@ -58,12 +58,16 @@ impl SnapshotWriter {
     }
 
     /// Begins a bootstrap file. As in Kafka's, its epoch and its header's time are 0; `now` is the time of the batches.
-    pub(crate) fn create_bootstrap(disk: &Disk, target: PathBuf, now: TimestampMs) -> Result<Self, SnapshotError> {
+    pub(crate) fn create_bootstrap(
+        disk: &FileSystem,
+        target: PathBuf,
+        now: TimestampMs,
+    ) -> Result<Self, SnapshotError> {
         Self::create_at(disk, target, KRaftLeaderEpoch(0), TimestampMs(0), now)
     }
 
     fn create_at(
-        disk: &Disk,
+        disk: &FileSystem,
         target: PathBuf,
         epoch: KRaftLeaderEpoch,
         last_contained: TimestampMs,
@@ -84,7 +88,7 @@ impl SnapshotWriter {
             finished: false,
         };
         let header = SnapshotHeaderRecord { last_contained_log_timestamp: last_contained, ..Default::default() };
-        writer.control(&header.into())?;
+        writer.write_control(&header.into())?;
         Ok(writer)
     }
 
@@ -113,7 +117,7 @@ impl SnapshotWriter {
         self.write(batch)
     }
 
-    fn control(&mut self, record: &ControlRecord) -> Result<(), SnapshotError> {
+    fn write_control(&mut self, record: &ControlRecord) -> Result<(), SnapshotError> {
         let mut batch = BatchBuilder::control(self.timestamp);
         batch.push_control(record).map_err(|error| record_error(record.name(), error))?;
         self.write(batch)
@@ -131,7 +135,7 @@ impl SnapshotWriter {
     /// Completes the snapshot and gives it its final name. Once this returns, it is durable.
     pub(crate) fn finish(mut self) -> Result<(), SnapshotError> {
         self.flush()?;
-        self.control(&SnapshotFooterRecord::default().into())?;
+        self.write_control(&SnapshotFooterRecord::default().into())?;
         self.file.sync()?;
         self.disk.rename(self.file.path(), &self.target)?;
         self.finished = true;
@@ -153,7 +157,11 @@ fn record_error(record: &'static str, error: impl std::fmt::Display) -> Snapshot
 }
 
 /// Writes `image` as the snapshot of its position.
-pub(crate) fn write_snapshot(disk: &Disk, dir: &Path, image: &MetadataImage) -> Result<SnapshotId, SnapshotError> {
+pub(crate) fn write_snapshot(
+    disk: &FileSystem,
+    dir: &Path,
+    image: &MetadataImage,
+) -> Result<SnapshotId, SnapshotError> {
     let id = SnapshotId::from(image.position());
     let records = image.to_records()?;
     let mut writer = SnapshotWriter::create(disk, dir, id, image.timestamp())?;
@@ -167,7 +175,7 @@ pub(crate) fn write_snapshot(disk: &Disk, dir: &Path, image: &MetadataImage) -> 
 /// Reads a snapshot or bootstrap file. It keeps one batch in memory at a time.
 pub(crate) struct SnapshotReader {
     file: BatchReader,
-    sequence: Sequence,
+    sequence: BatchSequence,
     last_contained: TimestampMs,
     complete: bool,
 }
@@ -176,9 +184,9 @@ impl SnapshotReader {
     /// Opens the file and reads its header.
     pub(crate) fn open(path: &Path) -> Result<Self, LogError> {
         let mut file = BatchReader::open(path, 0)?;
-        let mut sequence = Sequence::starting_at(Offset(0));
-        let damage = |reason: String| Damage { file: path.to_owned(), position: 0, offset: None, reason };
-        let batch = file.next(None)?.ok_or_else(|| damage("the file is empty".to_owned()))?;
+        let mut sequence = BatchSequence::starting_at(Offset(0));
+        let damage = |reason: String| FileDamage { file: path.to_owned(), position: 0, offset: None, reason };
+        let batch = file.read_batch(None)?.ok_or_else(|| damage("the file is empty".to_owned()))?;
         sequence.take(batch.header()).map_err(damage)?;
         check_control(&batch).map_err(damage)?;
         let first = batch.records().next().and_then(Result::ok).and_then(|record| record.control());
@@ -190,7 +198,7 @@ impl SnapshotReader {
     }
 
     /// The records of the next batch of metadata, or `None` after the footer.
-    pub(crate) fn next(&mut self) -> Result<Option<Vec<VersionedRecord>>, LogError> {
+    pub(crate) fn read_records(&mut self) -> Result<Option<Vec<VersionedRecord>>, LogError> {
         self.read_next(decode_records)
     }
 
@@ -200,12 +208,12 @@ impl SnapshotReader {
         Ok(())
     }
 
-    fn read_next<T>(&mut self, read: impl Fn(&Batch<'_>) -> Result<T, String>) -> Result<Option<T>, LogError> {
+    fn read_next<T>(&mut self, read: impl Fn(&RecordBatch<'_>) -> Result<T, String>) -> Result<Option<T>, LogError> {
         loop {
             let position = self.file.position();
             let path = self.file.path().to_owned();
-            let damage = |reason| Damage { file: path.clone(), position, offset: None, reason };
-            let Some(batch) = self.file.next(None)? else {
+            let damage = |reason| FileDamage { file: path.clone(), position, offset: None, reason };
+            let Some(batch) = self.file.read_batch(None)? else {
                 return match self.complete {
                     true => Ok(None),
                     false => Err(damage("it has no footer: it was not written to its end".to_owned()).into()),
@@ -230,8 +238,8 @@ impl SnapshotReader {
         let path = self.file.path().to_owned();
         loop {
             let at = self.file.position();
-            let Some(records) = self.next()? else { break };
-            delta.replay_all(&records).map_err(|error| Damage {
+            let Some(records) = self.read_records()? else { break };
+            delta.replay_all(&records).map_err(|error| FileDamage {
                 file: path.clone(),
                 position: at,
                 offset: None,
@@ -242,13 +250,13 @@ impl SnapshotReader {
     }
 }
 
-fn is_footer(record: &Record<'_>) -> bool {
+fn is_footer(record: &BatchRecord<'_>) -> bool {
     matches!(record.control(), Some(Ok(ControlRecord::SnapshotFooter(_))))
 }
 
 /// Checks that all control records of a batch are known, because an unknown one may change how the following batches
 /// must be read.
-pub(crate) fn check_control(batch: &Batch<'_>) -> Result<(), String> {
+pub(crate) fn check_control(batch: &RecordBatch<'_>) -> Result<(), String> {
     for record in batch.records() {
         let record = record.map_err(|flaw| flaw.to_string())?;
         if let Some(Err(error)) = record.control() {
@@ -259,7 +267,7 @@ pub(crate) fn check_control(batch: &Batch<'_>) -> Result<(), String> {
 }
 
 /// The metadata records of a data batch, or an error that names the first unreadable one.
-pub(crate) fn decode_records(batch: &Batch<'_>) -> Result<Vec<VersionedRecord>, String> {
+pub(crate) fn decode_records(batch: &RecordBatch<'_>) -> Result<Vec<VersionedRecord>, String> {
     let mut records = Vec::with_capacity(batch.header().records as usize);
     for record in batch.records() {
         let record = record.map_err(|flaw| flaw.to_string())?;
@@ -272,8 +280,8 @@ pub(crate) fn decode_records(batch: &Batch<'_>) -> Result<Vec<VersionedRecord>, 
 /// The complete snapshots in a directory, oldest first.
 pub(crate) fn list_snapshots(dir: &Path) -> DiskResult<Vec<SnapshotId>> {
     let mut ids = Vec::new();
-    for entry in fs::read_dir(dir).during("list", dir)? {
-        let name = entry.during("list", dir)?.file_name();
+    for entry in fs::read_dir(dir).context("list", dir)? {
+        let name = entry.context("list", dir)?.file_name();
         ids.extend(name.to_str().and_then(SnapshotId::from_file_name));
     }
     ids.sort_unstable();
@@ -282,9 +290,9 @@ pub(crate) fn list_snapshots(dir: &Path) -> DiskResult<Vec<SnapshotId>> {
 
 /// Removes what interrupted writes left behind: snapshots without their final name, and temporary files of
 /// replacements.
-pub(crate) fn remove_unfinished(disk: &Disk, dir: &Path) -> DiskResult<()> {
-    for entry in fs::read_dir(dir).during("list", dir)? {
-        let path = entry.during("list", dir)?.path();
+pub(crate) fn remove_unfinished(disk: &FileSystem, dir: &Path) -> DiskResult<()> {
+    for entry in fs::read_dir(dir).context("list", dir)? {
+        let path = entry.context("list", dir)?.path();
         if path.file_name().and_then(|name| name.to_str()).is_some_and(|name| finished_name(name) != name) {
             disk.remove(&path)?;
         }

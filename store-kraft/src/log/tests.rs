@@ -11,14 +11,14 @@ use metadata_core::uuid::Uuid;
 use proptest::prelude::*;
 
 use super::damage::LogError;
-use super::dump::{Dump, DumpItem, RecordContent, Unreadable};
-use super::epochs::Epochs;
+use super::dump::{DumpItem, LogDump, RecordContent, UnreadableRecord};
+use super::epochs::EpochCheckpoint;
 use super::layout::SnapshotId;
 use super::segment::BatchReader;
 use super::snapshot::{SnapshotReader, SnapshotWriter, list_snapshots, remove_unfinished, write_snapshot};
-use super::writer::{Cut, Kept, LogWriter};
-use crate::batch::{Batch, BatchBuilder, BatchHeader, HEADER_LEN, place};
-use crate::disk::Disk;
+use super::writer::{KnownLogState, LogTruncation, SegmentWriter};
+use crate::batch::{BatchBuilder, BatchHeader, HEADER_LEN, RecordBatch, place};
+use crate::disk::FileSystem;
 
 const TIME: TimestampMs = TimestampMs(1_700_000_000_000);
 
@@ -32,21 +32,22 @@ fn batch(base: i64, epoch: i32, records: usize) -> Vec<u8> {
     builder.finish(Offset(base), KRaftLeaderEpoch(epoch))
 }
 
-fn append(log: &mut LogWriter, epoch: i32, records: usize) {
+fn append(log: &mut SegmentWriter, epoch: i32, records: usize) {
     let bytes = batch(log.end().0, epoch, records);
     log.append(&BatchHeader::parse(&bytes).unwrap(), &bytes).unwrap();
 }
 
-const EMPTY: Kept<'static> = Kept { end: Offset(0), epochs: &Epochs::EMPTY, restarted_at: Offset(0) };
+const EMPTY: KnownLogState<'static> =
+    KnownLogState { end: Offset(0), epochs: &EpochCheckpoint::EMPTY, restarted_at: Offset(0) };
 
 /// So small that there are several segments.
 const SEGMENT_BYTES: u64 = 300;
 
-fn open(dir: &Path, keep_until: i64) -> Result<(LogWriter, Option<Cut>), LogError> {
-    let mut epochs = Epochs::default();
+fn open(dir: &Path, keep_until: i64) -> Result<(SegmentWriter, Option<LogTruncation>), LogError> {
+    let mut epochs = EpochCheckpoint::default();
     for bytes in files(dir).iter().map(|file| fs::read(file).unwrap()) {
         let mut rest = &bytes[..];
-        while let Ok(batch) = Batch::parse(rest) {
+        while let Ok(batch) = RecordBatch::parse(rest) {
             epochs.observe(batch.header().epoch, batch.header().base_offset);
             rest = &rest[batch.bytes().len()..];
         }
@@ -54,17 +55,21 @@ fn open(dir: &Path, keep_until: i64) -> Result<(LogWriter, Option<Cut>), LogErro
     open_with(dir, keep_until, &epochs)
 }
 
-fn open_with(dir: &Path, keep_until: i64, epochs: &Epochs) -> Result<(LogWriter, Option<Cut>), LogError> {
-    LogWriter::open(
-        &Disk::default(),
+fn open_with(
+    dir: &Path,
+    keep_until: i64,
+    epochs: &EpochCheckpoint,
+) -> Result<(SegmentWriter, Option<LogTruncation>), LogError> {
+    SegmentWriter::open(
+        &FileSystem::default(),
         dir,
         SEGMENT_BYTES,
-        Kept { end: Offset(keep_until), epochs, restarted_at: Offset(0) },
+        KnownLogState { end: Offset(keep_until), epochs, restarted_at: Offset(0) },
     )
 }
 
 /// A log with 30 offsets: ten batches of three records in epochs 1 and 4, with a few batches per segment.
-fn written() -> (tempfile::TempDir, LogWriter) {
+fn written() -> (tempfile::TempDir, SegmentWriter) {
     let dir = tempfile::tempdir().unwrap();
     let (mut log, cut) = open(dir.path(), 0).unwrap();
     assert_eq!(cut, None);
@@ -205,7 +210,7 @@ fn a_batch_is_located_from_every_offset() {
         let (file, position) = log.segments().locate(Offset(offset)).unwrap();
         let mut reader = BatchReader::open(&file, position).unwrap();
         loop {
-            let header = *reader.next(None).unwrap().unwrap().header();
+            let header = *reader.read_batch(None).unwrap().unwrap().header();
             assert!(header.base_offset <= Offset(offset));
             if header.end_offset() > Offset(offset) {
                 break;
@@ -239,8 +244,8 @@ fn segments_from_before_a_restart_go() {
     let (dir, log) = written();
     let epochs = log.epochs().clone();
     drop(log);
-    let kept = Kept { end: Offset(77), epochs: &epochs, restarted_at: Offset(77) };
-    let (mut log, cut) = LogWriter::open(&Disk::default(), dir.path(), SEGMENT_BYTES, kept).unwrap();
+    let kept = KnownLogState { end: Offset(77), epochs: &epochs, restarted_at: Offset(77) };
+    let (mut log, cut) = SegmentWriter::open(&FileSystem::default(), dir.path(), SEGMENT_BYTES, kept).unwrap();
     assert_eq!((cut, log.start(), log.end(), files(dir.path()).len()), (None, Offset(77), Offset(77), 0));
     append(&mut log, 4, 3);
     assert_eq!(log.start(), Offset(77));
@@ -250,8 +255,8 @@ fn segments_from_before_a_restart_go() {
 fn a_full_disk_is_an_error_that_names_the_segment() {
     let dir = tempfile::tempdir().unwrap();
     let size = batch(0, 1, 3).len() as u64;
-    let disk = Disk::with_room(2 * size + 10);
-    let (mut log, _) = LogWriter::open(&disk, dir.path(), 1 << 20, EMPTY).unwrap();
+    let disk = FileSystem::with_room(2 * size + 10);
+    let (mut log, _) = SegmentWriter::open(&disk, dir.path(), 1 << 20, EMPTY).unwrap();
     append(&mut log, 1, 3);
     append(&mut log, 1, 3);
     let bytes = batch(6, 1, 3);
@@ -279,7 +284,7 @@ fn a_snapshot_gives_the_image_back() {
     let dir = tempfile::tempdir().unwrap();
     // More records than fit into two batches.
     let image = image(2500);
-    let id = write_snapshot(&Disk::default(), dir.path(), &image).unwrap();
+    let id = write_snapshot(&FileSystem::default(), dir.path(), &image).unwrap();
     assert_eq!(id.file_name(), "00000000000000000042-0000000003.checkpoint");
     assert_eq!(list_snapshots(dir.path()).unwrap(), [id]);
     let path = dir.path().join(id.file_name());
@@ -288,7 +293,7 @@ fn a_snapshot_gives_the_image_back() {
     assert_eq!((read.position(), read.timestamp()), (image.position(), TIME));
 
     let again = tempfile::tempdir().unwrap();
-    write_snapshot(&Disk::default(), again.path(), &image).unwrap();
+    write_snapshot(&FileSystem::default(), again.path(), &image).unwrap();
     assert_eq!(whole(again.path()), whole(dir.path()), "the same image gives the same bytes");
 }
 
@@ -300,7 +305,7 @@ fn a_snapshot_that_would_lose_something_is_not_written() {
     delta.replay(&feature.into()).unwrap();
     delta.replay(&DelegationTokenRecord { token_id: "t1".into(), ..Default::default() }.into()).unwrap();
     let image = delta.apply(image(3).position(), TIME);
-    let error = write_snapshot(&Disk::default(), dir.path(), &image).unwrap_err().to_string();
+    let error = write_snapshot(&FileSystem::default(), dir.path(), &image).unwrap_err().to_string();
     assert!(error.contains("the delegation token \"t1\" can't be written at metadata.version 3.6-IV1"), "{error}");
     assert_eq!(files(dir.path()).len(), 0, "nothing of it lies around");
 }
@@ -313,7 +318,7 @@ fn a_snapshot_with_a_transaction_in_it_is_refused() {
     for first in 0..records.len() {
         let dir = tempfile::tempdir().unwrap();
         let id = SnapshotId::from(image(0).position());
-        let mut writer = SnapshotWriter::create(&Disk::default(), dir.path(), id, TIME).unwrap();
+        let mut writer = SnapshotWriter::create(&FileSystem::default(), dir.path(), id, TIME).unwrap();
         for record in &records[first..] {
             writer.push(&VersionedRecord { record: record.clone(), version: 0 }).unwrap();
         }
@@ -329,7 +334,7 @@ fn a_snapshot_with_a_transaction_in_it_is_refused() {
 #[test]
 fn a_snapshot_that_is_cut_or_flipped_anywhere_is_refused() {
     let dir = tempfile::tempdir().unwrap();
-    let id = write_snapshot(&Disk::default(), dir.path(), &image(3)).unwrap();
+    let id = write_snapshot(&FileSystem::default(), dir.path(), &image(3)).unwrap();
     let path = dir.path().join(id.file_name());
     let sound = fs::read(&path).unwrap();
     let load = || SnapshotReader::open(&path).and_then(|reader| reader.load(id.position()));
@@ -353,7 +358,7 @@ fn a_snapshot_that_is_cut_or_flipped_anywhere_is_refused() {
 /// Whether the byte belongs to the epoch field of one of the file's batches.
 fn epoch_field(bytes: &[u8], at: usize) -> bool {
     let mut start = 0;
-    while let Ok(batch) = Batch::parse(&bytes[start..]) {
+    while let Ok(batch) = RecordBatch::parse(&bytes[start..]) {
         if (start + 12..start + 16).contains(&at) {
             return true;
         }
@@ -365,7 +370,7 @@ fn epoch_field(bytes: &[u8], at: usize) -> bool {
 #[test]
 fn an_unfinished_snapshot_is_never_found_and_gets_removed() {
     let dir = tempfile::tempdir().unwrap();
-    let disk = Disk::default();
+    let disk = FileSystem::default();
     let image = image(10);
     let mut writer = SnapshotWriter::create(&disk, dir.path(), image.position().into(), TIME).unwrap();
     for record in image.to_records().unwrap() {
@@ -398,7 +403,7 @@ fn a_dump_shows_every_record_and_goes_on_after_damage() {
         }
         (offsets, damage)
     };
-    let dump = || Dump::open(dir.path()).unwrap().map(Result::unwrap).collect::<Vec<_>>();
+    let dump = || LogDump::open(dir.path()).unwrap().map(Result::unwrap).collect::<Vec<_>>();
     assert_eq!(offsets(dump()), ((0..30).collect(), 0));
 
     let second = &files(dir.path())[1];
@@ -443,14 +448,14 @@ fn records_of_a_newer_kafka_are_dumped_by_number_and_those_behind_them_are_read(
     fs::write(dir.path().join("00000000000000000000.log"), log).unwrap();
 
     let mut seen = Vec::new();
-    for item in Dump::open(dir.path()).unwrap() {
+    for item in LogDump::open(dir.path()).unwrap() {
         let DumpItem::Batch(batch) = item.unwrap() else { panic!("nothing is damaged") };
         for record in batch.records {
             let said = match record.content {
                 Ok(RecordContent::Metadata(record)) => record.record.name().to_owned(),
                 Ok(RecordContent::Control(record)) => record.name().to_owned(),
-                Err(Unreadable::Unknown(unknown)) => format!("{unknown}, {} bytes", record.value_len),
-                Err(Unreadable::Damaged(error)) => error.to_string(),
+                Err(UnreadableRecord::Unknown(unknown)) => format!("{unknown}, {} bytes", record.value_len),
+                Err(UnreadableRecord::Damaged(error)) => error.to_string(),
             };
             seen.push((record.offset.0, said));
         }
@@ -498,14 +503,14 @@ fn an_image_is_never_made_without_a_record_that_is_not_known() {
 fn a_dump_names_a_missing_segment() {
     let (dir, _) = written();
     fs::remove_file(&files(dir.path())[1]).unwrap();
-    let damages = Dump::open(dir.path()).unwrap().filter(|item| matches!(item, Ok(DumpItem::Damage(_)))).count();
+    let damages = LogDump::open(dir.path()).unwrap().filter(|item| matches!(item, Ok(DumpItem::Damage(_)))).count();
     assert_eq!(damages, 1);
 }
 
 #[test]
 fn a_directory_without_a_log_is_no_dump() {
     let dir = tempfile::tempdir().unwrap();
-    assert!(Dump::open(dir.path()).unwrap_err().to_string().contains("there is no metadata log"));
+    assert!(LogDump::open(dir.path()).unwrap_err().to_string().contains("there is no metadata log"));
 }
 
 proptest! {

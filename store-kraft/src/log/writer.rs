@@ -7,19 +7,19 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs};
 
-use super::damage::{Damage, LogError};
-use super::epochs::Epochs;
+use super::damage::{FileDamage, LogError};
+use super::epochs::EpochCheckpoint;
 use super::layout::{parse_segment_name, segment_name};
-use super::segment::{BatchReader, Sequence};
+use super::segment::{BatchReader, BatchSequence};
 use crate::batch::BatchHeader;
-use crate::disk::{Disk, DiskFile, DiskResult, During};
+use crate::disk::{DiskContext, DiskFile, DiskResult, FileSystem};
 
 /// The distance between two entries of a segment's index, in bytes.
 const INDEX_INTERVAL: u64 = 16 * 1024;
 
 /// A segment. Its first batch starts at `base` (inclusive).
 #[derive(Debug)]
-struct Segment {
+struct LogSegment {
     base: Offset,
     file: DiskFile,
     size: u64,
@@ -29,7 +29,7 @@ struct Segment {
     index: Vec<(Offset, u64)>,
 }
 
-impl Segment {
+impl LogSegment {
     fn note(&mut self, header: &BatchHeader) {
         if self.index.last().is_none_or(|(_, position)| self.size - position >= INDEX_INTERVAL) {
             self.index.push((header.base_offset, self.size));
@@ -44,9 +44,9 @@ impl Segment {
 /// `start <= segments' bases <= end`. Readers only look at batches before the committed end, which the writer announces
 /// after writing them; anything after it may still be cut.
 #[derive(Debug, Default)]
-pub(crate) struct Segments(RwLock<VecDeque<Segment>>);
+pub(crate) struct LogSegments(RwLock<VecDeque<LogSegment>>);
 
-impl Segments {
+impl LogSegments {
     /// A file and a byte position from which a forward scan finds the batch at `offset`, or `None` if the log has no
     /// such batch.
     pub(crate) fn locate(&self, offset: Offset) -> Option<(PathBuf, u64)> {
@@ -58,7 +58,7 @@ impl Segments {
         Some((segment.file.path().to_owned(), *position))
     }
 
-    fn with<T>(&self, change: impl FnOnce(&mut VecDeque<Segment>) -> T) -> T {
+    fn with<T>(&self, change: impl FnOnce(&mut VecDeque<LogSegment>) -> T) -> T {
         change(&mut self.0.write().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -76,27 +76,27 @@ impl Segments {
 
 /// What was cut from a log when it was opened.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Cut {
+pub(crate) struct LogTruncation {
     /// The number of bytes that were cut.
     pub(crate) bytes: u64,
     /// The first invalid batch among them, if there was one.
-    pub(crate) torn: Option<Damage>,
+    pub(crate) torn: Option<FileDamage>,
 }
 
 /// What is known about a log before it is opened.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Kept<'a> {
+pub(crate) struct KnownLogState<'a> {
     /// Everything before this offset (exclusive) was synced and must exist.
     pub(crate) end: Offset,
     /// The epochs of the part that must exist.
-    pub(crate) epochs: &'a Epochs,
+    pub(crate) epochs: &'a EpochCheckpoint,
     /// Segments that start before this offset no longer belong to the log and are removed.
     pub(crate) restarted_at: Offset,
 }
 
 /// A position at the end of the log to which it can be cut back.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Mark {
+pub(crate) struct TruncationPoint {
     end: Offset,
 }
 
@@ -104,12 +104,12 @@ pub(crate) struct Mark {
 ///
 /// `start <= synced <= end`: batches before `synced` survive a power failure. Appending only moves `end`.
 #[derive(Debug)]
-pub(crate) struct LogWriter {
-    disk: Disk,
+pub(crate) struct SegmentWriter {
+    disk: FileSystem,
     dir: PathBuf,
     segment_bytes: u64,
-    segments: Arc<Segments>,
-    epochs: Epochs,
+    segments: Arc<LogSegments>,
+    epochs: EpochCheckpoint,
     /// When each epoch began, according to the LeaderChange batches in the log.
     began: BTreeMap<KRaftLeaderEpoch, TimestampMs>,
     start: Offset,
@@ -119,20 +119,20 @@ pub(crate) struct LogWriter {
     replaced: Vec<Offset>,
 }
 
-impl LogWriter {
+impl SegmentWriter {
     /// Opens the log in `dir`: verifies every batch before `kept.end`, and cuts everything after it. A log without
     /// segments starts at `kept.end`.
     ///
     /// # Errors
     /// Damage before `kept.end`, with the place. A log that ends earlier is damaged too.
     pub(crate) fn open(
-        disk: &Disk,
+        disk: &FileSystem,
         dir: &Path,
         segment_bytes: u64,
-        kept: Kept<'_>,
-    ) -> Result<(Self, Option<Cut>), LogError> {
+        kept: KnownLogState<'_>,
+    ) -> Result<(Self, Option<LogTruncation>), LogError> {
         let keep_until = kept.end;
-        let mut names = segment_names(dir)?;
+        let mut names = list_segments(dir)?;
         for replaced in names.extract_if(.., |base| *base < kept.restarted_at) {
             disk.remove(&dir.join(segment_name(replaced)))?;
         }
@@ -143,15 +143,15 @@ impl LogWriter {
             dir: dir.to_owned(),
             segment_bytes,
             segments: Arc::default(),
-            epochs: Epochs::default(),
+            epochs: EpochCheckpoint::default(),
             began: BTreeMap::new(),
             start,
             end: start,
             synced: start,
             replaced: Vec::new(),
         };
-        let mut sequence = Sequence::starting_at(start);
-        let mut cut = Cut { bytes: 0, torn: None };
+        let mut sequence = BatchSequence::starting_at(start);
+        let mut cut = LogTruncation { bytes: 0, torn: None };
         for base in names {
             writer.open_segment(base, kept, &mut sequence, &mut cut)?;
         }
@@ -159,7 +159,7 @@ impl LogWriter {
             let file = writer.last_path().unwrap_or_else(|| dir.join(segment_name(start)));
             let position = file.metadata().map_or(0, |metadata| metadata.len());
             let reason = format!("the log ends here, but it was synced up to offset {keep_until}");
-            return Err(Damage { file, position, offset: Some(writer.end), reason }.into());
+            return Err(FileDamage { file, position, offset: Some(writer.end), reason }.into());
         }
         if cut.bytes > 0 {
             disk.sync_dir(dir)?;
@@ -175,28 +175,28 @@ impl LogWriter {
     fn open_segment(
         &mut self,
         base: Offset,
-        kept: Kept<'_>,
-        sequence: &mut Sequence,
-        cut: &mut Cut,
+        kept: KnownLogState<'_>,
+        sequence: &mut BatchSequence,
+        cut: &mut LogTruncation,
     ) -> Result<(), LogError> {
         let keep_until = kept.end;
         let path = self.dir.join(segment_name(base));
         let mut reader = BatchReader::open(&path, 0)?;
         if self.end >= keep_until {
-            cut.torn = cut.torn.take().or(first_unsound(&mut reader, Sequence::starting_at(base))?);
+            cut.torn = cut.torn.take().or(find_first_flaw(&mut reader, BatchSequence::starting_at(base))?);
             cut.bytes += reader.file_len();
             return Ok(self.disk.remove(&path)?);
         }
         if base != sequence.next {
             let reason = format!("the segment starts at offset {base}, the one before ends at {}", sequence.next);
-            return Err(Damage { file: path, position: 0, offset: Some(sequence.next), reason }.into());
+            return Err(FileDamage { file: path, position: 0, offset: Some(sequence.next), reason }.into());
         }
-        let mut segment = Segment { base, file: self.disk.open(&path)?, size: 0, end: base, index: Vec::new() };
+        let mut segment = LogSegment { base, file: self.disk.open(&path)?, size: 0, end: base, index: Vec::new() };
         while self.end < keep_until {
             let position = reader.position();
-            let Some(batch) = reader.next(Some(sequence.next))? else { break };
+            let Some(batch) = reader.read_batch(Some(sequence.next))? else { break };
             let header = *batch.header();
-            let damage = |reason| Damage { file: path.clone(), position, offset: Some(sequence.next), reason };
+            let damage = |reason| FileDamage { file: path.clone(), position, offset: Some(sequence.next), reason };
             let mut after = *sequence;
             after.take(&header).map_err(damage)?;
             // The checksum does not cover the epoch.
@@ -216,7 +216,7 @@ impl LogWriter {
         }
         let rest = reader.file_len().saturating_sub(segment.size);
         if rest > 0 {
-            cut.torn = first_unsound(&mut reader, *sequence)?;
+            cut.torn = find_first_flaw(&mut reader, *sequence)?;
             cut.bytes += rest;
             segment.file.set_len(segment.size)?;
             segment.file.sync()?;
@@ -226,12 +226,12 @@ impl LogWriter {
     }
 
     /// The table of segments, for readers.
-    pub(crate) fn segments(&self) -> Arc<Segments> {
+    pub(crate) fn segments(&self) -> Arc<LogSegments> {
         Arc::clone(&self.segments)
     }
 
     /// Where each epoch starts.
-    pub(crate) fn epochs(&self) -> &Epochs {
+    pub(crate) fn epochs(&self) -> &EpochCheckpoint {
         &self.epochs
     }
 
@@ -299,7 +299,7 @@ impl LogWriter {
         self.sync()?;
         let file = self.disk.create(&self.dir.join(segment_name(self.end)))?;
         self.disk.sync_dir(&self.dir)?;
-        let segment = Segment { base: self.end, file, size: 0, end: self.end, index: Vec::new() };
+        let segment = LogSegment { base: self.end, file, size: 0, end: self.end, index: Vec::new() };
         self.segments.with(|segments| segments.push_back(segment));
         Ok(())
     }
@@ -318,12 +318,12 @@ impl LogWriter {
     }
 
     /// The current end, to which the log can be cut back later.
-    pub(crate) fn mark(&self) -> Mark {
-        Mark { end: self.end }
+    pub(crate) fn mark(&self) -> TruncationPoint {
+        TruncationPoint { end: self.end }
     }
 
     /// Cuts everything that was appended since `mark`. None of it was announced to readers.
-    pub(crate) fn cut_back(&mut self, mark: Mark) -> Result<(), LogError> {
+    pub(crate) fn cut_back(&mut self, mark: TruncationPoint) -> Result<(), LogError> {
         while self.segments.with(|segments| segments.back().is_some_and(|last| last.base >= mark.end)) {
             if let Some(segment) = self.segments.with(VecDeque::pop_back) {
                 self.disk.remove(segment.file.path())?;
@@ -332,7 +332,7 @@ impl LogWriter {
         if let Some((path, position)) = mark.end.0.checked_sub(1).and_then(|last| self.segments.locate(Offset(last))) {
             let mut reader = BatchReader::open(&path, position)?;
             let mut size = position;
-            while let Some(batch) = reader.next(None)? {
+            while let Some(batch) = reader.read_batch(None)? {
                 if batch.header().base_offset >= mark.end {
                     break;
                 }
@@ -376,7 +376,7 @@ impl LogWriter {
     pub(crate) fn restart_at(&mut self, position: Position) {
         self.replaced = self.segments.with(|segments| segments.drain(..).map(|segment| segment.base).collect());
         let offset = position.end_offset;
-        self.epochs = Epochs::default();
+        self.epochs = EpochCheckpoint::default();
         self.began.clear();
         if offset > Offset::ZERO {
             self.epochs.observe(position.epoch, offset);
@@ -394,14 +394,14 @@ impl LogWriter {
 }
 
 /// Scans the part that will be cut, only to report whether it contains an interrupted write.
-fn first_unsound(reader: &mut BatchReader, mut sequence: Sequence) -> Result<Option<Damage>, LogError> {
+fn find_first_flaw(reader: &mut BatchReader, mut sequence: BatchSequence) -> Result<Option<FileDamage>, LogError> {
     loop {
         let (position, file) = (reader.position(), reader.path().to_owned());
-        match reader.next(Some(sequence.next)) {
+        match reader.read_batch(Some(sequence.next)) {
             Ok(None) => return Ok(None),
             Ok(Some(batch)) => {
                 if let Err(reason) = sequence.take(batch.header()) {
-                    return Ok(Some(Damage { file, position, offset: Some(sequence.next), reason }));
+                    return Ok(Some(FileDamage { file, position, offset: Some(sequence.next), reason }));
                 }
             }
             Err(LogError::Damage(damage)) => return Ok(Some(damage)),
@@ -411,10 +411,10 @@ fn first_unsound(reader: &mut BatchReader, mut sequence: Sequence) -> Result<Opt
 }
 
 /// The base offsets of the segments in a directory, ascending.
-pub(crate) fn segment_names(dir: &Path) -> DiskResult<Vec<Offset>> {
+pub(crate) fn list_segments(dir: &Path) -> DiskResult<Vec<Offset>> {
     let mut bases = Vec::new();
-    for entry in fs::read_dir(dir).during("list", dir)? {
-        let name = entry.during("list", dir)?.file_name();
+    for entry in fs::read_dir(dir).context("list", dir)? {
+        let name = entry.context("list", dir)?.file_name();
         bases.extend(name.to_str().and_then(parse_segment_name));
     }
     bases.sort_unstable();

@@ -5,22 +5,22 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use metadata_core::controllers::{Announcer, ControllerAnnouncement, Controllers, Taken};
-use metadata_core::error::{Outcome, Result};
+use metadata_core::controllers::{ControllerAnnouncement, ControllerWatch, PeerAnnouncer, PropagationProgress};
+use metadata_core::error::{Result, WriteOutcome};
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::log::LeaderAndEpoch;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::dialer::Dialer;
-use super::message::{Announced, Answer, Request};
-use super::roster::Roster;
-use crate::health::Health;
-use crate::quorum::machine::Machine;
-use crate::quorum::members::Members;
+use super::dialer::PeerDialer;
+use super::message::{PeerAnnouncement, PeerRequest, PeerResponse};
+use super::roster::PeerRoster;
+use crate::health::LogHealth;
+use crate::quorum::machine::MachineHandle;
+use crate::quorum::members::QuorumMembers;
 use crate::quorum::types::MemberAddress;
-use crate::quorum::view::View;
+use crate::quorum::view::AppliedView;
 
 /// How often each controller sends its announcement to all others.
 const EVERY: Duration = Duration::from_secs(1);
@@ -32,7 +32,7 @@ pub(crate) struct OwnAnnouncement {
     reachable: Arc<watch::Sender<Option<bool>>>,
     /// What brokers have received from the active controller, as reported by itself: this controller, or the last one
     /// that sent an announcement.
-    taken: Arc<Mutex<Option<Taken>>>,
+    taken: Arc<Mutex<Option<PropagationProgress>>>,
 }
 
 impl OwnAnnouncement {
@@ -41,7 +41,7 @@ impl OwnAnnouncement {
         Self { fixed, reachable, taken: Arc::default() }
     }
 
-    fn taken(&self) -> MutexGuard<'_, Option<Taken>> {
+    fn taken(&self) -> MutexGuard<'_, Option<PropagationProgress>> {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -50,12 +50,12 @@ impl OwnAnnouncement {
     }
 }
 
-impl Announcer for OwnAnnouncement {
-    fn zookeeper_reachable(&self, reachable: bool) {
+impl PeerAnnouncer for OwnAnnouncement {
+    fn announce_zookeeper_reachable(&self, reachable: bool) {
         self.reachable.send_if_modified(|known| known.replace(reachable) != Some(reachable));
     }
 
-    fn brokers_have_taken(&self, taken: Taken) {
+    fn announce_progress(&self, taken: PropagationProgress) {
         let mut last = self.taken();
         // A deposed controller may still send announcements.
         if last.as_ref().is_none_or(|last| last.zk_epoch <= taken.zk_epoch) {
@@ -63,46 +63,46 @@ impl Announcer for OwnAnnouncement {
         }
     }
 
-    fn taken_before(&self) -> Option<Taken> {
+    fn taken_before(&self) -> Option<PropagationProgress> {
         self.taken().clone()
     }
 }
 
 /// What this controller announces at the moment.
-pub(crate) struct Announcing {
+pub(crate) struct AnnouncementSource {
     pub(crate) announcement: OwnAnnouncement,
-    pub(crate) view: watch::Receiver<View>,
+    pub(crate) view: watch::Receiver<AppliedView>,
     pub(crate) leadership: watch::Receiver<LeaderAndEpoch>,
     /// The offset from which this member keeps the log.
     pub(crate) held: watch::Sender<Option<Offset>>,
-    pub(crate) machine: Machine,
+    pub(crate) machine: MachineHandle,
 }
 
-impl Announcing {
-    pub(crate) fn now(&self) -> Announced {
+impl AnnouncementSource {
+    pub(crate) fn now(&self) -> PeerAnnouncement {
         let position = self.view.borrow().image.position();
         let active = self.leadership.borrow().active;
         let hold = self.held.borrow().filter(|_| active);
         let taken = self.announcement.taken_before().filter(|_| active);
-        Announced::new(&self.announcement.now(), position, hold, taken)
+        PeerAnnouncement::new(&self.announcement.now(), position, hold, taken)
     }
 
     /// Keeps as much of the log as the leader does. If this member becomes the leader, it can then continue where
     /// ZooKeeper is.
-    pub(crate) fn heard(&self, from: NodeId, announced: &Announced) {
+    pub(crate) fn follow_leader_hold(&self, from: NodeId, announced: &PeerAnnouncement) {
         let leads = self.leadership.borrow().leader == Some(from);
         if let Some(hold) = announced.hold.filter(|hold| leads && *hold >= 0).map(Offset) {
             self.held.send_replace(Some(hold));
             self.machine.hold(hold);
         }
         if let Some(taken) = announced.taken().filter(|_| leads) {
-            self.announcement.brokers_have_taken(taken);
+            self.announcement.announce_progress(taken);
         }
     }
 }
 
 /// Sends this controller's announcement to all members, again and again. Never returns.
-pub(crate) async fn announce(dialer: Arc<Dialer>, announcing: Arc<Announcing>) {
+pub(crate) async fn announce(dialer: Arc<PeerDialer>, announcing: Arc<AnnouncementSource>) {
     let mut every = tokio::time::interval(EVERY);
     every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut asked = JoinSet::new();
@@ -111,17 +111,22 @@ pub(crate) async fn announce(dialer: Arc<Dialer>, announcing: Arc<Announcing>) {
         asked.abort_all();
         while asked.join_next().await.is_some() {}
         for (id, member) in dialer.roster().members() {
-            asked.spawn(tell(Arc::clone(&dialer), Arc::clone(&announcing), id, member));
+            asked.spawn(send_announcements(Arc::clone(&dialer), Arc::clone(&announcing), id, member));
         }
     }
 }
 
-async fn tell(dialer: Arc<Dialer>, announcing: Arc<Announcing>, id: NodeId, member: MemberAddress) {
-    let request = Request::Announce(announcing.now());
+async fn send_announcements(
+    dialer: Arc<PeerDialer>,
+    announcing: Arc<AnnouncementSource>,
+    id: NodeId,
+    member: MemberAddress,
+) {
+    let request = PeerRequest::Announce(announcing.now());
     match timeout(EVERY, dialer.call(id, &member, &request)).await {
-        Ok(Ok((Answer::Announce(announced), incarnation))) => {
-            announcing.heard(id, &announced);
-            dialer.roster().announced(id, incarnation, announced);
+        Ok(Ok((PeerResponse::Announce(announced), incarnation))) => {
+            announcing.follow_leader_hold(id, &announced);
+            dialer.roster().note_announcement(id, incarnation, announced);
         }
         Ok(Ok(_)) => tracing::debug!(%id, "a controller sent no announcement"),
         Ok(Err(error)) => tracing::debug!(%id, %error, "a controller was not reached"),
@@ -133,16 +138,16 @@ async fn tell(dialer: Arc<Dialer>, announcing: Arc<Announcing>, id: NodeId, memb
 pub(crate) struct QuorumControllers {
     pub(crate) own: NodeId,
     pub(crate) announcement: OwnAnnouncement,
-    pub(crate) members: watch::Receiver<Members>,
+    pub(crate) members: watch::Receiver<QuorumMembers>,
     /// `None` in a quorum of one without peers.
-    pub(crate) roster: Option<Arc<Roster>>,
-    pub(crate) health: Health,
+    pub(crate) roster: Option<Arc<PeerRoster>>,
+    pub(crate) health: LogHealth,
     pub(crate) told: Option<BTreeMap<NodeId, Option<ControllerAnnouncement>>>,
 }
 
 impl QuorumControllers {
     fn now(&self) -> BTreeMap<NodeId, Option<ControllerAnnouncement>> {
-        let mut news = self.roster.as_ref().map(|roster| roster.look()).unwrap_or_default();
+        let mut news = self.roster.as_ref().map(|roster| roster.describe_members()).unwrap_or_default();
         let voters = self.members.borrow().voters.clone();
         let mut announced = |id| {
             if id == self.own {
@@ -155,13 +160,13 @@ impl QuorumControllers {
 }
 
 #[async_trait]
-impl Controllers for QuorumControllers {
-    async fn next(&mut self) -> Result<BTreeMap<NodeId, Option<ControllerAnnouncement>>> {
+impl ControllerWatch for QuorumControllers {
+    async fn next_announcements(&mut self) -> Result<BTreeMap<NodeId, Option<ControllerAnnouncement>>> {
         let mut news = self.roster.as_ref().map(|roster| roster.news());
         let mut reachable = self.announcement.reachable.subscribe();
         loop {
             if let Some(stopped) = self.health.stopped() {
-                return Err(stopped.error(Outcome::NotApplied));
+                return Err(stopped.error(WriteOutcome::NotApplied));
             }
             self.members.mark_unchanged();
             reachable.mark_unchanged();
@@ -189,7 +194,7 @@ impl Controllers for QuorumControllers {
             }
         }
     }
-    fn announcer(&self) -> Option<Arc<dyn Announcer>> {
+    fn announcer(&self) -> Option<Arc<dyn PeerAnnouncer>> {
         Some(Arc::new(self.announcement.clone()))
     }
 }

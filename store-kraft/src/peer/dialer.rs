@@ -8,27 +8,31 @@ use metadata_core::uuid::Uuid;
 use tokio::io::BufStream;
 use tokio::net::TcpStream;
 
-use super::link::{BoxedStream, Link, PeerError, encode};
-use super::message::{Answer, Request};
-use super::plausible::check_answer;
-use super::roster::Roster;
-use super::security::Security;
+use super::link::{BoxedStream, PeerError, PeerLink, encode};
+use super::message::{PeerRequest, PeerResponse};
+use super::roster::PeerRoster;
+use super::security::TransportSecurity;
+use super::validation::check_answer;
 use crate::quorum::types::MemberAddress;
 
 /// The maximum number of idle connections to one controller.
 const IDLE_MAX: usize = 4;
 
 /// Connects to other controllers: see the module.
-pub(crate) struct Dialer {
-    roster: Arc<Roster>,
-    security: Security,
+pub(crate) struct PeerDialer {
+    roster: Arc<PeerRoster>,
+    security: TransportSecurity,
     /// Configured addresses, which take precedence over those in the quorum's log.
     configured: BTreeMap<NodeId, String>,
-    idle: Mutex<BTreeMap<NodeId, Vec<Link>>>,
+    idle: Mutex<BTreeMap<NodeId, Vec<PeerLink>>>,
 }
 
-impl Dialer {
-    pub(crate) fn new(roster: Arc<Roster>, security: Security, configured: BTreeMap<NodeId, String>) -> Self {
+impl PeerDialer {
+    pub(crate) fn new(
+        roster: Arc<PeerRoster>,
+        security: TransportSecurity,
+        configured: BTreeMap<NodeId, String>,
+    ) -> Self {
         Self { roster, security, configured, idle: Mutex::default() }
     }
 
@@ -43,8 +47,8 @@ impl Dialer {
         &self,
         target: NodeId,
         member: &MemberAddress,
-        request: &Request,
-    ) -> Result<(Answer, u64), PeerError> {
+        request: &PeerRequest,
+    ) -> Result<(PeerResponse, u64), PeerError> {
         let (answer, incarnation) = self.exchange(target, member, request).await?;
         check_answer(request, &answer)
             .map_err(|flaw| PeerError::Nonsense { address: member.address.clone(), reason: flaw.to_string() })?;
@@ -55,8 +59,8 @@ impl Dialer {
         &self,
         target: NodeId,
         member: &MemberAddress,
-        request: &Request,
-    ) -> Result<(Answer, u64), PeerError> {
+        request: &PeerRequest,
+    ) -> Result<(PeerResponse, u64), PeerError> {
         let request = encode(request)?;
         if let Some(mut link) = self.take_idle(target) {
             match link.call(&request).await {
@@ -78,7 +82,7 @@ impl Dialer {
         &self,
         target: NodeId,
         address: &str,
-        request: &Request,
+        request: &PeerRequest,
     ) -> Result<Option<DirectoryId>, PeerError> {
         let request = encode(request)?;
         let mut link = self.dial(target, &MemberAddress::at(address)).await?;
@@ -86,7 +90,7 @@ impl Dialer {
         Ok(link.found.directory_id.map(|bytes| DirectoryId(Uuid::from_bytes(bytes))))
     }
 
-    fn answered(&self, target: NodeId, link: Link, answer: Answer) -> (Answer, u64) {
+    fn answered(&self, target: NodeId, link: PeerLink, answer: PeerResponse) -> (PeerResponse, u64) {
         let incarnation = link.found.incarnation;
         self.roster.heard(target, incarnation);
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
@@ -97,7 +101,7 @@ impl Dialer {
         (answer, incarnation)
     }
 
-    fn take_idle(&self, target: NodeId) -> Option<Link> {
+    fn take_idle(&self, target: NodeId) -> Option<PeerLink> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&target)?.pop()
     }
 
@@ -106,7 +110,7 @@ impl Dialer {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner).remove(&target);
     }
 
-    async fn dial(&self, target: NodeId, member: &MemberAddress) -> Result<Link, PeerError> {
+    async fn dial(&self, target: NodeId, member: &MemberAddress) -> Result<PeerLink, PeerError> {
         let address = self.configured.get(&target).unwrap_or(&member.address);
         if address.is_empty() {
             return Err(PeerError::NoAddress(target));
@@ -117,7 +121,7 @@ impl Dialer {
         tcp.set_nodelay(true).map_err(connect)?;
         let stream = self.security.connect(tcp, address).await.map_err(connect)?;
         let stream: BoxedStream = BufStream::new(stream);
-        Link::greet(stream, address, target, &self.roster).await
+        PeerLink::greet(stream, address, target, &self.roster).await
     }
 
     /// The address at which this controller would call `id`, if it knows one.
@@ -125,7 +129,7 @@ impl Dialer {
         self.configured.get(&id).cloned().or_else(|| self.roster.members().remove(&id).map(|member| member.address))
     }
 
-    pub(crate) fn roster(&self) -> &Roster {
+    pub(crate) fn roster(&self) -> &PeerRoster {
         &self.roster
     }
 }

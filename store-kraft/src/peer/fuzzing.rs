@@ -6,9 +6,11 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::frame::{self, MESSAGE_BYTES_MAX};
-use super::message::{Answer, Hello, Request, Welcome, append_request, snapshot_request};
-use super::plausible::RequestCheck;
-use crate::codec::{self, Kind};
+use super::message::{
+    HandshakeRequest, HandshakeResponse, PeerRequest, PeerResponse, append_request, snapshot_request,
+};
+use super::validation::RequestCheck;
+use crate::codec::{self, ValueKind};
 
 /// Reads the frames of a connection until one is refused.
 pub async fn read_peer_frames(mut stream: &[u8]) {
@@ -22,24 +24,24 @@ pub async fn read_peer_frames(mut stream: &[u8]) {
 /// # Panics
 /// It is read differently after it was written again.
 pub fn read_peer_message(message: &[u8]) {
-    decode::<Hello>(Kind::Hello, message);
-    decode::<Welcome>(Kind::Welcome, message);
-    decode::<Answer>(Kind::PeerAnswer, message);
+    decode::<HandshakeRequest>(ValueKind::Hello, message);
+    decode::<HandshakeResponse>(ValueKind::Welcome, message);
+    decode::<PeerResponse>(ValueKind::PeerAnswer, message);
     let check = RequestCheck { sender: NodeId(3000), own_term: 1 };
-    match decode(Kind::PeerRequest, message) {
-        Some(Request::Append { vote, prev, committed, entries }) => {
+    match decode(ValueKind::PeerRequest, message) {
+        Some(PeerRequest::Append { vote, prev, committed, entries }) => {
             drop(append_request(vote, prev, committed, &entries).map(|request| check.append(&request)));
         }
-        Some(Request::Vote { vote, last }) => _ = check.vote(&VoteRequest::new(vote.into(), last.map(Into::into))),
-        Some(Request::Snapshot { vote, meta, offset, data, done }) => {
-            _ = check.snapshot(&snapshot_request(vote, meta, offset, &data, done));
+        Some(PeerRequest::Vote { vote, last }) => _ = check.vote(&VoteRequest::new(vote.into(), last.map(Into::into))),
+        Some(PeerRequest::Snapshot { vote, meta, offset, data, done }) => {
+            _ = check.check_snapshot(&snapshot_request(vote, meta, offset, &data, done));
         }
-        Some(Request::Announce(announced)) => drop((announced.announcement(), announced.taken())),
+        Some(PeerRequest::Announce(announced)) => drop((announced.announcement(), announced.taken())),
         None => {}
     }
 }
 
-fn decode<T: Serialize + DeserializeOwned + PartialEq>(kind: Kind, message: &[u8]) -> Option<T> {
+fn decode<T: Serialize + DeserializeOwned + PartialEq>(kind: ValueKind, message: &[u8]) -> Option<T> {
     let value: T = codec::decode(kind, message).ok()?;
     let again = codec::encode(kind, &value).and_then(|bytes| codec::decode::<T>(kind, &bytes));
     assert!(again.is_ok_and(|again| again == value), "a message of kind {kind:?} has changed");

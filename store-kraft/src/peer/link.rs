@@ -6,17 +6,17 @@ use metadata_core::id::NodeId;
 use tokio::io::{AsyncRead, AsyncWrite, BufStream};
 
 use super::frame::{self, HELLO_BYTES_MAX, MESSAGE_BYTES_MAX};
-use super::message::{Answer, Hello, Introduction, Request, Welcome};
-use super::refusal::Refusal;
-use super::roster::Roster;
-use crate::codec::{self, CodecError, Kind};
+use super::message::{HandshakeRequest, HandshakeResponse, PeerIntroduction, PeerRequest, PeerResponse};
+use super::refusal::PeerRefusal;
+use super::roster::PeerRoster;
+use crate::codec::{self, CodecError, ValueKind};
 
 /// The transport of a connection, secured or not.
-pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+pub(super) trait PeerStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> PeerStream for T {}
 
-pub(super) type BoxedStream = BufStream<Box<dyn Stream>>;
+pub(super) type BoxedStream = BufStream<Box<dyn PeerStream>>;
 
 /// Why a request to another controller failed.
 #[derive(Debug, thiserror::Error)]
@@ -26,7 +26,7 @@ pub(crate) enum PeerError {
     #[error("{address} refuses: {reason}")]
     Refused { address: String, reason: String },
     #[error("this controller refuses {address}: {refusal}")]
-    NotSpokenWith { address: String, refusal: Refusal },
+    NotSpokenWith { address: String, refusal: PeerRefusal },
     #[error("the connection to {address} broke: {source}")]
     Broken { address: String, source: io::Error },
     #[error("{address} sent something that is not an answer: {reason}")]
@@ -48,50 +48,50 @@ impl PeerError {
 
 /// A connection on which both sides have identified each other. A call that is cancelled leaves it in an unknown state,
 /// so it is then dropped.
-pub(super) struct Link {
+pub(super) struct PeerLink {
     stream: BoxedStream,
     address: String,
-    pub(super) found: Introduction,
+    pub(super) found: PeerIntroduction,
 }
 
-impl Link {
+impl PeerLink {
     /// Introduces this controller on a new connection.
     pub(super) async fn greet(
         mut stream: BoxedStream,
         address: &str,
         target: NodeId,
-        roster: &Roster,
+        roster: &PeerRoster,
     ) -> Result<Self, PeerError> {
         let address = address.to_owned();
         let broken = |source| PeerError::Broken { address: address.clone(), source };
-        let hello = codec::encode(Kind::Hello, &Hello { from: roster.introduction(), to: target.0 })?;
+        let hello = codec::encode(ValueKind::Hello, &HandshakeRequest { from: roster.introduction(), to: target.0 })?;
         frame::write(&mut stream, &hello).await.map_err(broken)?;
         let welcome = frame::read(&mut stream, HELLO_BYTES_MAX).await.map_err(broken)?;
         let welcome = welcome.ok_or_else(|| broken(io::ErrorKind::UnexpectedEof.into()))?;
         let nonsense = |error: CodecError| PeerError::Nonsense { address: address.clone(), reason: error.to_string() };
-        let found = match codec::decode(Kind::Welcome, &welcome).map_err(nonsense)? {
-            Welcome::Accepted(found) => found,
-            Welcome::Refused(reason) => return Err(PeerError::Refused { address, reason }),
+        let found = match codec::decode(ValueKind::Welcome, &welcome).map_err(nonsense)? {
+            HandshakeResponse::Accepted(found) => found,
+            HandshakeResponse::Refused(reason) => return Err(PeerError::Refused { address, reason }),
         };
-        match roster.answered(target, &found).await {
+        match roster.check_responder(target, &found).await {
             Ok(()) => Ok(Self { stream, address, found }),
             Err(refusal) => Err(PeerError::NotSpokenWith { address, refusal }),
         }
     }
 
     /// Sends a request and waits for the answer.
-    pub(super) async fn call(&mut self, request: &[u8]) -> Result<Answer, PeerError> {
+    pub(super) async fn call(&mut self, request: &[u8]) -> Result<PeerResponse, PeerError> {
         let address = &self.address;
         let broken = |source| PeerError::Broken { address: address.clone(), source };
         frame::write(&mut self.stream, request).await.map_err(broken)?;
         let answer = frame::read(&mut self.stream, MESSAGE_BYTES_MAX).await.map_err(broken)?;
         let answer = answer.ok_or_else(|| broken(io::ErrorKind::UnexpectedEof.into()))?;
-        let answer = codec::decode(Kind::PeerAnswer, &answer);
+        let answer = codec::decode(ValueKind::PeerAnswer, &answer);
         answer.map_err(|error| PeerError::Nonsense { address: address.clone(), reason: error.to_string() })
     }
 }
 
 /// Encodes a request.
-pub(super) fn encode(request: &Request) -> Result<Vec<u8>, CodecError> {
-    codec::encode(Kind::PeerRequest, request)
+pub(super) fn encode(request: &PeerRequest) -> Result<Vec<u8>, CodecError> {
+    codec::encode(ValueKind::PeerRequest, request)
 }

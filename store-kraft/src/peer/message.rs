@@ -12,7 +12,7 @@
 
 use std::collections::BTreeSet;
 
-use metadata_core::controllers::{ControllerAnnouncement, Taken, ZooKeeperFingerprint};
+use metadata_core::controllers::{ControllerAnnouncement, PropagationProgress, ZooKeeperFingerprint};
 use metadata_core::id::{BrokerEpoch, KRaftLeaderEpoch, NodeId, Offset, Position, ZkControllerEpoch};
 use metadata_core::metadata_version::MetadataVersionRange;
 use openraft::error::SnapshotMismatch;
@@ -22,21 +22,21 @@ use openraft::raft::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::codec::{Blob, CodecError};
+use crate::codec::{ByteBlob, CodecError};
 use crate::quorum::types::{RaftNodeId, RaftTypes, SnapshotMeta};
 use crate::raftlog::{StoredLastMembership, StoredLogId, StoredVote, decode_entry, encode_entry};
 
 /// The versions that this program supports for the messages after the first two: the lowest and the highest, inclusive.
-pub(super) const VERSIONS: Versions = Versions { lowest: 1, highest: 1 };
+pub(super) const VERSIONS: ProtocolRange = ProtocolRange { lowest: 1, highest: 1 };
 
 /// A range of versions, both ends inclusive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Versions {
+pub(crate) struct ProtocolRange {
     pub(super) lowest: u16,
     pub(super) highest: u16,
 }
 
-impl Versions {
+impl ProtocolRange {
     /// The highest version that both sides support.
     pub(super) fn agreed(self, other: Self) -> Option<u16> {
         let highest = self.highest.min(other.highest);
@@ -46,8 +46,8 @@ impl Versions {
 
 /// The identity of a controller. This message must stay the same in all versions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Introduction {
-    pub(crate) versions: Versions,
+pub(crate) struct PeerIntroduction {
+    pub(crate) versions: ProtocolRange,
     pub(crate) cluster_id: String,
     pub(crate) node_id: i32,
     /// The id of its data directory. Two directories are never the same controller.
@@ -61,30 +61,30 @@ pub(crate) struct Introduction {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Hello {
-    pub(crate) from: Introduction,
+pub(crate) struct HandshakeRequest {
+    pub(crate) from: PeerIntroduction,
     /// The controller that the client expects to find.
     pub(crate) to: i32,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Welcome {
-    Accepted(Introduction),
+pub(crate) enum HandshakeResponse {
+    Accepted(PeerIntroduction),
     /// The reason, for the other controller's log.
     Refused(String),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Request {
-    Append { vote: StoredVote, prev: Option<StoredLogId>, committed: Option<StoredLogId>, entries: Vec<Blob> },
+pub(crate) enum PeerRequest {
+    Append { vote: StoredVote, prev: Option<StoredLogId>, committed: Option<StoredLogId>, entries: Vec<ByteBlob> },
     Vote { vote: StoredVote, last: Option<StoredLogId> },
-    Snapshot { vote: StoredVote, meta: StoredSnapshotMeta, offset: u64, data: Blob, done: bool },
-    Announce(Announced),
+    Snapshot { vote: StoredVote, meta: StoredSnapshotMeta, offset: u64, data: ByteBlob, done: bool },
+    Announce(PeerAnnouncement),
 }
 
 /// The answer, of the same kind as the request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Answer {
+pub(crate) enum PeerResponse {
     Append(AppendAnswer),
     Vote {
         vote: StoredVote,
@@ -99,7 +99,7 @@ pub(crate) enum Answer {
         expected: (String, u64),
         got: (String, u64),
     },
-    Announce(Announced),
+    Announce(PeerAnnouncement),
     /// The request failed, with the reason.
     Failed(String),
 }
@@ -122,7 +122,7 @@ pub(crate) struct StoredSnapshotMeta {
 
 /// What a controller regularly announces about itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Announced {
+pub(crate) struct PeerAnnouncement {
     migration_enabled: bool,
     /// Both inclusive.
     metadata_versions: (i16, i16),
@@ -134,18 +134,18 @@ pub(crate) struct Announced {
     /// Only set by the leader: the offset (inclusive) from which the log is kept for the store that lags behind.
     pub(crate) hold: Option<i64>,
     /// Only set by the leader.
-    taken: Option<StoredTaken>,
+    taken: Option<StoredPropagationProgress>,
 }
 
 /// What brokers have received: the controller epoch in ZooKeeper, and each broker's id, epoch and position in the log.
-type StoredTaken = (i32, Vec<(i32, i64, i64)>);
+type StoredPropagationProgress = (i32, Vec<(i32, i64, i64)>);
 
-impl Announced {
+impl PeerAnnouncement {
     pub(crate) fn new(
         announcement: &ControllerAnnouncement,
         position: Position,
         hold: Option<Offset>,
-        taken: Option<Taken>,
+        taken: Option<PropagationProgress>,
     ) -> Self {
         let ControllerAnnouncement {
             migration_enabled,
@@ -163,16 +163,16 @@ impl Announced {
             epoch: position.epoch.0,
             end_offset: position.end_offset.0,
             hold: hold.map(|hold| hold.0),
-            taken: taken.map(|Taken { zk_epoch, brokers }| {
+            taken: taken.map(|PropagationProgress { zk_epoch, brokers }| {
                 (zk_epoch.0, brokers.into_iter().map(|(id, (epoch, end))| (id.0, epoch.0, end.0)).collect())
             }),
         }
     }
 
-    pub(crate) fn taken(&self) -> Option<Taken> {
+    pub(crate) fn taken(&self) -> Option<PropagationProgress> {
         let (zk_epoch, brokers) = self.taken.as_ref()?;
         let brokers = brokers.iter().map(|(id, epoch, end)| (NodeId(*id), (BrokerEpoch(*epoch), Offset(*end))));
-        Some(Taken { zk_epoch: ZkControllerEpoch(*zk_epoch), brokers: brokers.collect() })
+        Some(PropagationProgress { zk_epoch: ZkControllerEpoch(*zk_epoch), brokers: brokers.collect() })
     }
 
     /// `None` if the versions do not exist.
@@ -199,9 +199,9 @@ impl Announced {
     }
 }
 
-impl Request {
+impl PeerRequest {
     pub(crate) fn append(request: &AppendEntriesRequest<RaftTypes>) -> Result<Self, CodecError> {
-        let entries = request.entries.iter().map(|entry| Ok(Blob(encode_entry(entry)?.into())));
+        let entries = request.entries.iter().map(|entry| Ok(ByteBlob(encode_entry(entry)?.into())));
         Ok(Self::Append {
             vote: (&request.vote).into(),
             prev: request.prev_log_id.map(Into::into),
@@ -221,7 +221,7 @@ impl Request {
             membership: (&meta.last_membership).into(),
             id: meta.snapshot_id,
         };
-        Self::Snapshot { vote: (&vote).into(), meta, offset, data: Blob(data.into()), done }
+        Self::Snapshot { vote: (&vote).into(), meta, offset, data: ByteBlob(data.into()), done }
     }
 }
 
@@ -230,7 +230,7 @@ pub(crate) fn append_request(
     vote: StoredVote,
     prev: Option<StoredLogId>,
     committed: Option<StoredLogId>,
-    entries: &[Blob],
+    entries: &[ByteBlob],
 ) -> Result<AppendEntriesRequest<RaftTypes>, CodecError> {
     Ok(AppendEntriesRequest {
         vote: vote.into(),
@@ -245,7 +245,7 @@ pub(crate) fn snapshot_request(
     vote: StoredVote,
     meta: StoredSnapshotMeta,
     offset: u64,
-    data: &Blob,
+    data: &ByteBlob,
     done: bool,
 ) -> InstallSnapshotRequest<RaftTypes> {
     let meta = SnapshotMeta {
@@ -278,7 +278,7 @@ impl From<AppendAnswer> for AppendEntriesResponse<RaftNodeId> {
     }
 }
 
-impl From<VoteResponse<RaftNodeId>> for Answer {
+impl From<VoteResponse<RaftNodeId>> for PeerResponse {
     fn from(response: VoteResponse<RaftNodeId>) -> Self {
         Self::Vote {
             vote: (&response.vote).into(),
@@ -288,13 +288,13 @@ impl From<VoteResponse<RaftNodeId>> for Answer {
     }
 }
 
-impl From<InstallSnapshotResponse<RaftNodeId>> for Answer {
+impl From<InstallSnapshotResponse<RaftNodeId>> for PeerResponse {
     fn from(response: InstallSnapshotResponse<RaftNodeId>) -> Self {
         Self::Snapshot { vote: (&response.vote).into() }
     }
 }
 
-impl From<SnapshotMismatch> for Answer {
+impl From<SnapshotMismatch> for PeerResponse {
     fn from(mismatch: SnapshotMismatch) -> Self {
         let SnapshotMismatch { expect, got } = mismatch;
         Self::SnapshotMismatch { expected: (expect.id, expect.offset), got: (got.id, got.offset) }
@@ -307,8 +307,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::codec::{self, Kind};
-    use crate::quorum::types::{Entry, Payload};
+    use crate::codec::{self, ValueKind};
+    use crate::quorum::types::{RaftEntry, RaftPayload};
 
     fn log_id(term: u64, index: u64) -> LogId<RaftNodeId> {
         LogId::new(CommittedLeaderId::new(term, 0), index)
@@ -318,8 +318,8 @@ mod tests {
         Vote { leader_id: LeaderId { term, voted_for: Some(node) }, committed }
     }
 
-    fn introduction() -> Introduction {
-        Introduction {
+    fn introduction() -> PeerIntroduction {
+        PeerIntroduction {
             versions: VERSIONS,
             cluster_id: "c".into(),
             node_id: 3000,
@@ -332,35 +332,35 @@ mod tests {
 
     #[test]
     fn the_first_two_messages_stay_what_they_are() {
-        let hello = Hello { from: introduction(), to: 3001 };
+        let hello = HandshakeRequest { from: introduction(), to: 3001 };
         let body =
             [&[1, 1, 1, b'c', 0xfb, 0x70, 0x17, 1][..], &[7; 16], &[9, 0, 1, 2, 0xfb, 0x70, 0x17, 0xfb, 0x72, 0x17]]
                 .concat();
         let golden = [&[1, 8, 1][..], &body, &[0xfb, 0x72, 0x17]].concat();
-        assert_eq!(codec::encode(Kind::Hello, &hello).unwrap(), golden);
-        assert_eq!(codec::decode::<Hello>(Kind::Hello, &golden).unwrap(), hello);
+        assert_eq!(codec::encode(ValueKind::Hello, &hello).unwrap(), golden);
+        assert_eq!(codec::decode::<HandshakeRequest>(ValueKind::Hello, &golden).unwrap(), hello);
 
-        let accepted = Welcome::Accepted(introduction());
-        assert_eq!(codec::encode(Kind::Welcome, &accepted).unwrap(), [&[1, 9, 1, 0][..], &body].concat());
-        let refused = Welcome::Refused("no".into());
-        assert_eq!(codec::encode(Kind::Welcome, &refused).unwrap(), [1, 9, 1, 1, 2, b'n', b'o']);
+        let accepted = HandshakeResponse::Accepted(introduction());
+        assert_eq!(codec::encode(ValueKind::Welcome, &accepted).unwrap(), [&[1, 9, 1, 0][..], &body].concat());
+        let refused = HandshakeResponse::Refused("no".into());
+        assert_eq!(codec::encode(ValueKind::Welcome, &refused).unwrap(), [1, 9, 1, 1, 2, b'n', b'o']);
     }
 
     #[test]
     fn the_requests_and_answers_stay_what_they_are() {
-        let entry = Entry { log_id: log_id(2, 4), payload: Payload::Blank };
+        let entry = RaftEntry { log_id: log_id(2, 4), payload: RaftPayload::Blank };
         let append = AppendEntriesRequest {
             vote: vote(2, 5, true),
             prev_log_id: Some(log_id(1, 3)),
             entries: vec![entry],
             leader_commit: None,
         };
-        let append = Request::append(&append).unwrap();
+        let append = PeerRequest::append(&append).unwrap();
         let golden = [1, 10, 1, 0, 2, 1, 5, 1, 1, 1, 3, 0, 1, 6, 1, 1, 1, 2, 4, 0];
-        assert_eq!(codec::encode(Kind::PeerRequest, &append).unwrap(), golden);
+        assert_eq!(codec::encode(ValueKind::PeerRequest, &append).unwrap(), golden);
 
-        let asked = Request::vote(&VoteRequest::new(vote(3, 5, false), Some(log_id(2, 4))));
-        assert_eq!(codec::encode(Kind::PeerRequest, &asked).unwrap(), [1, 10, 1, 1, 3, 1, 5, 0, 1, 2, 4]);
+        let asked = PeerRequest::vote(&VoteRequest::new(vote(3, 5, false), Some(log_id(2, 4))));
+        assert_eq!(codec::encode(ValueKind::PeerRequest, &asked).unwrap(), [1, 10, 1, 1, 3, 1, 5, 0, 1, 2, 4]);
 
         let announcement = ControllerAnnouncement {
             migration_enabled: true,
@@ -370,39 +370,41 @@ mod tests {
             settings: [("a".to_owned(), "b".to_owned())].into(),
         };
         let position = Position { epoch: KRaftLeaderEpoch(3), end_offset: Offset(40) };
-        let taken =
-            Taken { zk_epoch: ZkControllerEpoch(7), brokers: [(NodeId(1), (BrokerEpoch(9), Offset(35)))].into() };
-        let announced = Announced::new(&announcement, position, Some(Offset(30)), Some(taken.clone()));
+        let taken = PropagationProgress {
+            zk_epoch: ZkControllerEpoch(7),
+            brokers: [(NodeId(1), (BrokerEpoch(9), Offset(35)))].into(),
+        };
+        let announced = PeerAnnouncement::new(&announcement, position, Some(Offset(30)), Some(taken.clone()));
         assert_eq!(announced.taken(), Some(taken));
         assert_eq!(announced.announcement(), Some(announcement));
         assert_eq!(announced.position(), position);
-        let announce = Request::Announce(announced);
+        let announce = PeerRequest::Announce(announced);
         assert_eq!(
-            codec::encode(Kind::PeerRequest, &announce).unwrap(),
+            codec::encode(ValueKind::PeerRequest, &announce).unwrap(),
             [1, 10, 1, 3, 1, 2, 42, 0, 1, 1, 1, 1, 97, 1, 98, 6, 80, 1, 60, 1, 14, 1, 2, 18, 70]
         );
 
         let answers = [
-            (Answer::Append(AppendAnswer::Conflict), vec![0, 2]),
+            (PeerResponse::Append(AppendAnswer::Conflict), vec![0, 2]),
             (VoteResponse::new(vote(3, 5, false), None, true).into(), vec![1, 3, 1, 5, 0, 1, 0]),
-            (Answer::Failed("x".into()), vec![5, 1, b'x']),
+            (PeerResponse::Failed("x".into()), vec![5, 1, b'x']),
         ];
         for (answer, body) in answers {
             let golden = [&[1, 11, 1][..], &body].concat();
-            assert_eq!(codec::encode(Kind::PeerAnswer, &answer).unwrap(), golden, "{answer:?}");
+            assert_eq!(codec::encode(ValueKind::PeerAnswer, &answer).unwrap(), golden, "{answer:?}");
         }
     }
 
     #[test]
     fn an_append_comes_back_as_it_was() {
-        let entries = (4..8).map(|index| Entry { log_id: log_id(2, index), payload: Payload::Blank }).collect();
+        let entries = (4..8).map(|index| RaftEntry { log_id: log_id(2, index), payload: RaftPayload::Blank }).collect();
         let request = AppendEntriesRequest::<RaftTypes> {
             vote: vote(2, 5, true),
             prev_log_id: Some(log_id(1, 3)),
             entries,
             leader_commit: Some(log_id(1, 2)),
         };
-        let Request::Append { vote, prev, committed, entries } = Request::append(&request).unwrap() else {
+        let PeerRequest::Append { vote, prev, committed, entries } = PeerRequest::append(&request).unwrap() else {
             panic!("it is an append");
         };
         let back = append_request(vote, prev, committed, &entries).unwrap();
@@ -411,7 +413,7 @@ mod tests {
 
     #[test]
     fn versions_agree_on_the_highest_that_both_speak() {
-        let versions = |lowest, highest| Versions { lowest, highest };
+        let versions = |lowest, highest| ProtocolRange { lowest, highest };
         for (one, other, agreed) in [
             (versions(1, 1), versions(1, 1), Some(1)),
             (versions(1, 3), versions(2, 5), Some(3)),
@@ -428,10 +430,10 @@ mod tests {
         #[test]
         fn garbage_is_an_error_and_no_panic(kind in 8u8..12, bytes in proptest::collection::vec(any::<u8>(), 0..80)) {
             let message = [&[1, kind, 1][..], &bytes].concat();
-            let _ = codec::decode::<Hello>(Kind::Hello, &message);
-            let _ = codec::decode::<Welcome>(Kind::Welcome, &message);
-            let _ = codec::decode::<Answer>(Kind::PeerAnswer, &message);
-            if let Ok(Request::Append { vote, prev, committed, entries }) = codec::decode(Kind::PeerRequest, &message) {
+            let _ = codec::decode::<HandshakeRequest>(ValueKind::Hello, &message);
+            let _ = codec::decode::<HandshakeResponse>(ValueKind::Welcome, &message);
+            let _ = codec::decode::<PeerResponse>(ValueKind::PeerAnswer, &message);
+            if let Ok(PeerRequest::Append { vote, prev, committed, entries }) = codec::decode(ValueKind::PeerRequest, &message) {
                 let _ = append_request(vote, prev, committed, &entries);
             }
         }

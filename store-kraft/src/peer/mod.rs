@@ -24,10 +24,10 @@ pub(crate) mod fuzzing;
 mod link;
 pub(crate) mod message;
 pub(crate) mod network;
-mod plausible;
 mod refusal;
 pub(crate) mod roster;
 pub(crate) mod security;
 pub(crate) mod server;
 #[cfg(feature = "tls")]
 pub(crate) mod tls;
+mod validation;

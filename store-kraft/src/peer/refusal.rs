@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 
 use metadata_core::id::{DirectoryId, NodeId};
 
-use super::message::Versions;
+use super::message::ProtocolRange;
 
 /// The reason for a refusal. The text is written to both sides' logs.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Refusal {
+pub(crate) enum PeerRefusal {
     #[error(
         "this controller supports versions {} to {} of the messages between controllers, the other one {} to {}: run \
          programs with overlapping versions", own.lowest, own.highest, other.lowest, other.highest
     )]
-    Versions { own: Versions, other: Versions },
+    Versions { own: ProtocolRange, other: ProtocolRange },
     #[error(
         "this controller belongs to cluster {own}, the other one to cluster {other}: check the addresses of the voters"
     )]

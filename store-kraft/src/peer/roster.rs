@@ -10,13 +10,13 @@ use metadata_core::uuid::Uuid;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::message::{Announced, Hello, Introduction, VERSIONS};
-use super::refusal::Refusal;
-use crate::codec::Kind;
-use crate::disk::Disk;
+use super::message::{HandshakeRequest, PeerAnnouncement, PeerIntroduction, VERSIONS};
+use super::refusal::PeerRefusal;
+use crate::codec::ValueKind;
+use crate::disk::FileSystem;
 use crate::log::damage::LogError;
 use crate::quorum::types::MemberAddress;
-use crate::sealed;
+use crate::sealed_file;
 
 /// A process that was heard from within this time is still alive, so another one with the same id is a duplicate and
 /// not its successor.
@@ -28,7 +28,7 @@ pub(super) const NEWS_KEPT: Duration = Duration::from_secs(15);
 
 /// This process's identity.
 #[derive(Debug, Clone)]
-pub(crate) struct Own {
+pub(crate) struct OwnIdentity {
     pub(crate) cluster_id: String,
     pub(crate) node_id: NodeId,
     pub(crate) directory_id: Option<DirectoryId>,
@@ -39,10 +39,10 @@ pub(crate) struct Own {
 
 /// What was heard from a controller.
 #[derive(Debug, Clone)]
-struct Heard {
+struct PeerReport {
     incarnation: u64,
     at: Instant,
-    announced: Option<(Announced, Instant)>,
+    announced: Option<(PeerAnnouncement, Instant)>,
 }
 
 /// The current information about another controller.
@@ -51,11 +51,11 @@ pub(crate) struct PeerNews {
     /// How long nothing has been heard from it.
     pub(crate) silent: Duration,
     /// Its last announcement, unless that has expired.
-    pub(crate) announced: Option<Announced>,
+    pub(crate) announced: Option<PeerAnnouncement>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct RosterState {
     /// All members except this one. This controller communicates with no others.
     members: BTreeMap<NodeId, MemberAddress>,
     /// The log's id, once it has one.
@@ -69,12 +69,12 @@ struct State {
     met: BTreeMap<NodeId, DirectoryId>,
     /// Those in `met` that could not be saved yet. Until they are, they are treated as new each time.
     unwritten: BTreeSet<NodeId>,
-    heard: BTreeMap<NodeId, Heard>,
+    heard: BTreeMap<NodeId, PeerReport>,
     /// The number of open connections that each process made to this one.
     open: BTreeMap<(NodeId, u64), usize>,
 }
 
-impl State {
+impl RosterState {
     fn speaks_with(&self, id: NodeId) -> bool {
         let waits = self.forming.as_ref().is_some_and(BTreeSet::is_empty);
         waits || self.members.contains_key(&id) || self.invited.contains(&id)
@@ -83,19 +83,19 @@ impl State {
 
 /// The other controllers: see the module. It is shared by everything that communicates with them.
 #[derive(Debug)]
-pub(crate) struct Roster {
-    own: Own,
-    state: Mutex<State>,
+pub(crate) struct PeerRoster {
+    own: OwnIdentity,
+    state: Mutex<RosterState>,
     /// The file that stores which controllers were seen first.
     path: PathBuf,
-    disk: Disk,
+    disk: FileSystem,
     /// Held while that file is written.
     writing: tokio::sync::Mutex<()>,
     /// A counter that changes with every piece of news.
     news: watch::Sender<u64>,
 }
 
-impl Roster {
+impl PeerRoster {
     pub(crate) fn path(raft_dir: &Path) -> PathBuf {
         raft_dir.join("directories")
     }
@@ -104,16 +104,16 @@ impl Roster {
     ///
     /// # Errors
     /// The file is damaged.
-    pub(crate) fn open(disk: &Disk, raft_dir: &Path, own: Own) -> Result<Self, LogError> {
+    pub(crate) fn open(disk: &FileSystem, raft_dir: &Path, own: OwnIdentity) -> Result<Self, LogError> {
         let path = Self::path(raft_dir);
-        let met: Option<BTreeMap<i32, [u8; 16]>> = sealed::read(&path, Kind::Directories)?;
+        let met: Option<BTreeMap<i32, [u8; 16]>> = sealed_file::read(&path, ValueKind::Directories)?;
         let met = met.into_iter().flatten().map(|(id, bytes)| (NodeId(id), DirectoryId(Uuid::from_bytes(bytes))));
-        let state = State { met: met.collect(), ..State::default() };
+        let state = RosterState { met: met.collect(), ..RosterState::default() };
         let writing = tokio::sync::Mutex::default();
         Ok(Self { own, state: Mutex::new(state), path, disk: disk.clone(), writing, news: watch::Sender::new(0) })
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, RosterState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -122,14 +122,14 @@ impl Roster {
         self.news.subscribe()
     }
 
-    fn tell(&self) {
+    fn publish(&self) {
         self.news.send_modify(|count| *count = count.wrapping_add(1));
     }
 
     /// Sets the members of the quorum, or the configured ones as long as there is no quorum, and the log's id once it
     /// is committed, because an id that a leader only wrote to its own log may never be. If this controller is not a
     /// member and the log has no id yet, it waits to be added.
-    pub(crate) fn members_changed(&self, members: &BTreeMap<NodeId, MemberAddress>, log_id: Option<DirectoryId>) {
+    pub(crate) fn set_members(&self, members: &BTreeMap<NodeId, MemberAddress>, log_id: Option<DirectoryId>) {
         {
             let mut state = self.state();
             let ids: BTreeSet<NodeId> = members.keys().copied().collect();
@@ -141,11 +141,11 @@ impl Roster {
             if state.members == others {
                 return;
             }
-            let State { heard, invited, .. } = &mut *state;
+            let RosterState { heard, invited, .. } = &mut *state;
             heard.retain(|id, _| others.contains_key(id) || invited.contains(id));
             state.members = others;
         }
-        self.tell();
+        self.publish();
     }
 
     /// Allows communication with a controller that is about to be added, until [`Self::uninvite`].
@@ -175,13 +175,13 @@ impl Roster {
     }
 
     /// How this controller introduces itself.
-    pub(super) fn introduction(&self) -> Introduction {
-        let Own { cluster_id, node_id, directory_id, incarnation, .. } = &self.own;
+    pub(super) fn introduction(&self) -> PeerIntroduction {
+        let OwnIdentity { cluster_id, node_id, directory_id, incarnation, .. } = &self.own;
         let state = self.state();
         let forming = state.forming.as_ref().filter(|ids| !ids.is_empty());
         let forming = forming.map(|ids| ids.iter().map(|id| id.0).collect());
         let log_id = state.log_id.map(|id| *id.0.as_bytes());
-        Introduction {
+        PeerIntroduction {
             versions: VERSIONS,
             cluster_id: cluster_id.clone(),
             node_id: node_id.0,
@@ -196,11 +196,11 @@ impl Roster {
     ///
     /// # Errors
     /// Why it is refused.
-    pub(super) async fn greeted(&self, hello: &Hello) -> Result<(), Refusal> {
+    pub(super) async fn check_caller(&self, hello: &HandshakeRequest) -> Result<(), PeerRefusal> {
         if hello.to != self.own.node_id.0 {
-            return Err(Refusal::NotThisOne { own: self.own.node_id, wanted: NodeId(hello.to) });
+            return Err(PeerRefusal::NotThisOne { own: self.own.node_id, wanted: NodeId(hello.to) });
         }
-        let is_new = self.judge(&hello.from, true, Instant::now())?;
+        let is_new = self.check_identity(&hello.from, true, Instant::now())?;
         self.remember(is_new.then_some(NodeId(hello.from.node_id))).await
     }
 
@@ -208,44 +208,44 @@ impl Roster {
     ///
     /// # Errors
     /// Why it is refused.
-    pub(super) async fn answered(&self, target: NodeId, found: &Introduction) -> Result<(), Refusal> {
+    pub(super) async fn check_responder(&self, target: NodeId, found: &PeerIntroduction) -> Result<(), PeerRefusal> {
         if found.node_id != target.0 {
-            return Err(Refusal::NotThisOne { own: NodeId(found.node_id), wanted: target });
+            return Err(PeerRefusal::NotThisOne { own: NodeId(found.node_id), wanted: target });
         }
-        let is_new = self.judge(found, false, Instant::now())?;
+        let is_new = self.check_identity(found, false, Instant::now())?;
         self.remember(is_new.then_some(target)).await
     }
 
     /// Returns whether the controller must still be stored as seen.
-    fn judge(&self, other: &Introduction, connects: bool, now: Instant) -> Result<bool, Refusal> {
+    fn check_identity(&self, other: &PeerIntroduction, connects: bool, now: Instant) -> Result<bool, PeerRefusal> {
         let own = &self.own;
         let id = NodeId(other.node_id);
         if VERSIONS.agreed(other.versions).is_none() {
-            return Err(Refusal::Versions { own: VERSIONS, other: other.versions });
+            return Err(PeerRefusal::Versions { own: VERSIONS, other: other.versions });
         }
         if other.cluster_id != own.cluster_id {
-            return Err(Refusal::Cluster { own: own.cluster_id.clone(), other: other.cluster_id.clone() });
+            return Err(PeerRefusal::Cluster { own: own.cluster_id.clone(), other: other.cluster_id.clone() });
         }
         if id == own.node_id {
-            return Err(Refusal::OwnId(id));
+            return Err(PeerRefusal::OwnId(id));
         }
         let mut state = self.state();
         if !state.speaks_with(id) {
-            return Err(Refusal::NoMember(id));
+            return Err(PeerRefusal::NoMember(id));
         }
         let log = other.log_id.map(|bytes| DirectoryId(Uuid::from_bytes(bytes)));
         if log.is_some_and(|log| own.ended_logs.contains(&log)) {
-            return Err(Refusal::EndedLog(id));
+            return Err(PeerRefusal::EndedLog(id));
         }
         if let (Some(own), Some(other)) = (state.log_id, log)
             && own != other
         {
-            return Err(Refusal::Log { own, other });
+            return Err(PeerRefusal::Log { own, other });
         }
         if let (Some(own), Some(other)) = (&state.forming, &other.forming) {
             let other: BTreeSet<NodeId> = other.iter().copied().map(NodeId).collect();
             if !own.is_empty() && *own != other {
-                return Err(Refusal::Forming { own: own.clone(), other });
+                return Err(PeerRefusal::Forming { own: own.clone(), other });
             }
         }
         let directory = other.directory_id.map(|bytes| DirectoryId(Uuid::from_bytes(bytes)));
@@ -257,12 +257,12 @@ impl Roster {
         if let (Some(known), Some(found)) = (known, directory)
             && known != found
         {
-            return Err(Refusal::Directory { id, known, found });
+            return Err(PeerRefusal::Directory { id, known, found });
         }
         if connects && let Some(heard) = state.heard.get(&id) {
             let open = state.open.get(&(id, heard.incarnation)).is_some_and(|count| *count > 0);
             if heard.incarnation != other.incarnation && open && now.duration_since(heard.at) < ALIVE {
-                return Err(Refusal::Twin(id));
+                return Err(PeerRefusal::Twin(id));
             }
         }
         self.note(&mut state, id, other.incarnation, now);
@@ -275,7 +275,7 @@ impl Roster {
         }
     }
 
-    async fn remember(&self, new: Option<NodeId>) -> Result<(), Refusal> {
+    async fn remember(&self, new: Option<NodeId>) -> Result<(), PeerRefusal> {
         let Some(new) = new else { return Ok(()) };
         let _writing = self.writing.lock().await;
         let met: BTreeMap<i32, [u8; 16]> = {
@@ -283,24 +283,25 @@ impl Roster {
             state.met.iter().map(|(id, directory)| (id.0, *directory.0.as_bytes())).collect()
         };
         let (disk, path, remembered) = (self.disk.clone(), self.path.clone(), met.clone());
-        let written = tokio::task::spawn_blocking(move || sealed::write(&disk, &path, Kind::Directories, &met)).await;
+        let written =
+            tokio::task::spawn_blocking(move || sealed_file::write(&disk, &path, ValueKind::Directories, &met)).await;
         let refused = match written {
             Ok(Ok(())) => {
                 self.state().unwritten.retain(|id| !remembered.contains_key(&id.0));
                 return Ok(());
             }
-            Ok(Err(error)) => Refusal::Disk(error.to_string()),
-            Err(error) => Refusal::Disk(error.to_string()),
+            Ok(Err(error)) => PeerRefusal::Disk(error.to_string()),
+            Err(error) => PeerRefusal::Disk(error.to_string()),
         };
         self.state().unwritten.insert(new);
         Err(refused)
     }
 
-    fn note(&self, state: &mut State, id: NodeId, incarnation: u64, now: Instant) {
+    fn note(&self, state: &mut RosterState, id: NodeId, incarnation: u64, now: Instant) {
         match state.heard.get_mut(&id) {
             Some(heard) if heard.incarnation == incarnation => heard.at = now,
             _ => {
-                state.heard.insert(id, Heard { incarnation, at: now, announced: None });
+                state.heard.insert(id, PeerReport { incarnation, at: now, announced: None });
             }
         }
     }
@@ -320,20 +321,20 @@ impl Roster {
     }
 
     /// Records a controller's announcement.
-    pub(super) fn announced(&self, id: NodeId, incarnation: u64, announced: Announced) {
+    pub(super) fn note_announcement(&self, id: NodeId, incarnation: u64, announced: PeerAnnouncement) {
         if !self.heard(id, incarnation) {
             return;
         }
         if let Some(heard) = self.state().heard.get_mut(&id) {
             heard.announced = Some((announced, Instant::now()));
         }
-        self.tell();
+        self.publish();
     }
 
     /// Counts a connection that `id` made, until the guard is dropped.
-    pub(super) fn connected(&self, id: NodeId, incarnation: u64) -> Connected<'_> {
+    pub(super) fn connected(&self, id: NodeId, incarnation: u64) -> ConnectionGuard<'_> {
         *self.state().open.entry((id, incarnation)).or_default() += 1;
-        Connected { roster: self, key: (id, incarnation) }
+        ConnectionGuard { roster: self, key: (id, incarnation) }
     }
 
     /// The number of connections that `id` has open to this controller.
@@ -342,7 +343,7 @@ impl Roster {
     }
 
     /// What is known about each other member now.
-    pub(crate) fn look(&self) -> BTreeMap<NodeId, Option<PeerNews>> {
+    pub(crate) fn describe_members(&self) -> BTreeMap<NodeId, Option<PeerNews>> {
         let state = self.state();
         let now = Instant::now();
         let news = |id| {
@@ -361,12 +362,12 @@ impl Roster {
 }
 
 #[derive(Debug)]
-pub(super) struct Connected<'a> {
-    roster: &'a Roster,
+pub(super) struct ConnectionGuard<'a> {
+    roster: &'a PeerRoster,
     key: (NodeId, u64),
 }
 
-impl Drop for Connected<'_> {
+impl Drop for ConnectionGuard<'_> {
     fn drop(&mut self) {
         let mut state = self.roster.state();
         if let Some(count) = state.open.get_mut(&self.key) {
@@ -380,11 +381,11 @@ impl Drop for Connected<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::message::Versions;
+    use super::super::message::ProtocolRange;
     use super::*;
 
-    fn own(id: i32) -> Own {
-        Own {
+    fn own(id: i32) -> OwnIdentity {
+        OwnIdentity {
             cluster_id: "c".into(),
             node_id: NodeId(id),
             directory_id: Some(DirectoryId(Uuid::from_u64_pair(1, id.unsigned_abs().into()))),
@@ -393,9 +394,9 @@ mod tests {
         }
     }
 
-    fn roster(dir: &Path, id: i32) -> Roster {
-        let roster = Roster::open(&Disk::default(), dir, own(id)).unwrap();
-        roster.members_changed(&named(&[1, 2, 3]), NAME);
+    fn roster(dir: &Path, id: i32) -> PeerRoster {
+        let roster = PeerRoster::open(&FileSystem::default(), dir, own(id)).unwrap();
+        roster.set_members(&named(&[1, 2, 3]), NAME);
         roster
     }
 
@@ -412,15 +413,15 @@ mod tests {
         named
     }
 
-    fn hello(roster: &Roster) -> Hello {
-        Hello { from: roster.introduction(), to: 1 }
+    fn hello(roster: &PeerRoster) -> HandshakeRequest {
+        HandshakeRequest { from: roster.introduction(), to: 1 }
     }
 
     #[tokio::test]
     async fn who_is_spoken_with() {
         let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
         let (one, two) = (roster(dirs[0].path(), 1), roster(dirs[1].path(), 2));
-        type Change = fn(&mut Hello);
+        type Change = fn(&mut HandshakeRequest);
         let cases: [(&str, Change, Option<&str>); 11] = [
             ("a member", |_| {}, None),
             ("again", |_| {}, None),
@@ -432,12 +433,12 @@ mod tests {
             ("with our own id", |it| it.from.node_id = 1, Some("id 1")),
             ("no member", |it| it.from.node_id = 7, Some("not a member")),
             ("with another directory", |it| it.from.directory_id = Some([9; 16]), Some("data directory")),
-            ("too new", |it| it.from.versions = Versions { lowest: 2, highest: 9 }, Some("the other one 2 to 9")),
+            ("too new", |it| it.from.versions = ProtocolRange { lowest: 2, highest: 9 }, Some("the other one 2 to 9")),
         ];
         for (name, change, refused) in cases {
             let mut hello = hello(&two);
             change(&mut hello);
-            let judged = one.greeted(&hello).await.map_err(|refusal| refusal.to_string());
+            let judged = one.check_caller(&hello).await.map_err(|refusal| refusal.to_string());
             match refused {
                 None => assert_eq!(judged, Ok(()), "{name}"),
                 Some(part) => assert!(judged.as_ref().is_err_and(|it| it.contains(part)), "{name}: {judged:?}"),
@@ -449,60 +450,64 @@ mod tests {
     async fn those_who_form_a_quorum_must_agree_with_whom() {
         let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
         let (one, two) = (roster(dirs[0].path(), 1), roster(dirs[1].path(), 2));
-        one.members_changed(&members(&[1, 2, 3]), None);
-        two.members_changed(&members(&[1, 2, 4]), None);
-        let refused = one.greeted(&hello(&two)).await.unwrap_err();
+        one.set_members(&members(&[1, 2, 3]), None);
+        two.set_members(&members(&[1, 2, 4]), None);
+        let refused = one.check_caller(&hello(&two)).await.unwrap_err();
         assert!(refused.to_string().contains("1, 2, 3") && refused.to_string().contains("1, 2, 4"), "{refused}");
-        two.members_changed(&named(&[1, 2, 4]), NAME);
-        one.greeted(&hello(&two)).await.unwrap();
+        two.set_members(&named(&[1, 2, 4]), NAME);
+        one.check_caller(&hello(&two)).await.unwrap();
     }
 
     #[tokio::test]
     async fn one_that_waits_to_be_added_speaks_with_any_controller_of_its_cluster() {
         let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
         let (one, four) = (roster(dirs[0].path(), 1), roster(dirs[1].path(), 4));
-        four.members_changed(&BTreeMap::new(), None);
-        four.greeted(&Hello { from: one.introduction(), to: 4 }).await.unwrap();
+        four.set_members(&BTreeMap::new(), None);
+        four.check_caller(&HandshakeRequest { from: one.introduction(), to: 4 }).await.unwrap();
         let mut stranger = one.introduction();
         stranger.cluster_id = "d".into();
-        assert!(four.greeted(&Hello { from: stranger, to: 4 }).await.is_err());
+        assert!(four.check_caller(&HandshakeRequest { from: stranger, to: 4 }).await.is_err());
 
         let found = four.introduction();
-        assert!(matches!(one.answered(NodeId(4), &found).await, Err(Refusal::NoMember(_))));
+        assert!(matches!(one.check_responder(NodeId(4), &found).await, Err(PeerRefusal::NoMember(_))));
         one.invite(NodeId(4));
-        one.answered(NodeId(4), &found).await.unwrap();
+        one.check_responder(NodeId(4), &found).await.unwrap();
         one.uninvite(NodeId(4));
-        assert!(matches!(one.answered(NodeId(4), &found).await, Err(Refusal::NoMember(_))));
+        assert!(matches!(one.check_responder(NodeId(4), &found).await, Err(PeerRefusal::NoMember(_))));
     }
 
     #[tokio::test]
     async fn a_directory_that_was_met_is_known_after_a_restart() {
         let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
         let (one, two) = (roster(dirs[0].path(), 1), roster(dirs[1].path(), 2));
-        one.answered(NodeId(2), &two.introduction()).await.unwrap();
+        one.check_responder(NodeId(2), &two.introduction()).await.unwrap();
         drop(one);
         let one = roster(dirs[0].path(), 1);
         let mut made_anew = two.introduction();
         made_anew.directory_id = Some([9; 16]);
-        assert!(matches!(one.answered(NodeId(2), &made_anew).await, Err(Refusal::Directory { .. })));
+        assert!(matches!(one.check_responder(NodeId(2), &made_anew).await, Err(PeerRefusal::Directory { .. })));
 
         // Remove it, and add it with the new directory.
         let mut added = named(&[1, 2, 3]);
         added.get_mut(&NodeId(2)).unwrap().directory_id = Some(DirectoryId(Uuid::from_bytes([9; 16])));
-        one.members_changed(&added, NAME);
-        one.answered(NodeId(2), &made_anew).await.unwrap();
-        assert!(matches!(one.answered(NodeId(2), &two.introduction()).await, Err(Refusal::Directory { .. })));
+        one.set_members(&added, NAME);
+        one.check_responder(NodeId(2), &made_anew).await.unwrap();
+        assert!(matches!(
+            one.check_responder(NodeId(2), &two.introduction()).await,
+            Err(PeerRefusal::Directory { .. })
+        ));
     }
 
     #[tokio::test]
     async fn a_controller_that_is_slow_to_leave_the_last_log_is_admitted_with_its_new_directory() {
         let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
-        let anew = Own { ended_logs: NAME.into_iter().collect(), ..own(1) };
-        let (one, two) = (Roster::open(&Disk::default(), dirs[0].path(), anew).unwrap(), roster(dirs[1].path(), 2));
-        one.members_changed(&members(&[1, 2, 3]), None);
-        assert_eq!(one.greeted(&hello(&two)).await, Err(Refusal::EndedLog(NodeId(2))));
-        let made_anew = Introduction { directory_id: Some([9; 16]), log_id: None, ..two.introduction() };
-        one.answered(NodeId(2), &made_anew).await.unwrap();
+        let anew = OwnIdentity { ended_logs: NAME.into_iter().collect(), ..own(1) };
+        let (one, two) =
+            (PeerRoster::open(&FileSystem::default(), dirs[0].path(), anew).unwrap(), roster(dirs[1].path(), 2));
+        one.set_members(&members(&[1, 2, 3]), None);
+        assert_eq!(one.check_caller(&hello(&two)).await, Err(PeerRefusal::EndedLog(NodeId(2))));
+        let made_anew = PeerIntroduction { directory_id: Some([9; 16]), log_id: None, ..two.introduction() };
+        one.check_responder(NodeId(2), &made_anew).await.unwrap();
     }
 
     /// A leader that died before others had its first entry must be able to return, although another id was committed
@@ -513,11 +518,11 @@ mod tests {
         let (one, two) = (roster(dirs[0].path(), 1), roster(dirs[1].path(), 2));
         let mut other = named(&[1, 2, 3]);
         other.values_mut().for_each(|member| member.log_id = Some(DirectoryId(Uuid::from_u64_pair(6, 6))));
-        two.members_changed(&other, None);
-        one.greeted(&hello(&two)).await.unwrap();
-        two.greeted(&Hello { from: one.introduction(), to: 2 }).await.unwrap();
-        two.members_changed(&other, Some(DirectoryId(Uuid::from_u64_pair(6, 6))));
-        assert!(matches!(one.greeted(&hello(&two)).await, Err(Refusal::Log { .. })));
+        two.set_members(&other, None);
+        one.check_caller(&hello(&two)).await.unwrap();
+        two.check_caller(&HandshakeRequest { from: one.introduction(), to: 2 }).await.unwrap();
+        two.set_members(&other, Some(DirectoryId(Uuid::from_u64_pair(6, 6))));
+        assert!(matches!(one.check_caller(&hello(&two)).await, Err(PeerRefusal::Log { .. })));
     }
 
     #[tokio::test]
@@ -528,15 +533,15 @@ mod tests {
         let (one, two) = (roster(&gone, 1), roster(dirs[1].path(), 2));
         std::fs::remove_dir(&gone).unwrap();
         for _ in 0..2 {
-            assert!(matches!(one.greeted(&hello(&two)).await, Err(Refusal::Disk(_))));
+            assert!(matches!(one.check_caller(&hello(&two)).await, Err(PeerRefusal::Disk(_))));
         }
         std::fs::create_dir(&gone).unwrap();
-        one.greeted(&hello(&two)).await.unwrap();
+        one.check_caller(&hello(&two)).await.unwrap();
         drop(one);
         let mut made_anew = two.introduction();
         made_anew.directory_id = Some([9; 16]);
         let one = roster(&gone, 1);
-        assert!(matches!(one.answered(NodeId(2), &made_anew).await, Err(Refusal::Directory { .. })));
+        assert!(matches!(one.check_responder(NodeId(2), &made_anew).await, Err(PeerRefusal::Directory { .. })));
     }
 
     /// The last report of a dead voter that it reaches ZooKeeper must not make a leader resign in its favour.
@@ -544,7 +549,7 @@ mod tests {
     async fn that_it_reaches_zookeeper_is_known_of_a_controller_only_while_it_says_so() {
         let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
         let (one, two) = (roster(dirs[0].path(), 1), roster(dirs[1].path(), 2));
-        one.greeted(&hello(&two)).await.unwrap();
+        one.check_caller(&hello(&two)).await.unwrap();
         let announcement = metadata_core::controllers::ControllerAnnouncement {
             migration_enabled: true,
             metadata_versions: metadata_core::metadata_version::MetadataVersionRange::production(),
@@ -552,8 +557,8 @@ mod tests {
             zookeeper_reachable: Some(true),
             settings: Default::default(),
         };
-        one.announced(NodeId(2), 1, Announced::new(&announcement, Default::default(), None, None));
-        let told = || one.look()[&NodeId(2)].clone()?.announced?.announcement();
+        one.note_announcement(NodeId(2), 1, PeerAnnouncement::new(&announcement, Default::default(), None, None));
+        let told = || one.describe_members()[&NodeId(2)].clone()?.announced?.announcement();
         assert_eq!(told(), Some(announcement.clone()));
         tokio::time::advance(ALIVE).await;
         let later = told().unwrap();
@@ -568,14 +573,14 @@ mod tests {
         let (one, two) = (roster(dirs[0].path(), 1), roster(dirs[1].path(), 2));
         let mut successor = hello(&two);
         successor.from.incarnation = 2;
-        one.greeted(&hello(&two)).await.unwrap();
-        one.greeted(&successor).await.unwrap();
+        one.check_caller(&hello(&two)).await.unwrap();
+        one.check_caller(&successor).await.unwrap();
 
-        one.greeted(&hello(&two)).await.unwrap();
+        one.check_caller(&hello(&two)).await.unwrap();
         let connection = one.connected(NodeId(2), 1);
-        assert!(matches!(one.greeted(&successor).await, Err(Refusal::Twin(NodeId(2)))), "both are alive");
+        assert!(matches!(one.check_caller(&successor).await, Err(PeerRefusal::Twin(NodeId(2)))), "both are alive");
         tokio::time::advance(ALIVE).await;
-        one.greeted(&successor).await.unwrap();
+        one.check_caller(&successor).await.unwrap();
         assert!(!one.heard(NodeId(2), 1), "the one that slept wakes up");
         assert!(one.heard(NodeId(2), 2));
         drop(connection);
@@ -589,7 +594,7 @@ mod tests {
 
         let dir = tempfile::tempdir().unwrap();
         let one = roster(dir.path(), 1);
-        assert!(one.look().values().all(Option::is_none) && one.look().len() == 2);
+        assert!(one.describe_members().values().all(Option::is_none) && one.describe_members().len() == 2);
         let announcement = ControllerAnnouncement {
             migration_enabled: true,
             metadata_versions: MetadataVersionRange::production(),
@@ -597,14 +602,14 @@ mod tests {
             zookeeper_reachable: None,
             settings: Default::default(),
         };
-        one.announced(NodeId(2), 1, Announced::new(&announcement, Default::default(), None, None));
-        let of_two = || one.look().remove(&NodeId(2)).flatten().unwrap();
+        one.note_announcement(NodeId(2), 1, PeerAnnouncement::new(&announcement, Default::default(), None, None));
+        let of_two = || one.describe_members().remove(&NodeId(2)).flatten().unwrap();
         assert!(of_two().announced.is_some());
         tokio::time::advance(NEWS_KEPT).await;
         one.heard(NodeId(2), 1);
         assert!(of_two().announced.is_none() && of_two().silent.is_zero());
         // A new process has not announced anything.
-        one.announced(NodeId(2), 1, Announced::new(&announcement, Default::default(), None, None));
+        one.note_announcement(NodeId(2), 1, PeerAnnouncement::new(&announcement, Default::default(), None, None));
         tokio::time::advance(ALIVE).await;
         one.heard(NodeId(2), 5);
         assert!(of_two().announced.is_none());

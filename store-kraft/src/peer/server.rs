@@ -7,7 +7,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use connection_slots::Slots;
+use connection_slots::ConnectionSlots;
 use metadata_core::foreign_text::SECURITY_LOG;
 use metadata_core::id::NodeId;
 use openraft::ServerState;
@@ -18,16 +18,18 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::announcer::Announcing;
-use super::dialer::Dialer;
+use super::announcer::AnnouncementSource;
+use super::dialer::PeerDialer;
 use super::frame::{self, HELLO_BYTES_MAX, MESSAGE_BYTES_MAX};
 use super::link::BoxedStream;
-use super::message::{Answer, Hello, Introduction, Request, Welcome, append_request, snapshot_request};
-use super::plausible::{Implausible, RequestCheck};
-use super::refusal::Refusal;
-use super::roster::Roster;
-use super::security::Security;
-use crate::codec::{self, CodecError, Kind};
+use super::message::{
+    HandshakeRequest, HandshakeResponse, PeerIntroduction, PeerRequest, PeerResponse, append_request, snapshot_request,
+};
+use super::refusal::PeerRefusal;
+use super::roster::PeerRoster;
+use super::security::TransportSecurity;
+use super::validation::{ImplausibleMessage, RequestCheck};
+use crate::codec::{self, CodecError, ValueKind};
 use crate::quorum::types::{Raft, RaftNodeId};
 
 /// The maximum number of connections that have not identified themselves yet.
@@ -44,17 +46,17 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 const ACCEPT_AGAIN: Duration = Duration::from_millis(200);
 
 /// What is needed to answer requests.
-pub(crate) struct Answering {
+pub(crate) struct PeerServer {
     pub(crate) raft: Raft,
-    pub(crate) roster: Arc<Roster>,
-    pub(crate) dialer: Arc<Dialer>,
-    pub(crate) announcing: Arc<Announcing>,
-    pub(crate) security: Security,
+    pub(crate) roster: Arc<PeerRoster>,
+    pub(crate) dialer: Arc<PeerDialer>,
+    pub(crate) announcing: Arc<AnnouncementSource>,
+    pub(crate) security: TransportSecurity,
 }
 
 /// Accepts connections until it is dropped, which ends all of them.
-pub(crate) async fn serve(listener: TcpListener, answering: Arc<Answering>) {
-    let strangers = Slots::new(STRANGERS_MAX, STRANGERS_MAX);
+pub(crate) async fn serve(listener: TcpListener, answering: Arc<PeerServer>) {
+    let strangers = ConnectionSlots::new(STRANGERS_MAX, STRANGERS_MAX);
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -74,8 +76,8 @@ pub(crate) async fn serve(listener: TcpListener, answering: Arc<Answering>) {
         let answering = Arc::clone(&answering);
         connections.spawn(async move {
             let greeted = tokio::select! {
-                greeted = timeout(HELLO_WITHIN, greet(tcp, &answering)) => greeted.unwrap_or(Err(Ended::Silent)),
-                () = displaced => Err(Ended::Displaced),
+                greeted = timeout(HELLO_WITHIN, greet(tcp, &answering)) => greeted.unwrap_or(Err(DisconnectReason::Silent)),
+                () = displaced => Err(DisconnectReason::Displaced),
             };
             drop(slot);
             let (stream, other) = match greeted {
@@ -96,15 +98,15 @@ pub(crate) async fn serve(listener: TcpListener, answering: Arc<Answering>) {
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
-enum Ended {
+enum DisconnectReason {
     #[error("it did not identify itself within {} s", HELLO_WITHIN.as_secs())]
     Silent,
     #[error("too many connections have not identified themselves")]
     Displaced,
     #[error("a message was refused: {0}")]
-    Implausible(#[from] Implausible),
+    Implausible(#[from] ImplausibleMessage),
     #[error("it was refused: {0}")]
-    Refused(#[from] Refusal),
+    Refused(#[from] PeerRefusal),
     #[error("what it sent is not a message: {0}")]
     Nonsense(#[from] CodecError),
     #[error("{0}")]
@@ -114,34 +116,34 @@ enum Ended {
 }
 
 /// Identifies the client of a new connection.
-async fn greet(tcp: TcpStream, answering: &Answering) -> Result<(BoxedStream, Introduction), Ended> {
+async fn greet(tcp: TcpStream, answering: &PeerServer) -> Result<(BoxedStream, PeerIntroduction), DisconnectReason> {
     tcp.set_nodelay(true)?;
     let (stream, credential) = answering.security.accept(tcp).await?;
     let mut stream = BufStream::new(stream);
     let hello = frame::read(&mut stream, HELLO_BYTES_MAX).await?;
     let hello = hello.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?;
-    let hello: Hello = codec::decode(Kind::Hello, &hello)?;
+    let hello: HandshakeRequest = codec::decode(ValueKind::Hello, &hello)?;
     let id = NodeId(hello.from.node_id);
     // The certificate comes first, because the other refusals reveal the cluster's id, and the roster stores directories.
     let mut judged = match credential.check_holder(id, answering.dialer.address_of(id).as_deref()) {
-        Ok(()) => answering.roster.greeted(&hello).await,
+        Ok(()) => answering.roster.check_caller(&hello).await,
         refused => refused,
     };
     if judged.is_ok() && answering.roster.connections(id) >= CONNECTIONS_MAX {
-        judged = Err(Refusal::TooMany(id));
+        judged = Err(PeerRefusal::TooMany(id));
     }
     let welcome = match &judged {
-        Ok(()) => Welcome::Accepted(answering.roster.introduction()),
-        Err(refusal) => Welcome::Refused(refusal.to_string()),
+        Ok(()) => HandshakeResponse::Accepted(answering.roster.introduction()),
+        Err(refusal) => HandshakeResponse::Refused(refusal.to_string()),
     };
-    frame::write(&mut stream, &codec::encode(Kind::Welcome, &welcome)?).await?;
+    frame::write(&mut stream, &codec::encode(ValueKind::Welcome, &welcome)?).await?;
     judged?;
     Ok((stream, hello.from))
 }
 
-impl Answering {
+impl PeerServer {
     /// Answers requests until the other side closes the connection.
-    async fn answer_all(&self, mut stream: BoxedStream, other: &Introduction) -> Result<(), Ended> {
+    async fn answer_all(&self, mut stream: BoxedStream, other: &PeerIntroduction) -> Result<(), DisconnectReason> {
         let id = NodeId(other.node_id);
         let _connected = self.roster.connected(id, other.incarnation);
         loop {
@@ -150,60 +152,66 @@ impl Answering {
                 Ok(Ok(None)) | Err(_) => return Ok(()),
                 Ok(Err(error)) => return Err(error.into()),
             };
-            let request: Request = codec::decode(Kind::PeerRequest, &request)?;
+            let request: PeerRequest = codec::decode(ValueKind::PeerRequest, &request)?;
             if !self.roster.heard(id, other.incarnation) {
-                return Err(Refusal::Twin(id).into());
+                return Err(PeerRefusal::Twin(id).into());
             }
             if !self.roster.speaks_with(id) {
-                return Err(Refusal::NoMember(id).into());
+                return Err(PeerRefusal::NoMember(id).into());
             }
             let answer = self.answer(id, other.incarnation, request).await?;
-            let answer = codec::encode(Kind::PeerAnswer, &answer)?;
+            let answer = codec::encode(ValueKind::PeerAnswer, &answer)?;
             match timeout(ANSWER_WITHIN, frame::write(&mut stream, &answer)).await {
                 Ok(written) => written?,
-                Err(_) => return Err(Ended::Stuck),
+                Err(_) => return Err(DisconnectReason::Stuck),
             }
         }
     }
 
-    async fn answer(&self, id: NodeId, incarnation: u64, request: Request) -> Result<Answer, Ended> {
+    async fn answer(
+        &self,
+        id: NodeId,
+        incarnation: u64,
+        request: PeerRequest,
+    ) -> Result<PeerResponse, DisconnectReason> {
         let check = RequestCheck { sender: id, own_term: self.raft.metrics().borrow().current_term };
         Ok(match request {
-            Request::Append { vote, prev, committed, entries } => {
+            PeerRequest::Append { vote, prev, committed, entries } => {
                 let request = append_request(vote, prev, committed, &entries)?;
                 drop(entries);
                 check.append(&request)?;
                 match self.raft.append_entries(request).await {
-                    Ok(response) => Answer::Append(response.into()),
-                    Err(error) => Answer::Failed(error.to_string()),
+                    Ok(response) => PeerResponse::Append(response.into()),
+                    Err(error) => PeerResponse::Failed(error.to_string()),
                 }
             }
-            Request::Vote { vote, last } => {
+            PeerRequest::Vote { vote, last } => {
                 let request = VoteRequest::new(vote.into(), last.map(Into::into));
                 check.vote(&request)?;
                 match self.raft.vote(request.clone()).await {
                     Ok(response) => {
                         if !response.vote_granted && response.last_log_id > request.last_log_id {
-                            self.stand_instead(VoteRequest { last_log_id: response.last_log_id, ..request }).await;
+                            self.start_election_instead(VoteRequest { last_log_id: response.last_log_id, ..request })
+                                .await;
                         }
                         response.into()
                     }
-                    Err(error) => Answer::Failed(error.to_string()),
+                    Err(error) => PeerResponse::Failed(error.to_string()),
                 }
             }
-            Request::Snapshot { vote, meta, offset, data, done } => {
+            PeerRequest::Snapshot { vote, meta, offset, data, done } => {
                 let request = snapshot_request(vote, meta, offset, &data, done);
-                check.snapshot(&request)?;
+                check.check_snapshot(&request)?;
                 match self.raft.install_snapshot(request).await {
                     Ok(response) => response.into(),
                     Err(RaftError::APIError(InstallSnapshotError::SnapshotMismatch(mismatch))) => mismatch.into(),
-                    Err(error) => Answer::Failed(error.to_string()),
+                    Err(error) => PeerResponse::Failed(error.to_string()),
                 }
             }
-            Request::Announce(announced) => {
-                self.announcing.heard(id, &announced);
-                self.roster.announced(id, incarnation, announced);
-                Answer::Announce(self.announcing.now())
+            PeerRequest::Announce(announced) => {
+                self.announcing.follow_leader_hold(id, &announced);
+                self.roster.note_announcement(id, incarnation, announced);
+                PeerResponse::Announce(self.announcing.now())
             }
         })
     }
@@ -213,7 +221,7 @@ impl Answering {
     ///
     /// `request` is the candidate's, changed as if it had our log. openraft then adopts its term, but still refuses the
     /// vote as long as there may be a leader. The vote does not count, because it is not sent to the candidate.
-    async fn stand_instead(&self, request: VoteRequest<RaftNodeId>) {
+    async fn start_election_instead(&self, request: VoteRequest<RaftNodeId>) {
         // A leader has no lease that would refuse the vote. Removed members never get this far.
         if !matches!(self.raft.metrics().borrow().state, ServerState::Follower | ServerState::Candidate) {
             return;

@@ -12,17 +12,17 @@ use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::{ClientConfig, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::link::Stream;
+use super::link::PeerStream;
 use crate::options::PeerTls;
-use crate::pem::{self, FromFiles, unusable};
+use crate::pem::{self, ReloadingValue, unusable};
 
 /// This controller's certificate and the authorities that it trusts.
 #[derive(Clone)]
-pub(crate) struct PeerIdentity(Arc<FromFiles<Both>>);
+pub(crate) struct PeerIdentity(Arc<ReloadingValue<TlsConfigs>>);
 
 /// The configurations for outgoing and incoming connections.
 #[derive(Clone)]
-struct Both {
+struct TlsConfigs {
     connector: TlsConnector,
     acceptor: TlsAcceptor,
     verifier: Arc<dyn ClientCertVerifier>,
@@ -37,16 +37,16 @@ impl PeerIdentity {
     pub(crate) fn read(files: &PeerTls) -> Result<Self> {
         let PeerTls { authorities, certificate, key } = files.clone();
         let (watched, files) = (vec![authorities, certificate, key], files.clone());
-        Ok(Self(Arc::new(FromFiles::new(watched, move || Both::read(&files))?)))
+        Ok(Self(Arc::new(ReloadingValue::new(watched, move || TlsConfigs::read(&files))?)))
     }
 
     /// The server's certificate must contain the host in `address`.
-    pub(super) async fn connect(&self, tcp: TcpStream, address: &str) -> io::Result<Box<dyn Stream>> {
-        Ok(Box::new(self.0.now().connector.connect(host_of(address)?, tcp).await?))
+    pub(super) async fn connect(&self, tcp: TcpStream, address: &str) -> io::Result<Box<dyn PeerStream>> {
+        Ok(Box::new(self.0.now().connector.connect(parse_host(address)?, tcp).await?))
     }
 
     /// Returns the stream, and the client's certificate, which one of the authorities has signed.
-    pub(super) async fn accept(&self, tcp: TcpStream) -> io::Result<(Box<dyn Stream>, CertificateDer<'static>)> {
+    pub(super) async fn accept(&self, tcp: TcpStream) -> io::Result<(Box<dyn PeerStream>, CertificateDer<'static>)> {
         let stream = self.0.now().acceptor.accept(tcp).await?;
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
         Ok((Box::new(stream), certificate.ok_or(io::ErrorKind::PermissionDenied)?))
@@ -56,10 +56,10 @@ impl PeerIdentity {
 /// Whether a server with this certificate would be accepted at `address`, `host:port`.
 pub(super) fn names_host(certificate: &CertificateDer<'_>, address: &str) -> bool {
     let parsed = ParsedCertificate::try_from(certificate);
-    parsed.is_ok_and(|parsed| host_of(address).is_ok_and(|host| verify_server_name(&parsed, &host).is_ok()))
+    parsed.is_ok_and(|parsed| parse_host(address).is_ok_and(|host| verify_server_name(&parsed, &host).is_ok()))
 }
 
-fn host_of(address: &str) -> io::Result<ServerName<'static>> {
+fn parse_host(address: &str) -> io::Result<ServerName<'static>> {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
     ServerName::try_from(host).map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))
@@ -71,7 +71,7 @@ impl PeerTls {
     /// # Errors
     /// `Invalid`, with the file and the reason.
     pub fn check(&self, host: &str) -> Result<()> {
-        let Both { verifier, chain, .. } = Both::read(self)?;
+        let TlsConfigs { verifier, chain, .. } = TlsConfigs::read(self)?;
         let Some((own, signers)) = chain.split_first().filter(|(own, _)| names_host(own, &format!("{host}:0"))) else {
             return Err(unusable(&self.certificate, format!("its certificate does not name {host}")));
         };
@@ -80,7 +80,7 @@ impl PeerTls {
     }
 }
 
-impl Both {
+impl TlsConfigs {
     fn read(files: &PeerTls) -> Result<Self> {
         let PeerTls { authorities, certificate, key } = files;
         let (roots, chain) = (pem::authorities(authorities)?, pem::certificates(certificate)?);

@@ -18,18 +18,18 @@ use bytes::BytesMut;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, Position, TimestampMs};
 use metadata_core::image::{ImageLoader, MetadataImage};
 use metadata_core::leadership::ZkWatermark;
-use metadata_core::log::Append;
+use metadata_core::log::AppendRequest;
 use metadata_core::record::{LeaderChangeMessage, LeaderChangeVoter, VersionedRecord};
 
-use super::proposal::{Applied, Proposal, ProposedBatch, ProposedTxn, Refusal};
-use super::types::{Entry, LogId, Payload, StoredMembership};
-use crate::batch::{Batch, BatchBuilder, BatchHeader, place};
+use super::proposal::{ApplyOutcome, BatchRefusal, ProposedBatch, ProposedTxn, RaftProposal};
+use super::types::{LogId, RaftEntry, RaftPayload, StoredMembership};
+use crate::batch::{BatchBuilder, BatchHeader, RecordBatch, place};
 use crate::disk::DiskError;
 use crate::log::damage::LogError;
 use crate::log::snapshot::decode_records;
-use crate::log::writer::LogWriter;
+use crate::log::writer::SegmentWriter;
 use crate::raftlog::{EntryError, RaftLogTable, StoredLogId};
-use crate::sidecar::{Base, Sidecar, Staged, StoredSnapshot};
+use crate::sidecar::{Sidecar, SnapshotSource, StagedTransaction, StoredSnapshot};
 
 /// Why an entry could not be applied. This member stops. The entry is committed and will be applied after a restart.
 #[derive(Debug, thiserror::Error)]
@@ -41,16 +41,16 @@ pub(crate) enum ApplyError {
     #[error(transparent)]
     Entry(#[from] EntryError),
     #[error(transparent)]
-    Sealed(#[from] crate::sealed::SealError),
+    Sealed(#[from] crate::sealed_file::SealError),
     #[error("the leader's first entry can't become a batch: {0}")]
     LeaderChange(#[from] crate::batch::BuildError),
     #[error("the leader's first entry is refused: {0}")]
-    LeaderStart(Refusal),
+    LeaderStart(BatchRefusal),
 }
 
 /// The last leader that had its first entry applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Started {
+pub(crate) struct StartedLeader {
     pub(crate) leader: NodeId,
     pub(crate) epoch: KRaftLeaderEpoch,
 }
@@ -58,20 +58,20 @@ pub(crate) struct Started {
 /// An open transaction, and the image before it.
 #[derive(Debug)]
 struct OpenTransaction {
-    staged: Staged,
+    staged: StagedTransaction,
     image: MetadataImage,
 }
 
 /// The state as of the last applied entry.
 #[derive(Debug)]
 pub(crate) struct StateMachine {
-    pub(crate) log: LogWriter,
+    pub(crate) log: SegmentWriter,
     loader: ImageLoader,
     raft_log: Arc<RaftLogTable>,
     applied: Option<LogId>,
     membership: StoredMembership,
     transaction: Option<OpenTransaction>,
-    started: Option<Started>,
+    started: Option<StartedLeader>,
     restarted_at: Offset,
     pub(crate) snapshot: Option<StoredSnapshot>,
     /// The offset (inclusive) from which the log is kept for a store that lags behind.
@@ -82,13 +82,13 @@ pub(crate) struct StateMachine {
 /// The state that a snapshot is taken of.
 #[derive(Debug)]
 pub(crate) struct SnapshotBase {
-    pub(crate) base: Base,
+    pub(crate) base: SnapshotSource,
     pub(crate) image: MetadataImage,
 }
 
 /// The images that belong to a sidecar.
 #[derive(Debug)]
-pub(crate) struct Images {
+pub(crate) struct SidecarImages {
     /// The image at the end of the Kafka log.
     pub(crate) end: MetadataImage,
     /// The image before the open transaction; unused if none is open.
@@ -97,7 +97,12 @@ pub(crate) struct Images {
 
 impl StateMachine {
     /// The state that `sidecar` describes, with its log and images.
-    pub(crate) fn new(sidecar: Sidecar, log: LogWriter, images: Images, raft_log: Arc<RaftLogTable>) -> Self {
+    pub(crate) fn new(
+        sidecar: Sidecar,
+        log: SegmentWriter,
+        images: SidecarImages,
+        raft_log: Arc<RaftLogTable>,
+    ) -> Self {
         Self {
             log,
             loader: ImageLoader::new(images.end),
@@ -125,7 +130,7 @@ impl StateMachine {
         &self.membership
     }
 
-    pub(crate) fn started(&self) -> Option<Started> {
+    pub(crate) fn started(&self) -> Option<StartedLeader> {
         self.started
     }
 
@@ -159,8 +164,8 @@ impl StateMachine {
         }
     }
 
-    fn base(&self) -> Base {
-        Base {
+    fn base(&self) -> SnapshotSource {
+        SnapshotSource {
             applied: self.applied.map(Into::into),
             membership: (&self.membership).into(),
             position: self.image().position().into(),
@@ -169,7 +174,7 @@ impl StateMachine {
     }
 
     /// Replaces everything by the state of a received snapshot. The log still has its old files: write the sidecar,
-    /// then call [`LogWriter::remove_replaced`].
+    /// then call [`SegmentWriter::remove_replaced`].
     pub(crate) fn install(&mut self, snapshot: StoredSnapshot, image: MetadataImage) {
         self.log.restart_at(image.position());
         self.restarted_at = image.position().end_offset;
@@ -186,32 +191,32 @@ impl StateMachine {
     /// # Errors
     /// The Kafka log can't be written, or Raft's log can't be read. The part of the entry that was written is not
     /// announced, and is cut at the next open.
-    pub(crate) fn apply(&mut self, entry: Entry) -> Result<Applied, ApplyError> {
+    pub(crate) fn apply(&mut self, entry: RaftEntry) -> Result<ApplyOutcome, ApplyError> {
         let term = entry.log_id.leader_id.term;
         if self.transaction.as_ref().is_some_and(|open| open.staged.begin.term != term) {
             tracing::info!(term, "the open transaction is discarded: a new term begins");
             self.transaction = None;
         }
         let answer = match &entry.payload {
-            Payload::Blank => Applied::Nothing,
-            Payload::Membership(membership) => {
+            RaftPayload::Blank => ApplyOutcome::Nothing,
+            RaftPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(entry.log_id), membership.clone());
-                Applied::Nothing
+                ApplyOutcome::Nothing
             }
-            Payload::Normal(Proposal::LeaderStart { leader, time_ms, voters }) => {
+            RaftPayload::Normal(RaftProposal::LeaderStart { leader, time_ms, voters }) => {
                 self.start_epoch(epoch_of(term), NodeId(*leader), TimestampMs(*time_ms), voters)?
             }
-            Payload::Normal(Proposal::Append { epoch, batches }) => {
+            RaftPayload::Normal(RaftProposal::Append { epoch, batches }) => {
                 let mut answers = Vec::with_capacity(batches.len());
                 for (number, batch) in batches.iter().enumerate() {
-                    let answer = self.batch(entry.log_id, *epoch, number, batch)?;
+                    let answer = self.apply_batch(entry.log_id, *epoch, number, batch)?;
                     answers.push(answer.map(Into::into));
                 }
-                Applied::Batches(answers)
+                ApplyOutcome::Batches(answers)
             }
-            Payload::Normal(Proposal::Watermark(watermark)) => {
+            RaftPayload::Normal(RaftProposal::Watermark(watermark)) => {
                 ZkWatermark::from(*watermark).raise(&mut self.watermark);
-                Applied::Nothing
+                ApplyOutcome::Nothing
             }
         };
         self.applied = Some(entry.log_id);
@@ -225,7 +230,7 @@ impl StateMachine {
         leader: NodeId,
         time: TimestampMs,
         voters: &[i32],
-    ) -> Result<Applied, ApplyError> {
+    ) -> Result<ApplyOutcome, ApplyError> {
         let voter = |id: &i32| LeaderChangeVoter { voter_id: NodeId(*id), ..Default::default() };
         let message = LeaderChangeMessage {
             leader_id: leader,
@@ -239,8 +244,8 @@ impl StateMachine {
         let bytes = builder.finish(self.log.end(), epoch);
         // A batch without records can't be refused.
         let header = self.write(&bytes, &[])?.map_err(ApplyError::LeaderStart)?;
-        self.started = Some(Started { leader, epoch });
-        Ok(Applied::Started(end_of(&header).into()))
+        self.started = Some(StartedLeader { leader, epoch });
+        Ok(ApplyOutcome::Started(end_of(&header).into()))
     }
 
     /// Whether the leader of `term` has started: the last batch has its epoch, and an epoch's first batch is its
@@ -249,17 +254,17 @@ impl StateMachine {
         self.image().position().epoch == epoch_of(term)
     }
 
-    fn batch(
+    fn apply_batch(
         &mut self,
         log_id: LogId,
         decided: i32,
         number: usize,
         proposed: &ProposedBatch,
-    ) -> Result<Result<Position, Refusal>, ApplyError> {
+    ) -> Result<Result<Position, BatchRefusal>, ApplyError> {
         let term = log_id.leader_id.term;
         if i64::from(decided) != i64::try_from(term).unwrap_or(i64::MAX) || !self.has_started(term) {
             let present = self.image().position().epoch.0;
-            return Ok(Err(Refusal::Epoch { decided, present }));
+            return Ok(Err(BatchRefusal::Epoch { decided, present }));
         }
         let records = match admissible(epoch_of(term), proposed) {
             Ok(records) => records,
@@ -267,7 +272,7 @@ impl StateMachine {
         };
         let end = self.log.end().0;
         if let Some(expected) = proposed.expected.filter(|expected| *expected != end) {
-            return Ok(Err(Refusal::Offset { expected, end }));
+            return Ok(Err(BatchRefusal::Offset { expected, end }));
         }
         match proposed.txn {
             ProposedTxn::None => {
@@ -280,15 +285,15 @@ impl StateMachine {
                     open.staged.batches = open.staged.batches.saturating_add(1);
                     Ok(self.image().position())
                 }
-                None => Err(Refusal::NoTransaction),
+                None => Err(BatchRefusal::NoTransaction),
             }),
             ProposedTxn::End { batches } => self.end(log_id, number, batches),
         }
     }
 
-    fn begin(&mut self, log_id: LogId, number: usize) -> Result<Position, Refusal> {
+    fn begin(&mut self, log_id: LogId, number: usize) -> Result<Position, BatchRefusal> {
         if number != 0 {
-            return Err(Refusal::Invalid("a Begin must be the first batch of its entry".to_owned()));
+            return Err(BatchRefusal::Invalid("a Begin must be the first batch of its entry".to_owned()));
         }
         if self.transaction.is_some() {
             tracing::info!("the open transaction is discarded: another begins");
@@ -296,16 +301,16 @@ impl StateMachine {
         let before = self.base();
         let image = self.image().clone();
         let position = image.position();
-        let staged = Staged { begin: log_id.into(), batches: 1, before };
+        let staged = StagedTransaction { begin: log_id.into(), batches: 1, before };
         self.transaction = Some(OpenTransaction { staged, image });
         Ok(position)
     }
 
-    fn end(&mut self, log_id: LogId, number: usize, said: u32) -> Result<Result<Position, Refusal>, ApplyError> {
-        let Some(open) = self.transaction.take() else { return Ok(Err(Refusal::NoTransaction)) };
+    fn end(&mut self, log_id: LogId, number: usize, said: u32) -> Result<Result<Position, BatchRefusal>, ApplyError> {
+        let Some(open) = self.transaction.take() else { return Ok(Err(BatchRefusal::NoTransaction)) };
         let staged = open.staged.batches.saturating_add(1);
         if staged != said {
-            return Ok(Err(Refusal::TransactionIncomplete { staged, said }));
+            return Ok(Err(BatchRefusal::TransactionIncomplete { staged, said }));
         }
         let mark = self.log.mark();
         let before = self.loader.clone();
@@ -325,12 +330,12 @@ impl StateMachine {
         end_index: u64,
         end_number: usize,
         said: u32,
-    ) -> Result<Result<Position, Refusal>, ApplyError> {
-        let discarded = |reason: String| Ok(Err(Refusal::TransactionDiscarded(reason)));
+    ) -> Result<Result<Position, BatchRefusal>, ApplyError> {
+        let discarded = |reason: String| Ok(Err(BatchRefusal::TransactionDiscarded(reason)));
         let mut written = 0u32;
         for index in begin.index..=end_index {
             let entry = self.raft_log.read(index)?;
-            let Payload::Normal(Proposal::Append { epoch, batches }) = &entry.payload else { continue };
+            let RaftPayload::Normal(RaftProposal::Append { epoch, batches }) = &entry.payload else { continue };
             if i64::from(*epoch) != i64::try_from(begin.term).unwrap_or(i64::MAX) {
                 continue;
             }
@@ -368,16 +373,20 @@ impl StateMachine {
     }
 
     /// Appends a placed batch to the log if the image accepts its records.
-    fn write(&mut self, bytes: &[u8], records: &[VersionedRecord]) -> Result<Result<BatchHeader, Refusal>, ApplyError> {
+    fn write(
+        &mut self,
+        bytes: &[u8],
+        records: &[VersionedRecord],
+    ) -> Result<Result<BatchHeader, BatchRefusal>, ApplyError> {
         let header = match BatchHeader::parse(bytes) {
             Ok(header) => header,
-            Err(flaw) => return Ok(Err(Refusal::Invalid(flaw.to_string()))),
+            Err(flaw) => return Ok(Err(BatchRefusal::Invalid(flaw.to_string()))),
         };
         let before = self.loader.clone();
         let (base, end) = (header.base_offset, header.end_offset());
         if let Err(error) = self.loader.replay_batch(base, end, header.epoch, header.timestamp, records) {
             self.loader = before;
-            return Ok(Err(Refusal::Invalid(error.to_string())));
+            return Ok(Err(BatchRefusal::Invalid(error.to_string())));
         }
         self.log.append(&header, bytes)?;
         Ok(Ok(header))
@@ -386,17 +395,17 @@ impl StateMachine {
 
 /// The records of a batch if it is allowed in the log: it must be valid, contain readable metadata records, and be an
 /// allowed append.
-fn admissible(epoch: KRaftLeaderEpoch, proposed: &ProposedBatch) -> Result<Vec<VersionedRecord>, Refusal> {
-    let batch = Batch::parse(&proposed.batch.0).map_err(|flaw| Refusal::Invalid(flaw.to_string()))?;
+fn admissible(epoch: KRaftLeaderEpoch, proposed: &ProposedBatch) -> Result<Vec<VersionedRecord>, BatchRefusal> {
+    let batch = RecordBatch::parse(&proposed.batch.0).map_err(|flaw| BatchRefusal::Invalid(flaw.to_string()))?;
     if batch.header().control {
-        return Err(Refusal::Invalid("control records are Raft's own".to_owned()));
+        return Err(BatchRefusal::Invalid("control records are Raft's own".to_owned()));
     }
     if batch.header().size != proposed.batch.0.len() {
-        return Err(Refusal::Invalid("bytes follow the batch".to_owned()));
+        return Err(BatchRefusal::Invalid("bytes follow the batch".to_owned()));
     }
-    let records = decode_records(&batch).map_err(Refusal::Invalid)?;
-    let append = Append { epoch, expected: proposed.expected.map(Offset), txn: proposed.txn.into(), records };
-    append.check().map_err(|error| Refusal::Invalid(error.to_string()))?;
+    let records = decode_records(&batch).map_err(BatchRefusal::Invalid)?;
+    let append = AppendRequest { epoch, expected: proposed.expected.map(Offset), txn: proposed.txn.into(), records };
+    append.check().map_err(|error| BatchRefusal::Invalid(error.to_string()))?;
     Ok(append.records)
 }
 

@@ -14,15 +14,15 @@ const LONGEST: u32 = 4;
 
 /// The elections that a voter has seen since it last knew a leader.
 #[derive(Debug, Default)]
-struct Elections {
+struct ElectionHistory {
     term: u64,
     /// The number of terms that began without a leader.
     lost: u32,
 }
 
-impl Elections {
+impl ElectionHistory {
     /// The factor by which the voter must now wait longer before it becomes a candidate, if a new term has changed it.
-    fn seen(&mut self, term: u64, has_leader: bool) -> Option<u32> {
+    fn observe(&mut self, term: u64, has_leader: bool) -> Option<u32> {
         let is_new = term > self.term;
         self.term = term;
         if has_leader {
@@ -40,11 +40,11 @@ impl Elections {
 /// its multiples.
 pub(crate) async fn back_off(raft: Raft, usually: Duration) {
     let mut metrics = raft.metrics();
-    let mut elections = Elections::default();
+    let mut elections = ElectionHistory::default();
     loop {
         let (term, times) = {
             let now = metrics.borrow_and_update();
-            (now.current_term, elections.seen(now.current_term, now.current_leader.is_some()))
+            (now.current_term, elections.observe(now.current_term, now.current_leader.is_some()))
         };
         let goes_on = match times {
             None => metrics.changed().await.is_ok(),
@@ -68,7 +68,7 @@ mod tests {
 
     #[test]
     fn each_election_without_a_leader_makes_the_next_wait_longer() {
-        let mut elections = Elections::default();
+        let mut elections = ElectionHistory::default();
         let seen = [
             (7, true, None),
             // The leader is gone, and a first voter becomes a candidate.
@@ -83,7 +83,7 @@ mod tests {
             (101, false, Some(2)),
         ];
         for (term, has_leader, expected) in seen {
-            assert_eq!(elections.seen(term, has_leader), expected, "{term} {has_leader}");
+            assert_eq!(elections.observe(term, has_leader), expected, "{term} {has_leader}");
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use metadata_core::error::{Error, ErrorKind, Outcome, Result};
+use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{DirectoryId, NodeId};
 use openraft::ChangeMembers;
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
@@ -12,11 +12,11 @@ use tokio::sync::{Mutex, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::members::Members;
-use super::types::{MemberAddress, Membership, QuorumSeal, Raft, RaftNodeId, StandingOrder, node_id, raft_id};
-use crate::health::Health;
-use crate::peer::dialer::Dialer;
-use crate::peer::message::Request;
+use super::members::QuorumMembers;
+use super::types::{MemberAddress, QuorumSeal, Raft, RaftMembership, RaftNodeId, StandingOrder, node_id, raft_id};
+use crate::health::LogHealth;
+use crate::peer::dialer::PeerDialer;
+use crate::peer::message::PeerRequest;
 
 /// How long connecting to a controller that is added may take.
 const REACH_WITHIN: Duration = Duration::from_secs(5);
@@ -28,7 +28,7 @@ const DECIDED_WITHIN: Duration = Duration::from_secs(30);
 const STOPPED_WITHIN: Duration = Duration::from_secs(1);
 
 /// A change of the members.
-pub(crate) type Change = ChangeMembers<RaftNodeId, MemberAddress>;
+pub(crate) type MembershipChange = ChangeMembers<RaftNodeId, MemberAddress>;
 
 /// Changes the members one change at a time, each based on the result of the previous one. A change based on older
 /// members would undo what happened in between: for example, it could restore a removed member, or drop the seal of a
@@ -53,8 +53,8 @@ impl MemberChanges {
     /// the first even if the caller stops waiting.
     pub(crate) fn make(
         &self,
-        plan: impl FnOnce(&Membership) -> Option<Change> + Send + 'static,
-    ) -> JoinHandle<Result<(), WriteError>> {
+        plan: impl FnOnce(&RaftMembership) -> Option<MembershipChange> + Send + 'static,
+    ) -> JoinHandle<Result<(), RaftWriteError>> {
         let Self { raft, turn } = self.clone();
         tokio::spawn(async move {
             let _turn = turn.lock().await;
@@ -69,26 +69,26 @@ impl MemberChanges {
 }
 
 /// Changes the quorum's members. Only the leader can do it.
-pub(crate) struct Changing<'a> {
+pub(crate) struct MembershipChanger<'a> {
     pub(crate) raft: &'a Raft,
     pub(crate) own: NodeId,
     /// The address by which others reach this controller.
     pub(crate) own_address: String,
-    pub(crate) dialer: Option<&'a Arc<Dialer>>,
-    pub(crate) members: watch::Receiver<Members>,
+    pub(crate) dialer: Option<&'a Arc<PeerDialer>>,
+    pub(crate) members: watch::Receiver<QuorumMembers>,
     pub(crate) changes: &'a MemberChanges,
-    pub(crate) health: &'a Health,
+    pub(crate) health: &'a LogHealth,
 }
 
-pub(crate) type WriteError = RaftError<RaftNodeId, ClientWriteError<RaftNodeId, MemberAddress>>;
+pub(crate) type RaftWriteError = RaftError<RaftNodeId, ClientWriteError<RaftNodeId, MemberAddress>>;
 
 fn invalid(message: String) -> Error {
     Error::not_applied(ErrorKind::Invalid, message)
 }
 
-impl Changing<'_> {
+impl MembershipChanger<'_> {
     /// Adds `id`, which listens at `address`, as a voter: first it only follows, and it can vote once it has the log.
-    pub(crate) async fn add(&self, id: NodeId, address: &str, probe: Request) -> Result<()> {
+    pub(crate) async fn add(&self, id: NodeId, address: &str, probe: PeerRequest) -> Result<()> {
         let dialer = self.dialer.ok_or_else(|| {
             invalid("this controller has no address: configure it to listen for others first".to_owned())
         })?;
@@ -113,12 +113,18 @@ impl Changing<'_> {
             Some(ChangeMembers::SetNodes(BTreeMap::from([(raft_id(id), added)])))
         })
         .await?;
-        self.caught_up(id).await?;
+        self.wait_until_caught_up(id).await?;
         self.change(move |_| Some(ChangeMembers::AddVoterIds([raft_id(id)].into()))).await
     }
 
     /// Learns the controller's directory before the quorum depends on it.
-    async fn meet(&self, dialer: &Dialer, id: NodeId, address: &str, probe: &Request) -> Result<Option<DirectoryId>> {
+    async fn meet(
+        &self,
+        dialer: &PeerDialer,
+        id: NodeId,
+        address: &str,
+        probe: &PeerRequest,
+    ) -> Result<Option<DirectoryId>> {
         dialer.roster().invite(id);
         dialer.forget(id);
         let asked = timeout(REACH_WITHIN, dialer.meet(id, address, probe)).await;
@@ -135,7 +141,7 @@ impl Changing<'_> {
     }
 
     /// Waits until it has all of the log except the newest entries.
-    async fn caught_up(&self, id: NodeId) -> Result<()> {
+    async fn wait_until_caught_up(&self, id: NodeId) -> Result<()> {
         let raft = raft_id(id);
         let mut metrics = self.raft.metrics();
         let wanted = metrics.borrow().last_log_index.unwrap_or(0);
@@ -178,16 +184,16 @@ impl Changing<'_> {
 
     /// Seals the log for every member, or unseals it.
     pub(crate) async fn seal(&self, seal: Option<QuorumSeal>) -> Result<()> {
-        self.of_each_member(move |member| member.seal = seal).await
+        self.change_all_members(move |member| member.seal = seal).await
     }
 
     /// Sets an order for every leader, or withdraws it.
     pub(crate) async fn order(&self, order: Option<StandingOrder>) -> Result<()> {
-        self.of_each_member(move |member| member.order.clone_from(&order)).await
+        self.change_all_members(move |member| member.order.clone_from(&order)).await
     }
 
     /// Changes a value that is the same for every member.
-    async fn of_each_member(&self, change: impl Fn(&mut MemberAddress) + Send + 'static) -> Result<()> {
+    async fn change_all_members(&self, change: impl Fn(&mut MemberAddress) + Send + 'static) -> Result<()> {
         self.change(move |members| {
             let mut changed = members.all.clone();
             changed.values_mut().for_each(change);
@@ -197,12 +203,15 @@ impl Changing<'_> {
         .await
     }
 
-    async fn change(&self, plan: impl FnOnce(&Members) -> Option<Change> + Send + 'static) -> Result<()> {
+    async fn change(
+        &self,
+        plan: impl FnOnce(&QuorumMembers) -> Option<MembershipChange> + Send + 'static,
+    ) -> Result<()> {
         match timeout(DECIDED_WITHIN, self.changes.make(|membership| plan(&membership.into()))).await {
             Ok(Ok(Ok(()))) => Ok(()),
             // The task that failed knows the reason.
             Ok(Ok(Err(RaftError::Fatal(fatal)))) => match timeout(STOPPED_WITHIN, self.health.wait()).await {
-                Ok(stopped) => Err(stopped.error(Outcome::Unknown)),
+                Ok(stopped) => Err(stopped.error(WriteOutcome::Unknown)),
                 Err(_) => Err(Error::unknown(ErrorKind::Unavailable, fatal.to_string())),
             },
             Ok(Ok(Err(RaftError::APIError(error)))) => Err(not_changed(error)),

@@ -34,7 +34,7 @@ pub(crate) fn raft_config(options: &KraftLogOptions, voters: &BTreeSet<NodeId>) 
         snapshot_max_chunk_size: SNAPSHOT_CHUNK_BYTES,
         // The last piece of a snapshot is only answered once the whole snapshot is verified and loaded.
         install_snapshot_timeout: SNAPSHOT_PIECE_MS,
-        // Entries that snapshots cover are purged explicitly: see `Leading`.
+        // Entries that snapshots cover are purged explicitly: see `LeadershipTracker`.
         max_in_snapshot_log_to_keep: u64::MAX,
         ..Config::default()
     };

@@ -12,28 +12,28 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::apply::{Started, epoch_of};
-use super::change::{MemberChanges, WriteError};
-use super::members::Members;
-use super::proposal::Proposal;
+use super::apply::{StartedLeader, epoch_of};
+use super::change::{MemberChanges, RaftWriteError};
+use super::members::QuorumMembers;
+use super::proposal::RaftProposal;
 use super::propose::now;
-use super::types::{LogId, MemberAddress, Membership, Raft, RaftNodeId, node_id, raft_id};
-use super::view::View;
-use crate::health::Health;
-use crate::peer::roster::Roster;
+use super::types::{LogId, MemberAddress, Raft, RaftMembership, RaftNodeId, node_id, raft_id};
+use super::view::AppliedView;
+use crate::health::LogHealth;
+use crate::peer::roster::PeerRoster;
 
 /// Follows Raft and the applied state, and proposes LeaderStart once in each term in which this member is the leader.
-pub(crate) struct Leading {
+pub(crate) struct LeadershipTracker {
     pub(crate) raft: Raft,
     pub(crate) own: NodeId,
-    pub(crate) health: Health,
-    pub(crate) view: watch::Receiver<View>,
+    pub(crate) health: LogHealth,
+    pub(crate) view: watch::Receiver<AppliedView>,
     /// The published leader and epoch. The active leader may append.
     pub(crate) leadership: watch::Sender<LeaderAndEpoch>,
     /// The published members of the quorum.
-    pub(crate) members: watch::Sender<Members>,
+    pub(crate) members: watch::Sender<QuorumMembers>,
     /// The members that this controller communicates with. `None` in a quorum of one without peers.
-    pub(crate) roster: Option<Arc<Roster>>,
+    pub(crate) roster: Option<Arc<PeerRoster>>,
     /// The members of a new quorum, while there is none.
     pub(crate) configured: BTreeMap<NodeId, MemberAddress>,
     /// A leader that has not been confirmed by a majority for this long steps down.
@@ -49,20 +49,20 @@ pub(crate) struct Leading {
 
 /// What a leader knows about the members beyond the membership itself.
 #[derive(Clone)]
-struct Known {
+struct MemberKnowledge {
     own: NodeId,
     directory_id: DirectoryId,
-    roster: Option<Arc<Roster>>,
+    roster: Option<Arc<PeerRoster>>,
 }
 
 /// The last observed state of Raft.
-struct Seen {
+struct ObservedRaftState {
     term: u64,
     leads: bool,
     leader: Option<NodeId>,
     /// How long ago a majority confirmed that this member leads.
     confirmed: Option<Duration>,
-    members: Members,
+    members: QuorumMembers,
     /// Whether the membership comes from applied entries.
     members_applied: bool,
     /// Whether a change was interrupted halfway, because its leader or its caller is gone.
@@ -70,7 +70,7 @@ struct Seen {
     snapshot: Option<LogId>,
 }
 
-impl Leading {
+impl LeadershipTracker {
     pub(crate) async fn run(mut self) {
         let mut metrics = self.raft.metrics();
         let mut proposed_in = None;
@@ -79,7 +79,7 @@ impl Leading {
         let mut _answer = None;
         let mut leads_since: Option<(u64, Instant)> = None;
         let mut snapshot = None;
-        let mut changing: Option<JoinHandle<Result<(), WriteError>>> = None;
+        let mut changing: Option<JoinHandle<Result<(), RaftWriteError>>> = None;
         let mut resigned = false;
         let mut told_at = Instant::now();
         // Without updates from Raft, for example while its disk hangs, its last confirmation must still age.
@@ -99,7 +99,7 @@ impl Leading {
                 let half_done = voters_of_after(membership.membership()).is_some()
                     && (membership.log_id().is_none_or(|id| id.leader_id.term < now.current_term)
                         || !self.changes.under_way());
-                Seen {
+                ObservedRaftState {
                     term: now.current_term,
                     leads: now.state == ServerState::Leader,
                     leader: now.current_leader.map(node_id),
@@ -148,11 +148,11 @@ impl Leading {
                 self.decided_name = seen.members.log_id();
             }
             self.tell_members(&seen.members);
-            let begun = started == Some(Started { leader: self.own, epoch: epoch_of(seen.term) });
+            let begun = started == Some(StartedLeader { leader: self.own, epoch: epoch_of(seen.term) });
             if seen.leads && begun && changing.as_ref().is_none_or(JoinHandle::is_finished) {
                 changing = self.change_due(&seen);
             }
-            self.tell(&seen, started, leads_since.map(|(_, since)| since), resigns);
+            self.publish(&seen, started, leads_since.map(|(_, since)| since), resigns);
             let changed = tokio::select! {
                 changed = metrics.changed() => {
                     told_at = Instant::now();
@@ -169,14 +169,14 @@ impl Leading {
     }
 
     /// The leader's first entry.
-    fn start(&self, members: &Members) -> Proposal {
+    fn start(&self, members: &QuorumMembers) -> RaftProposal {
         let voters = members.voters.iter().map(|id| id.0).collect();
-        Proposal::LeaderStart { leader: self.own.0, time_ms: now().0, voters }
+        RaftProposal::LeaderStart { leader: self.own.0, time_ms: now().0, voters }
     }
 
     /// Purges the entries of Raft's log that a snapshot covers: all of them if no other member needs them, otherwise
     /// only those up to the previous snapshot, so that a member that lags slightly behind does not need a snapshot.
-    async fn purge(&self, before: Option<LogId>, seen: &Seen) {
+    async fn purge(&self, before: Option<LogId>, seen: &ObservedRaftState) {
         let covered = if seen.members.all.len() > 1 { before } else { seen.snapshot };
         if let Some(covered) = covered {
             // This fails only if Raft has stopped, which shows in the metrics.
@@ -186,8 +186,8 @@ impl Leading {
 
     /// What a new leader has to change in the membership: a log without an id gets one, and an interrupted change of
     /// the voters is completed. If this fails, the next leader tries again.
-    fn change_due(&self, seen: &Seen) -> Option<JoinHandle<Result<(), WriteError>>> {
-        let known = Known { own: self.own, directory_id: self.directory_id, roster: self.roster.clone() };
+    fn change_due(&self, seen: &ObservedRaftState) -> Option<JoinHandle<Result<(), RaftWriteError>>> {
+        let known = MemberKnowledge { own: self.own, directory_id: self.directory_id, roster: self.roster.clone() };
         let due = seen.half_done || known.names(&seen.members).is_some();
         due.then(|| {
             self.changes.make(move |membership| match voters_of_after(membership) {
@@ -197,10 +197,10 @@ impl Leading {
         })
     }
 
-    fn tell_members(&self, members: &Members) {
+    fn tell_members(&self, members: &QuorumMembers) {
         if let Some(roster) = &self.roster {
             let none = members.all.is_empty();
-            roster.members_changed(if none { &self.configured } else { &members.all }, self.decided_name);
+            roster.set_members(if none { &self.configured } else { &members.all }, self.decided_name);
         }
         self.members.send_if_modified(|present| {
             let news = present != members;
@@ -211,7 +211,13 @@ impl Leading {
         });
     }
 
-    fn tell(&self, seen: &Seen, started: Option<Started>, leads_since: Option<Instant>, resigns: bool) {
+    fn publish(
+        &self,
+        seen: &ObservedRaftState,
+        started: Option<StartedLeader>,
+        leads_since: Option<Instant>,
+        resigns: bool,
+    ) {
         let epoch = epoch_of(seen.term);
         // openraft's leader continues until it hears of another one. If it is cut off from the others, it must not act
         // for ever.
@@ -220,7 +226,7 @@ impl Leading {
             (_, Some(since)) => seen.confirmed.unwrap_or(Duration::MAX).min(since.elapsed()),
         };
         let alone = confirmed > self.unconfirmed_max;
-        let begun = started == Some(Started { leader: self.own, epoch });
+        let begun = started == Some(StartedLeader { leader: self.own, epoch });
         // The active leader must know the log's id: the first leader sets it, and acts once that is committed.
         let named = seen.members.log_id().is_some() && seen.members_applied;
         let present = *self.leadership.borrow();
@@ -245,7 +251,7 @@ impl Leading {
     }
 }
 
-impl Known {
+impl MemberKnowledge {
     fn directory_of(&self, id: NodeId) -> Option<DirectoryId> {
         match id == self.own {
             true => Some(self.directory_id),
@@ -255,7 +261,7 @@ impl Known {
 
     /// The members with the log's id and the directories with which they were seen, if that changes anything, because
     /// all others must identify them by these.
-    fn names(&self, members: &Members) -> Option<BTreeMap<RaftNodeId, MemberAddress>> {
+    fn names(&self, members: &QuorumMembers) -> Option<BTreeMap<RaftNodeId, MemberAddress>> {
         let log_id = Some(members.log_id().unwrap_or(self.directory_id));
         let named = members.all.iter().map(|(id, member)| {
             let directory_id = member.directory_id.or_else(|| self.directory_of(*id));
@@ -267,7 +273,7 @@ impl Known {
 }
 
 /// The new voters, while the voters are being changed.
-fn voters_of_after(membership: &Membership) -> Option<BTreeSet<RaftNodeId>> {
+fn voters_of_after(membership: &RaftMembership) -> Option<BTreeSet<RaftNodeId>> {
     match membership.get_joint_config().as_slice() {
         [_, after] => Some(after.clone()),
         _ => None,

@@ -15,14 +15,14 @@ use openraft::{AnyError, StorageIOError};
 use tokio::sync::{oneshot, watch};
 
 use super::apply::{ApplyError, SnapshotBase, StateMachine};
-use super::proposal::Applied;
+use super::proposal::ApplyOutcome;
 use super::recent::RecentImages;
-use super::types::{Entry, LogId, Payload, StorageError, StoredMembership, node_id};
-use super::view::View;
-use crate::disk::{Disk, DiskError, DiskResult, During};
-use crate::health::{Health, Stopped};
+use super::types::{LogId, RaftEntry, RaftPayload, StorageError, StoredMembership, node_id};
+use super::view::AppliedView;
+use crate::disk::{DiskContext, DiskError, DiskResult, FileSystem};
+use crate::health::{LogHealth, StopReason};
 use crate::log::damage::LogError;
-use crate::log::layout::Layout;
+use crate::log::layout::DirectoryLayout;
 use crate::log::lock::DirectoryLock;
 use crate::log::quorum_state::QuorumState;
 use crate::log::snapshot::list_snapshots;
@@ -31,7 +31,7 @@ use crate::sidecar::StoredSnapshot;
 
 /// Size limits at which the thread does more than apply entries. All of them are in bytes.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Limits {
+pub(crate) struct MachineLimits {
     /// The sidecar is written after this many bytes of Raft's log, which is also the most that is applied again after a
     /// crash.
     pub(crate) sidecar_every: u64,
@@ -44,37 +44,37 @@ pub(crate) struct Limits {
 }
 
 /// A request to the thread.
-enum Job {
-    Apply(Vec<Entry>, oneshot::Sender<Result<Vec<Applied>, Failed>>),
+enum MachineJob {
+    Apply(Vec<RaftEntry>, oneshot::Sender<Result<Vec<ApplyOutcome>, MachineError>>),
     State(oneshot::Sender<(Option<LogId>, StoredMembership)>),
     SnapshotBase(oneshot::Sender<SnapshotBase>),
-    SnapshotWritten(StoredSnapshot, oneshot::Sender<Result<(), Failed>>),
+    SnapshotWritten(StoredSnapshot, oneshot::Sender<Result<(), MachineError>>),
     SnapshotFailed(String, oneshot::Sender<()>),
     CurrentSnapshot(oneshot::Sender<Option<StoredSnapshot>>),
-    Install(StoredSnapshot, Box<MetadataImage>, oneshot::Sender<Result<(), Failed>>),
+    Install(StoredSnapshot, Box<MetadataImage>, oneshot::Sender<Result<(), MachineError>>),
     Hold(Offset),
-    Close(oneshot::Sender<Result<(), Failed>>),
+    Close(oneshot::Sender<Result<(), MachineError>>),
 }
 
-/// The thread failed or was closed. [`Health`] may have another reason, which came first.
+/// The thread failed or was closed. [`LogHealth`] may have another reason, which came first.
 #[derive(Debug, Clone)]
-pub(crate) struct Failed(pub(crate) Stopped);
+pub(crate) struct MachineError(pub(crate) StopReason);
 
-impl From<Failed> for StorageError {
-    fn from(failed: Failed) -> Self {
+impl From<MachineError> for StorageError {
+    fn from(failed: MachineError) -> Self {
         StorageIOError::write_state_machine(AnyError::new(&failed.0)).into()
     }
 }
 
 /// Sends requests to the thread. Clones use the same thread.
 #[derive(Debug, Clone)]
-pub(crate) struct Machine {
-    jobs: mpsc::Sender<Job>,
-    health: Health,
+pub(crate) struct MachineHandle {
+    jobs: mpsc::Sender<MachineJob>,
+    health: LogHealth,
     /// Why the thread ended, if it failed. For example, a last snapshot may fail after the log was told to stop.
-    failure: Arc<OnceLock<Stopped>>,
-    pub(crate) disk: Disk,
-    pub(crate) layout: Layout,
+    failure: Arc<OnceLock<StopReason>>,
+    pub(crate) disk: FileSystem,
+    pub(crate) layout: DirectoryLayout,
     /// Held while a snapshot is written, which happens outside the thread.
     pub(crate) building: Arc<tokio::sync::Mutex<()>>,
 }
@@ -82,27 +82,27 @@ pub(crate) struct Machine {
 /// What the thread works with.
 pub(crate) struct MachineParts {
     pub(crate) state: StateMachine,
-    pub(crate) disk: Disk,
-    pub(crate) layout: Layout,
-    pub(crate) limits: Limits,
-    pub(crate) view: watch::Sender<View>,
+    pub(crate) disk: FileSystem,
+    pub(crate) layout: DirectoryLayout,
+    pub(crate) limits: MachineLimits,
+    pub(crate) view: watch::Sender<AppliedView>,
     /// Is raised to the committed watermark.
     pub(crate) watermark: watch::Sender<Option<ZkWatermark>>,
     pub(crate) recent: Arc<RecentImages>,
-    pub(crate) health: Health,
+    pub(crate) health: LogHealth,
     /// Publishes the last entry (inclusive) up to which the applied state is durable.
     pub(crate) durable: watch::Sender<Option<u64>>,
     /// Held by the thread, so that no other process opens the directory while it is still writing.
     pub(crate) lock: Arc<DirectoryLock>,
 }
 
-impl Machine {
+impl MachineHandle {
     /// Starts the thread.
     pub(crate) fn start(parts: MachineParts) -> Result<(Self, JoinHandle<()>), DiskError> {
         let (jobs, receiver) = mpsc::channel();
         let since_snapshot = parts.state.bytes_since_snapshot();
-        let kept_from = kept_from(&parts.layout, parts.state.log.start())?;
-        let snapshot_after = snapshot_after(&parts.layout, &parts.limits)?;
+        let kept_from = find_retained_start(&parts.layout, parts.state.log.start())?;
+        let snapshot_after = bytes_until_snapshot(&parts.layout, &parts.limits)?;
         let machine = Self {
             jobs,
             health: parts.health.clone(),
@@ -111,7 +111,7 @@ impl Machine {
             layout: parts.layout.clone(),
             building: Arc::default(),
         };
-        let worker = Worker {
+        let worker = MachineWorker {
             state: parts.state,
             disk: parts.disk,
             layout: parts.layout,
@@ -134,78 +134,78 @@ impl Machine {
         let root = worker.layout.root().to_owned();
         let thread = std::thread::Builder::new().name("kraft-apply".to_owned());
         let thread = thread.spawn(move || worker.run(receiver));
-        Ok((machine, thread.during("start the thread for", &root)?))
+        Ok((machine, thread.context("start the thread for", &root)?))
     }
 
-    async fn ask<T>(&self, job: impl FnOnce(oneshot::Sender<T>) -> Job) -> Result<T, Failed> {
+    async fn ask<T>(&self, job: impl FnOnce(oneshot::Sender<T>) -> MachineJob) -> Result<T, MachineError> {
         let (answer, answered) = oneshot::channel();
         // Either fails only if the thread has ended: after a failure, or after `close`.
         self.jobs.send(job(answer)).map_err(|_| self.failed())?;
         answered.await.map_err(|_| self.failed())
     }
 
-    fn failed(&self) -> Failed {
-        let closed = || Stopped { kind: ErrorKind::Unavailable, reason: "it was closed".to_owned() };
-        Failed(self.failure.get().cloned().or_else(|| self.health.stopped()).unwrap_or_else(closed))
+    fn failed(&self) -> MachineError {
+        let closed = || StopReason { kind: ErrorKind::Unavailable, reason: "it was closed".to_owned() };
+        MachineError(self.failure.get().cloned().or_else(|| self.health.stopped()).unwrap_or_else(closed))
     }
 
-    pub(crate) async fn apply(&self, entries: Vec<Entry>) -> Result<Vec<Applied>, Failed> {
-        self.ask(|answer| Job::Apply(entries, answer)).await?
+    pub(crate) async fn apply(&self, entries: Vec<RaftEntry>) -> Result<Vec<ApplyOutcome>, MachineError> {
+        self.ask(|answer| MachineJob::Apply(entries, answer)).await?
     }
 
     /// The last applied entry and the membership.
-    pub(crate) async fn state(&self) -> Result<(Option<LogId>, StoredMembership), Failed> {
-        self.ask(Job::State).await
+    pub(crate) async fn read_state(&self) -> Result<(Option<LogId>, StoredMembership), MachineError> {
+        self.ask(MachineJob::State).await
     }
 
     /// The state for a snapshot taken now.
-    pub(crate) async fn snapshot_base(&self) -> Result<SnapshotBase, Failed> {
-        self.ask(Job::SnapshotBase).await
+    pub(crate) async fn read_snapshot_source(&self) -> Result<SnapshotBase, MachineError> {
+        self.ask(MachineJob::SnapshotBase).await
     }
 
     /// Records a snapshot that has a durable file. Once this returns, Raft's log may be purged up to it.
-    pub(crate) async fn snapshot_written(&self, snapshot: StoredSnapshot) -> Result<(), Failed> {
-        self.ask(|answer| Job::SnapshotWritten(snapshot, answer)).await?
+    pub(crate) async fn note_snapshot_written(&self, snapshot: StoredSnapshot) -> Result<(), MachineError> {
+        self.ask(|answer| MachineJob::SnapshotWritten(snapshot, answer)).await?
     }
 
     /// Records that a snapshot could not be written. The log continues without it.
-    pub(crate) async fn snapshot_failed(&self, reason: String) -> Result<(), Failed> {
-        self.ask(|answer| Job::SnapshotFailed(reason, answer)).await
+    pub(crate) async fn note_snapshot_failed(&self, reason: String) -> Result<(), MachineError> {
+        self.ask(|answer| MachineJob::SnapshotFailed(reason, answer)).await
     }
 
     /// The newest snapshot.
-    pub(crate) async fn current_snapshot(&self) -> Result<Option<StoredSnapshot>, Failed> {
-        self.ask(Job::CurrentSnapshot).await
+    pub(crate) async fn read_current_snapshot(&self) -> Result<Option<StoredSnapshot>, MachineError> {
+        self.ask(MachineJob::CurrentSnapshot).await
     }
 
     /// Replaces everything by a received snapshot that has a durable file.
-    pub(crate) async fn install(&self, snapshot: StoredSnapshot, image: MetadataImage) -> Result<(), Failed> {
-        self.ask(|answer| Job::Install(snapshot, Box::new(image), answer)).await?
+    pub(crate) async fn install(&self, snapshot: StoredSnapshot, image: MetadataImage) -> Result<(), MachineError> {
+        self.ask(|answer| MachineJob::Install(snapshot, Box::new(image), answer)).await?
     }
 
     /// Keeps the log from `offset` on (inclusive), and a snapshot at or before it.
     pub(crate) fn hold(&self, offset: Offset) {
         // If the thread has ended, it removes nothing, so the hold is not needed.
-        let _ = self.jobs.send(Job::Hold(offset));
+        let _ = self.jobs.send(MachineJob::Hold(offset));
     }
 
     /// Completes the Kafka log and ends the thread.
-    pub(crate) async fn close(&self) -> Result<(), Failed> {
-        self.ask(Job::Close).await?
+    pub(crate) async fn close(&self) -> Result<(), MachineError> {
+        self.ask(MachineJob::Close).await?
     }
 }
 
-struct Worker {
+struct MachineWorker {
     state: StateMachine,
-    disk: Disk,
-    layout: Layout,
-    limits: Limits,
-    view: watch::Sender<View>,
+    disk: FileSystem,
+    layout: DirectoryLayout,
+    limits: MachineLimits,
+    view: watch::Sender<AppliedView>,
     watermark: watch::Sender<Option<ZkWatermark>>,
     recent: Arc<RecentImages>,
-    health: Health,
+    health: LogHealth,
     durable: watch::Sender<Option<u64>>,
-    failure: Arc<OnceLock<Stopped>>,
+    failure: Arc<OnceLock<StopReason>>,
     /// From this offset on (inclusive), all batches exist, and an image to replay them on.
     kept_from: Offset,
     /// How many bytes of Raft's log were applied since the sidecar was written.
@@ -220,26 +220,26 @@ struct Worker {
     _lock: Arc<DirectoryLock>,
 }
 
-impl Worker {
-    fn run(mut self, jobs: mpsc::Receiver<Job>) {
+impl MachineWorker {
+    fn run(mut self, jobs: mpsc::Receiver<MachineJob>) {
         for job in jobs {
             // The caller may have been cancelled in the meantime, so a failure to answer is ignored.
             match job {
-                Job::Apply(entries, answer) => {
+                MachineJob::Apply(entries, answer) => {
                     let applied = self.apply(entries);
                     let _ = answer.send(self.report(applied));
                 }
-                Job::State(answer) => {
+                MachineJob::State(answer) => {
                     let _ = answer.send((self.state.applied(), self.state.membership().clone()));
                 }
-                Job::SnapshotBase(answer) => {
+                MachineJob::SnapshotBase(answer) => {
                     let _ = answer.send(self.state.snapshot_base());
                 }
-                Job::SnapshotWritten(snapshot, answer) => {
-                    let noted = self.snapshot_written(snapshot);
+                MachineJob::SnapshotWritten(snapshot, answer) => {
+                    let noted = self.note_snapshot_written(snapshot);
                     let _ = answer.send(self.report(noted));
                 }
-                Job::SnapshotFailed(reason, answer) => {
+                MachineJob::SnapshotFailed(reason, answer) => {
                     tracing::error!(%reason, "a snapshot could not be written; the log goes on without it");
                     // Try again after the same amount was written.
                     self.since_snapshot = 0;
@@ -247,19 +247,19 @@ impl Worker {
                     self.publish();
                     let _ = answer.send(());
                 }
-                Job::CurrentSnapshot(answer) => {
+                MachineJob::CurrentSnapshot(answer) => {
                     let _ = answer.send(self.state.snapshot.clone());
                 }
-                Job::Install(snapshot, image, answer) => {
+                MachineJob::Install(snapshot, image, answer) => {
                     let installed = self.install(snapshot, *image);
                     let _ = answer.send(self.report(installed));
                 }
-                Job::Hold(offset) => {
+                MachineJob::Hold(offset) => {
                     let held = self.hold(offset);
                     // The next request gets the error.
                     let _ = self.report(held);
                 }
-                Job::Close(answer) => {
+                MachineJob::Close(answer) => {
                     let closed = self.save();
                     let _ = answer.send(self.report(closed));
                     return;
@@ -272,7 +272,7 @@ impl Worker {
         }
     }
 
-    fn report<T>(&mut self, result: Result<T, ApplyError>) -> Result<T, Failed> {
+    fn report<T>(&mut self, result: Result<T, ApplyError>) -> Result<T, MachineError> {
         result.map_err(|error| {
             let kind = match &error {
                 ApplyError::Log(LogError::Damage(_))
@@ -282,21 +282,21 @@ impl Worker {
             let reason = error.to_string();
             tracing::error!(%reason, "the metadata log stops");
             self.health.stop(kind, reason.clone());
-            let failure = Stopped { kind, reason };
-            Failed(self.failure.get_or_init(|| failure).clone())
+            let failure = StopReason { kind, reason };
+            MachineError(self.failure.get_or_init(|| failure).clone())
         })
     }
 
-    fn apply(&mut self, entries: Vec<Entry>) -> Result<Vec<Applied>, ApplyError> {
+    fn apply(&mut self, entries: Vec<RaftEntry>) -> Result<Vec<ApplyOutcome>, ApplyError> {
         let mut answers = Vec::with_capacity(entries.len());
         let mut members_changed = false;
         for entry in entries {
             let bytes = entry_bytes(&entry);
             self.since_sidecar += bytes;
             self.since_snapshot += bytes;
-            members_changed |= matches!(entry.payload, Payload::Membership(_));
+            members_changed |= matches!(entry.payload, RaftPayload::Membership(_));
             let answer = self.state.apply(entry)?;
-            if let Applied::Started(_) = answer {
+            if let ApplyOutcome::Started(_) = answer {
                 self.note_leader()?;
             }
             answers.push(answer);
@@ -328,14 +328,14 @@ impl Worker {
         Ok(())
     }
 
-    fn snapshot_written(&mut self, snapshot: StoredSnapshot) -> Result<(), ApplyError> {
+    fn note_snapshot_written(&mut self, snapshot: StoredSnapshot) -> Result<(), ApplyError> {
         let newer = self.state.snapshot.as_ref().is_none_or(|present| present.base.applied <= snapshot.base.applied);
         if newer {
             self.state.snapshot = Some(snapshot);
         }
         self.save()?;
         self.since_snapshot = 0;
-        self.snapshot_after = snapshot_after(&self.layout, &self.limits)?;
+        self.snapshot_after = bytes_until_snapshot(&self.layout, &self.limits)?;
         self.snapshots_finished += 1;
         self.retain()?;
         self.publish();
@@ -348,8 +348,8 @@ impl Worker {
         self.save()?;
         self.state.log.remove_replaced()?;
         self.since_snapshot = 0;
-        self.snapshot_after = snapshot_after(&self.layout, &self.limits)?;
-        self.kept_from = kept_from(&self.layout, self.state.log.start())?;
+        self.snapshot_after = bytes_until_snapshot(&self.layout, &self.limits)?;
+        self.kept_from = find_retained_start(&self.layout, self.state.log.start())?;
         self.publish();
         Ok(())
     }
@@ -391,7 +391,7 @@ impl Worker {
             self.disk.remove(&path)?;
             let before = self.state.log.segments().bytes();
             self.state.log.remove_before(next.end_offset)?;
-            self.kept_from = kept_from(&self.layout, self.state.log.start())?;
+            self.kept_from = find_retained_start(&self.layout, self.state.log.start())?;
             total = total.saturating_sub(before - self.state.log.segments().bytes());
         }
         Ok(())
@@ -419,7 +419,7 @@ impl Worker {
         if let Some(committed) = self.state.watermark {
             self.watermark.send_if_modified(|known| committed.raise(known));
         }
-        self.view.send_replace(View {
+        self.view.send_replace(AppliedView {
             image,
             start: self.state.log.start(),
             extent,
@@ -436,7 +436,7 @@ impl Worker {
 /// How many bytes of Raft's log may be written before the next snapshot: the configured number, or half the size of the
 /// last one. Writing 150 MB for every 20 MiB of changes would keep the controllers of a large cluster busy with little
 /// else.
-fn snapshot_after(layout: &Layout, limits: &Limits) -> DiskResult<u64> {
+fn bytes_until_snapshot(layout: &DirectoryLayout, limits: &MachineLimits) -> DiskResult<u64> {
     let dir = layout.partition();
     let newest = list_snapshots(&dir)?.last().map(|id| dir.join(id.file_name()));
     let size = newest.and_then(|path| std::fs::metadata(path).ok()).map_or(0, |metadata| metadata.len());
@@ -445,7 +445,7 @@ fn snapshot_after(layout: &Layout, limits: &Limits) -> DiskResult<u64> {
 
 /// The offset (inclusive) from which a log that starts at `start` can be replayed: that of its oldest snapshot, or of
 /// the empty image.
-fn kept_from(layout: &Layout, start: Offset) -> DiskResult<Offset> {
+fn find_retained_start(layout: &DirectoryLayout, start: Offset) -> DiskResult<Offset> {
     if start == Offset::ZERO {
         return Ok(start);
     }
@@ -454,10 +454,10 @@ fn kept_from(layout: &Layout, start: Offset) -> DiskResult<Offset> {
     Ok(snapshots.into_iter().map(|id| id.end_offset).find(|end| *end >= start).unwrap_or(Offset(i64::MAX)))
 }
 
-fn entry_bytes(entry: &Entry) -> u64 {
-    use super::proposal::Proposal;
+fn entry_bytes(entry: &RaftEntry) -> u64 {
+    use super::proposal::RaftProposal;
     match &entry.payload {
-        Payload::Normal(Proposal::Append { batches, .. }) => {
+        RaftPayload::Normal(RaftProposal::Append { batches, .. }) => {
             batches.iter().map(|batch| batch.batch.0.len() as u64).sum()
         }
         _ => 64,

@@ -4,18 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use metadata_core::id::{DirectoryId, NodeId};
 
-use super::types::{MemberAddress, Membership, QuorumSeal, StandingOrder, node_id};
+use super::types::{MemberAddress, QuorumSeal, RaftMembership, StandingOrder, node_id};
 
 /// The members that Raft currently uses.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(crate) struct Members {
+pub(crate) struct QuorumMembers {
     /// The voters. While they are being changed, both the old and the new ones.
     pub(crate) voters: BTreeSet<NodeId>,
     /// All members with their addresses, including those without a vote.
     pub(crate) all: BTreeMap<NodeId, MemberAddress>,
 }
 
-impl Members {
+impl QuorumMembers {
     /// The log's id, once it has one.
     pub(crate) fn log_id(&self) -> Option<DirectoryId> {
         self.all.values().find_map(|member| member.log_id)
@@ -37,8 +37,8 @@ impl Members {
     }
 }
 
-impl From<&Membership> for Members {
-    fn from(membership: &Membership) -> Self {
+impl From<&RaftMembership> for QuorumMembers {
+    fn from(membership: &RaftMembership) -> Self {
         Self {
             voters: membership.voter_ids().map(node_id).collect(),
             all: membership.nodes().map(|(id, member)| (node_id(*id), member.clone())).collect(),

@@ -1,11 +1,11 @@
 //! The content of proposals to Raft, and the answers of `apply`.
 
 use metadata_core::id::{KRaftLeaderEpoch, Position};
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 use serde::{Deserialize, Serialize};
 
 use crate::batch::BATCH_BYTES_MAX;
-use crate::codec::Blob;
+use crate::codec::ByteBlob;
 use crate::watermark::StoredWatermark;
 
 /// The maximum size of the batches that share an entry, in bytes (inclusive).
@@ -14,7 +14,7 @@ pub(crate) const GROUP_BYTES_MAX: usize = BATCH_BYTES_MAX;
 /// The content of a normal entry of Raft's log. It is stored on disk and sent to other members: see [`crate::codec`]
 /// before changing it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Proposal {
+pub(crate) enum RaftProposal {
     /// The first normal entry of each term, which becomes Kafka's LeaderChange batch. openraft's own blank entry
     /// contains only the term.
     LeaderStart {
@@ -44,10 +44,10 @@ pub(crate) struct ProposedBatch {
     pub(crate) txn: ProposedTxn,
     /// The complete Kafka batch except for its place: `apply` fills in base offset and epoch, which the checksum does
     /// not cover.
-    pub(crate) batch: Blob,
+    pub(crate) batch: ByteBlob,
 }
 
-/// [`Txn`] as it is stored.
+/// [`TransactionPart`] as it is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum ProposedTxn {
     None,
@@ -56,18 +56,18 @@ pub(crate) enum ProposedTxn {
     End { batches: u32 },
 }
 
-impl From<Txn> for ProposedTxn {
-    fn from(txn: Txn) -> Self {
+impl From<TransactionPart> for ProposedTxn {
+    fn from(txn: TransactionPart) -> Self {
         match txn {
-            Txn::None => Self::None,
-            Txn::Begin => Self::Begin,
-            Txn::In => Self::In,
-            Txn::End { batches } => Self::End { batches },
+            TransactionPart::None => Self::None,
+            TransactionPart::Begin => Self::Begin,
+            TransactionPart::In => Self::In,
+            TransactionPart::End { batches } => Self::End { batches },
         }
     }
 }
 
-impl From<ProposedTxn> for Txn {
+impl From<ProposedTxn> for TransactionPart {
     fn from(txn: ProposedTxn) -> Self {
         match txn {
             ProposedTxn::None => Self::None,
@@ -80,14 +80,14 @@ impl From<ProposedTxn> for Txn {
 
 /// What `apply` did with an entry.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub(crate) enum Applied {
+pub(crate) enum ApplyOutcome {
     /// A blank entry, a membership or a watermark, which adds nothing to the Kafka log.
     #[default]
     Nothing,
     /// The leader's first entry: the log now ends here, and the leader may act.
     Started(StoredPosition),
     /// One answer for each batch of the entry.
-    Batches(Vec<Result<StoredPosition, Refusal>>),
+    Batches(Vec<Result<StoredPosition, BatchRefusal>>),
 }
 
 /// [`Position`] as it is stored.
@@ -111,7 +111,7 @@ impl From<StoredPosition> for Position {
 
 /// Why a batch was not written to the log. Every member gets the same answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub(crate) enum Refusal {
+pub(crate) enum BatchRefusal {
     #[error("the records were decided in epoch {decided}, the log is in epoch {present}")]
     Epoch { decided: i32, present: i32 },
     #[error("the records were to start at offset {expected}, the log ends at {end}")]

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
-use metadata_core::error::{Error, ErrorKind, Outcome, Result};
+use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{KRaftLeaderEpoch, Position, TimestampMs};
 use metadata_core::log::LeaderAndEpoch;
 use openraft::error::ClientWriteError;
@@ -15,10 +15,10 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use super::GROUP_BYTES_MAX;
-use super::proposal::{Applied, Proposal, ProposedBatch, ProposedTxn, Refusal};
+use super::proposal::{ApplyOutcome, BatchRefusal, ProposedBatch, ProposedTxn, RaftProposal};
 use super::types::Raft;
 use crate::batch::BATCH_RECORDS_MAX;
-use crate::health::Health;
+use crate::health::LogHealth;
 
 /// The maximum number of entries in progress: one is synced while others are applied. This limits memory use.
 const IN_FLIGHT_MAX: usize = 4;
@@ -29,7 +29,7 @@ pub(crate) fn now() -> TimestampMs {
 }
 
 /// An append that waits for an entry.
-pub(crate) struct Waiting {
+pub(crate) struct QueuedAppend {
     pub(crate) epoch: KRaftLeaderEpoch,
     pub(crate) records: usize,
     pub(crate) batch: ProposedBatch,
@@ -39,7 +39,7 @@ pub(crate) struct Waiting {
 
 /// Counts committed appends.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Commits {
+pub struct CommitCounter {
     /// The number of appends.
     pub count: u64,
     /// The sum of the times from call to answer.
@@ -47,10 +47,10 @@ pub struct Commits {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct CommitTimes(Mutex<Commits>);
+pub(crate) struct CommitTimes(Mutex<CommitCounter>);
 
 impl CommitTimes {
-    pub(crate) fn so_far(&self) -> Commits {
+    pub(crate) fn so_far(&self) -> CommitCounter {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -63,8 +63,8 @@ impl CommitTimes {
 
 /// Takes the next group of appends from the front of the queue: all of one epoch and within the limits. Empty only if
 /// the queue is empty.
-fn take_group(waiting: &mut VecDeque<Waiting>) -> Vec<Waiting> {
-    let mut group: Vec<Waiting> = Vec::new();
+fn take_group(waiting: &mut VecDeque<QueuedAppend>) -> Vec<QueuedAppend> {
+    let mut group: Vec<QueuedAppend> = Vec::new();
     let (mut records, mut bytes) = (0, 0);
     while let Some(next) = waiting.front() {
         records += next.records;
@@ -80,7 +80,7 @@ fn take_group(waiting: &mut VecDeque<Waiting>) -> Vec<Waiting> {
     group
 }
 
-type Written = oneshot::Receiver<
+type WriteReceiver = oneshot::Receiver<
     std::result::Result<
         openraft::raft::ClientWriteResponse<super::types::RaftTypes>,
         ClientWriteError<super::types::RaftNodeId, super::types::MemberAddress>,
@@ -88,50 +88,50 @@ type Written = oneshot::Receiver<
 >;
 
 /// A message to the proposer.
-pub(crate) enum Arriving {
-    Append(Waiting),
+pub(crate) enum ProposerMessage {
+    Append(QueuedAppend),
     /// Answered once every earlier append is answered.
     Barrier(oneshot::Sender<()>),
 }
 
 /// The time of a call, and the channel for its answer.
-type Asker = (Instant, oneshot::Sender<Result<Position>>);
+type AppendCaller = (Instant, oneshot::Sender<Result<Position>>);
 
-struct InFlight {
-    written: Written,
-    answers: Vec<Asker>,
+struct InFlightEntry {
+    written: WriteReceiver,
+    answers: Vec<AppendCaller>,
 }
 
 /// Proposes appends in the order of their arrival, and answers them in the same order. Ends when no more appends can
 /// arrive and all are answered.
-pub(crate) struct Proposer {
+pub(crate) struct AppendProposer {
     pub(crate) raft: Raft,
-    pub(crate) health: Health,
+    pub(crate) health: LogHealth,
     /// The epoch in which this member may append, if any.
     pub(crate) leadership: watch::Receiver<LeaderAndEpoch>,
-    pub(crate) arriving: mpsc::UnboundedReceiver<Arriving>,
+    pub(crate) arriving: mpsc::UnboundedReceiver<ProposerMessage>,
     pub(crate) commits: Arc<CommitTimes>,
 }
 
 /// Appends in progress.
 #[derive(Default)]
-struct Queue {
-    waiting: VecDeque<Waiting>,
-    in_flight: VecDeque<InFlight>,
+struct AppendQueue {
+    waiting: VecDeque<QueuedAppend>,
+    in_flight: VecDeque<InFlightEntry>,
     arrived: u64,
     answered: u64,
     /// Barriers, each with the number of appends that arrived before it.
     barriers: VecDeque<(u64, oneshot::Sender<()>)>,
 }
 
-impl Queue {
-    fn take_in(&mut self, arriving: Arriving) {
+impl AppendQueue {
+    fn take_in(&mut self, arriving: ProposerMessage) {
         match arriving {
-            Arriving::Append(append) => {
+            ProposerMessage::Append(append) => {
                 self.arrived += 1;
                 self.waiting.push_back(append);
             }
-            Arriving::Barrier(barrier) => self.barriers.push_back((self.arrived, barrier)),
+            ProposerMessage::Barrier(barrier) => self.barriers.push_back((self.arrived, barrier)),
         }
         self.lift_barriers();
     }
@@ -154,9 +154,9 @@ impl Queue {
     }
 }
 
-impl Proposer {
+impl AppendProposer {
     pub(crate) async fn run(mut self) {
-        let mut queue = Queue::default();
+        let mut queue = AppendQueue::default();
         let (mut open, mut followed) = (true, true);
         while open || !queue.is_idle() {
             while let Ok(arriving) = self.arriving.try_recv() {
@@ -181,7 +181,7 @@ impl Proposer {
                         self.give_up(&mut queue);
                     }
                 }
-                Some(result) = first_written(&mut queue.in_flight) => {
+                Some(result) = wait_for_first_write(&mut queue.in_flight) => {
                     if let Some(entry) = queue.in_flight.pop_front() {
                         let size = entry.answers.len();
                         self.answer(entry.answers, result);
@@ -196,7 +196,7 @@ impl Proposer {
 
     /// Passes a group to Raft, unless it was decided under another epoch than the one in which this member is the
     /// leader.
-    async fn propose(&self, group: Vec<Waiting>) -> Option<InFlight> {
+    async fn propose(&self, group: Vec<QueuedAppend>) -> Option<InFlightEntry> {
         let decided = group.first()?.epoch;
         let active = active_epoch(*self.leadership.borrow());
         if active != Some(decided) {
@@ -207,11 +207,11 @@ impl Proposer {
         }
         let (batches, answers) =
             group.into_iter().map(|waiting| (waiting.batch, (waiting.since, waiting.answer))).unzip();
-        match self.raft.client_write_ff(Proposal::Append { epoch: decided.0, batches }).await {
-            Ok(written) => Some(InFlight { written, answers }),
+        match self.raft.client_write_ff(RaftProposal::Append { epoch: decided.0, batches }).await {
+            Ok(written) => Some(InFlightEntry { written, answers }),
             Err(fatal) => {
                 self.health.stop(ErrorKind::Unavailable, fatal.to_string());
-                self.answer(answers, Err(Lost));
+                self.answer(answers, Err(LostProposal));
                 None
             }
         }
@@ -219,17 +219,17 @@ impl Proposer {
 
     /// Answers everything in progress with an unknown outcome: this member is no longer the leader, and can't see
     /// whether the entries will be committed.
-    fn give_up(&self, queue: &mut Queue) {
+    fn give_up(&self, queue: &mut AppendQueue) {
         for entry in std::mem::take(&mut queue.in_flight) {
             let size = entry.answers.len();
-            self.answer(entry.answers, Err(Lost));
+            self.answer(entry.answers, Err(LostProposal));
             queue.note_answered(size);
         }
     }
 
-    fn answer(&self, answers: Vec<Asker>, result: std::result::Result<Applied, Lost>) {
+    fn answer(&self, answers: Vec<AppendCaller>, result: std::result::Result<ApplyOutcome, LostProposal>) {
         let results = match result {
-            Ok(Applied::Batches(results)) if results.len() == answers.len() => results,
+            Ok(ApplyOutcome::Batches(results)) if results.len() == answers.len() => results,
             _ => {
                 for (_, answer) in answers {
                     let _ = answer.send(Err(self.unknown()));
@@ -248,7 +248,7 @@ impl Proposer {
 
     fn unknown(&self) -> Error {
         match self.health.stopped() {
-            Some(stopped) => stopped.error(Outcome::Unknown),
+            Some(stopped) => stopped.error(WriteOutcome::Unknown),
             None => {
                 let message =
                     "the leadership was lost before the answer; read the log to see whether the records are in it";
@@ -260,14 +260,16 @@ impl Proposer {
 
 /// Raft did not answer, because this member lost its leadership or Raft stopped.
 #[derive(Debug)]
-struct Lost;
+struct LostProposal;
 
 /// The answer to the first entry in progress; `None` at once if there is none.
-async fn first_written(in_flight: &mut VecDeque<InFlight>) -> Option<std::result::Result<Applied, Lost>> {
+async fn wait_for_first_write(
+    in_flight: &mut VecDeque<InFlightEntry>,
+) -> Option<std::result::Result<ApplyOutcome, LostProposal>> {
     let first = in_flight.front_mut()?;
     Some(match (&mut first.written).await {
         Ok(Ok(response)) => Ok(response.data),
-        Ok(Err(_)) | Err(_) => Err(Lost),
+        Ok(Err(_)) | Err(_) => Err(LostProposal),
     })
 }
 
@@ -285,15 +287,15 @@ pub(crate) fn fenced(decided: KRaftLeaderEpoch, active: Option<KRaftLeaderEpoch>
     Error::not_applied(ErrorKind::ControllerFenced, message)
 }
 
-fn refused(refusal: Refusal) -> Error {
+fn refused(refusal: BatchRefusal) -> Error {
     let kind = match &refusal {
-        Refusal::Epoch { .. } => ErrorKind::ControllerFenced,
+        BatchRefusal::Epoch { .. } => ErrorKind::ControllerFenced,
         // There was another writer, or an append failed. The caller may try again after reading the log.
-        Refusal::Offset { .. }
-        | Refusal::NoTransaction
-        | Refusal::TransactionIncomplete { .. }
-        | Refusal::TransactionDiscarded(_) => ErrorKind::Conflict,
-        Refusal::Invalid(_) => ErrorKind::Invalid,
+        BatchRefusal::Offset { .. }
+        | BatchRefusal::NoTransaction
+        | BatchRefusal::TransactionIncomplete { .. }
+        | BatchRefusal::TransactionDiscarded(_) => ErrorKind::Conflict,
+        BatchRefusal::Invalid(_) => ErrorKind::Invalid,
     };
     Error::not_applied(kind, refusal.to_string())
 }
@@ -303,15 +305,21 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::codec::Blob;
+    use crate::codec::ByteBlob;
 
-    fn waiting(epoch: i32, records: usize, bytes: usize, txn: ProposedTxn) -> Waiting {
-        let batch = ProposedBatch { expected: None, txn, batch: Blob(Bytes::from(vec![0; bytes])) };
-        Waiting { epoch: KRaftLeaderEpoch(epoch), records, batch, since: Instant::now(), answer: oneshot::channel().0 }
+    fn waiting(epoch: i32, records: usize, bytes: usize, txn: ProposedTxn) -> QueuedAppend {
+        let batch = ProposedBatch { expected: None, txn, batch: ByteBlob(Bytes::from(vec![0; bytes])) };
+        QueuedAppend {
+            epoch: KRaftLeaderEpoch(epoch),
+            records,
+            batch,
+            since: Instant::now(),
+            answer: oneshot::channel().0,
+        }
     }
 
     /// The sizes of the groups into which a queue is divided.
-    fn groups(appends: Vec<Waiting>) -> Vec<usize> {
+    fn groups(appends: Vec<QueuedAppend>) -> Vec<usize> {
         let mut queue = VecDeque::from(appends);
         let mut sizes = Vec::new();
         while !queue.is_empty() {

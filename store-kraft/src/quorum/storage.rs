@@ -12,13 +12,13 @@ use openraft::storage::RaftStateMachine;
 use openraft::{AnyError, OptionalSend, RaftSnapshotBuilder, Snapshot, StorageIOError};
 
 use super::apply::SnapshotBase;
-use super::machine::Machine;
-use super::proposal::{Applied, StoredPosition};
-use super::types::{Entry, LogId, RaftTypes, SnapshotMeta, StorageError, StoredMembership};
+use super::machine::MachineHandle;
+use super::proposal::{ApplyOutcome, StoredPosition};
+use super::types::{LogId, RaftEntry, RaftTypes, SnapshotMeta, StorageError, StoredMembership};
 use crate::disk::PRIVATE_FILE;
 use crate::log::SnapshotId;
 use crate::log::snapshot::{SnapshotReader, write_snapshot};
-use crate::sidecar::{Base, StoredSnapshot};
+use crate::sidecar::{SnapshotSource, StoredSnapshot};
 use crate::watermark::StoredWatermark;
 
 /// Wraps any error of a snapshot for openraft, which then stops.
@@ -27,7 +27,9 @@ fn snapshot_error(error: impl std::fmt::Display) -> StorageError {
 }
 
 /// Runs blocking disk work outside the runtime's workers.
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, String> + Send + 'static) -> Result<T, String> {
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, String> {
     tokio::task::spawn_blocking(work).await.map_err(text).flatten()
 }
 
@@ -62,7 +64,7 @@ fn meta(snapshot: &StoredSnapshot) -> SnapshotMeta {
     }
 }
 
-impl Machine {
+impl MachineHandle {
     /// The file of a snapshot. While the Kafka log is empty, there can't be a `.checkpoint`, because Kafka would
     /// misinterpret one at offset 0. The state is then that of a new log, and the file is empty.
     fn snapshot_path(&self, id: SnapshotId) -> PathBuf {
@@ -84,24 +86,24 @@ impl Machine {
     }
 }
 
-impl RaftSnapshotBuilder<RaftTypes> for Machine {
+impl RaftSnapshotBuilder<RaftTypes> for MachineHandle {
     /// If a snapshot can't be written, for example on a full disk, the error is logged and the previous snapshot is
     /// returned to openraft, which then purges nothing.
     async fn build_snapshot(&mut self) -> Result<Snapshot<RaftTypes>, StorageError> {
         let building = Arc::clone(&self.building);
         let _building = building.lock().await;
-        let SnapshotBase { base, image } = self.snapshot_base().await?;
+        let SnapshotBase { base, image } = self.read_snapshot_source().await?;
         let snapshot = StoredSnapshot { base };
         let (machine, id) = (self.clone(), snapshot.id());
-        match blocking(move || write(&machine, id, &image)).await {
+        match run_blocking(move || write(&machine, id, &image)).await {
             Ok(()) => {
-                self.snapshot_written(snapshot.clone()).await?;
+                self.note_snapshot_written(snapshot.clone()).await?;
                 self.open_snapshot(&snapshot).await
             }
             Err(reason) => {
-                self.snapshot_failed(reason).await?;
+                self.note_snapshot_failed(reason).await?;
                 // If there is no previous snapshot, use that of an empty log.
-                let before = self.current_snapshot().await?.unwrap_or_default();
+                let before = self.read_current_snapshot().await?.unwrap_or_default();
                 self.open_snapshot(&before).await
             }
         }
@@ -109,7 +111,7 @@ impl RaftSnapshotBuilder<RaftTypes> for Machine {
 }
 
 /// Writes the file of a snapshot, unless it already exists.
-fn write(machine: &Machine, id: SnapshotId, image: &MetadataImage) -> Result<(), String> {
+fn write(machine: &MachineHandle, id: SnapshotId, image: &MetadataImage) -> Result<(), String> {
     let path = machine.snapshot_path(id);
     if id.end_offset == Offset(0) {
         return machine.disk.create(&path).map(drop).map_err(text);
@@ -120,20 +122,20 @@ fn write(machine: &Machine, id: SnapshotId, image: &MetadataImage) -> Result<(),
     write_snapshot(&machine.disk, &machine.layout.partition(), image).map(drop).map_err(text)
 }
 
-impl RaftStateMachine<RaftTypes> for Machine {
+impl RaftStateMachine<RaftTypes> for MachineHandle {
     type SnapshotBuilder = Self;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
-        Ok(self.state().await?)
+        Ok(self.read_state().await?)
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Applied>, StorageError>
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<ApplyOutcome>, StorageError>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
+        I: IntoIterator<Item = RaftEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         let entries = entries.into_iter().collect();
-        Ok(Machine::apply(self, entries).await?)
+        Ok(MachineHandle::apply(self, entries).await?)
     }
 
     async fn get_snapshot_builder(&mut self) -> Self {
@@ -142,7 +144,7 @@ impl RaftStateMachine<RaftTypes> for Machine {
 
     async fn begin_receiving_snapshot(&mut self) -> Result<Box<tokio::fs::File>, StorageError> {
         let (disk, path) = (self.disk.clone(), self.incoming_path());
-        let file = blocking(move || {
+        let file = run_blocking(move || {
             disk.create(&path).map_err(text)?;
             File::options().read(true).write(true).open(&path).map_err(text)
         });
@@ -157,7 +159,7 @@ impl RaftStateMachine<RaftTypes> for Machine {
         let (id, watermark) = parse_snapshot_id(&meta.snapshot_id)
             .ok_or_else(|| snapshot_error(format!("{} is not an id of a snapshot", meta.snapshot_id)))?;
         let position = StoredPosition { epoch: id.epoch.0, end_offset: id.end_offset.0 };
-        let base = Base {
+        let base = SnapshotSource {
             applied: meta.last_log_id.map(Into::into),
             membership: (&meta.last_membership).into(),
             position,
@@ -165,12 +167,12 @@ impl RaftStateMachine<RaftTypes> for Machine {
         };
         let received = snapshot.into_std().await;
         let machine = self.clone();
-        let image = blocking(move || adopt(&machine, received, id)).await.map_err(snapshot_error)?;
+        let image = run_blocking(move || adopt(&machine, received, id)).await.map_err(snapshot_error)?;
         Ok(self.install(StoredSnapshot { base }, image).await?)
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<RaftTypes>>, StorageError> {
-        match self.current_snapshot().await? {
+        match self.read_current_snapshot().await? {
             Some(snapshot) => self.open_snapshot(&snapshot).await.map(Some),
             None => Ok(None),
         }
@@ -178,7 +180,7 @@ impl RaftStateMachine<RaftTypes> for Machine {
 }
 
 /// Verifies a received snapshot completely and gives it its final name.
-fn adopt(machine: &Machine, mut received: File, id: SnapshotId) -> Result<MetadataImage, String> {
+fn adopt(machine: &MachineHandle, mut received: File, id: SnapshotId) -> Result<MetadataImage, String> {
     use std::io::{Seek, SeekFrom};
     let target = machine.snapshot_path(id);
     if id.end_offset == Offset(0) {
@@ -213,7 +215,7 @@ mod tests {
     fn raft_and_kafka_ids_of_a_snapshot_belong_together() {
         let watermark = StoredWatermark { epoch: 5, end_offset: 39 };
         for (watermark, text) in [(None, ""), (Some(watermark), " 5 39")] {
-            let base = Base {
+            let base = SnapshotSource {
                 applied: Some(StoredLogId { term: 4, index: 77 }),
                 membership: Default::default(),
                 position: StoredPosition { epoch: 3, end_offset: 42 },

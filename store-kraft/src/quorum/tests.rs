@@ -13,58 +13,58 @@ use openraft::ChangeMembers;
 use openraft::testing::{StoreBuilder, Suite};
 use tokio::sync::watch;
 
-use super::apply::{Images, StateMachine};
-use super::machine::{Failed, Limits, Machine, MachineParts};
-use super::proposal::{Applied, Proposal, ProposedBatch, ProposedTxn};
-use super::types::{Entry, MemberAddress, Payload, QuorumSeal, RaftTypes, StorageError, log_id};
-use super::view::View;
+use super::apply::{SidecarImages, StateMachine};
+use super::machine::{MachineError, MachineHandle, MachineLimits, MachineParts};
+use super::proposal::{ApplyOutcome, ProposedBatch, ProposedTxn, RaftProposal};
+use super::types::{MemberAddress, QuorumSeal, RaftEntry, RaftPayload, RaftTypes, StorageError, log_id};
+use super::view::AppliedView;
 use crate::batch::BatchBuilder;
-use crate::codec::Blob;
-use crate::disk::Disk;
-use crate::health::Health;
-use crate::log::epochs::Epochs;
-use crate::log::layout::Layout;
+use crate::codec::ByteBlob;
+use crate::disk::FileSystem;
+use crate::health::LogHealth;
+use crate::log::epochs::EpochCheckpoint;
+use crate::log::layout::DirectoryLayout;
 use crate::log::lock::DirectoryLock;
-use crate::log::writer::{Kept, LogWriter};
+use crate::log::writer::{KnownLogState, SegmentWriter};
 use crate::open::check_reaches_applied;
-use crate::raftlog::{Opened, RaftLogStore, StoredLogId};
-use crate::sidecar::{Base, Sidecar, StoredSnapshot};
+use crate::raftlog::{OpenedRaftLog, RaftLogStore, StoredLogId};
+use crate::sidecar::{Sidecar, SnapshotSource, StoredSnapshot};
 use crate::{KraftLog, KraftLogOptions};
 
 struct Builder;
 
-impl StoreBuilder<RaftTypes, RaftLogStore, Machine, tempfile::TempDir> for Builder {
-    async fn build(&self) -> Result<(tempfile::TempDir, RaftLogStore, Machine), StorageError> {
-        Ok(built(Disk::default(), Health::new()))
+impl StoreBuilder<RaftTypes, RaftLogStore, MachineHandle, tempfile::TempDir> for Builder {
+    async fn build(&self) -> Result<(tempfile::TempDir, RaftLogStore, MachineHandle), StorageError> {
+        Ok(built(FileSystem::default(), LogHealth::new()))
     }
 }
 
 /// A new log without Raft running on it.
-fn built(disk: Disk, health: Health) -> (tempfile::TempDir, RaftLogStore, Machine) {
+fn built(disk: FileSystem, health: LogHealth) -> (tempfile::TempDir, RaftLogStore, MachineHandle) {
     let dir = tempfile::tempdir().unwrap();
-    let layout = Layout::new(dir.path());
+    let layout = DirectoryLayout::new(dir.path());
     disk.create_dir(&layout.partition()).unwrap();
     disk.create_dir(&layout.raft()).unwrap();
     let lock = Arc::new(DirectoryLock::acquire(&layout.lock()).unwrap());
-    let kept = Kept { end: 0.into(), epochs: &Epochs::EMPTY, restarted_at: 0.into() };
-    let (log, _) = LogWriter::open(&disk, &layout.partition(), 1 << 20, kept).unwrap();
+    let kept = KnownLogState { end: 0.into(), epochs: &EpochCheckpoint::EMPTY, restarted_at: 0.into() };
+    let (log, _) = SegmentWriter::open(&disk, &layout.partition(), 1 << 20, kept).unwrap();
     // Small segments, so that purging and truncating affect several.
-    let opened = Opened::open(&disk, &layout.raft(), 100).unwrap();
+    let opened = OpenedRaftLog::open(&disk, &layout.raft(), 100).unwrap();
     let (raft_log, _) = RaftLogStore::start(opened, 0, health.clone(), Arc::clone(&lock)).unwrap();
-    let images = Images { end: MetadataImage::empty(), before: MetadataImage::empty() };
+    let images = SidecarImages { end: MetadataImage::empty(), before: MetadataImage::empty() };
     let parts = MachineParts {
         watermark: watch::Sender::new(None),
         state: StateMachine::new(Sidecar::default(), log, images, raft_log.table()),
         disk,
         layout,
-        limits: Limits { sidecar_every: 1, snapshot_every: 1 << 20, retention: 1 << 20, hold: 1 << 20 },
-        view: watch::Sender::new(View::default()),
+        limits: MachineLimits { sidecar_every: 1, snapshot_every: 1 << 20, retention: 1 << 20, hold: 1 << 20 },
+        view: watch::Sender::new(AppliedView::default()),
         recent: Arc::default(),
         health,
         durable: watch::Sender::new(None),
         lock,
     };
-    let (machine, _) = Machine::start(parts).unwrap();
+    let (machine, _) = MachineHandle::start(parts).unwrap();
     (dir, raft_log, machine)
 }
 
@@ -76,36 +76,36 @@ fn openrafts_suite_for_stores_passes() {
 /// The member received a snapshot of epoch 7, and then an append of that epoch.
 #[tokio::test]
 async fn a_member_goes_on_in_the_epoch_of_the_snapshot_that_it_was_sent() {
-    let (_dir, _raft_log, machine) = built(Disk::default(), Health::new());
+    let (_dir, _raft_log, machine) = built(FileSystem::default(), LogHealth::new());
     let position = Position { epoch: KRaftLeaderEpoch(7), end_offset: Offset(40) };
     let image = MetadataDelta::new(&MetadataImage::empty()).apply(position, TimestampMs(5));
     let applied = Some(StoredLogId { term: 7, index: 12 });
-    let base = Base { applied, membership: Default::default(), position: position.into(), watermark: None };
+    let base = SnapshotSource { applied, membership: Default::default(), position: position.into(), watermark: None };
     machine.install(StoredSnapshot { base }, image).await.unwrap();
 
     let mut batch = BatchBuilder::data(TimestampMs(6));
     let mut frame = Vec::new();
     VersionedRecord::new(NoOpRecord::default(), 0).encode(&mut frame).unwrap();
     batch.push(&frame).unwrap();
-    let batch = Blob(batch.finish(Offset(0), KRaftLeaderEpoch(0)).into());
+    let batch = ByteBlob(batch.finish(Offset(0), KRaftLeaderEpoch(0)).into());
     let batch = ProposedBatch { expected: Some(40), txn: ProposedTxn::None, batch };
-    let payload = Payload::Normal(Proposal::Append { epoch: 7, batches: vec![batch] });
-    let answers = machine.apply(vec![Entry { log_id: log_id(7, 13), payload }]).await.unwrap();
+    let payload = RaftPayload::Normal(RaftProposal::Append { epoch: 7, batches: vec![batch] });
+    let answers = machine.apply(vec![RaftEntry { log_id: log_id(7, 13), payload }]).await.unwrap();
     let end = Position { epoch: KRaftLeaderEpoch(7), end_offset: Offset(41) };
-    assert_eq!(answers, [Applied::Batches(vec![Ok(end.into())])]);
-    assert_eq!(machine.snapshot_base().await.unwrap().image.position(), end);
+    assert_eq!(answers, [ApplyOutcome::Batches(vec![Ok(end.into())])]);
+    assert_eq!(machine.read_snapshot_source().await.unwrap().image.position(), end);
 }
 
 /// A last snapshot fails after the log was told to stop.
 #[tokio::test]
 async fn what_asks_after_a_failure_is_told_the_failure() {
-    let disk = Disk::with_room(1 << 20);
-    let health = Health::new();
+    let disk = FileSystem::with_room(1 << 20);
+    let health = LogHealth::new();
     let (_dir, _raft_log, machine) = built(disk.clone(), health.clone());
     health.stop(ErrorKind::Unavailable, "it was shut down");
     disk.fill();
-    machine.snapshot_written(StoredSnapshot::default()).await.unwrap_err();
-    let Failed(stopped) = machine.close().await.unwrap_err();
+    machine.note_snapshot_written(StoredSnapshot::default()).await.unwrap_err();
+    let MachineError(stopped) = machine.close().await.unwrap_err();
     assert_eq!(stopped.kind, ErrorKind::Unavailable);
     assert!(stopped.reason.contains("sidecar.tmp"), "{stopped}");
 }
@@ -114,10 +114,10 @@ async fn what_asks_after_a_failure_is_told_the_failure() {
 /// when it starts. Without an installed snapshot, the same state means lost entries.
 #[tokio::test]
 async fn a_log_that_ends_before_a_snapshot_that_was_installed_has_lost_nothing() {
-    let (dir, _raft_log, machine) = built(Disk::default(), Health::new());
+    let (dir, _raft_log, machine) = built(FileSystem::default(), LogHealth::new());
     let position = Position { epoch: KRaftLeaderEpoch(7), end_offset: Offset(40) };
     let image = MetadataDelta::new(&MetadataImage::empty()).apply(position, TimestampMs(5));
-    let base = Base {
+    let base = SnapshotSource {
         watermark: None,
         applied: Some(StoredLogId { term: 7, index: 12 }),
         membership: Default::default(),
@@ -125,9 +125,9 @@ async fn a_log_that_ends_before_a_snapshot_that_was_installed_has_lost_nothing()
     };
     machine.install(StoredSnapshot { base }, image).await.unwrap();
     machine.close().await.unwrap();
-    let layout = Layout::new(dir.path());
+    let layout = DirectoryLayout::new(dir.path());
     let mut sidecar = Sidecar::read(&layout.raft()).unwrap().unwrap();
-    let reopened = Opened::open(&Disk::default(), &layout.raft(), 100).unwrap();
+    let reopened = OpenedRaftLog::open(&FileSystem::default(), &layout.raft(), 100).unwrap();
     check_reaches_applied(&layout, &sidecar, &reopened).unwrap();
     sidecar.restarted_at = 0;
     assert_eq!(check_reaches_applied(&layout, &sidecar, &reopened).unwrap_err().kind(), ErrorKind::Corrupt);

@@ -6,7 +6,7 @@ use metadata_core::id::{DirectoryId, NodeId};
 use metadata_core::uuid::Uuid;
 use serde::{Deserialize, Serialize};
 
-use super::proposal::{Applied, Proposal};
+use super::proposal::{ApplyOutcome, RaftProposal};
 
 /// Raft's id of a node, which is its Kafka node id.
 pub(crate) type RaftNodeId = u64;
@@ -138,19 +138,19 @@ impl fmt::Display for MemberAddress {
 openraft::declare_raft_types!(
     /// openraft's type configuration.
     pub(crate) RaftTypes:
-        D = Proposal,
-        R = Applied,
+        D = RaftProposal,
+        R = ApplyOutcome,
         NodeId = RaftNodeId,
         Node = MemberAddress,
         SnapshotData = tokio::fs::File,
 );
 
 pub(crate) type LogId = openraft::LogId<RaftNodeId>;
-pub(crate) type Entry = openraft::Entry<RaftTypes>;
-pub(crate) type Payload = openraft::EntryPayload<RaftTypes>;
-pub(crate) type Membership = openraft::Membership<RaftNodeId, MemberAddress>;
+pub(crate) type RaftEntry = openraft::Entry<RaftTypes>;
+pub(crate) type RaftPayload = openraft::EntryPayload<RaftTypes>;
+pub(crate) type RaftMembership = openraft::Membership<RaftNodeId, MemberAddress>;
 pub(crate) type StoredMembership = openraft::StoredMembership<RaftNodeId, MemberAddress>;
-pub(crate) type Vote = openraft::Vote<RaftNodeId>;
+pub(crate) type RaftVote = openraft::Vote<RaftNodeId>;
 pub(crate) type StorageError = openraft::StorageError<RaftNodeId>;
 pub(crate) type Raft = openraft::Raft<RaftTypes>;
 pub(crate) type RaftMetrics = openraft::RaftMetrics<RaftNodeId, MemberAddress>;

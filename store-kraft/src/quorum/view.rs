@@ -4,10 +4,10 @@ use metadata_core::id::Offset;
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{LogExtent, ZkWatermark};
 
-use super::apply::Started;
+use super::apply::StartedLeader;
 /// The applied state at one moment. Readers of the log must not look beyond its end.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct View {
+pub(crate) struct AppliedView {
     /// The image at the committed end.
     pub(crate) image: MetadataImage,
     /// The first offset of the log (inclusive). Anything earlier is only in snapshots.
@@ -15,7 +15,7 @@ pub(crate) struct View {
     /// The log's epochs and end.
     pub(crate) extent: LogExtent,
     /// The last leader that had its first entry applied by this process.
-    pub(crate) started: Option<Started>,
+    pub(crate) started: Option<StartedLeader>,
     /// The number of snapshots that this process completed, including those that already existed.
     pub(crate) snapshots_finished: u64,
     /// The number of snapshots that could not be written, and the reason for the last failure.

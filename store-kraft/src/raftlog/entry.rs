@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::codec::{self, CodecError, Kind};
-use crate::quorum::proposal::Proposal;
-use crate::quorum::types::{Entry, LogId, MemberAddress, Membership, Payload, StoredMembership, log_id};
+use crate::codec::{self, CodecError, ValueKind};
+use crate::quorum::proposal::RaftProposal;
+use crate::quorum::types::{LogId, MemberAddress, RaftEntry, RaftMembership, RaftPayload, StoredMembership, log_id};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct StoredEntry {
@@ -18,7 +18,7 @@ struct StoredEntry {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 enum StoredPayload {
     Blank,
-    Normal(Proposal),
+    Normal(RaftProposal),
     Membership(StoredMembers),
 }
 
@@ -48,8 +48,8 @@ impl From<StoredLogId> for LogId {
     }
 }
 
-impl From<&Membership> for StoredMembers {
-    fn from(membership: &Membership) -> Self {
+impl From<&RaftMembership> for StoredMembers {
+    fn from(membership: &RaftMembership) -> Self {
         Self {
             configs: membership.get_joint_config().clone(),
             members: membership.nodes().map(|(id, address)| (*id, address.clone())).collect(),
@@ -57,7 +57,7 @@ impl From<&Membership> for StoredMembers {
     }
 }
 
-impl From<StoredMembers> for Membership {
+impl From<StoredMembers> for RaftMembership {
     fn from(stored: StoredMembers) -> Self {
         Self::new(stored.configs, stored.members)
     }
@@ -83,51 +83,57 @@ impl From<StoredLastMembership> for StoredMembership {
 }
 
 /// Encodes an entry, for the disk and for other controllers.
-pub(crate) fn encode(entry: &Entry) -> Result<Vec<u8>, CodecError> {
+pub(crate) fn encode(entry: &RaftEntry) -> Result<Vec<u8>, CodecError> {
     let payload = match &entry.payload {
-        Payload::Blank => StoredPayload::Blank,
-        Payload::Normal(proposal) => StoredPayload::Normal(proposal.clone()),
-        Payload::Membership(membership) => StoredPayload::Membership(membership.into()),
+        RaftPayload::Blank => StoredPayload::Blank,
+        RaftPayload::Normal(proposal) => StoredPayload::Normal(proposal.clone()),
+        RaftPayload::Membership(membership) => StoredPayload::Membership(membership.into()),
     };
     let StoredLogId { term, index } = entry.log_id.into();
-    codec::encode(Kind::Entry, &StoredEntry { term, index, payload })
+    codec::encode(ValueKind::Entry, &StoredEntry { term, index, payload })
 }
 
 /// Decodes an entry.
-pub(crate) fn decode(bytes: &[u8]) -> Result<Entry, CodecError> {
-    let stored: StoredEntry = codec::decode(Kind::Entry, bytes)?;
+pub(crate) fn decode(bytes: &[u8]) -> Result<RaftEntry, CodecError> {
+    let stored: StoredEntry = codec::decode(ValueKind::Entry, bytes)?;
     let payload = match stored.payload {
-        StoredPayload::Blank => Payload::Blank,
-        StoredPayload::Normal(proposal) => Payload::Normal(proposal),
-        StoredPayload::Membership(members) => Payload::Membership(members.into()),
+        StoredPayload::Blank => RaftPayload::Blank,
+        StoredPayload::Normal(proposal) => RaftPayload::Normal(proposal),
+        StoredPayload::Membership(members) => RaftPayload::Membership(members.into()),
     };
-    Ok(Entry { log_id: log_id(stored.term, stored.index), payload })
+    Ok(RaftEntry { log_id: log_id(stored.term, stored.index), payload })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec::Blob;
+    use crate::codec::ByteBlob;
     use crate::quorum::proposal::{ProposedBatch, ProposedTxn};
     use bytes::Bytes;
 
-    fn entries() -> Vec<(Entry, Vec<u8>)> {
-        let start = Proposal::LeaderStart { leader: 3000, time_ms: 5, voters: vec![3000] };
-        let batch = |expected, txn| ProposedBatch { expected, txn, batch: Blob(Bytes::from_static(&[9, 9])) };
-        let append = Proposal::Append {
+    fn entries() -> Vec<(RaftEntry, Vec<u8>)> {
+        let start = RaftProposal::LeaderStart { leader: 3000, time_ms: 5, voters: vec![3000] };
+        let batch = |expected, txn| ProposedBatch { expected, txn, batch: ByteBlob(Bytes::from_static(&[9, 9])) };
+        let append = RaftProposal::Append {
             epoch: 2,
             batches: vec![batch(Some(7), ProposedTxn::None), batch(None, ProposedTxn::End { batches: 3 })],
         };
         let watermark = crate::watermark::StoredWatermark { epoch: 5, end_offset: 39 };
         let address = MemberAddress::at("h:1");
-        let membership = Membership::new(vec![BTreeSet::from([1])], BTreeMap::from([(1, address)]));
-        let entry = |index, payload| Entry { log_id: log_id(2, index), payload };
+        let membership = RaftMembership::new(vec![BTreeSet::from([1])], BTreeMap::from([(1, address)]));
+        let entry = |index, payload| RaftEntry { log_id: log_id(2, index), payload };
         vec![
-            (entry(4, Payload::Blank), vec![1, 1, 1, 2, 4, 0]),
-            (entry(5, Payload::Normal(start)), vec![1, 1, 1, 2, 5, 1, 0, 0xfb, 0x70, 0x17, 10, 1, 0xfb, 0x70, 0x17]),
-            (entry(6, Payload::Normal(append)), vec![1, 1, 1, 2, 6, 1, 1, 4, 2, 1, 14, 0, 2, 9, 9, 0, 3, 3, 2, 9, 9]),
-            (entry(7, Payload::Membership(membership)), vec![1, 1, 1, 2, 7, 2, 1, 1, 1, 1, 1, 3, b'h', b':', b'1']),
-            (entry(8, Payload::Normal(Proposal::Watermark(watermark))), vec![1, 1, 1, 2, 8, 1, 2, 10, 78]),
+            (entry(4, RaftPayload::Blank), vec![1, 1, 1, 2, 4, 0]),
+            (
+                entry(5, RaftPayload::Normal(start)),
+                vec![1, 1, 1, 2, 5, 1, 0, 0xfb, 0x70, 0x17, 10, 1, 0xfb, 0x70, 0x17],
+            ),
+            (
+                entry(6, RaftPayload::Normal(append)),
+                vec![1, 1, 1, 2, 6, 1, 1, 4, 2, 1, 14, 0, 2, 9, 9, 0, 3, 3, 2, 9, 9],
+            ),
+            (entry(7, RaftPayload::Membership(membership)), vec![1, 1, 1, 2, 7, 2, 1, 1, 1, 1, 1, 3, b'h', b':', b'1']),
+            (entry(8, RaftPayload::Normal(RaftProposal::Watermark(watermark))), vec![1, 1, 1, 2, 8, 1, 2, 10, 78]),
         ]
     }
 

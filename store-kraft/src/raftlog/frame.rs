@@ -27,12 +27,12 @@ fn checksum(length: &[u8], flush_start: &[u8], entry: &[u8]) -> u32 {
 
 /// A valid frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Frame<'a> {
+pub(super) struct EntryFrame<'a> {
     pub(super) flush_start: u64,
     pub(super) entry: &'a [u8],
 }
 
-impl Frame<'_> {
+impl EntryFrame<'_> {
     /// The size of the whole frame, in bytes.
     pub(super) fn size(&self) -> u64 {
         (FRAME_HEADER_LEN + self.entry.len()) as u64
@@ -40,7 +40,7 @@ impl Frame<'_> {
 }
 
 /// The frame at the start of `bytes`, or why there is none.
-pub(super) fn parse(bytes: &[u8]) -> Result<Frame<'_>, String> {
+pub(super) fn parse(bytes: &[u8]) -> Result<EntryFrame<'_>, String> {
     let cut = || format!("the frame is cut off after {} bytes", bytes.len());
     let (length, rest) = bytes.split_first_chunk::<4>().ok_or_else(cut)?;
     let (crc, rest) = rest.split_first_chunk::<4>().ok_or_else(cut)?;
@@ -54,7 +54,7 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Frame<'_>, String> {
     if stored != computed {
         return Err(format!("the checksum is {computed:08x}, but {stored:08x} is stored"));
     }
-    Ok(Frame { flush_start: u64::from_be_bytes(*flush_start), entry })
+    Ok(EntryFrame { flush_start: u64::from_be_bytes(*flush_start), entry })
 }
 
 /// The position of the first valid flush at or after `after`, where `bytes` begin at `position` (all positions are in
@@ -109,7 +109,7 @@ mod tests {
             put(&mut out, flush_start, &entry);
             out.extend([1, 2, 3]);
             let frame = parse(&out).unwrap();
-            prop_assert_eq!(frame, Frame { flush_start, entry: &entry });
+            prop_assert_eq!(frame, EntryFrame { flush_start, entry: &entry });
             prop_assert_eq!(frame.size() as usize, out.len() - 3);
         }
 

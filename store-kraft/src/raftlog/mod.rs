@@ -40,7 +40,7 @@ mod table;
 mod writer;
 
 pub(crate) use entry::{StoredLastMembership, StoredLogId, decode as decode_entry, encode as encode_entry};
-pub(crate) use open::Opened;
+pub(crate) use open::OpenedRaftLog;
 pub(crate) use storage::RaftLogStore;
 pub(crate) use table::{EntryError, RaftLogTable};
 pub(crate) use writer::{StoredVote, vote_path};

@@ -5,15 +5,15 @@ use std::path::Path;
 
 use super::entry::{self, StoredLogId};
 use super::frame;
-use super::synced::{Mark, SyncedFile};
-use super::table::{Place, Segment, State};
-use super::writer::{self, Files};
-use crate::codec::Kind;
-use crate::disk::{Disk, During};
-use crate::log::Damage;
+use super::synced::{SyncedFile, SyncedPosition};
+use super::table::{FrameLocation, RaftSegment, TableState};
+use super::writer::{self, RaftLogFiles};
+use crate::codec::ValueKind;
+use crate::disk::{DiskContext, FileSystem};
+use crate::log::FileDamage;
 use crate::log::damage::LogError;
-use crate::quorum::types::{LogId, Vote};
-use crate::sealed;
+use crate::quorum::types::{LogId, RaftVote};
+use crate::sealed_file;
 
 /// The first bytes of a segment: its file type and the version of its frames.
 pub(super) const SEGMENT_MAGIC: [u8; 8] = *b"kraft-e\x01";
@@ -22,29 +22,29 @@ pub(super) const SEGMENT_MAGIC: [u8; 8] = *b"kraft-e\x01";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TornFlush {
     /// The place, and what was invalid there.
-    pub(crate) place: Damage,
+    pub(crate) place: FileDamage,
     /// The number of bytes that were cut.
     pub(crate) bytes: u64,
 }
 
 /// The content of the log.
 #[derive(Debug)]
-pub(crate) struct Opened {
-    pub(super) files: Files,
-    pub(super) state: State,
-    pub(super) vote: Option<Vote>,
+pub(crate) struct OpenedRaftLog {
+    pub(super) files: RaftLogFiles,
+    pub(super) state: TableState,
+    pub(super) vote: Option<RaftVote>,
     /// The torn flush that was cut, if any.
     pub(crate) torn: Option<TornFlush>,
 }
 
-impl Opened {
+impl OpenedRaftLog {
     /// Opens the log in the existing folder `dir`. A segment is closed when it reaches `segment_bytes`.
     ///
     /// # Errors
     /// Damage that is not a torn flush, with the place.
-    pub(crate) fn open(disk: &Disk, dir: &Path, segment_bytes: u64) -> Result<Self, LogError> {
+    pub(crate) fn open(disk: &FileSystem, dir: &Path, segment_bytes: u64) -> Result<Self, LogError> {
         let vote = writer::read_vote(dir)?;
-        let purged: Option<StoredLogId> = sealed::read(&writer::purged_path(dir), Kind::Purged)?;
+        let purged: Option<StoredLogId> = sealed_file::read(&writer::purged_path(dir), ValueKind::Purged)?;
         let purged: Option<LogId> = purged.map(Into::into);
         let (synced, mark) = SyncedFile::open(disk, &writer::synced_path(dir))?;
         let firsts = segment_firsts(dir)?;
@@ -57,18 +57,18 @@ impl Opened {
             let path = dir.join(writer::segment_name(*first));
             check_follows(&path, *first, expected, purged)?;
             let file = disk.open(&path)?;
-            let bytes = std::fs::read(&path).during("read", &path)?;
-            let scanned = scan(&bytes, *first).map_err(|reason| Damage {
+            let bytes = std::fs::read(&path).context("read", &path)?;
+            let scanned = scan(&bytes, *first).map_err(|reason| FileDamage {
                 file: path.clone(),
                 position: 0,
                 offset: None,
                 reason,
             })?;
-            let segment = Segment { first: *first, file, places: scanned.places };
-            if let Some(Unsound::Unreadable(reason)) = scanned.unsound {
-                return Err(Damage { file: path, position: scanned.end, offset: None, reason }.into());
-            } else if let Some(Unsound::Torn(reason)) = scanned.unsound {
-                let place = Damage { file: path.clone(), position: scanned.end, offset: None, reason };
+            let segment = RaftSegment { first: *first, file, places: scanned.places };
+            if let Some(FrameFlaw::Unreadable(reason)) = scanned.unsound {
+                return Err(FileDamage { file: path, position: scanned.end, offset: None, reason }.into());
+            } else if let Some(FrameFlaw::Torn(reason)) = scanned.unsound {
+                let place = FileDamage { file: path.clone(), position: scanned.end, offset: None, reason };
                 // Every segment except the last was synced before the next was begun.
                 let synced = match mark {
                     _ if !is_last => u64::MAX,
@@ -88,8 +88,8 @@ impl Opened {
         if let (Some(mark), None) = (mark, segments.back()) {
             check_gone(dir, mark, purged)?;
         }
-        let state = State::new(segments, purged);
-        let mut files = Files::new(disk.clone(), dir.to_owned(), segment_bytes, synced);
+        let state = TableState::new(segments, purged);
+        let mut files = RaftLogFiles::new(disk.clone(), dir.to_owned(), segment_bytes, synced);
         files.adopt(&state)?;
         Ok(Self { files, state, vote, torn })
     }
@@ -106,7 +106,7 @@ impl Opened {
 }
 
 /// Checks that a segment starts where the previous one ended, except for entries that were purged in between.
-fn check_follows(path: &Path, first: u64, expected: Option<u64>, purged: Option<LogId>) -> Result<(), Damage> {
+fn check_follows(path: &Path, first: u64, expected: Option<u64>, purged: Option<LogId>) -> Result<(), FileDamage> {
     let purged_end = purged.map_or(0, |purged| purged.index + 1);
     let sound = match expected {
         Some(expected) => first == expected || (first > expected && first <= purged_end),
@@ -117,12 +117,18 @@ fn check_follows(path: &Path, first: u64, expected: Option<u64>, purged: Option<
     }
     let expected = expected.map_or(purged_end, |expected| expected.max(purged_end));
     let reason = format!("the segment starts with entry {first} of Raft's log, but entry {expected} was expected");
-    Err(Damage { file: path.to_owned(), position: 0, offset: None, reason })
+    Err(FileDamage { file: path.to_owned(), position: 0, offset: None, reason })
 }
 
 /// Checks that the last segment is not shorter than what was synced, even if all of its entries are valid.
-fn check_reaches_mark(path: &Path, first: u64, end: u64, is_last: bool, mark: Option<Mark>) -> Result<(), Damage> {
-    let damage = |reason| Err(Damage { file: path.to_owned(), position: end, offset: None, reason });
+fn check_reaches_mark(
+    path: &Path,
+    first: u64,
+    end: u64,
+    is_last: bool,
+    mark: Option<SyncedPosition>,
+) -> Result<(), FileDamage> {
+    let damage = |reason| Err(FileDamage { file: path.to_owned(), position: end, offset: None, reason });
     match mark {
         Some(mark) if is_last && mark.segment == first && mark.position > end => {
             damage(format!("the segment ends here, but was synced up to byte {}", mark.position))
@@ -135,17 +141,17 @@ fn check_reaches_mark(path: &Path, first: u64, end: u64, is_last: bool, mark: Op
 }
 
 /// If there are no segments, everything that was ever synced must have been purged.
-fn check_gone(dir: &Path, mark: Mark, purged: Option<LogId>) -> Result<(), Damage> {
+fn check_gone(dir: &Path, mark: SyncedPosition, purged: Option<LogId>) -> Result<(), FileDamage> {
     if mark.position <= SEGMENT_MAGIC.len() as u64 || purged.is_some_and(|purged| purged.index >= mark.segment) {
         return Ok(());
     }
     let file = dir.join(writer::segment_name(mark.segment));
-    Err(Damage { file, position: 0, offset: None, reason: "the segment is missing".to_owned() })
+    Err(FileDamage { file, position: 0, offset: None, reason: "the segment is missing".to_owned() })
 }
 
 /// Accepts a torn flush: invalid bytes after the synced position, with no later flush after them.
-fn check_torn(bytes: &[u8], place: &Damage, synced: u64) -> Result<(), Damage> {
-    let damage = |why: String| Err(Damage { reason: format!("{}; {why}", place.reason), ..place.clone() });
+fn check_torn(bytes: &[u8], place: &FileDamage, synced: u64) -> Result<(), FileDamage> {
+    let damage = |why: String| Err(FileDamage { reason: format!("{}; {why}", place.reason), ..place.clone() });
     if place.position < synced {
         return match synced {
             u64::MAX => damage("a later segment follows, so it was synced".to_owned()),
@@ -158,16 +164,16 @@ fn check_torn(bytes: &[u8], place: &Damage, synced: u64) -> Result<(), Damage> {
     }
 }
 
-struct Scanned {
-    places: Vec<Place>,
+struct SegmentScan {
+    places: Vec<FrameLocation>,
     /// The position after the last valid frame (exclusive).
     end: u64,
     /// Why there is no frame after it, unless the segment ends there.
-    unsound: Option<Unsound>,
+    unsound: Option<FrameFlaw>,
 }
 
 /// Why there is no entry where one is expected.
-enum Unsound {
+enum FrameFlaw {
     /// The bytes are not a valid frame for this place, so they may belong to a torn flush.
     Torn(String),
     /// The frame is valid, but its entry is unknown to this version.
@@ -175,12 +181,12 @@ enum Unsound {
 }
 
 /// Reads a segment's frames. An error means that the file is not a segment at all.
-fn scan(bytes: &[u8], first: u64) -> Result<Scanned, String> {
-    let mut scanned = Scanned { places: Vec::new(), end: 0, unsound: None };
+fn scan(bytes: &[u8], first: u64) -> Result<SegmentScan, String> {
+    let mut scanned = SegmentScan { places: Vec::new(), end: 0, unsound: None };
     let Some(mut rest) = bytes.strip_prefix(&SEGMENT_MAGIC) else {
         // The file is created and then its first bytes are written, so either may be all that reached the disk.
         if SEGMENT_MAGIC.starts_with(bytes) || bytes.iter().all(|byte| *byte == 0) {
-            scanned.unsound = Some(Unsound::Torn("the segment was not begun to its end".to_owned()));
+            scanned.unsound = Some(FrameFlaw::Torn("the segment was not begun to its end".to_owned()));
             return Ok(scanned);
         }
         return Err("it is not a segment of Raft's log, or one of a version that is not known here".to_owned());
@@ -203,26 +209,26 @@ fn scan(bytes: &[u8], first: u64) -> Result<Scanned, String> {
 }
 
 /// The place of the entry at the start of `bytes`, which must have the index `index`, and its frame's size.
-fn place(bytes: &[u8], position: u64, index: u64) -> Result<(Place, u64), Unsound> {
-    let frame = frame::parse(bytes).map_err(Unsound::Torn)?;
+fn place(bytes: &[u8], position: u64, index: u64) -> Result<(FrameLocation, u64), FrameFlaw> {
+    let frame = frame::parse(bytes).map_err(FrameFlaw::Torn)?;
     if frame.flush_start > position {
         let reason = format!("the frame says that its flush starts behind it, at byte {}", frame.flush_start);
-        return Err(Unsound::Torn(reason));
+        return Err(FrameFlaw::Torn(reason));
     }
-    let unreadable = |error| Unsound::Unreadable(format!("entry {index} of Raft's log can't be read: {error}"));
+    let unreadable = |error| FrameFlaw::Unreadable(format!("entry {index} of Raft's log can't be read: {error}"));
     let entry = entry::decode(frame.entry).map_err(unreadable)?;
     if entry.log_id.index != index {
         let found = entry.log_id.index;
-        return Err(Unsound::Torn(format!("entry {found} of Raft's log lies where entry {index} is expected")));
+        return Err(FrameFlaw::Torn(format!("entry {found} of Raft's log lies where entry {index} is expected")));
     }
-    let place = Place { term: entry.log_id.leader_id.term, position, size: frame.entry.len() as u32 };
+    let place = FrameLocation { term: entry.log_id.leader_id.term, position, size: frame.entry.len() as u32 };
     Ok((place, frame.size()))
 }
 
 fn segment_firsts(dir: &Path) -> Result<Vec<u64>, LogError> {
     let mut firsts = Vec::new();
-    for entry in std::fs::read_dir(dir).during("list", dir)? {
-        let name = entry.during("list", dir)?.file_name();
+    for entry in std::fs::read_dir(dir).context("list", dir)? {
+        let name = entry.context("list", dir)?.file_name();
         firsts.extend(name.to_str().and_then(writer::parse_segment_name));
     }
     firsts.sort_unstable();

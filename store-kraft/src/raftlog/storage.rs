@@ -11,12 +11,12 @@ use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError};
 use tokio::sync::{oneshot, watch};
 
-use super::open::Opened;
+use super::open::OpenedRaftLog;
 use super::table::{EntryError, RaftLogTable};
-use super::writer::{self, Order, WriteError};
-use crate::health::Health;
+use super::writer::{self, RaftLogWriteError, WriterCommand};
+use crate::health::LogHealth;
 use crate::log::lock::DirectoryLock;
-use crate::quorum::types::{Entry, LogId, RaftNodeId, RaftTypes, StorageError, Vote};
+use crate::quorum::types::{LogId, RaftEntry, RaftNodeId, RaftTypes, RaftVote, StorageError};
 
 /// The maximum size of the groups in which entries are sent to other members; a larger entry is sent alone.
 const BYTES_AT_ONCE: u64 = 1 << 20;
@@ -24,10 +24,10 @@ const BYTES_AT_ONCE: u64 = 1 << 20;
 /// Raft's log. Clones use the same log; its thread ends when the last of them is dropped.
 #[derive(Debug, Clone)]
 pub(crate) struct RaftLogStore {
-    orders: mpsc::Sender<Order>,
+    orders: mpsc::Sender<WriterCommand>,
     table: Arc<RaftLogTable>,
-    vote: Option<Vote>,
-    health: Health,
+    vote: Option<RaftVote>,
+    health: LogHealth,
     /// The last entry (inclusive) up to which the applied state is durable. No later entry is purged.
     durable: Option<watch::Receiver<Option<u64>>>,
 }
@@ -43,12 +43,12 @@ impl RaftLogStore {
     /// # Errors
     /// The operating system can't start a thread.
     pub(crate) fn start(
-        opened: Opened,
+        opened: OpenedRaftLog,
         own_id: RaftNodeId,
-        health: Health,
+        health: LogHealth,
         lock: Arc<DirectoryLock>,
     ) -> std::io::Result<(Self, JoinHandle<()>)> {
-        let Opened { files, state, mut vote, .. } = opened;
+        let OpenedRaftLog { files, state, mut vote, .. } = opened;
         if let Some(vote) = &mut vote
             && vote.leader_id.voted_for == Some(own_id)
         {
@@ -83,9 +83,12 @@ impl RaftLogStore {
         Arc::clone(&self.table)
     }
 
-    async fn carry_out(&self, order: impl FnOnce(writer::Answer) -> Order) -> Result<(), Arc<WriteError>> {
+    async fn carry_out(
+        &self,
+        order: impl FnOnce(writer::WriterReply) -> WriterCommand,
+    ) -> Result<(), Arc<RaftLogWriteError>> {
         let (answer, answered) = oneshot::channel();
-        let stopped = || Arc::new(WriteError::Disk(stopped()));
+        let stopped = || Arc::new(RaftLogWriteError::Disk(stopped()));
         self.orders.send(order(answer)).map_err(|_| stopped())?;
         answered.await.map_err(|_| stopped())?
     }
@@ -96,7 +99,7 @@ fn stopped() -> crate::disk::DiskError {
     crate::disk::DiskError { operation: "write to", path: "raft".into(), source }
 }
 
-fn write_error(error: &WriteError) -> StorageError {
+fn write_error(error: &RaftLogWriteError) -> StorageError {
     StorageIOError::write_logs(AnyError::new(error)).into()
 }
 
@@ -119,10 +122,10 @@ impl RaftLogReader<RaftTypes> for RaftLogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
-    ) -> Result<Vec<Entry>, StorageError> {
+    ) -> Result<Vec<RaftEntry>, StorageError> {
         let (start, end) = bounds(&range);
         let present = self.table.present(start, end);
-        let recent: Option<Vec<Entry>> = present.clone().map(|index| self.table.recent(index)).collect();
+        let recent: Option<Vec<RaftEntry>> = present.clone().map(|index| self.table.recent(index)).collect();
         if let Some(entries) = recent {
             return Ok(entries);
         }
@@ -140,7 +143,7 @@ impl RaftLogReader<RaftTypes> for RaftLogStore {
         })
     }
 
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, StorageError> {
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<RaftEntry>, StorageError> {
         let end = self.table.end_within(start, end, BYTES_AT_ONCE);
         self.try_get_log_entries(start..end).await
     }
@@ -158,32 +161,32 @@ impl RaftLogStorage<RaftTypes> for RaftLogStore {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
-        let saved = self.carry_out(|answer| Order::SaveVote(*vote, answer)).await;
+    async fn save_vote(&mut self, vote: &RaftVote) -> Result<(), StorageError> {
+        let saved = self.carry_out(|answer| WriterCommand::SaveVote(*vote, answer)).await;
         saved.map_err(|error| StorageIOError::write_vote(AnyError::new(&*error)))?;
         self.vote = Some(*vote);
         Ok(())
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
+    async fn read_vote(&mut self) -> Result<Option<RaftVote>, StorageError> {
         Ok(self.vote)
     }
 
     async fn append<I>(&mut self, entries: I, callback: LogFlushed<RaftTypes>) -> Result<(), StorageError>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
+        I: IntoIterator<Item = RaftEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         let entries = entries.into_iter().collect();
         // openraft 0.9 waits for the flush of one append before the next, so there is nothing to do in parallel.
-        let appended = self.carry_out(|answer| Order::Append(entries, answer)).await;
+        let appended = self.carry_out(|answer| WriterCommand::Append(entries, answer)).await;
         let reported = appended.clone().map_err(|error| std::io::Error::other(error.to_string()));
         callback.log_io_completed(reported);
         appended.map_err(|error| write_error(&error))
     }
 
     async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        let cut = self.carry_out(|answer| Order::Truncate(log_id.index, answer)).await;
+        let cut = self.carry_out(|answer| WriterCommand::Truncate(log_id.index, answer)).await;
         cut.map_err(|error| write_error(&error))
     }
 
@@ -191,14 +194,14 @@ impl RaftLogStorage<RaftTypes> for RaftLogStore {
         if let Some(durable) = &mut self.durable {
             tokio::select! {
                 waited = durable.wait_for(|durable| *durable >= Some(log_id.index)) => {
-                    waited.map_err(|_| write_error(&WriteError::Disk(stopped())))?;
+                    waited.map_err(|_| write_error(&RaftLogWriteError::Disk(stopped())))?;
                 }
                 stopped = self.health.wait() => {
                     return Err(StorageIOError::write_logs(AnyError::new(&stopped)).into());
                 }
             }
         }
-        let purged = self.carry_out(|answer| Order::Purge(log_id, answer)).await;
+        let purged = self.carry_out(|answer| WriterCommand::Purge(log_id, answer)).await;
         purged.map_err(|error| write_error(&error))
     }
 }

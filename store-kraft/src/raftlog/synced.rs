@@ -6,12 +6,12 @@
 
 use std::path::Path;
 
-use crate::disk::{Disk, DiskFile, DiskResult, During};
+use crate::disk::{DiskContext, DiskFile, DiskResult, FileSystem};
 
 /// Everything before byte `position` of the segment that starts with entry `segment` is synced, and so are all earlier
 /// segments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Mark {
+pub(super) struct SyncedPosition {
     pub(super) segment: u64,
     pub(super) position: u64,
 }
@@ -25,30 +25,30 @@ pub(super) struct SyncedFile {
 
 impl SyncedFile {
     /// Opens or creates the file and reads the mark. A torn or empty file has none.
-    pub(super) fn open(disk: &Disk, path: &Path) -> DiskResult<(Self, Option<Mark>)> {
+    pub(super) fn open(disk: &FileSystem, path: &Path) -> DiskResult<(Self, Option<SyncedPosition>)> {
         let mark = match std::fs::read(path) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
                 disk.create(path)?;
                 None
             }
-            other => parse(&other.during("read", path)?),
+            other => parse(&other.context("read", path)?),
         };
         Ok((Self { file: disk.open(path)? }, mark))
     }
 
     /// Raises the mark after a sync.
-    pub(super) fn raise(&self, mark: Mark) -> DiskResult<()> {
+    pub(super) fn raise(&self, mark: SyncedPosition) -> DiskResult<()> {
         self.file.write_at(&bytes(mark), 0)
     }
 
     /// Lowers the mark durably, before the data after it is removed.
-    pub(super) fn lower(&self, mark: Mark) -> DiskResult<()> {
+    pub(super) fn lower(&self, mark: SyncedPosition) -> DiskResult<()> {
         self.file.write_at(&bytes(mark), 0)?;
         self.file.sync()
     }
 }
 
-fn bytes(mark: Mark) -> [u8; LEN] {
+fn bytes(mark: SyncedPosition) -> [u8; LEN] {
     let mut bytes = [0; LEN];
     let (numbers, crc) = bytes.split_at_mut(16);
     for (target, byte) in
@@ -60,12 +60,12 @@ fn bytes(mark: Mark) -> [u8; LEN] {
     bytes
 }
 
-fn parse(bytes: &[u8]) -> Option<Mark> {
+fn parse(bytes: &[u8]) -> Option<SyncedPosition> {
     let (segment, rest) = bytes.split_first_chunk::<8>()?;
     let (position, crc) = rest.split_first_chunk::<8>()?;
     let numbers = bytes.get(..16)?;
     (crc == crc32c::crc32c(numbers).to_be_bytes())
-        .then(|| Mark { segment: u64::from_be_bytes(*segment), position: u64::from_be_bytes(*position) })
+        .then(|| SyncedPosition { segment: u64::from_be_bytes(*segment), position: u64::from_be_bytes(*position) })
 }
 
 #[cfg(test)]
@@ -76,11 +76,11 @@ mod tests {
     fn a_mark_comes_back_and_a_torn_one_is_none() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("synced");
-        let (file, mark) = SyncedFile::open(&Disk::default(), &path).unwrap();
+        let (file, mark) = SyncedFile::open(&FileSystem::default(), &path).unwrap();
         assert_eq!(mark, None);
-        let written = Mark { segment: 7, position: 99 };
+        let written = SyncedPosition { segment: 7, position: 99 };
         file.raise(written).unwrap();
-        assert_eq!(SyncedFile::open(&Disk::default(), &path).unwrap().1, Some(written));
+        assert_eq!(SyncedFile::open(&FileSystem::default(), &path).unwrap().1, Some(written));
         let sound = std::fs::read(&path).unwrap();
         for at in 0..sound.len() {
             let mut flipped = sound.clone();

@@ -6,8 +6,8 @@ use std::sync::{PoisonError, RwLock};
 use super::entry;
 use super::frame::{self, FRAME_HEADER_LEN};
 use crate::disk::{DiskError, DiskFile};
-use crate::log::Damage;
-use crate::quorum::types::{Entry, LogId, log_id};
+use crate::log::FileDamage;
+use crate::quorum::types::{LogId, RaftEntry, log_id};
 
 /// How many bytes of the newest entries are kept in memory, because entries are nearly always applied right after they
 /// were written.
@@ -15,7 +15,7 @@ const RECENT_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The place of an entry's frame in its segment.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Place {
+pub(super) struct FrameLocation {
     pub(super) term: u64,
     pub(super) position: u64,
     pub(super) size: u32,
@@ -23,14 +23,14 @@ pub(super) struct Place {
 
 /// A segment of consecutive entries.
 #[derive(Debug)]
-pub(super) struct Segment {
+pub(super) struct RaftSegment {
     /// The index of the first entry, even if the segment is still empty.
     pub(super) first: u64,
     pub(super) file: DiskFile,
-    pub(super) places: Vec<Place>,
+    pub(super) places: Vec<FrameLocation>,
 }
 
-impl Segment {
+impl RaftSegment {
     /// The index after the last entry (exclusive).
     pub(super) fn end(&self) -> u64 {
         self.first + self.places.len() as u64
@@ -43,32 +43,32 @@ pub(crate) enum EntryError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     #[error(transparent)]
-    Damage(#[from] Damage),
+    Damage(#[from] FileDamage),
     #[error("entry {0} of Raft's log was purged or never written")]
     Missing(u64),
 }
 
 #[derive(Debug, Default)]
-pub(super) struct State {
-    pub(super) segments: VecDeque<Segment>,
+pub(super) struct TableState {
+    pub(super) segments: VecDeque<RaftSegment>,
     /// The last entry that was removed because a snapshot covers it.
     pub(super) purged: Option<LogId>,
     /// The newest entries with their sizes, by index. There is a gap where a snapshot replaced entries.
-    recent: BTreeMap<u64, (Entry, usize)>,
+    recent: BTreeMap<u64, (RaftEntry, usize)>,
     recent_bytes: usize,
 }
 
-impl State {
-    pub(super) fn new(segments: VecDeque<Segment>, purged: Option<LogId>) -> Self {
+impl TableState {
+    pub(super) fn new(segments: VecDeque<RaftSegment>, purged: Option<LogId>) -> Self {
         Self { segments, purged, ..Self::default() }
     }
 
-    fn segment_of(&self, index: u64) -> Option<&Segment> {
+    fn segment_of(&self, index: u64) -> Option<&RaftSegment> {
         let after = self.segments.partition_point(|segment| segment.first <= index);
         self.segments.get(after.checked_sub(1)?).filter(|segment| index < segment.end())
     }
 
-    pub(super) fn place(&self, index: u64) -> Option<(&Segment, Place)> {
+    pub(super) fn place(&self, index: u64) -> Option<(&RaftSegment, FrameLocation)> {
         let segment = self.segment_of(index)?;
         let place = segment.places.get(usize::try_from(index - segment.first).ok()?)?;
         Some((segment, *place))
@@ -94,7 +94,7 @@ impl State {
         self.last().map_or(0, |last| last.index + 1)
     }
 
-    pub(super) fn remember(&mut self, entry: Entry, size: usize) {
+    pub(super) fn remember(&mut self, entry: RaftEntry, size: usize) {
         self.recent_bytes += size;
         self.recent.insert(entry.log_id.index, (entry, size));
         while self.recent_bytes > RECENT_BYTES_MAX {
@@ -116,25 +116,25 @@ impl State {
         self.recent_bytes = self.recent.values().map(|(_, size)| size).sum();
     }
 
-    fn recent(&self, index: u64) -> Option<&Entry> {
+    fn recent(&self, index: u64) -> Option<&RaftEntry> {
         self.recent.get(&index).map(|(entry, _)| entry)
     }
 }
 
 /// Reads entries. Every entry that was acknowledged and not purged can be read, but none that is still being written.
 #[derive(Debug, Default)]
-pub(crate) struct RaftLogTable(RwLock<State>);
+pub(crate) struct RaftLogTable(RwLock<TableState>);
 
 impl RaftLogTable {
-    pub(super) fn new(state: State) -> Self {
+    pub(super) fn new(state: TableState) -> Self {
         Self(RwLock::new(state))
     }
 
-    pub(super) fn with<T>(&self, look: impl FnOnce(&State) -> T) -> T {
+    pub(super) fn with<T>(&self, look: impl FnOnce(&TableState) -> T) -> T {
         look(&self.0.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    pub(super) fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
+    pub(super) fn change<T>(&self, change: impl FnOnce(&mut TableState) -> T) -> T {
         change(&mut self.0.write().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -150,7 +150,7 @@ impl RaftLogTable {
 
     /// The size in bytes of the existing entries from `start` (inclusive) to `end` (exclusive).
     pub(crate) fn bytes(&self, start: u64, end: u64) -> u64 {
-        let size = |state: &State, index| state.place(index).map_or(0, |(_, place)| u64::from(place.size));
+        let size = |state: &TableState, index| state.place(index).map_or(0, |(_, place)| u64::from(place.size));
         self.present(start, end).map(|index| self.with(|state| size(state, index))).sum()
     }
 
@@ -168,7 +168,7 @@ impl RaftLogTable {
     }
 
     /// The entry, if it is still in memory.
-    pub(super) fn recent(&self, index: u64) -> Option<Entry> {
+    pub(super) fn recent(&self, index: u64) -> Option<RaftEntry> {
         self.with(|state| state.recent(index).cloned())
     }
 
@@ -176,10 +176,10 @@ impl RaftLogTable {
     ///
     /// # Errors
     /// The entry does not exist, can't be read, or is damaged.
-    pub(crate) fn read(&self, index: u64) -> Result<Entry, EntryError> {
+    pub(crate) fn read(&self, index: u64) -> Result<RaftEntry, EntryError> {
         enum EntryPlace {
-            Recent(Entry),
-            OnDisk(DiskFile, Place),
+            Recent(RaftEntry),
+            OnDisk(DiskFile, FrameLocation),
         }
         let found = self.with(|state| match state.recent(index) {
             Some(entry) => Some(EntryPlace::Recent(entry.clone())),
@@ -191,7 +191,7 @@ impl RaftLogTable {
         };
         let mut bytes = vec![0; place.size as usize + FRAME_HEADER_LEN];
         file.read_at(&mut bytes, place.position)?;
-        let damage = |reason: String| Damage {
+        let damage = |reason: String| FileDamage {
             file: file.path().to_owned(),
             position: place.position,
             offset: None,

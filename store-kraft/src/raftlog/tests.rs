@@ -8,45 +8,48 @@ use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
 use openraft::{RaftLogId, RaftLogReader};
 
 use super::RaftLogStore;
-use super::open::{Opened, SEGMENT_MAGIC, TornFlush};
+use super::open::{OpenedRaftLog, SEGMENT_MAGIC, TornFlush};
 use super::table::{EntryError, RaftLogTable};
-use super::writer::{Files, WriteError};
-use crate::codec::Blob;
-use crate::disk::Disk;
-use crate::health::Health;
-use crate::log::Damage;
+use super::writer::{RaftLogFiles, RaftLogWriteError};
+use crate::codec::ByteBlob;
+use crate::disk::FileSystem;
+use crate::health::LogHealth;
+use crate::log::FileDamage;
 use crate::log::damage::LogError;
 use crate::log::lock::DirectoryLock;
-use crate::quorum::proposal::{Proposal, ProposedBatch, ProposedTxn};
-use crate::quorum::types::{Entry, Payload, Vote, log_id};
+use crate::quorum::proposal::{ProposedBatch, ProposedTxn, RaftProposal};
+use crate::quorum::types::{RaftEntry, RaftPayload, RaftVote, log_id};
 
 /// So small that there are several segments.
 const SEGMENT_BYTES: u64 = 200;
 
-fn entry(term: u64, index: u64) -> Entry {
-    let batch = Blob(Bytes::from(vec![index as u8; 40]));
+fn entry(term: u64, index: u64) -> RaftEntry {
+    let batch = ByteBlob(Bytes::from(vec![index as u8; 40]));
     let batch = ProposedBatch { expected: Some(index as i64), txn: ProposedTxn::None, batch };
-    Entry { log_id: log_id(term, index), payload: Payload::Normal(Proposal::Append { epoch: 1, batches: vec![batch] }) }
+    RaftEntry {
+        log_id: log_id(term, index),
+        payload: RaftPayload::Normal(RaftProposal::Append { epoch: 1, batches: vec![batch] }),
+    }
 }
 
 /// The log without its thread.
 struct Direct {
-    files: Files,
+    files: RaftLogFiles,
     table: RaftLogTable,
     torn: Option<TornFlush>,
 }
 
-fn try_open(disk: &Disk, dir: &Path) -> Result<Direct, LogError> {
-    let opened = Opened::open(disk, dir, SEGMENT_BYTES)?;
+fn try_open(disk: &FileSystem, dir: &Path) -> Result<Direct, LogError> {
+    let opened = OpenedRaftLog::open(disk, dir, SEGMENT_BYTES)?;
     Ok(Direct { table: RaftLogTable::new(opened.state), files: opened.files, torn: opened.torn })
 }
 
 fn open(dir: &Path) -> Direct {
-    try_open(&Disk::default(), dir).unwrap()
+    try_open(&FileSystem::default(), dir).unwrap()
 }
 
-fn damage(dir: &Path) -> Damage {
-    match try_open(&Disk::default(), dir) {
+fn damage(dir: &Path) -> FileDamage {
+    match try_open(&FileSystem::default(), dir) {
         Err(LogError::Damage(damage)) => damage,
         Err(error) => panic!("{error}"),
         Ok(opened) => panic!("opened, {:?}", opened.torn),
@@ -54,7 +57,7 @@ fn damage(dir: &Path) -> Damage {
 }
 
 impl Direct {
-    fn append(&mut self, entries: Vec<Entry>) {
+    fn append(&mut self, entries: Vec<RaftEntry>) {
         self.files.append(&self.table, &entries).unwrap();
     }
 
@@ -331,9 +334,9 @@ fn a_hole_is_never_written() {
     let dir = written();
     let mut log = open(dir.path());
     let error = log.files.append(&log.table, &[entry(1, 14)]).unwrap_err();
-    assert!(matches!(error, WriteError::Gap { found: 14, expected: 13 }));
+    assert!(matches!(error, RaftLogWriteError::Gap { found: 14, expected: 13 }));
     let error = log.files.append(&log.table, &[entry(1, 13), entry(1, 15)]).unwrap_err();
-    assert!(matches!(error, WriteError::Gap { found: 15, expected: 14 }));
+    assert!(matches!(error, RaftLogWriteError::Gap { found: 15, expected: 14 }));
 }
 
 #[test]
@@ -341,7 +344,7 @@ fn a_full_disk_loses_nothing_that_was_acknowledged() {
     for room in (0..900).step_by(7) {
         let dir = tempfile::tempdir().unwrap();
         let mut acknowledged = 0;
-        let error = match try_open(&Disk::with_room(room), dir.path()) {
+        let error = match try_open(&FileSystem::with_room(room), dir.path()) {
             Err(error) => error.to_string(),
             Ok(mut log) => loop {
                 match log.files.append(&log.table, &[entry(1, acknowledged)]) {
@@ -359,28 +362,28 @@ fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap()
 }
 
-fn start(dir: &Path, disk: &Disk) -> RaftLogStore {
+fn start(dir: &Path, disk: &FileSystem) -> RaftLogStore {
     // The tests open a log twice at once, which the lock would prevent.
     let own = tempfile::NamedTempFile::new_in(dir).unwrap();
     let lock = Arc::new(DirectoryLock::acquire(own.path()).unwrap());
-    RaftLogStore::start(Opened::open(disk, dir, SEGMENT_BYTES).unwrap(), 1, Health::new(), lock).unwrap().0
+    RaftLogStore::start(OpenedRaftLog::open(disk, dir, SEGMENT_BYTES).unwrap(), 1, LogHealth::new(), lock).unwrap().0
 }
 
 #[test]
 fn a_vote_survives_and_an_own_leadership_comes_back_as_a_candidacy() {
     let dir = tempfile::tempdir().unwrap();
     runtime().block_on(async {
-        let mut log = start(dir.path(), &Disk::default());
+        let mut log = start(dir.path(), &FileSystem::default());
         assert_eq!(log.read_vote().await.unwrap(), None);
         for (saved, expected) in [
-            (Vote::new(3, 2), Vote::new(3, 2)),
-            (Vote::new_committed(3, 2), Vote::new_committed(3, 2)),
-            (Vote::new(4, 1), Vote::new(4, 1)),
-            (Vote::new_committed(4, 1), Vote::new(4, 1)),
+            (RaftVote::new(3, 2), RaftVote::new(3, 2)),
+            (RaftVote::new_committed(3, 2), RaftVote::new_committed(3, 2)),
+            (RaftVote::new(4, 1), RaftVote::new(4, 1)),
+            (RaftVote::new_committed(4, 1), RaftVote::new(4, 1)),
         ] {
             log.save_vote(&saved).await.unwrap();
             assert_eq!(log.read_vote().await.unwrap(), Some(saved));
-            let mut again = start(dir.path(), &Disk::default());
+            let mut again = start(dir.path(), &FileSystem::default());
             assert_eq!(again.read_vote().await.unwrap(), Some(expected));
         }
     });
@@ -390,7 +393,7 @@ fn a_vote_survives_and_an_own_leadership_comes_back_as_a_candidacy() {
 fn reads_take_what_is_there() {
     let dir = written();
     runtime().block_on(async {
-        let mut log = start(dir.path(), &Disk::default());
+        let mut log = start(dir.path(), &FileSystem::default());
         let mut read = async |from, to| {
             let entries = log.try_get_log_entries(from..to).await.unwrap();
             entries.iter().map(|entry| entry.get_log_id().index).collect::<Vec<_>>()
@@ -405,7 +408,7 @@ fn reads_take_what_is_there() {
 fn after_a_failed_write_every_other_fails_with_its_reason() {
     let dir = tempfile::tempdir().unwrap();
     runtime().block_on(async {
-        let mut log = start(dir.path(), &Disk::with_room(300));
+        let mut log = start(dir.path(), &FileSystem::with_room(300));
         let mut acknowledged = 0;
         let error = loop {
             match log.blocking_append([entry(1, acknowledged)]).await {
@@ -414,7 +417,7 @@ fn after_a_failed_write_every_other_fails_with_its_reason() {
             }
         };
         assert!(error.contains(".entries") && error.contains("make room"), "{error}");
-        let later = log.save_vote(&Vote::new(9, 1)).await.unwrap_err().to_string();
+        let later = log.save_vote(&RaftVote::new(9, 1)).await.unwrap_err().to_string();
         assert!(later.contains(".entries"), "{later}");
         assert_eq!(open(dir.path()).indexes(), (0..acknowledged).collect::<Vec<_>>());
     });
@@ -423,11 +426,11 @@ fn after_a_failed_write_every_other_fails_with_its_reason() {
 #[test]
 fn memberships_come_back() {
     let dir = tempfile::tempdir().unwrap();
-    let membership = crate::quorum::types::Membership::new(vec![BTreeSet::from([1, 2])], BTreeSet::from([1, 2, 3]));
+    let membership = crate::quorum::types::RaftMembership::new(vec![BTreeSet::from([1, 2])], BTreeSet::from([1, 2, 3]));
     let mut log = open(dir.path());
-    log.append(vec![Entry { log_id: log_id(0, 0), payload: Payload::Membership(membership.clone()) }]);
+    log.append(vec![RaftEntry { log_id: log_id(0, 0), payload: RaftPayload::Membership(membership.clone()) }]);
     let read = open(dir.path()).table.read(0).unwrap();
-    assert!(matches!(read.payload, Payload::Membership(read) if read == membership));
+    assert!(matches!(read.payload, RaftPayload::Membership(read) if read == membership));
 }
 
 /// openraft purges the log while a received snapshot is still being installed.
@@ -436,7 +439,7 @@ fn nothing_is_purged_before_what_it_amounts_to_is_durable() {
     let dir = tempfile::tempdir().unwrap();
     runtime().block_on(async {
         let durable = tokio::sync::watch::Sender::new(Some(3));
-        let mut log = start(dir.path(), &Disk::default()).purging_behind(durable.subscribe());
+        let mut log = start(dir.path(), &FileSystem::default()).purging_behind(durable.subscribe());
         log.purge(log_id(1, 3)).await.unwrap();
         let mut reader = log.clone();
         let purging = tokio::spawn(async move { log.purge(log_id(1, 9)).await });
@@ -455,7 +458,7 @@ fn a_purge_does_not_outwait_a_log_that_has_stopped() {
     let dir = tempfile::tempdir().unwrap();
     runtime().block_on(async {
         let durable = tokio::sync::watch::Sender::new(None);
-        let mut log = start(dir.path(), &Disk::default()).purging_behind(durable.subscribe());
+        let mut log = start(dir.path(), &FileSystem::default()).purging_behind(durable.subscribe());
         log.stop_for_test();
         assert!(log.purge(log_id(1, 9)).await.is_err());
     });

@@ -9,18 +9,18 @@ use serde::{Deserialize, Serialize};
 use super::entry::{self, StoredLogId};
 use super::frame;
 use super::open::SEGMENT_MAGIC;
-use super::synced::{Mark, SyncedFile};
-use super::table::{Place, RaftLogTable, Segment, State};
-use crate::codec::Kind;
-use crate::disk::{Disk, DiskFile, DiskResult};
-use crate::health::Health;
+use super::synced::{SyncedFile, SyncedPosition};
+use super::table::{FrameLocation, RaftLogTable, RaftSegment, TableState};
+use crate::codec::ValueKind;
+use crate::disk::{DiskFile, DiskResult, FileSystem};
+use crate::health::LogHealth;
 use crate::log::damage::LogError;
-use crate::quorum::types::{Entry, LogId, Vote};
-use crate::sealed::{self, SealError};
+use crate::quorum::types::{LogId, RaftEntry, RaftVote};
+use crate::sealed_file::{self, SealError};
 
 /// Why Raft's log could not be written. Nothing may be written after such an error: see [`DiskFile::sync`].
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum WriteError {
+pub(crate) enum RaftLogWriteError {
     #[error(transparent)]
     Disk(#[from] crate::disk::DiskError),
     #[error(transparent)]
@@ -39,13 +39,13 @@ pub(crate) struct StoredVote {
     committed: bool,
 }
 
-impl From<&Vote> for StoredVote {
-    fn from(vote: &Vote) -> Self {
+impl From<&RaftVote> for StoredVote {
+    fn from(vote: &RaftVote) -> Self {
         Self { term: vote.leader_id.term, voted_for: vote.leader_id.voted_for, committed: vote.committed }
     }
 }
 
-impl From<StoredVote> for Vote {
+impl From<StoredVote> for RaftVote {
     fn from(stored: StoredVote) -> Self {
         let leader_id = openraft::LeaderId { term: stored.term, voted_for: stored.voted_for };
         Self { leader_id, committed: stored.committed }
@@ -74,15 +74,15 @@ pub(crate) fn vote_path(dir: &Path) -> PathBuf {
 }
 
 /// The last saved vote.
-pub(super) fn read_vote(dir: &Path) -> Result<Option<Vote>, LogError> {
-    let stored: Option<StoredVote> = sealed::read(&vote_path(dir), Kind::Vote)?;
+pub(super) fn read_vote(dir: &Path) -> Result<Option<RaftVote>, LogError> {
+    let stored: Option<StoredVote> = sealed_file::read(&vote_path(dir), ValueKind::Vote)?;
     Ok(stored.map(Into::into))
 }
 
 /// The files. They are not shared: others see their content through the table.
 #[derive(Debug)]
-pub(super) struct Files {
-    disk: Disk,
+pub(super) struct RaftLogFiles {
+    disk: FileSystem,
     dir: PathBuf,
     segment_bytes: u64,
     synced: SyncedFile,
@@ -91,13 +91,13 @@ pub(super) struct Files {
     buffer: Vec<u8>,
 }
 
-impl Files {
-    pub(super) fn new(disk: Disk, dir: PathBuf, segment_bytes: u64, synced: SyncedFile) -> Self {
+impl RaftLogFiles {
+    pub(super) fn new(disk: FileSystem, dir: PathBuf, segment_bytes: u64, synced: SyncedFile) -> Self {
         Self { disk, dir, segment_bytes, synced, last: None, buffer: Vec::new() }
     }
 
     /// Continues at the end of an opened log. Everything found there is synced now, because it may not have been.
-    pub(super) fn adopt(&mut self, state: &State) -> DiskResult<()> {
+    pub(super) fn adopt(&mut self, state: &TableState) -> DiskResult<()> {
         let Some(segment) = state.segments.back() else { return Ok(()) };
         let mut length = segment.file.len()?;
         if length < SEGMENT_MAGIC.len() as u64 {
@@ -107,16 +107,16 @@ impl Files {
         segment.file.sync()?;
         self.disk.sync_dir(&self.dir)?;
         self.last = Some((segment.first, segment.file.clone(), length));
-        self.synced.raise(Mark { segment: segment.first, position: length })
+        self.synced.raise(SyncedPosition { segment: segment.first, position: length })
     }
 
     /// Writes entries as one flush and syncs them. Once this returns, they are durable and can be read.
-    pub(super) fn append(&mut self, table: &RaftLogTable, entries: &[Entry]) -> Result<(), WriteError> {
+    pub(super) fn append(&mut self, table: &RaftLogTable, entries: &[RaftEntry]) -> Result<(), RaftLogWriteError> {
         let Some(first) = entries.first().map(|entry| entry.log_id.index) else { return Ok(()) };
         // A gap is only allowed right after everything was purged: the log then restarts there.
         let (expected, is_empty) = table.with(|state| (state.end(), state.last() == state.purged));
         if first != expected && !is_empty {
-            return Err(WriteError::Gap { found: first, expected });
+            return Err(RaftLogWriteError::Gap { found: first, expected });
         }
         let follows = table.with(|state| state.segments.back().is_some_and(|last| last.end() == first));
         let full = self.last.as_ref().is_none_or(|(_, _, length)| *length >= self.segment_bytes);
@@ -131,18 +131,18 @@ impl Files {
         for (expected, entry) in (first..).zip(entries) {
             let index = entry.log_id.index;
             if index != expected {
-                return Err(WriteError::Gap { found: index, expected });
+                return Err(RaftLogWriteError::Gap { found: index, expected });
             }
-            let bytes = entry::encode(entry).map_err(|source| WriteError::Encode { index, source })?;
+            let bytes = entry::encode(entry).map_err(|source| RaftLogWriteError::Encode { index, source })?;
             let position = flush_start + self.buffer.len() as u64;
-            places.push(Place { term: entry.log_id.leader_id.term, position, size: bytes.len() as u32 });
+            places.push(FrameLocation { term: entry.log_id.leader_id.term, position, size: bytes.len() as u32 });
             sizes.push(bytes.len());
             frame::put(&mut self.buffer, flush_start, &bytes);
         }
         file.write_at(&self.buffer, flush_start)?;
         file.sync()?;
         *length += self.buffer.len() as u64;
-        self.synced.raise(Mark { segment: *segment, position: *length })?;
+        self.synced.raise(SyncedPosition { segment: *segment, position: *length })?;
         // After a large flush, don't keep its buffer for many small ones.
         self.buffer.shrink_to(1 << 20);
         table.change(|state| {
@@ -163,7 +163,7 @@ impl Files {
         file.sync()?;
         self.disk.sync_dir(&self.dir)?;
         table.change(|state| {
-            state.segments.push_back(Segment { first, file: file.clone(), places: Vec::new() });
+            state.segments.push_back(RaftSegment { first, file: file.clone(), places: Vec::new() });
             state.forget_from(first);
         });
         self.last = Some((first, file, SEGMENT_MAGIC.len() as u64));
@@ -171,10 +171,10 @@ impl Files {
     }
 
     /// Removes the entries from `index` on (inclusive), durably.
-    pub(super) fn truncate(&mut self, table: &RaftLogTable, index: u64) -> Result<(), WriteError> {
+    pub(super) fn truncate(&mut self, table: &RaftLogTable, index: u64) -> Result<(), RaftLogWriteError> {
         let cut = table.with(|state| state.place(index).map(|(segment, place)| (segment.first, place.position)));
         let Some((segment, position)) = cut else { return Ok(()) };
-        self.synced.lower(Mark { segment, position })?;
+        self.synced.lower(SyncedPosition { segment, position })?;
         // Remove later segments first: after a crash the log may then be shorter than intended, but never has a gap.
         while let Some(last) = table.change(|state| match state.segments.back() {
             Some(last) if last.first > segment => state.segments.pop_back(),
@@ -198,11 +198,11 @@ impl Files {
     }
 
     /// Removes the entries up to `upto` (inclusive). Only whole segments are deleted from the disk.
-    pub(super) fn purge(&mut self, table: &RaftLogTable, upto: LogId) -> Result<(), WriteError> {
+    pub(super) fn purge(&mut self, table: &RaftLogTable, upto: LogId) -> Result<(), RaftLogWriteError> {
         if table.with(|state| state.purged.is_some_and(|purged| purged.index >= upto.index)) {
             return Ok(());
         }
-        sealed::write(&self.disk, &purged_path(&self.dir), Kind::Purged, &StoredLogId::from(upto))?;
+        sealed_file::write(&self.disk, &purged_path(&self.dir), ValueKind::Purged, &StoredLogId::from(upto))?;
         table.change(|state| state.purge(upto));
         loop {
             // Keep the last segment, because the mark refers to it.
@@ -218,35 +218,40 @@ impl Files {
     }
 
     /// Saves the vote, durably.
-    pub(super) fn save_vote(&self, vote: &Vote) -> Result<(), WriteError> {
-        Ok(sealed::write(&self.disk, &vote_path(&self.dir), Kind::Vote, &StoredVote::from(vote))?)
+    pub(super) fn save_vote(&self, vote: &RaftVote) -> Result<(), RaftLogWriteError> {
+        Ok(sealed_file::write(&self.disk, &vote_path(&self.dir), ValueKind::Vote, &StoredVote::from(vote))?)
     }
 }
 
 /// A request to the thread, with the channel for its answer.
-pub(super) enum Order {
-    Append(Vec<Entry>, Answer),
-    Truncate(u64, Answer),
-    Purge(LogId, Answer),
-    SaveVote(Vote, Answer),
+pub(super) enum WriterCommand {
+    Append(Vec<RaftEntry>, WriterReply),
+    Truncate(u64, WriterReply),
+    Purge(LogId, WriterReply),
+    SaveVote(RaftVote, WriterReply),
 }
 
-pub(super) type Answer = tokio::sync::oneshot::Sender<Result<(), Arc<WriteError>>>;
+pub(super) type WriterReply = tokio::sync::oneshot::Sender<Result<(), Arc<RaftLogWriteError>>>;
 
 /// Processes requests one after the other until the channel is closed. After the first failure, every request fails
 /// with the same error.
-pub(super) fn run(mut files: Files, table: &RaftLogTable, orders: std::sync::mpsc::Receiver<Order>, health: &Health) {
-    let mut failed: Option<Arc<WriteError>> = None;
+pub(super) fn run(
+    mut files: RaftLogFiles,
+    table: &RaftLogTable,
+    orders: std::sync::mpsc::Receiver<WriterCommand>,
+    health: &LogHealth,
+) {
+    let mut failed: Option<Arc<RaftLogWriteError>> = None;
     for order in orders {
-        let mut carry_out = |work: &dyn Fn(&mut Files) -> Result<(), WriteError>| match &failed {
+        let mut carry_out = |work: &dyn Fn(&mut RaftLogFiles) -> Result<(), RaftLogWriteError>| match &failed {
             Some(error) => Err(Arc::clone(error)),
             None => work(&mut files).map_err(Arc::new),
         };
         let (answer, result) = match order {
-            Order::Append(entries, answer) => (answer, carry_out(&|files| files.append(table, &entries))),
-            Order::Truncate(index, answer) => (answer, carry_out(&|files| files.truncate(table, index))),
-            Order::Purge(upto, answer) => (answer, carry_out(&|files| files.purge(table, upto))),
-            Order::SaveVote(vote, answer) => (answer, carry_out(&|files| files.save_vote(&vote))),
+            WriterCommand::Append(entries, answer) => (answer, carry_out(&|files| files.append(table, &entries))),
+            WriterCommand::Truncate(index, answer) => (answer, carry_out(&|files| files.truncate(table, index))),
+            WriterCommand::Purge(upto, answer) => (answer, carry_out(&|files| files.purge(table, upto))),
+            WriterCommand::SaveVote(vote, answer) => (answer, carry_out(&|files| files.save_vote(&vote))),
         };
         if let Err(error) = &result {
             failed.get_or_insert_with(|| {

@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, TopicId};
-use metadata_core::log::{Append, LogBatch, MetadataLog};
+use metadata_core::log::{AppendRequest, LogBatch, MetadataLog};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{BeginTransactionRecord, EndTransactionRecord, TopicRecord, VersionedRecord};
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 use metadata_core::uuid::Uuid;
 use store_kraft::{KraftLog, KraftLogOptions};
 
@@ -41,18 +41,18 @@ pub(crate) fn end() -> VersionedRecord {
 }
 
 /// An append outside any transaction.
-pub(crate) fn at(epoch: KRaftLeaderEpoch, expected: i64, records: Vec<VersionedRecord>) -> Append {
-    Append { epoch, expected: Some(Offset(expected)), txn: Txn::None, records }
+pub(crate) fn at(epoch: KRaftLeaderEpoch, expected: i64, records: Vec<VersionedRecord>) -> AppendRequest {
+    AppendRequest { epoch, expected: Some(Offset(expected)), txn: TransactionPart::None, records }
 }
 
 /// An append of a transaction.
-pub(crate) fn within(epoch: KRaftLeaderEpoch, txn: Txn, records: Vec<VersionedRecord>) -> Append {
-    Append { epoch, expected: None, txn, records }
+pub(crate) fn within(epoch: KRaftLeaderEpoch, txn: TransactionPart, records: Vec<VersionedRecord>) -> AppendRequest {
+    AppendRequest { epoch, expected: None, txn, records }
 }
 
 /// The epoch in which the log's only voter is the leader.
 pub(crate) async fn epoch(log: &KraftLog) -> KRaftLeaderEpoch {
-    let leadership = log.leadership(None).await.unwrap();
+    let leadership = log.wait_for_leadership(None).await.unwrap();
     assert!(leadership.active && leadership.leader == Some(NODE));
     leadership.epoch
 }

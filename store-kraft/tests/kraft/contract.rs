@@ -8,8 +8,8 @@ use metadata_core::error::Result;
 use metadata_core::id::{Offset, Position};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{KraftLeadership, LogExtent};
-use metadata_core::log::{Append, LeaderAndEpoch, LogBatch, LogStore, MetadataLog};
-use metadata_core::store::{MetadataStore, Receipt};
+use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, LogStore, MetadataLog};
+use metadata_core::store::{MetadataStore, WriteReceipt};
 use metadata_core::{contract_tests, log_contract_tests};
 use store_kraft::KraftLog;
 
@@ -26,11 +26,11 @@ impl Restarting {
 
 #[async_trait]
 impl MetadataLog for Restarting {
-    async fn leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
-        self.now().leadership(known).await
+    async fn wait_for_leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
+        self.now().wait_for_leadership(known).await
     }
 
-    fn append(&self, append: Append) -> Receipt {
+    fn append(&self, append: AppendRequest) -> WriteReceipt {
         self.now().append(append)
     }
 
@@ -42,16 +42,16 @@ impl MetadataLog for Restarting {
         self.now().extent()
     }
 
-    async fn committed(&self, end_offset: Offset) -> Result<Offset> {
-        self.now().committed(end_offset).await
+    async fn wait_for_commit(&self, end_offset: Offset) -> Result<Offset> {
+        self.now().wait_for_commit(end_offset).await
     }
 
     async fn read(&self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>> {
         self.now().read(from, records_max).await
     }
 
-    async fn image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
-        self.now().image_at_most(end_offset).await
+    async fn read_image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
+        self.now().read_image_at_most(end_offset).await
     }
 
     fn image(&self) -> MetadataImage {
@@ -82,7 +82,7 @@ impl StoreHarness for Harness {
         Arc::new(LogStore::new(Arc::clone(&self.log)))
     }
 
-    async fn next_leadership(&mut self) -> KraftLeadership {
+    async fn elect_next_leader(&mut self) -> KraftLeadership {
         self.log.now().shutdown().await.unwrap();
         let again = Arc::new(open(self.dir.path()).await);
         let epoch = epoch(&again).await;
@@ -109,12 +109,12 @@ impl LogHarness for Unopened {
         Arc::clone(self.log.as_ref().expect("a leader is elected first")) as Arc<dyn MetadataLog>
     }
 
-    async fn next_leader(&mut self) -> LeaderAndEpoch {
+    async fn elect_next_leader(&mut self) -> LeaderAndEpoch {
         if let Some(log) = self.log.take() {
             log.now().shutdown().await.unwrap();
         }
         let log = open(self.dir.path()).await;
-        let leader = log.leadership(None).await.unwrap();
+        let leader = log.wait_for_leadership(None).await.unwrap();
         self.log = Some(Arc::new(Restarting(RwLock::new(Arc::new(log)))));
         leader
     }

@@ -10,7 +10,7 @@ use crate::common::*;
 use metadata_core::id::Offset;
 use metadata_core::log::{LogBatch, MetadataLog};
 use metadata_core::record::{MetadataRecord, VersionedRecord};
-use metadata_core::store::{Receipt, Txn};
+use metadata_core::store::{TransactionPart, WriteReceipt};
 use store_kraft::{KraftLog, KraftLogOptions};
 
 /// The environment variable with the directory, for the child process.
@@ -36,20 +36,21 @@ async fn child_that_appends_until_it_is_killed() {
     let log = KraftLog::open(busy(Path::new(&dir))).await.unwrap();
     let epoch = epoch(&log).await;
     let mut next = read_all(&log).await.iter().flat_map(numbers).max().map_or(0, |last| last + 1);
-    let mut waiting: VecDeque<(u64, Receipt)> = VecDeque::new();
+    let mut waiting: VecDeque<(u64, WriteReceipt)> = VecDeque::new();
     let mut expected = log.end().await.unwrap().end_offset.0;
     loop {
         if next % 10 == 9 {
             // The transaction's receipts follow those of earlier appends.
             drain(&mut waiting, 0).await;
             let receipts = [
-                log.append(within(epoch, Txn::Begin, vec![begin(), topic(3 * next)])),
-                log.append(within(epoch, Txn::In, vec![topic(3 * next + 1)])),
+                log.append(within(epoch, TransactionPart::Begin, vec![begin(), topic(3 * next)])),
+                log.append(within(epoch, TransactionPart::In, vec![topic(3 * next + 1)])),
             ];
             for receipt in receipts {
                 receipt.await.unwrap();
             }
-            let receipt = log.append(within(epoch, Txn::End { batches: 3 }, vec![topic(3 * next + 2), end()]));
+            let receipt =
+                log.append(within(epoch, TransactionPart::End { batches: 3 }, vec![topic(3 * next + 2), end()]));
             waiting.push_back((next, receipt));
             expected += 5;
         } else {
@@ -62,7 +63,7 @@ async fn child_that_appends_until_it_is_killed() {
 }
 
 /// Waits for the oldest appends until only `left` remain, and prints that they were acknowledged.
-async fn drain(waiting: &mut VecDeque<(u64, Receipt)>, left: usize) {
+async fn drain(waiting: &mut VecDeque<(u64, WriteReceipt)>, left: usize) {
     while waiting.len() > left {
         let (number, receipt) = waiting.pop_front().unwrap();
         let end = receipt.await.unwrap().end_offset;

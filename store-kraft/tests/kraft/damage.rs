@@ -268,7 +268,7 @@ async fn a_cache_that_is_gone_or_garbled_changes_nothing() {
 async fn a_damaged_snapshot_is_written_again_from_the_log_with_and_without_a_cache() {
     let whole = stopped().await;
     let log = open(whole.path()).await;
-    log.snapshot().await.unwrap();
+    log.take_snapshot().await.unwrap();
     let image = log.image();
     log.shutdown().await.unwrap();
     type Harm = fn(Vec<u8>) -> Option<Vec<u8>>;

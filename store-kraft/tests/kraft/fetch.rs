@@ -6,8 +6,8 @@ use crate::common::*;
 use metadata_core::id::{KRaftLeaderEpoch, Offset};
 use metadata_core::log::MetadataLog;
 use store_kraft::KraftLog;
-use store_kraft::batch::Batch;
-use store_kraft::fetch::{Fetched, FollowerEnd, ObservedLog as _};
+use store_kraft::batch::RecordBatch;
+use store_kraft::fetch::{FetchOutcome, FollowerEnd, ObservedLog as _};
 use store_kraft::log::SnapshotId;
 
 fn at_the_start() -> FollowerEnd {
@@ -24,7 +24,7 @@ fn segments(dir: &Path) -> Vec<u8> {
 /// The end of a follower's log after it has received these batches.
 fn end_of(mut bytes: &[u8], mut end: FollowerEnd) -> FollowerEnd {
     while !bytes.is_empty() {
-        let batch = Batch::parse(bytes).unwrap();
+        let batch = RecordBatch::parse(bytes).unwrap();
         end = FollowerEnd { offset: batch.header().end_offset(), epoch: batch.header().epoch };
         bytes = &bytes[batch.bytes().len()..];
     }
@@ -33,7 +33,7 @@ fn end_of(mut bytes: &[u8], mut end: FollowerEnd) -> FollowerEnd {
 
 async fn batches(log: &KraftLog, from: FollowerEnd, bytes_max: usize) -> (Vec<u8>, Offset) {
     match log.fetch(from, bytes_max).await.unwrap() {
-        Fetched::Batches { bytes, end_offset, high_watermark } => {
+        FetchOutcome::Batches { bytes, end_offset, high_watermark } => {
             assert_eq!(end_offset, end_of(&bytes, from).offset);
             (bytes.to_vec(), high_watermark)
         }
@@ -78,18 +78,18 @@ async fn a_follower_that_fetches_to_the_end_has_the_files_byte_for_byte() {
     }
     // For an offset in the middle of a batch, the whole batch is returned.
     let (bytes, _) = batches(&log, FollowerEnd { offset: Offset(3), epoch: KRaftLeaderEpoch(1) }, 0).await;
-    let header = *Batch::parse(&bytes).unwrap().header();
+    let header = *RecordBatch::parse(&bytes).unwrap().header();
     assert!(header.base_offset < Offset(3) && header.end_offset() > Offset(3));
     // The follower's log diverges from ours in the first epoch.
     let parted = log.fetch(FollowerEnd { offset: end, epoch: KRaftLeaderEpoch(1) }, 1).await.unwrap();
-    let Fetched::Diverging { epoch, end_offset } = parted else { panic!("{parted:?}") };
+    let FetchOutcome::Diverging { epoch, end_offset } = parted else { panic!("{parted:?}") };
     assert_eq!(epoch, KRaftLeaderEpoch(1));
     assert!(end_offset < end && log.extent().epoch_at(end_offset).unwrap() > epoch);
     log.shutdown().await.unwrap();
 }
 
 fn first(bytes: &[u8]) -> usize {
-    Batch::parse(bytes).unwrap().bytes().len()
+    RecordBatch::parse(bytes).unwrap().bytes().len()
 }
 
 #[tokio::test]
@@ -98,8 +98,8 @@ async fn a_snapshot_comes_in_pieces_and_what_is_not_there_is_nothing() {
     let log = open(dir.path()).await;
     let epoch = epoch(&log).await;
     log.append(at(epoch, log.extent().end_offset.0, (0..50).map(topic).collect())).await.unwrap();
-    let id = SnapshotId::from(log.snapshot().await.unwrap());
-    assert_eq!(log.fetch(at_the_start(), 1).await.unwrap(), Fetched::Snapshot(id));
+    let id = SnapshotId::from(log.take_snapshot().await.unwrap());
+    assert_eq!(log.fetch(at_the_start(), 1).await.unwrap(), FetchOutcome::Snapshot(id));
 
     let file = std::fs::read(dir.path().join("__cluster_metadata-0").join(id.file_name())).unwrap();
     let mut copy = Vec::new();
@@ -120,7 +120,7 @@ async fn a_snapshot_comes_in_pieces_and_what_is_not_there_is_nothing() {
     // After loading the snapshot, a follower continues with the log.
     log.append(at(epoch, log.extent().end_offset.0, vec![topic(99)])).await.unwrap();
     let (bytes, _) = batches(&log, FollowerEnd { offset: id.end_offset, epoch: id.epoch }, 1).await;
-    assert_eq!(Batch::parse(&bytes).unwrap().header().base_offset, id.end_offset);
+    assert_eq!(RecordBatch::parse(&bytes).unwrap().header().base_offset, id.end_offset);
     log.shutdown().await.unwrap();
     assert!(log.fetch(at_the_start(), 1).await.is_err(), "it was stopped");
 }

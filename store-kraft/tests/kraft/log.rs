@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use crate::common::*;
-use metadata_core::error::{ErrorKind, Outcome};
+use metadata_core::error::{ErrorKind, WriteOutcome};
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, TopicId};
-use metadata_core::log::{Append, LogBatch, MetadataLog};
+use metadata_core::log::{AppendRequest, LogBatch, MetadataLog};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{NoOpRecord, RemoveTopicRecord, VersionedRecord, ZkMigrationState};
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 use metadata_core::uuid::Uuid;
 use store_kraft::{KraftLog, KraftLogOptions};
 
@@ -44,8 +44,8 @@ async fn each_start_is_a_higher_epoch_with_its_own_leader_change() {
         assert_eq!(receipt.await.unwrap().end_offset, end.end_offset.plus(1));
         log.shutdown().await.unwrap();
         let error = log.append(at(KRaftLeaderEpoch(start), 0, vec![topic(9)])).await.unwrap_err();
-        assert_eq!((error.kind(), error.outcome()), (ErrorKind::Unavailable, Outcome::NotApplied));
-        let error = log.leadership(None).await.unwrap_err();
+        assert_eq!((error.kind(), error.outcome()), (ErrorKind::Unavailable, WriteOutcome::NotApplied));
+        let error = log.wait_for_leadership(None).await.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::Unavailable);
     }
     let log = open(dir.path()).await;
@@ -101,17 +101,25 @@ async fn appends_are_refused_by_epoch_offset_and_content_and_leave_no_trace() {
         ("an offset past the end", at(now, 2, vec![topic(1)]), ErrorKind::Conflict),
         ("no records", at(now, 1, vec![]), ErrorKind::Invalid),
         ("too many records", at(now, 1, many), ErrorKind::Invalid),
-        ("no offset", within(now, Txn::None, vec![topic(1)]), ErrorKind::Invalid),
+        ("no offset", within(now, TransactionPart::None, vec![topic(1)]), ErrorKind::Invalid),
         ("a version that is none", at(now, 1, vec![VersionedRecord { version: 9, ..topic(1) }]), ErrorKind::Invalid),
         ("what no image can take", at(now, 1, unreplayable), ErrorKind::Invalid),
         ("a Begin outside its place", at(now, 1, vec![topic(1), begin()]), ErrorKind::Invalid),
-        ("an offset for a Begin", Append { txn: Txn::Begin, ..at(now, 1, vec![begin()]) }, ErrorKind::Invalid),
-        ("an offset within a transaction", Append { txn: Txn::In, ..at(now, 1, vec![topic(1)]) }, ErrorKind::Invalid),
-        ("In without Begin", within(now, Txn::In, vec![topic(1)]), ErrorKind::Conflict),
-        ("End without Begin", within(now, Txn::End { batches: 1 }, vec![end()]), ErrorKind::Conflict),
+        (
+            "an offset for a Begin",
+            AppendRequest { txn: TransactionPart::Begin, ..at(now, 1, vec![begin()]) },
+            ErrorKind::Invalid,
+        ),
+        (
+            "an offset within a transaction",
+            AppendRequest { txn: TransactionPart::In, ..at(now, 1, vec![topic(1)]) },
+            ErrorKind::Invalid,
+        ),
+        ("In without Begin", within(now, TransactionPart::In, vec![topic(1)]), ErrorKind::Conflict),
+        ("End without Begin", within(now, TransactionPart::End { batches: 1 }, vec![end()]), ErrorKind::Conflict),
     ] {
         let error = log.append(refused).await.unwrap_err();
-        assert_eq!((error.kind(), error.outcome()), (kind, Outcome::NotApplied), "{name}: {error}");
+        assert_eq!((error.kind(), error.outcome()), (kind, WriteOutcome::NotApplied), "{name}: {error}");
         assert_eq!(log.end().await.unwrap().end_offset, Offset(1), "{name}");
     }
     let accepted = log.append(at(now, 1, vec![topic(1)])).await.unwrap();
@@ -124,15 +132,15 @@ async fn a_transaction_becomes_visible_at_its_end_and_others_pass_it() {
     let dir = formatted();
     let log = open(dir.path()).await;
     let now = epoch(&log).await;
-    let position = log.append(within(now, Txn::Begin, vec![begin(), topic(1)])).await.unwrap();
+    let position = log.append(within(now, TransactionPart::Begin, vec![begin(), topic(1)])).await.unwrap();
     assert_eq!(position.end_offset, Offset(1));
-    log.append(within(now, Txn::In, vec![topic(2), topic(3)])).await.unwrap();
+    log.append(within(now, TransactionPart::In, vec![topic(2), topic(3)])).await.unwrap();
     // A registration in the meantime is written to the log at once.
     log.append(at(now, 1, vec![topic(100)])).await.unwrap();
-    log.append(within(now, Txn::In, vec![topic(4)])).await.unwrap();
+    log.append(within(now, TransactionPart::In, vec![topic(4)])).await.unwrap();
     assert_eq!(log.image().topics().len(), 1);
     assert_eq!(log.end().await.unwrap().end_offset, Offset(2));
-    let end = log.append(within(now, Txn::End { batches: 4 }, vec![topic(5), end()])).await.unwrap();
+    let end = log.append(within(now, TransactionPart::End { batches: 4 }, vec![topic(5), end()])).await.unwrap();
     assert_eq!(end.end_offset, Offset(9));
     assert_eq!(log.image().topics().len(), 6);
     let offsets: Vec<_> = read_all(&log).await.iter().map(|batch| (batch.base_offset.0, batch.end_offset.0)).collect();
@@ -149,19 +157,19 @@ async fn a_transaction_that_is_miscounted_or_interrupted_leaves_no_trace() {
     let dir = formatted();
     let log = open(dir.path()).await;
     let now = epoch(&log).await;
-    log.append(within(now, Txn::Begin, vec![begin()])).await.unwrap();
-    log.append(within(now, Txn::In, vec![topic(1)])).await.unwrap();
-    let error = log.append(within(now, Txn::End { batches: 4 }, vec![end()])).await.unwrap_err();
-    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Conflict, Outcome::NotApplied));
+    log.append(within(now, TransactionPart::Begin, vec![begin()])).await.unwrap();
+    log.append(within(now, TransactionPart::In, vec![topic(1)])).await.unwrap();
+    let error = log.append(within(now, TransactionPart::End { batches: 4 }, vec![end()])).await.unwrap_err();
+    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Conflict, WriteOutcome::NotApplied));
     // The transaction has ended; the next one starts from scratch, and is interrupted.
-    log.append(within(now, Txn::Begin, vec![begin()])).await.unwrap();
-    log.append(within(now, Txn::In, vec![topic(2)])).await.unwrap();
+    log.append(within(now, TransactionPart::Begin, vec![begin()])).await.unwrap();
+    log.append(within(now, TransactionPart::In, vec![topic(2)])).await.unwrap();
     log.shutdown().await.unwrap();
 
     let log = open(dir.path()).await;
     let now = epoch(&log).await;
-    let error = log.append(within(now, Txn::In, vec![topic(3)])).await.unwrap_err();
-    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Conflict, Outcome::NotApplied));
+    let error = log.append(within(now, TransactionPart::In, vec![topic(3)])).await.unwrap_err();
+    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Conflict, WriteOutcome::NotApplied));
     let end = log.end().await.unwrap();
     assert_eq!(end.end_offset, Offset(2));
     assert!(read_all(&log).await.iter().all(|batch| batch.records.is_empty()));
@@ -174,16 +182,16 @@ async fn a_begin_discards_the_transaction_before_it() {
     let dir = formatted();
     let log = open(dir.path()).await;
     let now = epoch(&log).await;
-    log.append(within(now, Txn::Begin, vec![begin()])).await.unwrap();
-    log.append(within(now, Txn::In, vec![topic(1)])).await.unwrap();
+    log.append(within(now, TransactionPart::Begin, vec![begin()])).await.unwrap();
+    log.append(within(now, TransactionPart::In, vec![topic(1)])).await.unwrap();
     // A refused Begin discards nothing.
-    let refused = log.append(within(now, Txn::Begin, vec![topic(2)])).await.unwrap_err();
+    let refused = log.append(within(now, TransactionPart::Begin, vec![topic(2)])).await.unwrap_err();
     assert_eq!(refused.kind(), ErrorKind::Invalid);
-    let wrong = Append { txn: Txn::End { batches: 3 }, ..at(now, 9, vec![end()]) };
+    let wrong = AppendRequest { txn: TransactionPart::End { batches: 3 }, ..at(now, 9, vec![end()]) };
     assert_eq!(log.append(wrong).await.unwrap_err().kind(), ErrorKind::Conflict);
 
-    log.append(within(now, Txn::Begin, vec![begin(), topic(2)])).await.unwrap();
-    let position = log.append(within(now, Txn::End { batches: 2 }, vec![end()])).await.unwrap();
+    log.append(within(now, TransactionPart::Begin, vec![begin(), topic(2)])).await.unwrap();
+    let position = log.append(within(now, TransactionPart::End { batches: 2 }, vec![end()])).await.unwrap();
     assert_eq!(position.end_offset, Offset(4));
     let topics = |log: &KraftLog| log.image().topics().iter().map(|(_, name)| name.to_string()).collect::<Vec<_>>();
     assert_eq!(topics(&log), ["topic-2"]);
@@ -200,12 +208,12 @@ async fn a_transaction_that_contradicts_itself_is_discarded_whole() {
     let dir = formatted();
     let log = open(dir.path()).await;
     let now = epoch(&log).await;
-    log.append(within(now, Txn::Begin, vec![begin(), topic(1)])).await.unwrap();
+    log.append(within(now, TransactionPart::Begin, vec![begin(), topic(1)])).await.unwrap();
     let unknown = TopicId(Uuid::from_u64_pair(9, 9));
     let remove = RemoveTopicRecord { topic_id: unknown, ..Default::default() };
-    log.append(within(now, Txn::In, vec![VersionedRecord::new(remove, 0)])).await.unwrap();
-    let error = log.append(within(now, Txn::End { batches: 3 }, vec![end()])).await.unwrap_err();
-    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Conflict, Outcome::NotApplied));
+    log.append(within(now, TransactionPart::In, vec![VersionedRecord::new(remove, 0)])).await.unwrap();
+    let error = log.append(within(now, TransactionPart::End { batches: 3 }, vec![end()])).await.unwrap_err();
+    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Conflict, WriteOutcome::NotApplied));
     assert_eq!(log.image().topics().len(), 0);
     let position = log.append(at(now, 1, vec![topic(5)])).await.unwrap();
     assert_eq!(position.end_offset, Offset(2));
@@ -259,16 +267,16 @@ async fn watchers_are_woken_and_told_when_the_log_stops() {
     let log = Arc::new(open(dir.path()).await);
     let now = epoch(&log).await;
     let watcher = Arc::clone(&log);
-    let committed = tokio::spawn(async move { watcher.committed(Offset(1)).await });
+    let committed = tokio::spawn(async move { watcher.wait_for_commit(Offset(1)).await });
     log.append(at(now, 1, vec![topic(1)])).await.unwrap();
     assert_eq!(committed.await.unwrap().unwrap(), Offset(2));
-    assert_eq!(log.committed(Offset(0)).await.unwrap(), Offset(2));
+    assert_eq!(log.wait_for_commit(Offset(0)).await.unwrap(), Offset(2));
 
-    let known = log.leadership(None).await.unwrap();
+    let known = log.wait_for_leadership(None).await.unwrap();
     let watcher = Arc::clone(&log);
-    let leadership = tokio::spawn(async move { watcher.leadership(Some(known)).await });
+    let leadership = tokio::spawn(async move { watcher.wait_for_leadership(Some(known)).await });
     let watcher = Arc::clone(&log);
-    let committed = tokio::spawn(async move { watcher.committed(Offset(2)).await });
+    let committed = tokio::spawn(async move { watcher.wait_for_commit(Offset(2)).await });
     log.shutdown().await.unwrap();
     assert_eq!(leadership.await.unwrap().unwrap_err().kind(), ErrorKind::Unavailable);
     assert_eq!(committed.await.unwrap().unwrap_err().kind(), ErrorKind::Unavailable);
@@ -303,13 +311,13 @@ async fn a_snapshot_is_found_at_its_offset_and_the_log_goes_on() {
     let log = open(dir.path()).await;
     let now = epoch(&log).await;
     log.append(at(now, 1, vec![topic(1)])).await.unwrap();
-    let taken = log.snapshot().await.unwrap();
+    let taken = log.take_snapshot().await.unwrap();
     assert_eq!(taken.end_offset, Offset(2));
-    assert_eq!(log.snapshot().await.unwrap(), taken, "nothing happened since");
+    assert_eq!(log.take_snapshot().await.unwrap(), taken, "nothing happened since");
     log.append(at(now, 2, vec![topic(2)])).await.unwrap();
     // While it is running, it also has images of the recent past.
     for (at_most, found) in [(0, 0), (1, 1), (2, 2), (90, 3)] {
-        let image = log.image_at_most(Offset(at_most)).await.unwrap().unwrap();
+        let image = log.read_image_at_most(Offset(at_most)).await.unwrap().unwrap();
         assert_eq!(image.position().end_offset, Offset(found), "{at_most}");
     }
     log.shutdown().await.unwrap();
@@ -317,9 +325,9 @@ async fn a_snapshot_is_found_at_its_offset_and_the_log_goes_on() {
 
     let log = open(dir.path()).await;
     assert_eq!(log.image().topics().len(), 2);
-    let image = log.image_at_most(Offset(2)).await.unwrap().unwrap();
+    let image = log.read_image_at_most(Offset(2)).await.unwrap().unwrap();
     assert_eq!((image.position(), image.topics().len()), (taken, 1));
-    assert_eq!(log.image_at_most(Offset(1)).await.unwrap().unwrap().position().end_offset, Offset(0));
+    assert_eq!(log.read_image_at_most(Offset(1)).await.unwrap().unwrap().position().end_offset, Offset(0));
     log.shutdown().await.unwrap();
 }
 
@@ -329,12 +337,12 @@ async fn a_snapshot_during_a_transaction_shows_the_state_before_it() {
     let log = open(dir.path()).await;
     let now = epoch(&log).await;
     log.append(at(now, 1, vec![topic(1)])).await.unwrap();
-    log.append(within(now, Txn::Begin, vec![begin()])).await.unwrap();
+    log.append(within(now, TransactionPart::Begin, vec![begin()])).await.unwrap();
     log.append(at(now, 2, vec![topic(2)])).await.unwrap();
-    assert_eq!(log.snapshot().await.unwrap().end_offset, Offset(2));
-    log.append(within(now, Txn::End { batches: 2 }, vec![topic(3), end()])).await.unwrap();
+    assert_eq!(log.take_snapshot().await.unwrap().end_offset, Offset(2));
+    log.append(within(now, TransactionPart::End { batches: 2 }, vec![topic(3), end()])).await.unwrap();
     assert_eq!(log.image().topics().len(), 3);
-    assert_eq!(log.snapshot().await.unwrap().end_offset, Offset(6));
+    assert_eq!(log.take_snapshot().await.unwrap().end_offset, Offset(6));
     log.shutdown().await.unwrap();
     let log = open(dir.path()).await;
     assert_eq!(log.image().topics().len(), 3);

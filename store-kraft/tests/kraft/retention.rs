@@ -8,7 +8,7 @@ use metadata_core::error::ErrorKind;
 use metadata_core::id::{KRaftLeaderEpoch, Offset};
 use metadata_core::log::MetadataLog;
 use metadata_core::record::{ConfigRecord, VersionedRecord};
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 use store_kraft::{KraftLog, KraftLogOptions};
 
 /// Segments of 8 MiB, the minimum, and a limit that allows little more than one.
@@ -61,15 +61,15 @@ async fn old_segments_and_snapshots_go_and_the_log_starts_later() {
     let epoch = epoch(&log).await;
     for _ in 0..4 {
         append_mebibytes(&log, epoch, 7).await;
-        log.snapshot().await.unwrap();
+        log.take_snapshot().await.unwrap();
     }
     assert!(count(&partition, "checkpoint") < 4);
     assert!(count(&partition, "log") < 4);
     assert_eq!(log.read(Offset(0), 10).await.unwrap_err().kind(), ErrorKind::Conflict);
-    assert!(log.image_at_most(Offset(10)).await.unwrap().is_none());
+    assert!(log.read_image_at_most(Offset(10)).await.unwrap().is_none());
     let end = log.extent().end_offset;
     append_mebibytes(&log, epoch, 1).await;
-    let base = log.image_at_most(end).await.unwrap().unwrap();
+    let base = log.read_image_at_most(end).await.unwrap().unwrap();
     assert_eq!(base.position().end_offset, end, "the newest snapshot stays");
     assert_eq!(read_to_end(&log, end).await, 1);
     let image = log.image();
@@ -89,20 +89,20 @@ async fn what_is_held_stays_until_the_hold_moves_on() {
     let log = KraftLog::open(small(dir.path())).await.unwrap();
     let epoch = epoch(&log).await;
     append_mebibytes(&log, epoch, 7).await;
-    let held = log.snapshot().await.unwrap();
+    let held = log.take_snapshot().await.unwrap();
     log.hold(held.end_offset);
     for _ in 0..3 {
         append_mebibytes(&log, epoch, 7).await;
-        log.snapshot().await.unwrap();
+        log.take_snapshot().await.unwrap();
     }
     // Everything from the held offset on is still available: an image and the batches after it.
-    let image = log.image_at_most(held.end_offset).await.unwrap().unwrap();
+    let image = log.read_image_at_most(held.end_offset).await.unwrap().unwrap();
     assert_eq!(image.position(), held);
     assert_eq!(read_to_end(&log, held.end_offset).await, 21);
 
     log.hold(log.extent().end_offset);
     append_mebibytes(&log, epoch, 1).await;
-    log.snapshot().await.unwrap();
+    log.take_snapshot().await.unwrap();
     assert_eq!(log.read(held.end_offset, 1).await.unwrap_err().kind(), ErrorKind::Conflict);
     log.shutdown().await.unwrap();
 }
@@ -114,16 +114,16 @@ async fn a_hold_outlives_a_restart() {
     let log = KraftLog::open(small(dir.path())).await.unwrap();
     let first = epoch(&log).await;
     append_mebibytes(&log, first, 7).await;
-    let held = log.snapshot().await.unwrap();
+    let held = log.take_snapshot().await.unwrap();
     log.hold(held.end_offset);
     log.shutdown().await.unwrap();
 
     let log = KraftLog::open(small(dir.path())).await.unwrap();
     for _ in 0..3 {
         append_mebibytes(&log, epoch(&log).await, 7).await;
-        log.snapshot().await.unwrap();
+        log.take_snapshot().await.unwrap();
     }
-    assert_eq!(log.image_at_most(held.end_offset).await.unwrap().unwrap().position(), held);
+    assert_eq!(log.read_image_at_most(held.end_offset).await.unwrap().unwrap().position(), held);
     assert_eq!(read_to_end(&log, held.end_offset).await, 22);
     assert!(!log.hold_given_up());
     log.shutdown().await.unwrap();
@@ -137,12 +137,12 @@ async fn a_hold_is_given_up_above_its_limit() {
     let log = KraftLog::open(options.clone()).await.unwrap();
     let now = epoch(&log).await;
     append_mebibytes(&log, now, 3).await;
-    let held = log.snapshot().await.unwrap();
+    let held = log.take_snapshot().await.unwrap();
     log.hold(held.end_offset);
     assert!(!log.hold_given_up());
     for _ in 0..4 {
         append_mebibytes(&log, now, 7).await;
-        log.snapshot().await.unwrap();
+        log.take_snapshot().await.unwrap();
     }
     assert_eq!(log.read(held.end_offset, 1).await.unwrap_err().kind(), ErrorKind::Conflict);
     assert!(log.hold_given_up());
@@ -152,7 +152,7 @@ async fn a_hold_is_given_up_above_its_limit() {
     assert!(log.hold_given_up(), "it is still so after a restart");
     // After a full sync, the store holds the log again.
     log.hold(log.extent().end_offset);
-    log.snapshot().await.unwrap();
+    log.take_snapshot().await.unwrap();
     assert!(!log.hold_given_up());
     log.shutdown().await.unwrap();
 }
@@ -171,9 +171,9 @@ async fn rafts_log_is_given_back_though_every_transaction_is_discarded() {
     for _ in 0..6 {
         let log = KraftLog::open(options(dir.path())).await.unwrap();
         let epoch = epoch(&log).await;
-        log.append(within(epoch, Txn::Begin, vec![begin()])).await.unwrap();
+        log.append(within(epoch, TransactionPart::Begin, vec![begin()])).await.unwrap();
         for _ in 0..30 {
-            log.append(within(epoch, Txn::In, mebibyte())).await.unwrap();
+            log.append(within(epoch, TransactionPart::In, mebibyte())).await.unwrap();
         }
         log.shutdown().await.unwrap();
     }
@@ -196,16 +196,16 @@ async fn rafts_log_is_given_back_up_to_the_snapshot_but_not_past_an_open_begin()
     // More than a segment of Raft's log, which has 64 MiB.
     append_mebibytes(&log, epoch, 70).await;
     assert!(raft_bytes() > 64 << 20);
-    log.append(within(epoch, Txn::Begin, vec![begin()])).await.unwrap();
+    log.append(within(epoch, TransactionPart::Begin, vec![begin()])).await.unwrap();
     for _ in 0..70 {
-        log.append(within(epoch, Txn::In, mebibyte())).await.unwrap();
+        log.append(within(epoch, TransactionPart::In, mebibyte())).await.unwrap();
     }
-    log.snapshot().await.unwrap();
+    log.take_snapshot().await.unwrap();
     let with_open_transaction = wait_for(&raft_bytes, |bytes| bytes < 140 << 20).await;
     assert!(with_open_transaction > 70 << 20, "the transaction is still there");
-    let end = log.append(within(epoch, Txn::End { batches: 72 }, vec![end()])).await.unwrap();
+    let end = log.append(within(epoch, TransactionPart::End { batches: 72 }, vec![end()])).await.unwrap();
     assert_eq!(end.end_offset, Offset(1 + 140 * 32 + 2));
-    log.snapshot().await.unwrap();
+    log.take_snapshot().await.unwrap();
     wait_for(&raft_bytes, |bytes| bytes < 70 << 20).await;
     log.shutdown().await.unwrap();
 }
@@ -236,7 +236,7 @@ async fn a_damaged_snapshot_that_the_log_cannot_replace_is_refused_by_name() {
     let epoch = epoch(&log).await;
     for _ in 0..2 {
         append_mebibytes(&log, epoch, 9).await;
-        log.snapshot().await.unwrap();
+        log.take_snapshot().await.unwrap();
     }
     log.shutdown().await.unwrap();
     // Now the cache has the newest image, so the controller itself would not need a snapshot.

@@ -8,8 +8,8 @@ use metadata_core::error::Result;
 use metadata_core::id::{Offset, Position};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{KraftLeadership, LogExtent};
-use metadata_core::log::{Append, LeaderAndEpoch, LogBatch, LogStore, MetadataLog};
-use metadata_core::store::{MetadataStore, Receipt};
+use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, LogStore, MetadataLog};
+use metadata_core::store::{MetadataStore, WriteReceipt};
 use metadata_core::{contract_tests, log_contract_tests};
 use store_kraft::KraftLog;
 
@@ -26,11 +26,11 @@ impl Leading {
 
 #[async_trait]
 impl MetadataLog for Leading {
-    async fn leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
-        self.now().leadership(known).await
+    async fn wait_for_leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
+        self.now().wait_for_leadership(known).await
     }
 
-    fn append(&self, append: Append) -> Receipt {
+    fn append(&self, append: AppendRequest) -> WriteReceipt {
         self.now().append(append)
     }
 
@@ -42,16 +42,16 @@ impl MetadataLog for Leading {
         self.now().extent()
     }
 
-    async fn committed(&self, end_offset: Offset) -> Result<Offset> {
-        self.now().committed(end_offset).await
+    async fn wait_for_commit(&self, end_offset: Offset) -> Result<Offset> {
+        self.now().wait_for_commit(end_offset).await
     }
 
     async fn read(&self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>> {
         self.now().read(from, records_max).await
     }
 
-    async fn image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
-        self.now().image_at_most(end_offset).await
+    async fn read_image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
+        self.now().read_image_at_most(end_offset).await
     }
 
     fn image(&self) -> MetadataImage {
@@ -82,7 +82,7 @@ impl Harness {
         let (next, _) = self.quorum.leader().await;
         *self.leading.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&next);
         self.quorum.start(before).await;
-        next.leadership(None).await.unwrap()
+        next.wait_for_leadership(None).await.unwrap()
     }
 }
 
@@ -92,7 +92,7 @@ impl StoreHarness for Harness {
         Arc::new(LogStore::new(Arc::clone(&self.leading)))
     }
 
-    async fn next_leadership(&mut self) -> KraftLeadership {
+    async fn elect_next_leader(&mut self) -> KraftLeadership {
         let next = self.next_leader().await;
         KraftLeadership { id: next.leader.unwrap(), epoch: next.epoch }
     }
@@ -114,12 +114,12 @@ impl LogHarness for Unled {
         Arc::clone(&harness.leading) as Arc<dyn MetadataLog>
     }
 
-    async fn next_leader(&mut self) -> LeaderAndEpoch {
+    async fn elect_next_leader(&mut self) -> LeaderAndEpoch {
         match &mut self.0 {
             Some(harness) => harness.next_leader().await,
             None => {
                 let harness = Harness::start().await;
-                let leader = harness.leading.leadership(None).await.unwrap();
+                let leader = harness.leading.wait_for_leadership(None).await.unwrap();
                 self.0 = Some(harness);
                 leader
             }

@@ -1,6 +1,6 @@
 //! Elections, and what happens to deposed leaders.
 
-use metadata_core::error::{ErrorKind, Outcome};
+use metadata_core::error::{ErrorKind, WriteOutcome};
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::log::MetadataLog as _;
 
@@ -32,11 +32,11 @@ async fn a_follower_takes_no_appends_and_knows_who_leads() {
     let own = leader.options().node_id;
     for (id, log) in quorum.logs().filter(|(id, _)| *id != own) {
         let error = log.append(one_topic(log, epoch, 1)).await.unwrap_err();
-        assert_eq!((error.kind(), error.outcome()), (ErrorKind::ControllerFenced, Outcome::NotApplied), "{id}");
+        assert_eq!((error.kind(), error.outcome()), (ErrorKind::ControllerFenced, WriteOutcome::NotApplied), "{id}");
         let known = async {
-            let mut now = log.leadership(None).await.unwrap();
+            let mut now = log.wait_for_leadership(None).await.unwrap();
             while now.leader != Some(own) {
-                now = log.leadership(Some(now)).await.unwrap();
+                now = log.wait_for_leadership(Some(now)).await.unwrap();
             }
         };
         tokio::time::timeout(PATIENCE, known).await.unwrap();
@@ -91,18 +91,18 @@ async fn a_leader_that_is_cut_off_stops_acting_and_what_it_had_not_spread_is_gon
 
     // The old leader is cut off, but notices it.
     let error = tokio::time::timeout(PATIENCE, lost).await.unwrap().unwrap_err();
-    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Unavailable, Outcome::Unknown), "{error}");
+    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Unavailable, WriteOutcome::Unknown), "{error}");
     let idle = async {
-        let mut now = old.leadership(None).await.unwrap();
+        let mut now = old.wait_for_leadership(None).await.unwrap();
         while now.active {
-            now = old.leadership(Some(now)).await.unwrap();
+            now = old.wait_for_leadership(Some(now)).await.unwrap();
         }
         now
     };
     let now = tokio::time::timeout(PATIENCE, idle).await.unwrap();
     assert_eq!(now.leader, None);
     let refused = old.append(one_topic(&old, epoch, 101)).await.unwrap_err();
-    assert_eq!(refused.outcome(), Outcome::NotApplied, "{refused}");
+    assert_eq!(refused.outcome(), WriteOutcome::NotApplied, "{refused}");
     // Announcements of the others are valid for a while.
     until("it knows that it is alone", || !old.quorum().has_majority()).await;
     assert!(new.quorum().has_majority());
@@ -158,10 +158,15 @@ async fn a_large_log_reaches_one_that_was_away_by_entries_or_by_a_snapshot() {
         for round in 0..if with_snapshots { 6 } else { 3 } {
             let records = (round * 400..(round + 1) * 400).map(topic).collect();
             let expected = Some(leader.extent().end_offset);
-            let append = metadata_core::log::Append { epoch, expected, txn: metadata_core::store::Txn::None, records };
+            let append = metadata_core::log::AppendRequest {
+                epoch,
+                expected,
+                txn: metadata_core::store::TransactionPart::None,
+                records,
+            };
             end = leader.append(append).await.unwrap().end_offset;
             if with_snapshots {
-                leader.snapshot().await.unwrap();
+                leader.take_snapshot().await.unwrap();
             }
         }
         let image = leader.image();

@@ -15,8 +15,8 @@ async fn a_leader_one_of_whose_tasks_has_panicked_stops_and_another_leads() {
     let _attended = leader.attend("electing leaders", async { panic!("an unexpected broker") });
     let stopped = async {
         loop {
-            match leader.leadership(None).await {
-                Ok(now) => drop(leader.leadership(Some(now)).await),
+            match leader.wait_for_leadership(None).await {
+                Ok(now) => drop(leader.wait_for_leadership(Some(now)).await),
                 Err(error) => return error.to_string(),
             }
         }
@@ -27,7 +27,7 @@ async fn a_leader_one_of_whose_tasks_has_panicked_stops_and_another_leads() {
     let next = async {
         loop {
             for (_, log) in quorum.logs().filter(|(_, log)| other(log)) {
-                if log.leadership(None).await.is_ok_and(|now| now.active) {
+                if log.wait_for_leadership(None).await.is_ok_and(|now| now.active) {
                     return;
                 }
             }

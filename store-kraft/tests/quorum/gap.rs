@@ -22,10 +22,10 @@ async fn a_follower_that_was_cut_off_and_needs_a_snapshot_goes_on() {
     leader.zookeeper_watermark().send_replace(watermark);
     leader.commit_watermark(end).await.unwrap();
     make_topics(&leader, epoch, 30..33).await;
-    leader.snapshot().await.unwrap();
+    leader.take_snapshot().await.unwrap();
     make_topics(&leader, epoch, 33..36).await;
     // Raft's log is purged up to the snapshot before the newest, so the entries that the follower lacks are gone.
-    leader.snapshot().await.unwrap();
+    leader.take_snapshot().await.unwrap();
     let end = make_topics(&leader, epoch, 36..136).await;
     quorum.join(away);
     reaches(&lagging, end).await;

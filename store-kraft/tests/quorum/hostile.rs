@@ -1,6 +1,6 @@
 //! Invalid and hostile input.
 
-use metadata_core::error::{ErrorKind, Outcome};
+use metadata_core::error::{ErrorKind, WriteOutcome};
 use metadata_core::id::NodeId;
 use metadata_core::log::MetadataLog as _;
 use metadata_core::metadata_version::MetadataVersion;
@@ -266,7 +266,7 @@ async fn a_damaged_log_stops_one_voter_who_says_how_to_build_it_anew_and_the_oth
     bytes[middle] ^= 1;
     std::fs::write(&segment, bytes).unwrap();
     let error = KraftLog::open(quorum.options(id)).await.unwrap_err();
-    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Corrupt, Outcome::NotApplied));
+    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Corrupt, WriteOutcome::NotApplied));
     for part in [".entries", "byte", &format!("remove controller {id}"), "add it"] {
         assert!(error.to_string().contains(part), "{part}: {error}");
     }

@@ -1,8 +1,8 @@
 //! Adds and removes voters while the quorum is running.
 
-use fencing::Quorum as _;
-use metadata_core::controllers::Controllers as _;
-use metadata_core::error::{ErrorKind, Outcome};
+use fencing::QuorumMembership as _;
+use metadata_core::controllers::ControllerWatch as _;
+use metadata_core::error::{ErrorKind, WriteOutcome};
 use metadata_core::id::{NodeId, Offset, ZkControllerEpoch};
 use metadata_core::leadership::ZkWatermark;
 use store_kraft::StandingOrder;
@@ -30,7 +30,7 @@ async fn a_voter_is_added_and_counts_and_another_is_removed() {
 
     let gone = quorum.logs().map(|(id, _)| id).find(|id| *id != NEW && *id != leader.options().node_id).unwrap();
     let error = added.remove_voter(gone).await.unwrap_err();
-    assert_eq!((error.kind(), error.outcome()), (ErrorKind::ControllerFenced, Outcome::NotApplied), "{error}");
+    assert_eq!((error.kind(), error.outcome()), (ErrorKind::ControllerFenced, WriteOutcome::NotApplied), "{error}");
     leader.remove_voter(gone).await.unwrap();
     assert!(!leader.voters().contains(&gone) && leader.voters().len() == 3);
     let end = make_topics(&leader, epoch, 25..30).await;
@@ -88,13 +88,13 @@ async fn one_that_is_not_there_is_not_added() {
         (leader.options().node_id, "127.0.0.1:1", ErrorKind::Invalid, "itself"),
     ] {
         let error = leader.add_voter(id, address).await.unwrap_err();
-        assert_eq!((error.kind(), error.outcome()), (kind, Outcome::NotApplied), "{error}");
+        assert_eq!((error.kind(), error.outcome()), (kind, WriteOutcome::NotApplied), "{error}");
         assert!(error.to_string().contains(part), "{error}");
     }
     // Another controller listens at this address.
     let elsewhere = quorum.port_of(leader.options().node_id).to_string();
     let error = leader.add_voter(NEW, &elsewhere).await.unwrap_err();
-    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Unavailable, Outcome::NotApplied), "{error}");
+    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Unavailable, WriteOutcome::NotApplied), "{error}");
     assert_eq!(leader.voters().len(), 3);
     let error = leader.remove_voter(NEW).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Conflict, "{error}");
@@ -137,7 +137,7 @@ async fn what_all_voters_announce_is_known_and_one_that_is_silent_announces_noth
     let mut controllers = leader.controllers();
     let all = async {
         loop {
-            let now = controllers.next().await.unwrap();
+            let now = controllers.next_announcements().await.unwrap();
             if now.len() == 3 && now.values().all(|it| it.as_ref().is_some_and(|it| it.migration_enabled)) {
                 break;
             }
@@ -147,14 +147,14 @@ async fn what_all_voters_announce_is_known_and_one_that_is_silent_announces_noth
 
     let other = quorum.logs().map(|(id, _)| id).find(|id| *id != leader.options().node_id).unwrap();
     quorum.stop(other).await;
-    let silent = async { while controllers.next().await.unwrap()[&other].is_some() {} };
+    let silent = async { while controllers.next_announcements().await.unwrap()[&other].is_some() {} };
     tokio::time::timeout(PATIENCE, silent).await.unwrap();
 
     quorum.tune = |options| options.announcement.migration_enabled = false;
     quorum.start(other).await;
     let back = async {
         loop {
-            if let Some(Some(announced)) = controllers.next().await.unwrap().remove(&other) {
+            if let Some(Some(announced)) = controllers.next_announcements().await.unwrap().remove(&other) {
                 break announced;
             }
         }
@@ -183,10 +183,10 @@ async fn what_the_leader_holds_all_hold() {
     }
     for (id, log) in quorum.logs() {
         for _ in 0..2 {
-            log.snapshot().await.unwrap();
+            log.take_snapshot().await.unwrap();
         }
         assert!(log.read(held, 1).await.is_ok(), "{id} kept it");
-        assert!(log.image_at_most(held).await.unwrap().is_some(), "{id} can replay up to it");
+        assert!(log.read_image_at_most(held).await.unwrap().is_some(), "{id} can replay up to it");
         assert!(!log.hold_given_up(), "{id}");
     }
     assert!(held > Offset(0));
@@ -216,10 +216,10 @@ async fn on_a_sealed_log_whoever_acts_goes_on_and_no_later_leader_begins() {
     };
     until("another leads", || next().is_some()).await;
     let log = quorum.log(next().unwrap());
-    let now = log.leadership(None).await.unwrap();
+    let now = log.wait_for_leadership(None).await.unwrap();
     assert!(!now.active && log.seal() == Some(QuorumSeal::RollbackBegun));
     let error = log.append(one_topic(log, now.epoch, 9)).await.unwrap_err();
-    assert_eq!(error.outcome(), Outcome::NotApplied, "{error}");
+    assert_eq!(error.outcome(), WriteOutcome::NotApplied, "{error}");
 
     log.set_seal(None).await.unwrap();
     let (leader, epoch) = quorum.leader().await;

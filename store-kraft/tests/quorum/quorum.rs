@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, TopicId};
-use metadata_core::log::{Append, MetadataLog as _};
+use metadata_core::log::{AppendRequest, MetadataLog as _};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{TopicRecord, VersionedRecord};
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 use metadata_core::uuid::Uuid;
 use store_kraft::{KraftLog, KraftLogOptions, PeerOptions, QuorumTimeouts};
 
@@ -176,7 +176,7 @@ impl Quorum {
             loop {
                 for id in ids {
                     let log = &self.logs[id];
-                    let now = log.leadership(None).await.unwrap();
+                    let now = log.wait_for_leadership(None).await.unwrap();
                     if now.active {
                         return (Arc::clone(log), now.epoch);
                     }
@@ -214,7 +214,7 @@ pub(crate) async fn reaches(log: &KraftLog, end: Offset) {
     let reached = async {
         let mut seen = log.extent().end_offset;
         while seen < end {
-            seen = log.committed(seen).await.unwrap();
+            seen = log.wait_for_commit(seen).await.unwrap();
         }
     };
     tokio::time::timeout(PATIENCE, reached).await.expect("it follows");
@@ -235,9 +235,9 @@ pub(crate) fn topic(number: u64) -> VersionedRecord {
 }
 
 /// Appends a topic at the end of the log.
-pub(crate) fn one_topic(log: &KraftLog, epoch: KRaftLeaderEpoch, number: u64) -> Append {
+pub(crate) fn one_topic(log: &KraftLog, epoch: KRaftLeaderEpoch, number: u64) -> AppendRequest {
     let expected = Some(log.extent().end_offset);
-    Append { epoch, expected, txn: Txn::None, records: vec![topic(number)] }
+    AppendRequest { epoch, expected, txn: TransactionPart::None, records: vec![topic(number)] }
 }
 
 /// Creates topics with these numbers, one after the other, and returns the end of the log.

@@ -20,21 +20,21 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Backup, FORMAT, KeptZnode, Origin};
-use crate::client::{AclEntry, Permissions, ZkAcl};
+use super::{BackupOrigin, BackupZnode, FORMAT, ZkBackup};
+use crate::client::{ZkAcl, ZkAclEntry, ZkPermissions};
 
 /// Rights in the letters and order of ZooKeeper's own tools.
-const RIGHTS: [(char, Permissions); 5] = [
-    ('c', Permissions::CREATE),
-    ('d', Permissions::DELETE),
-    ('r', Permissions::READ),
-    ('w', Permissions::WRITE),
-    ('a', Permissions::ADMIN),
+const RIGHTS: [(char, ZkPermissions); 5] = [
+    ('c', ZkPermissions::CREATE),
+    ('d', ZkPermissions::DELETE),
+    ('r', ZkPermissions::READ),
+    ('w', ZkPermissions::WRITE),
+    ('a', ZkPermissions::ADMIN),
 ];
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Line {
+struct BackupLine {
     path: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     data: Option<String>,
@@ -56,12 +56,12 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-impl Backup {
+impl ZkBackup {
     /// The text of the backup's file.
     pub fn to_text(&self) -> String {
         let mut text = json(&self.origin);
         for (path, znode) in &self.znodes {
-            text.push_str(&json(&Line::new(path, znode)));
+            text.push_str(&json(&BackupLine::new(path, znode)));
         }
         text
     }
@@ -73,14 +73,14 @@ impl Backup {
     pub fn parse(text: &str) -> Result<Self, String> {
         let mut lines = text.lines().enumerate().map(|(number, line)| (number + 1, line));
         let first = lines.next().map(|(_, line)| line).unwrap_or_default();
-        let origin: Origin = serde_json::from_str(first).map_err(|error| format!("line 1: {error}"))?;
+        let origin: BackupOrigin = serde_json::from_str(first).map_err(|error| format!("line 1: {error}"))?;
         if origin.format != FORMAT {
             return Err(format!("line 1: format {} is not supported, expected {FORMAT}", origin.format));
         }
         let mut znodes = BTreeMap::new();
         for (number, line) in lines {
             let wrong = |reason: String| format!("line {number}: {reason}");
-            let line: Line = serde_json::from_str(line).map_err(|error| wrong(error.to_string()))?;
+            let line: BackupLine = serde_json::from_str(line).map_err(|error| wrong(error.to_string()))?;
             let (path, znode) = line.znode().map_err(wrong)?;
             if znodes.last_key_value().is_some_and(|(last, _)| *last >= path) {
                 return Err(wrong(format!("{path} is out of order")));
@@ -98,8 +98,8 @@ fn json(line: &impl Serialize) -> String {
     text
 }
 
-impl Line {
-    fn new(path: &str, znode: &KeptZnode) -> Self {
+impl BackupLine {
+    fn new(path: &str, znode: &BackupZnode) -> Self {
         let (data, base64) = match std::str::from_utf8(&znode.data) {
             Ok("") => (None, None),
             Ok(text) => (Some(text.to_owned()), None),
@@ -117,7 +117,7 @@ impl Line {
         }
     }
 
-    fn znode(self) -> Result<(String, KeptZnode), String> {
+    fn znode(self) -> Result<(String, BackupZnode), String> {
         let data = match (self.data, self.base64) {
             (Some(_), Some(_)) => return Err(format!("{} has data twice", self.path)),
             (Some(text), None) => Bytes::from(text),
@@ -129,27 +129,27 @@ impl Line {
             Some(entries) => ZkAcl::new(entries.iter().map(|text| entry(text)).collect::<Result<_, _>>()?),
         };
         let Self { version, cversion, czxid, ephemeral, .. } = self;
-        Ok((self.path, KeptZnode { data, version, cversion, czxid, ephemeral, acl }))
+        Ok((self.path, BackupZnode { data, version, cversion, czxid, ephemeral, acl }))
     }
 }
 
-fn entry_text(entry: &AclEntry) -> String {
+fn entry_text(entry: &ZkAclEntry) -> String {
     let rights = RIGHTS.iter().filter(|(_, right)| entry.permissions.contains(*right));
     let rights: String = rights.map(|(letter, _)| *letter).collect();
     format!("{}:{}:{rights}", entry.scheme, entry.id)
 }
 
-fn entry(text: &str) -> Result<AclEntry, String> {
+fn entry(text: &str) -> Result<ZkAclEntry, String> {
     let malformed = || format!("{text:?} is not scheme:id:rights");
     let (scheme, rest) = text.split_once(':').ok_or_else(malformed)?;
     // An id may contain colons.
     let (id, rights) = rest.rsplit_once(':').ok_or_else(malformed)?;
-    let mut permissions = Permissions::from_bits(0);
+    let mut permissions = ZkPermissions::from_bits(0);
     for letter in rights.chars() {
         let right = RIGHTS.iter().find(|(known, _)| *known == letter).ok_or_else(malformed)?;
         permissions = permissions | right.1;
     }
-    Ok(AclEntry { permissions, scheme: scheme.to_owned().into(), id: id.to_owned().into() })
+    Ok(ZkAclEntry { permissions, scheme: scheme.to_owned().into(), id: id.to_owned().into() })
 }
 
 #[cfg(test)]
@@ -159,8 +159,8 @@ mod tests {
     use super::*;
     use crate::znode::Znode;
 
-    fn znode(data: &[u8]) -> KeptZnode {
-        KeptZnode {
+    fn znode(data: &[u8]) -> BackupZnode {
+        BackupZnode {
             data: Bytes::copy_from_slice(data),
             version: 0,
             cversion: 0,
@@ -170,20 +170,20 @@ mod tests {
         }
     }
 
-    fn tree(znodes: impl IntoIterator<Item = (&'static str, KeptZnode)>) -> Backup {
+    fn tree(znodes: impl IntoIterator<Item = (&'static str, BackupZnode)>) -> ZkBackup {
         let znodes = znodes.into_iter().map(|(path, znode)| (path.to_owned(), znode)).collect();
-        Backup { origin: Origin::new("3.9.2", "healthy", "s"), znodes }
+        ZkBackup { origin: BackupOrigin::new("3.9.2", "healthy", "s"), znodes }
     }
 
     #[test]
     fn the_file_is_as_documented() {
         let acl = ZkAcl::new(vec![
-            AclEntry { permissions: Permissions::ALL, scheme: "sasl".into(), id: "a:b".into() },
-            AclEntry { permissions: Permissions::READ, scheme: "world".into(), id: "anyone".into() },
+            ZkAclEntry { permissions: ZkPermissions::ALL, scheme: "sasl".into(), id: "a:b".into() },
+            ZkAclEntry { permissions: ZkPermissions::READ, scheme: "world".into(), id: "anyone".into() },
         ]);
-        let broker = KeptZnode { version: 1, czxid: Some(7), ephemeral: true, ..znode(b"{\"a\":\"\xc3\xbc\"}") };
+        let broker = BackupZnode { version: 1, czxid: Some(7), ephemeral: true, ..znode(b"{\"a\":\"\xc3\xbc\"}") };
         let tree =
-            tree([("/b", broker), ("/a", KeptZnode { cversion: 3, acl, ..znode(b"") }), ("/c", znode(&[0xff, 0]))]);
+            tree([("/b", broker), ("/a", BackupZnode { cversion: 3, acl, ..znode(b"") }), ("/c", znode(&[0xff, 0]))]);
         let text = tree.to_text();
         let expected = r#"{"format":1,"kafka":"3.9.2","state":"healthy","password_encoder_secret":"s"}
 {"path":"/a","cversion":3,"acl":["sasl:a:b:cdrwa","world:anyone:r"]}
@@ -191,7 +191,7 @@ mod tests {
 {"path":"/c","base64":"/wA="}
 "#;
         assert_eq!(text, expected);
-        assert_eq!(Backup::parse(&text), Ok(tree));
+        assert_eq!(ZkBackup::parse(&text), Ok(tree));
     }
 
     #[test]
@@ -207,14 +207,14 @@ mod tests {
             (format!("{head}{{\"path\":\"/a\",\"acl\":[\"world\"]}}\n"), "line 2: \"world\" is not"),
             (format!("{head}{{\"path\":\"/a\",\"acl\":[\"world:anyone:x\"]}}\n"), "line 2: \"world:anyone:x\" is not"),
         ] {
-            let error = Backup::parse(&text).unwrap_err();
+            let error = ZkBackup::parse(&text).unwrap_err();
             assert!(error.starts_with(reason), "{error}");
         }
     }
 
     #[test]
     fn an_import_gets_no_data_where_there_are_none() {
-        let znodes = tree([("/a", znode(b"")), ("/b", KeptZnode { version: 5, ..znode(b"x") })]).znodes();
+        let znodes = tree([("/a", znode(b"")), ("/b", BackupZnode { version: 5, ..znode(b"x") })]).znodes();
         assert_eq!(znodes["/a"], Znode::container());
         assert_eq!(znodes["/b"], Znode::new("x", 5.into()));
     }
@@ -225,12 +225,12 @@ mod tests {
             nodes in proptest::collection::btree_map("(/[^/\\n]{1,6}){1,3}", (any::<Vec<u8>>(), 0..9i32, 0..9i32, any::<Option<i64>>(), any::<bool>(), 0..32i32), 0..6)
         ) {
             let znodes = nodes.into_iter().map(|(path, (data, version, cversion, czxid, ephemeral, bits))| {
-                let permissions = Permissions::from_bits(bits);
-                let acl = ZkAcl::new(vec![AclEntry { permissions, scheme: "ip".into(), id: "::1".into() }]);
-                (path, KeptZnode { data: data.into(), version, cversion, czxid, ephemeral, acl })
+                let permissions = ZkPermissions::from_bits(bits);
+                let acl = ZkAcl::new(vec![ZkAclEntry { permissions, scheme: "ip".into(), id: "::1".into() }]);
+                (path, BackupZnode { data: data.into(), version, cversion, czxid, ephemeral, acl })
             });
-            let tree = Backup { origin: Origin::new("x", "y", "z"), znodes: znodes.collect() };
-            prop_assert_eq!(Backup::parse(&tree.to_text()), Ok(tree));
+            let tree = ZkBackup { origin: BackupOrigin::new("x", "y", "z"), znodes: znodes.collect() };
+            prop_assert_eq!(ZkBackup::parse(&tree.to_text()), Ok(tree));
         }
     }
 }

@@ -1,10 +1,10 @@
-//! A backup of Kafka's part of a ZooKeeper. It is read from a live ensemble ([`Backup::read`]) and written to a file
-//! ([`Backup::to_text`]), without secrets if it is to be shared ([`Backup::without_secrets`]).
+//! A backup of Kafka's part of a ZooKeeper. It is read from a live ensemble ([`ZkBackup::read`]) and written to a file
+//! ([`ZkBackup::to_text`]), without secrets if it is to be shared ([`ZkBackup::without_secrets`]).
 //! [`FakeZooKeeper::holding`](crate::fake::FakeZooKeeper::holding) loads it into a ZooKeeper in memory.
 
 mod file;
-mod harmless;
 mod read;
+mod redaction;
 mod restore;
 
 use std::collections::BTreeMap;
@@ -16,14 +16,14 @@ use crate::client::ZkAcl;
 use crate::znode::Znode;
 
 pub(crate) use self::read::with_list;
-pub use self::restore::{Left, LeftBecause, Restoration};
+pub use self::restore::{RestorePlan, SkipReason, SkippedZnode};
 
 /// The version of the file format.
 const FORMAT: u32 = 1;
 
 /// Where a backup comes from.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Origin {
+pub struct BackupOrigin {
     /// The version of the file format.
     format: u32,
     /// The release of Kafka that wrote the znodes; empty if unknown.
@@ -39,7 +39,7 @@ pub struct Origin {
     pub without_secrets: bool,
 }
 
-impl Origin {
+impl BackupOrigin {
     /// The origin of a backup from this release of Kafka, with the cluster in this state.
     pub fn new(kafka: impl Into<String>, state: impl Into<String>, password_encoder_secret: &str) -> Self {
         let password_encoder_secret = password_encoder_secret.to_owned();
@@ -54,7 +54,7 @@ impl Origin {
 
 /// A znode with its metadata.
 #[derive(Clone, PartialEq, Eq)]
-pub struct KeptZnode {
+pub struct BackupZnode {
     /// The znode's data. No data and zero bytes are treated alike.
     pub data: Bytes,
     /// The znode's data version.
@@ -70,7 +70,7 @@ pub struct KeptZnode {
 }
 
 /// Leaves out the data, because it may contain credentials.
-impl std::fmt::Debug for KeptZnode {
+impl std::fmt::Debug for BackupZnode {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "KeptZnode {{ {} bytes, version {} }}", self.data.len(), self.version)
     }
@@ -78,17 +78,17 @@ impl std::fmt::Debug for KeptZnode {
 
 /// Kafka's part of a ZooKeeper.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Backup {
+pub struct ZkBackup {
     /// Where it comes from.
-    pub origin: Origin,
+    pub origin: BackupOrigin,
     /// Its znodes by path.
-    pub znodes: BTreeMap<String, KeptZnode>,
+    pub znodes: BTreeMap<String, BackupZnode>,
 }
 
-impl Backup {
+impl ZkBackup {
     /// The data and versions only, as an import takes them.
     pub fn znodes(&self) -> BTreeMap<String, Znode> {
-        let znode = |znode: &KeptZnode| Znode {
+        let znode = |znode: &BackupZnode| Znode {
             data: Some(znode.data.clone()).filter(|data| !data.is_empty()),
             version: znode.version.into(),
         };

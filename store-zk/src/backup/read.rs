@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use metadata_core::error::Result;
 
-use super::{Backup, KeptZnode, Origin};
+use super::{BackupOrigin, BackupZnode, ZkBackup};
 use crate::client::{NodeData, ZkAcl, ZkCode, ZkConnector, ZkError, ZkSession};
 use crate::error::{connect_error, zk_error};
 use crate::read::{BulkReader, ReadCounters};
-use crate::znode::path::{Place, ROOTS};
+use crate::znode::path::{ROOTS, ZnodeKind};
 
 /// How many access lists are requested at a time.
 const LISTS_IN_FLIGHT_MAX: usize = 500;
@@ -17,22 +17,22 @@ const LISTS_IN_FLIGHT_MAX: usize = 500;
 /// How many times everything is read at most until nothing changes in between.
 const READS_MAX: u32 = 3;
 
-impl Backup {
+impl ZkBackup {
     /// Reads everything under Kafka's roots once. If the cluster is in use, the znodes may not all be from the same
     /// moment.
     ///
     /// # Errors
     /// ZooKeeper can't be reached, or refuses a read.
-    pub async fn read(connector: &dyn ZkConnector, origin: Origin) -> Result<Self> {
-        Ok(read(connector, origin, 1, Lists::Read).await?.0)
+    pub async fn read(connector: &dyn ZkConnector, origin: BackupOrigin) -> Result<Self> {
+        Ok(read(connector, origin, 1, AccessListMode::Read).await?.0)
     }
 
     /// The same without access lists, for callers that don't need them: each list takes a request of its own.
     ///
     /// # Errors
     /// As [`Self::read`].
-    pub async fn read_without_lists(connector: &dyn ZkConnector, origin: Origin) -> Result<Self> {
-        Ok(read(connector, origin, 1, Lists::LeftOut).await?.0)
+    pub async fn read_without_lists(connector: &dyn ZkConnector, origin: BackupOrigin) -> Result<Self> {
+        Ok(read(connector, origin, 1, AccessListMode::LeftOut).await?.0)
     }
 
     /// Reads everything repeatedly, at most three times, until two readings in a row are the same, so that all znodes
@@ -40,24 +40,24 @@ impl Backup {
     ///
     /// # Errors
     /// As [`Self::read`].
-    pub async fn read_at_rest(connector: &dyn ZkConnector, origin: Origin) -> Result<(Self, Vec<String>)> {
-        read(connector, origin, READS_MAX, Lists::Read).await
+    pub async fn read_at_rest(connector: &dyn ZkConnector, origin: BackupOrigin) -> Result<(Self, Vec<String>)> {
+        read(connector, origin, READS_MAX, AccessListMode::Read).await
     }
 }
 
 /// Whether access lists are read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Lists {
+enum AccessListMode {
     Read,
     LeftOut,
 }
 
 async fn read(
     connector: &dyn ZkConnector,
-    origin: Origin,
+    origin: BackupOrigin,
     reads_max: u32,
-    lists: Lists,
-) -> Result<(Backup, Vec<String>)> {
+    lists: AccessListMode,
+) -> Result<(ZkBackup, Vec<String>)> {
     let session = connector.connect().await.map_err(connect_error)?;
     session.sync("/").await.map_err(|error| zk_error("sync before the backup", error))?;
     let reader = BulkReader::new(Arc::clone(&session), Arc::<ReadCounters>::default());
@@ -73,14 +73,14 @@ async fn read(
         }
     }
     let znodes = match lists {
-        Lists::Read => with_lists(session.as_ref(), nodes).await?,
-        Lists::LeftOut => nodes.into_iter().map(|(path, node)| kept(path, node, ZkAcl::world_all())).collect(),
+        AccessListMode::Read => with_lists(session.as_ref(), nodes).await?,
+        AccessListMode::LeftOut => nodes.into_iter().map(|(path, node)| kept(path, node, ZkAcl::world_all())).collect(),
     };
     drop(reader);
     if let Err(error) = session.close().await {
         tracing::debug!("the session of a backup was not closed: {error}");
     }
-    Ok((Backup { origin, znodes }, moved))
+    Ok((ZkBackup { origin, znodes }, moved))
 }
 
 fn differing(before: &BTreeMap<String, NodeData>, after: &BTreeMap<String, NodeData>) -> Vec<String> {
@@ -91,7 +91,10 @@ fn differing(before: &BTreeMap<String, NodeData>, after: &BTreeMap<String, NodeD
     paths
 }
 
-async fn with_lists(session: &dyn ZkSession, nodes: BTreeMap<String, NodeData>) -> Result<BTreeMap<String, KeptZnode>> {
+async fn with_lists(
+    session: &dyn ZkSession,
+    nodes: BTreeMap<String, NodeData>,
+) -> Result<BTreeMap<String, BackupZnode>> {
     let mut znodes = BTreeMap::new();
     with_list(session, nodes, |path, node, acl| znodes.extend([kept(path, node, acl)])).await?;
     Ok(znodes)
@@ -120,9 +123,9 @@ pub(crate) async fn with_list<N>(
     }
 }
 
-fn kept(path: String, NodeData { data, stat }: NodeData, acl: ZkAcl) -> (String, KeptZnode) {
-    let is_broker = matches!(Place::of(&path), Place::BrokerId(_));
-    let znode = KeptZnode {
+fn kept(path: String, NodeData { data, stat }: NodeData, acl: ZkAcl) -> (String, BackupZnode) {
+    let is_broker = matches!(ZnodeKind::of(&path), ZnodeKind::BrokerId(_));
+    let znode = BackupZnode {
         data,
         version: stat.version.0,
         cversion: stat.cversion,

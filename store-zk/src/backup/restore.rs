@@ -19,12 +19,12 @@ use std::collections::BTreeSet;
 
 use metadata_core::id::{PartitionId, ZkVersion};
 
-use super::{Backup, KeptZnode};
+use super::{BackupZnode, ZkBackup};
 use crate::client::{CreateMode, MULTI_FRAME_OVERHEAD, REQUEST_SIZE_MAX_DEFAULT, ZkError, ZkOp, ZkSession};
 use crate::znode::config::ConfigZnode;
 use crate::znode::controller::decode_epoch;
 use crate::znode::partition::PartitionState;
-use crate::znode::path::{self, CONTROLLER_EPOCH, Family, Place, walk_order};
+use crate::znode::path::{self, CONTROLLER_EPOCH, ZnodeFamily, ZnodeKind, walk_order};
 use crate::znode::scram;
 use crate::znode::topic::TopicZnode;
 
@@ -36,27 +36,27 @@ const NAMED_MAX: usize = 5;
 
 /// What is to be written, parents before their children.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Restoration {
+pub struct RestorePlan {
     /// The operations. Each set expects the version that was read.
     pub ops: Vec<ZkOp>,
     /// What these operations take away, and which access they restore, one sentence each.
     pub warnings: Vec<String>,
     /// What was requested and stays as it is, although the backup differs.
-    pub left: Vec<Left>,
+    pub left: Vec<SkippedZnode>,
 }
 
 /// A znode that stays as it is.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Left {
+pub struct SkippedZnode {
     /// The znode's path.
     pub path: String,
     /// Why it stays as it is.
-    pub why: LeftBecause,
+    pub why: SkipReason,
 }
 
 /// Why a znode stays as it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LeftBecause {
+pub enum SkipReason {
     /// It exists. It is replaced only if it is named explicitly.
     ItIsThere,
     /// It exists, and an older one would do harm: a partition's state, the last block of producer ids, the controller's
@@ -69,17 +69,17 @@ pub enum LeftBecause {
 }
 
 /// What to do with one znode.
-enum Step {
+enum RestoreStep {
     Write(ZkOp),
     /// It is already as it should be.
     Same,
-    Leave(LeftBecause),
+    Leave(SkipReason),
 }
 
-impl Backup {
+impl ZkBackup {
     /// Plans how to restore every znode at or below one of these paths, and the parents that they need. `present` is
     /// ZooKeeper's current content.
-    pub fn restoration(&self, present: &Self, paths: &[String]) -> Restoration {
+    pub fn restoration(&self, present: &Self, paths: &[String]) -> RestorePlan {
         let below = |path: &str, root: &str| {
             root == "/" || path.strip_prefix(root).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         };
@@ -88,7 +88,7 @@ impl Backup {
             wanted.insert(path.as_str());
             // The next controller ignores partitions that were written in a higher epoch than its own, so the epoch is
             // restored too.
-            if Place::of(path).family() == Family::PartitionStates {
+            if ZnodeKind::of(path).family() == ZnodeFamily::PartitionStates {
                 wanted.insert(CONTROLLER_EPOCH);
             }
             let missing_parent =
@@ -97,13 +97,13 @@ impl Backup {
         }
         let mut wanted: Vec<&str> = wanted.into_iter().collect();
         wanted.sort_by(|one, other| walk_order(one, other));
-        let both = Both { kept: self, present, named: paths };
-        let (mut restoration, mut access, mut replaced) = (Restoration::default(), Vec::new(), Vec::new());
+        let both = RestoreInputs { kept: self, present, named: paths };
+        let (mut restoration, mut access, mut replaced) = (RestorePlan::default(), Vec::new(), Vec::new());
         for path in wanted {
             let Some(kept) = self.znodes.get(path) else { continue };
             match both.step(path, kept) {
-                Step::Write(op) => match (present.znodes.get(path), Place::of(path)) {
-                    (Some(present), Place::Topic(topic)) => {
+                RestoreStep::Write(op) => match (present.znodes.get(path), ZnodeKind::of(path)) {
+                    (Some(present), ZnodeKind::Topic(topic)) => {
                         restoration.warnings.extend(losses(topic, kept, present));
                         replaced.push(op);
                     }
@@ -114,8 +114,8 @@ impl Backup {
                         restoration.ops.push(op);
                     }
                 },
-                Step::Same => {}
-                Step::Leave(why) => restoration.left.push(Left { path: path.to_owned(), why }),
+                RestoreStep::Same => {}
+                RestoreStep::Leave(why) => restoration.left.push(SkippedZnode { path: path.to_owned(), why }),
             }
         }
         // After the states of their partitions, because a restore that was interrupted must still see that the states
@@ -132,40 +132,43 @@ impl Backup {
 }
 
 /// The backup, the current content, and the requested paths.
-struct Both<'a> {
-    kept: &'a Backup,
-    present: &'a Backup,
+struct RestoreInputs<'a> {
+    kept: &'a ZkBackup,
+    present: &'a ZkBackup,
     named: &'a [String],
 }
 
-impl Both<'_> {
-    fn step(&self, path: &str, kept: &KeptZnode) -> Step {
-        let place = Place::of(path);
+impl RestoreInputs<'_> {
+    fn step(&self, path: &str, kept: &BackupZnode) -> RestoreStep {
+        let place = ZnodeKind::of(path);
         let present = self.present.znodes.get(path);
         if present.is_some_and(|present| present.data == kept.data) {
-            return Step::Same;
+            return RestoreStep::Same;
         }
         let is_over = match place.family() {
-            Family::Notifications | Family::BrokerEvents | Family::AdminRequests | Family::Migration => true,
+            ZnodeFamily::Notifications
+            | ZnodeFamily::BrokerEvents
+            | ZnodeFamily::AdminRequests
+            | ZnodeFamily::Migration => true,
             // Otherwise a topic that was created again under the same name would be deleted.
-            Family::PendingDeletions => match place {
-                Place::PendingDeletion(topic) => self.present.znodes.contains_key(&path::topic(topic)),
+            ZnodeFamily::PendingDeletions => match place {
+                ZnodeKind::PendingDeletion(topic) => self.present.znodes.contains_key(&path::topic(topic)),
                 _ => false,
             },
             // A KRaft controller's registration is permanent, and would keep the brokers from electing one.
-            _ => kept.ephemeral || place == Place::Controller,
+            _ => kept.ephemeral || place == ZnodeKind::Controller,
         };
         if is_over {
-            return Step::Leave(LeftBecause::ItIsOver);
+            return RestoreStep::Leave(SkipReason::ItIsOver);
         }
         let Some(present) = present else {
             return match place {
-                Place::Partition(topic, partition) | Place::PartitionState(topic, partition)
+                ZnodeKind::Partition(topic, partition) | ZnodeKind::PartitionState(topic, partition)
                     if !self.has_partition(topic, partition) =>
                 {
-                    Step::Leave(LeftBecause::TheTopicIsAnother)
+                    RestoreStep::Leave(SkipReason::TheTopicIsAnother)
                 }
-                _ => Step::Write(ZkOp::Create {
+                _ => RestoreStep::Write(ZkOp::Create {
                     path: path.to_owned(),
                     data: kept.data.clone(),
                     acl: kept.acl.clone(),
@@ -174,17 +177,17 @@ impl Both<'_> {
             };
         };
         let (is_set, why) = match place {
-            Place::ControllerEpoch => {
-                (decode_epoch(&present.data).ok() < decode_epoch(&kept.data).ok(), LeftBecause::ItMustNotGoBack)
+            ZnodeKind::ControllerEpoch => {
+                (decode_epoch(&present.data).ok() < decode_epoch(&kept.data).ok(), SkipReason::ItMustNotGoBack)
             }
-            Place::PartitionState(topic, _) => (self.becomes_another(topic), LeftBecause::ItMustNotGoBack),
-            Place::ProducerIds => (false, LeftBecause::ItMustNotGoBack),
-            _ => (self.is_named(path), LeftBecause::ItIsThere),
+            ZnodeKind::PartitionState(topic, _) => (self.becomes_another(topic), SkipReason::ItMustNotGoBack),
+            ZnodeKind::ProducerIds => (false, SkipReason::ItMustNotGoBack),
+            _ => (self.is_named(path), SkipReason::ItIsThere),
         };
         if is_set {
-            Step::Write(ZkOp::set_data(path, kept.data.clone(), ZkVersion(present.version)))
+            RestoreStep::Write(ZkOp::set_data(path, kept.data.clone(), ZkVersion(present.version)))
         } else {
-            Step::Leave(why)
+            RestoreStep::Leave(why)
         }
     }
 
@@ -196,7 +199,7 @@ impl Both<'_> {
     fn topics(&self, topic: &str) -> Option<(TopicZnode, TopicZnode)> {
         let path = path::topic(topic);
         let (kept, present) = (self.kept.znodes.get(&path)?, self.present.znodes.get(&path)?);
-        let topic = |znode: &KeptZnode| TopicZnode::decode(&znode.data).ok();
+        let topic = |znode: &BackupZnode| TopicZnode::decode(&znode.data).ok();
         (kept.data != present.data).then(|| Some((topic(kept)?, topic(present)?))).flatten()
     }
 
@@ -228,7 +231,7 @@ fn is_another(kept: &TopicZnode, present: &TopicZnode) -> bool {
 }
 
 /// What a topic loses when an older version of it is restored.
-fn losses(name: &str, kept: &KeptZnode, present: &KeptZnode) -> Vec<String> {
+fn losses(name: &str, kept: &BackupZnode, present: &BackupZnode) -> Vec<String> {
     let (Ok(kept), Ok(present)) = (TopicZnode::decode(&kept.data), TopicZnode::decode(&present.data)) else {
         return vec![format!("topic {name} is replaced, and what it loses is unknown because its znode can't be read")];
     };
@@ -268,10 +271,10 @@ fn losses(name: &str, kept: &KeptZnode, present: &KeptZnode) -> Vec<String> {
 }
 
 /// Whether this restores a user's access.
-fn gives_access(path: &str, kept: &KeptZnode) -> bool {
-    match Place::of(path) {
-        Place::Acl(..) | Place::Token(_) => true,
-        Place::User(_) => ConfigZnode::decode(Some(&kept.data))
+fn gives_access(path: &str, kept: &BackupZnode) -> bool {
+    match ZnodeKind::of(path) {
+        ZnodeKind::Acl(..) | ZnodeKind::Token(_) => true,
+        ZnodeKind::User(_) => ConfigZnode::decode(Some(&kept.data))
             .is_ok_and(|ConfigZnode(config)| config.keys().any(|key| scram::mechanism_code(key).is_some())),
         _ => false,
     }
@@ -285,7 +288,7 @@ fn some(mut all: Vec<String>) -> String {
     if more > 0 { format!("{named} and {more} more") } else { named }
 }
 
-impl Restoration {
+impl RestorePlan {
     /// Writes the operations in requests of some hundred each. If one fails, the earlier ones stay applied, and a new
     /// plan continues from there.
     ///
@@ -310,13 +313,13 @@ impl Restoration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backup::Origin;
+    use crate::backup::BackupOrigin;
     use crate::client::ZkAcl;
     use crate::znode::path::PRODUCER_IDS;
 
-    fn backup(znodes: &[(&str, &str)]) -> Backup {
+    fn backup(znodes: &[(&str, &str)]) -> ZkBackup {
         let znodes = znodes.iter().map(|(path, data)| {
-            let znode = KeptZnode {
+            let znode = BackupZnode {
                 data: (*data).to_owned().into(),
                 version: 0,
                 cversion: 0,
@@ -326,10 +329,10 @@ mod tests {
             };
             ((*path).to_owned(), znode)
         });
-        Backup { origin: Origin::live("x"), znodes: znodes.collect() }
+        ZkBackup { origin: BackupOrigin::live("x"), znodes: znodes.collect() }
     }
 
-    fn restoration(kept: &[(&str, &str)], present: &[(&str, &str)], paths: &[&str]) -> Restoration {
+    fn restoration(kept: &[(&str, &str)], present: &[(&str, &str)], paths: &[&str]) -> RestorePlan {
         backup(kept).restoration(&backup(present), &paths.iter().map(|path| (*path).to_owned()).collect::<Vec<_>>())
     }
 
@@ -345,9 +348,9 @@ mod tests {
     /// What happens to one znode: `kept` is in the backup, `present` is in ZooKeeper.
     #[test]
     fn what_is_there_stays_unless_it_is_named_by_itself() {
-        use LeftBecause::{ItIsOver, ItIsThere, ItMustNotGoBack, TheTopicIsAnother};
-        const MAKE: Result<&str, LeftBecause> = Ok("make");
-        const SET: Result<&str, LeftBecause> = Ok("set");
+        use SkipReason::{ItIsOver, ItIsThere, ItMustNotGoBack, TheTopicIsAnother};
+        const MAKE: Result<&str, SkipReason> = Ok("make");
+        const SET: Result<&str, SkipReason> = Ok("set");
         let same_topic = [(TOPIC, OLD)];
         let rows = [
             // Things that an operator may change.
@@ -436,24 +439,24 @@ mod tests {
         let said = restoration(&kept, &[], &["/"]).warnings;
         assert_eq!(said.len(), 1);
         assert!(said[0].ends_with("revoked since then: /config/users/0, /config/users/1, /config/users/2, /config/users/3, /config/users/4 and 3 more"), "{said:?}");
-        assert_eq!(restoration(&kept, &kept, &["/"]), Restoration::default());
+        assert_eq!(restoration(&kept, &kept, &["/"]), RestorePlan::default());
     }
 }
 
 #[cfg(test)]
 mod on_the_fake {
     use super::*;
-    use crate::backup::Origin;
+    use crate::backup::BackupOrigin;
     use crate::client::ZkConnector as _;
     use crate::fake::FakeZooKeeper;
 
-    async fn present(zookeeper: &FakeZooKeeper) -> Backup {
-        Backup::read(&zookeeper.connector(), Origin::live("now")).await.unwrap()
+    async fn present(zookeeper: &FakeZooKeeper) -> ZkBackup {
+        ZkBackup::read(&zookeeper.connector(), BackupOrigin::live("now")).await.unwrap()
     }
 
     #[tokio::test]
     async fn what_was_lost_comes_back_and_what_is_newer_stays() {
-        let kept = Backup::parse(include_str!("../../testdata/captured/kafka-3.9.2.jsonl")).unwrap();
+        let kept = ZkBackup::parse(include_str!("../../testdata/captured/kafka-3.9.2.jsonl")).unwrap();
         let zookeeper = FakeZooKeeper::holding(&kept);
         assert_eq!(present(&zookeeper).await.znodes, kept.znodes);
 
@@ -476,13 +479,13 @@ mod on_the_fake {
         assert_eq!((plan.ops.len(), plan.left.len()), (5, 0), "{plan:#?}");
         plan.carry_out(session.as_ref()).await.unwrap();
         let plan = kept.restoration(&present(&zookeeper).await, &["/".to_owned()]);
-        let left = |plan: &Restoration| plan.left.iter().map(|left| left.path.clone()).collect::<Vec<_>>();
+        let left = |plan: &RestorePlan| plan.left.iter().map(|left| left.path.clone()).collect::<Vec<_>>();
         assert_eq!(left(&plan), [config.as_str(), "/controller"]);
         plan.carry_out(session.as_ref()).await.unwrap();
         let plan = kept.restoration(&present(&zookeeper).await, &[config]);
         plan.carry_out(session.as_ref()).await.unwrap();
         let restored = present(&zookeeper).await;
-        let data = |backup: &Backup| -> Vec<_> {
+        let data = |backup: &ZkBackup| -> Vec<_> {
             let lasting = backup.znodes.iter().filter(|(path, _)| *path != "/controller");
             lasting.map(|(path, znode)| (path.clone(), znode.data.clone(), znode.acl.clone())).collect()
         };
@@ -497,8 +500,8 @@ mod on_the_fake {
 
     #[tokio::test]
     async fn a_large_backup_goes_in_several_requests_and_what_changed_meanwhile_is_no_matter_of_luck() {
-        let mut kept = Backup { origin: Origin::live("x"), znodes: [].into() };
-        let znode = KeptZnode {
+        let mut kept = ZkBackup { origin: BackupOrigin::live("x"), znodes: [].into() };
+        let znode = BackupZnode {
             data: vec![b'x'; 1000].into(),
             version: 0,
             cversion: 0,

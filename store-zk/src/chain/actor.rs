@@ -5,27 +5,27 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use fencing::SyncState;
-use metadata_core::error::{Error, ErrorKind, Outcome, Result};
+use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{Position, TimestampMs, ZkVersion};
 use metadata_core::image::MetadataImage;
-use metadata_core::leadership::{AfterClaim, Expected, LogExtent, ZkClaim, ZkWatermark};
-use metadata_core::store::{MetadataBatch, Unrepresentable};
+use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, LogExtent, ZkClaim, ZkWatermark};
+use metadata_core::store::{MetadataBatch, UnrepresentableEntity};
 use tokio::sync::{Notify, OwnedSemaphorePermit, mpsc, oneshot};
 
-use super::batch::{Cut, MULTI_SIZE_MAX, Planned, Queued};
-use super::brokers_present::BrokersPresent;
-use super::claim::{Claimant, HeldClaim};
-use super::left_out::Repaired;
+use super::batch::{BatchPlan, MULTI_SIZE_MAX, MultiSlice, QueuedBatch};
+use super::brokers_present::BrokerPresenceWatch;
+use super::claim::{HeldClaim, RoleClaimant};
+use super::left_out::RepairOutcome;
 use super::notifications::SWEEP_EVERY;
-use super::shared::SharedSettings;
-use super::window::{Confirmed, Failure, Window};
-use super::writer::Command;
+use super::shared_settings::SharedSettingsState;
+use super::window::{ConfirmedState, MultiFailure, MultiWindow};
+use super::writer::ChainCommand;
 use crate::client::{ZkConnector, ZkOp, ZkSession};
-use crate::import::{ImportContext, Problem};
-use crate::project::{Entity, ProjectionContext, project};
+use crate::import::{ImportContext, ImportProblem};
+use crate::project::{ProjectedEntity, ProjectionContext, project};
 use crate::read::{BulkReader, ReadCounters};
-use crate::restored::RestoreFlags;
-use crate::znode::marker::{ChainState, Marker};
+use crate::restore_detection::RestoreFlags;
+use crate::znode::marker::{ChainState, MigrationMarker};
 use crate::znode::password::PasswordSecret;
 
 /// What the chain needs to know.
@@ -39,9 +39,9 @@ pub(crate) struct ActorOptions {
     /// Counts writes by other clients that conflicted with ours.
     pub(crate) foreign_writes: Arc<AtomicU64>,
     /// Publishes what is too large to be sent.
-    pub(crate) left_out: Arc<Mutex<Vec<Unrepresentable>>>,
+    pub(crate) left_out: Arc<Mutex<Vec<UnrepresentableEntity>>>,
     /// Publishes what brokers have written and the log can't hold.
-    pub(crate) held_back: Arc<Mutex<Vec<Problem>>>,
+    pub(crate) held_back: Arc<Mutex<Vec<ImportProblem>>>,
     /// Whether ZooKeeper was loaded since the claim that was made in order to copy it.
     pub(crate) loaded: Arc<AtomicBool>,
     /// Whether the claim overruled another controller, whose partitions the log has to take over.
@@ -56,7 +56,7 @@ pub(crate) struct ActorOptions {
 
 /// What a multi in flight contains.
 #[derive(Debug)]
-pub(super) struct Tag {
+pub(super) struct MultiContent {
     /// The index in the plan of each of our ops in it.
     pub(super) indices: Vec<u32>,
     /// Whether it is the last one of its batch.
@@ -65,57 +65,57 @@ pub(super) struct Tag {
 
 /// The next op to issue: the queued batch, and the op within it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Cursor {
+pub(super) struct OpCursor {
     pub(super) batch: usize,
     pub(super) op: u32,
 }
 
 /// The chain under one claim.
-pub(super) struct Actor {
+pub(super) struct ChainActor {
     pub(super) connector: Arc<dyn ZkConnector>,
-    pub(super) claimant: Claimant,
+    pub(super) claimant: RoleClaimant,
     pub(super) options: ActorOptions,
     pub(super) zk: ZkClaim,
-    pub(super) next: AfterClaim,
+    pub(super) next: ClaimFollowUp,
     /// Whether the claim was made in order to copy ZooKeeper.
     pub(super) is_to_be_copied: bool,
     /// What our log is known to contain, for the next claim.
-    pub(super) expected: Expected,
-    pub(super) window: Window<Tag>,
-    pub(super) queue: VecDeque<Queued>,
-    pub(super) cursor: Cursor,
-    pub(super) brokers: BrokersPresent,
+    pub(super) expected: ExpectedContent,
+    pub(super) window: MultiWindow<MultiContent>,
+    pub(super) queue: VecDeque<QueuedBatch>,
+    pub(super) cursor: OpCursor,
+    pub(super) brokers: BrokerPresenceWatch,
     /// Entities with something too large to be sent, so that ZooKeeper has an older state of them or nothing. While
     /// there are any, the marker says that a sync is running, because a successor doesn't know about them.
-    pub(super) left_out: HashSet<Entity>,
+    pub(super) left_out: HashSet<ProjectedEntity>,
     /// The version of the producer id block that our next one replaces, if it is known.
     pub(super) producer_ids: Option<ZkVersion>,
     /// The settings that brokers write too, if they do.
-    pub(super) shared: Option<SharedSettings>,
+    pub(super) shared: Option<SharedSettingsState>,
     /// How many connections were lost since a multi was last known to be applied.
     pub(super) losses: u32,
     /// Set when a batch is refused because of its position; cleared by the next barrier.
     pub(super) refusing: bool,
     /// The reason why the chain stopped, which is permanent.
-    pub(super) stopped: Option<Stop>,
+    pub(super) stopped: Option<ChainStop>,
 }
 
 /// Why the chain stopped. It is copied into every answer from then on.
 #[derive(Debug, Clone)]
-pub(super) struct Stop {
+pub(super) struct ChainStop {
     pub(super) kind: ErrorKind,
     pub(super) message: String,
 }
 
-impl Stop {
+impl ChainStop {
     pub(super) fn of(error: &Error) -> Self {
         Self { kind: error.kind(), message: error.to_string() }
     }
 
-    fn error(&self, outcome: Outcome) -> Error {
+    fn error(&self, outcome: WriteOutcome) -> Error {
         match outcome {
-            Outcome::NotApplied => Error::not_applied(self.kind, self.message.clone()),
-            Outcome::Unknown => Error::unknown(self.kind, self.message.clone()),
+            WriteOutcome::NotApplied => Error::not_applied(self.kind, self.message.clone()),
+            WriteOutcome::Unknown => Error::unknown(self.kind, self.message.clone()),
         }
     }
 }
@@ -124,26 +124,26 @@ impl Stop {
 pub(crate) fn start(
     connector: Arc<dyn ZkConnector>,
     session: Arc<dyn ZkSession>,
-    claimant: Claimant,
-    expected: Expected,
+    claimant: RoleClaimant,
+    expected: ExpectedContent,
     held: HeldClaim,
     options: ActorOptions,
-) -> mpsc::UnboundedSender<Command> {
+) -> mpsc::UnboundedSender<ChainCommand> {
     let (commands, received) = mpsc::unbounded_channel();
-    let confirmed = Confirmed { marker: held.marker, version: held.marker_version };
-    let shared = options.shared.clone().map(|noticed| SharedSettings::watch(&session, noticed));
-    let actor = Actor {
+    let confirmed = ConfirmedState { marker: held.marker, version: held.marker_version };
+    let shared = options.shared.clone().map(|noticed| SharedSettingsState::watch(&session, noticed));
+    let actor = ChainActor {
         connector,
         claimant,
         options,
         zk: held.zk,
         next: held.next,
-        is_to_be_copied: held.next == AfterClaim::Copy,
+        is_to_be_copied: held.next == ClaimFollowUp::Copy,
         expected,
-        brokers: BrokersPresent::watch(Arc::clone(&session)),
-        window: Window::new(session, held.zk.epoch_zk_version, confirmed),
+        brokers: BrokerPresenceWatch::watch(Arc::clone(&session)),
+        window: MultiWindow::new(session, held.zk.epoch_zk_version, confirmed),
         queue: VecDeque::new(),
-        cursor: Cursor { batch: 0, op: 0 },
+        cursor: OpCursor { batch: 0, op: 0 },
         left_out: HashSet::new(),
         producer_ids: None,
         shared,
@@ -155,8 +155,8 @@ pub(crate) fn start(
     commands
 }
 
-impl Actor {
-    async fn run(mut self, mut commands: mpsc::UnboundedReceiver<Command>) {
+impl ChainActor {
+    async fn run(mut self, mut commands: mpsc::UnboundedReceiver<ChainCommand>) {
         self.rewind();
         let mut sweep = tokio::time::interval_at(tokio::time::Instant::now() + SWEEP_EVERY, SWEEP_EVERY);
         sweep.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -165,10 +165,10 @@ impl Actor {
             self.issue().await;
             tokio::select! {
                 biased;
-                answer = self.window.next() => self.answered(answer).await,
+                answer = self.window.wait_for_answer() => self.handle_answer(answer).await,
                 _ = sweep.tick() => self.sweep_notifications().await,
                 command = commands.recv() => match command {
-                    Some(command) => self.command(command).await,
+                    Some(command) => self.handle_command(command).await,
                     None => break,
                 },
             }
@@ -191,58 +191,61 @@ impl Actor {
         self.chain().is_some_and(|chain| chain.restored)
     }
 
-    async fn command(&mut self, command: Command) {
+    async fn handle_command(&mut self, command: ChainCommand) {
         match command {
-            Command::Submit { batch, permit, answer } => self.submit(*batch, permit, answer),
-            Command::Barrier { answer } => {
+            ChainCommand::Submit { batch, permit, answer } => self.submit(*batch, permit, answer),
+            ChainCommand::Barrier { answer } => {
                 let result = self.barrier().await;
                 let _ = answer.send(result);
             }
-            Command::FullSync { image, base, answer } => {
+            ChainCommand::FullSync { image, base, answer } => {
                 self.settle_all().await;
                 let result = self.full_sync(&image, base.as_deref()).await;
                 self.publish();
                 let _ = answer.send(result);
             }
-            Command::ReserveProducerIds { next, answer } => {
+            ChainCommand::ReserveProducerIds { next, answer } => {
                 let result = self.reserve_producer_ids(next).await;
                 let _ = answer.send(result);
             }
-            Command::RemoveGuard { answer } => {
+            ChainCommand::RemoveGuard { answer } => {
                 let result = self.remove_guard().await;
                 let _ = answer.send(result);
             }
-            Command::Lacking { image, everything, answer } => {
-                let result = self.lacking(&image, everything).await;
+            ChainCommand::Lacking { image, everything, answer } => {
+                let result = self.read_missing_records(&image, everything).await;
                 let _ = answer.send(result);
             }
-            Command::FindEmptyConfigs { image, topics, answer } => {
+            ChainCommand::FindEmptyConfigs { image, topics, answer } => {
                 let result = self.find_empty_configs(&image, topics).await;
                 let _ = answer.send(result);
             }
-            Command::RestoreConfigs { image, empty, answer } => {
+            ChainCommand::RestoreConfigs { image, empty, answer } => {
                 let result = self.restore_configs(&image, empty).await;
                 let _ = answer.send(result);
             }
-            Command::Change { before, after, answer } => {
+            ChainCommand::Change { before, after, answer } => {
                 let result = self.change(&before, &after).await;
                 let _ = answer.send(result);
             }
         }
     }
 
-    async fn answered(&mut self, answer: std::result::Result<(Tag, Vec<crate::client::OpResult>), Failure>) {
+    async fn handle_answer(
+        &mut self,
+        answer: std::result::Result<(MultiContent, Vec<crate::client::OpResult>), MultiFailure>,
+    ) {
         match answer {
             Ok((tag, _)) => {
                 self.losses = 0;
-                self.applied(&tag);
+                self.note_applied(&tag);
             }
             Err(failure) => self.settle(failure).await,
         }
     }
 
     /// Records that the oldest multi is in ZooKeeper.
-    pub(super) fn applied(&mut self, tag: &Tag) {
+    pub(super) fn note_applied(&mut self, tag: &MultiContent) {
         if !tag.last {
             if let Some(begun) = self.queue.front_mut() {
                 begun.partial = true;
@@ -262,10 +265,10 @@ impl Actor {
         answer: oneshot::Sender<Result<Position>>,
     ) {
         let at = self.queue.back().map_or(self.window.confirmed().marker.position, |last| last.batch.end());
-        let mut queued = Queued::new(batch, answer, permit);
+        let mut queued = QueuedBatch::new(batch, answer, permit);
         if let Some(stop) = &self.stopped {
-            queued.fail(stop.error(Outcome::NotApplied));
-        } else if self.next != AfterClaim::Resume {
+            queued.fail(stop.error(WriteOutcome::NotApplied));
+        } else if self.next != ClaimFollowUp::Resume {
             queued.fail(Error::not_applied(
                 ErrorKind::Conflict,
                 "ZooKeeper is not in sync yet; run a full sync before the first batch",
@@ -311,14 +314,14 @@ impl Actor {
     pub(super) fn learn(&mut self, after: &MetadataImage, from: Position) {
         let end = after.position();
         let mut extent = match &self.expected {
-            Expected::Log(extent) | Expected::LogOverruling(extent) => extent.clone(),
-            Expected::Nothing => LogExtent::default(),
+            ExpectedContent::Log(extent) | ExpectedContent::LogOverruling(extent) => extent.clone(),
+            ExpectedContent::Nothing => LogExtent::default(),
         };
         if extent.epochs.last().is_none_or(|(epoch, _)| *epoch < end.epoch) {
             extent.epochs.push((end.epoch, from.end_offset));
         }
         extent.end_offset = extent.end_offset.max(end.end_offset);
-        self.expected = Expected::Log(extent);
+        self.expected = ExpectedContent::Log(extent);
     }
 
     /// Issues as many multis as the window has room for.
@@ -326,20 +329,21 @@ impl Actor {
         while self.stopped.is_none() && self.window.has_room() && self.cursor.batch < self.queue.len() {
             self.plan_at_cursor();
             let repaired = match self.repair_at_cursor().await {
-                Repaired::Yes => self.look_at_producer_ids().await,
+                RepairOutcome::Yes => self.look_at_producer_ids().await,
                 not_yet => not_yet,
             };
             match repaired {
-                Repaired::Yes => {}
-                Repaired::AfterTheWindow => return,
-                Repaired::Failed => continue,
+                RepairOutcome::Yes => {}
+                RepairOutcome::AfterTheWindow => return,
+                RepairOutcome::Failed => continue,
             }
             let Some(queued) = self.queue.get(self.cursor.batch) else { return };
             let Some(planned) = &queued.plan else { return };
             let (expected, end) = (queued.batch.expected(), queued.batch.end());
             let room = self.room();
             let chroot = self.window.session().chroot().len();
-            let Cut { mut ops, indices, next_op, last } = planned.cut(self.cursor.op, room, chroot, &self.left_out);
+            let MultiSlice { mut ops, indices, next_op, last } =
+                planned.cut(self.cursor.op, room, chroot, &self.left_out);
             let marker = if last {
                 self.marker(self.sync_state(), end, None, 0, false)
             } else {
@@ -347,11 +351,11 @@ impl Actor {
                 self.marker(sync, expected, Some(end), next_op, planned.notify)
             };
             self.expect_producer_ids(&mut ops);
-            self.window.issue(marker, ops, Tag { indices, last });
+            self.window.issue(marker, ops, MultiContent { indices, last });
             self.cursor = if last {
-                Cursor { batch: self.cursor.batch + 1, op: 0 }
+                OpCursor { batch: self.cursor.batch + 1, op: 0 }
             } else {
-                Cursor { op: next_op, ..self.cursor }
+                OpCursor { op: next_op, ..self.cursor }
             };
         }
     }
@@ -369,7 +373,7 @@ impl Actor {
         }
         report(&plan.unrepresentable);
         let withheld = plan.withheld_ops();
-        queued.plan = Some(Planned::new(plan.ops, notify, withheld));
+        queued.plan = Some(BatchPlan::new(plan.ops, notify, withheld));
         self.note_what_fits_again();
         self.leave_out_oversize();
     }
@@ -415,8 +419,8 @@ impl Actor {
         batch_end: Option<Position>,
         next_op: u32,
         notify: bool,
-    ) -> Marker {
-        Marker {
+    ) -> MigrationMarker {
+        MigrationMarker {
             controller: Some(self.claimant.leadership.id),
             controller_epoch: Some(self.claimant.leadership.epoch),
             position,
@@ -438,7 +442,7 @@ impl Actor {
     /// Moves the cursor behind what is confirmed.
     pub(super) fn rewind(&mut self) {
         let next_op = self.begun().map_or(0, |chain| chain.next_op);
-        self.cursor = Cursor { batch: 0, op: next_op };
+        self.cursor = OpCursor { batch: 0, op: next_op };
         // Some of what was in flight may not have been applied.
         self.producer_ids = None;
     }
@@ -451,8 +455,8 @@ impl Actor {
                 // Issuing ran into a failure, which is already handled.
                 continue;
             }
-            let answer = self.window.next().await;
-            self.answered(answer).await;
+            let answer = self.window.wait_for_answer().await;
+            self.handle_answer(answer).await;
         }
     }
 
@@ -463,13 +467,13 @@ impl Actor {
     /// The chain has stopped.
     pub(super) async fn write_alone(&mut self, ops: Vec<ZkOp>) -> Result<bool> {
         let marker = self.window.confirmed().marker.clone();
-        self.window.issue(marker, ops, Tag { indices: Vec::new(), last: false });
-        match self.window.next().await {
+        self.window.issue(marker, ops, MultiContent { indices: Vec::new(), last: false });
+        match self.window.wait_for_answer().await {
             Ok(_) => {
                 self.losses = 0;
                 return Ok(true);
             }
-            Err(Failure::ForeignWrite { .. }) => drop(self.window.drain().await),
+            Err(MultiFailure::ForeignWrite { .. }) => drop(self.window.drain().await),
             Err(failure) => self.settle(failure).await,
         }
         self.stopped.as_ref().map_or(Ok(false), |_| Err(self.stop_error()))
@@ -479,7 +483,7 @@ impl Actor {
         loop {
             self.settle_all().await;
             if let Some(stop) = &self.stopped {
-                return Err(stop.error(Outcome::Unknown));
+                return Err(stop.error(WriteOutcome::Unknown));
             }
             match self.window.confirm().await {
                 Ok(()) => {
@@ -493,7 +497,7 @@ impl Actor {
 
     /// Stops the chain permanently and tells every waiting caller what is known about its batch.
     pub(super) fn stop(&mut self, error: &Error) {
-        let stop = Stop::of(error);
+        let stop = ChainStop::of(error);
         tracing::warn!(reason = stop.message, "the write chain stops");
         for mut queued in self.queue.drain(..) {
             let outcome = queued.outcome();
@@ -503,7 +507,7 @@ impl Actor {
     }
 
     /// Marks the batches whose multis were sent: whether those were applied is unknown until ZooKeeper is read.
-    pub(super) fn doubt(&mut self) {
+    pub(super) fn mark_in_doubt(&mut self) {
         let issued = self.cursor.batch + usize::from(self.cursor.op > 0);
         for queued in self.queue.iter_mut().take(issued) {
             queued.in_doubt = true;
@@ -511,7 +515,7 @@ impl Actor {
     }
 
     /// Clears those doubts, because the confirmed marker shows what was applied.
-    pub(super) fn settled(&mut self) {
+    pub(super) fn clear_doubts(&mut self) {
         for queued in &mut self.queue {
             queued.in_doubt = false;
         }
@@ -522,7 +526,7 @@ impl Actor {
         self.rewind();
     }
 
-    pub(super) fn saw_foreign_write(&self) {
+    pub(super) fn note_foreign_write(&self) {
         self.options.foreign_writes.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -537,21 +541,21 @@ impl Actor {
     }
 
     pub(super) fn stop_error(&self) -> Error {
-        let gone = Stop { kind: ErrorKind::Unavailable, message: "the write chain has stopped".to_owned() };
-        self.stopped.as_ref().unwrap_or(&gone).error(Outcome::Unknown)
+        let gone = ChainStop { kind: ErrorKind::Unavailable, message: "the write chain has stopped".to_owned() };
+        self.stopped.as_ref().unwrap_or(&gone).error(WriteOutcome::Unknown)
     }
 
     /// Takes over a new claim of ours.
     pub(super) fn adopt(&mut self, session: Arc<dyn ZkSession>, held: HeldClaim) {
         self.zk = held.zk;
         self.watch(&session);
-        let confirmed = Confirmed { marker: held.marker, version: held.marker_version };
+        let confirmed = ConfirmedState { marker: held.marker, version: held.marker_version };
         self.window.restart(session, held.zk.epoch_zk_version, confirmed);
     }
 
     /// Watches for writes by other clients, over a new connection.
     pub(super) fn watch(&mut self, session: &Arc<dyn ZkSession>) {
-        self.brokers = BrokersPresent::watch(Arc::clone(session));
+        self.brokers = BrokerPresenceWatch::watch(Arc::clone(session));
         if let Some(shared) = &mut self.shared {
             shared.watch_anew(session);
         }
@@ -562,8 +566,8 @@ impl Actor {
     }
 
     /// Records that ZooKeeper is in sync.
-    pub(super) fn finished_sync(&mut self) {
-        self.next = AfterClaim::Resume;
+    pub(super) fn note_synced(&mut self) {
+        self.next = ClaimFollowUp::Resume;
         self.refusing = false;
         self.options.overrules = false;
         // A batch that a predecessor had begun no longer counts: the next batch starts at its first op.
@@ -574,7 +578,7 @@ impl Actor {
     }
 }
 
-pub(super) fn report(unrepresentable: &[Unrepresentable]) {
+pub(super) fn report(unrepresentable: &[UnrepresentableEntity]) {
     for lost in unrepresentable {
         tracing::warn!(entity = lost.entity, reason = lost.reason, "ZooKeeper can't hold it");
     }

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use metadata_core::error::{Error, Outcome, Result};
+use metadata_core::error::{Error, Result, WriteOutcome};
 use metadata_core::id::Position;
 use metadata_core::store::MetadataBatch;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use crate::client::ZkOp;
-use crate::project::{CreateMode, Entity, PlannedOp, Replanned, ZnodeOp};
+use crate::project::{PlannedOp, ProjectedEntity, ReplacementOps, ZnodeLifetime, ZnodeOp};
 
 /// The most of our ops in one multi. The rate no longer grows beyond this.
 pub(super) const OPS_PER_MULTI_MAX: usize = 100;
@@ -17,10 +17,10 @@ pub(super) const OPS_PER_MULTI_MAX: usize = 100;
 pub(super) const MULTI_SIZE_MAX: usize = 512 << 10;
 
 /// A submitted batch.
-pub(super) struct Queued {
+pub(super) struct QueuedBatch {
     pub(super) batch: MetadataBatch,
     /// The plan, made when the first multi of the batch is issued.
-    pub(super) plan: Option<Planned>,
+    pub(super) plan: Option<BatchPlan>,
     /// Whether its first ops are in ZooKeeper.
     pub(super) partial: bool,
     /// Whether a multi of the batch was sent and it is unknown whether that is, or will be, applied.
@@ -31,21 +31,21 @@ pub(super) struct Queued {
 
 /// A batch's plan. Indices never change: an op that is not sent keeps its index, so that a successor counts the same
 /// way.
-pub(super) struct Planned {
+pub(super) struct BatchPlan {
     pub(super) ops: Vec<PlannedOp>,
     pub(super) notify: bool,
     /// Ops that were planned again because another client wrote there, by index.
-    pub(super) replanned: BTreeMap<u32, Replanned>,
+    pub(super) replanned: BTreeMap<u32, ReplacementOps>,
     /// Entities that were left out of ZooKeeper and now fit again. Before the first multi is sent, their ops are
     /// replaced by ops that write them completely.
-    pub(super) to_repair: Vec<Entity>,
+    pub(super) to_repair: Vec<ProjectedEntity>,
     /// Whether that was done. Such a plan can't be reproduced, so the marker says that a sync is running until all of
     /// it is applied.
     pub(super) repaired: bool,
 }
 
 /// The part of a plan that fits into one multi.
-pub(super) struct Cut {
+pub(super) struct MultiSlice {
     pub(super) ops: Vec<ZkOp>,
     /// The index in the plan of each op.
     pub(super) indices: Vec<u32>,
@@ -55,7 +55,7 @@ pub(super) struct Cut {
     pub(super) last: bool,
 }
 
-impl Queued {
+impl QueuedBatch {
     pub(super) fn new(
         batch: MetadataBatch,
         answer: oneshot::Sender<Result<Position>>,
@@ -73,8 +73,8 @@ impl Queued {
 
     /// The outcome of a batch that the chain gives up. It is certain only if nothing was sent, or if all that was sent
     /// was refused.
-    pub(super) fn outcome(&self) -> Outcome {
-        if self.partial || self.in_doubt { Outcome::Unknown } else { Outcome::NotApplied }
+    pub(super) fn outcome(&self) -> WriteOutcome {
+        if self.partial || self.in_doubt { WriteOutcome::Unknown } else { WriteOutcome::NotApplied }
     }
 
     /// Refuses the batch with a copy of `error`.
@@ -83,15 +83,15 @@ impl Queued {
     }
 }
 
-impl Planned {
+impl BatchPlan {
     /// `withheld` contains the ops that must not be sent from the start.
-    pub(super) fn new(ops: Vec<PlannedOp>, notify: bool, withheld: BTreeMap<u32, Replanned>) -> Self {
+    pub(super) fn new(ops: Vec<PlannedOp>, notify: bool, withheld: BTreeMap<u32, ReplacementOps>) -> Self {
         Self { ops, notify, replanned: withheld, to_repair: Vec::new(), repaired: false }
     }
 
     /// Replaces all ops of `entities` by `whole`, which writes them completely. Indices change, so this is only
     /// possible before the first multi.
-    pub(super) fn repair(&mut self, entities: &[Entity], whole: Vec<PlannedOp>) {
+    pub(super) fn repair(&mut self, entities: &[ProjectedEntity], whole: Vec<PlannedOp>) {
         let mut kept = Vec::new();
         let mut replanned = BTreeMap::new();
         for (index, planned) in (0u32..).zip(std::mem::take(&mut self.ops)) {
@@ -110,8 +110,8 @@ impl Planned {
     }
 
     /// Cuts the next multi from index `from` on. `room` is how many bytes of ops fit into it.
-    pub(super) fn cut(&self, from: u32, room: usize, chroot: usize, left_out: &HashSet<Entity>) -> Cut {
-        let mut cut = Cut { ops: Vec::new(), indices: Vec::new(), next_op: from, last: false };
+    pub(super) fn cut(&self, from: u32, room: usize, chroot: usize, left_out: &HashSet<ProjectedEntity>) -> MultiSlice {
+        let mut cut = MultiSlice { ops: Vec::new(), indices: Vec::new(), next_op: from, last: false };
         let mut bytes = 0;
         for (index, planned) in (0u32..).zip(&self.ops).skip(usize::try_from(from).unwrap_or(usize::MAX)) {
             let Some(op) = self.op_at(index, planned, left_out) else {
@@ -131,14 +131,14 @@ impl Planned {
         cut
     }
 
-    fn op_at(&self, index: u32, planned: &PlannedOp, left_out: &HashSet<Entity>) -> Option<ZkOp> {
+    fn op_at(&self, index: u32, planned: &PlannedOp, left_out: &HashSet<ProjectedEntity>) -> Option<ZkOp> {
         if left_out.contains(&planned.entity) {
             return None;
         }
         match self.replanned.get(&index) {
-            Some(Replanned::Instead(op)) => Some(zk_op(op)),
-            Some(Replanned::Nothing) => None,
-            Some(Replanned::FullSync) | None => Some(zk_op(&planned.op)),
+            Some(ReplacementOps::Instead(op)) => Some(zk_op(op)),
+            Some(ReplacementOps::Nothing) => None,
+            Some(ReplacementOps::FullSync) | None => Some(zk_op(&planned.op)),
         }
     }
 }
@@ -152,8 +152,8 @@ pub(super) fn zk_op(op: &ZnodeOp) -> ZkOp {
             data: data.clone().unwrap_or_default(),
             acl: super::acl(*access),
             mode: match mode {
-                CreateMode::Persistent => crate::client::CreateMode::Persistent,
-                CreateMode::PersistentSequential => crate::client::CreateMode::PersistentSequential,
+                ZnodeLifetime::Persistent => crate::client::CreateMode::Persistent,
+                ZnodeLifetime::PersistentSequential => crate::client::CreateMode::PersistentSequential,
             },
         },
         ZnodeOp::Set { path, data } => {
@@ -167,15 +167,15 @@ pub(super) fn zk_op(op: &ZnodeOp) -> ZkOp {
 mod tests {
     use super::*;
 
-    fn planned(sizes: &[usize]) -> Planned {
+    fn planned(sizes: &[usize]) -> BatchPlan {
         let ops = (0..).zip(sizes).map(|(index, size)| PlannedOp {
-            entity: Entity::Token(format!("t{index}").into()),
+            entity: ProjectedEntity::Token(format!("t{index}").into()),
             op: ZnodeOp::Set { path: format!("/n{index}").into(), data: Some(vec![b'x'; *size].into()) },
         });
-        Planned::new(ops.collect(), false, BTreeMap::new())
+        BatchPlan::new(ops.collect(), false, BTreeMap::new())
     }
 
-    fn cuts(plan: &Planned, room: usize, left_out: &HashSet<Entity>) -> Vec<(Vec<u32>, u32, bool)> {
+    fn cuts(plan: &BatchPlan, room: usize, left_out: &HashSet<ProjectedEntity>) -> Vec<(Vec<u32>, u32, bool)> {
         let mut from = 0;
         let mut cuts = Vec::new();
         loop {
@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn what_is_left_out_keeps_its_index() {
-        let left_out = HashSet::from([Entity::Token("t1".into()), Entity::Token("t3".into())]);
+        let left_out = HashSet::from([ProjectedEntity::Token("t1".into()), ProjectedEntity::Token("t3".into())]);
         let cut = cuts(&planned(&[400; 4]), 500, &left_out);
         assert_eq!(cut, [(vec![0], 2, false), (vec![2], 4, true)]);
     }
@@ -211,8 +211,8 @@ mod tests {
     #[test]
     fn a_replanned_op_stands_under_its_old_index() {
         let mut plan = planned(&[10; 3]);
-        plan.replanned.insert(0, Replanned::Nothing);
-        plan.replanned.insert(1, Replanned::Instead(ZnodeOp::Delete { path: "/other".into() }));
+        plan.replanned.insert(0, ReplacementOps::Nothing);
+        plan.replanned.insert(1, ReplacementOps::Instead(ZnodeOp::Delete { path: "/other".into() }));
         let cut = plan.cut(0, 1000, 0, &HashSet::new());
         assert_eq!(cut.indices, [1, 2]);
         assert_eq!(cut.ops.first().map(|op| op.path()), Some("/other"));
@@ -221,11 +221,11 @@ mod tests {
     #[test]
     fn what_is_withheld_stays_withheld_when_an_entity_before_it_is_made_whole() {
         let mut plan = planned(&[10; 4]);
-        plan.replanned.insert(2, Replanned::Nothing);
+        plan.replanned.insert(2, ReplacementOps::Nothing);
         let whole = planned(&[10; 1]).ops;
-        plan.repair(&[Entity::Token("t1".into())], whole);
+        plan.repair(&[ProjectedEntity::Token("t1".into())], whole);
         let kept: Vec<_> = plan.ops.iter().map(|op| op.entity.clone()).collect();
-        assert_eq!(kept, ["t0", "t2", "t3", "t0"].map(|id| Entity::Token(id.into())));
+        assert_eq!(kept, ["t0", "t2", "t3", "t0"].map(|id| ProjectedEntity::Token(id.into())));
         assert_eq!(plan.replanned.keys().collect::<Vec<_>>(), [&1]);
     }
 }

@@ -9,12 +9,12 @@ use crate::client::{UnknownCause, WatchEvent, ZkCode, ZkError, ZkSession};
 use crate::znode::path;
 
 /// Follows `/brokers/ids` for as long as its session lives. Reports brokers as present while the answer is unknown.
-pub(super) struct BrokersPresent {
+pub(super) struct BrokerPresenceWatch {
     present: Arc<AtomicBool>,
     watching: JoinHandle<()>,
 }
 
-impl BrokersPresent {
+impl BrokerPresenceWatch {
     pub(super) fn watch(session: Arc<dyn ZkSession>) -> Self {
         let present = Arc::new(AtomicBool::new(true));
         let watching = tokio::spawn(follow(session, Arc::clone(&present)));
@@ -26,7 +26,7 @@ impl BrokersPresent {
     }
 }
 
-impl Drop for BrokersPresent {
+impl Drop for BrokerPresenceWatch {
     fn drop(&mut self) {
         self.watching.abort();
     }

@@ -19,19 +19,19 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::image::MetadataImage;
 use metadata_core::record::VersionedRecord;
 
-use super::actor::{Actor, Tag};
+use super::actor::{ChainActor, MultiContent};
 use super::batch::OPS_PER_MULTI_MAX;
 use super::difference::is_setting;
-use super::edit::{Edit, Rewrite};
-use super::held_back::{self, Znodes};
-use super::shared::{SharedSettings, expected};
-use super::window::Failure;
+use super::edit::{ZnodeEdit, ZnodeRewrite};
+use super::held_back::{self, ZnodesByPath};
+use super::shared_settings::{SharedSettingsState, expected};
+use super::window::MultiFailure;
 use crate::client::{CreateMode, ZkOp};
 use crate::error::malformed;
-use crate::project::{Entity, ProjectionContext, Projector, Settings, notification, project};
+use crate::project::{ImageProjector, ProjectedEntity, ProjectionContext, SettingsAuthority, notification, project};
 use crate::znode::config::ConfigZnode;
-use crate::znode::path::Place;
-use crate::znode::{Malformed, Znode, path};
+use crate::znode::path::ZnodeKind;
+use crate::znode::{MalformedData, Znode, path};
 
 /// How many times a change is written again because other clients write there too.
 const ROUNDS_MAX: u32 = 50;
@@ -41,7 +41,7 @@ const ROUNDS_MAX: u32 = 50;
 const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(5);
 
 /// Where a change stands after a round.
-enum Round {
+enum RoundOutcome {
     /// ZooKeeper has the change.
     Made,
     /// The change was sent, and must be checked.
@@ -51,19 +51,19 @@ enum Round {
 }
 
 /// What a change does to a znode, and the log's content for it before and after.
-struct Planned {
-    edit: Edit,
+struct PlannedEdit {
+    edit: ZnodeEdit,
     before: Option<Bytes>,
     after: Option<Bytes>,
 }
 
 /// A change, by path.
-type Edits = BTreeMap<String, Planned>;
+type PlannedEdits = BTreeMap<String, PlannedEdit>;
 
 /// The current content of the paths that were read.
-type Found = BTreeMap<String, Option<Znode>>;
+type CurrentZnodes = BTreeMap<String, Option<Znode>>;
 
-impl Actor {
+impl ChainActor {
     /// Changes settings from `before` to `after`, or returns what a log at `before` lacks.
     pub(super) async fn change(
         &mut self,
@@ -78,12 +78,12 @@ impl Actor {
             false => error,
         };
         for _ in 0..ROUNDS_MAX {
-            self.stand_at(before).await.map_err(|error| in_doubt(error, sent))?;
-            match self.round(before, &edits, &mut sent).await {
-                Ok(Round::Made) => return Ok(Vec::new()),
-                Ok(Round::Lacking(records)) => return Ok(records),
-                Ok(Round::Sent) => tokio::time::sleep(LOOK_AGAIN_AFTER).await,
-                Err(error) => match self.lost(&error) {
+            self.settle_at(before).await.map_err(|error| in_doubt(error, sent))?;
+            match self.run_round(before, &edits, &mut sent).await {
+                Ok(RoundOutcome::Made) => return Ok(Vec::new()),
+                Ok(RoundOutcome::Lacking(records)) => return Ok(records),
+                Ok(RoundOutcome::Sent) => tokio::time::sleep(LOOK_AGAIN_AFTER).await,
+                Err(error) => match self.classify_read_failure(&error) {
                     Some(failure) => self.settle(failure).await,
                     None => return Err(in_doubt(error, sent)),
                 },
@@ -96,31 +96,37 @@ impl Actor {
     }
 
     /// Which znodes must change, and how.
-    fn edits(&self, before: &MetadataImage, after: &MetadataImage) -> Result<Edits> {
-        let context = ProjectionContext { settings: Settings::FromTheLog, ..self.context(false) };
+    fn edits(&self, before: &MetadataImage, after: &MetadataImage) -> Result<PlannedEdits> {
+        let context = ProjectionContext { settings: SettingsAuthority::FromTheLog, ..self.context(false) };
         let plan = project(before, after, &context);
-        let (from, to) = (Projector::new(before, &context), Projector::new(after, &context));
+        let (from, to) = (ImageProjector::new(before, &context), ImageProjector::new(after, &context));
         if let Some(entity) = plan.withheld.iter().find(|entity| from.passwords(entity) != to.passwords(entity)) {
             let message =
                 format!("a password of {entity} can't be encrypted for ZooKeeper: password.encoder.secret is not set");
             return Err(Error::not_applied(ErrorKind::Invalid, message));
         }
         let settings = plan.ops.iter().filter(|planned| is_setting(planned.op.path()));
-        let entities: BTreeSet<&Entity> = settings.map(|planned| &planned.entity).collect();
-        let mut edits = Edits::new();
+        let entities: BTreeSet<&ProjectedEntity> = settings.map(|planned| &planned.entity).collect();
+        let mut edits = PlannedEdits::new();
         for entity in entities {
             let (from, to) = (expected(&from, entity), expected(&to, entity));
             for path in from.keys().chain(to.keys()).collect::<BTreeSet<_>>() {
-                let content = |znodes: &Znodes| znodes.get(path).and_then(|znode| znode.data.clone());
+                let content = |znodes: &ZnodesByPath| znodes.get(path).and_then(|znode| znode.data.clone());
                 let (before, after) = (content(&from), content(&to));
-                let edit = Edit::between(&Place::of(path), before.as_deref(), after.as_deref()).map_err(at(path))?;
-                edits.extend(edit.map(|edit| (path.clone(), Planned { edit, before, after })));
+                let edit =
+                    ZnodeEdit::between(&ZnodeKind::of(path), before.as_deref(), after.as_deref()).map_err(at(path))?;
+                edits.extend(edit.map(|edit| (path.clone(), PlannedEdit { edit, before, after })));
             }
         }
         Ok(edits)
     }
 
-    async fn round(&mut self, before: &MetadataImage, edits: &Edits, sent: &mut bool) -> Result<Round> {
+    async fn run_round(
+        &mut self,
+        before: &MetadataImage,
+        edits: &PlannedEdits,
+        sent: &mut bool,
+    ) -> Result<RoundOutcome> {
         let paths: BTreeSet<String> =
             edits.keys().flat_map(|path| parents(path).into_iter().chain([path.clone()])).collect();
         let paths: Vec<String> = paths.into_iter().chain([path::CONTROLLER.to_owned()]).collect();
@@ -128,19 +134,19 @@ impl Actor {
             // Without the barrier, the server that answers the read may not yet have a broker's write that undid the
             // change.
             self.settle(failure).await;
-            return Ok(Round::Sent);
+            return Ok(RoundOutcome::Sent);
         }
         let found = self.reader().nodes(paths.clone()).await?;
-        let found: Found = paths.into_iter().zip(found).collect();
+        let found: CurrentZnodes = paths.into_iter().zip(found).collect();
         if !*sent && !self.is_restored() {
             let lacking = self.lacking_there(before, edits, &found);
             if !lacking.is_empty() {
-                return Ok(Round::Lacking(lacking));
+                return Ok(RoundOutcome::Lacking(lacking));
             }
         }
         let groups = self.rewrites(edits, &found, *sent)?;
         if groups.is_empty() {
-            return Ok(Round::Made);
+            return Ok(RoundOutcome::Made);
         }
         let mut controller = found.get(path::CONTROLLER).cloned().flatten();
         for ops in self.packed(groups, controller.as_ref())? {
@@ -149,14 +155,18 @@ impl Actor {
                 znode.version = znode.version.next();
                 fence
             });
-            if !self.window.has_room() && !self.answered_in_order(sent).await? {
-                return Ok(Round::Sent);
+            if !self.window.has_room() && !self.take_answer_in_order(sent).await? {
+                return Ok(RoundOutcome::Sent);
             }
             let marker = self.window.confirmed().marker.clone();
-            self.window.issue(marker, fence.into_iter().chain(ops).collect(), Tag { indices: Vec::new(), last: false });
+            self.window.issue(
+                marker,
+                fence.into_iter().chain(ops).collect(),
+                MultiContent { indices: Vec::new(), last: false },
+            );
         }
-        while !self.window.is_empty() && self.answered_in_order(sent).await? {}
-        Ok(Round::Sent)
+        while !self.window.is_empty() && self.take_answer_in_order(sent).await? {}
+        Ok(RoundOutcome::Sent)
     }
 
     /// Takes the next answer and returns whether it was a success. If it was not, the window is empty afterwards, and
@@ -166,8 +176,8 @@ impl Actor {
     /// # Errors
     /// `Invalid`: ZooKeeper refuses to write a znode of the change because it belongs to another user. The chain goes
     /// on.
-    async fn answered_in_order(&mut self, sent: &mut bool) -> Result<bool> {
-        let failure = match self.window.next().await {
+    async fn take_answer_in_order(&mut self, sent: &mut bool) -> Result<bool> {
+        let failure = match self.window.wait_for_answer().await {
             Ok(_) => {
                 self.losses = 0;
                 *sent = true;
@@ -175,7 +185,7 @@ impl Actor {
             }
             Err(failure) => failure,
         };
-        if !matches!(failure, Failure::ForeignWrite { .. } | Failure::Refused(_)) {
+        if !matches!(failure, MultiFailure::ForeignWrite { .. } | MultiFailure::Refused(_)) {
             *sent = true;
             self.settle(failure).await;
             return Ok(false);
@@ -184,7 +194,7 @@ impl Actor {
             *sent = true;
             self.reclaim().await;
         }
-        let Failure::Refused(refusal) = failure else { return Ok(false) };
+        let MultiFailure::Refused(refusal) = failure else { return Ok(false) };
         let message = format!("ZooKeeper refuses the change: {refusal}");
         Err(if *sent {
             Error::unknown(ErrorKind::Invalid, message)
@@ -196,14 +206,21 @@ impl Actor {
     /// Whether a missing znode was lost rather than removed on purpose: brokers empty a znode of configs, and never
     /// delete it.
     fn is_lost(&self, path: &str) -> bool {
-        let is_missing = |shared: &SharedSettings| Entity::at(path).is_some_and(|entity| shared.is_missing(&entity));
-        Place::of(path).has_properties() || self.shared.as_ref().is_some_and(is_missing)
+        let is_missing =
+            |shared: &SharedSettingsState| ProjectedEntity::at(path).is_some_and(|entity| shared.is_missing(&entity));
+        ZnodeKind::of(path).has_properties() || self.shared.as_ref().is_some_and(is_missing)
     }
 
     /// What the znodes of a change contain and the log lacks.
-    fn lacking_there(&self, before: &MetadataImage, edits: &Edits, found: &Found) -> Vec<VersionedRecord> {
-        let says = |planned: &Planned| Some(Znode { data: Some(planned.before.clone()?), ..Znode::default() });
-        let from: Znodes = edits.iter().filter_map(|(path, planned)| Some((path.clone(), says(planned)?))).collect();
+    fn lacking_there(
+        &self,
+        before: &MetadataImage,
+        edits: &PlannedEdits,
+        found: &CurrentZnodes,
+    ) -> Vec<VersionedRecord> {
+        let says = |planned: &PlannedEdit| Some(Znode { data: Some(planned.before.clone()?), ..Znode::default() });
+        let from: ZnodesByPath =
+            edits.iter().filter_map(|(path, planned)| Some((path.clone(), says(planned)?))).collect();
         let there = edits.keys().filter_map(|path| match found.get(path)? {
             Some(there) => Some((path.clone(), there.clone())),
             // The log keeps what ZooKeeper has lost.
@@ -213,13 +230,13 @@ impl Actor {
     }
 
     /// The operations that make the change where it is missing, grouped by znode.
-    fn rewrites(&self, edits: &Edits, found: &Found, sent: bool) -> Result<Vec<Vec<ZkOp>>> {
+    fn rewrites(&self, edits: &PlannedEdits, found: &CurrentZnodes, sent: bool) -> Result<Vec<Vec<ZkOp>>> {
         let acl = |path: &str| super::acl_of(path, self.options.secure);
         let (mut groups, mut made) = (Vec::new(), BTreeSet::new());
-        for (path, Planned { edit, before, after }) in edits {
+        for (path, PlannedEdit { edit, before, after }) in edits {
             let there = found.get(path).and_then(Option::as_ref);
             let rewrite = match (there, before, after) {
-                (None, Some(_), Some(after)) if self.is_lost(path) => Some(Rewrite::To(after.clone())),
+                (None, Some(_), Some(after)) if self.is_lost(path) => Some(ZnodeRewrite::To(after.clone())),
                 // A broker has removed it since this change was made, and the log will learn of that.
                 (None, Some(_), _) if sent => None,
                 _ => edit.on(there, self.options.secret.as_ref()).map_err(at(path))?,
@@ -237,13 +254,13 @@ impl Actor {
                 })
                 .collect();
             ops.push(match (rewrite, there) {
-                (Rewrite::To(data), Some(there)) => ZkOp::set_data(path.as_str(), data, there.version),
-                (Rewrite::To(data), None) => {
+                (ZnodeRewrite::To(data), Some(there)) => ZkOp::set_data(path.as_str(), data, there.version),
+                (ZnodeRewrite::To(data), None) => {
                     // Children of this znode are written later, so they will find it.
                     made.insert(path.clone());
                     ZkOp::create(path.as_str(), data, acl(path))
                 }
-                (Rewrite::Delete, there) => ZkOp::delete(path.as_str(), there.map(|there| there.version)),
+                (ZnodeRewrite::Delete, there) => ZkOp::delete(path.as_str(), there.map(|there| there.version)),
             });
             ops.extend(self.announcement(path));
             groups.push(ops);
@@ -299,12 +316,12 @@ impl Actor {
 /// The parents that must exist before a znode is created, other than those that exist in every cluster that was ever in
 /// sync.
 fn parents(path: &str) -> Vec<String> {
-    match Place::of(path) {
-        Place::UserClient(user, _) => vec![path::user(user), path::user_clients(user)],
+    match ZnodeKind::of(path) {
+        ZnodeKind::UserClient(user, _) => vec![path::user(user), path::user_clients(user)],
         _ => Vec::new(),
     }
 }
 
-fn at(path: &str) -> impl Fn(Malformed) -> Error {
+fn at(path: &str) -> impl Fn(MalformedData) -> Error {
     move |reason| malformed(reason.at(path))
 }

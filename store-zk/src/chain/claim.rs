@@ -5,24 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use fencing::{
-    ClaimPlan, ClaimRefusal, ControllerStep, Marker as MarkerFacts, MarkerStep, MarkerWriter, ObservedController,
-    ObservedControllerEpoch, QuorumIdentity, SyncState, ZkFacts, decide_claim,
+    ClaimPlan, ClaimRefusal, ControllerStep, MarkerStep, MarkerWriter, ObservedController, ObservedControllerEpoch,
+    ObservedMarker as MarkerFacts, QuorumIdentity, SyncState, ZkFacts, decide_claim,
 };
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, Position, TimestampMs, ZkControllerEpoch, ZkVersion};
-use metadata_core::leadership::{AfterClaim, Expected, KraftLeadership, ZkClaim, ZkWatermark};
-use metadata_core::store::Survey;
+use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership, ZkClaim, ZkWatermark};
+use metadata_core::store::ClaimSurvey;
 use tokio::sync::watch;
 
 use super::guard;
-use super::registration::ControllerRegistration;
+use super::registration::ControllerZnodeRegistration;
 use crate::client::{NodeData, OpResult, ReadOutcome, ZkCode, ZkError, ZkOp, ZkRead, ZkSession};
 use crate::error::{malformed, zk_error};
-use crate::project::Settings;
-use crate::restored::went_back;
+use crate::project::SettingsAuthority;
+use crate::restore_detection::went_back;
 use crate::znode::controller::{ControllerZnode, decode_epoch, encode_epoch};
-use crate::znode::marker::{ChainState, Marker};
-use crate::znode::{Malformed, path};
+use crate::znode::marker::{ChainState, MigrationMarker};
+use crate::znode::{MalformedData, path};
 
 /// How many times a claim is tried because something changed between its reads and its multi. Each round reads and
 /// decides again; more than a few mean that another client keeps writing.
@@ -30,28 +30,28 @@ const ROUNDS_MAX: u32 = 10;
 
 /// Who claims, and for which quorum.
 #[derive(Debug, Clone)]
-pub(crate) struct Claimant {
+pub(crate) struct RoleClaimant {
     pub(crate) leadership: KraftLeadership,
     pub(crate) quorum: QuorumIdentity,
     pub(crate) voters: BTreeSet<NodeId>,
     /// Whether new znodes get access lists (`zookeeper.set.acl`).
     pub(crate) secure: bool,
     /// Who decides the settings in ZooKeeper, from the copy on. If ZooKeeper does, brokers take us for one of them.
-    pub(crate) settings: Settings,
-    pub(crate) registration: ControllerRegistration,
+    pub(crate) settings: SettingsAuthority,
+    pub(crate) registration: ControllerZnodeRegistration,
     /// The most that ZooKeeper has confirmed to this quorum.
     pub(crate) watermark: watch::Sender<Option<ZkWatermark>>,
 }
 
-impl Claimant {
+impl RoleClaimant {
     /// The plan, and the claimant with the settings that apply. The copy fixes who decides the settings; afterwards
     /// this controller's own configuration no longer counts.
-    fn decide(&self, facts: &Observed, expected: &Expected) -> Result<(ClaimPlan, Self), ClaimRefusal> {
+    fn decide(&self, facts: &ClaimZnodes, expected: &ExpectedContent) -> Result<(ClaimPlan, Self), ClaimRefusal> {
         let Self { leadership, quorum, voters, .. } = self;
         let settings = facts.settings().unwrap_or(self.settings);
         let version = settings.projection_version();
-        let plan = decide_claim(&facts.judged(), leadership, expected, quorum, voters, version)?;
-        let settings = if plan.next == AfterClaim::Copy { self.settings } else { settings };
+        let plan = decide_claim(&facts.to_facts(), leadership, expected, quorum, voters, version)?;
+        let settings = if plan.next == ClaimFollowUp::Copy { self.settings } else { settings };
         Ok((plan, Self { settings, ..self.clone() }))
     }
 }
@@ -60,14 +60,14 @@ impl Claimant {
 #[derive(Debug, Clone)]
 pub(crate) struct HeldClaim {
     pub(crate) zk: ZkClaim,
-    pub(crate) next: AfterClaim,
+    pub(crate) next: ClaimFollowUp,
     /// The marker after the claim.
-    pub(crate) marker: Marker,
+    pub(crate) marker: MigrationMarker,
     pub(crate) marker_version: ZkVersion,
     /// Whether `/controller` was still ours, from an earlier claim in the same KRaft epoch.
     pub(crate) controller_kept: bool,
     /// Who decides the settings in ZooKeeper.
-    pub(crate) settings: Settings,
+    pub(crate) settings: SettingsAuthority,
 }
 
 impl HeldClaim {
@@ -83,8 +83,8 @@ impl HeldClaim {
 /// outcome if no answer arrived: claim again on a new session, which recognises our own claim.
 pub(crate) async fn claim(
     session: &Arc<dyn ZkSession>,
-    claimant: &Claimant,
-    expected: &Expected,
+    claimant: &RoleClaimant,
+    expected: &ExpectedContent,
     now: TimestampMs,
 ) -> Result<HeldClaim> {
     // Before the first claim there is no version to check, so `sync` is the barrier.
@@ -128,18 +128,22 @@ pub(crate) async fn claim(
 ///
 /// # Errors
 /// The refusal by the table, `Unavailable`, or a znode that can't be read.
-pub(crate) async fn survey(session: &Arc<dyn ZkSession>, claimant: &Claimant, expected: &Expected) -> Result<Survey> {
+pub(crate) async fn survey(
+    session: &Arc<dyn ZkSession>,
+    claimant: &RoleClaimant,
+    expected: &ExpectedContent,
+) -> Result<ClaimSurvey> {
     session.sync(path::CONTROLLER_EPOCH).await.map_err(|error| zk_error("sync before the look", error))?;
     let facts = observe(session).await?;
     let (plan, _) = claimant.decide(&facts, expected)?;
-    Ok(Survey { holds_role: facts.judged().is_role_as_claimed(), position: plan.position, next: plan.next })
+    Ok(ClaimSurvey { holds_role: facts.to_facts().is_role_as_claimed(), position: plan.position, next: plan.next })
 }
 
 /// The three znodes that decide about a claim, read in one request.
-pub(crate) struct Observed {
+pub(crate) struct ClaimZnodes {
     pub(crate) controller_epoch: Option<ObservedControllerEpoch>,
     pub(crate) controller: Option<ObservedController>,
-    pub(crate) marker: Option<(Marker, ZkVersion)>,
+    pub(crate) marker: Option<(MigrationMarker, ZkVersion)>,
     /// The version of a `/migration` without data. Kafka's tool for access lists creates such a node (KAFKA-19480).
     /// Because it contains nothing, it is treated as missing, and the log and the other two znodes decide.
     pub(crate) empty_marker: Option<ZkVersion>,
@@ -148,8 +152,8 @@ pub(crate) struct Observed {
 }
 
 /// Reads the three znodes. One that can't be read is an error; it is never treated as missing.
-pub(crate) async fn observe(session: &Arc<dyn ZkSession>) -> Result<Observed> {
-    Observed::of(&read_decisive(session).await?)
+pub(crate) async fn observe(session: &Arc<dyn ZkSession>) -> Result<ClaimZnodes> {
+    ClaimZnodes::of(&read_decisive(session).await?)
 }
 
 /// How often the three znodes are read if the controller changes each time.
@@ -176,15 +180,15 @@ pub(crate) async fn read_decisive(session: &Arc<dyn ZkSession>) -> Result<BTreeM
     Err(Error::not_applied(ErrorKind::Unavailable, "the controller in ZooKeeper has changed during each look at it"))
 }
 
-fn at(path: &'static str) -> impl Fn(Malformed) -> Error {
+fn at(path: &'static str) -> impl Fn(MalformedData) -> Error {
     move |reason| malformed(reason.at(path))
 }
 
-impl Observed {
+impl ClaimZnodes {
     /// Who decides the settings, according to the marker; `None` if the marker doesn't contain it.
-    pub(crate) fn settings(&self) -> Option<Settings> {
+    pub(crate) fn settings(&self) -> Option<SettingsAuthority> {
         let (marker, _) = self.marker.as_ref()?;
-        Settings::of_marker(marker.chain.as_ref()?.projection)
+        SettingsAuthority::of_marker(marker.chain.as_ref()?.projection)
     }
 
     /// Decodes the three znodes.
@@ -211,7 +215,7 @@ impl Observed {
         let marker = migration
             .filter(|node| !node.data.is_empty())
             .map(|node| {
-                let marker = Marker::decode(Some(&node.data)).map_err(at(path::MIGRATION))?;
+                let marker = MigrationMarker::decode(Some(&node.data)).map_err(at(path::MIGRATION))?;
                 Ok::<_, Error>((marker, node.stat.version))
             })
             .transpose()?;
@@ -225,7 +229,7 @@ impl Observed {
         self.marker.as_ref().and_then(|(marker, _)| marker.chain.as_ref()).is_some_and(|chain| chain.restored)
     }
 
-    pub(crate) fn judged(&self) -> ZkFacts {
+    pub(crate) fn to_facts(&self) -> ZkFacts {
         ZkFacts {
             controller_epoch: self.controller_epoch,
             controller: self.controller,
@@ -234,7 +238,7 @@ impl Observed {
     }
 }
 
-fn marker_facts(marker: &Marker, zk_version: ZkVersion) -> MarkerFacts {
+fn marker_facts(marker: &MigrationMarker, zk_version: ZkVersion) -> MarkerFacts {
     let chain = marker.chain.as_ref();
     MarkerFacts {
         zk_version,
@@ -256,16 +260,16 @@ fn marker_facts(marker: &Marker, zk_version: ZkVersion) -> MarkerFacts {
 /// The marker as the claim writes it: the position stays, the version of `/controller_epoch` is updated, and whatever
 /// can't be resumed is marked as such.
 fn claimed_marker(
-    claimant: &Claimant,
+    claimant: &RoleClaimant,
     plan: &ClaimPlan,
-    present: Option<&Marker>,
-    expected: &Expected,
+    present: Option<&MigrationMarker>,
+    expected: &ExpectedContent,
     restored: bool,
-) -> Marker {
+) -> MigrationMarker {
     let chain = present.and_then(|marker| marker.chain.as_ref());
-    let resumed = chain.filter(|_| plan.next == AfterClaim::Resume);
+    let resumed = chain.filter(|_| plan.next == ClaimFollowUp::Resume);
     let was_copied = !restored && chain.is_some_and(|chain| chain.sync == SyncState::Copied);
-    Marker {
+    MigrationMarker {
         controller: Some(claimant.leadership.id),
         controller_epoch: Some(claimant.leadership.epoch),
         position: plan.position,
@@ -274,25 +278,29 @@ fn claimed_marker(
             epoch_zk_version: plan.controller_epoch.zk_version.next(),
             epoch_began: epoch_began(claimant, present, expected),
             sync: match plan.next {
-                AfterClaim::Resume => SyncState::Done,
-                AfterClaim::Copy => SyncState::Copied,
-                AfterClaim::FullSync if plan.overrules => SyncState::Overruling,
-                AfterClaim::FullSync if was_copied => SyncState::Copied,
-                AfterClaim::FullSync => SyncState::Running,
+                ClaimFollowUp::Resume => SyncState::Done,
+                ClaimFollowUp::Copy => SyncState::Copied,
+                ClaimFollowUp::FullSync if plan.overrules => SyncState::Overruling,
+                ClaimFollowUp::FullSync if was_copied => SyncState::Copied,
+                ClaimFollowUp::FullSync => SyncState::Running,
             },
             batch_end: resumed.and_then(|chain| chain.batch_end),
             next_op: resumed.map_or(0, |chain| chain.next_op),
             notify: resumed.is_some_and(|chain| chain.notify),
             projection: claimant.settings.projection_version(),
             restored,
-            recreated: chain.map_or(plan.next != AfterClaim::Copy, |chain| chain.recreated),
+            recreated: chain.map_or(plan.next != ClaimFollowUp::Copy, |chain| chain.recreated),
         }),
     }
 }
 
 /// When the claimant's epoch began, according to its log, or according to its own earlier claim in this epoch: a chain
 /// that claims again only knows the part of the log that it has written.
-fn epoch_began(claimant: &Claimant, present: Option<&Marker>, expected: &Expected) -> Option<TimestampMs> {
+fn epoch_began(
+    claimant: &RoleClaimant,
+    present: Option<&MigrationMarker>,
+    expected: &ExpectedContent,
+) -> Option<TimestampMs> {
     let epoch = claimant.leadership.epoch;
     let by_log = expected.extent().and_then(|extent| extent.began.get(&epoch).copied());
     let own = present.filter(|marker| marker.controller_epoch == Some(epoch));
@@ -303,13 +311,19 @@ fn claimed_epoch(plan: &ClaimPlan) -> ZkControllerEpoch {
     ZkControllerEpoch(plan.controller_epoch.epoch.0.wrapping_add(1))
 }
 
-fn claim_ops(claimant: &Claimant, plan: &ClaimPlan, marker: &Marker, is_guarded: bool, now: TimestampMs) -> Vec<ZkOp> {
+fn claim_ops(
+    claimant: &RoleClaimant,
+    plan: &ClaimPlan,
+    marker: &MigrationMarker,
+    is_guarded: bool,
+    now: TimestampMs,
+) -> Vec<ZkOp> {
     let acl = |path: &str| super::acl_of(path, claimant.secure);
     let ours = ControllerZnode {
         id: claimant.leadership.id,
         timestamp: Some(now),
         kraft_epoch: Some(claimant.leadership.epoch),
-        passes_for_broker: claimant.settings == Settings::InZooKeeper,
+        passes_for_broker: claimant.settings == SettingsAuthority::InZooKeeper,
     };
     let create =
         || [ZkOp::create(path::CONTROLLER, ours.encode(), acl(path::CONTROLLER)), guard::create(claimant.secure)];
@@ -334,7 +348,7 @@ fn claim_ops(claimant: &Claimant, plan: &ClaimPlan, marker: &Marker, is_guarded:
     ops
 }
 
-fn held(claimant: &Claimant, plan: &ClaimPlan, marker: Marker, results: &[OpResult]) -> HeldClaim {
+fn held(claimant: &RoleClaimant, plan: &ClaimPlan, marker: MigrationMarker, results: &[OpResult]) -> HeldClaim {
     debug_assert!(matches!(results.first(), Some(OpResult::SetData { .. })));
     HeldClaim {
         zk: ZkClaim { epoch: claimed_epoch(plan), epoch_zk_version: plan.controller_epoch.zk_version.next() },
@@ -350,7 +364,7 @@ fn held(claimant: &Claimant, plan: &ClaimPlan, marker: Marker, results: &[OpResu
 }
 
 /// ZooKeeper's position according to the marker; [`Position::START`] without a marker.
-pub(crate) async fn position(session: &Arc<dyn ZkSession>) -> Result<Position> {
+pub(crate) async fn parse_position(session: &Arc<dyn ZkSession>) -> Result<Position> {
     session.sync(path::MIGRATION).await.map_err(|error| zk_error("sync before reading /migration", error))?;
     let observed = observe(session).await?;
     if observed.controller_epoch.is_none() {
@@ -364,11 +378,11 @@ mod tests {
     use super::*;
     use crate::client::ZkAcl;
     use crate::client::config::ZkClientConfig;
-    use crate::testkit::{ZooKeeperRelease, shared_server_of, unique_path};
+    use crate::testkit::{ZooKeeperRelease, start_shared_server_of, unique_path};
 
     #[tokio::test(flavor = "multi_thread")]
     async fn single_reads_never_show_half_of_a_claim() {
-        let (server, chroot) = (shared_server_of(ZooKeeperRelease::V3_5).await.unwrap(), unique_path());
+        let (server, chroot) = (start_shared_server_of(ZooKeeperRelease::V3_5).await.unwrap(), unique_path());
         let open = async |chroot: &str| {
             let config = ZkClientConfig::from_connect_string(&format!("{}{chroot}", server.address())).unwrap();
             config.connector().unwrap().connect().await.unwrap()

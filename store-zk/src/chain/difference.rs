@@ -11,9 +11,9 @@ use metadata_core::record::{
 use metadata_core::uuid::Uuid;
 use sha2::{Digest as _, Sha256};
 
-use crate::import::{ImportContext, ImportError, Importer};
+use crate::import::{ImportContext, ImportError, ZnodeImporter};
 use crate::znode::Znode;
-use crate::znode::path::Place;
+use crate::znode::path::ZnodeKind;
 
 /// The records that change an image with the content of `from` into one with the content of `to`.
 ///
@@ -51,7 +51,7 @@ fn with_unused_id(mut record: VersionedRecord, image: &MetadataImage) -> Version
 
 /// Whether the znode at `path` holds settings.
 pub(super) fn is_setting(path: &str) -> bool {
-    Place::of(path).is_setting()
+    ZnodeKind::of(path).is_setting()
 }
 
 /// Whether the image already has it although it is never written to a znode: a copied quota that no broker supports.
@@ -66,8 +66,8 @@ fn by_subject<'z>(
     znodes: impl IntoIterator<Item = (&'z str, &'z Znode)>,
     context: &ImportContext,
 ) -> Result<BTreeMap<Vec<u8>, VersionedRecord>, ImportError> {
-    let mut importer = Importer::new(context.clone());
-    let records: Vec<_> = znodes.into_iter().flat_map(|(path, znode)| importer.znode(path, znode)).collect();
+    let mut importer = ZnodeImporter::new(context.clone());
+    let records: Vec<_> = znodes.into_iter().flat_map(|(path, znode)| importer.import_znode(path, znode)).collect();
     importer.finish()?;
     let subject = |record: &VersionedRecord| {
         let mut subject = Vec::new();

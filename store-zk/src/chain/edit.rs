@@ -5,45 +5,45 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::compare::same_property;
-use crate::znode::acl::{AclEntry, AclZnode};
+use crate::znode::acl::{AclZnode, ResourceAclEntry};
 use crate::znode::config::ConfigZnode;
 use crate::znode::password::PasswordSecret;
-use crate::znode::path::Place;
-use crate::znode::{Malformed, Znode};
+use crate::znode::path::ZnodeKind;
+use crate::znode::{MalformedData, Znode};
 
 /// What a change does to one znode.
-pub(super) enum Edit {
+pub(super) enum ZnodeEdit {
     /// Properties are set to these values, or removed.
     Properties(BTreeMap<String, Option<String>>),
     /// Access control entries are added and removed.
-    Entries { added: BTreeSet<AclEntry>, removed: BTreeSet<AclEntry> },
+    Entries { added: BTreeSet<ResourceAclEntry>, removed: BTreeSet<ResourceAclEntry> },
     /// The whole content is replaced, or the znode is deleted.
     Whole(Option<Bytes>),
 }
 
 /// What has to be written so that a znode contains a change.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Rewrite {
+pub(super) enum ZnodeRewrite {
     /// The znode is set to this content.
     To(Bytes),
     /// The znode is to be deleted.
     Delete,
 }
 
-fn entries(data: Option<&[u8]>) -> Result<BTreeSet<AclEntry>, Malformed> {
+fn entries(data: Option<&[u8]>) -> Result<BTreeSet<ResourceAclEntry>, MalformedData> {
     Ok(AclZnode::decode(data)?.entries)
 }
 
-impl Edit {
+impl ZnodeEdit {
     /// The change that leads from one content of a znode to another; `None` if they are equal.
     ///
     /// # Errors
     /// One of them can't be read.
     pub(super) fn between(
-        place: &Place<'_>,
+        place: &ZnodeKind<'_>,
         before: Option<&[u8]>,
         after: Option<&[u8]>,
-    ) -> Result<Option<Self>, Malformed> {
+    ) -> Result<Option<Self>, MalformedData> {
         if place.has_properties() {
             let (mut before, after) = (ConfigZnode::decode(before)?.0, ConfigZnode::decode(after)?.0);
             let mut properties = BTreeMap::new();
@@ -55,7 +55,7 @@ impl Edit {
             properties.extend(before.into_keys().map(|key| (key, None)));
             return Ok((!properties.is_empty()).then_some(Self::Properties(properties)));
         }
-        if matches!(place, Place::Acl(..)) {
+        if matches!(place, ZnodeKind::Acl(..)) {
             let (before, after) = (entries(before)?, entries(after)?);
             let (added, removed) = (&after - &before, &before - &after);
             return Ok((before != after).then_some(Self::Entries { added, removed }));
@@ -75,7 +75,7 @@ impl Edit {
         &self,
         there: Option<&Znode>,
         secret: Option<&PasswordSecret>,
-    ) -> Result<Option<Rewrite>, Malformed> {
+    ) -> Result<Option<ZnodeRewrite>, MalformedData> {
         let content = there.and_then(Znode::content);
         match self {
             Self::Properties(changes) => {
@@ -95,15 +95,15 @@ impl Edit {
                         None => properties.0.remove(key),
                     };
                 }
-                Ok(differs.then(|| Rewrite::To(properties.encode())))
+                Ok(differs.then(|| ZnodeRewrite::To(properties.encode())))
             }
             Self::Entries { added, removed } => {
                 let present = entries(content)?;
-                let wanted: BTreeSet<AclEntry> = present.difference(removed).chain(added).cloned().collect();
-                Ok((wanted != present).then(|| Rewrite::To(AclZnode::new(wanted).encode())))
+                let wanted: BTreeSet<ResourceAclEntry> = present.difference(removed).chain(added).cloned().collect();
+                Ok((wanted != present).then(|| ZnodeRewrite::To(AclZnode::new(wanted).encode())))
             }
-            Self::Whole(None) => Ok(there.map(|_| Rewrite::Delete)),
-            Self::Whole(Some(data)) => Ok((content != Some(data)).then(|| Rewrite::To(data.clone()))),
+            Self::Whole(None) => Ok(there.map(|_| ZnodeRewrite::Delete)),
+            Self::Whole(Some(data)) => Ok((content != Some(data)).then(|| ZnodeRewrite::To(data.clone()))),
         }
     }
 }
@@ -130,16 +130,16 @@ mod tests {
     fn edited(path: &str, before: &str, after: &str, there: &str) -> String {
         let some = |data: &str| Some(data.to_owned()).filter(|data| !data.is_empty());
         let (before, after) = (some(before), some(after));
-        let edit = Edit::between(
-            &Place::of(path),
+        let edit = ZnodeEdit::between(
+            &ZnodeKind::of(path),
             before.as_ref().map(String::as_bytes),
             after.as_ref().map(String::as_bytes),
         );
         let Some(edit) = edit.unwrap() else { return "no change".to_owned() };
         match edit.on(some(there).map(|data| Znode::new(data, 3.into())).as_ref(), None) {
             Ok(None) => "holds it".to_owned(),
-            Ok(Some(Rewrite::Delete)) => "delete".to_owned(),
-            Ok(Some(Rewrite::To(data))) => String::from_utf8(data.into()).unwrap(),
+            Ok(Some(ZnodeRewrite::Delete)) => "delete".to_owned(),
+            Ok(Some(ZnodeRewrite::To(data))) => String::from_utf8(data.into()).unwrap(),
             Err(_) => "malformed".to_owned(),
         }
     }
@@ -179,7 +179,9 @@ mod tests {
             let text = crate::znode::password::encode("hunter2", salted_by, "ssl.key.password", &secret);
             config(&[("ssl.key.password", &text)])
         };
-        let edit = Edit::between(&Place::of("/config/brokers/1"), None, Some(set("here").as_bytes())).unwrap().unwrap();
+        let edit = ZnodeEdit::between(&ZnodeKind::of("/config/brokers/1"), None, Some(set("here").as_bytes()))
+            .unwrap()
+            .unwrap();
         assert_eq!(edit.on(Some(&Znode::new(set("there"), 0.into())), Some(&secret)).unwrap(), None);
     }
 }

@@ -8,14 +8,14 @@ use metadata_core::id::ZkVersion;
 use metadata_core::image::MetadataImage;
 use metadata_core::store::EmptyConfigs;
 
-use super::actor::Actor;
-use super::shared::expected;
+use super::actor::ChainActor;
+use super::shared_settings::expected;
 use crate::client::ZkOp;
 use crate::compare::says_nothing;
-use crate::project::{Entity, Projector};
-use crate::znode::path::{self, Place};
+use crate::project::{ImageProjector, ProjectedEntity};
+use crate::znode::path::{self, ZnodeKind};
 
-impl Actor {
+impl ChainActor {
     /// Those of `topics` whose config znode exists and is empty.
     pub(super) async fn find_empty_configs(
         &mut self,
@@ -23,17 +23,17 @@ impl Actor {
         topics: Vec<Arc<str>>,
     ) -> Result<Vec<EmptyConfigs>> {
         let found = loop {
-            self.stand_at(image).await?;
+            self.settle_at(image).await?;
             match self.reader().nodes(topics.iter().map(|name| path::topic_config(name)).collect()).await {
                 Ok(found) => break found,
-                Err(error) => match self.lost(&error) {
+                Err(error) => match self.classify_read_failure(&error) {
                     Some(failure) => self.settle(failure).await,
                     None => return Err(error),
                 },
             }
         };
         let empty = topics.into_iter().zip(found).filter_map(|(topic, znode)| {
-            let znode = znode.filter(|znode| says_nothing(&Place::TopicConfig(&topic), znode.content()))?;
+            let znode = znode.filter(|znode| says_nothing(&ZnodeKind::TopicConfig(&topic), znode.content()))?;
             Some(EmptyConfigs { topic, version: znode.version.0.into() })
         });
         Ok(empty.collect())
@@ -42,11 +42,11 @@ impl Actor {
     /// Writes the configs of `image` over each znode that still has its version. Each write is sent once.
     pub(super) async fn restore_configs(&mut self, image: &MetadataImage, empty: Vec<EmptyConfigs>) -> Result<()> {
         let context = self.context(true);
-        let projector = Projector::new(image, &context);
+        let projector = ImageProjector::new(image, &context);
         for EmptyConfigs { topic, version } in empty {
-            self.stand_at(image).await?;
+            self.settle_at(image).await?;
             let znode = path::topic_config(&topic);
-            let data = expected(&projector, &Entity::Topic(topic)).remove(&znode).and_then(|it| it.data);
+            let data = expected(&projector, &ProjectedEntity::Topic(topic)).remove(&znode).and_then(|it| it.data);
             let (Some(data), Ok(version)) = (data, i32::try_from(version)) else { continue };
             let write = ZkOp::set_data(znode.as_str(), data, Some(ZkVersion(version)));
             self.write_alone([write].into_iter().chain(self.announcement(&znode)).collect()).await?;

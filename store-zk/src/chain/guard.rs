@@ -3,7 +3,7 @@
 
 use metadata_core::error::{Error, ErrorKind, Result};
 
-use super::actor::{Actor, Tag};
+use super::actor::{ChainActor, MultiContent};
 use super::window::failure;
 use crate::client::ZkOp;
 use crate::znode::path;
@@ -25,7 +25,7 @@ pub(super) fn delete() -> ZkOp {
 /// How often the removal is tried. Each attempt first looks whether the one before it was applied.
 const ATTEMPTS_MAX: u32 = 5;
 
-impl Actor {
+impl ChainActor {
     /// Removes the guard, so that a finalized migration leaves what Kafka's own leaves.
     pub(super) async fn remove_guard(&mut self) -> Result<()> {
         for _ in 0..ATTEMPTS_MAX {
@@ -34,8 +34,8 @@ impl Actor {
                 Ok(None) => return Ok(()),
                 Ok(Some(_)) => {
                     let marker = self.window.confirmed().marker.clone();
-                    self.window.issue(marker, vec![delete()], Tag { indices: Vec::new(), last: false });
-                    self.window.next().await.map(drop)
+                    self.window.issue(marker, vec![delete()], MultiContent { indices: Vec::new(), last: false });
+                    self.window.wait_for_answer().await.map(drop)
                 }
                 Err(error) => Err(failure(error)),
             };

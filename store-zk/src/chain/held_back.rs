@@ -15,26 +15,26 @@ use metadata_core::image::MetadataImage;
 use metadata_core::record::VersionedRecord;
 
 use super::difference::difference;
-use super::shared::{expected, only_settings};
-use crate::import::{ImportContext, Importer, Problem};
-use crate::project::{Entity, Projector};
+use super::shared_settings::{expected, only_settings};
+use crate::import::{ImportContext, ImportProblem, ZnodeImporter};
+use crate::project::{ImageProjector, ProjectedEntity};
 use crate::znode::Znode;
 use crate::znode::config::ConfigZnode;
-use crate::znode::path::Place;
+use crate::znode::path::ZnodeKind;
 
 /// Znodes by path.
-pub(super) type Znodes = BTreeMap<String, Znode>;
+pub(super) type ZnodesByPath = BTreeMap<String, Znode>;
 
 /// The part of a znode that is held back.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) struct HeldBack {
+pub(super) struct HeldBackZnode {
     /// The reasons, and what to do.
-    pub(super) problems: Vec<Problem>,
-    part: Part,
+    pub(super) problems: Vec<ImportProblem>,
+    part: HeldBackPart,
 }
 
 #[derive(Clone, PartialEq, Eq)]
-enum Part {
+enum HeldBackPart {
     Whole,
     /// Only these properties, with their values in ZooKeeper.
     Properties(ConfigZnode),
@@ -42,23 +42,23 @@ enum Part {
 
 /// How an entity's znodes were changed by other clients.
 #[derive(Default)]
-pub(super) struct Change {
+pub(super) struct ForeignChange {
     /// The records that the log lacks.
     pub(super) records: Vec<VersionedRecord>,
     /// The parts that the log can't hold, by path.
-    pub(super) held_back: BTreeMap<String, HeldBack>,
+    pub(super) held_back: BTreeMap<String, HeldBackZnode>,
 }
 
 /// Returns what changed from one content of an entity's znodes to another, where the log's own content is `says`.
 pub(super) fn change(
-    from: &Znodes,
-    to: &Znodes,
-    says: &Znodes,
+    from: &ZnodesByPath,
+    to: &ZnodesByPath,
+    says: &ZnodesByPath,
     image: &MetadataImage,
     context: &ImportContext,
-) -> Change {
+) -> ForeignChange {
     if let Ok(records) = difference(pairs(from), pairs(to), image, context) {
-        return Change { records, held_back: BTreeMap::new() };
+        return ForeignChange { records, held_back: BTreeMap::new() };
     }
     let (from, _) = split(from, says, context);
     let (to, held_back) = split(to, says, context);
@@ -66,28 +66,29 @@ pub(super) fn change(
         tracing::warn!(%error, "the log's own content can't be converted from its form in ZooKeeper");
         Vec::new()
     });
-    Change { records, held_back }
+    ForeignChange { records, held_back }
 }
 
-fn pairs(znodes: &Znodes) -> impl Iterator<Item = (&str, &Znode)> {
+fn pairs(znodes: &ZnodesByPath) -> impl Iterator<Item = (&str, &Znode)> {
     znodes.iter().map(|(path, znode)| (path.as_str(), znode))
 }
 
 /// An entity's znodes, in which the image's content replaces everything that the log can't hold and everything that
 /// only a log can hold. They are compared as if other clients had not touched those parts.
 pub(crate) fn without_held_back(
-    projector: &Projector<'_>,
-    entity: &Entity,
-    mut znodes: Znodes,
+    projector: &ImageProjector<'_>,
+    entity: &ProjectedEntity,
+    mut znodes: ZnodesByPath,
     image: &MetadataImage,
     context: &ImportContext,
-) -> Znodes {
+) -> ZnodesByPath {
     let says = expected(projector, entity);
     let settings = only_settings(&znodes);
     if settings != says {
         znodes.retain(|path, _| !settings.contains_key(path));
         let (rest, _) = split(&settings, &says, context);
-        let has_quotas = matches!(entity, Entity::User(_) | Entity::Client(_) | Entity::Ip(_));
+        let has_quotas =
+            matches!(entity, ProjectedEntity::User(_) | ProjectedEntity::Client(_) | ProjectedEntity::Ip(_));
         let is_same =
             has_quotas && difference(pairs(&says), pairs(&rest), image, context).is_ok_and(|it| it.is_empty());
         znodes.extend(if is_same { says } else { rest });
@@ -96,11 +97,15 @@ pub(crate) fn without_held_back(
 }
 
 /// Returns the znodes with the log's content in place of what the log can't hold, and the parts that were replaced.
-fn split(znodes: &Znodes, says: &Znodes, context: &ImportContext) -> (Znodes, BTreeMap<String, HeldBack>) {
-    let (mut taken, mut held_back) = (Znodes::new(), BTreeMap::new());
+fn split(
+    znodes: &ZnodesByPath,
+    says: &ZnodesByPath,
+    context: &ImportContext,
+) -> (ZnodesByPath, BTreeMap<String, HeldBackZnode>) {
+    let (mut taken, mut held_back) = (ZnodesByPath::new(), BTreeMap::new());
     for (path, there) in znodes {
         let says = says.get(path);
-        let rest = match HeldBack::of(path, there, context) {
+        let rest = match HeldBackZnode::of(path, there, context) {
             None => Some(there.clone()),
             Some(held) => {
                 let rest = held.rest(there, says);
@@ -113,9 +118,9 @@ fn split(znodes: &Znodes, says: &Znodes, context: &ImportContext) -> (Znodes, BT
     (taken, held_back)
 }
 
-fn problems(path: &str, znode: &Znode, context: &ImportContext) -> Vec<Problem> {
-    let mut importer = Importer::new(context.clone());
-    importer.znode(path, znode);
+fn problems(path: &str, znode: &Znode, context: &ImportContext) -> Vec<ImportProblem> {
+    let mut importer = ZnodeImporter::new(context.clone());
+    importer.import_znode(path, znode);
     importer.findings().problems().to_vec()
 }
 
@@ -123,7 +128,7 @@ fn properties(znode: Option<&Znode>) -> BTreeMap<String, String> {
     znode.and_then(|znode| ConfigZnode::decode(znode.content()).ok()).unwrap_or_default().0
 }
 
-impl HeldBack {
+impl HeldBackZnode {
     /// The part of the znode at `path` that the log can't hold, if any.
     pub(super) fn of(path: &str, there: &Znode, context: &ImportContext) -> Option<Self> {
         let found = problems(path, there, context);
@@ -135,22 +140,22 @@ impl HeldBack {
             !problems(path, &Znode::new(alone.encode(), there.version), context).is_empty()
         };
         let part = match ConfigZnode::decode(there.content()) {
-            Ok(all) if Place::of(path).has_properties() => {
-                Part::Properties(ConfigZnode(all.0.into_iter().filter(is_alone_held_back).collect()))
+            Ok(all) if ZnodeKind::of(path).has_properties() => {
+                HeldBackPart::Properties(ConfigZnode(all.0.into_iter().filter(is_alone_held_back).collect()))
             }
-            _ => Part::Whole,
+            _ => HeldBackPart::Whole,
         };
         Some(Self { problems: found, part })
     }
 
     /// Holds back a whole znode that gives no records, for these reasons.
-    pub(super) fn whole(problems: Vec<Problem>) -> Self {
-        Self { problems, part: Part::Whole }
+    pub(super) fn whole(problems: Vec<ImportProblem>) -> Self {
+        Self { problems, part: HeldBackPart::Whole }
     }
 
     /// The znode as it would be if other clients had not touched the part that is held back.
     fn rest(&self, there: &Znode, says: Option<&Znode>) -> Option<Znode> {
-        let Part::Properties(held) = &self.part else { return says.cloned() };
+        let HeldBackPart::Properties(held) = &self.part else { return says.cloned() };
         let (mut rest, says) = (properties(Some(there)), properties(says));
         for name in held.0.keys() {
             match says.get(name) {
@@ -176,7 +181,7 @@ mod tests {
         String::from_utf8(ConfigZnode(pairs.collect()).encode().into()).unwrap()
     }
 
-    fn znodes(path: &str, data: Option<&str>) -> Znodes {
+    fn znodes(path: &str, data: Option<&str>) -> ZnodesByPath {
         data.map(|data| (path.to_owned(), Znode::new(data.to_owned(), 0.into()))).into_iter().collect()
     }
 

@@ -9,16 +9,16 @@
 use std::collections::BTreeMap;
 
 use metadata_core::error::Error;
-use metadata_core::store::Unrepresentable;
+use metadata_core::store::UnrepresentableEntity;
 
-use super::actor::{Actor, report};
+use super::actor::{ChainActor, report};
 use super::batch::zk_op;
-use super::sync::actual;
-use super::window::Failure;
-use crate::project::{Entity, PlannedOp, Projector, plan_sync};
+use super::sync::read_entities;
+use super::window::MultiFailure;
+use crate::project::{ImageProjector, PlannedOp, ProjectedEntity, plan_sync};
 
 /// Whether the plan at the cursor can be issued as it is.
-pub(super) enum Repaired {
+pub(super) enum RepairOutcome {
     Yes,
     /// Not until everything in flight is answered.
     AfterTheWindow,
@@ -28,19 +28,19 @@ pub(super) enum Repaired {
 
 enum RepairError {
     /// The session is lost.
-    Failure(Failure),
+    Failure(MultiFailure),
     /// It can't be read.
     Stop(Error),
 }
 
-impl Actor {
+impl ChainActor {
     pub(super) fn is_oversize(&self, planned: &PlannedOp) -> bool {
         let size = zk_op(&planned.op).wire_size(self.window.session().chroot().len());
         self.frame() + size > self.options.request_size_max
     }
 
-    pub(super) fn too_large(&self, entity: &Entity) -> Unrepresentable {
-        Unrepresentable {
+    pub(super) fn too_large(&self, entity: &ProjectedEntity) -> UnrepresentableEntity {
+        UnrepresentableEntity {
             entity: entity.to_string(),
             reason: format!(
                 "larger than ZooKeeper takes in one request ({} bytes); it stays as it is in ZooKeeper",
@@ -52,7 +52,7 @@ impl Actor {
     /// Leaves out the entities of the plan at the cursor that have an op that is too large.
     pub(super) fn leave_out_oversize(&mut self) {
         let Some(planned) = self.queue.get(self.cursor.batch).and_then(|queued| queued.plan.as_ref()) else { return };
-        let oversize: Vec<Entity> = planned
+        let oversize: Vec<ProjectedEntity> = planned
             .ops
             .iter()
             .filter(|planned| self.is_oversize(planned))
@@ -61,7 +61,7 @@ impl Actor {
         oversize.iter().for_each(|entity| self.leave_out(entity));
     }
 
-    pub(super) fn leave_out(&mut self, entity: &Entity) {
+    pub(super) fn leave_out(&mut self, entity: &ProjectedEntity) {
         if self.left_out.insert(entity.clone()) {
             report(&[self.too_large(entity)]);
             self.tell_left_out();
@@ -80,7 +80,7 @@ impl Actor {
     pub(super) fn note_what_fits_again(&mut self) {
         let Some(queued) = self.queue.get(self.cursor.batch) else { return };
         let Some(plan) = queued.plan.as_ref() else { return };
-        let mut touched: Vec<Entity> = Vec::new();
+        let mut touched: Vec<ProjectedEntity> = Vec::new();
         for planned in &plan.ops {
             if self.left_out.contains(&planned.entity) && !touched.contains(&planned.entity) {
                 touched.push(planned.entity.clone());
@@ -90,9 +90,9 @@ impl Actor {
             return;
         }
         let context = self.context(plan.notify);
-        let projector = Projector::new(&queued.batch.after, &context);
+        let projector = ImageProjector::new(&queued.batch.after, &context);
         // Compared with nothing, every znode of the entity is written, so the plan shows the size of each.
-        let fits = |entity: &Entity| {
+        let fits = |entity: &ProjectedEntity| {
             let whole = plan_sync(&projector, entity, &BTreeMap::new());
             whole.unrepresentable.is_empty() && !whole.ops.iter().any(|planned| self.is_oversize(planned))
         };
@@ -103,41 +103,42 @@ impl Actor {
     }
 
     /// Replaces the ops of entities that fit again by ops that write them completely.
-    pub(super) async fn repair_at_cursor(&mut self) -> Repaired {
+    pub(super) async fn repair_at_cursor(&mut self) -> RepairOutcome {
         let Some(plan) = self.queue.get(self.cursor.batch).and_then(|queued| queued.plan.as_ref()) else {
-            return Repaired::Yes;
+            return RepairOutcome::Yes;
         };
         if plan.to_repair.is_empty() {
-            return Repaired::Yes;
+            return RepairOutcome::Yes;
         }
         if !self.window.is_empty() {
-            return Repaired::AfterTheWindow;
+            return RepairOutcome::AfterTheWindow;
         }
         match self.repair(plan.to_repair.clone(), plan.notify).await {
-            Ok(()) => Repaired::Yes,
+            Ok(()) => RepairOutcome::Yes,
             Err(RepairError::Failure(failure)) => {
                 Box::pin(self.settle(failure)).await;
-                Repaired::Failed
+                RepairOutcome::Failed
             }
             Err(RepairError::Stop(error)) => {
                 self.stop(&error);
-                Repaired::Failed
+                RepairOutcome::Failed
             }
         }
     }
 
     /// Everything before the batch is answered, so a read on our session sees the state that the batch will find.
-    async fn repair(&mut self, entities: Vec<Entity>, notify: bool) -> Result<(), RepairError> {
+    async fn repair(&mut self, entities: Vec<ProjectedEntity>, notify: bool) -> Result<(), RepairError> {
         let Some(image) = self.queue.get(self.cursor.batch).map(|queued| queued.batch.after.clone()) else {
             return Ok(());
         };
         let reader = self.reader();
-        let mut actual = actual(&reader, &entities).await.map_err(|error| match self.lost(&error) {
-            Some(failure) => RepairError::Failure(failure),
-            None => RepairError::Stop(error),
-        })?;
+        let mut actual =
+            read_entities(&reader, &entities).await.map_err(|error| match self.classify_read_failure(&error) {
+                Some(failure) => RepairError::Failure(failure),
+                None => RepairError::Stop(error),
+            })?;
         let context = self.context(notify);
-        let projector = Projector::new(&image, &context);
+        let projector = ImageProjector::new(&image, &context);
         let mut ops = Vec::new();
         for entity in &entities {
             let sync = plan_sync(&projector, entity, &actual.remove(entity).unwrap_or_default());

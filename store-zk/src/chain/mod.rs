@@ -6,7 +6,7 @@
 //! - [`batch`]: a batch's plan, cut into multis.
 //! - [`actor`]: the only task that issues requests; [`settle`]: what it does after a failure; [`sync`]: the full sync;
 //!   [`notifications`]: the removal of old ones; [`left_out`]: what is too large for a request.
-//! - [`shared`]: the settings that brokers write too, so that ZooKeeper decides them; [`change`]: how the log's clients
+//! - [`shared_settings`]: the settings that brokers write too, so that ZooKeeper decides them; [`change`]: how the log's clients
 //!   change them; [`edit`]: such a change of one znode; [`difference`]: the difference between two contents;
 //!   [`held_back`]: what the log can't hold; [`first_configs`]: those of a new topic that a broker has emptied by accident.
 //! - [`producer_ids`]: producer ids that others hand out meanwhile; [`registration`]: the controller in `/brokers/ids`.
@@ -31,30 +31,30 @@ mod notifications;
 mod producer_ids;
 mod registration;
 mod settle;
-mod shared;
+mod shared_settings;
 mod sync;
 mod window;
 mod writer;
 
 pub(crate) use actor::{ActorOptions, start};
 pub(crate) use held_back::without_held_back;
-pub use registration::ControllerRegistration;
-pub(crate) use shared::settings_of;
-pub(crate) use sync::{actual as actual_znodes, entities};
+pub use registration::ControllerZnodeRegistration;
+pub(crate) use shared_settings::read_settings;
+pub(crate) use sync::{list_entities, read_entities as actual_znodes};
 pub(crate) use writer::ChainWriter;
 
 use crate::client::ZkAcl;
-use crate::znode::access::{Access, access_for};
+use crate::znode::access::{ZnodeAccess, access_for};
 
 /// The access list of a new znode.
 pub(crate) fn acl_of(path: &str, secure: bool) -> ZkAcl {
     acl(access_for(path, secure))
 }
 
-pub(crate) fn acl(access: Access) -> ZkAcl {
+pub(crate) fn acl(access: ZnodeAccess) -> ZkAcl {
     match access {
-        Access::Open => ZkAcl::world_all(),
-        Access::CreatorAndReaders => ZkAcl::creator_all_world_read(),
-        Access::CreatorOnly => ZkAcl::creator_all(),
+        ZnodeAccess::Open => ZkAcl::world_all(),
+        ZnodeAccess::CreatorAndReaders => ZkAcl::creator_all_world_read(),
+        ZnodeAccess::CreatorOnly => ZkAcl::creator_all(),
     }
 }

@@ -25,13 +25,13 @@ use metadata_core::id::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, TopicI
 use metadata_core::image::{MetadataImage, PartitionRegistration};
 use metadata_core::record::{MetadataRecord, PartitionRecord, VersionedRecord};
 
-use super::held_back::Znodes;
-use crate::import::{ImportContext, ImportError, Importer, TopicZnodes};
-use crate::znode::path::{self, Place};
+use super::held_back::ZnodesByPath;
+use crate::import::{ImportContext, ImportError, TopicZnodes, ZnodeImporter};
+use crate::znode::path::{self, ZnodeKind};
 
 /// How much of ZooKeeper's content counts: the columns of the table above.
 #[derive(Clone, Copy)]
-pub(super) enum Scope<'a> {
+pub(super) enum ImportScope<'a> {
     HigherLeaderEpochs,
     Overruling {
         is_restored: bool,
@@ -55,27 +55,27 @@ pub(super) struct NewerPartitions {
 /// The topic can't be imported.
 pub(super) fn compare_topic(
     name: &str,
-    znodes: &Znodes,
+    znodes: &ZnodesByPath,
     image: &MetadataImage,
     context: &ImportContext,
-    scope: Scope<'_>,
+    scope: ImportScope<'_>,
     spare_id: TopicId,
 ) -> Result<NewerPartitions, ImportError> {
     let own_id = image.topics().id(name);
     let (mut records, mut newer) =
         (import(name, znodes, context, own_id.unwrap_or(spare_id))?, NewerPartitions::default());
     let Some(MetadataRecord::Topic(topic)) = records.first().map(|first| &first.record) else { return Ok(newer) };
-    let (topic_id, overrules) = (topic.topic_id, matches!(scope, Scope::Overruling { .. }));
+    let (topic_id, overrules) = (topic.topic_id, matches!(scope, ImportScope::Overruling { .. }));
     if own_id != Some(topic_id) {
         let base_id = match scope {
-            Scope::Overruling { base, .. } => base.and_then(|base| base.topics().id(name)),
-            Scope::HigherLeaderEpochs => None,
+            ImportScope::Overruling { base, .. } => base.and_then(|base| base.topics().id(name)),
+            ImportScope::HigherLeaderEpochs => None,
         };
         // Unless it is the topic that both sides had, or it is being deleted, brokers may have messages for it.
         let is_new = overrules && !znodes.contains_key(&path::pending_deletion(name));
         let is_new = is_new && (own_id.is_none() || base_id != Some(topic_id));
         // After a restore the log's topic stays, because ZooKeeper's may be an older one from the backup.
-        let is_restored = matches!(scope, Scope::Overruling { is_restored: true, .. });
+        let is_restored = matches!(scope, ImportScope::Overruling { is_restored: true, .. });
         if is_new && own_id.is_some() && (own_id != base_id || is_restored) {
             newer.disputed.push(format!("every partition of {name} (both sides have created a topic of that name)"));
         }
@@ -117,10 +117,17 @@ fn leaders(found: &PartitionRecord, own: &PartitionRegistration) -> Option<(Node
 ///   controller and so still has its messages.
 /// - Both sides have changed the partition since the base. ZooKeeper shows only the last of its leaders, so it proves
 ///   nothing that this one is in the log's ISR: it may have truncated its messages as the follower of an earlier one.
-fn is_disputed(found: &PartitionRecord, own: &PartitionRegistration, image: &MetadataImage, scope: Scope<'_>) -> bool {
+fn is_disputed(
+    found: &PartitionRecord,
+    own: &PartitionRegistration,
+    image: &MetadataImage,
+    scope: ImportScope<'_>,
+) -> bool {
     let Some((_, theirs)) = leaders(found, own) else { return false };
     let has_dropped_out = !own.isr.contains(&theirs) && own.isr.iter().any(|id| is_in_kraft_mode(*id, image));
-    let Scope::Overruling { base, .. } = scope else { return has_dropped_out && found.leader_epoch > own.leader_epoch };
+    let ImportScope::Overruling { base, .. } = scope else {
+        return has_dropped_out && found.leader_epoch > own.leader_epoch;
+    };
     let is_within = |some: &[NodeId], all: &[NodeId]| some.iter().all(|id| all.contains(id));
     let is_same =
         found.leader.known() == own.leader && is_within(&found.isr, &own.isr) && is_within(&own.isr, &found.isr);
@@ -146,18 +153,18 @@ fn is_in_kraft_mode(broker: NodeId, image: &MetadataImage) -> bool {
 
 fn import(
     name: &str,
-    znodes: &Znodes,
+    znodes: &ZnodesByPath,
     context: &ImportContext,
     id: TopicId,
 ) -> Result<Vec<VersionedRecord>, ImportError> {
-    let states = znodes.iter().filter_map(|(path, znode)| match Place::of(path) {
-        Place::PartitionState(_, partition) => Some((partition, znode.clone())),
+    let states = znodes.iter().filter_map(|(path, znode)| match ZnodeKind::of(path) {
+        ZnodeKind::PartitionState(_, partition) => Some((partition, znode.clone())),
         _ => None,
     });
-    let mut importer = Importer::new(context.clone())
+    let mut importer = ZnodeImporter::new(context.clone())
         .with_known_topic_ids(Arc::new([(name.to_owned(), id)].into()))
         .with_topic_configs_spared();
-    let records = importer.topic(&TopicZnodes {
+    let records = importer.import_topic(&TopicZnodes {
         name,
         topic: znodes.get(&path::topic(name)),
         config: znodes.get(&path::topic_config(name)),

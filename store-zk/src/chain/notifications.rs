@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use metadata_core::leadership::AfterClaim;
+use metadata_core::leadership::ClaimFollowUp;
 
-use super::actor::Actor;
+use super::actor::ChainActor;
 use super::batch::OPS_PER_MULTI_MAX;
 use crate::client::{ReadOutcome, ZkCode, ZkError, ZkOp, ZkRead};
 use crate::znode::path;
@@ -21,16 +21,16 @@ pub(super) const SWEEP_EVERY: Duration = Duration::from_secs(5 * 60);
 pub(super) const ROOTS: [&str; 4] =
     [path::CONFIG_CHANGES, path::ACL_CHANGES, path::EXTENDED_ACL_CHANGES, path::TOKEN_CHANGES];
 
-impl Actor {
+impl ChainActor {
     /// Removes old notifications by separate multis, which leave position, batch and op as they are. Runs only while
     /// nothing else is in progress.
     pub(super) async fn sweep_notifications(&mut self) {
         for root in ROOTS {
             // Checked for each root, because a write that has failed may have ended in a new claim.
-            if self.stopped.is_some() || self.next != AfterClaim::Resume || !self.queue.is_empty() {
+            if self.stopped.is_some() || self.next != ClaimFollowUp::Resume || !self.queue.is_empty() {
                 return;
             }
-            let expired = match self.expired_below(root).await {
+            let expired = match self.list_expired_below(root).await {
                 Ok(expired) => expired,
                 Err(error) => {
                     tracing::debug!(%error, root, "notifications can't be listed now");
@@ -48,7 +48,7 @@ impl Actor {
         }
     }
 
-    async fn expired_below(&mut self, root: &str) -> Result<Vec<String>, ZkError> {
+    async fn list_expired_below(&mut self, root: &str) -> Result<Vec<String>, ZkError> {
         let session = Arc::clone(self.window.session());
         let names = match session.get_children(root).await {
             Ok(children) => children.names,

@@ -9,23 +9,23 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::ProducerId;
 use metadata_core::producer_ids::ReservedRange;
 
-use super::actor::{Actor, Tag};
-use super::left_out::Repaired;
-use super::window::{Failure, failure};
+use super::actor::{ChainActor, MultiContent};
+use super::left_out::RepairOutcome;
+use super::window::{MultiFailure, failure};
 use crate::client::{NodeData, ZkCode, ZkError, ZkOp};
 use crate::error::malformed;
-use crate::project::{Entity, Settings};
+use crate::project::{ProjectedEntity, SettingsAuthority};
 use crate::znode::path;
 use crate::znode::producer_ids::ProducerIdBlock;
 
 /// How often a reservation is tried. It fails if a broker takes a block at the same moment.
 const RESERVATIONS_MAX: u32 = 10;
 
-impl Actor {
+impl ChainActor {
     /// See [`StoreWriter::reserve_producer_ids`](metadata_core::store::StoreWriter::reserve_producer_ids).
     pub(super) async fn reserve_producer_ids(&mut self, next: Option<ProducerId>) -> Result<Option<ReservedRange>> {
         let keeps_range = ReservedRange::containing(next).is_some() && !self.is_restored();
-        if keeps_range || self.claimant.settings != Settings::InZooKeeper {
+        if keeps_range || self.claimant.settings != SettingsAuthority::InZooKeeper {
             return Ok(None);
         }
         for _ in 0..RESERVATIONS_MAX {
@@ -40,11 +40,11 @@ impl Actor {
             };
             let (range, op) = plan_reservation(node.as_ref(), next, self.options.secure)?;
             let marker = self.window.confirmed().marker.clone();
-            self.window.issue(marker, vec![op], Tag { indices: Vec::new(), last: false });
+            self.window.issue(marker, vec![op], MultiContent { indices: Vec::new(), last: false });
             self.producer_ids = None;
-            match self.window.next().await {
+            match self.window.wait_for_answer().await {
                 Ok(_) => return Ok(Some(range)),
-                Err(Failure::ForeignWrite { .. }) => drop(self.window.drain().await),
+                Err(MultiFailure::ForeignWrite { .. }) => drop(self.window.drain().await),
                 Err(failure) => self.settle(failure).await,
             }
         }
@@ -53,34 +53,34 @@ impl Actor {
     }
 
     /// Reads the present block before our first one is written, because its version is unknown until then.
-    pub(super) async fn look_at_producer_ids(&mut self) -> Repaired {
+    pub(super) async fn look_at_producer_ids(&mut self) -> RepairOutcome {
         let Some(queued) = self.queue.get(self.cursor.batch).filter(|_| self.producer_ids.is_none()) else {
-            return Repaired::Yes;
+            return RepairOutcome::Yes;
         };
         let from = usize::try_from(self.cursor.op).unwrap_or(usize::MAX);
         let mut rest = queued.plan.iter().flat_map(|plan| plan.ops.iter().skip(from));
-        if !rest.any(|planned| planned.entity == Entity::ProducerIds) {
-            return Repaired::Yes;
+        if !rest.any(|planned| planned.entity == ProjectedEntity::ProducerIds) {
+            return RepairOutcome::Yes;
         }
         if !self.window.is_empty() {
-            return Repaired::AfterTheWindow;
+            return RepairOutcome::AfterTheWindow;
         }
         let known = queued.batch.before.producer_id();
         match self.window.session().get_data(path::PRODUCER_IDS).await {
             Ok(node) => {
                 let there = ProducerIdBlock::decode(Some(&node.data)).ok().flatten().map(|block| block.next());
                 if there > known {
-                    self.others_hand_out_producer_ids().await;
-                    return Repaired::Failed;
+                    self.stop_for_foreign_producer_ids().await;
+                    return RepairOutcome::Failed;
                 }
                 self.producer_ids = Some(node.stat.version);
-                Repaired::Yes
+                RepairOutcome::Yes
             }
             // The write that follows creates the node.
-            Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => Repaired::Yes,
+            Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => RepairOutcome::Yes,
             Err(error) => {
                 Box::pin(self.settle(failure(error))).await;
-                Repaired::Failed
+                RepairOutcome::Failed
             }
         }
     }
@@ -99,11 +99,11 @@ impl Actor {
     }
 
     /// Stops the chain so that a full sync follows, which reports to the owner of the log where to continue.
-    pub(super) async fn others_hand_out_producer_ids(&mut self) {
-        self.saw_foreign_write();
+    pub(super) async fn stop_for_foreign_producer_ids(&mut self) {
+        self.note_foreign_write();
         let position = self.window.confirmed().marker.position;
         let marker = self.marker(self.owed_sync_state(), position, None, 0, false);
-        self.window.issue(marker, Vec::new(), Tag { indices: Vec::new(), last: false });
+        self.window.issue(marker, Vec::new(), MultiContent { indices: Vec::new(), last: false });
         // It doesn't matter whether this arrives: a successor that resumes without a sync ends up here again.
         drop(self.window.drain().await);
         self.stop(&Error::not_applied(

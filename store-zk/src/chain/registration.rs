@@ -10,7 +10,7 @@ use std::sync::Arc;
 use kafka_config::{BrokerRelease, OldestRelease};
 use metadata_core::error::Result;
 use metadata_core::id::NodeId;
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 
 use crate::client::{CreateMode, ZkCode, ZkError, ZkOp, ZkSession};
 use crate::error::zk_error;
@@ -19,14 +19,14 @@ use crate::znode::path;
 
 /// Whether and how a controller registers in `/brokers/ids` while it holds the role. By default it doesn't.
 #[derive(Debug, Clone, Default)]
-pub struct ControllerRegistration {
+pub struct ControllerZnodeRegistration {
     /// Its addresses, by the name of the brokers' listener.
-    pub relays: BTreeMap<String, Endpoint>,
+    pub relays: BTreeMap<String, ListenerEndpoint>,
     /// It only registers for Kafka 2.8, because tools that read `/brokers/ids` see one more broker.
     pub oldest_release: OldestRelease,
 }
 
-impl ControllerRegistration {
+impl ControllerZnodeRegistration {
     /// The operations for the claim of controller `id`. They replace the entry of its earlier session, and leave a broker's alone.
     pub(super) async fn plan(&self, session: &Arc<dyn ZkSession>, id: NodeId, secure: bool) -> Result<Vec<ZkOp>> {
         if self.relays.is_empty() || self.oldest_release.get() > BrokerRelease::V2_8 {

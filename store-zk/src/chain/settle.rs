@@ -14,18 +14,18 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use metadata_core::error::{Error, ErrorKind, Outcome, Result};
+use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::Position;
-use metadata_core::leadership::AfterClaim;
+use metadata_core::leadership::ClaimFollowUp;
 
-use super::actor::{Actor, Tag};
+use super::actor::{ChainActor, MultiContent};
 use super::claim::{HeldClaim, claim};
-use super::window::{Confirmed, Drained, Failure, Unsettled, VERSIONS_PER_MULTI, failure};
+use super::window::{ConfirmedState, DrainedWindow, MultiFailure, UnsettledMulti, VERSIONS_PER_MULTI, failure};
 use crate::client::{NodeData, SessionState, UnknownCause, ZkCode, ZkError, ZkSession};
 use crate::error::{connect_error, zk_error};
-use crate::project::{PathState, Replanned, ZnodeOp};
+use crate::project::{PathState, ReplacementOps, ZnodeOp};
 use crate::znode::access::access_for;
-use crate::znode::path::{self, Place};
+use crate::znode::path::{self, ZnodeKind};
 use crate::znode::topic::TopicZnode;
 
 /// The pause between attempts to reach a server for the same session.
@@ -35,20 +35,20 @@ const RESUME_PAUSE: Duration = Duration::from_millis(100);
 /// the server closes them because our request is larger than it accepts.
 const LOSSES_MAX: u32 = 5;
 
-impl Actor {
+impl ChainActor {
     /// Handles the first failure of the window. Afterwards the window is empty and the cursor is behind what is
     /// certainly applied, or the chain has stopped.
-    pub(super) async fn settle(&mut self, failure: Failure) {
-        let Drained { multis: unsettled, hole } = self.window.drain().await;
+    pub(super) async fn settle(&mut self, failure: MultiFailure) {
+        let DrainedWindow { multis: unsettled, hole } = self.window.drain().await;
         if hole {
             tracing::warn!("another client wrote /migration in such a way that a multi in the middle is missing");
             return self.repair_by_sync(true).await;
         }
-        if matches!(failure, Failure::Unknown(_) | Failure::MarkerMoved) {
-            self.doubt();
+        if matches!(failure, MultiFailure::Unknown(_) | MultiFailure::MarkerMoved) {
+            self.mark_in_doubt();
         }
         match failure {
-            Failure::Deposed => {
+            MultiFailure::Deposed => {
                 let error = Error::not_applied(
                     ErrorKind::ControllerFenced,
                     format!(
@@ -58,17 +58,17 @@ impl Actor {
                 );
                 self.stop(&error);
             }
-            Failure::MarkerGone => {
+            MultiFailure::MarkerGone => {
                 let error = Error::not_applied(ErrorKind::Conflict, "/migration was deleted; claim ZooKeeper again");
                 self.stop(&error);
             }
-            Failure::Refused(error) => self.stop(&zk_error("dual write", error)),
-            Failure::MarkerMoved => {
+            MultiFailure::Refused(error) => self.stop(&zk_error("dual write", error)),
+            MultiFailure::MarkerMoved => {
                 tracing::warn!("/migration was written by another client, or by a late multi of ours; claiming again");
                 self.reclaim().await;
             }
-            Failure::ForeignWrite { op, code } => self.foreign_write(&unsettled, op, code).await,
-            Failure::Unknown(error) => match error.cause() {
+            MultiFailure::ForeignWrite { op, code } => self.handle_foreign_write(&unsettled, op, code).await,
+            MultiFailure::Unknown(error) => match error.cause() {
                 Some(UnknownCause::ConnectionLost) => self.resume(unsettled).await,
                 Some(UnknownCause::SessionExpired) => self.reclaim().await,
                 _ => self.stop(&zk_error("dual write", error)),
@@ -77,7 +77,12 @@ impl Actor {
     }
 
     /// Another client wrote where one of our ops was to go. Neither that multi nor anything behind it is applied.
-    async fn foreign_write(&mut self, unsettled: &VecDeque<Unsettled<Tag>>, op: usize, code: ZkCode) {
+    async fn handle_foreign_write(
+        &mut self,
+        unsettled: &VecDeque<UnsettledMulti<MultiContent>>,
+        op: usize,
+        code: ZkCode,
+    ) {
         self.rewind();
         let planned = unsettled.front().and_then(|multi| {
             let index = *multi.tag.indices.get(op)?;
@@ -85,28 +90,29 @@ impl Actor {
             Some((index, plan.ops.get(usize::try_from(index).ok()?)?.clone(), plan.replanned.contains_key(&index)))
         });
         let Some((index, planned, twice)) = planned else {
-            self.saw_foreign_write();
+            self.note_foreign_write();
             return self.repair_by_sync(false).await;
         };
         let op = &planned.op;
-        if self.shared.is_some() && matches!(Place::of(op.path()), Place::Topic(_) | Place::TopicConfig(_)) {
+        if self.shared.is_some() && matches!(ZnodeKind::of(op.path()), ZnodeKind::Topic(_) | ZnodeKind::TopicConfig(_))
+        {
             // Where brokers create topics this is expected, and not worth an operator's attention.
             tracing::debug!(znode = %op.path(), %code, twice, "a broker has written it first");
         } else {
-            self.saw_foreign_write();
+            self.note_foreign_write();
             tracing::warn!(znode = %op.path(), %code, twice, "a foreign write conflicts with the chain");
         }
         if **op.path() == *path::PRODUCER_IDS && code == ZkCode::BadVersion {
-            return self.others_hand_out_producer_ids().await;
+            return self.stop_for_foreign_producer_ids().await;
         }
-        if self.shared.is_some() && self.came_with_a_brokers_topic(op).await {
+        if self.shared.is_some() && self.is_part_of_brokers_topic(op).await {
             if let Some(plan) = self.queue.front_mut().and_then(|queued| queued.plan.as_mut()) {
-                plan.replanned.insert(index, Replanned::Nothing);
+                plan.replanned.insert(index, ReplacementOps::Nothing);
             }
             return;
         }
         // A partition's epoch is the version of its state, so the foreign write has also changed the epoch.
-        if twice || matches!(Place::of(op.path()), Place::PartitionState(..)) {
+        if twice || matches!(ZnodeKind::of(op.path()), ZnodeKind::PartitionState(..)) {
             return self.repair_by_sync(false).await;
         }
         self.plan_anew(index, op).await;
@@ -115,9 +121,9 @@ impl Actor {
     /// Whether both the configs for a new topic and the topic itself exist already. Then a broker has created the
     /// topic, the log has taken it over, and ZooKeeper's configs apply. Configs without a topic are left over from a
     /// broker whose request was refused.
-    async fn came_with_a_brokers_topic(&mut self, op: &ZnodeOp) -> bool {
+    async fn is_part_of_brokers_topic(&mut self, op: &ZnodeOp) -> bool {
         let (ZnodeOp::Create { path, .. }, Some(queued)) = (op, self.queue.front()) else { return false };
-        let Place::TopicConfig(name) = Place::of(path) else { return false };
+        let ZnodeKind::TopicConfig(name) = ZnodeKind::of(path) else { return false };
         let id = queued.batch.after.topics().id(name);
         // An error here can be ignored, because the next request will run into it too.
         let there = self.window.session().get_data(&path::topic(name)).await;
@@ -129,7 +135,7 @@ impl Actor {
     pub(super) async fn plan_anew(&mut self, index: u32, op: &ZnodeOp) {
         match self.look_at(op).await {
             Ok(found) => match op.replan(found, access_for(op.path(), self.options.secure)) {
-                Replanned::FullSync => self.repair_by_sync(false).await,
+                ReplacementOps::FullSync => self.repair_by_sync(false).await,
                 replanned => {
                     if let Some(plan) = self.queue.front_mut().and_then(|queued| queued.plan.as_mut()) {
                         plan.replanned.insert(index, replanned);
@@ -142,7 +148,7 @@ impl Actor {
     }
 
     /// Reads the present state at the op's path, behind a barrier.
-    async fn look_at(&mut self, op: &ZnodeOp) -> std::result::Result<PathState, Failure> {
+    async fn look_at(&mut self, op: &ZnodeOp) -> std::result::Result<PathState, MultiFailure> {
         self.window.barrier().await?;
         let session = Arc::clone(self.window.session());
         let parent = op.path().rsplit_once('/').map_or("/", |(parent, _)| if parent.is_empty() { "/" } else { parent });
@@ -190,7 +196,7 @@ impl Actor {
             Err(error) => {
                 // The sync wrote the state at the end of the queue, so any of the batches may be partly applied.
                 for queued in &mut queue {
-                    queued.in_doubt |= error.outcome() == Outcome::Unknown;
+                    queued.in_doubt |= error.outcome() == WriteOutcome::Unknown;
                 }
                 self.queue = queue;
                 self.stop(&error);
@@ -199,7 +205,7 @@ impl Actor {
     }
 
     /// The connection is lost, but the session may still exist: continues behind what is applied.
-    async fn resume(&mut self, unsettled: VecDeque<Unsettled<Tag>>) {
+    async fn resume(&mut self, unsettled: VecDeque<UnsettledMulti<MultiContent>>) {
         loop {
             self.losses += 1;
             self.pause_after_losses().await;
@@ -212,7 +218,7 @@ impl Actor {
                     }
                     return;
                 }
-                Err(Failure::Unknown(error)) if error.cause() == Some(UnknownCause::ConnectionLost) => {
+                Err(MultiFailure::Unknown(error)) if error.cause() == Some(UnknownCause::ConnectionLost) => {
                     if self.losses >= LOSSES_MAX {
                         return self.stop(&self.too_many_losses(unsettled.front().map(|multi| multi.bytes)));
                     }
@@ -243,23 +249,26 @@ impl Actor {
     }
 
     /// Opens another connection for the session, and returns how many of the unsettled multis are in ZooKeeper.
-    async fn look_behind(&mut self, unsettled: &VecDeque<Unsettled<Tag>>) -> std::result::Result<usize, Failure> {
-        let session = self.same_session().await.map_err(Failure::Unknown)?;
+    async fn look_behind(
+        &mut self,
+        unsettled: &VecDeque<UnsettledMulti<MultiContent>>,
+    ) -> std::result::Result<usize, MultiFailure> {
+        let session = self.reconnect_session().await.map_err(MultiFailure::Unknown)?;
         let confirmed = self.window.confirmed().clone();
         self.window.restart(Arc::clone(&session), self.zk.epoch_zk_version, confirmed);
         self.watch(&session);
         // This settles everything that the server had received from us, and a later read sees all of it.
         self.window.barrier().await?;
         match session.get_data(path::MIGRATION).await {
-            Ok(node) => self.applied_of(unsettled, &node).ok_or(Failure::MarkerMoved),
-            Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => Err(Failure::MarkerGone),
+            Ok(node) => self.applied_of(unsettled, &node).ok_or(MultiFailure::MarkerMoved),
+            Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => Err(MultiFailure::MarkerGone),
             Err(error) => Err(failure(error)),
         }
     }
 
     /// How many of the multis are in ZooKeeper, according to the marker. `None` if the marker isn't one of ours: the
     /// version alone would count a foreign write as a multi.
-    fn applied_of(&self, unsettled: &VecDeque<Unsettled<Tag>>, node: &NodeData) -> Option<usize> {
+    fn applied_of(&self, unsettled: &VecDeque<UnsettledMulti<MultiContent>>, node: &NodeData) -> Option<usize> {
         let confirmed = self.window.confirmed();
         let versions = u32::try_from(node.stat.version.0.wrapping_sub(confirmed.version.0)).ok()?;
         let applied =
@@ -272,20 +281,20 @@ impl Actor {
     }
 
     /// Continues behind the first `applied` unsettled multis, which are in ZooKeeper. The rest will never be applied.
-    fn go_on_behind(&mut self, unsettled: VecDeque<Unsettled<Tag>>, applied: usize) {
-        for Unsettled { marker, tag, .. } in unsettled.into_iter().take(applied) {
+    fn go_on_behind(&mut self, unsettled: VecDeque<UnsettledMulti<MultiContent>>, applied: usize) {
+        for UnsettledMulti { marker, tag, .. } in unsettled.into_iter().take(applied) {
             let version = self.confirmed_version().plus(VERSIONS_PER_MULTI);
             let session = Arc::clone(self.window.session());
-            self.window.restart(session, self.zk.epoch_zk_version, Confirmed { marker, version });
+            self.window.restart(session, self.zk.epoch_zk_version, ConfirmedState { marker, version });
             self.losses = 0;
-            self.applied(&tag);
+            self.note_applied(&tag);
         }
-        self.settled();
+        self.clear_doubts();
     }
 
     /// Opens another connection for the session, as long as the session may exist. One that can't be reached for that
     /// long counts as expired.
-    async fn same_session(&mut self) -> std::result::Result<Arc<dyn ZkSession>, ZkError> {
+    async fn reconnect_session(&mut self) -> std::result::Result<Arc<dyn ZkSession>, ZkError> {
         let lost = Arc::clone(self.window.session());
         let deadline = tokio::time::Instant::now() + lost.session_timeout();
         loop {
@@ -303,7 +312,7 @@ impl Actor {
     }
 
     /// What the failure of a read means for the session; `None` while it is connected.
-    pub(super) fn lost(&self, error: &Error) -> Option<Failure> {
+    pub(super) fn classify_read_failure(&self, error: &Error) -> Option<MultiFailure> {
         let state = self.window.session().state();
         let cause = match *state.borrow() {
             SessionState::Connected => return None,
@@ -312,14 +321,14 @@ impl Actor {
             SessionState::AuthFailed => UnknownCause::AuthFailed,
             SessionState::Closed => UnknownCause::Closed,
         };
-        Some(Failure::Unknown(ZkError::unknown(cause, error.to_string())))
+        Some(MultiFailure::Unknown(ZkError::unknown(cause, error.to_string())))
     }
 
     /// Opens a new session and claims again as the same leader, so that late multis of the old session are refused. The
     /// marker shows what the old session had applied.
     pub(super) async fn reclaim(&mut self) {
         match self.try_reclaim().await {
-            Ok(()) => self.settled(),
+            Ok(()) => self.clear_doubts(),
             Err(error) => self.stop(&error),
         }
     }
@@ -327,7 +336,7 @@ impl Actor {
     async fn try_reclaim(&mut self) -> Result<()> {
         let session = self.connector.connect().await.map_err(connect_error)?;
         let held = claim(&session, &self.claimant, &self.expected, (self.options.now)()).await?;
-        if self.next == AfterClaim::Copy && !self.nobody_between(&held) {
+        if self.next == ClaimFollowUp::Copy && !self.nobody_between(&held) {
             // Our log doesn't contain what ZooKeeper held before, so the table could not detect this.
             return Err(Error::not_applied(
                 ErrorKind::Conflict,
@@ -336,7 +345,7 @@ impl Actor {
         }
         let (next, position) = (held.next, held.marker.position);
         self.adopt(session, held);
-        if next != AfterClaim::Resume && self.next == AfterClaim::Resume {
+        if next != ClaimFollowUp::Resume && self.next == ClaimFollowUp::Resume {
             let reason = if self.left_out.is_empty() {
                 "/migration was replaced by another client"
             } else {
@@ -344,7 +353,7 @@ impl Actor {
             };
             return Err(Error::not_applied(ErrorKind::Conflict, format!("{reason}; claim ZooKeeper again")));
         }
-        self.applied_up_to(position)?;
+        self.mark_applied_up_to(position)?;
         let goes_on = self.queue.front().is_none_or(|queued| {
             let begun = self.chain().and_then(|chain| chain.batch_end);
             queued.batch.expected() == position
@@ -370,7 +379,7 @@ impl Actor {
     }
 
     /// Marks the batches up to the marker's position as applied. Only batches that were sent can be.
-    fn applied_up_to(&mut self, position: Position) -> Result<()> {
+    fn mark_applied_up_to(&mut self, position: Position) -> Result<()> {
         while self.queue.front().is_some_and(|queued| queued.batch.end() <= position) {
             if self.cursor.batch == 0 {
                 return Err(Error::not_applied(
@@ -378,7 +387,7 @@ impl Actor {
                     format!("/migration is at {position}, which this chain never wrote; claim ZooKeeper again"),
                 ));
             }
-            self.applied(&Tag { indices: Vec::new(), last: true });
+            self.note_applied(&MultiContent { indices: Vec::new(), last: true });
         }
         Ok(())
     }

@@ -11,22 +11,22 @@ use futures::stream::FuturesOrdered;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::ZkVersion;
 use metadata_core::image::MetadataImage;
-use metadata_core::leadership::AfterClaim;
+use metadata_core::leadership::ClaimFollowUp;
 use metadata_core::producer_ids::ReservedRange;
 use metadata_core::record::{ProducerIdsRecord, VersionedRecord};
 use metadata_core::store::SyncReport;
 
-use super::actor::{Actor, Tag};
+use super::actor::{ChainActor, MultiContent};
 use super::batch::{OPS_PER_MULTI_MAX, zk_op};
-use super::held_back::{self, Change};
-use super::newer_states::{NewerPartitions, Scope, compare_topic};
-use super::shared::{expected, only_settings};
-use super::window::Failure;
+use super::held_back::{self, ForeignChange};
+use super::newer_states::{ImportScope, NewerPartitions, compare_topic};
+use super::shared_settings::{expected, only_settings};
+use super::window::MultiFailure;
 use crate::client::{UnknownCause, ZkOp};
 use crate::import::derived_topic_id;
-use crate::project::{Entity, EntityKind, PlannedOp, Projector, Settings, SyncPlan, plan_sync};
+use crate::project::{EntityKind, ImageProjector, PlannedOp, ProjectedEntity, SettingsAuthority, SyncPlan, plan_sync};
 use crate::read::BulkReader;
-use crate::znode::marker::Marker;
+use crate::znode::marker::MigrationMarker;
 use crate::znode::topic::TopicZnode;
 use crate::znode::{Znode, path};
 
@@ -45,16 +45,16 @@ const ATTEMPTS_MAX: u32 = 5;
 pub(super) const DELETIONS_ALWAYS_ALLOWED: usize = 10;
 
 /// Why an attempt failed.
-enum Trouble {
+enum SyncFailure {
     /// Compare and write again.
-    Again(Failure),
+    Again(MultiFailure),
     /// Another attempt would not help.
     Stop(Error),
 }
 
 /// What a sync has done so far, over all attempts.
 #[derive(Default)]
-struct Progress {
+struct SyncProgress {
     report: SyncReport,
     /// Whether anything was sent.
     wrote: bool,
@@ -62,7 +62,7 @@ struct Progress {
 
 /// Ops that are collected until a multi is full, because entities are small.
 #[derive(Default)]
-struct Pending {
+struct PendingOps {
     ops: Vec<ZkOp>,
     bytes: usize,
 }
@@ -79,7 +79,7 @@ fn refuse_disputed(partitions: &[String]) -> Error {
     Error::not_applied(ErrorKind::Invalid, message)
 }
 
-impl Actor {
+impl ChainActor {
     /// Makes ZooKeeper equal to `image`. The queue must be empty. `base` is the last image that ZooKeeper had
     /// before a controller that is overruled, if that is known.
     pub(super) async fn full_sync(
@@ -91,13 +91,13 @@ impl Actor {
             return Err(self.stop_error());
         }
         self.learn(image, self.window.confirmed().marker.position);
-        let mut sync = Progress::default();
-        match self.attempts(image, base, &mut sync).await {
+        let mut sync = SyncProgress::default();
+        match self.retry_sync(image, base, &mut sync).await {
             Ok(()) => {
                 sync.report.unrepresentable.sort();
                 sync.report.unrepresentable.dedup();
                 if sync.report.ahead.is_empty() {
-                    self.finished_sync();
+                    self.note_synced();
                 }
                 Ok(sync.report)
             }
@@ -107,20 +107,20 @@ impl Actor {
         }
     }
 
-    async fn attempts(
+    async fn retry_sync(
         &mut self,
         image: &MetadataImage,
         base: Option<&MetadataImage>,
-        sync: &mut Progress,
+        sync: &mut SyncProgress,
     ) -> Result<()> {
         let mut lost = 0;
         for _ in 0..ATTEMPTS_MAX {
             match self.attempt(image, base, sync).await {
                 Ok(()) => return Ok(()),
-                Err(Trouble::Stop(error)) => return Err(error),
-                Err(Trouble::Again(failure)) => {
+                Err(SyncFailure::Stop(error)) => return Err(error),
+                Err(SyncFailure::Again(failure)) => {
                     tracing::info!(?failure, "the full sync begins again");
-                    lost += u32::from(matches!(failure, Failure::Unknown(_)));
+                    lost += u32::from(matches!(failure, MultiFailure::Unknown(_)));
                     self.settle_sync(failure).await;
                     if self.stopped.is_some() {
                         return Err(self.stop_error());
@@ -153,14 +153,14 @@ impl Actor {
         &mut self,
         image: &MetadataImage,
         base: Option<&MetadataImage>,
-        sync: &mut Progress,
-    ) -> std::result::Result<(), Trouble> {
+        sync: &mut SyncProgress,
+    ) -> std::result::Result<(), SyncFailure> {
         let mut context = self.context(self.brokers.get());
         let repairs = self.is_restored() && self.options.restore.is_repair_requested.load(Ordering::Relaxed);
         if repairs {
-            context.settings = Settings::FromTheLog;
+            context.settings = SettingsAuthority::FromTheLog;
         }
-        let projector = Projector::new(image, &context);
+        let projector = ImageProjector::new(image, &context);
         let reader = self.reader();
         let (mut compared, mut warnings, mut left_out) = (0, Vec::new(), HashSet::new());
         let (mut ahead, mut disputed) = (Vec::new(), Vec::new());
@@ -172,28 +172,28 @@ impl Actor {
             self.check_deletions(&reader, image).await.map_err(|error| self.trouble(error))?;
         }
         // From here on the marker says that only another sync can follow.
-        self.next = AfterClaim::FullSync;
+        self.next = ClaimFollowUp::FullSync;
         let position = self.window.confirmed().marker.position;
         let was_copied = self.chain().is_some_and(|chain| chain.sync == SyncState::Copied)
             && (!self.is_to_be_copied || self.options.loaded.load(Ordering::Relaxed));
         let sync_state = if was_copied { SyncState::Copied } else { self.owed_sync_state() };
         let running = self.marker(sync_state, position, None, 0, context.notify);
         self.write_multi(running.clone(), Vec::new(), sync).await?;
-        let mut pending = Pending::default();
+        let mut pending = PendingOps::default();
         for kind in EntityKind::ALL.into_iter().filter(|kind| kind.is_written_under(context.settings)) {
-            let entities = entities(&reader, &projector, kind).await.map_err(|error| self.trouble(error))?;
-            let mut chunks = Ahead::new(&reader, entities);
-            while let Some((chunk, actual)) = chunks.next().await {
+            let entities = list_entities(&reader, &projector, kind).await.map_err(|error| self.trouble(error))?;
+            let mut chunks = ChunkPrefetcher::new(&reader, entities);
+            while let Some((chunk, actual)) = chunks.read_chunk().await {
                 let mut actual = actual.map_err(|error| self.trouble(error))?;
                 for entity in &chunk {
                     let actual = actual.remove(entity).unwrap_or_default();
-                    if was_copied && context.settings == Settings::FromTheLog {
+                    if was_copied && context.settings == SettingsAuthority::FromTheLog {
                         let (from, to) = (expected(&projector, entity), only_settings(&actual));
                         // A topic that the log lacks is being deleted, or was created by a broker that did not check
                         // which controller is active.
-                        let is_gone = from.is_empty() && matches!(entity, Entity::Topic(_));
-                        let Change { records, held_back } = match is_gone {
-                            true => Change::default(),
+                        let is_gone = from.is_empty() && matches!(entity, ProjectedEntity::Topic(_));
+                        let ForeignChange { records, held_back } = match is_gone {
+                            true => ForeignChange::default(),
                             false => held_back::change(&from, &to, &from, image, &import),
                         };
                         let problems = held_back.values().flat_map(|held| &held.problems);
@@ -209,7 +209,8 @@ impl Actor {
                         }
                     }
                     let plan = plan_sync(&projector, entity, &actual);
-                    let newer = self.newer_partitions(entity, &plan, &actual, image, base).map_err(Trouble::Stop)?;
+                    let newer =
+                        self.newer_partitions(entity, &plan, &actual, image, base).map_err(SyncFailure::Stop)?;
                     for partition in &newer.disputed {
                         tracing::warn!(
                             "{partition} may have had two leaders: going on can truncate the messages of one"
@@ -232,7 +233,7 @@ impl Actor {
                         left_out.insert(entity.clone());
                         continue;
                     }
-                    if *entity == Entity::ProducerIds {
+                    if *entity == ProjectedEntity::ProducerIds {
                         // A missing block is created, and then has this version.
                         let compared = actual.get(path::PRODUCER_IDS).map_or(ZkVersion(0), |block| block.version);
                         self.producer_ids = Some(compared);
@@ -255,7 +256,7 @@ impl Actor {
         self.tell_left_out();
         if !disputed.is_empty() {
             self.flush().await?;
-            return Err(Trouble::Stop(refuse_disputed(&disputed)));
+            return Err(SyncFailure::Stop(refuse_disputed(&disputed)));
         }
         if ahead.is_empty() {
             let mut done = self.marker(self.sync_state(), image.position(), None, 0, false);
@@ -275,21 +276,21 @@ impl Actor {
     /// What the log must take over of an entity before its `plan` may be carried out.
     fn newer_partitions(
         &self,
-        entity: &Entity,
+        entity: &ProjectedEntity,
         plan: &SyncPlan,
         actual: &BTreeMap<String, Znode>,
         image: &MetadataImage,
         base: Option<&MetadataImage>,
     ) -> Result<NewerPartitions> {
         let overrules = self.options.overrules;
-        let Entity::Topic(name) = entity else { return Ok(NewerPartitions::default()) };
+        let ProjectedEntity::Topic(name) = entity else { return Ok(NewerPartitions::default()) };
         if !plan.has_newer_state && (!overrules || plan.ops.is_empty()) {
             return Ok(NewerPartitions::default());
         }
         let scope = if overrules {
-            Scope::Overruling { is_restored: self.is_restored(), base }
+            ImportScope::Overruling { is_restored: self.is_restored(), base }
         } else {
-            Scope::HigherLeaderEpochs
+            ImportScope::HigherLeaderEpochs
         };
         let spare_id = derived_topic_id(&format!("{} at {}", self.claimant.quorum.cluster_id, image.position()), name);
         let context = self.import_context(image);
@@ -305,8 +306,8 @@ impl Actor {
     }
 
     /// If a read failed together with its session, another attempt makes sense.
-    fn trouble(&self, error: Error) -> Trouble {
-        self.lost(&error).map_or(Trouble::Stop(error), Trouble::Again)
+    fn trouble(&self, error: Error) -> SyncFailure {
+        self.classify_read_failure(&error).map_or(SyncFailure::Stop(error), SyncFailure::Again)
     }
 
     /// Refuses a sync that would delete most of ZooKeeper, because that is more often a wrong data directory than
@@ -349,11 +350,11 @@ impl Actor {
     /// Adds ops to the pending multi, and sends it whenever it is full.
     async fn write(
         &mut self,
-        marker: &Marker,
-        pending: &mut Pending,
+        marker: &MigrationMarker,
+        pending: &mut PendingOps,
         ops: Vec<PlannedOp>,
-        sync: &mut Progress,
-    ) -> std::result::Result<(), Trouble> {
+        sync: &mut SyncProgress,
+    ) -> std::result::Result<(), SyncFailure> {
         let room = self.room();
         let chroot = self.window.session().chroot().len();
         for planned in ops {
@@ -371,50 +372,50 @@ impl Actor {
 
     async fn write_pending(
         &mut self,
-        marker: &Marker,
-        pending: &mut Pending,
-        sync: &mut Progress,
-    ) -> std::result::Result<(), Trouble> {
-        let Pending { ops, .. } = std::mem::take(pending);
+        marker: &MigrationMarker,
+        pending: &mut PendingOps,
+        sync: &mut SyncProgress,
+    ) -> std::result::Result<(), SyncFailure> {
+        let PendingOps { ops, .. } = std::mem::take(pending);
         if ops.is_empty() { Ok(()) } else { self.write_multi(marker.clone(), ops, sync).await }
     }
 
     async fn write_multi(
         &mut self,
-        marker: Marker,
+        marker: MigrationMarker,
         ops: Vec<ZkOp>,
-        sync: &mut Progress,
-    ) -> std::result::Result<(), Trouble> {
+        sync: &mut SyncProgress,
+    ) -> std::result::Result<(), SyncFailure> {
         while !self.window.has_room() {
-            self.next_answer().await?;
+            self.wait_for_answer().await?;
         }
         sync.wrote = true;
-        self.window.issue(marker, ops, Tag { indices: Vec::new(), last: false });
+        self.window.issue(marker, ops, MultiContent { indices: Vec::new(), last: false });
         Ok(())
     }
 
-    async fn next_answer(&mut self) -> std::result::Result<(), Trouble> {
-        self.window.next().await.map_err(Trouble::Again)?;
+    async fn wait_for_answer(&mut self) -> std::result::Result<(), SyncFailure> {
+        self.window.wait_for_answer().await.map_err(SyncFailure::Again)?;
         self.losses = 0;
         Ok(())
     }
 
-    async fn flush(&mut self) -> std::result::Result<(), Trouble> {
+    async fn flush(&mut self) -> std::result::Result<(), SyncFailure> {
         while !self.window.is_empty() {
-            self.next_answer().await?;
+            self.wait_for_answer().await?;
         }
         Ok(())
     }
 
     /// Recovers from a failure in the middle of a sync. It doesn't matter how much was applied, because the next
     /// attempt compares again. Only the marker's version must be known.
-    async fn settle_sync(&mut self, failure: Failure) {
+    async fn settle_sync(&mut self, failure: MultiFailure) {
         match failure {
-            Failure::ForeignWrite { .. } => {
-                self.saw_foreign_write();
+            MultiFailure::ForeignWrite { .. } => {
+                self.note_foreign_write();
                 drop(self.window.drain().await);
             }
-            Failure::Unknown(error) if error.cause() == Some(UnknownCause::ConnectionLost) => {
+            MultiFailure::Unknown(error) if error.cause() == Some(UnknownCause::ConnectionLost) => {
                 drop(self.window.drain().await);
                 self.losses += 1;
                 self.pause_after_losses().await;
@@ -426,29 +427,29 @@ impl Actor {
 }
 
 /// The znodes of each entity in ZooKeeper.
-type Actual = BTreeMap<Entity, BTreeMap<String, Znode>>;
+type ZnodesByEntity = BTreeMap<ProjectedEntity, BTreeMap<String, Znode>>;
 
 /// Reads the znodes of entities, a few chunks ahead of the one that is being planned.
-struct Ahead {
+struct ChunkPrefetcher {
     reader: BulkReader,
-    left: std::vec::IntoIter<Entity>,
-    reading: FuturesOrdered<BoxFuture<'static, (Vec<Entity>, Result<Actual>)>>,
+    left: std::vec::IntoIter<ProjectedEntity>,
+    reading: FuturesOrdered<BoxFuture<'static, (Vec<ProjectedEntity>, Result<ZnodesByEntity>)>>,
 }
 
-impl Ahead {
-    fn new(reader: &BulkReader, entities: Vec<Entity>) -> Self {
+impl ChunkPrefetcher {
+    fn new(reader: &BulkReader, entities: Vec<ProjectedEntity>) -> Self {
         Self { reader: reader.clone(), left: entities.into_iter(), reading: FuturesOrdered::new() }
     }
 
-    async fn next(&mut self) -> Option<(Vec<Entity>, Result<Actual>)> {
+    async fn read_chunk(&mut self) -> Option<(Vec<ProjectedEntity>, Result<ZnodesByEntity>)> {
         while self.reading.len() < CHUNKS_AHEAD {
-            let chunk: Vec<Entity> = self.left.by_ref().take(ENTITIES_PER_CHUNK).collect();
+            let chunk: Vec<ProjectedEntity> = self.left.by_ref().take(ENTITIES_PER_CHUNK).collect();
             if chunk.is_empty() {
                 break;
             }
             let reader = self.reader.clone();
             self.reading.push_back(Box::pin(async move {
-                let actual = actual(&reader, &chunk).await;
+                let actual = read_entities(&reader, &chunk).await;
                 (chunk, actual)
             }));
         }
@@ -457,24 +458,28 @@ impl Ahead {
 }
 
 /// The entities of one kind that exist in the image or in ZooKeeper, in order.
-pub(crate) async fn entities(reader: &BulkReader, projector: &Projector<'_>, kind: EntityKind) -> Result<Vec<Entity>> {
-    let mut all: BTreeSet<Entity> = projector.entities(kind).collect();
+pub(crate) async fn list_entities(
+    reader: &BulkReader,
+    projector: &ImageProjector<'_>,
+    kind: EntityKind,
+) -> Result<Vec<ProjectedEntity>> {
+    let mut all: BTreeSet<ProjectedEntity> = projector.entities(kind).collect();
     let parents = kind.parents();
     for (parent, names) in parents.iter().zip(reader.children_of(parents.clone()).await?) {
         let names = names.unwrap_or_default();
-        all.extend(names.iter().filter_map(|name| Entity::at(&format!("{parent}/{name}"))));
+        all.extend(names.iter().filter_map(|name| ProjectedEntity::at(&format!("{parent}/{name}"))));
     }
     Ok(all.into_iter().collect())
 }
 
 /// The znodes of each of the entities in ZooKeeper.
-pub(crate) async fn actual(reader: &BulkReader, entities: &[Entity]) -> Result<Actual> {
-    let roots: Vec<String> = entities.iter().flat_map(Entity::roots).collect();
-    let containers = entities.contains(&Entity::Containers);
+pub(crate) async fn read_entities(reader: &BulkReader, entities: &[ProjectedEntity]) -> Result<ZnodesByEntity> {
+    let roots: Vec<String> = entities.iter().flat_map(ProjectedEntity::roots).collect();
+    let containers = entities.contains(&ProjectedEntity::Containers);
     // A container is read without what is below it; everything else is a subtree.
     let found = reader.walk(roots, |_| !containers).await?;
-    let mut sorted = Actual::new();
-    let by_root: BTreeMap<String, &Entity> =
+    let mut sorted = ZnodesByEntity::new();
+    let by_root: BTreeMap<String, &ProjectedEntity> =
         entities.iter().flat_map(|entity| entity.roots().into_iter().map(move |root| (root, entity))).collect();
     for (path, znode) in found {
         // Znodes that Kafka doesn't know belong to the entity that they are below.

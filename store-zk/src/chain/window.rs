@@ -15,7 +15,7 @@ use std::sync::Arc;
 use metadata_core::id::ZkVersion;
 
 use crate::client::{OpResult, ZkCode, ZkError, ZkFuture, ZkOp, ZkSession};
-use crate::znode::marker::Marker;
+use crate::znode::marker::MigrationMarker;
 use crate::znode::path;
 
 /// The most multis in flight. Beyond this only the latency grows.
@@ -29,29 +29,29 @@ const OPS_BEFORE: usize = 3;
 
 /// The chain's state as confirmed by ZooKeeper: the marker, and its version.
 #[derive(Debug, Clone)]
-pub(crate) struct Confirmed {
-    pub(crate) marker: Marker,
+pub(crate) struct ConfirmedState {
+    pub(crate) marker: MigrationMarker,
     pub(crate) version: ZkVersion,
 }
 
-struct InFlight<T> {
+struct InFlightMulti<T> {
     answer: ZkFuture<Vec<OpResult>>,
-    multi: Unsettled<T>,
+    multi: UnsettledMulti<T>,
 }
 
 /// A multi that was in the window when it, or one before it, failed.
-pub(crate) struct Unsettled<T> {
+pub(crate) struct UnsettledMulti<T> {
     /// The marker that the multi writes.
-    pub(crate) marker: Marker,
+    pub(crate) marker: MigrationMarker,
     pub(crate) tag: T,
     /// The size of the whole request in bytes.
     pub(crate) bytes: usize,
 }
 
 /// What was in the window when a multi failed.
-pub(crate) struct Drained<T> {
+pub(crate) struct DrainedWindow<T> {
     /// Oldest first, the failed one at its head.
-    pub(crate) multis: VecDeque<Unsettled<T>>,
+    pub(crate) multis: VecDeque<UnsettledMulti<T>>,
     /// Whether a multi behind a refused one was applied, because foreign writes to the marker produced exactly the
     /// expected version.
     pub(crate) hole: bool,
@@ -59,7 +59,7 @@ pub(crate) struct Drained<T> {
 
 /// Why a multi was not applied, in the chain's terms.
 #[derive(Debug)]
-pub(crate) enum Failure {
+pub(crate) enum MultiFailure {
     /// A newer controller has claimed ZooKeeper.
     Deposed,
     /// The marker was deleted.
@@ -75,15 +75,15 @@ pub(crate) enum Failure {
 }
 
 /// Multis in flight, each with a tag of the caller.
-pub(crate) struct Window<T> {
+pub(crate) struct MultiWindow<T> {
     session: Arc<dyn ZkSession>,
     epoch_zk_version: ZkVersion,
-    confirmed: Confirmed,
-    in_flight: VecDeque<InFlight<T>>,
+    confirmed: ConfirmedState,
+    in_flight: VecDeque<InFlightMulti<T>>,
 }
 
-impl<T> Window<T> {
-    pub(crate) fn new(session: Arc<dyn ZkSession>, epoch_zk_version: ZkVersion, confirmed: Confirmed) -> Self {
+impl<T> MultiWindow<T> {
+    pub(crate) fn new(session: Arc<dyn ZkSession>, epoch_zk_version: ZkVersion, confirmed: ConfirmedState) -> Self {
         Self { session, epoch_zk_version, confirmed, in_flight: VecDeque::new() }
     }
 
@@ -91,7 +91,7 @@ impl<T> Window<T> {
         &self.session
     }
 
-    pub(crate) fn confirmed(&self) -> &Confirmed {
+    pub(crate) fn confirmed(&self) -> &ConfirmedState {
         &self.confirmed
     }
 
@@ -109,13 +109,13 @@ impl<T> Window<T> {
     }
 
     /// The size in bytes of a multi without any of our ops, from which the room for ops follows.
-    pub(crate) fn frame_size(&self, marker: &Marker) -> usize {
+    pub(crate) fn frame_size(&self, marker: &MigrationMarker) -> usize {
         let chroot = self.session.chroot().len();
         let before: usize = self.chain_ops(marker).iter().map(|op| op.wire_size(chroot)).sum();
         before + crate::client::MULTI_FRAME_OVERHEAD
     }
 
-    fn chain_ops(&self, marker: &Marker) -> [ZkOp; OPS_BEFORE] {
+    fn chain_ops(&self, marker: &MigrationMarker) -> [ZkOp; OPS_BEFORE] {
         [
             ZkOp::check(path::CONTROLLER_EPOCH, self.epoch_zk_version),
             ZkOp::set_data(path::MIGRATION, "", self.predicted_version()),
@@ -124,20 +124,20 @@ impl<T> Window<T> {
     }
 
     /// Issues one multi immediately.
-    pub(crate) fn issue(&mut self, marker: Marker, ops: Vec<ZkOp>, tag: T) {
+    pub(crate) fn issue(&mut self, marker: MigrationMarker, ops: Vec<ZkOp>, tag: T) {
         let mut all = Vec::with_capacity(OPS_BEFORE + ops.len());
         all.extend(self.chain_ops(&marker));
         all.extend(ops);
         let chroot = self.session.chroot().len();
         let bytes = crate::client::MULTI_FRAME_OVERHEAD + all.iter().map(|op| op.wire_size(chroot)).sum::<usize>();
         let answer = self.session.multi(all);
-        self.in_flight.push_back(InFlight { answer, multi: Unsettled { marker, tag, bytes } });
+        self.in_flight.push_back(InFlightMulti { answer, multi: UnsettledMulti { marker, tag, bytes } });
     }
 
     /// The answer to the oldest multi; pending forever while none is in flight. A failed multi stays in the window:
     /// [`Self::drain`] must follow, because everything behind it was not applied either, or is unknown too. Dropping
     /// the future loses nothing.
-    pub(crate) async fn next(&mut self) -> Result<(T, Vec<OpResult>), Failure> {
+    pub(crate) async fn wait_for_answer(&mut self) -> Result<(T, Vec<OpResult>), MultiFailure> {
         let Some(oldest) = self.in_flight.front_mut() else { return std::future::pending().await };
         let mut results = match (&mut oldest.answer).await {
             Ok(results) => results,
@@ -148,8 +148,8 @@ impl<T> Window<T> {
             }
         };
         match self.in_flight.pop_front() {
-            Some(InFlight { multi: Unsettled { marker, tag, .. }, .. }) => {
-                self.confirmed = Confirmed { marker, version: self.confirmed.version.plus(VERSIONS_PER_MULTI) };
+            Some(InFlightMulti { multi: UnsettledMulti { marker, tag, .. }, .. }) => {
+                self.confirmed = ConfirmedState { marker, version: self.confirmed.version.plus(VERSIONS_PER_MULTI) };
                 Ok((tag, results.split_off(OPS_BEFORE.min(results.len()))))
             }
             None => std::future::pending().await,
@@ -161,10 +161,10 @@ impl<T> Window<T> {
     /// After a definite failure none of it was applied, unless there is a hole, because each multi expects the marker's
     /// version that the previous one would have produced. After a missing answer all of it may be applied, whatever
     /// later answers say: only the marker shows how much.
-    pub(crate) async fn drain(&mut self) -> Drained<T> {
-        let mut drained = Drained { multis: VecDeque::new(), hole: false };
+    pub(crate) async fn drain(&mut self) -> DrainedWindow<T> {
+        let mut drained = DrainedWindow { multis: VecDeque::new(), hole: false };
         let mut refused = false;
-        while let Some(InFlight { answer, multi }) = self.in_flight.pop_front() {
+        while let Some(InFlightMulti { answer, multi }) = self.in_flight.pop_front() {
             match answer.await {
                 Ok(_) => drained.hole |= refused,
                 Err(error) => refused |= drained.multis.is_empty() && error.is_definite(),
@@ -176,14 +176,14 @@ impl<T> Window<T> {
 
     /// The barrier: a multi that only checks. ZooKeeper commits it, so everything that was issued before it on this
     /// session is settled, and a later read sees the result.
-    pub(crate) async fn barrier(&mut self) -> Result<(), Failure> {
+    pub(crate) async fn barrier(&mut self) -> Result<(), MultiFailure> {
         let check = vec![ZkOp::check(path::CONTROLLER_EPOCH, self.epoch_zk_version)];
         self.session.multi(check).await.map(drop).map_err(failure)
     }
 
     /// The barrier of a chain that has nothing in flight. It also checks the marker, because a chain that has nothing
     /// to write would otherwise not notice that the marker is gone.
-    pub(crate) async fn confirm(&mut self) -> Result<(), Failure> {
+    pub(crate) async fn confirm(&mut self) -> Result<(), MultiFailure> {
         debug_assert!(self.in_flight.is_empty(), "confirmed with multis in flight");
         let checks = vec![
             ZkOp::check(path::CONTROLLER_EPOCH, self.epoch_zk_version),
@@ -193,24 +193,29 @@ impl<T> Window<T> {
     }
 
     /// Continues over another connection of the same session, or over another session, from the confirmed state.
-    pub(crate) fn restart(&mut self, session: Arc<dyn ZkSession>, epoch_zk_version: ZkVersion, confirmed: Confirmed) {
+    pub(crate) fn restart(
+        &mut self,
+        session: Arc<dyn ZkSession>,
+        epoch_zk_version: ZkVersion,
+        confirmed: ConfirmedState,
+    ) {
         debug_assert!(self.in_flight.is_empty(), "restarted with multis in flight");
         *self = Self::new(session, epoch_zk_version, confirmed);
     }
 }
 
 /// Classifies an error: only the server's own codes are definite.
-pub(crate) fn failure(error: ZkError) -> Failure {
+pub(crate) fn failure(error: ZkError) -> MultiFailure {
     match error {
-        ZkError::Definite { op_index: Some(0), code: ZkCode::BadVersion | ZkCode::NoNode, .. } => Failure::Deposed,
-        ZkError::Definite { op_index: Some(1..OPS_BEFORE), code: ZkCode::NoNode, .. } => Failure::MarkerGone,
-        ZkError::Definite { op_index: Some(1..OPS_BEFORE), code: ZkCode::BadVersion, .. } => Failure::MarkerMoved,
+        ZkError::Definite { op_index: Some(0), code: ZkCode::BadVersion | ZkCode::NoNode, .. } => MultiFailure::Deposed,
+        ZkError::Definite { op_index: Some(1..OPS_BEFORE), code: ZkCode::NoNode, .. } => MultiFailure::MarkerGone,
+        ZkError::Definite { op_index: Some(1..OPS_BEFORE), code: ZkCode::BadVersion, .. } => MultiFailure::MarkerMoved,
         ZkError::Definite {
             op_index: Some(op),
             code: code @ (ZkCode::NoNode | ZkCode::NodeExists | ZkCode::BadVersion | ZkCode::NotEmpty),
             ..
-        } => Failure::ForeignWrite { op: op.saturating_sub(OPS_BEFORE), code },
-        error @ ZkError::Definite { .. } => Failure::Refused(error),
-        error @ ZkError::Unknown { .. } => Failure::Unknown(error),
+        } => MultiFailure::ForeignWrite { op: op.saturating_sub(OPS_BEFORE), code },
+        error @ ZkError::Definite { .. } => MultiFailure::Refused(error),
+        error @ ZkError::Unknown { .. } => MultiFailure::Unknown(error),
     }
 }

@@ -8,11 +8,11 @@ use metadata_core::id::{Position, ProducerId};
 use metadata_core::image::MetadataImage;
 use metadata_core::producer_ids::ReservedRange;
 use metadata_core::record::VersionedRecord;
-use metadata_core::store::{EmptyConfigs, MetadataBatch, Receipt, SharedSettings, StoreWriter, SyncReport};
+use metadata_core::store::{EmptyConfigs, MetadataBatch, SharedSettings, StoreWriter, SyncReport, WriteReceipt};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 /// The requests to the actor.
-pub(crate) enum Command {
+pub(crate) enum ChainCommand {
     Submit {
         batch: Box<MetadataBatch>,
         permit: Option<OwnedSemaphorePermit>,
@@ -57,26 +57,26 @@ pub(crate) enum Command {
 
 /// Passes batches to the task that issues them. Commands are processed in the order of the calls.
 pub(crate) struct ChainWriter {
-    commands: mpsc::UnboundedSender<Command>,
+    commands: mpsc::UnboundedSender<ChainCommand>,
     room: Arc<Semaphore>,
     reserved: Option<OwnedSemaphorePermit>,
-    shared: Option<Shared>,
+    shared: Option<SharedSettingsHandle>,
 }
 
 /// The settings that brokers write too.
-struct Shared {
-    commands: mpsc::UnboundedSender<Command>,
+struct SharedSettingsHandle {
+    commands: mpsc::UnboundedSender<ChainCommand>,
     noticed: Arc<Notify>,
 }
 
 impl ChainWriter {
     /// `noticed` signals that brokers may have written settings, if they do so.
     pub(crate) fn new(
-        commands: mpsc::UnboundedSender<Command>,
+        commands: mpsc::UnboundedSender<ChainCommand>,
         batches_max: usize,
         noticed: Option<Arc<Notify>>,
     ) -> Self {
-        let shared = noticed.map(|noticed| Shared { commands: commands.clone(), noticed });
+        let shared = noticed.map(|noticed| SharedSettingsHandle { commands: commands.clone(), noticed });
         Self { commands, room: Arc::new(Semaphore::new(batches_max)), reserved: None, shared }
     }
 }
@@ -88,7 +88,7 @@ fn ended() -> Error {
 
 #[async_trait]
 impl StoreWriter for ChainWriter {
-    async fn ready(&mut self) -> Result<()> {
+    async fn wait_until_ready(&mut self) -> Result<()> {
         if self.reserved.is_none() {
             let room = Arc::clone(&self.room);
             self.reserved = Some(room.acquire_owned().await.map_err(|_| ended())?);
@@ -96,17 +96,17 @@ impl StoreWriter for ChainWriter {
         Ok(())
     }
 
-    fn submit(&mut self, batch: MetadataBatch) -> Receipt {
+    fn submit(&mut self, batch: MetadataBatch) -> WriteReceipt {
         let (answer, answered) = oneshot::channel();
-        let command = Command::Submit { batch: Box::new(batch), permit: self.reserved.take(), answer };
+        let command = ChainCommand::Submit { batch: Box::new(batch), permit: self.reserved.take(), answer };
         if self.commands.send(command).is_err() {
-            return Receipt::refused(ended());
+            return WriteReceipt::refused(ended());
         }
-        Receipt::new(async move { answered.await.unwrap_or_else(|_| Err(ended())) })
+        WriteReceipt::new(async move { answered.await.unwrap_or_else(|_| Err(ended())) })
     }
 
     async fn barrier(&mut self) -> Result<Position> {
-        ask(&self.commands, |answer| Command::Barrier { answer }).await
+        ask(&self.commands, |answer| ChainCommand::Barrier { answer }).await
     }
 
     async fn full_sync(&mut self, image: &MetadataImage) -> Result<SyncReport> {
@@ -116,15 +116,15 @@ impl StoreWriter for ChainWriter {
 
     async fn overrule(&mut self, image: &MetadataImage, base: Option<&MetadataImage>) -> Result<SyncReport> {
         let (image, base) = (Box::new(image.clone()), base.cloned().map(Box::new));
-        ask(&self.commands, |answer| Command::FullSync { image, base, answer }).await
+        ask(&self.commands, |answer| ChainCommand::FullSync { image, base, answer }).await
     }
 
     async fn reserve_producer_ids(&mut self, next: Option<ProducerId>) -> Result<Option<ReservedRange>> {
-        ask(&self.commands, |answer| Command::ReserveProducerIds { next, answer }).await
+        ask(&self.commands, |answer| ChainCommand::ReserveProducerIds { next, answer }).await
     }
 
     async fn prepare_finalization(&mut self) -> Result<()> {
-        ask(&self.commands, |answer| Command::RemoveGuard { answer }).await
+        ask(&self.commands, |answer| ChainCommand::RemoveGuard { answer }).await
     }
 
     fn shared_settings(&mut self) -> Option<&mut dyn SharedSettings> {
@@ -133,33 +133,35 @@ impl StoreWriter for ChainWriter {
 }
 
 #[async_trait]
-impl SharedSettings for Shared {
-    async fn noticed(&mut self) {
+impl SharedSettings for SharedSettingsHandle {
+    async fn wait_for_foreign_write(&mut self) {
         self.noticed.notified().await;
     }
 
-    async fn lacking(&mut self, image: &MetadataImage, everything: bool) -> Result<Vec<VersionedRecord>> {
-        ask(&self.commands, |answer| Command::Lacking { image: Box::new(image.clone()), everything, answer }).await
+    async fn read_missing_records(&mut self, image: &MetadataImage, everything: bool) -> Result<Vec<VersionedRecord>> {
+        ask(&self.commands, |answer| ChainCommand::Lacking { image: Box::new(image.clone()), everything, answer }).await
     }
 
     async fn change(&mut self, before: &MetadataImage, after: &MetadataImage) -> Result<Vec<VersionedRecord>> {
         let (before, after) = (Box::new(before.clone()), Box::new(after.clone()));
-        ask(&self.commands, |answer| Command::Change { before, after, answer }).await
+        ask(&self.commands, |answer| ChainCommand::Change { before, after, answer }).await
     }
 
     async fn find_empty_configs(&mut self, image: &MetadataImage, topics: Vec<Arc<str>>) -> Result<Vec<EmptyConfigs>> {
-        ask(&self.commands, |answer| Command::FindEmptyConfigs { image: Box::new(image.clone()), topics, answer }).await
+        ask(&self.commands, |answer| ChainCommand::FindEmptyConfigs { image: Box::new(image.clone()), topics, answer })
+            .await
     }
 
     async fn restore_configs(&mut self, image: &MetadataImage, empty: Vec<EmptyConfigs>) -> Result<()> {
-        ask(&self.commands, |answer| Command::RestoreConfigs { image: Box::new(image.clone()), empty, answer }).await
+        ask(&self.commands, |answer| ChainCommand::RestoreConfigs { image: Box::new(image.clone()), empty, answer })
+            .await
     }
 }
 
 /// Sends the actor a command, and waits for its answer.
 async fn ask<T>(
-    commands: &mpsc::UnboundedSender<Command>,
-    command: impl FnOnce(oneshot::Sender<Result<T>>) -> Command,
+    commands: &mpsc::UnboundedSender<ChainCommand>,
+    command: impl FnOnce(oneshot::Sender<Result<T>>) -> ChainCommand,
 ) -> Result<T> {
     let (answer, answered) = oneshot::channel();
     commands.send(command(answer)).map_err(|_| ended())?;

@@ -6,9 +6,9 @@ use std::ops::BitOr;
 
 /// What an entry of a list allows: a set of five bits, numbered as in ZooKeeper.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Permissions(i32);
+pub struct ZkPermissions(i32);
 
-impl Permissions {
+impl ZkPermissions {
     /// The right to read data and list children.
     pub const READ: Self = Self(1);
     /// The right to set data.
@@ -38,7 +38,7 @@ impl Permissions {
     }
 }
 
-impl BitOr for Permissions {
+impl BitOr for ZkPermissions {
     type Output = Self;
 
     fn bitor(self, other: Self) -> Self {
@@ -48,9 +48,9 @@ impl BitOr for Permissions {
 
 /// One entry of a list: which identity may do what.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub struct AclEntry {
+pub struct ZkAclEntry {
     /// The rights that the entry grants.
-    pub permissions: Permissions,
+    pub permissions: ZkPermissions,
     /// ZooKeeper's scheme: `world`, `auth`, `digest`, `sasl`, `x509`, `ip`.
     pub scheme: Cow<'static, str>,
     /// The identity within the scheme. `anyone` for `world`, empty for `auth`.
@@ -58,7 +58,7 @@ pub struct AclEntry {
 }
 
 /// A digest id ends in a hash of the password, which is not shown.
-impl fmt::Debug for AclEntry {
+impl fmt::Debug for ZkAclEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let id = match (self.scheme.as_ref(), self.id.split_once(':')) {
             ("digest", Some((user, _))) => format!("{user}:[redacted]"),
@@ -70,16 +70,16 @@ impl fmt::Debug for AclEntry {
 
 /// An access control list. It is never empty in ZooKeeper, which refuses an empty one when a node is created.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct ZkAcl(Cow<'static, [AclEntry]>);
+pub struct ZkAcl(Cow<'static, [ZkAclEntry]>);
 
-const fn entry(permissions: Permissions, scheme: &'static str, id: &'static str) -> AclEntry {
-    AclEntry { permissions, scheme: Cow::Borrowed(scheme), id: Cow::Borrowed(id) }
+const fn entry(permissions: ZkPermissions, scheme: &'static str, id: &'static str) -> ZkAclEntry {
+    ZkAclEntry { permissions, scheme: Cow::Borrowed(scheme), id: Cow::Borrowed(id) }
 }
 
-static WORLD_ALL: [AclEntry; 1] = [entry(Permissions::ALL, "world", "anyone")];
-static CREATOR_ALL: [AclEntry; 1] = [entry(Permissions::ALL, "auth", "")];
-static CREATOR_ALL_WORLD_READ: [AclEntry; 2] =
-    [entry(Permissions::ALL, "auth", ""), entry(Permissions::READ, "world", "anyone")];
+static WORLD_ALL: [ZkAclEntry; 1] = [entry(ZkPermissions::ALL, "world", "anyone")];
+static CREATOR_ALL: [ZkAclEntry; 1] = [entry(ZkPermissions::ALL, "auth", "")];
+static CREATOR_ALL_WORLD_READ: [ZkAclEntry; 2] =
+    [entry(ZkPermissions::ALL, "auth", ""), entry(ZkPermissions::READ, "world", "anyone")];
 
 impl ZkAcl {
     /// Any client may do anything. This is Kafka's list for every node unless `zookeeper.set.acl` is on.
@@ -100,12 +100,12 @@ impl ZkAcl {
     }
 
     /// A custom list.
-    pub fn new(entries: Vec<AclEntry>) -> Self {
+    pub fn new(entries: Vec<ZkAclEntry>) -> Self {
         Self(Cow::Owned(entries))
     }
 
     /// The entries in their order.
-    pub fn entries(&self) -> &[AclEntry] {
+    pub fn entries(&self) -> &[ZkAclEntry] {
         &self.0
     }
 }

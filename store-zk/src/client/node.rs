@@ -50,7 +50,7 @@ impl fmt::Debug for NodeData {
 
 /// The names of a node's children, and the node's own stat.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Children {
+pub struct ChildList {
     /// The names without the parent's path, sorted.
     pub names: Vec<String>,
     /// The parent's stat.

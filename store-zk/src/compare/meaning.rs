@@ -11,31 +11,31 @@ use crate::znode::acl::AclZnode;
 use crate::znode::config::ConfigZnode;
 use crate::znode::partition::PartitionState;
 use crate::znode::password::{self, PasswordSecret};
-use crate::znode::path::Place;
+use crate::znode::path::ZnodeKind;
 use crate::znode::producer_ids::ProducerIdBlock;
 use crate::znode::token::TokenZnode;
 use crate::znode::topic::TopicZnode;
-use crate::znode::{Malformed, Znode, quota, scram};
+use crate::znode::{MalformedData, Znode, quota, scram};
 use kafka_config::is_password_key;
 
 /// Whether a znode with this data means the same as a missing one: a config without properties, or a resource without
 /// entries.
-pub(crate) fn says_nothing(place: &Place<'_>, data: Option<&[u8]>) -> bool {
+pub(crate) fn says_nothing(place: &ZnodeKind<'_>, data: Option<&[u8]>) -> bool {
     match place {
-        Place::TopicConfig(_)
-        | Place::BrokerConfig(_)
-        | Place::User(_)
-        | Place::UserClient(..)
-        | Place::Client(_)
-        | Place::Ip(_) => ConfigZnode::decode(data).is_ok_and(|config| config.0.is_empty()),
-        Place::Acl(..) => AclZnode::decode(data).is_ok_and(|acl| acl.entries.is_empty()),
+        ZnodeKind::TopicConfig(_)
+        | ZnodeKind::BrokerConfig(_)
+        | ZnodeKind::User(_)
+        | ZnodeKind::UserClient(..)
+        | ZnodeKind::Client(_)
+        | ZnodeKind::Ip(_) => ConfigZnode::decode(data).is_ok_and(|config| config.0.is_empty()),
+        ZnodeKind::Acl(..) => AclZnode::decode(data).is_ok_and(|acl| acl.entries.is_empty()),
         _ => false,
     }
 }
 
 /// The result of comparing an expected znode with the existing one.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Meaning {
+pub(crate) enum ZnodeComparison {
     /// Both mean the same.
     Same {
         /// Whether their bytes differ.
@@ -56,7 +56,7 @@ pub(crate) enum Meaning {
         epoch: i32,
     },
     /// Existing passwords can't be decrypted with our secret: they were encrypted with another one, or in a newer way.
-    Undecryptable(Malformed),
+    Undecryptable(MalformedData),
     /// More producer ids were handed out than the image contains.
     ProducerIdsAhead {
         /// The first id that was not handed out, according to the existing znode.
@@ -67,63 +67,63 @@ pub(crate) enum Meaning {
     /// The two have different meanings.
     Different,
     /// The existing znode is malformed.
-    Malformed(Malformed),
+    Malformed(MalformedData),
 }
 
-impl From<Malformed> for Meaning {
-    fn from(reason: Malformed) -> Self {
+impl From<MalformedData> for ZnodeComparison {
+    fn from(reason: MalformedData) -> Self {
         Self::Malformed(reason)
     }
 }
 
 /// Compares by meaning. Both znodes are at `place`.
 pub(crate) fn meaning(
-    place: &Place<'_>,
+    place: &ZnodeKind<'_>,
     oracle: &ExpectedZnode,
     candidate: &Znode,
     context: &CompareContext,
-) -> Meaning {
+) -> ZnodeComparison {
     let same_bytes = oracle.data.as_deref().unwrap_or_default() == candidate.data.as_deref().unwrap_or_default();
     let same = if same_bytes { Ok(true) } else { says_the_same(place, oracle, candidate, context) };
     match same {
         Ok(true) => match oracle.partition_epoch {
             Some(PartitionEpoch(epoch)) if candidate.version.0 < epoch => {
-                Meaning::VersionBehind { version: candidate.version.0, epoch }
+                ZnodeComparison::VersionBehind { version: candidate.version.0, epoch }
             }
             Some(PartitionEpoch(epoch)) if candidate.version.0 > epoch => {
-                Meaning::VersionAhead { version: candidate.version.0, epoch }
+                ZnodeComparison::VersionAhead { version: candidate.version.0, epoch }
             }
-            _ => Meaning::Same { masked: !same_bytes },
+            _ => ZnodeComparison::Same { masked: !same_bytes },
         },
-        Ok(false) => Meaning::Different,
+        Ok(false) => ZnodeComparison::Different,
         Err(trouble) => trouble,
     }
 }
 
 fn says_the_same(
-    place: &Place<'_>,
+    place: &ZnodeKind<'_>,
     oracle: &ExpectedZnode,
     candidate: &Znode,
     context: &CompareContext,
-) -> Result<bool, Meaning> {
+) -> Result<bool, ZnodeComparison> {
     let expected = oracle.data.as_deref().unwrap_or_default();
     let found = candidate.data.as_deref().unwrap_or_default();
     let contents = (Some(expected), candidate.content());
     match place {
-        Place::Topic(_) => {
+        ZnodeKind::Topic(_) => {
             let (expected, found) = (TopicZnode::decode(expected)?, TopicZnode::decode(found)?);
             Ok(expected.topic_id == found.topic_id && expected.partitions == found.partitions)
         }
-        Place::PartitionState(..) => Ok(same_state(expected, found, context)?),
-        Place::TopicConfig(_) | Place::BrokerConfig(_) => {
+        ZnodeKind::PartitionState(..) => Ok(same_state(expected, found, context)?),
+        ZnodeKind::TopicConfig(_) | ZnodeKind::BrokerConfig(_) => {
             let (expected, found) = (ConfigZnode::decode(contents.0)?, ConfigZnode::decode(contents.1)?);
             same_configs(&expected, &found, context)
         }
-        Place::User(_) | Place::UserClient(..) | Place::Client(_) | Place::Ip(_) => {
+        ZnodeKind::User(_) | ZnodeKind::UserClient(..) | ZnodeKind::Client(_) | ZnodeKind::Ip(_) => {
             let (expected, found) = (ConfigZnode::decode(contents.0)?, ConfigZnode::decode(contents.1)?);
             Ok(same_keys(&expected.0, &found.0, same_quota))
         }
-        Place::ProducerIds => {
+        ZnodeKind::ProducerIds => {
             let next = |data| ProducerIdBlock::decode(data).map(|block| block.map(|block| block.next()));
             let (expected, found) = (next(contents.0)?, next(contents.1)?);
             let begins_there =
@@ -134,12 +134,12 @@ fn says_the_same(
             let ends_range = ReservedRange::containing(expected.map(|end| ProducerId(end.0 - 1))).is_some();
             match found {
                 _ if ends_range => Ok(found >= expected),
-                Some(found) if Some(found) > expected => Err(Meaning::ProducerIdsAhead { found, expected }),
+                Some(found) if Some(found) > expected => Err(ZnodeComparison::ProducerIdsAhead { found, expected }),
                 _ => Ok(expected == found),
             }
         }
-        Place::Acl(..) => Ok(AclZnode::decode(contents.0)?.entries == AclZnode::decode(contents.1)?.entries),
-        Place::Token(_) => Ok(TokenZnode::decode(expected)? == TokenZnode::decode(found)?),
+        ZnodeKind::Acl(..) => Ok(AclZnode::decode(contents.0)?.entries == AclZnode::decode(contents.1)?.entries),
+        ZnodeKind::Token(_) => Ok(TokenZnode::decode(expected)? == TokenZnode::decode(found)?),
         // Other znodes may contain anything, because no reader looks at their data.
         _ => Ok(true),
     }
@@ -147,31 +147,35 @@ fn says_the_same(
 
 /// The controller epoch must be valid, because a ZooKeeper-mode controller refuses to change a partition with an epoch
 /// that is higher than its own.
-fn same_state(expected: &[u8], found: &[u8], context: &CompareContext) -> Result<bool, Malformed> {
+fn same_state(expected: &[u8], found: &[u8], context: &CompareContext) -> Result<bool, MalformedData> {
     let (expected, found) = (PartitionState::decode(expected)?, PartitionState::decode(found)?);
     let highest = if context.kafkas.is_some() { i32::MAX } else { context.zk_epoch.0 };
     let valid_epoch = (1..=highest).contains(&found.controller_epoch.0);
     Ok(valid_epoch && PartitionState { controller_epoch: expected.controller_epoch, ..found } == expected)
 }
 
-type Properties = BTreeMap<String, String>;
+type ConfigProperties = BTreeMap<String, String>;
 
-fn same_keys(one: &Properties, other: &Properties, same: impl Fn(&str, &str, &str) -> bool) -> bool {
+fn same_keys(one: &ConfigProperties, other: &ConfigProperties, same: impl Fn(&str, &str, &str) -> bool) -> bool {
     one.len() == other.len()
         && one.iter().zip(other).all(|((key, one), (other_key, other))| key == other_key && same(key, one, other))
 }
 
 /// Compares passwords in clear text. Without a secret they can't be projected, so they are not compared at all.
-fn same_configs(expected: &ConfigZnode, found: &ConfigZnode, context: &CompareContext) -> Result<bool, Meaning> {
+fn same_configs(
+    expected: &ConfigZnode,
+    found: &ConfigZnode,
+    context: &CompareContext,
+) -> Result<bool, ZnodeComparison> {
     let Some(secret) = &context.secret else {
-        let open = |properties: &Properties| -> Properties {
+        let open = |properties: &ConfigProperties| -> ConfigProperties {
             let open = properties.iter().filter(|(key, _)| !is_password_key(key));
             open.map(|(key, value)| (key.clone(), value.clone())).collect()
         };
         return Ok(open(&expected.0) == open(&found.0));
     };
     if let Some((key, reason)) = password::undecryptable(found, Some(secret)).pop_first() {
-        return Err(Meaning::Undecryptable(Malformed::new(format!("`{key}`: {reason}"))));
+        return Err(ZnodeComparison::Undecryptable(MalformedData::new(format!("`{key}`: {reason}"))));
     }
     Ok(same_keys(&expected.0, &found.0, |key, one, other| same_property(key, one, other, Some(secret))))
 }

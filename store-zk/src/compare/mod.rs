@@ -34,14 +34,14 @@ use std::collections::BTreeMap;
 
 use metadata_core::id::ZkControllerEpoch;
 use metadata_core::metadata_version::MetadataVersion;
-use metadata_core::projection::{Comparison, Difference, FamilyCounts};
+use metadata_core::projection::{EntityDifference, FamilyCounts, StoreComparison};
 
-pub(crate) use meaning::{Meaning, meaning, same_property, says_nothing};
+pub(crate) use meaning::{ZnodeComparison, meaning, same_property, says_nothing};
 
 use crate::project::{ExpectedZnode, ProjectionContext};
 use crate::znode::Znode;
 use crate::znode::password::PasswordSecret;
-use crate::znode::path::{Family, Place, walk_order};
+use crate::znode::path::{ZnodeFamily, ZnodeKind, walk_order};
 
 /// The context of a comparison.
 #[derive(Debug, Clone)]
@@ -62,8 +62,8 @@ impl From<&ProjectionContext> for CompareContext {
 
 impl CompareContext {
     /// Whether Kafka's own controllers could not copy this and left it as it was: delegation tokens.
-    fn is_left_alone(&self, place: &Place<'_>) -> bool {
-        matches!(place, Place::Token(_)) && self.kafkas.is_some_and(|version| !version.supports_delegation_tokens())
+    fn is_left_alone(&self, place: &ZnodeKind<'_>) -> bool {
+        matches!(place, ZnodeKind::Token(_)) && self.kafkas.is_some_and(|version| !version.supports_delegation_tokens())
     }
 }
 
@@ -74,29 +74,35 @@ const LISTED_MAX: usize = 1000;
 ///
 /// Pass every expected or existing path to it once; [`compare_trees`] does so for two walks.
 #[derive(Debug)]
-pub struct Comparer {
+pub struct ZnodeComparer {
     context: CompareContext,
     differences_max: usize,
-    families: BTreeMap<Family, FamilyCounts>,
-    comparison: Comparison,
+    families: BTreeMap<ZnodeFamily, FamilyCounts>,
+    comparison: StoreComparison,
     /// The first partition state with a version above its epoch, and how many there are.
     ahead: Option<(String, u64)>,
 }
 
-impl Comparer {
+impl ZnodeComparer {
     /// Returns a comparer that lists at most `differences_max` differences; all of them are counted.
     pub fn new(context: CompareContext, differences_max: usize) -> Self {
-        Self { context, differences_max, families: BTreeMap::new(), comparison: Comparison::default(), ahead: None }
+        Self {
+            context,
+            differences_max,
+            families: BTreeMap::new(),
+            comparison: StoreComparison::default(),
+            ahead: None,
+        }
     }
 
     /// Compares the expected znode at `path` with the existing one.
-    pub fn znode(&mut self, path: &str, oracle: Option<&ExpectedZnode>, candidate: Option<&Znode>) {
-        let place = Place::of(path);
+    pub fn compare_znode(&mut self, path: &str, oracle: Option<&ExpectedZnode>, candidate: Option<&Znode>) {
+        let place = ZnodeKind::of(path);
         let family = place.family();
         let counts = self.families.entry(family).or_default();
         if !family.is_projected() {
             counts.ignored += 1;
-            if family == Family::Unknown && self.comparison.unknown.len() < LISTED_MAX {
+            if family == ZnodeFamily::Unknown && self.comparison.unknown.len() < LISTED_MAX {
                 self.comparison.unknown.push(path.to_owned());
             }
             return;
@@ -104,28 +110,28 @@ impl Comparer {
         counts.compared += 1;
         let equal = match (oracle, candidate) {
             (Some(oracle), Some(candidate)) => match meaning(&place, oracle, candidate, &self.context) {
-                Meaning::Same { masked } => {
+                ZnodeComparison::Same { masked } => {
                     counts.masked += u64::from(masked);
                     true
                 }
-                Meaning::VersionAhead { version, epoch } => {
+                ZnodeComparison::VersionAhead { version, epoch } => {
                     counts.masked += 1;
                     let first = || format!("{path} has version {version}, above its partition epoch {epoch}");
                     self.ahead.get_or_insert_with(|| (first(), 0)).1 += 1;
                     true
                 }
-                Meaning::VersionBehind { .. } if self.context.kafkas.is_some() => {
+                ZnodeComparison::VersionBehind { .. } if self.context.kafkas.is_some() => {
                     counts.masked += 1;
                     true
                 }
-                Meaning::VersionBehind { .. }
-                | Meaning::Undecryptable(_)
-                | Meaning::ProducerIdsAhead { .. }
-                | Meaning::Different
-                | Meaning::Malformed(_) => false,
+                ZnodeComparison::VersionBehind { .. }
+                | ZnodeComparison::Undecryptable(_)
+                | ZnodeComparison::ProducerIdsAhead { .. }
+                | ZnodeComparison::Different
+                | ZnodeComparison::Malformed(_) => false,
             },
             // Kafka would create this container on its next start anyway.
-            (None, Some(_)) if matches!(place, Place::Container) => true,
+            (None, Some(_)) if matches!(place, ZnodeKind::Container) => true,
             (None, Some(candidate))
                 if says_nothing(&place, candidate.content()) || self.context.is_left_alone(&place) =>
             {
@@ -143,13 +149,13 @@ impl Comparer {
             counts.divergent += 1;
             if self.comparison.differences.len() < self.differences_max {
                 let (oracle, candidate) = redact::sides(&place, oracle, candidate, &self.context);
-                self.comparison.differences.push(Difference { entity: path.to_owned(), oracle, candidate });
+                self.comparison.differences.push(EntityDifference { entity: path.to_owned(), oracle, candidate });
             }
         }
     }
 
     /// The result, and what an operator must know before going back to ZooKeeper, if anything.
-    pub fn finish(mut self) -> (Comparison, Option<String>) {
+    pub fn finish(mut self) -> (StoreComparison, Option<String>) {
         let families = self.families.into_iter().map(|(family, counts)| (family.to_string(), counts));
         self.comparison.families = families.collect();
         let warning = self.ahead.map(|(first, count)| match count {
@@ -164,7 +170,7 @@ impl Comparer {
 pub fn compare_trees(
     oracle: impl IntoIterator<Item = ExpectedZnode>,
     candidate: impl IntoIterator<Item = (String, Znode)>,
-    comparer: &mut Comparer,
+    comparer: &mut ZnodeComparer,
 ) {
     let mut oracle = oracle.into_iter().peekable();
     let mut candidate = candidate.into_iter().peekable();
@@ -178,8 +184,8 @@ pub fn compare_trees(
         let expected = if order.is_le() { oracle.next() } else { None };
         let found = if order.is_ge() { candidate.next() } else { None };
         match (&expected, &found) {
-            (_, Some((path, znode))) => comparer.znode(path, expected.as_ref(), Some(znode)),
-            (Some(expected), None) => comparer.znode(&expected.path, Some(expected), None),
+            (_, Some((path, znode))) => comparer.compare_znode(path, expected.as_ref(), Some(znode)),
+            (Some(expected), None) => comparer.compare_znode(&expected.path, Some(expected), None),
             (None, None) => return,
         }
     }
@@ -212,10 +218,14 @@ mod tests {
     }
 
     /// Compares one znode. Returns the masked and divergent counts, and the result.
-    fn compare(path: &str, oracle: &str, candidate: Option<(&str, i32)>) -> (u64, u64, Comparison, Option<String>) {
-        let mut comparer = Comparer::new(context(), 10);
+    fn compare(
+        path: &str,
+        oracle: &str,
+        candidate: Option<(&str, i32)>,
+    ) -> (u64, u64, StoreComparison, Option<String>) {
+        let mut comparer = ZnodeComparer::new(context(), 10);
         let candidate = candidate.map(|(data, version)| found(data, version));
-        comparer.znode(path, Some(&expected(path, oracle)), candidate.as_ref());
+        comparer.compare_znode(path, Some(&expected(path, oracle)), candidate.as_ref());
         let (comparison, warning) = comparer.finish();
         let total = comparison.total();
         assert_eq!((total.compared, total.ignored), (1, 0));
@@ -297,9 +307,9 @@ mod tests {
         let (masked, divergent, _, warning) = compare(STATE, state, Some((state, 6)));
         assert_eq!((masked, divergent), (1, 0));
         assert!(warning.unwrap().contains("version 6, above its partition epoch 5: restart"));
-        let mut comparer = Comparer::new(context(), 10);
+        let mut comparer = ZnodeComparer::new(context(), 10);
         for path in [STATE, "/brokers/topics/t/partitions/1/state", "/brokers/topics/t/partitions/2/state"] {
-            comparer.znode(path, Some(&expected(path, state)), Some(&found(state, 6)));
+            comparer.compare_znode(path, Some(&expected(path, state)), Some(&found(state, 6)));
         }
         let warning = comparer.finish().1.unwrap();
         assert!(warning.starts_with(STATE) && warning.contains("and so have 2 others"), "{warning}");
@@ -310,9 +320,9 @@ mod tests {
         let (_, divergent, comparison, _) = compare("/config/brokers/1", &config(""), None);
         assert_eq!(divergent, 1);
         assert_eq!((comparison.differences[0].oracle.is_some(), &comparison.differences[0].candidate), (true, &None));
-        let mut comparer = Comparer::new(context(), 10);
-        comparer.znode("/admin/delete_topics/t", None, Some(&Znode::container()));
-        comparer.znode("/cluster", None, Some(&Znode::container()));
+        let mut comparer = ZnodeComparer::new(context(), 10);
+        comparer.compare_znode("/admin/delete_topics/t", None, Some(&Znode::container()));
+        comparer.compare_znode("/cluster", None, Some(&Znode::container()));
         let (comparison, _) = comparer.finish();
         assert_eq!(comparison.differences[0].entity, "/admin/delete_topics/t");
         assert_eq!(comparison.families["pending-deletions"].divergent, 1);
@@ -364,23 +374,23 @@ mod tests {
             (ids, block(0, 999), block(1000, 1999), 0),
             (ids, block(0, 999), block(2000, 2999), 1),
         ] {
-            let mut comparer = Comparer::new(CompareContext { kafkas: KAFKAS, ..context() }, 10);
-            comparer.znode(path, Some(&expected(path, &oracle)), Some(&found(&candidate, 5)));
+            let mut comparer = ZnodeComparer::new(CompareContext { kafkas: KAFKAS, ..context() }, 10);
+            comparer.compare_znode(path, Some(&expected(path, &oracle)), Some(&found(&candidate, 5)));
             assert_eq!(comparer.finish().0.total().divergent, divergent, "{candidate}");
         }
         let topic = "/config/topics/t";
         for (kafkas, properties, divergent) in [(KAFKAS, "", 0), (KAFKAS, r#""a":"1""#, 1), (None, "", 1)] {
-            let mut comparer = Comparer::new(CompareContext { kafkas, ..context() }, 10);
-            comparer.znode(topic, Some(&expected(topic, &config(properties))), None);
+            let mut comparer = ZnodeComparer::new(CompareContext { kafkas, ..context() }, 10);
+            comparer.compare_znode(topic, Some(&expected(topic, &config(properties))), None);
             assert_eq!(comparer.finish().0.total().divergent, divergent, "{kafkas:?} {properties}");
         }
         for (kafkas, divergent) in [(Some(MetadataVersion::V3_6_IV1), 0), (KAFKAS, 1), (None, 1)] {
-            let mut comparer = Comparer::new(CompareContext { kafkas, ..context() }, 10);
-            comparer.znode("/delegation_token/tokens/t", None, Some(&found("{}", 0)));
+            let mut comparer = ZnodeComparer::new(CompareContext { kafkas, ..context() }, 10);
+            comparer.compare_znode("/delegation_token/tokens/t", None, Some(&found("{}", 0)));
             assert_eq!(comparer.finish().0.total().divergent, divergent, "a token, {kafkas:?}");
         }
-        let mut comparer = Comparer::new(CompareContext { kafkas: KAFKAS, ..context() }, 10);
-        comparer.znode(STATE, Some(&expected(STATE, &state(9))), Some(&found(&state(9), 4)));
+        let mut comparer = ZnodeComparer::new(CompareContext { kafkas: KAFKAS, ..context() }, 10);
+        comparer.compare_znode(STATE, Some(&expected(STATE, &state(9))), Some(&found(&state(9), 4)));
         let total = comparer.finish().0.total();
         assert_eq!((total.masked, total.divergent), (1, 0), "its version is behind, as Kafka leaves it");
     }
@@ -388,10 +398,10 @@ mod tests {
     #[test]
     fn without_a_secret_passwords_are_not_compared() {
         let context = CompareContext { secret: None, ..context() };
-        let mut comparer = Comparer::new(context, 10);
+        let mut comparer = ZnodeComparer::new(context, 10);
         let path = "/config/brokers/1";
         let with = config(r#""a":"1","ssl.key.password":"anything""#);
-        comparer.znode(path, Some(&expected(path, &config(r#""a":"1""#))), Some(&found(&with, 0)));
+        comparer.compare_znode(path, Some(&expected(path, &config(r#""a":"1""#))), Some(&found(&with, 0)));
         let total = comparer.finish().0.total();
         assert_eq!((total.masked, total.divergent), (1, 0));
     }
@@ -411,9 +421,9 @@ mod tests {
 
     #[test]
     fn all_differences_are_counted_and_only_some_listed() {
-        let mut comparer = Comparer::new(context(), 2);
+        let mut comparer = ZnodeComparer::new(context(), 2);
         for broker in 0..5 {
-            comparer.znode(&format!("/config/brokers/{broker}"), None, Some(&found(&config(r#""a":"1""#), 0)));
+            comparer.compare_znode(&format!("/config/brokers/{broker}"), None, Some(&found(&config(r#""a":"1""#), 0)));
         }
         let (comparison, _) = comparer.finish();
         assert_eq!((comparison.total().divergent, comparison.differences.len()), (5, 2));
@@ -431,7 +441,7 @@ mod tests {
             "/config/topics",
             "/controller",
         ];
-        let mut comparer = Comparer::new(context(), 10);
+        let mut comparer = ZnodeComparer::new(context(), 10);
         compare_trees(oracle, candidate.map(|path| (path.to_owned(), Znode::container())), &mut comparer);
         let (comparison, _) = comparer.finish();
         let counts = |name: &str| comparison.families[name];

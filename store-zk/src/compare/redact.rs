@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::CompareContext;
-use super::meaning::{Meaning, meaning};
+use super::meaning::{ZnodeComparison, meaning};
 use crate::project::ExpectedZnode;
 use crate::znode::config::ConfigZnode;
-use crate::znode::path::Place;
+use crate::znode::path::ZnodeKind;
 use crate::znode::{Znode, quota};
 use kafka_config::is_password_key;
 
@@ -18,20 +18,20 @@ const SHOWN_MAX: usize = 4096;
 
 /// Both sides of a difference without secrets.
 pub(super) fn sides(
-    place: &Place<'_>,
+    place: &ZnodeKind<'_>,
     oracle: Option<&ExpectedZnode>,
     candidate: Option<&Znode>,
     context: &CompareContext,
 ) -> (Option<String>, Option<String>) {
     if let (Some(expected), Some(found)) = (oracle, candidate) {
         match meaning(place, expected, found, context) {
-            Meaning::Malformed(reason) => {
+            ZnodeComparison::Malformed(reason) => {
                 return (Some(show(place, expected.data.as_deref(), None)), Some(format!("malformed: {reason}")));
             }
-            Meaning::Undecryptable(reason) => {
+            ZnodeComparison::Undecryptable(reason) => {
                 return (Some(show(place, expected.data.as_deref(), None)), Some(reason.to_string()));
             }
-            Meaning::VersionBehind { version, epoch } => {
+            ZnodeComparison::VersionBehind { version, epoch } => {
                 return (Some(format!("version {epoch}")), Some(format!("version {version}")));
             }
             _ => {}
@@ -42,12 +42,12 @@ pub(super) fn sides(
     (oracle.map(|_| show(place, expected, None)), candidate.map(|_| show(place, found, expected)))
 }
 
-fn show(place: &Place<'_>, data: Option<&[u8]>, other_side: Option<&[u8]>) -> String {
+fn show(place: &ZnodeKind<'_>, data: Option<&[u8]>, other_side: Option<&[u8]>) -> String {
     let Some(data) = data.filter(|data| !data.is_empty()) else { return "no data".to_owned() };
     let secret: fn(&str, &str) -> bool = match place {
-        Place::TopicConfig(_) | Place::BrokerConfig(_) => |key, _| sounds_secret(key),
+        ZnodeKind::TopicConfig(_) | ZnodeKind::BrokerConfig(_) => |key, _| sounds_secret(key),
         // Anything among quotas that is not a number may be a credential.
-        Place::User(_) | Place::UserClient(..) | Place::Client(_) | Place::Ip(_) => {
+        ZnodeKind::User(_) | ZnodeKind::UserClient(..) | ZnodeKind::Client(_) | ZnodeKind::Ip(_) => {
             |_, text| quota::parse(text).is_none()
         }
         _ => return shortened(&String::from_utf8_lossy(data)),

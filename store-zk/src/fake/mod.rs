@@ -6,12 +6,12 @@
 //!
 //! ```
 //! use store_zk::client::{ZkAcl, ZkConnector, ZkOp, ZkSession};
-//! use store_zk::fake::{FakeZooKeeper, Fault};
+//! use store_zk::fake::{FakeZooKeeper, InjectedFault};
 //!
 //! # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
 //! let zookeeper = FakeZooKeeper::new();
 //! let session = zookeeper.connector().connect().await?;
-//! zookeeper.fail_multi(1, Fault::LoseReply);
+//! zookeeper.fail_multi(1, InjectedFault::LoseReply);
 //!
 //! let first = session.multi(vec![ZkOp::create("/a", "1", ZkAcl::world_all())]);
 //! let second = session.multi(vec![ZkOp::create("/b", "2", ZkAcl::world_all())]);
@@ -39,9 +39,9 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use sha1::{Digest as _, Sha1};
 
-use self::server::Server;
+use self::server::FakeServer;
 use self::session::FakeSession;
-use crate::backup::Backup;
+use crate::backup::ZkBackup;
 use crate::client::{ConnectError, OpResult, SessionId, Stat, ZkAcl, ZkConnector, ZkError, ZkOp, ZkSession, check};
 
 /// The request size limit of a real server: `jute.maxbuffer` by default.
@@ -49,7 +49,7 @@ pub const REQUEST_SIZE_LIMIT: usize = 0xf_ffff;
 
 /// A fault that can be injected into a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fault {
+pub enum InjectedFault {
     /// The connection is lost before the server gets the request: it is not applied.
     DropRequest,
     /// The server applies the request, then the connection is lost: it is applied, but not answered.
@@ -69,7 +69,7 @@ pub struct FakeNode {
 
 /// A multi that reached the server.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Applied {
+pub struct AppliedMulti {
     /// The sender's session; `None` for [`FakeZooKeeper::foreign`].
     pub session: Option<SessionId>,
     /// Its ops, with absolute paths.
@@ -80,12 +80,12 @@ pub struct Applied {
 
 /// The nodes of a [`FakeZooKeeper`] at one moment, with their versions.
 #[derive(Clone)]
-pub struct FakeSnapshot(tree::Tree);
+pub struct FakeSnapshot(tree::NodeTree);
 
 /// One in-memory ZooKeeper. Clones are the same server.
 #[derive(Clone)]
 pub struct FakeZooKeeper {
-    server: Arc<Mutex<Server>>,
+    server: Arc<Mutex<FakeServer>>,
 }
 
 impl Default for FakeZooKeeper {
@@ -97,18 +97,18 @@ impl Default for FakeZooKeeper {
 impl FakeZooKeeper {
     /// Creates a server with an empty tree (except for `/zookeeper`).
     pub fn new() -> Self {
-        Self { server: Arc::new(Mutex::new(Server::new())) }
+        Self { server: Arc::new(Mutex::new(FakeServer::new())) }
     }
 
     /// Creates a server with these znodes, including versions and access lists. Ephemeral ones belong to a session that
     /// never ends.
-    pub fn holding(backup: &Backup) -> Self {
+    pub fn holding(backup: &ZkBackup) -> Self {
         let zookeeper = Self::new();
         zookeeper.lock().tree.hold(&backup.znodes);
         zookeeper
     }
 
-    fn lock(&self) -> MutexGuard<'_, Server> {
+    fn lock(&self) -> MutexGuard<'_, FakeServer> {
         lock(&self.server)
     }
 
@@ -131,23 +131,23 @@ impl FakeZooKeeper {
     }
 
     /// Lets `skip` more requests pass, of any session and kind, and applies `fault` to the next one.
-    pub fn fail_request(&self, skip: u64, fault: Fault) {
+    pub fn fail_request(&self, skip: u64, fault: InjectedFault) {
         self.lock().faults.fail_request(skip, fault);
     }
 
     /// Lets `skip` more multis pass, of any session, and applies `fault` to the next one.
-    pub fn fail_multi(&self, skip: u64, fault: Fault) {
+    pub fn fail_multi(&self, skip: u64, fault: InjectedFault) {
         self.lock().faults.fail_multi(skip, fault);
     }
 
-    /// [`Fault::LoseReply`] for the next request.
+    /// [`InjectedFault::LoseReply`] for the next request.
     pub fn lose_next_reply(&self) {
-        self.fail_request(0, Fault::LoseReply);
+        self.fail_request(0, InjectedFault::LoseReply);
     }
 
-    /// [`Fault::DropRequest`] for the next request.
+    /// [`InjectedFault::DropRequest`] for the next request.
     pub fn drop_next_request(&self) {
-        self.fail_request(0, Fault::DropRequest);
+        self.fail_request(0, InjectedFault::DropRequest);
     }
 
     /// Holds the session's requests in the server's queue from now on: received, but neither processed nor answered.
@@ -226,7 +226,7 @@ impl FakeZooKeeper {
     /// # Errors
     /// The first op that fails, as for any multi.
     pub fn foreign(&self, ops: Vec<ZkOp>) -> Result<Vec<OpResult>, ZkError> {
-        self.lock().foreign(ops)
+        self.lock().apply_foreign(ops)
     }
 
     /// All nodes by path, except the root and ZooKeeper's own.
@@ -240,12 +240,12 @@ impl FakeZooKeeper {
     }
 
     /// Every multi that was processed, in order, including failed ones.
-    pub fn history(&self) -> Vec<Applied> {
+    pub fn history(&self) -> Vec<AppliedMulti> {
         self.lock().history.clone()
     }
 
     /// The same from the multi with this number on (counted from 0, inclusive).
-    pub fn history_from(&self, number: usize) -> Vec<Applied> {
+    pub fn history_from(&self, number: usize) -> Vec<AppliedMulti> {
         self.lock().history.get(number..).unwrap_or_default().to_vec()
     }
 
@@ -265,11 +265,11 @@ impl FakeZooKeeper {
     }
 }
 
-fn shown(node: &tree::Node) -> FakeNode {
+fn shown(node: &tree::TreeNode) -> FakeNode {
     FakeNode { data: node.data.clone(), stat: node.stat(), acl: node.acl.clone() }
 }
 
-fn lock(server: &Mutex<Server>) -> MutexGuard<'_, Server> {
+fn lock(server: &Mutex<FakeServer>) -> MutexGuard<'_, FakeServer> {
     // If a test's thread panicked, the tree is still consistent, because each change is made in one step.
     server.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -6,31 +6,31 @@ use std::sync::Weak;
 use tokio::sync::{oneshot, watch};
 
 use super::session::FakeSession;
-use super::tree::{Actor, Change, Tree, split};
-use super::{Applied, FakeNode, Fault, REQUEST_SIZE_LIMIT, shown};
+use super::tree::{NodeTree, RequestSender, TreeChange, split};
+use super::{AppliedMulti, FakeNode, InjectedFault, REQUEST_SIZE_LIMIT, shown};
 use crate::client::{OpResult, SessionId, SessionState, WatchEvent, ZkError, ZkOp};
 
 /// What a request does when it is its turn, including the answer.
-pub(super) type Job = Box<dyn FnOnce(&mut Server, &Actor) + Send>;
+pub(super) type RequestJob = Box<dyn FnOnce(&mut FakeServer, &RequestSender) + Send>;
 
 /// A request in the server's queue.
-pub(super) struct Pending {
-    pub(super) job: Job,
+pub(super) struct PendingJob {
+    pub(super) job: RequestJob,
     /// Drops the channel for the answer, because the connection is lost.
     pub(super) silence: Box<dyn FnOnce() + Send>,
 }
 
-struct Queued {
-    job: Job,
+struct QueuedJob {
+    job: RequestJob,
     /// `None` once silenced.
     silence: Option<Box<dyn FnOnce() + Send>>,
 }
 
-struct Session {
-    actor: Actor,
+struct ServerSession {
+    actor: RequestSender,
     /// `Some` while requests are held.
-    held: Option<VecDeque<Queued>>,
-    connection: Option<Connection>,
+    held: Option<VecDeque<QueuedJob>>,
+    connection: Option<SessionConnection>,
     /// The client was told that the session has expired, but it still exists.
     lingers: bool,
     /// The session was closed by its client and can't be resumed.
@@ -38,7 +38,7 @@ struct Session {
     newest: Weak<FakeSession>,
 }
 
-struct Connection {
+struct SessionConnection {
     generation: u64,
     state: watch::Sender<SessionState>,
 }
@@ -52,7 +52,7 @@ pub(super) enum WatchKind {
     Children,
 }
 
-struct Watcher {
+struct RegisteredWatch {
     session: i64,
     generation: u64,
     path: String,
@@ -62,19 +62,19 @@ struct Watcher {
 
 /// Faults by the number of the request that they apply to.
 #[derive(Default)]
-pub(super) struct Faults {
+pub(super) struct FaultSchedule {
     requests: u64,
     multis: u64,
-    by_request: BTreeMap<u64, Fault>,
-    by_multi: BTreeMap<u64, Fault>,
+    by_request: BTreeMap<u64, InjectedFault>,
+    by_multi: BTreeMap<u64, InjectedFault>,
 }
 
-impl Faults {
-    pub(super) fn fail_request(&mut self, skip: u64, fault: Fault) {
+impl FaultSchedule {
+    pub(super) fn fail_request(&mut self, skip: u64, fault: InjectedFault) {
         self.by_request.insert(self.requests + skip, fault);
     }
 
-    pub(super) fn fail_multi(&mut self, skip: u64, fault: Fault) {
+    pub(super) fn fail_multi(&mut self, skip: u64, fault: InjectedFault) {
         self.by_multi.insert(self.multis + skip, fault);
     }
 
@@ -83,7 +83,7 @@ impl Faults {
     }
 
     /// Counts a request and returns the fault for it, if any.
-    fn next(&mut self, is_multi: bool) -> Option<Fault> {
+    fn count_request(&mut self, is_multi: bool) -> Option<InjectedFault> {
         let by_request = self.by_request.remove(&self.requests);
         self.requests += 1;
         let by_multi = is_multi.then(|| self.by_multi.remove(&self.multis)).flatten();
@@ -92,22 +92,22 @@ impl Faults {
     }
 }
 
-pub(super) struct Server {
-    pub(super) tree: Tree,
-    pub(super) faults: Faults,
+pub(super) struct FakeServer {
+    pub(super) tree: NodeTree,
+    pub(super) faults: FaultSchedule,
     pub(super) reachable: bool,
     pub(super) request_size_limit: usize,
-    pub(super) history: Vec<Applied>,
-    sessions: BTreeMap<i64, Session>,
-    watchers: Vec<Watcher>,
+    pub(super) history: Vec<AppliedMulti>,
+    sessions: BTreeMap<i64, ServerSession>,
+    watchers: Vec<RegisteredWatch>,
     last_session: i64,
 }
 
-impl Server {
+impl FakeServer {
     pub(super) fn new() -> Self {
         Self {
-            tree: Tree::new(),
-            faults: Faults::default(),
+            tree: NodeTree::new(),
+            faults: FaultSchedule::default(),
             reachable: true,
             request_size_limit: REQUEST_SIZE_LIMIT,
             history: Vec::new(),
@@ -119,10 +119,10 @@ impl Server {
 
     pub(super) fn open(&mut self, identities: &[(String, String)], superuser: bool) -> i64 {
         self.last_session += 1;
-        self.tree.next_zxid();
+        self.tree.allocate_zxid();
         let id = self.last_session;
-        let session = Session {
-            actor: Actor { session: id, identities: identities.to_vec(), superuser },
+        let session = ServerSession {
+            actor: RequestSender { session: id, identities: identities.to_vec(), superuser },
             held: None,
             connection: None,
             lingers: false,
@@ -143,7 +143,7 @@ impl Server {
     ) {
         self.cut(id, SessionState::Lost);
         if let Some(session) = self.sessions.get_mut(&id) {
-            session.connection = Some(Connection { generation, state });
+            session.connection = Some(SessionConnection { generation, state });
             session.newest = newest;
         }
     }
@@ -163,28 +163,28 @@ impl Server {
     }
 
     /// Accepts a request from a connection. Its future resolves to the answer, or to a lost connection.
-    pub(super) fn submit(&mut self, id: i64, generation: u64, size: usize, is_multi: bool, request: Pending) {
+    pub(super) fn submit(&mut self, id: i64, generation: u64, size: usize, is_multi: bool, request: PendingJob) {
         if !self.is_connected(id, generation) {
             (request.silence)();
             return;
         }
-        let fault = self.faults.next(is_multi);
-        if size > self.request_size_limit || fault == Some(Fault::DropRequest) {
+        let fault = self.faults.count_request(is_multi);
+        if size > self.request_size_limit || fault == Some(InjectedFault::DropRequest) {
             self.cut(id, SessionState::Lost);
             (request.silence)();
             return;
         }
-        let Pending { job, silence } = request;
-        if fault == Some(Fault::LoseReply) {
+        let PendingJob { job, silence } = request;
+        if fault == Some(InjectedFault::LoseReply) {
             self.cut(id, SessionState::Lost);
             silence();
-            self.enqueue(id, Queued { job, silence: None });
+            self.enqueue(id, QueuedJob { job, silence: None });
         } else {
-            self.enqueue(id, Queued { job, silence: Some(silence) });
+            self.enqueue(id, QueuedJob { job, silence: Some(silence) });
         }
     }
 
-    fn enqueue(&mut self, id: i64, request: Queued) {
+    fn enqueue(&mut self, id: i64, request: QueuedJob) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
         match &mut session.held {
             Some(held) => held.push_back(request),
@@ -192,12 +192,12 @@ impl Server {
         }
     }
 
-    fn carry_out(&mut self, id: i64, request: Queued) {
+    fn carry_out(&mut self, id: i64, request: QueuedJob) {
         let Some(actor) = self.sessions.get(&id).map(|session| session.actor.clone()) else { return };
         (request.job)(self, &actor);
     }
 
-    pub(super) fn multi(&mut self, actor: &Actor, ops: Vec<ZkOp>) -> Result<Vec<OpResult>, ZkError> {
+    pub(super) fn multi(&mut self, actor: &RequestSender, ops: Vec<ZkOp>) -> Result<Vec<OpResult>, ZkError> {
         let outcome = match self.tree.multi(actor, &ops) {
             Ok((results, changes)) => {
                 self.fire(&changes);
@@ -209,12 +209,12 @@ impl Server {
             }
         };
         let session = (actor.session != 0).then_some(SessionId(actor.session));
-        self.history.push(Applied { session, ops, outcome: outcome.clone() });
+        self.history.push(AppliedMulti { session, ops, outcome: outcome.clone() });
         outcome
     }
 
-    pub(super) fn foreign(&mut self, ops: Vec<ZkOp>) -> Result<Vec<OpResult>, ZkError> {
-        self.multi(&Actor { superuser: true, ..Actor::default() }, ops)
+    pub(super) fn apply_foreign(&mut self, ops: Vec<ZkOp>) -> Result<Vec<OpResult>, ZkError> {
+        self.multi(&RequestSender { superuser: true, ..RequestSender::default() }, ops)
     }
 
     /// Sets a watch for a session that is still connected.
@@ -227,7 +227,7 @@ impl Server {
     ) -> oneshot::Receiver<WatchEvent> {
         let (fire, fired) = oneshot::channel();
         if self.is_connected(id, generation) {
-            self.watchers.push(Watcher { session: id, generation, path: path.to_owned(), kind, fire });
+            self.watchers.push(RegisteredWatch { session: id, generation, path: path.to_owned(), kind, fire });
         }
         fired
     }
@@ -236,19 +236,19 @@ impl Server {
         self.watchers.iter().map(|watcher| watcher.path.clone()).collect()
     }
 
-    fn fire(&mut self, changes: &[Change]) {
+    fn fire(&mut self, changes: &[TreeChange]) {
         for change in changes {
             match change {
-                Change::Created(path) => {
+                TreeChange::Created(path) => {
                     self.fire_one(path, WatchKind::Node, WatchEvent::Created);
                     self.fire_parent(path);
                 }
-                Change::Deleted(path) => {
+                TreeChange::Deleted(path) => {
                     self.fire_one(path, WatchKind::Node, WatchEvent::Deleted);
                     self.fire_one(path, WatchKind::Children, WatchEvent::Deleted);
                     self.fire_parent(path);
                 }
-                Change::DataChanged(path) => self.fire_one(path, WatchKind::Node, WatchEvent::DataChanged),
+                TreeChange::DataChanged(path) => self.fire_one(path, WatchKind::Node, WatchEvent::DataChanged),
             }
         }
     }
@@ -287,7 +287,7 @@ impl Server {
     }
 
     /// Closes the session at the client's request, after its earlier requests.
-    pub(super) fn close(&mut self, id: i64, generation: u64, goodbye: Pending) {
+    pub(super) fn close(&mut self, id: i64, generation: u64, goodbye: PendingJob) {
         if !self.is_connected(id, generation) {
             (goodbye.silence)();
             return;
@@ -295,7 +295,7 @@ impl Server {
         if let Some(session) = self.sessions.get_mut(&id) {
             session.closing = true;
         }
-        self.enqueue(id, Queued { job: goodbye.job, silence: Some(goodbye.silence) });
+        self.enqueue(id, QueuedJob { job: goodbye.job, silence: Some(goodbye.silence) });
     }
 
     /// Removes the session and its ephemeral nodes; requests that are still held are lost.

@@ -8,10 +8,10 @@ use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 
 use super::lock;
-use super::server::{Pending, Server, WatchKind};
-use super::tree::Actor;
+use super::server::{FakeServer, PendingJob, WatchKind};
+use super::tree::RequestSender;
 use crate::client::{
-    Children, MULTI_FRAME_OVERHEAD, NodeData, OpResult, ReadOutcome, SessionId, SessionState, Stat, UnknownCause,
+    ChildList, MULTI_FRAME_OVERHEAD, NodeData, OpResult, ReadOutcome, SessionId, SessionState, Stat, UnknownCause,
     WatchEvent, WatchFuture, ZkAcl, ZkCode, ZkError, ZkFuture, ZkOp, ZkRead, ZkSession, check,
 };
 
@@ -19,7 +19,7 @@ use crate::client::{
 static GENERATION: AtomicU64 = AtomicU64::new(0);
 
 pub(super) struct FakeSession {
-    server: Arc<Mutex<Server>>,
+    server: Arc<Mutex<FakeServer>>,
     id: i64,
     generation: u64,
     chroot: String,
@@ -28,11 +28,11 @@ pub(super) struct FakeSession {
 }
 
 impl FakeSession {
-    pub(super) fn first(server: &Arc<Mutex<Server>>, id: i64, chroot: String) -> Arc<dyn ZkSession> {
+    pub(super) fn first(server: &Arc<Mutex<FakeServer>>, id: i64, chroot: String) -> Arc<dyn ZkSession> {
         Self::connected(server, id, chroot)
     }
 
-    fn connected(server: &Arc<Mutex<Server>>, id: i64, chroot: String) -> Arc<Self> {
+    fn connected(server: &Arc<Mutex<FakeServer>>, id: i64, chroot: String) -> Arc<Self> {
         let state = watch::Sender::new(SessionState::Connected);
         let generation = GENERATION.fetch_add(1, Ordering::Relaxed);
         let session = Arc::new(Self { server: Arc::clone(server), id, generation, chroot, state: state.clone() });
@@ -55,19 +55,19 @@ impl FakeSession {
         &self,
         size: usize,
         is_multi: bool,
-        request: impl FnOnce(&mut Server, &Actor) -> Result<T, ZkError> + Send + 'static,
+        request: impl FnOnce(&mut FakeServer, &RequestSender) -> Result<T, ZkError> + Send + 'static,
     ) -> ZkFuture<T> {
         if *self.state.borrow() != SessionState::Connected {
             return Box::pin(ready(Err(refusal(&self.state))));
         }
-        let (pending, answered) = pending(request);
+        let (pending, answered) = prepare_request(request);
         lock(&self.server).submit(self.id, self.generation, size, is_multi, pending);
         let state = self.state.clone();
         Box::pin(async move { answered.await.unwrap_or_else(|_| Err(refusal(&state))) })
     }
 
     /// Refuses requests from now on, and ends the session after those that were issued.
-    fn close_with(&self, goodbye: Pending) {
+    fn close_with(&self, goodbye: PendingJob) {
         let was_connected = self.state.send_if_modified(|state| {
             let connected = *state == SessionState::Connected;
             if connected {
@@ -82,10 +82,10 @@ impl FakeSession {
         }
     }
 
-    fn node_request<T: Send + 'static>(
+    fn request_node<T: Send + 'static>(
         &self,
         path: &str,
-        request: impl FnOnce(&mut Server, &Actor, &str) -> Result<T, ZkCode> + Send + 'static,
+        request: impl FnOnce(&mut FakeServer, &RequestSender, &str) -> Result<T, ZkCode> + Send + 'static,
     ) -> ZkFuture<T> {
         if !check::is_path(path) {
             return Box::pin(ready(Err(ZkError::definite(ZkCode::BadArguments, path))));
@@ -101,10 +101,10 @@ impl FakeSession {
         &self,
         path: &str,
         kind: WatchKind,
-        read: impl FnOnce(&Server, &Actor, &str) -> Result<T, ZkCode> + Send + 'static,
+        read: impl FnOnce(&FakeServer, &RequestSender, &str) -> Result<T, ZkCode> + Send + 'static,
     ) -> ZkFuture<(T, WatchFuture)> {
         let (id, generation) = (self.id, self.generation);
-        self.node_request(path, move |server, actor, path| {
+        self.request_node(path, move |server, actor, path| {
             let found = read(server, actor, path)?;
             let fired = server.watch(id, generation, path, kind);
             let watch: WatchFuture = Box::pin(async move { fired.await.unwrap_or(WatchEvent::Ended) });
@@ -114,14 +114,14 @@ impl FakeSession {
 }
 
 /// A request for the server's queue, and the future of its answer. Dropping its channel counts as a lost connection.
-fn pending<T: Send + 'static>(
-    request: impl FnOnce(&mut Server, &Actor) -> T + Send + 'static,
-) -> (Pending, oneshot::Receiver<T>) {
+fn prepare_request<T: Send + 'static>(
+    request: impl FnOnce(&mut FakeServer, &RequestSender) -> T + Send + 'static,
+) -> (PendingJob, oneshot::Receiver<T>) {
     let (answer, answered) = oneshot::channel();
     let to_answer = Arc::new(Mutex::new(Some(answer)));
     let to_silence = Arc::clone(&to_answer);
     let take = |slot: &Mutex<Option<oneshot::Sender<T>>>| slot.lock().unwrap_or_else(PoisonError::into_inner).take();
-    let job = move |server: &mut Server, actor: &Actor| {
+    let job = move |server: &mut FakeServer, actor: &RequestSender| {
         // Take the channel before the request is processed, because closing a session cuts its own connection.
         let answer = take(&to_answer);
         let outcome = request(server, actor);
@@ -130,12 +130,12 @@ fn pending<T: Send + 'static>(
             _ = answer.send(outcome);
         }
     };
-    (Pending { job: Box::new(job), silence: Box::new(move || drop(take(&to_silence))) }, answered)
+    (PendingJob { job: Box::new(job), silence: Box::new(move || drop(take(&to_silence))) }, answered)
 }
 
 /// The request that ends the session when it is its turn.
-fn goodbye() -> (Pending, oneshot::Receiver<()>) {
-    pending(|server, actor| {
+fn goodbye() -> (PendingJob, oneshot::Receiver<()>) {
+    prepare_request(|server, actor| {
         server.cut(actor.session, SessionState::Closed);
         server.end(actor.session);
     })
@@ -240,35 +240,37 @@ impl ZkSession for FakeSession {
     }
 
     fn get_data(&self, path: &str) -> ZkFuture<NodeData> {
-        self.node_request(path, |server, actor, path| server.tree.read_data(actor, path))
+        self.request_node(path, |server, actor, path| server.tree.read_data(actor, path))
     }
 
-    fn get_children(&self, path: &str) -> ZkFuture<Children> {
-        self.node_request(path, |server, actor, path| server.tree.read_children(actor, path))
+    fn get_children(&self, path: &str) -> ZkFuture<ChildList> {
+        self.request_node(path, |server, actor, path| server.tree.read_children(actor, path))
     }
 
     fn exists(&self, path: &str) -> ZkFuture<Option<Stat>> {
-        self.node_request(path, |server, _, path| Ok(server.tree.get(path).map(super::tree::Node::stat)))
+        self.request_node(path, |server, _, path| Ok(server.tree.get(path).map(super::tree::TreeNode::stat)))
     }
 
     fn get_acl(&self, path: &str) -> ZkFuture<(ZkAcl, Stat)> {
-        self.node_request(path, |server, actor, path| server.tree.read_acl(actor, path))
+        self.request_node(path, |server, actor, path| server.tree.read_acl(actor, path))
     }
 
     fn sync(&self, path: &str) -> ZkFuture<()> {
-        self.node_request(path, |_, _, _| Ok(()))
+        self.request_node(path, |_, _, _| Ok(()))
     }
 
     fn watch_data(&self, path: &str) -> ZkFuture<(NodeData, WatchFuture)> {
         self.watched(path, WatchKind::Node, |server, actor, path| server.tree.read_data(actor, path))
     }
 
-    fn watch_children(&self, path: &str) -> ZkFuture<(Children, WatchFuture)> {
+    fn watch_children(&self, path: &str) -> ZkFuture<(ChildList, WatchFuture)> {
         self.watched(path, WatchKind::Children, |server, actor, path| server.tree.read_children(actor, path))
     }
 
     fn watch_exists(&self, path: &str) -> ZkFuture<(Option<Stat>, WatchFuture)> {
-        self.watched(path, WatchKind::Node, |server, _, path| Ok(server.tree.get(path).map(super::tree::Node::stat)))
+        self.watched(path, WatchKind::Node, |server, _, path| {
+            Ok(server.tree.get(path).map(super::tree::TreeNode::stat))
+        })
     }
 
     fn resume(&self) -> ZkFuture<Arc<dyn ZkSession>> {

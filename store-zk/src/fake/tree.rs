@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use metadata_core::id::ZkVersion;
 
-use crate::backup::KeptZnode;
+use crate::backup::BackupZnode;
 use crate::client::{
-    AclEntry, Children, CreateMode, NodeData, OpResult, Permissions, ReadOutcome, Stat, ZkAcl, ZkCode, ZkOp, ZkRead,
-    check,
+    ChildList, CreateMode, NodeData, OpResult, ReadOutcome, Stat, ZkAcl, ZkAclEntry, ZkCode, ZkOp, ZkPermissions,
+    ZkRead, check,
 };
 
 /// The owner of ephemeral nodes that came with a backup. No session has this id.
@@ -16,7 +16,7 @@ const LASTING: i64 = 1;
 
 /// The client that sends a request.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Actor {
+pub(super) struct RequestSender {
     /// The owner of the ephemeral nodes that it creates; 0 for none.
     pub(super) session: i64,
     /// Its identities, as scheme and id.
@@ -27,14 +27,14 @@ pub(super) struct Actor {
 
 /// What a transaction changed, for watches.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Change {
+pub(super) enum TreeChange {
     Created(String),
     Deleted(String),
     DataChanged(String),
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Node {
+pub(super) struct TreeNode {
     pub(super) data: Bytes,
     pub(super) acl: ZkAcl,
     version: ZkVersion,
@@ -49,7 +49,7 @@ pub(super) struct Node {
     ephemeral_owner: i64,
 }
 
-impl Node {
+impl TreeNode {
     pub(super) fn stat(&self) -> Stat {
         let count = |length: usize| i32::try_from(length).unwrap_or(i32::MAX);
         let num_children = count(self.children.len());
@@ -71,8 +71,8 @@ impl Node {
         NodeData { data: self.data.clone(), stat: self.stat() }
     }
 
-    fn allows(&self, actor: &Actor, wanted: Permissions) -> bool {
-        let matches = |entry: &AclEntry| {
+    fn allows(&self, actor: &RequestSender, wanted: ZkPermissions) -> bool {
+        let matches = |entry: &ZkAclEntry| {
             (entry.scheme == "world" && entry.id == "anyone")
                 || actor.identities.iter().any(|(scheme, id)| entry.scheme == *scheme && entry.id == *id)
         };
@@ -82,15 +82,15 @@ impl Node {
 }
 
 /// How to undo one change.
-enum Undo {
+enum UndoStep {
     Create { path: String },
-    SetData { path: String, before: Box<Node> },
-    Delete { path: String, before: Box<Node> },
+    SetData { path: String, before: Box<TreeNode> },
+    Delete { path: String, before: Box<TreeNode> },
 }
 
 #[derive(Clone)]
-pub(super) struct Tree {
-    nodes: BTreeMap<String, Node>,
+pub(super) struct NodeTree {
+    nodes: BTreeMap<String, TreeNode>,
     zxid: i64,
     pub(super) now_ms: i64,
 }
@@ -104,7 +104,7 @@ pub(super) fn split(path: &str) -> Option<(&str, &str)> {
     Some((if parent.is_empty() { "/" } else { parent }, name))
 }
 
-impl Tree {
+impl NodeTree {
     /// A new server's tree: the root and ZooKeeper's own nodes.
     pub(super) fn new() -> Self {
         let mut tree = Self { nodes: BTreeMap::new(), zxid: 0, now_ms: 0 };
@@ -123,21 +123,21 @@ impl Tree {
         owners.into_iter().for_each(|session| drop(self.end_session(session)));
     }
 
-    pub(super) fn next_zxid(&mut self) -> i64 {
+    pub(super) fn allocate_zxid(&mut self) -> i64 {
         self.zxid += 1;
         self.zxid
     }
 
-    pub(super) fn get(&self, path: &str) -> Option<&Node> {
+    pub(super) fn get(&self, path: &str) -> Option<&TreeNode> {
         self.nodes.get(path)
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&String, &Node)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&String, &TreeNode)> {
         self.nodes.iter()
     }
 
     /// Adds the nodes of a backup.
-    pub(super) fn hold(&mut self, znodes: &BTreeMap<String, KeptZnode>) {
+    pub(super) fn hold(&mut self, znodes: &BTreeMap<String, BackupZnode>) {
         for (path, kept) in znodes {
             self.zxid = self.zxid.max(kept.czxid.unwrap_or_default());
             let mut node = self.node(kept.data.clone(), kept.acl.clone(), if kept.ephemeral { LASTING } else { 0 });
@@ -153,8 +153,8 @@ impl Tree {
         }
     }
 
-    fn node(&self, data: Bytes, acl: ZkAcl, ephemeral_owner: i64) -> Node {
-        Node {
+    fn node(&self, data: Bytes, acl: ZkAcl, ephemeral_owner: i64) -> TreeNode {
+        TreeNode {
             data,
             acl,
             version: ZkVersion(0),
@@ -168,7 +168,7 @@ impl Tree {
         }
     }
 
-    fn attach(&mut self, path: &str, node: Node) {
+    fn attach(&mut self, path: &str, node: TreeNode) {
         if let Some((parent, name)) = split(path)
             && let Some(parent) = self.nodes.get_mut(parent)
         {
@@ -178,7 +178,7 @@ impl Tree {
         self.nodes.insert(path.to_owned(), node);
     }
 
-    fn detach(&mut self, path: &str) -> Option<Node> {
+    fn detach(&mut self, path: &str) -> Option<TreeNode> {
         if let Some((parent, name)) = split(path)
             && let Some(parent) = self.nodes.get_mut(parent)
         {
@@ -190,10 +190,10 @@ impl Tree {
     /// One transaction: all ops or none. A failed one uses up a zxid too, as in ZooKeeper.
     pub(super) fn multi(
         &mut self,
-        actor: &Actor,
+        actor: &RequestSender,
         ops: &[ZkOp],
-    ) -> Result<(Vec<OpResult>, Vec<Change>), (usize, ZkCode)> {
-        self.next_zxid();
+    ) -> Result<(Vec<OpResult>, Vec<TreeChange>), (usize, ZkCode)> {
+        self.allocate_zxid();
         let (mut results, mut changes, mut undo) = (Vec::with_capacity(ops.len()), Vec::new(), Vec::new());
         for (index, op) in ops.iter().enumerate() {
             match self.apply(actor, op, &mut changes, &mut undo) {
@@ -209,40 +209,40 @@ impl Tree {
 
     fn apply(
         &mut self,
-        actor: &Actor,
+        actor: &RequestSender,
         op: &ZkOp,
-        changes: &mut Vec<Change>,
-        undo: &mut Vec<Undo>,
+        changes: &mut Vec<TreeChange>,
+        undo: &mut Vec<UndoStep>,
     ) -> Result<OpResult, ZkCode> {
         if let Some(code) = check::refusal(op) {
             return Err(code);
         }
         match op {
             ZkOp::Check { path, version } => {
-                self.guarded(actor, path, Permissions::READ, Some(*version))?;
+                self.check_node(actor, path, ZkPermissions::READ, Some(*version))?;
                 Ok(OpResult::Check)
             }
             ZkOp::Create { path, data, acl, mode } => {
                 let path = self.create(actor, path, data, acl, *mode)?;
-                undo.push(Undo::Create { path: path.clone() });
-                changes.push(Change::Created(path.clone()));
+                undo.push(UndoStep::Create { path: path.clone() });
+                changes.push(TreeChange::Created(path.clone()));
                 Ok(OpResult::Create { path })
             }
             ZkOp::SetData { path, data, version } => {
                 let (zxid, now_ms) = (self.zxid, self.now_ms);
-                let node = self.guarded(actor, path, Permissions::WRITE, *version)?;
-                undo.push(Undo::SetData { path: path.clone(), before: Box::new(copy_without_children(node)) });
+                let node = self.check_node(actor, path, ZkPermissions::WRITE, *version)?;
+                undo.push(UndoStep::SetData { path: path.clone(), before: Box::new(copy_without_children(node)) });
                 node.data = data.clone();
                 node.version = node.version.next();
                 node.mzxid = zxid;
                 node.mtime_ms = now_ms;
                 let stat = node.stat();
-                changes.push(Change::DataChanged(path.clone()));
+                changes.push(TreeChange::DataChanged(path.clone()));
                 Ok(OpResult::SetData { stat })
             }
             ZkOp::Delete { path, version } => {
                 let (parent, _) = split(path).ok_or(ZkCode::BadArguments)?;
-                let allowed = self.nodes.get(parent).ok_or(ZkCode::NoNode)?.allows(actor, Permissions::DELETE);
+                let allowed = self.nodes.get(parent).ok_or(ZkCode::NoNode)?.allows(actor, ZkPermissions::DELETE);
                 let node = self.nodes.get(path).ok_or(ZkCode::NoNode)?;
                 if !allowed {
                     return Err(ZkCode::NoAuth);
@@ -254,9 +254,9 @@ impl Tree {
                     return Err(ZkCode::NotEmpty);
                 }
                 if let Some(before) = self.detach(path) {
-                    undo.push(Undo::Delete { path: path.clone(), before: Box::new(before) });
+                    undo.push(UndoStep::Delete { path: path.clone(), before: Box::new(before) });
                 }
-                changes.push(Change::Deleted(path.clone()));
+                changes.push(TreeChange::Deleted(path.clone()));
                 Ok(OpResult::Delete)
             }
         }
@@ -264,13 +264,13 @@ impl Tree {
 
     /// Returns a node after checking, in this order, that it exists, that the actor has the permission, and that the
     /// version matches.
-    fn guarded(
+    fn check_node(
         &mut self,
-        actor: &Actor,
+        actor: &RequestSender,
         path: &str,
-        wanted: Permissions,
+        wanted: ZkPermissions,
         version: Option<ZkVersion>,
-    ) -> Result<&mut Node, ZkCode> {
+    ) -> Result<&mut TreeNode, ZkCode> {
         let node = self.nodes.get_mut(path).ok_or(ZkCode::NoNode)?;
         if !node.allows(actor, wanted) {
             return Err(ZkCode::NoAuth);
@@ -283,7 +283,7 @@ impl Tree {
 
     fn create(
         &mut self,
-        actor: &Actor,
+        actor: &RequestSender,
         path: &str,
         data: &Bytes,
         acl: &ZkAcl,
@@ -296,7 +296,7 @@ impl Tree {
         }
         let parent = path.rsplit_once('/').map_or("/", |(parent, _)| if parent.is_empty() { "/" } else { parent });
         let parent = self.nodes.get(parent).ok_or(ZkCode::NoNode)?;
-        if !parent.allows(actor, Permissions::CREATE) {
+        if !parent.allows(actor, ZkPermissions::CREATE) {
             return Err(ZkCode::NoAuth);
         }
         let parent_is_ephemeral = parent.ephemeral_owner != 0;
@@ -313,10 +313,10 @@ impl Tree {
         Ok(path)
     }
 
-    fn roll_back(&mut self, undo: Vec<Undo>) {
+    fn roll_back(&mut self, undo: Vec<UndoStep>) {
         for step in undo.into_iter().rev() {
             match step {
-                Undo::Create { path } => {
+                UndoStep::Create { path } => {
                     self.detach(&path);
                     if let Some((parent, _)) = split(&path)
                         && let Some(parent) = self.nodes.get_mut(parent)
@@ -324,13 +324,13 @@ impl Tree {
                         parent.creates = parent.creates.wrapping_sub(1);
                     }
                 }
-                Undo::SetData { path, before } => {
+                UndoStep::SetData { path, before } => {
                     if let Some(node) = self.nodes.get_mut(&path) {
                         let children = std::mem::take(&mut node.children);
-                        *node = Node { children, ..*before };
+                        *node = TreeNode { children, ..*before };
                     }
                 }
-                Undo::Delete { path, before } => {
+                UndoStep::Delete { path, before } => {
                     if let Some((parent, name)) = split(&path)
                         && let Some(parent) = self.nodes.get_mut(parent)
                     {
@@ -343,8 +343,8 @@ impl Tree {
     }
 
     /// Ends a session: its ephemeral nodes are removed in one transaction.
-    pub(super) fn end_session(&mut self, session: i64) -> Vec<Change> {
-        self.next_zxid();
+    pub(super) fn end_session(&mut self, session: i64) -> Vec<TreeChange> {
+        self.allocate_zxid();
         let owned: Vec<_> = self
             .nodes
             .iter()
@@ -354,38 +354,38 @@ impl Tree {
         for path in &owned {
             self.detach(path);
         }
-        owned.into_iter().map(Change::Deleted).collect()
+        owned.into_iter().map(TreeChange::Deleted).collect()
     }
 
-    fn readable(&self, actor: &Actor, path: &str) -> Result<&Node, ZkCode> {
+    fn readable(&self, actor: &RequestSender, path: &str) -> Result<&TreeNode, ZkCode> {
         if !check::is_path(path) {
             return Err(ZkCode::BadArguments);
         }
         let node = self.nodes.get(path).ok_or(ZkCode::NoNode)?;
-        if !node.allows(actor, Permissions::READ) {
+        if !node.allows(actor, ZkPermissions::READ) {
             return Err(ZkCode::NoAuth);
         }
         Ok(node)
     }
 
-    pub(super) fn read_data(&self, actor: &Actor, path: &str) -> Result<NodeData, ZkCode> {
-        self.readable(actor, path).map(Node::node_data)
+    pub(super) fn read_data(&self, actor: &RequestSender, path: &str) -> Result<NodeData, ZkCode> {
+        self.readable(actor, path).map(TreeNode::node_data)
     }
 
-    pub(super) fn read_children(&self, actor: &Actor, path: &str) -> Result<Children, ZkCode> {
+    pub(super) fn read_children(&self, actor: &RequestSender, path: &str) -> Result<ChildList, ZkCode> {
         let node = self.readable(actor, path)?;
-        Ok(Children { names: node.children.iter().cloned().collect(), stat: node.stat() })
+        Ok(ChildList { names: node.children.iter().cloned().collect(), stat: node.stat() })
     }
 
-    pub(super) fn read_acl(&self, actor: &Actor, path: &str) -> Result<(ZkAcl, Stat), ZkCode> {
+    pub(super) fn read_acl(&self, actor: &RequestSender, path: &str) -> Result<(ZkAcl, Stat), ZkCode> {
         let node = self.nodes.get(path).ok_or(ZkCode::NoNode)?;
-        if !node.allows(actor, Permissions::READ | Permissions::ADMIN) {
+        if !node.allows(actor, ZkPermissions::READ | ZkPermissions::ADMIN) {
             return Err(ZkCode::NoAuth);
         }
         Ok((node.acl.clone(), node.stat()))
     }
 
-    pub(super) fn read(&self, actor: &Actor, read: &ZkRead) -> ReadOutcome {
+    pub(super) fn read(&self, actor: &RequestSender, read: &ZkRead) -> ReadOutcome {
         let outcome = match read {
             ZkRead::Data(path) => self.read_data(actor, path).map(ReadOutcome::Data),
             ZkRead::Children(path) => {
@@ -397,8 +397,8 @@ impl Tree {
 }
 
 /// Copies what a set-data may change. The children are left out, because there may be many.
-fn copy_without_children(node: &Node) -> Node {
-    Node {
+fn copy_without_children(node: &TreeNode) -> TreeNode {
+    TreeNode {
         data: node.data.clone(),
         acl: node.acl.clone(),
         children: BTreeSet::new(),
@@ -413,7 +413,7 @@ fn copy_without_children(node: &Node) -> Node {
 }
 
 /// The list as ZooKeeper stores it: `auth` is replaced by the creator's identities (`PrepRequestProcessor.fixupACL`).
-fn resolved(acl: &ZkAcl, actor: &Actor) -> Result<ZkAcl, ZkCode> {
+fn resolved(acl: &ZkAcl, actor: &RequestSender) -> Result<ZkAcl, ZkCode> {
     let mut entries = Vec::with_capacity(acl.entries().len());
     for entry in acl.entries() {
         match entry.scheme.as_ref() {
@@ -421,7 +421,7 @@ fn resolved(acl: &ZkAcl, actor: &Actor) -> Result<ZkAcl, ZkCode> {
                 if actor.identities.is_empty() {
                     return Err(ZkCode::InvalidAcl);
                 }
-                entries.extend(actor.identities.iter().map(|(scheme, id)| AclEntry {
+                entries.extend(actor.identities.iter().map(|(scheme, id)| ZkAclEntry {
                     permissions: entry.permissions,
                     scheme: scheme.clone().into(),
                     id: id.clone().into(),

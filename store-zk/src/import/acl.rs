@@ -5,7 +5,7 @@ use metadata_core::image::{AccessControlEntry, ResourcePattern};
 use metadata_core::uuid::Uuid;
 use sha2::{Digest as _, Sha256};
 
-use super::{Importer, Remedy, Step, check_size};
+use super::{ImportRemedy, StepResult, ZnodeImporter, check_size};
 use crate::znode::Znode;
 use crate::znode::acl::{AclZnode, PatternType, ResourceType};
 
@@ -27,16 +27,17 @@ pub fn acl_id(entry: &AccessControlEntry) -> AclId {
     AclId(Uuid::of_hash(hash.finalize().into()))
 }
 
-impl Importer {
-    pub(super) fn acl(
+impl ZnodeImporter {
+    pub(super) fn import_acl(
         &mut self,
         pattern: PatternType,
         resource: ResourceType,
         name: &str,
         znode_path: &str,
         znode: &Znode,
-    ) -> Step {
-        let node = AclZnode::decode(znode.content()).map_err(|error| error.mended_by(Remedy::Reset(NO_ENTRIES)))?;
+    ) -> StepResult {
+        let node =
+            AclZnode::decode(znode.content()).map_err(|error| error.mended_by(ImportRemedy::Reset(NO_ENTRIES)))?;
         for word in &node.unknown_words {
             self.findings.warn(
                 znode_path,
@@ -56,7 +57,7 @@ impl Importer {
                 permission_type: entry.permission_type,
             };
             let record = entry.to_record(acl_id(&entry)).into();
-            check_size(&record).map_err(|error| error.mended_by(Remedy::Reset(NO_ENTRIES)))?;
+            check_size(&record).map_err(|error| error.mended_by(ImportRemedy::Reset(NO_ENTRIES)))?;
             Ok(record)
         });
         records.collect()

@@ -8,18 +8,18 @@ use metadata_core::id::NodeId;
 use metadata_core::image::ConfigResourceType;
 use metadata_core::record::{ConfigRecord, MetadataRecord};
 
-use super::findings::Fault;
-use super::{Importer, NO_CONFIG, Remedy, Step, check_size};
+use super::findings::ImportFault;
+use super::{ImportRemedy, NO_CONFIG, StepResult, ZnodeImporter, check_size};
 use crate::znode::config::ConfigZnode;
 use crate::znode::name::DEFAULT;
 use crate::znode::password;
-use crate::znode::{Malformed, Znode};
+use crate::znode::{MalformedData, Znode};
 use kafka_config::is_password_key;
 use kafka_config::kraft_mode::in_metadata::mend_broker_list;
 
 /// The kind of entity that configs belong to.
 #[derive(Debug, Clone, Copy)]
-enum Resource<'a> {
+enum ConfigOwner<'a> {
     Topic(&'a str),
     Broker(Option<NodeId>),
 }
@@ -28,49 +28,51 @@ enum Resource<'a> {
 const THROTTLED_REPLICAS: [&str; 2] =
     ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 
-impl Importer {
-    pub(super) fn broker_config(&mut self, name: &str, znode_path: &str, znode: &Znode) -> Step {
+impl ZnodeImporter {
+    pub(super) fn import_broker_config(&mut self, name: &str, znode_path: &str, znode: &Znode) -> StepResult {
         let broker = if name == DEFAULT {
             None
         } else {
             let id = name.parse().ok().filter(|id: &i32| *id >= 0 && id.to_string() == name);
-            let misnamed = || Malformed::new(format!("the znode's name is neither a broker id nor {DEFAULT}"));
-            Some(NodeId(id.ok_or_else(|| misnamed().mended_by(Remedy::Delete))?))
+            let misnamed = || MalformedData::new(format!("the znode's name is neither a broker id nor {DEFAULT}"));
+            Some(NodeId(id.ok_or_else(|| misnamed().mended_by(ImportRemedy::Delete))?))
         };
-        self.configs(Resource::Broker(broker), znode_path, znode)
+        self.import_configs(ConfigOwner::Broker(broker), znode_path, znode)
     }
 
-    pub(super) fn topic_config(&mut self, topic: &str, znode_path: &str, znode: &Znode) -> Step {
-        self.configs(Resource::Topic(topic), znode_path, znode)
+    pub(super) fn import_topic_config(&mut self, topic: &str, znode_path: &str, znode: &Znode) -> StepResult {
+        self.import_configs(ConfigOwner::Topic(topic), znode_path, znode)
     }
 
     /// Returns one record per property, sorted by name. Each password that can't be decrypted is a problem of its own,
     /// and so is each value that brokers refuse.
-    fn configs(&mut self, resource: Resource<'_>, znode_path: &str, znode: &Znode) -> Step {
+    fn import_configs(&mut self, resource: ConfigOwner<'_>, znode_path: &str, znode: &Znode) -> StepResult {
         let properties =
-            ConfigZnode::decode(znode.content()).map_err(|error| error.mended_by(Remedy::Reset(NO_CONFIG)))?;
+            ConfigZnode::decode(znode.content()).map_err(|error| error.mended_by(ImportRemedy::Reset(NO_CONFIG)))?;
         let (resource_type, resource_name) = match resource {
-            Resource::Topic(name) => (ConfigResourceType::Topic, name.to_owned()),
-            Resource::Broker(id) => (ConfigResourceType::Broker, id.map(|id| id.to_string()).unwrap_or_default()),
+            ConfigOwner::Topic(name) => (ConfigResourceType::Topic, name.to_owned()),
+            ConfigOwner::Broker(id) => (ConfigResourceType::Broker, id.map(|id| id.to_string()).unwrap_or_default()),
         };
         let mut records = Vec::with_capacity(properties.0.len());
         for (name, text) in properties.0 {
             let checked = match resource {
-                Resource::Topic(_) => (self.check_topic_config)(&name, &text),
-                Resource::Broker(_) => Ok(()),
+                ConfigOwner::Topic(_) => (self.check_topic_config)(&name, &text),
+                ConfigOwner::Broker(_) => Ok(()),
             };
             if let Err(reason) = checked {
-                self.findings.problem(znode_path, Fault { reason, remedy: Remedy::DeleteProperty(name) });
+                self.findings
+                    .add_problem(znode_path, ImportFault { reason, remedy: ImportRemedy::DeleteProperty(name) });
                 continue;
             }
             if let Some(value) = mend_broker_list(&name, &text).filter(|_| resource_type == ConfigResourceType::Broker)
             {
                 let reason = format!("`{name}` has an empty or repeated entry, so Kafka 4 would ignore it");
-                self.findings.problem(znode_path, Fault { reason, remedy: Remedy::SetProperty { name, value } });
+                self.findings
+                    .add_problem(znode_path, ImportFault { reason, remedy: ImportRemedy::SetProperty { name, value } });
                 continue;
             }
             if let Some(vendors) = &mut self.vendors {
-                vendors.config(resource_type, znode_path, &name, &text);
+                vendors.check_config(resource_type, znode_path, &name, &text);
             }
             match self.clear_text(&name, text) {
                 Ok(value) => {
@@ -86,25 +88,26 @@ impl Importer {
                         Err(reason) => {
                             let reason = format!("`{name}`: {reason}");
                             let remedy = match resource {
-                                Resource::Topic(topic) if THROTTLED_REPLICAS.contains(&&*name) => {
-                                    Remedy::ClearThrottles(topic.to_owned())
+                                ConfigOwner::Topic(topic) if THROTTLED_REPLICAS.contains(&&*name) => {
+                                    ImportRemedy::ClearThrottles(topic.to_owned())
                                 }
-                                _ => Remedy::DeleteProperty(name),
+                                _ => ImportRemedy::DeleteProperty(name),
                             };
-                            self.findings.problem(znode_path, Fault { reason, remedy });
+                            self.findings.add_problem(znode_path, ImportFault { reason, remedy });
                         }
                     }
                 }
                 Err(reason) => {
                     let reason = format!("`{name}`: {reason}");
-                    self.findings.problem(znode_path, Fault { reason, remedy: Remedy::GiveSecret(name) });
+                    self.findings
+                        .add_problem(znode_path, ImportFault { reason, remedy: ImportRemedy::GiveSecret(name) });
                 }
             }
         }
         Ok(records)
     }
 
-    fn clear_text(&self, name: &str, text: String) -> Result<String, Malformed> {
+    fn clear_text(&self, name: &str, text: String) -> Result<String, MalformedData> {
         if !is_password_key(name) {
             return Ok(text);
         }

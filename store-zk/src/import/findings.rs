@@ -2,35 +2,35 @@
 
 use std::fmt;
 
-use metadata_core::foreign_text::Printable;
+use metadata_core::foreign_text::PrintableText;
 
-use super::remedy::Remedy;
-use crate::znode::path::Place;
+use super::remedy::ImportRemedy;
+use crate::znode::path::ZnodeKind;
 
 /// How many problems, and how many warnings, are kept with their text; all of them are counted.
 pub const PROBLEMS_KEPT_MAX: usize = 1000;
 
 /// Something that must be repaired in ZooKeeper before the import can succeed.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Problem {
+pub struct ImportProblem {
     /// The znode.
     pub path: String,
     /// What is wrong.
     pub reason: String,
     /// What repairs it.
-    pub remedy: Remedy,
+    pub remedy: ImportRemedy,
 }
 
 /// Why something gives no records, and how to repair it.
 #[derive(Debug)]
-pub(super) struct Fault {
+pub(super) struct ImportFault {
     pub(super) reason: String,
-    pub(super) remedy: Remedy,
+    pub(super) remedy: ImportRemedy,
 }
 
 /// What an operator has to expect of something that doesn't prevent the import.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Concern {
+pub enum ImportConcern {
     /// It is left out of the copy, or copied differently.
     NotCopied,
     /// It is copied as it is, and Apache Kafka ignores it, or can't handle it in KRaft mode.
@@ -39,22 +39,22 @@ pub enum Concern {
 
 /// Something that doesn't prevent the import but that an operator should know.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Warning {
+pub struct ImportWarning {
     /// What to expect.
-    pub concern: Concern,
+    pub concern: ImportConcern,
     /// The znode.
     pub path: String,
     /// What was found and how it was interpreted.
     pub reason: String,
 }
 
-impl fmt::Display for Problem {
+impl fmt::Display for ImportProblem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}: {}", self.path, self.reason, self.remedy)
     }
 }
 
-impl fmt::Display for Warning {
+impl fmt::Display for ImportWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.path, self.reason)
     }
@@ -62,18 +62,18 @@ impl fmt::Display for Warning {
 
 /// Problems and warnings, in the order in which they were found.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Findings {
-    problems: Vec<Problem>,
+pub struct ImportFindings {
+    problems: Vec<ImportProblem>,
     problem_count: u64,
-    warnings: Vec<Warning>,
+    warnings: Vec<ImportWarning>,
     warning_count: u64,
     /// Whether a topic can be imported without those of its configs that are wrong.
     pub(super) spares_topic_configs: bool,
 }
 
-impl Findings {
+impl ImportFindings {
     /// The first problems, at most [`PROBLEMS_KEPT_MAX`].
-    pub fn problems(&self) -> &[Problem] {
+    pub fn problems(&self) -> &[ImportProblem] {
         &self.problems
     }
 
@@ -83,7 +83,7 @@ impl Findings {
     }
 
     /// The first warnings, at most [`PROBLEMS_KEPT_MAX`].
-    pub fn warnings(&self) -> &[Warning] {
+    pub fn warnings(&self) -> &[ImportWarning] {
         &self.warnings
     }
 
@@ -92,35 +92,35 @@ impl Findings {
         self.warning_count
     }
 
-    pub(super) fn problem(&mut self, path: impl Into<String>, Fault { reason, remedy }: Fault) {
+    pub(super) fn add_problem(&mut self, path: impl Into<String>, ImportFault { reason, remedy }: ImportFault) {
         let path = path.into();
-        if self.spares_topic_configs && matches!(Place::of(&path), Place::TopicConfig(_)) {
+        if self.spares_topic_configs && matches!(ZnodeKind::of(&path), ZnodeKind::TopicConfig(_)) {
             return self.warn(path, reason);
         }
         self.problem_count += 1;
         if self.problems.len() < PROBLEMS_KEPT_MAX {
-            self.problems.push(Problem { path, reason, remedy });
+            self.problems.push(ImportProblem { path, reason, remedy });
         }
     }
 
     /// Warns of something that is left out of the copy, or copied differently.
     pub(super) fn warn(&mut self, path: impl Into<String>, reason: impl Into<String>) {
-        self.warning(Concern::NotCopied, path.into(), reason.into());
+        self.add_warning(ImportConcern::NotCopied, path.into(), reason.into());
     }
 
     /// Warns of something that is copied as it is, but that Apache Kafka ignores or can't handle.
     pub(super) fn warn_unsupported(&mut self, path: impl Into<String>, reason: impl Into<String>) {
-        self.warning(Concern::Unsupported, path.into(), reason.into());
+        self.add_warning(ImportConcern::Unsupported, path.into(), reason.into());
     }
 
-    fn warning(&mut self, concern: Concern, path: String, reason: String) {
+    fn add_warning(&mut self, concern: ImportConcern, path: String, reason: String) {
         self.warning_count += 1;
         if self.warnings.len() < PROBLEMS_KEPT_MAX {
-            self.warnings.push(Warning { concern, path, reason });
+            self.warnings.push(ImportWarning { concern, path, reason });
         }
     }
 
-    pub(super) fn into_warnings(self) -> Result<(Vec<Warning>, u64), ImportError> {
+    pub(super) fn into_warnings(self) -> Result<(Vec<ImportWarning>, u64), ImportError> {
         if self.problem_count == 0 {
             Ok((self.warnings, self.warning_count))
         } else {
@@ -133,7 +133,7 @@ impl Findings {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImportError {
     /// The first problems, at most [`PROBLEMS_KEPT_MAX`].
-    pub problems: Vec<Problem>,
+    pub problems: Vec<ImportProblem>,
     /// How many there are.
     pub problem_count: u64,
 }
@@ -147,7 +147,7 @@ impl fmt::Display for ImportError {
             }
         }
         for problem in &self.problems {
-            write!(f, "\n  {}", Printable(problem))?;
+            write!(f, "\n  {}", PrintableText(problem))?;
         }
         match self.problem_count - self.problems.len() as u64 {
             0 => Ok(()),
@@ -164,9 +164,12 @@ mod tests {
 
     #[test]
     fn all_problems_are_counted_and_only_some_kept() {
-        let mut findings = Findings::default();
+        let mut findings = ImportFindings::default();
         for number in 0..PROBLEMS_KEPT_MAX + 5 {
-            findings.problem(format!("/{number}"), Fault { reason: "reason".to_owned(), remedy: Remedy::Delete });
+            findings.add_problem(
+                format!("/{number}"),
+                ImportFault { reason: "reason".to_owned(), remedy: ImportRemedy::Delete },
+            );
         }
         assert_eq!(findings.problems().len(), PROBLEMS_KEPT_MAX);
         let error = findings.into_warnings().unwrap_err();

@@ -1,12 +1,12 @@
 //! Converts ZooKeeper's content to metadata records. The conversion is pure, total and deterministic: the same znodes
 //! always give the same records.
 //!
-//! An [`Importer`] takes one topic, one config node or one credential at a time, in the order of Kafka's own migration
+//! An [`ZnodeImporter`] takes one topic, one config node or one credential at a time, in the order of Kafka's own migration
 //! (`ZkMigrationClient.readAllMetadata`), and returns its records, so memory is bounded by the largest topic.
 //! [`import_tree`] shows the order, and imports trees that are small enough to be held in memory.
 //!
-//! The import doesn't stop at the first error. Malformed data gives no records and is recorded as a [`Problem`]; valid
-//! data that deserves an operator's attention is recorded as a [`Warning`]. [`Importer::finish`] refuses the whole
+//! The import doesn't stop at the first error. Malformed data gives no records and is recorded as a [`ImportProblem`]; valid
+//! data that deserves an operator's attention is recorded as a [`ImportWarning`]. [`ZnodeImporter::finish`] refuses the whole
 //! import if there was any problem. It lists all of them with their remedies, so that one dry run is enough to prepare
 //! a cluster.
 //!
@@ -53,20 +53,20 @@ use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{MetadataRecord, ProducerIdsRecord, VersionedRecord};
 
 pub use acl::acl_id;
-pub use findings::{Concern, Findings, ImportError, PROBLEMS_KEPT_MAX, Problem, Warning};
-pub use remedy::Remedy;
+pub use findings::{ImportConcern, ImportError, ImportFindings, ImportProblem, ImportWarning, PROBLEMS_KEPT_MAX};
+pub use remedy::ImportRemedy;
 pub use topic::{TopicZnodes, derived_topic_id};
 pub use tree::{ZnodeTree, import_tree};
 pub(crate) use tree::{is_prefixed, is_resource_type};
 pub use vendor::VendorFeature;
 
-use findings::Fault;
-use vendor::Vendors;
+use findings::ImportFault;
+use vendor::VendorFindings;
 
 use crate::znode::password::PasswordSecret;
-use crate::znode::path::{self, Place};
+use crate::znode::path::{self, ZnodeKind};
 use crate::znode::producer_ids::ProducerIdBlock;
-use crate::znode::{Malformed, Znode};
+use crate::znode::{MalformedData, Znode};
 
 /// Returns why brokers refuse a value of a topic config, if they do. Brokers ignore names that they don't know, so
 /// those are never refused.
@@ -83,7 +83,7 @@ pub struct ImportContext {
 
 /// A summary of what was imported.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Manifest {
+pub struct ImportManifest {
     /// The number of records by Kafka's name of their type.
     pub records: BTreeMap<&'static str, u64>,
     /// Brokers that are replicas of some partition, or will be after a reassignment. All of them must be running before
@@ -93,7 +93,7 @@ pub struct Manifest {
     pub pending_deletions: u64,
 }
 
-impl Manifest {
+impl ImportManifest {
     /// The total number of records.
     pub fn record_count(&self) -> u64 {
         self.records.values().sum()
@@ -102,21 +102,21 @@ impl Manifest {
 
 /// The result of an import without problems.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Imported {
+pub struct ImportResult {
     /// What was imported.
-    pub manifest: Manifest,
+    pub manifest: ImportManifest,
     /// What an operator should know. At most [`PROBLEMS_KEPT_MAX`], see [`Self::warning_count`].
-    pub warnings: Vec<Warning>,
+    pub warnings: Vec<ImportWarning>,
     /// How many warnings there were.
     pub warning_count: u64,
 }
 
 /// Turns znodes into records, see the [module](self).
 #[derive(Debug)]
-pub struct Importer {
+pub struct ZnodeImporter {
     context: ImportContext,
-    findings: Findings,
-    manifest: Manifest,
+    findings: ImportFindings,
+    manifest: ImportManifest,
     topic_ids: HashMap<TopicId, Arc<str>>,
     /// Ids for topics without an id in their znode.
     known_topic_ids: Arc<BTreeMap<String, TopicId>>,
@@ -125,22 +125,22 @@ pub struct Importer {
     check_topic_config: TopicConfigCheck,
     deletes_topics: bool,
     /// What Apache Kafka doesn't know, if the importer looks for it.
-    vendors: Option<Vendors>,
+    vendors: Option<VendorFindings>,
 }
 
 /// The result of one step: records, or the reason why there are none.
-type Step = Result<Vec<MetadataRecord>, Fault>;
+type StepResult = Result<Vec<MetadataRecord>, ImportFault>;
 
 /// A config without properties.
 const NO_CONFIG: &str = r#"{"version":1,"config":{}}"#;
 
-impl Importer {
+impl ZnodeImporter {
     /// Creates an importer for this context.
     pub fn new(context: ImportContext) -> Self {
         Self {
             context,
-            findings: Findings::default(),
-            manifest: Manifest::default(),
+            findings: ImportFindings::default(),
+            manifest: ImportManifest::default(),
             topic_ids: HashMap::new(),
             known_topic_ids: Arc::default(),
             cluster_id: None,
@@ -154,7 +154,7 @@ impl Importer {
     /// lost, and a warning of each config that no release of Apache Kafka has.
     #[must_use]
     pub fn with_vendor_features_found(mut self) -> Self {
-        self.vendors = Some(Vendors::default());
+        self.vendors = Some(VendorFindings::default());
         self
     }
 
@@ -201,12 +201,12 @@ impl Importer {
     }
 
     /// The findings so far.
-    pub fn findings(&self) -> &Findings {
+    pub fn findings(&self) -> &ImportFindings {
         &self.findings
     }
 
     /// A summary of what was imported so far.
-    pub fn manifest(&self) -> &Manifest {
+    pub fn manifest(&self) -> &ImportManifest {
         &self.manifest
     }
 
@@ -214,29 +214,29 @@ impl Importer {
     ///
     /// # Errors
     /// There was at least one problem, so none of the records may be used.
-    pub fn finish(mut self) -> Result<Imported, ImportError> {
+    pub fn finish(mut self) -> Result<ImportResult, ImportError> {
         if let Some(vendors) = self.vendors.take() {
             vendors.report(&mut self.findings);
         }
         let (warnings, warning_count) = self.findings.into_warnings()?;
-        Ok(Imported { manifest: self.manifest, warnings, warning_count })
+        Ok(ImportResult { manifest: self.manifest, warnings, warning_count })
     }
 
     /// Returns the records of one znode: under `/config`, the producer id block, an access control resource or a token.
     /// Other znodes give no records, and neither do topics: see [`Self::topic`]. A requested reassignment gives a
     /// warning.
-    pub fn znode(&mut self, znode_path: &str, znode: &Znode) -> Vec<VersionedRecord> {
-        let step = match Place::of(znode_path) {
-            Place::TopicConfig(name) => self.topic_config(name, znode_path, znode),
-            Place::BrokerConfig(name) => self.broker_config(name, znode_path, znode),
-            Place::User(user) => self.user(user, znode_path, znode),
-            Place::Client(client) => self.client(client, znode_path, znode),
-            Place::UserClient(user, client) => self.user_client(user, client, znode_path, znode),
-            Place::Ip(ip) => self.ip(ip, znode_path, znode),
-            Place::ProducerIds => producer_ids(znode),
-            Place::Acl(pattern, resource, name) => self.acl(pattern, resource, name, znode_path, znode),
-            Place::Token(id) => self.token(id, znode),
-            Place::Reassignment => {
+    pub fn import_znode(&mut self, znode_path: &str, znode: &Znode) -> Vec<VersionedRecord> {
+        let step = match ZnodeKind::of(znode_path) {
+            ZnodeKind::TopicConfig(name) => self.import_topic_config(name, znode_path, znode),
+            ZnodeKind::BrokerConfig(name) => self.import_broker_config(name, znode_path, znode),
+            ZnodeKind::User(user) => self.import_user(user, znode_path, znode),
+            ZnodeKind::Client(client) => self.import_client(client, znode_path, znode),
+            ZnodeKind::UserClient(user, client) => self.import_user_client(user, client, znode_path, znode),
+            ZnodeKind::Ip(ip) => self.import_ip(ip, znode_path, znode),
+            ZnodeKind::ProducerIds => producer_ids(znode),
+            ZnodeKind::Acl(pattern, resource, name) => self.import_acl(pattern, resource, name, znode_path, znode),
+            ZnodeKind::Token(id) => self.import_token(id, znode),
+            ZnodeKind::Reassignment => {
                 let reason = "the reassignment that was requested here is not complete, and the request is not copied: \
                               wait until Kafka deletes this znode, or delete it, because after a rollback a broker \
                               would carry it out";
@@ -251,9 +251,10 @@ impl Importer {
     /// Records that a znode passed to [`Self::znode`] has children where Kafka creates none. They are not read, and a
     /// full sync keeps them.
     pub fn has_children(&mut self, parent: &str) {
-        if let Place::Acl(..) = Place::of(parent) {
+        if let ZnodeKind::Acl(..) = ZnodeKind::of(parent) {
             let reason = "access control entries stand below it, for names with a slash, which brokers forget when they are restarted";
-            self.findings.problem(parent, Fault { reason: reason.to_owned(), remedy: Remedy::DeleteNestedAcls });
+            self.findings
+                .add_problem(parent, ImportFault { reason: reason.to_owned(), remedy: ImportRemedy::DeleteNestedAcls });
         } else {
             self.findings.warn(parent, "Kafka puts nothing below it: what is there is not copied");
         }
@@ -261,7 +262,7 @@ impl Importer {
 
     /// Returns which of the topics listed in `/admin/delete_topics` are left out: all or none. A warning is recorded
     /// for each topic that is kept.
-    pub fn leaving(&mut self, marked: impl IntoIterator<Item = String>) -> BTreeSet<String> {
+    pub fn select_leaving(&mut self, marked: impl IntoIterator<Item = String>) -> BTreeSet<String> {
         if self.deletes_topics {
             return marked.into_iter().collect();
         }
@@ -274,14 +275,14 @@ impl Importer {
 
     /// Records that a topic was left out because it is listed in `/admin/delete_topics`. The first full sync completes
     /// the deletion.
-    pub fn pending_deletion(&mut self, topic: &str) {
+    pub fn note_pending_deletion(&mut self, topic: &str) {
         self.manifest.pending_deletions += 1;
         self.findings.warn(path::pending_deletion(topic), "the topic is being deleted and is not copied");
     }
 
     /// Records which directories below `parent`, which holds access control entries, are not `known`. Their content is
     /// not copied, because Kafka doesn't read it either.
-    pub fn acl_directories<'n>(
+    pub fn note_acl_directories<'n>(
         &mut self,
         parent: &str,
         names: impl IntoIterator<Item = &'n str>,
@@ -294,8 +295,8 @@ impl Importer {
     }
 
     /// Converts to records at version 0, as Kafka's migration writes them; an error becomes a problem.
-    fn conclude(&mut self, znode_path: &str, step: Step) -> Vec<VersionedRecord> {
-        let records = self.or_problem(znode_path, step);
+    fn conclude(&mut self, znode_path: &str, step: StepResult) -> Vec<VersionedRecord> {
+        let records = self.unwrap_or_report(znode_path, step);
         for record in &records {
             *self.manifest.records.entry(record.name()).or_default() += 1;
         }
@@ -303,9 +304,9 @@ impl Importer {
     }
 
     /// The records of a part of an entity; an error becomes a problem.
-    fn or_problem(&mut self, znode_path: &str, step: Step) -> Vec<MetadataRecord> {
+    fn unwrap_or_report(&mut self, znode_path: &str, step: StepResult) -> Vec<MetadataRecord> {
         step.unwrap_or_else(|fault| {
-            self.findings.problem(znode_path, fault);
+            self.findings.add_problem(znode_path, fault);
             Vec::new()
         })
     }
@@ -313,17 +314,17 @@ impl Importer {
 
 /// Checks that the log can hold a record, because records have limits that ZooKeeper doesn't have
 /// ([`STRING_BYTES_MAX`](metadata_core::codec::STRING_BYTES_MAX)).
-fn check_size(record: &MetadataRecord) -> Result<(), Malformed> {
+fn check_size(record: &MetadataRecord) -> Result<(), MalformedData> {
     record.encode_body(0, &mut Vec::new()).map_err(|error| {
         let reason = format!("it is too large for the metadata log of KRaft mode: {}", error.reason());
-        Malformed::new(reason)
+        MalformedData::new(reason)
     })
 }
 
 /// The next id follows the last block, because that block is already in use (KAFKA-15552).
-fn producer_ids(znode: &Znode) -> Step {
+fn producer_ids(znode: &Znode) -> StepResult {
     let block =
-        ProducerIdBlock::decode(znode.content()).map_err(|error| error.mended_by(Remedy::RestoreProducerIds))?;
+        ProducerIdBlock::decode(znode.content()).map_err(|error| error.mended_by(ImportRemedy::RestoreProducerIds))?;
     let record = block.map(|block| ProducerIdsRecord {
         broker_id: block.broker.unwrap_or(NodeId::NONE),
         broker_epoch: BrokerEpoch(-1),

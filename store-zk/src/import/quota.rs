@@ -6,23 +6,25 @@ use std::net::IpAddr;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{ClientQuotaRecord, MetadataRecord, QuotaEntityData};
 
-use super::findings::Fault;
-use super::{Importer, NO_CONFIG, Remedy, Step, check_size};
+use super::findings::ImportFault;
+use super::{ImportRemedy, NO_CONFIG, StepResult, ZnodeImporter, check_size};
 use crate::znode::config::ConfigZnode;
 use crate::znode::name::{BadName, parse_entity};
 use crate::znode::quota::{self, CLIENT_ID, IP, QuotaType, USER};
-use crate::znode::{Malformed, Znode, scram};
+use crate::znode::{MalformedData, Znode, scram};
 
 /// An entity's type and name; `None` is the default entity.
-type Part = (&'static str, Option<String>);
+type EntityComponent = (&'static str, Option<String>);
 
 type KnownQuota = fn(&str) -> Option<QuotaType>;
 
-impl Importer {
+impl ZnodeImporter {
     /// Credentials come first, by mechanism, then quotas by key, as in Kafka.
-    pub(super) fn user(&mut self, user: &str, znode_path: &str, znode: &Znode) -> Step {
+    pub(super) fn import_user(&mut self, user: &str, znode_path: &str, znode: &Znode) -> StepResult {
         let mut properties = properties(znode)?;
-        let Some(entity) = self.named(&[(USER, user)], znode_path, &properties)? else { return Ok(Vec::new()) };
+        let Some(entity) = self.resolve_entity(&[(USER, user)], znode_path, &properties)? else {
+            return Ok(Vec::new());
+        };
         let name = entity.first().and_then(|(_, name)| name.clone());
         let mut records = Vec::new();
         for (mechanism, key) in scram::MECHANISMS {
@@ -31,27 +33,33 @@ impl Importer {
                     Ok(record) => records.push(record),
                     Err(fault) => {
                         let reason = format!("`{key}`: {}", fault.reason);
-                        self.findings.problem(znode_path, Fault { reason, ..fault });
+                        self.findings.add_problem(znode_path, ImportFault { reason, ..fault });
                     }
                 }
             }
         }
-        records.extend(self.quotas(&entity, properties, quota::user_or_client_quota, znode_path));
+        records.extend(self.import_quotas(&entity, properties, quota::user_or_client_quota, znode_path));
         Ok(records)
     }
 
-    pub(super) fn client(&mut self, client: &str, znode_path: &str, znode: &Znode) -> Step {
-        self.only_quotas(&[(CLIENT_ID, client)], quota::user_or_client_quota, znode_path, znode)
+    pub(super) fn import_client(&mut self, client: &str, znode_path: &str, znode: &Znode) -> StepResult {
+        self.import_only_quotas(&[(CLIENT_ID, client)], quota::user_or_client_quota, znode_path, znode)
     }
 
-    pub(super) fn user_client(&mut self, user: &str, client: &str, znode_path: &str, znode: &Znode) -> Step {
-        self.only_quotas(&[(USER, user), (CLIENT_ID, client)], quota::user_or_client_quota, znode_path, znode)
+    pub(super) fn import_user_client(
+        &mut self,
+        user: &str,
+        client: &str,
+        znode_path: &str,
+        znode: &Znode,
+    ) -> StepResult {
+        self.import_only_quotas(&[(USER, user), (CLIENT_ID, client)], quota::user_or_client_quota, znode_path, znode)
     }
 
     /// If a broker in KRaft mode can't resolve one name, it stops applying the quotas that it reads together with it
     /// (`ClientQuotaMetadataManager.handleIpQuota`).
-    pub(super) fn ip(&mut self, ip: &str, znode_path: &str, znode: &Znode) -> Step {
-        let records = self.only_quotas(&[(IP, ip)], quota::ip_quota, znode_path, znode)?;
+    pub(super) fn import_ip(&mut self, ip: &str, znode_path: &str, znode: &Znode) -> StepResult {
+        let records = self.import_only_quotas(&[(IP, ip)], quota::ip_quota, znode_path, znode)?;
         let is_host_name = matches!(parse_entity(ip), Ok(Some(name)) if name.parse::<IpAddr>().is_err());
         if is_host_name && !records.is_empty() {
             let reason = "this quota is for a host name, not for an IP address: it is copied, but a broker in KRaft \
@@ -62,26 +70,26 @@ impl Importer {
         Ok(records)
     }
 
-    fn only_quotas(
+    fn import_only_quotas(
         &mut self,
         names: &[(&'static str, &str)],
         known: KnownQuota,
         znode_path: &str,
         znode: &Znode,
-    ) -> Step {
+    ) -> StepResult {
         let properties = properties(znode)?;
-        let entity = self.named(names, znode_path, &properties)?;
-        Ok(entity.map(|entity| self.quotas(&entity, properties, known, znode_path)).unwrap_or_default())
+        let entity = self.resolve_entity(names, znode_path, &properties)?;
+        Ok(entity.map(|entity| self.import_quotas(&entity, properties, known, znode_path)).unwrap_or_default())
     }
 
     /// The entity that the properties belong to. `None` if a name is not encoded as Kafka encodes it and the znode is
     /// empty.
-    fn named(
+    fn resolve_entity(
         &mut self,
         names: &[(&'static str, &str)],
         znode_path: &str,
         properties: &BTreeMap<String, String>,
-    ) -> Result<Option<Vec<Part>>, Fault> {
+    ) -> Result<Option<Vec<EntityComponent>>, ImportFault> {
         let parts = names.iter().map(|(kind, name)| Ok((*kind, parse_entity(name)?))).collect::<Result<_, BadName>>();
         match parts {
             Ok(parts) => Ok(Some(parts)),
@@ -89,21 +97,27 @@ impl Importer {
                 self.findings.warn(znode_path, format!("{bad}; it is empty, and is not copied"));
                 Ok(None)
             }
-            Err(BadName::Malformed(reason)) => Err(reason.mended_by(Remedy::Delete)),
+            Err(BadName::Malformed(reason)) => Err(reason.mended_by(ImportRemedy::Delete)),
             Err(bad @ BadName::Misspelled(_)) => {
-                Err(Malformed::new(bad.to_string()).mended_by(Remedy::MoveTo(as_kafka_writes_it(znode_path))))
+                Err(MalformedData::new(bad.to_string()).mended_by(ImportRemedy::MoveTo(as_kafka_writes_it(znode_path))))
             }
         }
     }
 
-    fn credential(&self, user: Option<&str>, mechanism: i8, key: &str, text: &str) -> Result<MetadataRecord, Fault> {
-        let take_out = || Remedy::DeleteProperty(key.to_owned());
-        let nobody = || Malformed::new("the default user can't have credentials").mended_by(take_out());
+    fn credential(
+        &self,
+        user: Option<&str>,
+        mechanism: i8,
+        key: &str,
+        text: &str,
+    ) -> Result<MetadataRecord, ImportFault> {
+        let take_out = || ImportRemedy::DeleteProperty(key.to_owned());
+        let nobody = || MalformedData::new("the default user can't have credentials").mended_by(take_out());
         let user = user.ok_or_else(nobody)?;
         let version = self.context.metadata_version;
         if !version.supports_scram() {
-            let reason = Malformed::new(format!("metadata.version {version} can't hold SCRAM credentials"));
-            return Err(reason.mended_by(Remedy::RaiseMetadataVersion(MetadataVersion::V3_5_IV2)));
+            let reason = MalformedData::new(format!("metadata.version {version} can't hold SCRAM credentials"));
+            return Err(reason.mended_by(ImportRemedy::RaiseMetadataVersion(MetadataVersion::V3_5_IV2)));
         }
         let credential = scram::decode(text).map_err(|reason| reason.mended_by(take_out()))?;
         let key = metadata_core::image::ScramKey { user: user.into(), mechanism };
@@ -113,9 +127,9 @@ impl Importer {
     }
 
     /// Every property must be a number. Keys that Kafka doesn't know are copied too.
-    fn quotas(
+    fn import_quotas(
         &mut self,
-        entity: &[Part],
+        entity: &[EntityComponent],
         properties: BTreeMap<String, String>,
         known: KnownQuota,
         znode_path: &str,
@@ -125,7 +139,8 @@ impl Importer {
             let Some(value) = quota::parse(&text) else {
                 // The text is not shown, because it may be a credential of an unknown mechanism.
                 let reason = format!("`{key}` is not a number");
-                self.findings.problem(znode_path, Fault { reason, remedy: Remedy::DeleteProperty(key) });
+                self.findings
+                    .add_problem(znode_path, ImportFault { reason, remedy: ImportRemedy::DeleteProperty(key) });
                 continue;
             };
             if known(&key).is_none() {
@@ -146,15 +161,18 @@ impl Importer {
             let record = record.into();
             match check_size(&record) {
                 Ok(()) => records.push(record),
-                Err(reason) => self.findings.problem(znode_path, reason.mended_by(Remedy::DeleteProperty(key))),
+                Err(reason) => {
+                    self.findings.add_problem(znode_path, reason.mended_by(ImportRemedy::DeleteProperty(key)))
+                }
             }
         }
         records
     }
 }
 
-fn properties(znode: &Znode) -> Result<BTreeMap<String, String>, Fault> {
-    let config = ConfigZnode::decode(znode.content()).map_err(|error| error.mended_by(Remedy::Reset(NO_CONFIG)))?;
+fn properties(znode: &Znode) -> Result<BTreeMap<String, String>, ImportFault> {
+    let config =
+        ConfigZnode::decode(znode.content()).map_err(|error| error.mended_by(ImportRemedy::Reset(NO_CONFIG)))?;
     Ok(config.0)
 }
 

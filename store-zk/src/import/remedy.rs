@@ -6,13 +6,13 @@ use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 
 use super::VendorFeature;
-use super::findings::Fault;
-use crate::znode::Malformed;
+use super::findings::ImportFault;
+use crate::znode::MalformedData;
 
-/// How to repair a [`Problem`](super::Problem). Every problem has a remedy, because a reason only becomes a problem
-/// through `Malformed::mended_by`. A test follows each kind of remedy and imports again.
+/// How to repair a [`ImportProblem`](super::ImportProblem). Every problem has a remedy, because a reason only becomes a problem
+/// through `MalformedData::mended_by`. A test follows each kind of remedy and imports again.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Remedy {
+pub enum ImportRemedy {
     /// Set the znode to this empty content, and set its previous content again with Kafka's tools.
     Reset(&'static str),
     /// Delete the znode, which is not needed.
@@ -60,7 +60,7 @@ pub enum Remedy {
     ReadAgain,
 }
 
-impl fmt::Display for Remedy {
+impl fmt::Display for ImportRemedy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::RestoreSettings => f.write_str(
@@ -117,9 +117,9 @@ impl fmt::Display for Remedy {
     }
 }
 
-impl Malformed {
+impl MalformedData {
     /// Makes this a problem of the import, with its remedy.
-    pub(super) fn mended_by(self, remedy: Remedy) -> Fault {
-        Fault { reason: self.to_string(), remedy }
+    pub(super) fn mended_by(self, remedy: ImportRemedy) -> ImportFault {
+        ImportFault { reason: self.to_string(), remedy }
     }
 }

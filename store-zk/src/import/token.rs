@@ -3,23 +3,23 @@
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::DelegationTokenRecord;
 
-use super::{Importer, Remedy, Step, check_size};
+use super::{ImportRemedy, StepResult, ZnodeImporter, check_size};
 use crate::znode::token::TokenZnode;
-use crate::znode::{Malformed, Znode};
+use crate::znode::{MalformedData, Znode};
 
-impl Importer {
+impl ZnodeImporter {
     /// A znode without data gives no record, as in Kafka: it is a token that was still being created.
-    pub(super) fn token(&mut self, id: &str, znode: &Znode) -> Step {
+    pub(super) fn import_token(&mut self, id: &str, znode: &Znode) -> StepResult {
         let Some(data) = znode.content() else { return Ok(Vec::new()) };
         let version = self.context.metadata_version;
         if !version.supports_delegation_tokens() {
-            let reason = Malformed::new(format!("metadata.version {version} can't hold delegation tokens"));
-            return Err(reason.mended_by(Remedy::RaiseMetadataVersion(MetadataVersion::V3_6_IV2)));
+            let reason = MalformedData::new(format!("metadata.version {version} can't hold delegation tokens"));
+            return Err(reason.mended_by(ImportRemedy::RaiseMetadataVersion(MetadataVersion::V3_6_IV2)));
         }
-        let token = TokenZnode::decode(data).map_err(|error| error.mended_by(Remedy::Delete))?;
+        let token = TokenZnode::decode(data).map_err(|error| error.mended_by(ImportRemedy::Delete))?;
         if token.token_id != id {
-            let reason = Malformed::new(format!("`tokenId` {:?} is not the znode's name", token.token_id));
-            return Err(reason.mended_by(Remedy::Delete));
+            let reason = MalformedData::new(format!("`tokenId` {:?} is not the znode's name", token.token_id));
+            return Err(reason.mended_by(ImportRemedy::Delete));
         }
         let record = DelegationTokenRecord {
             owner: token.owner,
@@ -32,7 +32,7 @@ impl Importer {
             ..Default::default()
         };
         let record = record.into();
-        check_size(&record).map_err(|error| error.mended_by(Remedy::Delete))?;
+        check_size(&record).map_err(|error| error.mended_by(ImportRemedy::Delete))?;
         Ok(vec![record])
     }
 }

@@ -9,11 +9,11 @@ use metadata_core::record::{MetadataRecord, PartitionRecord, TopicRecord, Versio
 use metadata_core::uuid::Uuid;
 use sha2::{Digest as _, Sha256};
 
-use super::findings::Fault;
-use super::{Importer, Remedy, check_size};
+use super::findings::ImportFault;
+use super::{ImportRemedy, ZnodeImporter, check_size};
 use crate::znode::partition::PartitionState;
-use crate::znode::topic::{Assignment, TopicZnode, has_observers};
-use crate::znode::{Malformed, Znode, path};
+use crate::znode::topic::{ReplicaAssignment, TopicZnode, has_observers};
+use crate::znode::{MalformedData, Znode, path};
 
 /// The longest name of a topic, in characters (`Topic.validate`). Old brokers accepted longer ones.
 const NAME_MAX: usize = 249;
@@ -35,14 +35,14 @@ pub struct TopicZnodes<'a> {
     pub stateless: &'a BTreeSet<PartitionId>,
 }
 
-impl Importer {
+impl ZnodeImporter {
     /// Returns the records of one topic: the topic, its configs by name, its partitions by number. If the topic is
-    /// pending for deletion, call [`Importer::pending_deletion`] instead.
+    /// pending for deletion, call [`ZnodeImporter::pending_deletion`] instead.
     ///
     /// A topic with any problem gives no records; all its problems are recorded.
-    pub fn topic(&mut self, znodes: &TopicZnodes<'_>) -> Vec<VersionedRecord> {
+    pub fn import_topic(&mut self, znodes: &TopicZnodes<'_>) -> Vec<VersionedRecord> {
         let Some(znode) = znodes.topic else {
-            self.deleted_meanwhile(znodes.name);
+            self.note_deleted_meanwhile(znodes.name);
             return Vec::new();
         };
         let problems = self.findings.problem_count();
@@ -61,32 +61,32 @@ impl Importer {
         if let Some(vendors) = &mut self.vendors
             && all.any(|znode| znode.content().is_some_and(has_observers))
         {
-            vendors.observers(&topic_path);
+            vendors.check_observers(&topic_path);
         }
-        let topic = match self.topic_record(znodes.name, znode, &topic_path) {
+        let topic = match self.decode_topic(znodes.name, znode, &topic_path) {
             Ok((topic_id, topic)) => Some((topic_id, topic)),
             Err(fault) => {
-                self.findings.problem(&topic_path, fault);
+                self.findings.add_problem(&topic_path, fault);
                 None
             }
         };
         let configs = match znodes.config {
             Some(znode) => {
                 let config_path = path::topic_config(znodes.name);
-                let step = self.topic_config(znodes.name, &config_path, znode);
-                self.or_problem(&config_path, step)
+                let step = self.import_topic_config(znodes.name, &config_path, znode);
+                self.unwrap_or_report(&config_path, step)
             }
             None => Vec::new(),
         };
         let partitions = match &topic {
-            Some((topic_id, topic)) => self.partitions(znodes, *topic_id, topic),
+            Some((topic_id, topic)) => self.import_partitions(znodes, *topic_id, topic),
             None => Vec::new(),
         };
         let record = topic.map(|(topic_id, _)| {
             MetadataRecord::from(TopicRecord { name: znodes.name.to_owned(), topic_id, ..Default::default() })
         });
         if let Some(Err(reason)) = record.as_ref().map(check_size) {
-            self.findings.problem(&topic_path, reason.mended_by(Remedy::RestoreTopic));
+            self.findings.add_problem(&topic_path, reason.mended_by(ImportRemedy::RestoreTopic));
         }
         let all = record.into_iter().chain(configs).chain(partitions).collect();
         let step = if self.findings.problem_count() == problems { Ok(all) } else { Ok(Vec::new()) };
@@ -94,20 +94,25 @@ impl Importer {
     }
 
     /// Records that a whole topic was left out because it was deleted after it was listed.
-    pub fn deleted_meanwhile(&mut self, topic: &str) {
+    pub fn note_deleted_meanwhile(&mut self, topic: &str) {
         self.findings.warn(path::topic(topic), "the topic was deleted while ZooKeeper was read, and is not copied");
     }
 
     /// Records that a topic was deleted and created again while it was read, so that the data is a mix of both.
-    pub fn made_anew_meanwhile(&mut self, topic: &str) {
+    pub fn note_recreated_meanwhile(&mut self, topic: &str) {
         let reason = "the topic was deleted and created again while it was read".to_owned();
-        self.findings.problem(path::topic(topic), Fault { reason, remedy: Remedy::ReadAgain });
+        self.findings.add_problem(path::topic(topic), ImportFault { reason, remedy: ImportRemedy::ReadAgain });
     }
 
-    fn topic_record(&mut self, name: &str, znode: &Znode, topic_path: &str) -> Result<(TopicId, TopicZnode), Fault> {
+    fn decode_topic(
+        &mut self,
+        name: &str,
+        znode: &Znode,
+        topic_path: &str,
+    ) -> Result<(TopicId, TopicZnode), ImportFault> {
         let topic = TopicZnode::decode(znode.data.as_deref().unwrap_or_default())
-            .map_err(|error| error.mended_by(Remedy::RestoreTopic))?;
-        let another_id = |reason: String| Malformed::new(reason).mended_by(Remedy::RestoreTopicId);
+            .map_err(|error| error.mended_by(ImportRemedy::RestoreTopic))?;
+        let another_id = |reason: String| MalformedData::new(reason).mended_by(ImportRemedy::RestoreTopicId);
         let known = self.known_topic_ids.get(name).copied();
         let derived = || self.cluster_id.as_ref().map(|cluster_id| derived_topic_id(cluster_id, name));
         let given = if topic.topic_id.is_none() { known.or_else(derived) } else { None };
@@ -130,22 +135,29 @@ impl Importer {
             self.findings.warn(topic_path, reason);
         }
         for (partition, assignment) in &topic.partitions {
-            if let Err(Fault { reason, remedy }) = check(assignment) {
+            if let Err(ImportFault { reason, remedy }) = check(assignment) {
                 let reason = format!("partition {partition}: {reason}");
-                self.findings.problem(topic_path, Fault { reason, remedy });
+                self.findings.add_problem(topic_path, ImportFault { reason, remedy });
             }
         }
         Ok((topic_id, topic))
     }
 
-    fn partitions(&mut self, znodes: &TopicZnodes<'_>, topic_id: TopicId, topic: &TopicZnode) -> Vec<MetadataRecord> {
+    fn import_partitions(
+        &mut self,
+        znodes: &TopicZnodes<'_>,
+        topic_id: TopicId,
+        topic: &TopicZnode,
+    ) -> Vec<MetadataRecord> {
         let mut records = Vec::with_capacity(topic.partitions.len());
         for (partition, assignment) in &topic.partitions {
             let state_path = path::partition_state(znodes.name, *partition);
             let state = match znodes.states.get(partition) {
                 Some(znode) => PartitionState::decode(znode.data.as_deref().unwrap_or_default())
                     .and_then(|state| check_state(&state).map(|()| (state, PartitionEpoch(znode.version.0)))),
-                None if znodes.stateless.contains(partition) => Err(Malformed::new("the partition has lost its state")),
+                None if znodes.stateless.contains(partition) => {
+                    Err(MalformedData::new("the partition has lost its state"))
+                }
                 None => {
                     self.findings.warn(
                         &state_path,
@@ -162,7 +174,7 @@ impl Importer {
                     }
                     records.push(partition_record(topic_id, *partition, assignment, &state, epoch));
                 }
-                Err(reason) => self.findings.problem(state_path, reason.mended_by(Remedy::RestoreState)),
+                Err(reason) => self.findings.add_problem(state_path, reason.mended_by(ImportRemedy::RestoreState)),
             }
         }
         records
@@ -181,14 +193,14 @@ pub fn derived_topic_id(cluster_id: &str, name: &str) -> TopicId {
 }
 
 /// Checks what Kafka assumes about an assignment, because one that was written by hand may violate it.
-fn check(assignment: &Assignment) -> Result<(), Fault> {
-    let Assignment { replicas, adding, removing } = assignment;
+fn check(assignment: &ReplicaAssignment) -> Result<(), ImportFault> {
+    let ReplicaAssignment { replicas, adding, removing } = assignment;
     let lists = [
         ("replicas", "partitions", replicas),
         ("adding replicas", "adding_replicas", adding),
         ("removing replicas", "removing_replicas", removing),
     ];
-    let no_replicas = || Malformed::new("it has no replicas").mended_by(Remedy::RestoreTopic);
+    let no_replicas = || MalformedData::new("it has no replicas").mended_by(ImportRemedy::RestoreTopic);
     let brokers_of = |list: &[NodeId]| -> Vec<NodeId> {
         let mut seen = BTreeSet::new();
         list.iter().copied().filter(|id| id.0 >= 0 && seen.insert(*id)).collect()
@@ -196,7 +208,7 @@ fn check(assignment: &Assignment) -> Result<(), Fault> {
     for (name, key, list) in lists {
         check_brokers(name, list).map_err(|reason| match brokers_of(list) {
             none if none.is_empty() && key == "partitions" => no_replicas(),
-            brokers => Malformed::new(reason).mended_by(Remedy::SetBrokers { key, brokers }),
+            brokers => MalformedData::new(reason).mended_by(ImportRemedy::SetBrokers { key, brokers }),
         })?;
     }
     if replicas.is_empty() { Err(no_replicas()) } else { Ok(()) }
@@ -215,21 +227,21 @@ fn check_brokers(name: &str, list: &[NodeId]) -> Result<(), String> {
 }
 
 /// Checks for errors that no controller writes into a state.
-fn check_state(state: &PartitionState) -> Result<(), Malformed> {
+fn check_state(state: &PartitionState) -> Result<(), MalformedData> {
     if state.leader_epoch.0 < 0 {
-        return Err(Malformed::new(format!("`leader_epoch` is {}, below 0", state.leader_epoch)));
+        return Err(MalformedData::new(format!("`leader_epoch` is {}, below 0", state.leader_epoch)));
     }
-    check_brokers("in-sync replicas (`isr`)", &state.isr).map_err(Malformed::new)
+    check_brokers("in-sync replicas (`isr`)", &state.isr).map_err(MalformedData::new)
 }
 
 /// The leader and in-sync replicas that are not replicas, which is possible for a moment during a reassignment.
-fn strangers(state: &PartitionState, assignment: &Assignment) -> BTreeSet<NodeId> {
+fn strangers(state: &PartitionState, assignment: &ReplicaAssignment) -> BTreeSet<NodeId> {
     let known = state.isr.iter().copied().chain(state.leader);
     known.filter(|id| !assignment.replicas.contains(id)).collect()
 }
 
 /// The state that Kafka assumes for a partition without one.
-fn first_state(assignment: &Assignment) -> PartitionState {
+fn first_state(assignment: &ReplicaAssignment) -> PartitionState {
     PartitionState {
         leader: assignment.replicas.first().copied(),
         leader_epoch: LeaderEpoch(0),
@@ -242,7 +254,7 @@ fn first_state(assignment: &Assignment) -> PartitionState {
 fn partition_record(
     topic_id: TopicId,
     partition_id: PartitionId,
-    assignment: &Assignment,
+    assignment: &ReplicaAssignment,
     state: &PartitionState,
     partition_epoch: PartitionEpoch,
 ) -> MetadataRecord {
@@ -282,11 +294,11 @@ mod tests {
             states: &BTreeMap::new(),
             stateless: &BTreeSet::new(),
         };
-        let mut refuses = Importer::new(context.clone());
-        assert!(refuses.topic(&znodes).is_empty());
+        let mut refuses = ZnodeImporter::new(context.clone());
+        assert!(refuses.import_topic(&znodes).is_empty());
         assert_eq!(refuses.findings().problem_count(), 1);
-        let mut gives = Importer::new(context).with_topic_ids_of("ours");
-        let records = gives.topic(&znodes);
+        let mut gives = ZnodeImporter::new(context).with_topic_ids_of("ours");
+        let records = gives.import_topic(&znodes);
         let MetadataRecord::Topic(record) = &records[0].record else { panic!("{records:?}") };
         assert_eq!(record.topic_id, derived_topic_id("ours", "t"));
         assert_eq!((records.len(), gives.findings().problem_count()), (2, 0));

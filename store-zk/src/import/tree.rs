@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use metadata_core::id::PartitionId;
 use metadata_core::record::VersionedRecord;
 
-use super::{ImportContext, ImportError, Imported, Importer, TopicZnodes};
+use super::{ImportContext, ImportError, ImportResult, TopicZnodes, ZnodeImporter};
 use crate::znode::acl::{PatternType, ResourceType};
 use crate::znode::topic::TopicZnode;
 use crate::znode::{Znode, path};
@@ -41,13 +41,13 @@ impl ZnodeTree for BTreeMap<String, Znode> {
 pub fn import_tree(
     tree: &(impl ZnodeTree + ?Sized),
     context: ImportContext,
-) -> Result<(Vec<VersionedRecord>, Imported), ImportError> {
-    let mut importer = Importer::new(context);
+) -> Result<(Vec<VersionedRecord>, ImportResult), ImportError> {
+    let mut importer = ZnodeImporter::new(context);
     let mut records = Vec::new();
-    let pending = importer.leaving(tree.children(path::PENDING_DELETIONS).into_iter().map(str::to_owned));
+    let pending = importer.select_leaving(tree.children(path::PENDING_DELETIONS).into_iter().map(str::to_owned));
     for topic in tree.children(path::TOPICS) {
         if pending.contains(topic) {
-            importer.pending_deletion(topic);
+            importer.note_pending_deletion(topic);
         } else {
             records.extend(import_topic(tree, topic, &mut importer));
         }
@@ -60,12 +60,12 @@ pub fn import_tree(
     }
     import_children(tree, path::IPS, &mut importer, &mut records);
     for alone in [path::PRODUCER_IDS, path::REASSIGNMENTS] {
-        records.extend(tree.get(alone).into_iter().flat_map(|znode| importer.znode(alone, znode)));
+        records.extend(tree.get(alone).into_iter().flat_map(|znode| importer.import_znode(alone, znode)));
     }
-    importer.acl_directories(path::EXTENDED_ACLS, tree.children(path::EXTENDED_ACLS), is_prefixed);
+    importer.note_acl_directories(path::EXTENDED_ACLS, tree.children(path::EXTENDED_ACLS), is_prefixed);
     for pattern in PatternType::ALL {
         let root = path::acl_root(pattern);
-        importer.acl_directories(root, tree.children(root), is_resource_type);
+        importer.note_acl_directories(root, tree.children(root), is_resource_type);
         for resource in ResourceType::ALL {
             import_children(tree, &path::acl_directory(pattern, resource), &mut importer, &mut records);
         }
@@ -84,7 +84,7 @@ pub(crate) fn is_resource_type(name: &str) -> bool {
     ResourceType::from_directory(name).is_some()
 }
 
-fn import_topic(tree: &(impl ZnodeTree + ?Sized), name: &str, importer: &mut Importer) -> Vec<VersionedRecord> {
+fn import_topic(tree: &(impl ZnodeTree + ?Sized), name: &str, importer: &mut ZnodeImporter) -> Vec<VersionedRecord> {
     let topic = tree.get(&path::topic(name));
     let listed = topic.and_then(|znode| TopicZnode::decode(znode.data.as_deref()?).ok()).unwrap_or_default();
     let states: BTreeMap<PartitionId, Znode> = listed
@@ -98,13 +98,13 @@ fn import_topic(tree: &(impl ZnodeTree + ?Sized), name: &str, importer: &mut Imp
         .filter(|partition| !states.contains_key(partition) && tree.get(&path::partition(name, *partition)).is_some());
     let stateless = stateless.collect();
     let config = tree.get(&path::topic_config(name));
-    importer.topic(&TopicZnodes { name, topic, config, states: &states, stateless: &stateless })
+    importer.import_topic(&TopicZnodes { name, topic, config, states: &states, stateless: &stateless })
 }
 
 fn import_children(
     tree: &(impl ZnodeTree + ?Sized),
     parent: &str,
-    importer: &mut Importer,
+    importer: &mut ZnodeImporter,
     records: &mut Vec<VersionedRecord>,
 ) {
     for child in tree.children(parent) {
@@ -114,7 +114,7 @@ fn import_children(
             importer.has_children(&child);
         }
         if let Some(znode) = tree.get(&child) {
-            records.extend(importer.znode(&child, znode));
+            records.extend(importer.import_znode(&child, znode));
         }
     }
 }

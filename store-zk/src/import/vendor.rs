@@ -19,8 +19,8 @@ use kafka_config::definitions::ConfigDefs;
 use kafka_config::kraft_mode::removed::advice;
 use metadata_core::image::ConfigResourceType;
 
-use super::Remedy;
-use super::findings::{Fault, Findings};
+use super::ImportRemedy;
+use super::findings::{ImportFault, ImportFindings};
 
 /// A feature of Confluent Server without which a cluster loses messages or availability.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -69,13 +69,13 @@ impl VendorFeature {
 
 /// Something that Apache Kafka doesn't know.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Unknown {
+enum VendorFinding {
     Feature(VendorFeature),
     ConfigOfTopics(String),
     ConfigOfBrokers(String),
 }
 
-impl Unknown {
+impl VendorFinding {
     /// A config that Apache Kafka doesn't know, if it is one.
     fn config(resource: ConfigResourceType, name: &str, value: &str) -> Option<Self> {
         let value = value.trim();
@@ -102,24 +102,24 @@ impl Unknown {
 
 /// What was found, with the first znode that has it, and how many more there are.
 #[derive(Debug, Default)]
-pub(super) struct Vendors(BTreeMap<Unknown, (String, u64)>);
+pub(super) struct VendorFindings(BTreeMap<VendorFinding, (String, u64)>);
 
-impl Vendors {
-    pub(super) fn config(&mut self, resource: ConfigResourceType, znode_path: &str, name: &str, value: &str) {
-        if let Some(unknown) = Unknown::config(resource, name, value) {
+impl VendorFindings {
+    pub(super) fn check_config(&mut self, resource: ConfigResourceType, znode_path: &str, name: &str, value: &str) {
+        if let Some(unknown) = VendorFinding::config(resource, name, value) {
             self.add(unknown, znode_path);
         }
     }
 
-    pub(super) fn observers(&mut self, znode_path: &str) {
-        self.add(Unknown::Feature(VendorFeature::Observers), znode_path);
+    pub(super) fn check_observers(&mut self, znode_path: &str) {
+        self.add(VendorFinding::Feature(VendorFeature::Observers), znode_path);
     }
 
-    fn add(&mut self, unknown: Unknown, znode_path: &str) {
+    fn add(&mut self, unknown: VendorFinding, znode_path: &str) {
         self.0.entry(unknown).and_modify(|(_, more)| *more += 1).or_insert_with(|| (znode_path.to_owned(), 0));
     }
 
-    pub(super) fn report(self, findings: &mut Findings) {
+    pub(super) fn report(self, findings: &mut ImportFindings) {
         for (unknown, (path, more)) in self.0 {
             let places = match more {
                 0 => String::new(),
@@ -127,11 +127,11 @@ impl Vendors {
                 more => format!("here and in {more} more znodes: "),
             };
             match unknown {
-                Unknown::Feature(feature) => {
+                VendorFinding::Feature(feature) => {
                     let reason = format!("{places}{}", feature.what());
-                    findings.problem(path, Fault { reason, remedy: Remedy::DoWithout(feature) });
+                    findings.add_problem(path, ImportFault { reason, remedy: ImportRemedy::DoWithout(feature) });
                 }
-                Unknown::ConfigOfTopics(name) => findings.warn_unsupported(
+                VendorFinding::ConfigOfTopics(name) => findings.warn_unsupported(
                     path,
                     format!(
                         "{places}no release of Apache Kafka has the topic config `{name}`: it is copied, and brokers \
@@ -139,7 +139,7 @@ impl Vendors {
                          --delete-config has removed it"
                     ),
                 ),
-                Unknown::ConfigOfBrokers(name) => findings.warn_unsupported(
+                VendorFinding::ConfigOfBrokers(name) => findings.warn_unsupported(
                     path,
                     format!(
                         "{places}no release of Apache Kafka has the broker config `{name}`: it is copied, and ignored \
@@ -158,9 +158,9 @@ mod tests {
     #[test]
     fn what_apache_kafka_lacks_is_told_from_what_it_has() {
         use ConfigResourceType::{Broker, Topic};
-        let feature = |feature| Some(Unknown::Feature(feature));
-        let topics = |name: &str| Some(Unknown::ConfigOfTopics(name.to_owned()));
-        let brokers = |name: &str| Some(Unknown::ConfigOfBrokers(name.to_owned()));
+        let feature = |feature| Some(VendorFinding::Feature(feature));
+        let topics = |name: &str| Some(VendorFinding::ConfigOfTopics(name.to_owned()));
+        let brokers = |name: &str| Some(VendorFinding::ConfigOfBrokers(name.to_owned()));
         let constraints = r#"{"version":1,"replicas":[{"count":2,"constraints":{"rack":"east"}}]}"#;
         for (resource, name, value, expected) in [
             (Topic, "confluent.tier.enable", "true", feature(VendorFeature::TieredStorage)),
@@ -180,20 +180,20 @@ mod tests {
             (Broker, "advertised.host.name", "a", None),
             (Broker, "confluent.balancer.enable", "true", brokers("confluent.balancer.enable")),
         ] {
-            assert_eq!(Unknown::config(resource, name, value), expected, "{name}={value}");
+            assert_eq!(VendorFinding::config(resource, name, value), expected, "{name}={value}");
         }
     }
 
     #[test]
     fn many_topics_give_one_line() {
-        let mut vendors = Vendors::default();
+        let mut vendors = VendorFindings::default();
         for topic in 0..5000 {
             let path = format!("/config/topics/{topic}");
-            vendors.config(ConfigResourceType::Topic, &path, "confluent.tier.enable", "true");
-            vendors.config(ConfigResourceType::Topic, &path, "team", "billing");
+            vendors.check_config(ConfigResourceType::Topic, &path, "confluent.tier.enable", "true");
+            vendors.check_config(ConfigResourceType::Topic, &path, "team", "billing");
         }
-        vendors.observers("/brokers/topics/0");
-        let mut findings = Findings::default();
+        vendors.check_observers("/brokers/topics/0");
+        let mut findings = ImportFindings::default();
         vendors.report(&mut findings);
         let [tiered, observers] = findings.problems() else { panic!("{findings:?}") };
         assert_eq!(tiered.path, "/config/topics/0");

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use imbl::ordmap::DiffItem;
 use metadata_core::image::{AccessControlEntry, MetadataImage, ResourcePattern};
-use metadata_core::store::Unrepresentable;
+use metadata_core::store::UnrepresentableEntity;
 
-use super::planner::{Planner, loss};
-use super::{Entity, ExpectedZnode};
-use crate::znode::acl::{AclEntry, AclZnode, PatternType, ResourceType, operation_word, permission_word};
+use super::planner::{OpPlanner, loss};
+use super::{ExpectedZnode, ProjectedEntity};
+use crate::znode::acl::{AclZnode, PatternType, ResourceAclEntry, ResourceType, operation_word, permission_word};
 use crate::znode::name::not_a_component;
 use crate::znode::path;
 
@@ -21,8 +21,8 @@ pub(super) struct AclPlace<'a> {
 }
 
 impl AclPlace<'_> {
-    fn entity(&self) -> Entity {
-        Entity::Acl(self.pattern, self.resource, self.name.into())
+    fn entity(&self) -> ProjectedEntity {
+        ProjectedEntity::Acl(self.pattern, self.resource, self.name.into())
     }
 
     fn path(&self) -> String {
@@ -32,7 +32,7 @@ impl AclPlace<'_> {
 
 /// Where a pattern is stored in ZooKeeper, or why it can't be. KRaft allows names with slashes, which would be nested
 /// znodes in ZooKeeper.
-pub(super) fn place_of(pattern: &ResourcePattern) -> Result<AclPlace<'_>, Unrepresentable> {
+pub(super) fn place_of(pattern: &ResourcePattern) -> Result<AclPlace<'_>, UnrepresentableEntity> {
     let lost = |reason: String| {
         let ResourcePattern { resource_type, name, pattern_type } = pattern;
         let kind = ResourceType::from_code(*resource_type)
@@ -51,7 +51,7 @@ pub(super) fn place_of(pattern: &ResourcePattern) -> Result<AclPlace<'_>, Unrepr
 }
 
 /// Why one entry can't be stored in its resource's znode, if it can't.
-fn lost_entry(entry: &AccessControlEntry) -> Option<Unrepresentable> {
+fn lost_entry(entry: &AccessControlEntry) -> Option<UnrepresentableEntity> {
     let reason = if operation_word(entry.operation).is_none() {
         format!("ZooKeeper has no word for operation {}", entry.operation)
     } else if permission_word(entry.permission_type).is_none() {
@@ -64,10 +64,10 @@ fn lost_entry(entry: &AccessControlEntry) -> Option<Unrepresentable> {
     Some(loss(format!("acl of {:?} for {:?}", entry.pattern.name, entry.principal), reason))
 }
 
-fn entries(image: &MetadataImage, pattern: &ResourcePattern) -> BTreeSet<AclEntry> {
+fn entries(image: &MetadataImage, pattern: &ResourcePattern) -> BTreeSet<ResourceAclEntry> {
     let representable = image.acls().about(pattern).filter(|(_, entry)| lost_entry(entry).is_none());
     representable
-        .map(|(_, entry)| AclEntry {
+        .map(|(_, entry)| ResourceAclEntry {
             principal: entry.principal.to_string(),
             host: entry.host.to_string(),
             operation: entry.operation,
@@ -80,7 +80,7 @@ fn entries(image: &MetadataImage, pattern: &ResourcePattern) -> BTreeSet<AclEntr
 pub(super) fn losses<'a>(
     image: &'a MetadataImage,
     pattern: &'a ResourcePattern,
-) -> impl Iterator<Item = Unrepresentable> + 'a {
+) -> impl Iterator<Item = UnrepresentableEntity> + 'a {
     let place = place_of(pattern).err();
     let placed = place.is_none();
     let entries = image.acls().about(pattern).filter(move |_| placed).filter_map(|(_, entry)| lost_entry(entry));
@@ -110,7 +110,7 @@ pub(super) fn names(image: &MetadataImage, pattern: PatternType, resource: Resou
 
 /// Writes each changed resource completely. The entries of both images show which ones changed, because a removed entry
 /// is only in the earlier one.
-pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &mut Planner<'_>) {
+pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &mut OpPlanner<'_>) {
     let mut touched: BTreeSet<&ResourcePattern> = BTreeSet::new();
     for item in before.acls().entry_map().diff(after.acls().entry_map()) {
         let (old, new) = match item {
@@ -134,7 +134,7 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
             );
         }
         if after.acls().about(pattern).next().is_some() {
-            planner.unrepresentable(losses(after, pattern));
+            planner.note_unrepresentable(losses(after, pattern));
         }
     }
 }

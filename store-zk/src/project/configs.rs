@@ -7,11 +7,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use imbl::ordmap::DiffItem;
 use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage};
-use metadata_core::store::Unrepresentable;
+use metadata_core::store::UnrepresentableEntity;
 
-use super::planner::{Planner, loss};
+use super::planner::{OpPlanner, loss};
 use super::topics::lost_topic;
-use super::{Entity, ExpectedZnode, ProjectionContext};
+use super::{ExpectedZnode, ProjectedEntity, ProjectionContext};
 use crate::znode::name::DEFAULT;
 use crate::znode::password;
 use crate::znode::{config, path};
@@ -26,7 +26,7 @@ pub(super) enum ConfigPlace {
 }
 
 /// Where a resource's configs are stored in ZooKeeper, or why they can't be.
-pub(super) fn place_of(resource: &ConfigResource, image: &MetadataImage) -> Result<ConfigPlace, Unrepresentable> {
+pub(super) fn place_of(resource: &ConfigResource, image: &MetadataImage) -> Result<ConfigPlace, UnrepresentableEntity> {
     let name = &resource.name;
     match resource.resource_type {
         ConfigResourceType::Topic if image.topics().id(name).is_none() => Err(lost_topic_config(name)),
@@ -53,13 +53,17 @@ pub(super) fn place_of(resource: &ConfigResource, image: &MetadataImage) -> Resu
     }
 }
 
-pub(super) fn lost_topic_config(name: &str) -> Unrepresentable {
+pub(super) fn lost_topic_config(name: &str) -> UnrepresentableEntity {
     loss(format!("config of topic {name:?}"), "the topic does not exist")
 }
 
 /// Why an entity's znodes are withheld: its config contains passwords, and there is no secret to encrypt them with. A
 /// config without the passwords would erase those that brokers need at startup.
-pub(super) fn withheld(image: &MetadataImage, entity: &Entity, context: &ProjectionContext) -> Option<Unrepresentable> {
+pub(super) fn withheld(
+    image: &MetadataImage,
+    entity: &ProjectedEntity,
+    context: &ProjectionContext,
+) -> Option<UnrepresentableEntity> {
     if context.secret.is_some() {
         return None;
     }
@@ -74,10 +78,10 @@ pub(super) fn withheld(image: &MetadataImage, entity: &Entity, context: &Project
 }
 
 /// The passwords in an entity's configs.
-pub(super) fn passwords<'a>(image: &'a MetadataImage, entity: &Entity) -> BTreeMap<&'a str, &'a str> {
+pub(super) fn passwords<'a>(image: &'a MetadataImage, entity: &ProjectedEntity) -> BTreeMap<&'a str, &'a str> {
     let resource = match entity {
-        Entity::Topic(name) if image.topics().id(name).is_some() => ConfigResource::topic(Arc::clone(name)),
-        Entity::BrokerConfig(znode) => broker_resource(znode),
+        ProjectedEntity::Topic(name) if image.topics().id(name).is_some() => ConfigResource::topic(Arc::clone(name)),
+        ProjectedEntity::BrokerConfig(znode) => broker_resource(znode),
         _ => return BTreeMap::new(),
     };
     let configs = image.config(&resource).into_iter().flatten();
@@ -130,7 +134,12 @@ pub(super) fn broker_node(image: &MetadataImage, znode: &str, context: &Projecti
     Some(ExpectedZnode::with_data(znode_path, data))
 }
 
-pub(super) fn create_topic_config(image: &MetadataImage, name: &str, entity: &Entity, planner: &mut Planner<'_>) {
+pub(super) fn create_topic_config(
+    image: &MetadataImage,
+    name: &str,
+    entity: &ProjectedEntity,
+    planner: &mut OpPlanner<'_>,
+) {
     let znode_path = path::topic_config(name);
     planner.create(entity, znode_path.as_str(), Some(topic_data(image, name, planner.context)));
     if image.config(&ConfigResource::topic(name)).is_some() {
@@ -140,7 +149,7 @@ pub(super) fn create_topic_config(image: &MetadataImage, name: &str, entity: &En
 
 /// Plans the configs of brokers, and of topics that exist in both images. The configs of created and deleted topics are
 /// planned with the topic.
-pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &mut Planner<'_>) {
+pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &mut OpPlanner<'_>) {
     for item in before.configs().diff(after.configs()) {
         let (resource, old, new) = match item {
             DiffItem::Add(resource, new) => (resource, None, Some(new)),
@@ -150,7 +159,7 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
         match place_of(resource, after) {
             Ok(ConfigPlace::Topic(name)) => {
                 if before.topics().id(&name) == after.topics().id(&name) {
-                    let entity = Entity::Topic(Arc::clone(&name));
+                    let entity = ProjectedEntity::Topic(Arc::clone(&name));
                     let znode_path = path::topic_config(&name);
                     planner.set(&entity, znode_path.as_str(), Some(topic_data(after, &name, planner.context)));
                     planner.notify(&entity, &znode_path);
@@ -158,12 +167,12 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
             }
             Ok(ConfigPlace::Broker(znode)) => {
                 let znode_path = path::broker_config(&znode);
-                let entity = Entity::BrokerConfig(znode);
+                let entity = ProjectedEntity::BrokerConfig(znode);
                 let context = planner.context;
                 planner.replace(&entity, &znode_path, old, new, |entries| data(&znode_path, &entries.0, context));
             }
             // What is being removed is not a loss.
-            Err(lost) => planner.unrepresentable(new.map(|_| lost)),
+            Err(lost) => planner.note_unrepresentable(new.map(|_| lost)),
         }
     }
 }

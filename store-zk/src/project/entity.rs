@@ -3,13 +3,13 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::Settings;
+use super::SettingsAuthority;
 use crate::znode::acl::{PatternType, ResourceType};
-use crate::znode::path::{self, Place};
+use crate::znode::path::{self, ZnodeKind};
 
 /// A part of the image with its own znodes. Entities don't share znodes, so they can be synced one by one.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Entity {
+pub enum ProjectedEntity {
     /// The containers that always exist.
     Containers,
     /// A topic by its name: its assignment, partitions, config, and pending deletion.
@@ -33,23 +33,23 @@ pub enum Entity {
 /// Kinds of entities, in the order in which they are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EntityKind {
-    /// [`Entity::Containers`].
+    /// [`ProjectedEntity::Containers`].
     Containers,
-    /// [`Entity::Topic`].
+    /// [`ProjectedEntity::Topic`].
     Topics,
-    /// [`Entity::BrokerConfig`].
+    /// [`ProjectedEntity::BrokerConfig`].
     BrokerConfigs,
-    /// [`Entity::User`].
+    /// [`ProjectedEntity::User`].
     Users,
-    /// [`Entity::Client`].
+    /// [`ProjectedEntity::Client`].
     Clients,
-    /// [`Entity::Ip`].
+    /// [`ProjectedEntity::Ip`].
     Ips,
-    /// [`Entity::ProducerIds`].
+    /// [`ProjectedEntity::ProducerIds`].
     ProducerIds,
-    /// [`Entity::Acl`].
+    /// [`ProjectedEntity::Acl`].
     Acls,
-    /// [`Entity::Token`].
+    /// [`ProjectedEntity::Token`].
     Tokens,
 }
 
@@ -68,11 +68,11 @@ impl EntityKind {
     ];
 
     /// Whether plans write entities of this kind. They write settings only if the log decides them.
-    pub(crate) fn is_written_under(self, settings: Settings) -> bool {
-        settings == Settings::FromTheLog || matches!(self, Self::Containers | Self::Topics | Self::ProducerIds)
+    pub(crate) fn is_written_under(self, settings: SettingsAuthority) -> bool {
+        settings == SettingsAuthority::FromTheLog || matches!(self, Self::Containers | Self::Topics | Self::ProducerIds)
     }
 
-    /// The parents of entities of this kind: [`Entity::at`] returns the entity for each of their children. Empty for
+    /// The parents of entities of this kind: [`ProjectedEntity::at`] returns the entity for each of their children. Empty for
     /// the two kinds with a single entity.
     pub fn parents(self) -> Vec<String> {
         let fixed = |paths: &[&str]| paths.iter().map(|path| (*path).to_owned()).collect();
@@ -94,24 +94,26 @@ impl EntityKind {
     }
 }
 
-impl Entity {
+impl ProjectedEntity {
     /// The entity that the znode at `path` belongs to, if any.
     pub fn at(path: &str) -> Option<Self> {
-        let entity = match Place::of(path) {
-            Place::Container => Self::Containers,
-            Place::Topic(name)
-            | Place::Partitions(name)
-            | Place::Partition(name, _)
-            | Place::PartitionState(name, _)
-            | Place::TopicConfig(name)
-            | Place::PendingDeletion(name) => Self::Topic(name.into()),
-            Place::BrokerConfig(name) => Self::BrokerConfig(name.into()),
-            Place::User(user) | Place::UserClients(user) | Place::UserClient(user, _) => Self::User(user.into()),
-            Place::Client(name) => Self::Client(name.into()),
-            Place::Ip(name) => Self::Ip(name.into()),
-            Place::ProducerIds => Self::ProducerIds,
-            Place::Acl(pattern, resource, name) => Self::Acl(pattern, resource, name.into()),
-            Place::Token(id) => Self::Token(id.into()),
+        let entity = match ZnodeKind::of(path) {
+            ZnodeKind::Container => Self::Containers,
+            ZnodeKind::Topic(name)
+            | ZnodeKind::Partitions(name)
+            | ZnodeKind::Partition(name, _)
+            | ZnodeKind::PartitionState(name, _)
+            | ZnodeKind::TopicConfig(name)
+            | ZnodeKind::PendingDeletion(name) => Self::Topic(name.into()),
+            ZnodeKind::BrokerConfig(name) => Self::BrokerConfig(name.into()),
+            ZnodeKind::User(user) | ZnodeKind::UserClients(user) | ZnodeKind::UserClient(user, _) => {
+                Self::User(user.into())
+            }
+            ZnodeKind::Client(name) => Self::Client(name.into()),
+            ZnodeKind::Ip(name) => Self::Ip(name.into()),
+            ZnodeKind::ProducerIds => Self::ProducerIds,
+            ZnodeKind::Acl(pattern, resource, name) => Self::Acl(pattern, resource, name.into()),
+            ZnodeKind::Token(id) => Self::Token(id.into()),
             _ => return None,
         };
         Some(entity)
@@ -132,7 +134,7 @@ impl Entity {
         }
     }
 
-    /// The entity's znodes, each of which includes everything below it; for [`Entity::Containers`] only the znodes
+    /// The entity's znodes, each of which includes everything below it; for [`ProjectedEntity::Containers`] only the znodes
     /// themselves.
     pub fn roots(&self) -> Vec<String> {
         match self {
@@ -149,7 +151,7 @@ impl Entity {
     }
 }
 
-impl fmt::Display for Entity {
+impl fmt::Display for ProjectedEntity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Containers => f.write_str("the containers"),
@@ -174,26 +176,26 @@ mod tests {
     fn every_root_belongs_to_its_entity() {
         let name: Arc<str> = "x".into();
         let entities = [
-            Entity::Containers,
-            Entity::Topic(name.clone()),
-            Entity::BrokerConfig(name.clone()),
-            Entity::User(name.clone()),
-            Entity::Client(name.clone()),
-            Entity::Ip(name.clone()),
-            Entity::ProducerIds,
-            Entity::Acl(PatternType::Prefixed, ResourceType::Group, name.clone()),
-            Entity::Token(name),
+            ProjectedEntity::Containers,
+            ProjectedEntity::Topic(name.clone()),
+            ProjectedEntity::BrokerConfig(name.clone()),
+            ProjectedEntity::User(name.clone()),
+            ProjectedEntity::Client(name.clone()),
+            ProjectedEntity::Ip(name.clone()),
+            ProjectedEntity::ProducerIds,
+            ProjectedEntity::Acl(PatternType::Prefixed, ResourceType::Group, name.clone()),
+            ProjectedEntity::Token(name),
         ];
-        assert_eq!(entities.each_ref().map(Entity::kind), EntityKind::ALL);
+        assert_eq!(entities.each_ref().map(ProjectedEntity::kind), EntityKind::ALL);
         for entity in entities {
             for root in entity.roots() {
-                assert_eq!(Entity::at(&root).as_ref(), Some(&entity), "{root}");
+                assert_eq!(ProjectedEntity::at(&root).as_ref(), Some(&entity), "{root}");
             }
             for parent in entity.kind().parents() {
-                assert_eq!(Entity::at(&format!("{parent}/x")).map(|child| child.kind()), Some(entity.kind()));
+                assert_eq!(ProjectedEntity::at(&format!("{parent}/x")).map(|child| child.kind()), Some(entity.kind()));
             }
         }
-        assert_eq!(Entity::at("/controller"), None);
-        assert_eq!(Entity::at("/config/changes/config_change_0000000001"), None);
+        assert_eq!(ProjectedEntity::at("/controller"), None);
+        assert_eq!(ProjectedEntity::at("/config/changes/config_change_0000000001"), None);
     }
 }

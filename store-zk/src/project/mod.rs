@@ -1,7 +1,7 @@
 //! Converts an image to znodes. The conversion is pure, total and deterministic.
 //!
 //! - [`project`] plans one batch: the operations that take ZooKeeper from the image before to the image after.
-//! - [`Projector`] returns the tree of an image, as a whole or entity by entity; [`plan_sync`] plans the operations
+//! - [`ImageProjector`] returns the tree of an image, as a whole or entity by entity; [`plan_sync`] plans the operations
 //!   that make ZooKeeper's content equal to it.
 //!
 //! Which operations a plan has, and in which order, depends only on the two images, on `notify` and on `settings`, so a
@@ -9,10 +9,10 @@
 //! secret and the access mode only affect data. Change [`PROJECTION_VERSION`] with every change that breaks this for
 //! existing images.
 //!
-//! What ZooKeeper can't hold is left out and reported ([`Unrepresentable`]); it is never an error. The same applies to
+//! What ZooKeeper can't hold is left out and reported ([`UnrepresentableEntity`]); it is never an error. The same applies to
 //! what must not be written: without `password.encoder.secret` a config with passwords can't be written completely, and
 //! stays as it is. A batch's plan still contains its operations, so that the others keep their indices, and marks them
-//! as withheld ([`Plan::withheld`]); a full sync leaves them out.
+//! as withheld ([`ProjectionPlan::withheld`]); a full sync leaves them out.
 //!
 //! # Normal forms
 //!
@@ -59,18 +59,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use metadata_core::id::{PartitionEpoch, ZkControllerEpoch};
-use metadata_core::image::{Family, MetadataImage};
+use metadata_core::image::{MetadataFamily, MetadataImage};
 use metadata_core::producer_ids::ReservedRange;
-use metadata_core::store::Unrepresentable;
+use metadata_core::store::UnrepresentableEntity;
 
-pub use entity::{Entity, EntityKind};
-pub use op::{CreateMode, PathState, PlannedOp, Replanned, ZnodeOp};
-pub use projector::Projector;
+pub use entity::{EntityKind, ProjectedEntity};
+pub use op::{PathState, PlannedOp, ReplacementOps, ZnodeLifetime, ZnodeOp};
+pub use projector::ImageProjector;
 pub use sync::{SyncPlan, plan_sync};
 
 pub(crate) use planner::notification;
 
-use planner::Planner;
+use planner::OpPlanner;
 
 use crate::znode::password::PasswordSecret;
 use crate::znode::path;
@@ -81,7 +81,7 @@ pub const PROJECTION_VERSION: u32 = 2;
 
 /// Who decides the settings in ZooKeeper: configs, quotas, credentials, access control entries, and delegation tokens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Settings {
+pub enum SettingsAuthority {
     /// The log decides, and plans write them.
     FromTheLog,
     /// ZooKeeper decides, because brokers write them there too. Plans leave them alone, except for configs that are
@@ -89,7 +89,7 @@ pub enum Settings {
     InZooKeeper,
 }
 
-impl Settings {
+impl SettingsAuthority {
     /// [`PROJECTION_VERSION`] as the marker contains it. It differs for the two values, because a successor must count
     /// the same operations.
     pub const fn projection_version(self) -> u32 {
@@ -126,28 +126,30 @@ pub struct ProjectionContext {
     /// Whether to create change notifications. Only ZooKeeper-mode brokers need them, read them and delete them.
     pub notify: bool,
     /// Who decides the settings in ZooKeeper.
-    pub settings: Settings,
+    pub settings: SettingsAuthority,
 }
 
 /// The operations in order, and what can't be written.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Plan {
+pub struct ProjectionPlan {
     /// The operations. After any prefix of them, every entity is either in its earlier state, in its later state, or in
     /// between in such a way that the remaining operations complete it.
     pub ops: Vec<PlannedOp>,
     /// Entities whose operations must not be sent, because their data is incomplete. The operations keep their indices.
-    pub withheld: BTreeSet<Entity>,
+    pub withheld: BTreeSet<ProjectedEntity>,
     /// The changes that ZooKeeper can't hold.
-    pub unrepresentable: Vec<Unrepresentable>,
+    pub unrepresentable: Vec<UnrepresentableEntity>,
     /// What an operator must know before going back to ZooKeeper, one sentence each.
     pub warnings: Vec<String>,
 }
 
-impl Plan {
+impl ProjectionPlan {
     /// The operations that must not be sent, by index, in the form of operations that were planned again as nothing.
-    pub fn withheld_ops(&self) -> BTreeMap<u32, Replanned> {
+    pub fn withheld_ops(&self) -> BTreeMap<u32, ReplacementOps> {
         let ops = (0u32..).zip(&self.ops);
-        ops.filter(|(_, op)| self.withheld.contains(&op.entity)).map(|(index, _)| (index, Replanned::Nothing)).collect()
+        ops.filter(|(_, op)| self.withheld.contains(&op.entity))
+            .map(|(index, _)| (index, ReplacementOps::Nothing))
+            .collect()
     }
 }
 
@@ -184,39 +186,39 @@ impl std::fmt::Debug for ExpectedZnode {
 ///
 /// ZooKeeper must hold the projection of `before`. The cost grows with the number of changed entities, not with the
 /// size of the images, with one exception: if an assignment changes, its whole topic is written.
-pub fn project(before: &MetadataImage, after: &MetadataImage, context: &ProjectionContext) -> Plan {
-    let mut planner = Planner::new(context);
-    let settings_too = context.settings == Settings::FromTheLog;
-    for family in Family::ALL {
+pub fn project(before: &MetadataImage, after: &MetadataImage, context: &ProjectionContext) -> ProjectionPlan {
+    let mut planner = OpPlanner::new(context);
+    let settings_too = context.settings == SettingsAuthority::FromTheLog;
+    for family in MetadataFamily::ALL {
         match family {
             // Brokers and controllers register themselves, and ZooKeeper has no feature levels.
-            Family::Features | Family::Registrations => {}
-            Family::Topics => topics::project(before, after, &mut planner),
-            Family::Configs if settings_too => configs::project(before, after, &mut planner),
+            MetadataFamily::Features | MetadataFamily::Registrations => {}
+            MetadataFamily::Topics => topics::project(before, after, &mut planner),
+            MetadataFamily::Configs if settings_too => configs::project(before, after, &mut planner),
             // A user's znode contains both.
-            Family::Quotas if settings_too => quotas::project(before, after, &mut planner),
-            Family::Credentials => {}
-            Family::ProducerIds => project_producer_id(before, after, &mut planner),
-            Family::Acls if settings_too => acls::project(before, after, &mut planner),
-            Family::Tokens if settings_too => tokens::project(before, after, &mut planner),
+            MetadataFamily::Quotas if settings_too => quotas::project(before, after, &mut planner),
+            MetadataFamily::Credentials => {}
+            MetadataFamily::ProducerIds => project_producer_id(before, after, &mut planner),
+            MetadataFamily::Acls if settings_too => acls::project(before, after, &mut planner),
+            MetadataFamily::Tokens if settings_too => tokens::project(before, after, &mut planner),
             // ZooKeeper decides these.
-            Family::Configs | Family::Quotas | Family::Acls | Family::Tokens => {}
+            MetadataFamily::Configs | MetadataFamily::Quotas | MetadataFamily::Acls | MetadataFamily::Tokens => {}
         }
     }
     let mut plan = planner.finish();
-    let touched: BTreeSet<&Entity> = plan.ops.iter().map(|op| &op.entity).collect();
+    let touched: BTreeSet<&ProjectedEntity> = plan.ops.iter().map(|op| &op.entity).collect();
     let withheld =
         touched.into_iter().filter_map(|entity| Some((entity.clone(), configs::withheld(after, entity, context)?)));
-    let (withheld, losses): (BTreeSet<Entity>, Vec<Unrepresentable>) = withheld.unzip();
+    let (withheld, losses): (BTreeSet<ProjectedEntity>, Vec<UnrepresentableEntity>) = withheld.unzip();
     plan.withheld = withheld;
     plan.unrepresentable.extend(losses);
     plan
 }
 
-fn project_producer_id(before: &MetadataImage, after: &MetadataImage, planner: &mut Planner<'_>) {
+fn project_producer_id(before: &MetadataImage, after: &MetadataImage, planner: &mut OpPlanner<'_>) {
     // ZooKeeper's counter is above a reserved range already, and brokers may have raised it further.
     if before.producer_id() != after.producer_id() && ReservedRange::containing(before.producer_id()).is_none() {
-        planner.set(&Entity::ProducerIds, path::PRODUCER_IDS, producer_id_block(after));
+        planner.set(&ProjectedEntity::ProducerIds, path::PRODUCER_IDS, producer_id_block(after));
     }
 }
 

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::Entity;
-use crate::znode::access::Access;
+use super::ProjectedEntity;
+use crate::znode::access::ZnodeAccess;
 
 /// How a znode is created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum CreateMode {
+pub enum ZnodeLifetime {
     /// The znode stays until it is deleted.
     Persistent,
     /// The same, but ZooKeeper appends a number to the path.
@@ -28,9 +28,9 @@ pub enum ZnodeOp {
         /// The znode's data; `None` for a container.
         data: Option<Bytes>,
         /// The kind of znode.
-        mode: CreateMode,
+        mode: ZnodeLifetime,
         /// Which clients may access the znode.
-        access: Access,
+        access: ZnodeAccess,
     },
     /// Sets a znode's data, which also raises its version.
     Set {
@@ -64,7 +64,7 @@ impl ZnodeOp {
 
     /// Whether it is a notification, which is never compared or repaired.
     pub fn is_notification(&self) -> bool {
-        matches!(self, Self::Create { mode: CreateMode::PersistentSequential, .. })
+        matches!(self, Self::Create { mode: ZnodeLifetime::PersistentSequential, .. })
     }
 }
 
@@ -73,7 +73,7 @@ impl fmt::Debug for ZnodeOp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let size = self.data().map_or(0, Bytes::len);
         match self {
-            Self::Create { path, mode: CreateMode::Persistent, .. } => write!(f, "create {path} ({size} bytes)"),
+            Self::Create { path, mode: ZnodeLifetime::Persistent, .. } => write!(f, "create {path} ({size} bytes)"),
             Self::Create { path, .. } => write!(f, "create sequential {path} ({size} bytes)"),
             Self::Set { path, .. } => write!(f, "set {path} ({size} bytes)"),
             Self::Delete { path } => write!(f, "delete {path}"),
@@ -85,7 +85,7 @@ impl fmt::Debug for ZnodeOp {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlannedOp {
     /// The entity that the step belongs to.
-    pub entity: Entity,
+    pub entity: ProjectedEntity,
     /// The operation.
     pub op: ZnodeOp,
 }
@@ -103,7 +103,7 @@ pub struct PathState {
 
 /// What to do instead of an operation that was refused because another client had written there.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Replanned {
+pub enum ReplacementOps {
     /// Send this operation, which has the intended effect.
     Instead(ZnodeOp),
     /// Do nothing, because the effect is already there.
@@ -116,22 +116,22 @@ impl ZnodeOp {
     /// Returns how to get the same effect in the present state. This is one table of Kafka's rules for results ("exists
     /// is fine", "no node is fine", "set, else create"): a leftover node doesn't prevent the creation of a topic, a
     /// missing state is created, and deleting a missing node succeeds.
-    pub fn replan(&self, found: PathState, access: Access) -> Replanned {
+    pub fn replan(&self, found: PathState, access: ZnodeAccess) -> ReplacementOps {
         match self {
-            Self::Create { .. } | Self::Set { .. } if !found.parent_exists => Replanned::FullSync,
-            Self::Create { mode: CreateMode::PersistentSequential, .. } => Replanned::Instead(self.clone()),
+            Self::Create { .. } | Self::Set { .. } if !found.parent_exists => ReplacementOps::FullSync,
+            Self::Create { mode: ZnodeLifetime::PersistentSequential, .. } => ReplacementOps::Instead(self.clone()),
             Self::Create { path, data, .. } if found.exists => {
-                Replanned::Instead(Self::Set { path: Arc::clone(path), data: data.clone() })
+                ReplacementOps::Instead(Self::Set { path: Arc::clone(path), data: data.clone() })
             }
-            Self::Set { path, data } if !found.exists => Replanned::Instead(Self::Create {
+            Self::Set { path, data } if !found.exists => ReplacementOps::Instead(Self::Create {
                 path: Arc::clone(path),
                 data: data.clone(),
-                mode: CreateMode::Persistent,
+                mode: ZnodeLifetime::Persistent,
                 access,
             }),
-            Self::Delete { .. } if !found.exists => Replanned::Nothing,
-            Self::Delete { .. } if found.has_children => Replanned::FullSync,
-            Self::Create { .. } | Self::Set { .. } | Self::Delete { .. } => Replanned::Instead(self.clone()),
+            Self::Delete { .. } if !found.exists => ReplacementOps::Nothing,
+            Self::Delete { .. } if found.has_children => ReplacementOps::FullSync,
+            Self::Create { .. } | Self::Set { .. } | Self::Delete { .. } => ReplacementOps::Instead(self.clone()),
         }
     }
 }
@@ -145,7 +145,12 @@ mod tests {
 
     fn create() -> ZnodeOp {
         let data = Some(Bytes::from_static(b"{}"));
-        ZnodeOp::Create { path: "/config/topics/t".into(), data, mode: CreateMode::Persistent, access: Access::Open }
+        ZnodeOp::Create {
+            path: "/config/topics/t".into(),
+            data,
+            mode: ZnodeLifetime::Persistent,
+            access: ZnodeAccess::Open,
+        }
     }
 
     fn set() -> ZnodeOp {
@@ -162,20 +167,20 @@ mod tests {
         let parent = PathState { has_children: true, ..HERE };
         let cases = [
             // L13: a leftover config node doesn't prevent the creation of its topic.
-            (create(), HERE, Replanned::Instead(set())),
-            (create(), GONE, Replanned::Instead(create())),
-            (create(), orphan, Replanned::FullSync),
+            (create(), HERE, ReplacementOps::Instead(set())),
+            (create(), GONE, ReplacementOps::Instead(create())),
+            (create(), orphan, ReplacementOps::FullSync),
             // L7: a missing node that should exist is created.
-            (set(), GONE, Replanned::Instead(create())),
-            (set(), HERE, Replanned::Instead(set())),
-            (set(), orphan, Replanned::FullSync),
+            (set(), GONE, ReplacementOps::Instead(create())),
+            (set(), HERE, ReplacementOps::Instead(set())),
+            (set(), orphan, ReplacementOps::FullSync),
             // L14: a node that should be deleted and is already gone needs nothing.
-            (delete(), GONE, Replanned::Nothing),
-            (delete(), HERE, Replanned::Instead(delete())),
-            (delete(), parent, Replanned::FullSync),
+            (delete(), GONE, ReplacementOps::Nothing),
+            (delete(), HERE, ReplacementOps::Instead(delete())),
+            (delete(), parent, ReplacementOps::FullSync),
         ];
         for (op, found, expected) in cases {
-            assert_eq!(op.replan(found, Access::Open), expected, "{op:?} {found:?}");
+            assert_eq!(op.replan(found, ZnodeAccess::Open), expected, "{op:?} {found:?}");
         }
     }
 

@@ -3,21 +3,21 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use metadata_core::store::Unrepresentable;
+use metadata_core::store::UnrepresentableEntity;
 
-use super::{CreateMode, Entity, PADDING_MAX, Plan, PlannedOp, ProjectionContext, ZnodeOp};
+use super::{PADDING_MAX, PlannedOp, ProjectedEntity, ProjectionContext, ProjectionPlan, ZnodeLifetime, ZnodeOp};
 use crate::znode::access::access_for;
-use crate::znode::notification::Notification;
-use crate::znode::path::Place;
+use crate::znode::notification::ChangeNotification;
+use crate::znode::path::ZnodeKind;
 
-pub(super) struct Planner<'c> {
+pub(super) struct OpPlanner<'c> {
     pub(super) context: &'c ProjectionContext,
-    plan: Plan,
+    plan: ProjectionPlan,
 }
 
-impl<'c> Planner<'c> {
+impl<'c> OpPlanner<'c> {
     pub(super) fn new(context: &'c ProjectionContext) -> Self {
-        Self { context, plan: Plan::default() }
+        Self { context, plan: ProjectionPlan::default() }
     }
 
     /// How many operations there are so far.
@@ -25,31 +25,38 @@ impl<'c> Planner<'c> {
         self.plan.ops.len()
     }
 
-    pub(super) fn finish(self) -> Plan {
+    pub(super) fn finish(self) -> ProjectionPlan {
         self.plan
     }
 
-    fn push(&mut self, entity: &Entity, op: ZnodeOp) {
+    fn push(&mut self, entity: &ProjectedEntity, op: ZnodeOp) {
         self.plan.ops.push(PlannedOp { entity: entity.clone(), op });
     }
 
-    pub(super) fn create(&mut self, entity: &Entity, path: impl Into<Arc<str>>, data: Option<Bytes>) {
+    pub(super) fn create(&mut self, entity: &ProjectedEntity, path: impl Into<Arc<str>>, data: Option<Bytes>) {
         let path = path.into();
         let access = access_for(&path, self.context.secure);
-        self.push(entity, ZnodeOp::Create { path, data, mode: CreateMode::Persistent, access });
+        self.push(entity, ZnodeOp::Create { path, data, mode: ZnodeLifetime::Persistent, access });
     }
 
-    pub(super) fn set(&mut self, entity: &Entity, path: impl Into<Arc<str>>, data: Option<Bytes>) {
+    pub(super) fn set(&mut self, entity: &ProjectedEntity, path: impl Into<Arc<str>>, data: Option<Bytes>) {
         self.push(entity, ZnodeOp::Set { path: path.into(), data });
     }
 
-    pub(super) fn delete(&mut self, entity: &Entity, path: impl Into<Arc<str>>) {
+    pub(super) fn delete(&mut self, entity: &ProjectedEntity, path: impl Into<Arc<str>>) {
         self.push(entity, ZnodeOp::Delete { path: path.into() });
     }
 
     /// Sets the same data repeatedly until the znode's version, which is now `version`, is `epoch`. Returns the final
     /// version.
-    pub(super) fn pad(&mut self, entity: &Entity, path: &Arc<str>, data: &Bytes, version: i32, epoch: i32) -> i32 {
+    pub(super) fn pad(
+        &mut self,
+        entity: &ProjectedEntity,
+        path: &Arc<str>,
+        data: &Bytes,
+        version: i32,
+        epoch: i32,
+    ) -> i32 {
         let missing = u32::try_from(i64::from(epoch) - i64::from(version)).unwrap_or(0);
         if missing > PADDING_MAX {
             self.warn(format!(
@@ -68,7 +75,7 @@ impl<'c> Planner<'c> {
     /// alone), and then notifies brokers.
     pub(super) fn replace<T: PartialEq>(
         &mut self,
-        entity: &Entity,
+        entity: &ProjectedEntity,
         path: &str,
         before: Option<&T>,
         after: Option<&T>,
@@ -84,18 +91,18 @@ impl<'c> Planner<'c> {
     }
 
     /// Notifies ZooKeeper-mode brokers that the znode at `path` changed, if there are any such brokers.
-    pub(super) fn notify(&mut self, entity: &Entity, path: &str) {
+    pub(super) fn notify(&mut self, entity: &ProjectedEntity, path: &str) {
         if !self.context.notify {
             return;
         }
-        if let Some(Notification { prefix, data }) = notification(path) {
+        if let Some(ChangeNotification { prefix, data }) = notification(path) {
             let access = access_for(prefix, self.context.secure);
-            let mode = CreateMode::PersistentSequential;
+            let mode = ZnodeLifetime::PersistentSequential;
             self.push(entity, ZnodeOp::Create { path: prefix.into(), data: Some(data), mode, access });
         }
     }
 
-    pub(super) fn unrepresentable(&mut self, losses: impl IntoIterator<Item = Unrepresentable>) {
+    pub(super) fn note_unrepresentable(&mut self, losses: impl IntoIterator<Item = UnrepresentableEntity>) {
         self.plan.unrepresentable.extend(losses);
     }
 
@@ -106,21 +113,21 @@ impl<'c> Planner<'c> {
 
 /// The notification for a change of the znode at `path`. Configs, quotas, credentials, access control entries and
 /// tokens have one; topics and partitions reach brokers by requests.
-pub(crate) fn notification(path: &str) -> Option<Notification> {
-    match Place::of(path) {
-        Place::TopicConfig(_)
-        | Place::BrokerConfig(_)
-        | Place::User(_)
-        | Place::UserClient(..)
-        | Place::Client(_)
-        | Place::Ip(_) => path.strip_prefix("/config/").map(Notification::config),
-        Place::Acl(pattern, resource, name) => Some(Notification::acl(pattern, resource, name)),
-        Place::Token(id) => Some(Notification::token(id)),
+pub(crate) fn notification(path: &str) -> Option<ChangeNotification> {
+    match ZnodeKind::of(path) {
+        ZnodeKind::TopicConfig(_)
+        | ZnodeKind::BrokerConfig(_)
+        | ZnodeKind::User(_)
+        | ZnodeKind::UserClient(..)
+        | ZnodeKind::Client(_)
+        | ZnodeKind::Ip(_) => path.strip_prefix("/config/").map(ChangeNotification::config),
+        ZnodeKind::Acl(pattern, resource, name) => Some(ChangeNotification::acl(pattern, resource, name)),
+        ZnodeKind::Token(id) => Some(ChangeNotification::token(id)),
         _ => None,
     }
 }
 
 /// Reports something that ZooKeeper can't hold.
-pub(super) fn loss(entity: impl Into<String>, reason: impl Into<String>) -> Unrepresentable {
-    Unrepresentable { entity: entity.into(), reason: reason.into() }
+pub(super) fn loss(entity: impl Into<String>, reason: impl Into<String>) -> UnrepresentableEntity {
+    UnrepresentableEntity { entity: entity.into(), reason: reason.into() }
 }

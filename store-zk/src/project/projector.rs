@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use metadata_core::image::{ConfigResourceType, Family, MetadataImage};
-use metadata_core::store::Unrepresentable;
+use metadata_core::image::{ConfigResourceType, MetadataFamily, MetadataImage};
+use metadata_core::store::UnrepresentableEntity;
 
 use super::quotas::QuotaNames;
-use super::{Entity, EntityKind, ExpectedZnode, ProjectionContext, acls, configs, quotas, tokens, topics};
+use super::{EntityKind, ExpectedZnode, ProjectedEntity, ProjectionContext, acls, configs, quotas, tokens, topics};
 use crate::znode::acl::{PatternType, ResourceType};
 use crate::znode::path::{self, sorted_resource_types};
 use crate::znode::quota::{CLIENT_ID, IP};
@@ -15,13 +15,13 @@ use crate::znode::quota::{CLIENT_ID, IP};
 /// The tree that an image projects to. Creating a projector costs nothing: znodes are only built on request, and quotas
 /// and credentials are only examined when their entities are listed.
 #[derive(Debug)]
-pub struct Projector<'a> {
+pub struct ImageProjector<'a> {
     image: &'a MetadataImage,
     context: &'a ProjectionContext,
     quotas: OnceLock<QuotaNames>,
 }
 
-impl<'a> Projector<'a> {
+impl<'a> ImageProjector<'a> {
     /// The projection of `image`.
     pub fn new(image: &'a MetadataImage, context: &'a ProjectionContext) -> Self {
         Self { image, context, quotas: OnceLock::new() }
@@ -50,24 +50,24 @@ impl<'a> Projector<'a> {
     }
 
     /// The entities of one kind that have znodes, in the order of the names' bytes.
-    pub fn entities(&self, kind: EntityKind) -> Box<dyn Iterator<Item = Entity> + '_> {
+    pub fn entities(&self, kind: EntityKind) -> Box<dyn Iterator<Item = ProjectedEntity> + '_> {
         match kind {
-            EntityKind::Containers => Box::new(std::iter::once(Entity::Containers)),
+            EntityKind::Containers => Box::new(std::iter::once(ProjectedEntity::Containers)),
             EntityKind::Topics => {
                 let names = self.image.topics().iter_by_name().map(|(name, _)| name);
-                Box::new(names.filter(|name| topics::lost_topic(name).is_none()).cloned().map(Entity::Topic))
+                Box::new(names.filter(|name| topics::lost_topic(name).is_none()).cloned().map(ProjectedEntity::Topic))
             }
-            EntityKind::BrokerConfigs => Box::new(self.brokers().into_iter().map(Entity::BrokerConfig)),
-            EntityKind::Users => Box::new(self.quotas().users.iter().cloned().map(Entity::User)),
-            EntityKind::Clients => Box::new(self.quotas().clients.iter().cloned().map(Entity::Client)),
-            EntityKind::Ips => Box::new(self.quotas().ips.iter().cloned().map(Entity::Ip)),
-            EntityKind::ProducerIds => Box::new(std::iter::once(Entity::ProducerIds)),
+            EntityKind::BrokerConfigs => Box::new(self.brokers().into_iter().map(ProjectedEntity::BrokerConfig)),
+            EntityKind::Users => Box::new(self.quotas().users.iter().cloned().map(ProjectedEntity::User)),
+            EntityKind::Clients => Box::new(self.quotas().clients.iter().cloned().map(ProjectedEntity::Client)),
+            EntityKind::Ips => Box::new(self.quotas().ips.iter().cloned().map(ProjectedEntity::Ip)),
+            EntityKind::ProducerIds => Box::new(std::iter::once(ProjectedEntity::ProducerIds)),
             EntityKind::Acls => Box::new(PatternType::ALL.into_iter().flat_map(move |pattern| {
                 sorted_resource_types().into_iter().flat_map(move |resource| {
                     acls::names(self.image, pattern, resource)
                         .into_iter()
                         .filter(move |name| acls::node(self.image, pattern, resource, name).is_some())
-                        .map(move |name| Entity::Acl(pattern, resource, name.into()))
+                        .map(move |name| ProjectedEntity::Acl(pattern, resource, name.into()))
                 })
             })),
             EntityKind::Tokens => Box::new(
@@ -75,39 +75,41 @@ impl<'a> Projector<'a> {
                     .tokens()
                     .iter()
                     .filter(|(id, token)| tokens::lost(id, token).is_none())
-                    .map(|(id, _)| Entity::Token(Arc::clone(id))),
+                    .map(|(id, _)| ProjectedEntity::Token(Arc::clone(id))),
             ),
         }
     }
 
     /// The znodes of one entity, parents before children; none if the image has no such entity.
-    pub fn expected(&self, entity: &Entity) -> Vec<ExpectedZnode> {
+    pub fn expected(&self, entity: &ProjectedEntity) -> Vec<ExpectedZnode> {
         match entity {
-            Entity::Containers => entity.roots().into_iter().map(ExpectedZnode::container).collect(),
-            Entity::Topic(name) => match self.image.topics().id(name) {
+            ProjectedEntity::Containers => entity.roots().into_iter().map(ExpectedZnode::container).collect(),
+            ProjectedEntity::Topic(name) => match self.image.topics().id(name) {
                 Some(id) => {
                     let config = configs::topic_node(self.image, name, self.context);
                     topics::nodes(self.image, name, id, self.context).into_iter().chain(config).collect()
                 }
                 None => Vec::new(),
             },
-            Entity::BrokerConfig(znode) => configs::broker_node(self.image, znode, self.context).into_iter().collect(),
-            Entity::User(znode) => quotas::user_nodes(self.image, znode),
-            Entity::Client(znode) => quotas::node(self.image, CLIENT_ID, znode).into_iter().collect(),
-            Entity::Ip(znode) => quotas::node(self.image, IP, znode).into_iter().collect(),
-            Entity::ProducerIds => vec![self.producer_ids()],
-            Entity::Acl(pattern, resource, name) => {
+            ProjectedEntity::BrokerConfig(znode) => {
+                configs::broker_node(self.image, znode, self.context).into_iter().collect()
+            }
+            ProjectedEntity::User(znode) => quotas::user_nodes(self.image, znode),
+            ProjectedEntity::Client(znode) => quotas::node(self.image, CLIENT_ID, znode).into_iter().collect(),
+            ProjectedEntity::Ip(znode) => quotas::node(self.image, IP, znode).into_iter().collect(),
+            ProjectedEntity::ProducerIds => vec![self.producer_ids()],
+            ProjectedEntity::Acl(pattern, resource, name) => {
                 acls::node(self.image, *pattern, *resource, name).into_iter().collect()
             }
-            Entity::Token(id) => tokens::node(self.image, id).into_iter().collect(),
+            ProjectedEntity::Token(id) => tokens::node(self.image, id).into_iter().collect(),
         }
     }
 
     /// The znodes of an entity that contain settings. For a topic this is cheaper than building all of them.
-    pub(crate) fn settings(&self, entity: &Entity) -> Vec<ExpectedZnode> {
+    pub(crate) fn settings(&self, entity: &ProjectedEntity) -> Vec<ExpectedZnode> {
         let mut znodes = match entity {
-            Entity::Containers | Entity::ProducerIds => Vec::new(),
-            Entity::Topic(name) => {
+            ProjectedEntity::Containers | ProjectedEntity::ProducerIds => Vec::new(),
+            ProjectedEntity::Topic(name) => {
                 let config =
                     self.image.topics().id(name).and_then(|_| configs::topic_node(self.image, name, self.context));
                 config.into_iter().collect()
@@ -165,44 +167,46 @@ impl<'a> Projector<'a> {
     }
 
     /// Why nothing may be written to an entity's znodes, although the image contains it.
-    pub(crate) fn withheld(&self, entity: &Entity) -> Option<Unrepresentable> {
+    pub(crate) fn withheld(&self, entity: &ProjectedEntity) -> Option<UnrepresentableEntity> {
         configs::withheld(self.image, entity, self.context)
     }
 
     /// The passwords in an entity's configs.
-    pub(crate) fn passwords(&self, entity: &Entity) -> BTreeMap<&'a str, &'a str> {
+    pub(crate) fn passwords(&self, entity: &ProjectedEntity) -> BTreeMap<&'a str, &'a str> {
         configs::passwords(self.image, entity)
     }
 
     /// Everything in the image that ZooKeeper can't hold.
-    pub fn unrepresentable(&self) -> Vec<Unrepresentable> {
-        Family::ALL.iter().flat_map(|family| self.lost(*family)).collect()
+    pub fn unrepresentable(&self) -> Vec<UnrepresentableEntity> {
+        MetadataFamily::ALL.iter().flat_map(|family| self.lost(*family)).collect()
     }
 
-    fn lost(&self, family: Family) -> Vec<Unrepresentable> {
+    fn lost(&self, family: MetadataFamily) -> Vec<UnrepresentableEntity> {
         match family {
             // These only exist in the log: after a rollback brokers register in ZooKeeper, and there are no feature
             // levels.
-            Family::Features | Family::Registrations => Vec::new(),
-            Family::Topics => {
+            MetadataFamily::Features | MetadataFamily::Registrations => Vec::new(),
+            MetadataFamily::Topics => {
                 self.image.topics().iter_by_name().filter_map(|(name, _)| topics::lost_topic(name)).collect()
             }
-            Family::Configs => {
+            MetadataFamily::Configs => {
                 let resources = self.image.configs().keys();
                 let lost = resources.filter_map(|resource| match configs::place_of(resource, self.image) {
-                    Ok(configs::ConfigPlace::Topic(name)) => self.withheld(&Entity::Topic(name)),
-                    Ok(configs::ConfigPlace::Broker(znode)) => self.withheld(&Entity::BrokerConfig(znode)),
+                    Ok(configs::ConfigPlace::Topic(name)) => self.withheld(&ProjectedEntity::Topic(name)),
+                    Ok(configs::ConfigPlace::Broker(znode)) => self.withheld(&ProjectedEntity::BrokerConfig(znode)),
                     Err(lost) => Some(lost),
                 });
                 lost.collect()
             }
             // Credentials are found together with the quotas, because a user's znode contains both.
-            Family::Quotas => self.quotas().losses.clone(),
-            Family::Credentials | Family::ProducerIds => Vec::new(),
-            Family::Acls => {
+            MetadataFamily::Quotas => self.quotas().losses.clone(),
+            MetadataFamily::Credentials | MetadataFamily::ProducerIds => Vec::new(),
+            MetadataFamily::Acls => {
                 self.image.acls().patterns().flat_map(|pattern| acls::losses(self.image, pattern)).collect()
             }
-            Family::Tokens => self.image.tokens().iter().filter_map(|(id, token)| tokens::lost(id, token)).collect(),
+            MetadataFamily::Tokens => {
+                self.image.tokens().iter().filter_map(|(id, token)| tokens::lost(id, token)).collect()
+            }
         }
     }
 }

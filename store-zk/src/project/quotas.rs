@@ -10,16 +10,16 @@ use std::sync::Arc;
 use bytes::Bytes;
 use imbl::ordmap::DiffItem;
 use metadata_core::image::{MetadataImage, QuotaEntity, QuotaEntries, ScramKey};
-use metadata_core::store::Unrepresentable;
+use metadata_core::store::UnrepresentableEntity;
 
-use super::planner::{Planner, loss};
-use super::{Entity, ExpectedZnode};
+use super::planner::{OpPlanner, loss};
+use super::{ExpectedZnode, ProjectedEntity};
 use crate::znode::name::{self, not_a_component};
 use crate::znode::quota::{self, CLIENT_ID, IP, QuotaType, USER};
 use crate::znode::{config, path, scram};
 
 /// The properties of one node; never empty where an `Option` is used.
-type Properties = BTreeMap<String, String>;
+type NodeProperties = BTreeMap<String, String>;
 
 /// Where an entity's quotas are stored, as names of znodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,16 +64,16 @@ fn describe(entity: &QuotaEntity) -> String {
 }
 
 /// The quotas of an entity as texts, and what ZooKeeper can't hold.
-fn quota_properties(entity: &QuotaEntity, entries: &QuotaEntries) -> (Properties, Vec<Unrepresentable>) {
+fn quota_properties(entity: &QuotaEntity, entries: &QuotaEntries) -> (NodeProperties, Vec<UnrepresentableEntity>) {
     let place = match place_of(entity) {
         Ok(place) => place,
-        Err(reason) => return (Properties::new(), vec![loss(format!("quotas of {}", describe(entity)), reason)]),
+        Err(reason) => return (NodeProperties::new(), vec![loss(format!("quotas of {}", describe(entity)), reason)]),
     };
     let known: fn(&str) -> Option<QuotaType> = match place {
         QuotaPlace::Ip(_) => quota::ip_quota,
         QuotaPlace::User(_) | QuotaPlace::UserClient(..) | QuotaPlace::Client(_) => quota::user_or_client_quota,
     };
-    let mut properties = Properties::new();
+    let mut properties = NodeProperties::new();
     let mut losses = Vec::new();
     for (key, value) in entries {
         let text = match known(key) {
@@ -90,12 +90,12 @@ fn quota_properties(entity: &QuotaEntity, entries: &QuotaEntries) -> (Properties
     (properties, losses)
 }
 
-fn quotas_of(image: &MetadataImage, entity: &QuotaEntity) -> (Properties, Vec<Unrepresentable>) {
+fn quotas_of(image: &MetadataImage, entity: &QuotaEntity) -> (NodeProperties, Vec<UnrepresentableEntity>) {
     image.quotas().get(entity).map(|entries| quota_properties(entity, entries)).unwrap_or_default()
 }
 
 /// The quotas and credentials of one user; `None` is the default user, which can't have credentials.
-fn user_properties(image: &MetadataImage, user: Option<&Arc<str>>) -> (Properties, Vec<Unrepresentable>) {
+fn user_properties(image: &MetadataImage, user: Option<&Arc<str>>) -> (NodeProperties, Vec<UnrepresentableEntity>) {
     let (mut properties, mut losses) = quotas_of(image, &QuotaEntity::of([(USER, user.map(|name| &**name))]));
     let Some(user) = user else { return (properties, losses) };
     let key = |mechanism| ScramKey { user: Arc::clone(user), mechanism };
@@ -113,7 +113,7 @@ fn user_properties(image: &MetadataImage, user: Option<&Arc<str>>) -> (Propertie
     (properties, losses)
 }
 
-fn data(properties: &Properties) -> Bytes {
+fn data(properties: &NodeProperties) -> Bytes {
     config::encode(properties.iter().map(|(key, text)| (key.as_str(), text.as_str())))
 }
 
@@ -123,7 +123,7 @@ pub(super) struct QuotaNames {
     pub(super) users: BTreeSet<Arc<str>>,
     pub(super) clients: BTreeSet<Arc<str>>,
     pub(super) ips: BTreeSet<Arc<str>>,
-    pub(super) losses: Vec<Unrepresentable>,
+    pub(super) losses: Vec<UnrepresentableEntity>,
 }
 
 impl QuotaNames {
@@ -177,7 +177,7 @@ pub(super) fn user_nodes(image: &MetadataImage, znode: &str) -> Vec<ExpectedZnod
 }
 
 /// The quotas of a user combined with client ids, by the names of their znodes.
-fn clients_of(image: &MetadataImage, user: Option<&str>) -> BTreeMap<Arc<str>, Properties> {
+fn clients_of(image: &MetadataImage, user: Option<&str>) -> BTreeMap<Arc<str>, NodeProperties> {
     let placed = image.quotas_of_user(user).filter_map(|(entity, entries)| match place_of(entity) {
         Ok(QuotaPlace::UserClient(_, client)) => Some((client, quota_properties(entity, entries).0)),
         _ => None,
@@ -195,12 +195,12 @@ pub(super) fn node(image: &MetadataImage, kind: &str, znode: &str) -> Option<Exp
 
 /// The properties before and after a change.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Change {
-    before: Properties,
-    after: Properties,
+struct PropertiesChange {
+    before: NodeProperties,
+    after: NodeProperties,
 }
 
-impl Change {
+impl PropertiesChange {
     fn created(&self) -> bool {
         self.before.is_empty() && !self.after.is_empty()
     }
@@ -209,8 +209,8 @@ impl Change {
         !self.before.is_empty() && self.after.is_empty()
     }
 
-    fn replace(&self, entity: &Entity, znode_path: &str, planner: &mut Planner<'_>) {
-        let present = |properties: &'_ Properties| !properties.is_empty();
+    fn replace(&self, entity: &ProjectedEntity, znode_path: &str, planner: &mut OpPlanner<'_>) {
+        let present = |properties: &'_ NodeProperties| !properties.is_empty();
         let before = Some(&self.before).filter(|properties| present(properties));
         let after = Some(&self.after).filter(|properties| present(properties));
         planner.replace(entity, znode_path, before, after, data);
@@ -220,8 +220,8 @@ impl Change {
 /// The changes of one user.
 #[derive(Debug, Default)]
 struct UserChange {
-    own: Change,
-    clients: BTreeMap<Arc<str>, Change>,
+    own: PropertiesChange,
+    clients: BTreeMap<Arc<str>, PropertiesChange>,
 }
 
 impl UserChange {
@@ -233,10 +233,10 @@ impl UserChange {
 }
 
 /// Users first, then client ids, then IP addresses, each by the name of its znode.
-pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &mut Planner<'_>) {
+pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &mut OpPlanner<'_>) {
     let mut users: BTreeMap<Arc<str>, UserChange> = BTreeMap::new();
-    let mut clients: BTreeMap<Arc<str>, Change> = BTreeMap::new();
-    let mut ips: BTreeMap<Arc<str>, Change> = BTreeMap::new();
+    let mut clients: BTreeMap<Arc<str>, PropertiesChange> = BTreeMap::new();
+    let mut ips: BTreeMap<Arc<str>, PropertiesChange> = BTreeMap::new();
     // Users by name, and whether the user's own quotas or credentials changed, not only those for a client id.
     let mut touched: BTreeMap<Option<Arc<str>>, bool> = BTreeMap::new();
     for item in before.quotas().diff(after.quotas()) {
@@ -252,8 +252,8 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
             continue;
         }
         let (old, (new, losses)) = (quotas_of(before, entity).0, quotas_of(after, entity));
-        planner.unrepresentable(losses);
-        let change = Change { before: old, after: new };
+        planner.note_unrepresentable(losses);
+        let change = PropertiesChange { before: old, after: new };
         match (place, user) {
             (Ok(QuotaPlace::UserClient(znode, client)), Some(user)) => {
                 users.entry(znode).or_default().clients.insert(client, change);
@@ -277,18 +277,18 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
     for (user, own_changed) in touched {
         let (old, (new, losses)) = (user_properties(before, user.as_ref()).0, user_properties(after, user.as_ref()));
         if own_changed {
-            planner.unrepresentable(losses);
+            planner.note_unrepresentable(losses);
         }
         if let Ok(znode) = znode_name(user.as_deref()) {
-            users.entry(znode).or_default().own = Change { before: old, after: new };
+            users.entry(znode).or_default().own = PropertiesChange { before: old, after: new };
         }
     }
     project_users(before, after, &users, planner);
     for (znode, change) in clients {
-        change.replace(&Entity::Client(Arc::clone(&znode)), &path::client(&znode), planner);
+        change.replace(&ProjectedEntity::Client(Arc::clone(&znode)), &path::client(&znode), planner);
     }
     for (znode, change) in ips {
-        change.replace(&Entity::Ip(Arc::clone(&znode)), &path::ip(&znode), planner);
+        change.replace(&ProjectedEntity::Ip(Arc::clone(&znode)), &path::ip(&znode), planner);
     }
 }
 
@@ -296,7 +296,7 @@ fn project_users(
     before: &MetadataImage,
     after: &MetadataImage,
     users: &BTreeMap<Arc<str>, UserChange>,
-    planner: &mut Planner<'_>,
+    planner: &mut OpPlanner<'_>,
 ) {
     let moving: BTreeSet<&Arc<str>> =
         users.iter().filter(|(_, change)| change.moves_nodes()).map(|(znode, _)| znode).collect();
@@ -316,8 +316,8 @@ fn users_with_clients(image: &MetadataImage, users: &BTreeSet<&Arc<str>>) -> BTr
 
 /// Deletes children before the user's own node, and creates them after it. `clients` is whether the user has client ids
 /// before and after; it is only correct, and only needed, if nodes are created or deleted.
-fn project_user(znode: &Arc<str>, change: &UserChange, clients: (bool, bool), planner: &mut Planner<'_>) {
-    let entity = Entity::User(Arc::clone(znode));
+fn project_user(znode: &Arc<str>, change: &UserChange, clients: (bool, bool), planner: &mut OpPlanner<'_>) {
+    let entity = ProjectedEntity::User(Arc::clone(znode));
     let (had_clients, has_clients) = clients;
     for (client, change) in change.clients.iter().filter(|(_, change)| change.deleted()) {
         change.replace(&entity, &path::user_client(znode, client), planner);

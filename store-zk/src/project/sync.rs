@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use metadata_core::id::{PartitionEpoch, ProducerId};
-use metadata_core::store::Unrepresentable;
+use metadata_core::store::UnrepresentableEntity;
 
-use super::planner::{Planner, loss};
-use super::{Entity, ExpectedZnode, PlannedOp, Projector, Settings};
-use crate::compare::{CompareContext, Meaning, meaning, says_nothing};
+use super::planner::{OpPlanner, loss};
+use super::{ExpectedZnode, ImageProjector, PlannedOp, ProjectedEntity, SettingsAuthority};
+use crate::compare::{CompareContext, ZnodeComparison, meaning, says_nothing};
 use crate::znode::Znode;
 use crate::znode::partition::PartitionState;
-use crate::znode::path::{self, Place, walk_order};
+use crate::znode::path::{self, ZnodeKind, walk_order};
 use crate::znode::topic::TopicZnode;
 
 /// The plan for one entity.
@@ -32,13 +32,13 @@ pub struct SyncPlan {
     /// Whether a partition's state has a higher leader epoch than the image. It stays as it is.
     pub has_newer_state: bool,
     /// What stays as it is although it differs.
-    pub unrepresentable: Vec<Unrepresentable>,
+    pub unrepresentable: Vec<UnrepresentableEntity>,
     /// What an operator must know before going back to ZooKeeper, one sentence each.
     pub warnings: Vec<String>,
 }
 
 /// Plans the operations that make an entity's znodes equal to the image. `actual` contains every znode at and below the
-/// entity's [roots](Entity::roots), by path; for [`Entity::Containers`] only the roots that exist.
+/// entity's [roots](ProjectedEntity::roots), by path; for [`ProjectedEntity::ClusterContainers`] only the roots that exist.
 ///
 /// Only znodes with another meaning are written, so a second plan on the result is empty. If a topic has another id, it
 /// is deleted completely and created again. A partition's state is written only if its meaning differs, and then as
@@ -47,10 +47,14 @@ pub struct SyncPlan {
 /// deleted with everything below it, as Kafka does.
 ///
 /// Four things are never overwritten. A partition's state with a higher leader epoch stays, because brokers follow that
-/// leader and ignore lower epochs. A config with passwords stays as it is if there is no secret ([`Projector`]
+/// leader and ignore lower epochs. A config with passwords stays as it is if there is no secret ([`ImageProjector`]
 /// reports that), or if the secret doesn't decrypt them, because writing would destroy values that brokers need at
 /// startup. A producer id block above the image's stays too, because with a lower one ids would be handed out twice.
-pub fn plan_sync(projector: &Projector<'_>, entity: &Entity, actual: &BTreeMap<String, Znode>) -> SyncPlan {
+pub fn plan_sync(
+    projector: &ImageProjector<'_>,
+    entity: &ProjectedEntity,
+    actual: &BTreeMap<String, Znode>,
+) -> SyncPlan {
     if projector.withheld(entity).is_some() {
         return SyncPlan { compared: actual.len() as u64, ..SyncPlan::default() };
     }
@@ -64,13 +68,13 @@ pub fn plan_sync(projector: &Projector<'_>, entity: &Entity, actual: &BTreeMap<S
         actual.to_mut().remove(&request);
     }
     let actual = &*actual;
-    let mut sync = Sync {
+    let mut sync = EntitySync {
         entity,
         context: projector.context().into(),
-        planner: Planner::new(projector.context()),
+        planner: OpPlanner::new(projector.context()),
         plan: SyncPlan { compared: actual.len() as u64, ..SyncPlan::default() },
     };
-    let surplus = sync.surplus(&expected, actual);
+    let surplus = sync.find_surplus(&expected, actual);
     sync.delete(&surplus, &expected, actual);
     for node in &expected {
         match actual.get(&*node.path).filter(|_| !surplus.contains(&*node.path)) {
@@ -84,46 +88,54 @@ pub fn plan_sync(projector: &Projector<'_>, entity: &Entity, actual: &BTreeMap<S
 
 /// The path of a tool's request to delete this topic, if the log keeps the topic. The request stays, because it is
 /// reported for as long as it exists ([`ToolRequest`](crate::ToolRequest)).
-fn request_to_delete(entity: &Entity, expected: &[ExpectedZnode], actual: &BTreeMap<String, Znode>) -> Option<String> {
-    let Entity::Topic(name) = entity else { return None };
+fn request_to_delete(
+    entity: &ProjectedEntity,
+    expected: &[ExpectedZnode],
+    actual: &BTreeMap<String, Znode>,
+) -> Option<String> {
+    let ProjectedEntity::Topic(name) = entity else { return None };
     let is_another = || expected.iter().any(|node| is_another_topic(node, actual.get(&*node.path)));
     Some(path::pending_deletion(name)).filter(|path| actual.contains_key(path) && !expected.is_empty() && !is_another())
 }
 
 fn is_topic_config(path: &str) -> bool {
-    matches!(Place::of(path), Place::TopicConfig(_))
+    matches!(ZnodeKind::of(path), ZnodeKind::TopicConfig(_))
 }
 
 /// Whether the configs of a topic must be left alone: this is so if ZooKeeper decides settings and has some for the
 /// topic. If the topic is neither in the log nor in ZooKeeper, a broker may be about to create it, and its configs come
 /// first.
 fn leaves_configs(
-    projector: &Projector<'_>,
-    entity: &Entity,
+    projector: &ImageProjector<'_>,
+    entity: &ProjectedEntity,
     expected: &[ExpectedZnode],
     actual: &BTreeMap<String, Znode>,
 ) -> bool {
-    let Entity::Topic(name) = entity else { return false };
+    let ProjectedEntity::Topic(name) = entity else { return false };
     let is_there = |path: String| actual.contains_key(&path);
     let is_another = expected.iter().any(|node| is_another_topic(node, actual.get(&*node.path)));
     let is_decided = match (is_there(path::topic(name)), expected.is_empty()) {
         (true, false) => is_there(path::topic_config(name)) && !is_another,
         (there, gone) => !there && gone,
     };
-    projector.context().settings == Settings::InZooKeeper && is_decided
+    projector.context().settings == SettingsAuthority::InZooKeeper && is_decided
 }
 
-struct Sync<'p> {
-    entity: &'p Entity,
+struct EntitySync<'p> {
+    entity: &'p ProjectedEntity,
     context: CompareContext,
-    planner: Planner<'p>,
+    planner: OpPlanner<'p>,
     plan: SyncPlan,
 }
 
-impl Sync<'_> {
+impl EntitySync<'_> {
     /// Paths that must be deleted: known znodes that are not expected, unless something unknown is below them, because
     /// that was never read. Also everything of a topic with another id, and everything below a deleted topic.
-    fn surplus<'a>(&mut self, expected: &[ExpectedZnode], actual: &'a BTreeMap<String, Znode>) -> BTreeSet<&'a str> {
+    fn find_surplus<'a>(
+        &mut self,
+        expected: &[ExpectedZnode],
+        actual: &'a BTreeMap<String, Znode>,
+    ) -> BTreeSet<&'a str> {
         let expected_paths: BTreeSet<&str> = expected.iter().map(|node| &*node.path).collect();
         let another_topic = expected.iter().any(|node| is_another_topic(node, actual.get(&*node.path)));
         let mut surplus: BTreeSet<&str> = BTreeSet::new();
@@ -132,12 +144,12 @@ impl Sync<'_> {
         // Parents come before children, so one pass finds everything that must be deleted with its parent.
         for path in sorted {
             let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
-            let known = Entity::at(path).as_ref() == Some(self.entity);
+            let known = ProjectedEntity::at(path).as_ref() == Some(self.entity);
             if surplus.contains(parent) || another_topic || (known && !expected_paths.contains(path)) {
                 surplus.insert(path);
             }
         }
-        if !matches!(self.entity, Entity::Topic(_)) {
+        if !matches!(self.entity, ProjectedEntity::Topic(_)) {
             self.spare_unknown(&mut surplus, actual);
         }
         surplus
@@ -145,13 +157,13 @@ impl Sync<'_> {
 
     /// Keeps znodes that Kafka doesn't know. Their parents are kept too, and emptied.
     fn spare_unknown(&mut self, surplus: &mut BTreeSet<&str>, actual: &BTreeMap<String, Znode>) {
-        let unknown: Vec<&str> = surplus.iter().copied().filter(|path| Entity::at(path).is_none()).collect();
+        let unknown: Vec<&str> = surplus.iter().copied().filter(|path| ProjectedEntity::at(path).is_none()).collect();
         for path in unknown {
             surplus.remove(path);
             self.planner.warn(format!("{path} is not one of Kafka's znodes, so it is kept"));
             for above in path.match_indices('/').filter_map(|(end, _)| path.get(..end)) {
                 let emptied = surplus.remove(above)
-                    && actual.get(above).is_some_and(|znode| !says_nothing(&Place::of(above), znode.content()));
+                    && actual.get(above).is_some_and(|znode| !says_nothing(&ZnodeKind::of(above), znode.content()));
                 if emptied {
                     self.plan.written += 1;
                     self.planner.set(self.entity, above, None);
@@ -171,8 +183,8 @@ impl Sync<'_> {
             self.plan.deleted += 1;
             // No notification is needed for a config that is deleted with its topic, nor for a znode that is created
             // again at once.
-            let place = Place::of(path);
-            let comes_back = expected_paths.contains(path) || matches!(place, Place::TopicConfig(_));
+            let place = ZnodeKind::of(path);
+            let comes_back = expected_paths.contains(path) || matches!(place, ZnodeKind::TopicConfig(_));
             if !comes_back && !actual.get(path).is_some_and(|znode| says_nothing(&place, znode.content())) {
                 self.planner.notify(self.entity, path);
             }
@@ -185,16 +197,16 @@ impl Sync<'_> {
         if let (Some(PartitionEpoch(epoch)), Some(data)) = (node.partition_epoch, &node.data) {
             self.planner.pad(self.entity, &node.path, data, 0, epoch);
         }
-        if !says_nothing(&Place::of(&node.path), node.data.as_deref()) {
+        if !says_nothing(&ZnodeKind::of(&node.path), node.data.as_deref()) {
             self.planner.notify(self.entity, &node.path);
         }
     }
 
     fn repair(&mut self, node: &ExpectedZnode, found: &Znode) {
-        match meaning(&Place::of(&node.path), node, found, &self.context) {
-            Meaning::Same { .. } => {}
-            Meaning::VersionAhead { version, epoch } => self.warn_ahead(node, version, epoch),
-            Meaning::VersionBehind { version, epoch } => {
+        match meaning(&ZnodeKind::of(&node.path), node, found, &self.context) {
+            ZnodeComparison::Same { .. } => {}
+            ZnodeComparison::VersionAhead { version, epoch } => self.warn_ahead(node, version, epoch),
+            ZnodeComparison::VersionBehind { version, epoch } => {
                 if let Some(data) = &node.data {
                     let before = self.planner.len();
                     self.planner.pad(self.entity, &node.path, data, version, epoch);
@@ -202,21 +214,21 @@ impl Sync<'_> {
                     self.plan.written += u64::from(self.planner.len() > before);
                 }
             }
-            Meaning::Undecryptable(reason) => {
+            ZnodeComparison::Undecryptable(reason) => {
                 let reason = format!("{}: {reason}; it stays as it is in ZooKeeper", node.path);
-                self.planner.unrepresentable([loss(self.entity.to_string(), reason)]);
+                self.planner.note_unrepresentable([loss(self.entity.to_string(), reason)]);
             }
             // The block stays, and the log has to continue from there.
-            Meaning::ProducerIdsAhead { found, .. } => self.plan.next_producer_id = Some(found),
+            ZnodeComparison::ProducerIdsAhead { found, .. } => self.plan.next_producer_id = Some(found),
             // There is nothing to write, and the meaning of the present data is unknown.
-            Meaning::Malformed(reason) if node.data.is_none() => {
+            ZnodeComparison::Malformed(reason) if node.data.is_none() => {
                 self.planner.warn(format!("{}: {reason}; it stays as it is", node.path));
             }
-            Meaning::Different if has_higher_leader_epoch(node, found) => {
+            ZnodeComparison::Different if has_higher_leader_epoch(node, found) => {
                 self.plan.has_newer_state = true;
                 self.planner.warn(format!("{} has a higher leader epoch than the log; it stays as it is", node.path));
             }
-            Meaning::Different | Meaning::Malformed(_) => {
+            ZnodeComparison::Different | ZnodeComparison::Malformed(_) => {
                 self.plan.written += 1;
                 self.planner.set(self.entity, Arc::clone(&node.path), node.data.clone());
                 if let (Some(PartitionEpoch(epoch)), Some(data)) = (node.partition_epoch, &node.data) {
@@ -252,7 +264,7 @@ fn has_higher_leader_epoch(node: &ExpectedZnode, found: &Znode) -> bool {
 /// Whether a topic with another id exists where one is expected. A malformed one is repaired in place.
 fn is_another_topic(node: &ExpectedZnode, found: Option<&Znode>) -> bool {
     let id = |data: Option<&[u8]>| TopicZnode::decode(data?).ok()?.topic_id;
-    let Some(found) = found.filter(|_| matches!(Place::of(&node.path), Place::Topic(_))) else { return false };
+    let Some(found) = found.filter(|_| matches!(ZnodeKind::of(&node.path), ZnodeKind::Topic(_))) else { return false };
     match (id(node.data.as_deref()), id(found.content())) {
         (Some(expected), Some(found)) => expected != found,
         _ => false,

@@ -5,16 +5,16 @@ use std::sync::Arc;
 use bytes::Bytes;
 use imbl::ordmap::DiffItem;
 use metadata_core::image::{DelegationToken, MetadataImage};
-use metadata_core::store::Unrepresentable;
+use metadata_core::store::UnrepresentableEntity;
 
-use super::planner::{Planner, loss};
-use super::{Entity, ExpectedZnode};
+use super::planner::{OpPlanner, loss};
+use super::{ExpectedZnode, ProjectedEntity};
 use crate::znode::name::not_a_component;
 use crate::znode::path;
 use crate::znode::token::TokenZnode;
 
 /// Why a token can't be stored in ZooKeeper, if it can't.
-pub(super) fn lost(id: &str, token: &DelegationToken) -> Option<Unrepresentable> {
+pub(super) fn lost(id: &str, token: &DelegationToken) -> Option<UnrepresentableEntity> {
     let mut principals = [&token.owner, &token.requester].into_iter().chain(&token.renewers);
     let reason = if let Some(reason) = not_a_component(id) {
         format!("its id is not a znode: {reason}")
@@ -44,7 +44,7 @@ pub(super) fn node(image: &MetadataImage, id: &str) -> Option<ExpectedZnode> {
     Some(ExpectedZnode::with_data(path::token(id), data(id, token)))
 }
 
-pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &mut Planner<'_>) {
+pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &mut OpPlanner<'_>) {
     for item in before.tokens().diff(after.tokens()) {
         let (id, old, new) = match item {
             DiffItem::Add(id, new) => (id, None, Some(new)),
@@ -52,8 +52,8 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
             DiffItem::Update { old: (id, old), new: (_, new) } => (id, Some(old), Some(new)),
         };
         let placed = |token: &&Arc<DelegationToken>| lost(id, token).is_none();
-        let entity = Entity::Token(Arc::clone(id));
+        let entity = ProjectedEntity::Token(Arc::clone(id));
         planner.replace(&entity, &path::token(id), old.filter(placed), new.filter(placed), |token| data(id, token));
-        planner.unrepresentable(new.and_then(|token| lost(id, token)));
+        planner.note_unrepresentable(new.and_then(|token| lost(id, token)));
     }
 }

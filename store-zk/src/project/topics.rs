@@ -7,17 +7,17 @@ use bytes::Bytes;
 use imbl::ordmap::DiffItem;
 use metadata_core::id::{PartitionId, TopicId, ZkControllerEpoch};
 use metadata_core::image::{ConfigResource, MetadataImage, PartitionRegistration};
-use metadata_core::store::Unrepresentable;
+use metadata_core::store::UnrepresentableEntity;
 
-use super::planner::{Planner, loss};
-use super::{Entity, ExpectedZnode, ProjectionContext, configs};
+use super::planner::{OpPlanner, loss};
+use super::{ExpectedZnode, ProjectedEntity, ProjectionContext, configs};
 use crate::znode::name::not_a_component;
 use crate::znode::partition::PartitionState;
 use crate::znode::path;
 use crate::znode::topic::{self, AssignmentRef};
 
 /// The loss if the topic's name can't be part of a path. Kafka doesn't allow such names.
-pub(super) fn lost_topic(name: &str) -> Option<Unrepresentable> {
+pub(super) fn lost_topic(name: &str) -> Option<UnrepresentableEntity> {
     not_a_component(name).map(|reason| loss(format!("topic {name:?}"), format!("its name is not a znode: {reason}")))
 }
 
@@ -88,13 +88,13 @@ pub(super) fn nodes(image: &MetadataImage, name: &str, id: TopicId, context: &Pr
 }
 
 /// The change of one partition of a topic that exists in both images.
-enum PartitionChange<'a> {
+enum PartitionDelta<'a> {
     Added(&'a PartitionRegistration),
     Changed { before: &'a PartitionRegistration, after: &'a PartitionRegistration },
     Removed,
 }
 
-type PartitionChanges<'a> = Vec<(PartitionId, PartitionChange<'a>)>;
+type PartitionChanges<'a> = Vec<(PartitionId, PartitionDelta<'a>)>;
 
 /// The change of one topic that exists in the later image.
 enum TopicChange<'a> {
@@ -104,7 +104,7 @@ enum TopicChange<'a> {
 
 /// Deletes topics first, by id, then creates and changes topics, by id. If a topic was deleted and created again under
 /// the same name, it has another id, so its old znodes are deleted before the new ones are created.
-pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &mut Planner<'_>) {
+pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &mut OpPlanner<'_>) {
     let mut changes: BTreeMap<TopicId, TopicChange<'_>> = BTreeMap::new();
     for item in before.topics().names().diff(after.topics().names()) {
         let (deleted, created) = match item {
@@ -121,10 +121,10 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
     }
     for item in before.topics().partition_map().diff(after.topics().partition_map()) {
         let (key, change) = match item {
-            DiffItem::Add(key, registration) => (key, PartitionChange::Added(registration)),
-            DiffItem::Remove(key, _) => (key, PartitionChange::Removed),
+            DiffItem::Add(key, registration) => (key, PartitionDelta::Added(registration)),
+            DiffItem::Remove(key, _) => (key, PartitionDelta::Removed),
             DiffItem::Update { old: (key, before), new: (_, after) } => {
-                (key, PartitionChange::Changed { before, after })
+                (key, PartitionDelta::Changed { before, after })
             }
         };
         if after.topics().name(key.topic_id).is_none() {
@@ -149,10 +149,10 @@ fn delete_topic(
     after: &MetadataImage,
     id: TopicId,
     name: &Arc<str>,
-    planner: &mut Planner<'_>,
+    planner: &mut OpPlanner<'_>,
 ) {
     if lost_topic(name).is_none() {
-        let entity = Entity::Topic(Arc::clone(name));
+        let entity = ProjectedEntity::Topic(Arc::clone(name));
         for (partition, _) in before.topics().partitions(id) {
             delete_partition(&entity, name, partition, planner);
         }
@@ -161,23 +161,23 @@ fn delete_topic(
         planner.delete(&entity, path::topic(name));
     }
     if after.topics().id(name).is_none() && after.config(&ConfigResource::topic(Arc::clone(name))).is_some() {
-        planner.unrepresentable([configs::lost_topic_config(name)]);
+        planner.note_unrepresentable([configs::lost_topic_config(name)]);
     }
 }
 
-fn delete_partition(entity: &Entity, name: &str, partition: PartitionId, planner: &mut Planner<'_>) {
+fn delete_partition(entity: &ProjectedEntity, name: &str, partition: PartitionId, planner: &mut OpPlanner<'_>) {
     planner.delete(entity, path::partition_state(name, partition));
     planner.delete(entity, path::partition(name, partition));
 }
 
 /// Creates the config before the topic, as Kafka does. So no log is ever created with the wrong config, and clients
 /// can't change the configs of a topic that doesn't exist yet.
-fn create_topic(after: &MetadataImage, id: TopicId, name: &str, planner: &mut Planner<'_>) {
+fn create_topic(after: &MetadataImage, id: TopicId, name: &str, planner: &mut OpPlanner<'_>) {
     if let Some(lost) = lost_topic(name) {
-        planner.unrepresentable([lost]);
+        planner.note_unrepresentable([lost]);
         return;
     }
-    let entity = Entity::Topic(name.into());
+    let entity = ProjectedEntity::Topic(name.into());
     configs::create_topic_config(after, name, &entity, planner);
     planner.create(&entity, path::topic(name), Some(topic_data(after, id)));
     planner.create(&entity, path::partitions(name), None);
@@ -187,11 +187,11 @@ fn create_topic(after: &MetadataImage, id: TopicId, name: &str, planner: &mut Pl
 }
 
 fn create_partition(
-    entity: &Entity,
+    entity: &ProjectedEntity,
     name: &str,
     partition: PartitionId,
     registration: &PartitionRegistration,
-    planner: &mut Planner<'_>,
+    planner: &mut OpPlanner<'_>,
 ) {
     planner.create(entity, path::partition(name, partition), None);
     create_state(entity, name, partition, registration, planner);
@@ -199,11 +199,11 @@ fn create_partition(
 
 /// Creates a partition's state. A new znode has version 0, but its version must be equal to the partition's epoch.
 fn create_state(
-    entity: &Entity,
+    entity: &ProjectedEntity,
     name: &str,
     partition: PartitionId,
     registration: &PartitionRegistration,
-    planner: &mut Planner<'_>,
+    planner: &mut OpPlanner<'_>,
 ) {
     let state_path: Arc<str> = path::partition_state(name, partition).into();
     let data = state_data(registration, planner.context.zk_epoch);
@@ -211,23 +211,23 @@ fn create_state(
     planner.pad(entity, &state_path, &data, 0, registration.partition_epoch.0);
 }
 
-fn change_topic(after: &MetadataImage, id: TopicId, changes: &PartitionChanges<'_>, planner: &mut Planner<'_>) {
+fn change_topic(after: &MetadataImage, id: TopicId, changes: &PartitionChanges<'_>, planner: &mut OpPlanner<'_>) {
     let Some(name) = after.topics().name(id).filter(|name| lost_topic(name).is_none()) else { return };
-    let entity = Entity::Topic(Arc::clone(name));
+    let entity = ProjectedEntity::Topic(Arc::clone(name));
     let reassigned = changes.iter().any(|(_, change)| match change {
-        PartitionChange::Added(_) | PartitionChange::Removed => true,
-        PartitionChange::Changed { before, after } => !same_assignment(before, after),
+        PartitionDelta::Added(_) | PartitionDelta::Removed => true,
+        PartitionDelta::Changed { before, after } => !same_assignment(before, after),
     });
     if reassigned {
         planner.set(&entity, path::topic(name), Some(topic_data(after, id)));
     }
     for (partition, change) in changes {
         match change {
-            PartitionChange::Added(registration) => create_partition(&entity, name, *partition, registration, planner),
-            PartitionChange::Changed { before, after } => {
+            PartitionDelta::Added(registration) => create_partition(&entity, name, *partition, registration, planner),
+            PartitionDelta::Changed { before, after } => {
                 change_partition(&entity, name, *partition, before, after, planner);
             }
-            PartitionChange::Removed => delete_partition(&entity, name, *partition, planner),
+            PartitionDelta::Removed => delete_partition(&entity, name, *partition, planner),
         }
     }
 }
@@ -236,12 +236,12 @@ fn change_topic(after: &MetadataImage, id: TopicId, changes: &PartitionChanges<'
 /// epoch does. Kafka merges several changes into one set, and then brokers that were not restarted ignore the next
 /// controller's requests.
 fn change_partition(
-    entity: &Entity,
+    entity: &ProjectedEntity,
     name: &str,
     partition: PartitionId,
     before: &PartitionRegistration,
     after: &PartitionRegistration,
-    planner: &mut Planner<'_>,
+    planner: &mut OpPlanner<'_>,
 ) {
     let state_path: Arc<str> = path::partition_state(name, partition).into();
     let (from, to) = (before.partition_epoch.0, after.partition_epoch.0);

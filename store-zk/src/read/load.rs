@@ -8,7 +8,7 @@ use metadata_core::id::{NodeId, PartitionId, TopicId};
 use metadata_core::store::RecordSink;
 
 use super::{BulkReader, READS_PER_REQUEST, ZnodesFuture};
-use crate::import::{Imported, Importer, TopicZnodes, is_prefixed, is_resource_type};
+use crate::import::{ImportResult, TopicZnodes, ZnodeImporter, is_prefixed, is_resource_type};
 use crate::znode::acl::{PatternType, ResourceType};
 use crate::znode::topic::TopicZnode;
 use crate::znode::{Znode, path};
@@ -30,32 +30,32 @@ const CHUNKS_IN_FLIGHT: usize = 3;
 /// then.
 pub(crate) async fn load(
     reader: &BulkReader,
-    mut importer: Importer,
+    mut importer: ZnodeImporter,
     sink: &mut (dyn RecordSink + Send),
-) -> Result<Imported> {
-    topics(reader, &mut importer, sink).await?;
-    children(reader, path::BROKER_CONFIGS, &mut importer, sink).await?;
-    let with_clients = users(reader, &mut importer, sink).await?;
-    children(reader, path::CLIENTS, &mut importer, sink).await?;
-    user_clients(reader, &with_clients, &mut importer, sink).await?;
-    children(reader, path::IPS, &mut importer, sink).await?;
+) -> Result<ImportResult> {
+    load_topics(reader, &mut importer, sink).await?;
+    load_children(reader, path::BROKER_CONFIGS, &mut importer, sink).await?;
+    let with_clients = load_users(reader, &mut importer, sink).await?;
+    load_children(reader, path::CLIENTS, &mut importer, sink).await?;
+    load_user_clients(reader, &with_clients, &mut importer, sink).await?;
+    load_children(reader, path::IPS, &mut importer, sink).await?;
     let alone = [path::PRODUCER_IDS, path::REASSIGNMENTS].map(str::to_owned).into();
-    nodes(reader, alone, &mut importer, sink).await?;
-    acl_directories(reader, path::EXTENDED_ACLS, is_prefixed, &mut importer).await?;
+    load_nodes(reader, alone, &mut importer, sink).await?;
+    load_acl_directories(reader, path::EXTENDED_ACLS, is_prefixed, &mut importer).await?;
     for pattern in PatternType::ALL {
-        acl_directories(reader, path::acl_root(pattern), is_resource_type, &mut importer).await?;
+        load_acl_directories(reader, path::acl_root(pattern), is_resource_type, &mut importer).await?;
         for resource in ResourceType::ALL {
-            children(reader, &path::acl_directory(pattern, resource), &mut importer, sink).await?;
+            load_children(reader, &path::acl_directory(pattern, resource), &mut importer, sink).await?;
         }
     }
-    children(reader, path::TOKENS, &mut importer, sink).await?;
+    load_children(reader, path::TOKENS, &mut importer, sink).await?;
     importer
         .finish()
         .map_err(|problems| Error::not_applied(ErrorKind::Invalid, problems.to_string()).with_source(problems))
 }
 
 /// A chunk of topics whose own znodes were read, and whose partitions are being read.
-struct Chunk {
+struct TopicChunk {
     topics: Vec<TopicRead>,
     states: ZnodesFuture,
 }
@@ -69,27 +69,31 @@ struct TopicRead {
     partitions: Vec<PartitionId>,
 }
 
-async fn topics(reader: &BulkReader, importer: &mut Importer, sink: &mut (dyn RecordSink + Send)) -> Result<()> {
-    let pending = importer.leaving(reader.children(path::PENDING_DELETIONS).await?);
+async fn load_topics(
+    reader: &BulkReader,
+    importer: &mut ZnodeImporter,
+    sink: &mut (dyn RecordSink + Send),
+) -> Result<()> {
+    let pending = importer.select_leaving(reader.children(path::PENDING_DELETIONS).await?);
     let (leaving, names): (Vec<_>, Vec<_>) =
         reader.children(path::TOPICS).await?.into_iter().partition(|name| pending.contains(name));
     for name in leaving {
-        importer.pending_deletion(&name);
+        importer.note_pending_deletion(&name);
     }
-    topics_of(reader, &names, importer, sink).await
+    load_named_topics(reader, &names, importer, sink).await
 }
 
 /// Imports the topics with these names.
-pub(crate) async fn topics_of(
+pub(crate) async fn load_named_topics(
     reader: &BulkReader,
     names: &[String],
-    importer: &mut Importer,
+    importer: &mut ZnodeImporter,
     sink: &mut (dyn RecordSink + Send),
 ) -> Result<()> {
     let mut unread = names.chunks(TOPICS_PER_CHUNK);
     let mut reading: VecDeque<(&[String], ZnodesFuture)> = VecDeque::new();
     let mut read: VecDeque<TopicRead> = VecDeque::new();
-    let mut chunks: VecDeque<Chunk> = VecDeque::new();
+    let mut chunks: VecDeque<TopicChunk> = VecDeque::new();
     loop {
         while reading.len() < CHUNKS_IN_FLIGHT
             && let Some(names) = unread.next()
@@ -126,7 +130,7 @@ fn decode(znode: &Znode) -> Option<TopicZnode> {
 }
 
 /// Requests the states of the partitions of as many topics as fit into a chunk.
-fn with_states(reader: &BulkReader, read: &mut VecDeque<TopicRead>) -> Chunk {
+fn with_states(reader: &BulkReader, read: &mut VecDeque<TopicRead>) -> TopicChunk {
     let mut paths = Vec::new();
     let mut topics = Vec::new();
     while let Some(topic) =
@@ -135,11 +139,11 @@ fn with_states(reader: &BulkReader, read: &mut VecDeque<TopicRead>) -> Chunk {
         paths.extend(topic.partitions.iter().map(|partition| path::partition_state(&topic.name, *partition)));
         topics.push(topic);
     }
-    Chunk { topics, states: reader.nodes(paths) }
+    TopicChunk { topics, states: reader.nodes(paths) }
 }
 
 /// What happened to a topic with partitions that have no state.
-enum Fate {
+enum TopicFate {
     /// It exists: the states that were created meanwhile, and its partitions that exist without one.
     Alive { made: BTreeMap<PartitionId, Znode>, stateless: BTreeSet<PartitionId> },
     /// It is being deleted.
@@ -152,8 +156,8 @@ enum Fate {
 
 async fn import_chunk(
     reader: &BulkReader,
-    chunk: Chunk,
-    importer: &mut Importer,
+    chunk: TopicChunk,
+    importer: &mut ZnodeImporter,
     sink: &mut (dyn RecordSink + Send),
 ) -> Result<()> {
     let mut found = chunk.states.await?.into_iter();
@@ -164,28 +168,29 @@ async fn import_chunk(
             .zip(found.by_ref())
             .filter_map(|(partition, state)| Some((*partition, state?)))
             .collect();
-        let stateless = match fate(reader, &topic, &states).await? {
-            Fate::Alive { made, stateless } => {
+        let stateless = match recheck_topic(reader, &topic, &states).await? {
+            TopicFate::Alive { made, stateless } => {
                 states.extend(made);
                 stateless
             }
-            Fate::BeingDeleted if importer.leaving([topic.name.clone()]).is_empty() => BTreeSet::new(),
-            Fate::BeingDeleted => {
-                importer.pending_deletion(&topic.name);
+            TopicFate::BeingDeleted if importer.select_leaving([topic.name.clone()]).is_empty() => BTreeSet::new(),
+            TopicFate::BeingDeleted => {
+                importer.note_pending_deletion(&topic.name);
                 continue;
             }
-            Fate::Deleted => {
-                importer.deleted_meanwhile(&topic.name);
+            TopicFate::Deleted => {
+                importer.note_deleted_meanwhile(&topic.name);
                 continue;
             }
-            Fate::MadeAnew => {
-                importer.made_anew_meanwhile(&topic.name);
+            TopicFate::MadeAnew => {
+                importer.note_recreated_meanwhile(&topic.name);
                 continue;
             }
         };
         let TopicRead { name, topic, config, .. } = &topic;
         let (topic, config) = (topic.as_ref(), config.as_ref());
-        let records = importer.topic(&TopicZnodes { name, topic, config, states: &states, stateless: &stateless });
+        let records =
+            importer.import_topic(&TopicZnodes { name, topic, config, states: &states, stateless: &stateless });
         sink.accept(records).await?;
     }
     Ok(())
@@ -194,11 +199,15 @@ async fn import_chunk(
 /// Reads a topic once more if some of its partitions have no state, because a deletion removes the states first, and a
 /// creation writes them last. The topic itself is read last, so that everything read before belongs to the topic that
 /// exists.
-async fn fate(reader: &BulkReader, topic: &TopicRead, states: &BTreeMap<PartitionId, Znode>) -> Result<Fate> {
+async fn recheck_topic(
+    reader: &BulkReader,
+    topic: &TopicRead,
+    states: &BTreeMap<PartitionId, Znode>,
+) -> Result<TopicFate> {
     let without: Vec<PartitionId> =
         topic.partitions.iter().copied().filter(|partition| !states.contains_key(partition)).collect();
     if without.is_empty() {
-        return Ok(Fate::Alive { made: BTreeMap::new(), stateless: BTreeSet::new() });
+        return Ok(TopicFate::Alive { made: BTreeMap::new(), stateless: BTreeSet::new() });
     }
     let name = &topic.name;
     let paths = without.iter().flat_map(|id| [path::partition(name, *id), path::partition_state(name, *id)]);
@@ -214,17 +223,17 @@ async fn fate(reader: &BulkReader, topic: &TopicRead, states: &BTreeMap<Partitio
     }
     let (pending, again) = (found.next().flatten(), found.next().flatten());
     Ok(match again {
-        None => Fate::Deleted,
-        Some(_) if pending.is_some() => Fate::BeingDeleted,
-        Some(again) if decode(&again).is_some_and(|again| again.topic_id != topic.topic_id) => Fate::MadeAnew,
-        Some(_) => Fate::Alive { made, stateless },
+        None => TopicFate::Deleted,
+        Some(_) if pending.is_some() => TopicFate::BeingDeleted,
+        Some(again) if decode(&again).is_some_and(|again| again.topic_id != topic.topic_id) => TopicFate::MadeAnew,
+        Some(_) => TopicFate::Alive { made, stateless },
     })
 }
 
 /// Imports users. Returns the parents of the client ids, for users that have some.
-async fn users(
+async fn load_users(
     reader: &BulkReader,
-    importer: &mut Importer,
+    importer: &mut ZnodeImporter,
     sink: &mut (dyn RecordSink + Send),
 ) -> Result<Vec<String>> {
     let mut with_clients = Vec::new();
@@ -243,10 +252,10 @@ async fn users(
 }
 
 /// Imports the client ids of many users, and lists those of many users at once.
-async fn user_clients(
+async fn load_user_clients(
     reader: &BulkReader,
     parents: &[String],
-    importer: &mut Importer,
+    importer: &mut ZnodeImporter,
     sink: &mut (dyn RecordSink + Send),
 ) -> Result<()> {
     for chunk in parents.chunks(READS_PER_REQUEST) {
@@ -257,42 +266,42 @@ async fn user_clients(
             .flat_map(|(parent, names)| names.into_iter().flatten().map(move |name| format!("{parent}/{name}")));
         let paths: Vec<String> = paths.collect();
         for chunk in paths.chunks(READS_PER_REQUEST) {
-            nodes(reader, chunk.to_vec(), importer, sink).await?;
+            load_nodes(reader, chunk.to_vec(), importer, sink).await?;
         }
     }
     Ok(())
 }
 
-async fn acl_directories(
+async fn load_acl_directories(
     reader: &BulkReader,
     parent: &str,
     known: fn(&str) -> bool,
-    importer: &mut Importer,
+    importer: &mut ZnodeImporter,
 ) -> Result<()> {
     let names = reader.children(parent).await?;
-    importer.acl_directories(parent, names.iter().map(String::as_str), known);
+    importer.note_acl_directories(parent, names.iter().map(String::as_str), known);
     Ok(())
 }
 
-async fn children(
+async fn load_children(
     reader: &BulkReader,
     parent: &str,
-    importer: &mut Importer,
+    importer: &mut ZnodeImporter,
     sink: &mut (dyn RecordSink + Send),
 ) -> Result<()> {
     let names = reader.children(parent).await?;
     for chunk in names.chunks(READS_PER_REQUEST) {
         let paths = chunk.iter().map(|name| format!("{parent}/{name}")).collect();
-        nodes(reader, paths, importer, sink).await?;
+        load_nodes(reader, paths, importer, sink).await?;
     }
     Ok(())
 }
 
 /// Imports znodes that never have children in Kafka.
-async fn nodes(
+async fn load_nodes(
     reader: &BulkReader,
     paths: Vec<String>,
-    importer: &mut Importer,
+    importer: &mut ZnodeImporter,
     sink: &mut (dyn RecordSink + Send),
 ) -> Result<()> {
     for (path, node) in paths.iter().zip(reader.nodes_with_children(paths.clone()).await?) {
@@ -305,8 +314,13 @@ async fn nodes(
     Ok(())
 }
 
-async fn accept(path: &str, znode: &Znode, importer: &mut Importer, sink: &mut (dyn RecordSink + Send)) -> Result<()> {
-    let records = importer.znode(path, znode);
+async fn accept(
+    path: &str,
+    znode: &Znode,
+    importer: &mut ZnodeImporter,
+    sink: &mut (dyn RecordSink + Send),
+) -> Result<()> {
+    let records = importer.import_znode(path, znode);
     if records.is_empty() { Ok(()) } else { sink.accept(records).await }
 }
 
@@ -315,32 +329,35 @@ async fn accept(path: &str, znode: &Znode, importer: &mut Importer, sink: &mut (
 ///
 /// # Errors
 /// `Invalid` names the first topic that is malformed.
-pub(crate) async fn assigned_replicas(reader: &BulkReader, deletes_topics: bool) -> Result<BTreeMap<NodeId, u64>> {
+pub(crate) async fn count_assigned_replicas(
+    reader: &BulkReader,
+    deletes_topics: bool,
+) -> Result<BTreeMap<NodeId, u64>> {
     let mut counts = BTreeMap::new();
     let count = |_: &str, topic: TopicZnode| {
         for replica in topic.partitions.values().flat_map(|assignment| &assignment.replicas) {
             *counts.entry(*replica).or_default() += 1;
         }
     };
-    each_assigned(reader, deletes_topics, count).await?;
+    visit_assignments(reader, deletes_topics, count).await?;
     Ok(counts)
 }
 
 /// The same topics, each with its id and the brokers of its partitions.
 ///
 /// # Errors
-/// The same as for [`assigned_replicas`].
-pub(crate) async fn assigned_topics(reader: &BulkReader, deletes_topics: bool) -> Result<Vec<AssignedTopic>> {
+/// The same as for [`count_assigned_replicas`].
+pub(crate) async fn list_assigned_topics(reader: &BulkReader, deletes_topics: bool) -> Result<Vec<AssignedTopic>> {
     let mut topics = Vec::new();
     let take = |name: &str, topic: TopicZnode| {
         let replicas = topic.partitions.into_iter().map(|(partition, assignment)| (partition, assignment.replicas));
         topics.push(AssignedTopic { name: name.to_owned(), id: topic.topic_id, replicas: replicas.collect() });
     };
-    each_assigned(reader, deletes_topics, take).await?;
+    visit_assignments(reader, deletes_topics, take).await?;
     Ok(topics)
 }
 
-async fn each_assigned(
+async fn visit_assignments(
     reader: &BulkReader,
     deletes_topics: bool,
     mut take: impl FnMut(&str, TopicZnode),

@@ -14,7 +14,7 @@ use futures::future::BoxFuture;
 use metadata_core::error::Result;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-pub(crate) use load::{assigned_replicas, assigned_topics, load, topics_of};
+pub(crate) use load::{count_assigned_replicas, list_assigned_topics, load, load_named_topics};
 
 use crate::client::{NodeData, ReadOutcome, ZkCode, ZkError, ZkFuture, ZkRead, ZkSession};
 use crate::error::zk_error;
@@ -119,12 +119,12 @@ impl BulkReader {
         take: fn(&ReadCounters, ReadOutcome) -> Option<T>,
     ) -> ManyFuture<T> {
         let mut requests =
-            Requests { reader: self.clone(), request, unissued: paths.into_iter(), issued: VecDeque::new() };
+            ReadRequests { reader: self.clone(), request, unissued: paths.into_iter(), issued: VecDeque::new() };
         requests.issue();
         let counters = Arc::clone(&self.counters);
         Box::pin(async move {
             let mut found = Vec::with_capacity(requests.unissued.len());
-            while let Some(Issued { paths, answer, _room }) = requests.next() {
+            while let Some(IssuedRead { paths, answer, _room }) = requests.take_oldest() {
                 for (path, outcome) in
                     paths.into_iter().zip(answer.await.map_err(|error| zk_error("read of many znodes", error))?)
                 {
@@ -143,21 +143,21 @@ impl BulkReader {
 }
 
 /// The requests of one read, in the order of its paths.
-struct Requests {
+struct ReadRequests {
     reader: BulkReader,
     request: fn(String) -> ZkRead,
     unissued: std::vec::IntoIter<String>,
-    issued: VecDeque<Issued>,
+    issued: VecDeque<IssuedRead>,
 }
 
-struct Issued {
+struct IssuedRead {
     paths: Vec<String>,
     answer: ZkFuture<Vec<ReadOutcome>>,
     /// Released with the answer.
     _room: Option<OwnedSemaphorePermit>,
 }
 
-impl Requests {
+impl ReadRequests {
     /// Issues as many requests as there is room for.
     fn issue(&mut self) {
         while self.unissued.len() > 0
@@ -169,7 +169,7 @@ impl Requests {
 
     /// The oldest request, which the caller now waits for. If reads that are awaited later take up all the room, one
     /// more request is issued beyond the limit, because this read would otherwise wait for them.
-    fn next(&mut self) -> Option<Issued> {
+    fn take_oldest(&mut self) -> Option<IssuedRead> {
         self.issue();
         if self.issued.is_empty() && self.unissued.len() > 0 {
             self.issue_one(None);
@@ -181,7 +181,7 @@ impl Requests {
         let paths: Vec<String> = self.unissued.by_ref().take(READS_PER_REQUEST).collect();
         self.reader.counters.requests.fetch_add(1, Ordering::Relaxed);
         let answer = self.reader.session.multi_read(paths.iter().cloned().map(self.request).collect());
-        self.issued.push_back(Issued { paths, answer, _room: room });
+        self.issued.push_back(IssuedRead { paths, answer, _room: room });
     }
 }
 

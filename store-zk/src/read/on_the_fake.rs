@@ -11,25 +11,25 @@ use tokio::sync::watch;
 
 use super::*;
 use crate::client::{
-    Children, NodeData, OpResult, SessionId, SessionState, Stat, WatchFuture, ZkAcl, ZkConnector as _, ZkOp,
+    ChildList, NodeData, OpResult, SessionId, SessionState, Stat, WatchFuture, ZkAcl, ZkConnector as _, ZkOp,
 };
 use crate::fake::FakeZooKeeper;
-use crate::import::{ImportContext, Imported, Importer};
+use crate::import::{ImportContext, ImportResult, ZnodeImporter};
 use crate::znode::path;
 
 /// What another client does right before a znode is read, once for each.
-type Meanwhile = Vec<(String, Vec<ZkOp>)>;
+type ConcurrentChange = Vec<(String, Vec<ZkOp>)>;
 
 /// A session that counts multi-reads whose answers have not been taken yet.
-struct Observed {
+struct CountingSession {
     inner: Arc<dyn ZkSession>,
     zookeeper: FakeZooKeeper,
     in_flight: Arc<AtomicUsize>,
     in_flight_max: AtomicUsize,
-    meanwhile: Mutex<Meanwhile>,
+    meanwhile: Mutex<ConcurrentChange>,
 }
 
-impl ZkSession for Observed {
+impl ZkSession for CountingSession {
     fn multi_read(&self, reads: Vec<ZkRead>) -> ZkFuture<Vec<ReadOutcome>> {
         let mut meanwhile = self.meanwhile.lock().unwrap_or_else(PoisonError::into_inner);
         let due = |(path, _): &(String, Vec<ZkOp>)| reads.iter().any(|read| read.path() == path);
@@ -47,7 +47,7 @@ impl ZkSession for Observed {
         })
     }
 
-    fn get_children(&self, path: &str) -> ZkFuture<Children> {
+    fn get_children(&self, path: &str) -> ZkFuture<ChildList> {
         self.inner.get_children(path)
     }
 
@@ -91,7 +91,7 @@ impl ZkSession for Observed {
         self.inner.watch_data(path)
     }
 
-    fn watch_children(&self, path: &str) -> ZkFuture<(Children, WatchFuture)> {
+    fn watch_children(&self, path: &str) -> ZkFuture<(ChildList, WatchFuture)> {
         self.inner.watch_children(path)
     }
 
@@ -125,8 +125,8 @@ fn zookeeper<'a>(znodes: impl IntoIterator<Item = (&'a str, &'a str)>) -> FakeZo
     zookeeper
 }
 
-async fn observe(zookeeper: &FakeZooKeeper, meanwhile: Meanwhile) -> (Arc<Observed>, BulkReader) {
-    let session = Arc::new(Observed {
+async fn observe(zookeeper: &FakeZooKeeper, meanwhile: ConcurrentChange) -> (Arc<CountingSession>, BulkReader) {
+    let session = Arc::new(CountingSession {
         inner: zookeeper.connector().connect().await.unwrap(),
         zookeeper: zookeeper.clone(),
         in_flight: Arc::default(),
@@ -137,10 +137,10 @@ async fn observe(zookeeper: &FakeZooKeeper, meanwhile: Meanwhile) -> (Arc<Observ
     (session, reader)
 }
 
-async fn load_all(reader: &BulkReader) -> Result<(Vec<VersionedRecord>, Imported)> {
+async fn load_all(reader: &BulkReader) -> Result<(Vec<VersionedRecord>, ImportResult)> {
     let mut records = Vec::new();
     let context = ImportContext { secret: None, metadata_version: MetadataVersion::V3_9_IV0 };
-    let imported = load(reader, Importer::new(context), &mut records).await?;
+    let imported = load(reader, ZnodeImporter::new(context), &mut records).await?;
     Ok((records, imported))
 }
 
@@ -243,7 +243,7 @@ async fn load_topics(trigger: &str, ops: Vec<ZkOp>) -> Result<(Vec<String>, Vec<
     load_topics_while(vec![(trigger.to_owned(), ops)]).await
 }
 
-async fn load_topics_while(meanwhile: Meanwhile) -> Result<(Vec<String>, Vec<String>)> {
+async fn load_topics_while(meanwhile: ConcurrentChange) -> Result<(Vec<String>, Vec<String>)> {
     let (a, b) = (topic(b'Q', &[0]), topic(b'g', &[0]));
     let zookeeper = zookeeper([
         ("/brokers/topics/a", a.as_str()),

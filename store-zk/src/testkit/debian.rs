@@ -17,13 +17,13 @@ pub(super) fn install(packages: &[&str], say: &dyn Fn(&str)) -> Result<(), Strin
     }
     say(&format!("installing {} with apt-get", packages.join(" and ")));
     // The update may fail, because an old package list is better than none: only the installation has to succeed.
-    _ = apt_get(&["update"]);
+    _ = run_apt_get(&["update"]);
     let mut arguments = vec!["install", "--yes", "--no-install-recommends"];
     arguments.extend(packages);
-    apt_get(&arguments)
+    run_apt_get(&arguments)
 }
 
-fn apt_get(arguments: &[&str]) -> Result<(), String> {
+fn run_apt_get(arguments: &[&str]) -> Result<(), String> {
     let run = Command::new("apt-get").args(arguments).env("DEBIAN_FRONTEND", "noninteractive").output();
     match run {
         Ok(output) if output.status.success() => Ok(()),

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::debian;
-use super::maven::{Artifact, class_path, jars_in, maven_jars};
+use super::maven::{MavenArtifact, class_path, list_jars, maven_jars};
 
 /// A release line of ZooKeeper.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -39,13 +39,13 @@ impl ZooKeeperRelease {
 
     /// ZooKeeper's own logger logs everything by default, so the simple one is used instead. ZooKeeper's project file
     /// doesn't include the last two artifacts, but without them the server starts and never serves.
-    fn artifacts(self) -> [Artifact; 4] {
-        let server = Artifact::new("org.apache.zookeeper", "zookeeper", self.version());
+    fn artifacts(self) -> [MavenArtifact; 4] {
+        let server = MavenArtifact::new("org.apache.zookeeper", "zookeeper", self.version());
         [
-            Artifact { without: &["ch.qos.logback"], ..server },
-            Artifact::new("org.slf4j", "slf4j-simple", "1.7.30"),
-            Artifact::new("io.dropwizard.metrics", "metrics-core", "4.1.12.1"),
-            Artifact::new("org.xerial.snappy", "snappy-java", "1.1.10.5"),
+            MavenArtifact { without: &["ch.qos.logback"], ..server },
+            MavenArtifact::new("org.slf4j", "slf4j-simple", "1.7.30"),
+            MavenArtifact::new("io.dropwizard.metrics", "metrics-core", "4.1.12.1"),
+            MavenArtifact::new("org.xerial.snappy", "snappy-java", "1.1.10.5"),
         ]
     }
 }
@@ -109,7 +109,7 @@ pub fn find_java() -> Option<String> {
 }
 
 fn from_home(home: &Path, java: &str) -> Result<ZooKeeperProgram, String> {
-    let jars = jars_in(&home.join("lib")).or_else(|_| jars_in(home));
+    let jars = list_jars(&home.join("lib")).or_else(|_| list_jars(home));
     match jars {
         Ok(jars) if jars.iter().any(|jar| is_zookeeper_jar(jar)) => Ok(ZooKeeperProgram {
             java: java.to_owned(),

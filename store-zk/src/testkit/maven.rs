@@ -11,7 +11,7 @@ const DEBIAN_PACKAGE: &str = "maven";
 
 /// A dependency, by its Maven coordinates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Artifact {
+pub struct MavenArtifact {
     /// The group id.
     pub group: &'static str,
     /// The artifact id.
@@ -24,7 +24,7 @@ pub struct Artifact {
     pub without: &'static [&'static str],
 }
 
-impl Artifact {
+impl MavenArtifact {
     /// The artifact with all its transitive dependencies.
     pub const fn new(group: &'static str, name: &'static str, version: &'static str) -> Self {
         Self { group, name, version, classifier: None, without: &[] }
@@ -39,8 +39,8 @@ impl Artifact {
 ///
 /// # Errors
 /// There is no Maven and it can't be installed, or it can't download; the message contains a remedy.
-pub fn maven_jars(name: &str, artifacts: &[Artifact], say: &dyn Fn(&str)) -> Result<Vec<PathBuf>, String> {
-    Cache { folder: target_folder().join(name), pom: pom(name, artifacts) }.jars(|pom, jars| {
+pub fn maven_jars(name: &str, artifacts: &[MavenArtifact], say: &dyn Fn(&str)) -> Result<Vec<PathBuf>, String> {
+    JarCache { folder: target_folder().join(name), pom: pom(name, artifacts) }.jars(|pom, jars| {
         ensure_maven(say)?;
         say(&format!("fetching {name} with Maven into {}", jars.display()));
         fetch(pom, jars).map_err(|reason| {
@@ -50,12 +50,12 @@ pub fn maven_jars(name: &str, artifacts: &[Artifact], say: &dyn Fn(&str)) -> Res
 }
 
 /// The jars of one project.
-struct Cache {
+struct JarCache {
     folder: PathBuf,
     pom: String,
 }
 
-impl Cache {
+impl JarCache {
     /// Returns the existing jars, or calls `fetch` with the project's file and the folder for the jars.
     fn jars(&self, fetch: impl FnOnce(&Path, &Path) -> Result<(), String>) -> Result<Vec<PathBuf>, String> {
         let in_cache = |error: io::Error| format!("{}: {error}", self.folder.display());
@@ -66,7 +66,7 @@ impl Cache {
         let [complete, project, jars] = ["complete", "pom.xml", "lib"].map(|name| self.folder.join(name));
         // The mark contains the project that is complete, so that a change of the project is noticed.
         if fs::read_to_string(&complete).is_ok_and(|of| of == self.pom) {
-            return jars_in(&jars).map_err(in_cache);
+            return list_jars(&jars).map_err(in_cache);
         }
         // An interrupted run may have left an incomplete jar.
         match fs::remove_dir_all(&jars) {
@@ -75,7 +75,7 @@ impl Cache {
         }
         fs::write(&project, &self.pom).map_err(in_cache)?;
         fetch(&project, &jars)?;
-        let found = jars_in(&jars).map_err(in_cache)?;
+        let found = list_jars(&jars).map_err(in_cache)?;
         fs::write(&complete, &self.pom).map_err(in_cache)?;
         Ok(found)
     }
@@ -110,7 +110,7 @@ fn fetch(project: &Path, jars: &Path) -> Result<(), String> {
 }
 
 /// A project that only has dependencies.
-fn pom(name: &str, artifacts: &[Artifact]) -> String {
+fn pom(name: &str, artifacts: &[MavenArtifact]) -> String {
     let dependencies: String = artifacts.iter().map(dependency).collect();
     format!(
         r#"<?xml version="1.0" encoding="UTF-8"?>
@@ -126,8 +126,8 @@ fn pom(name: &str, artifacts: &[Artifact]) -> String {
     )
 }
 
-fn dependency(artifact: &Artifact) -> String {
-    let Artifact { group, name, version, classifier, without } = artifact;
+fn dependency(artifact: &MavenArtifact) -> String {
+    let MavenArtifact { group, name, version, classifier, without } = artifact;
     let classifier = classifier.map(|name| format!("<classifier>{name}</classifier>")).unwrap_or_default();
     let exclusions: String = without
         .iter()
@@ -140,7 +140,7 @@ fn dependency(artifact: &Artifact) -> String {
     )
 }
 
-pub(super) fn jars_in(folder: &Path) -> io::Result<Vec<PathBuf>> {
+pub(super) fn list_jars(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut jars = Vec::new();
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
@@ -185,7 +185,7 @@ mod on_files {
     #[test]
     fn what_is_complete_is_not_fetched_again_until_something_else_is_asked_for() {
         let folder = tempfile::tempdir().unwrap();
-        let cache = |pom: &str| Cache { folder: folder.path().join("kafka"), pom: pom.to_owned() };
+        let cache = |pom: &str| JarCache { folder: folder.path().join("kafka"), pom: pom.to_owned() };
         let first = cache("one").jars(|project, jars| {
             assert_eq!(fs::read_to_string(project).unwrap(), "one");
             put(jars, &["b.jar", "a.jar", "notes.txt"])
@@ -200,7 +200,7 @@ mod on_files {
     #[test]
     fn what_was_not_fetched_to_its_end_is_fetched_anew() {
         let folder = tempfile::tempdir().unwrap();
-        let cache = Cache { folder: folder.path().to_owned(), pom: "one".to_owned() };
+        let cache = JarCache { folder: folder.path().to_owned(), pom: "one".to_owned() };
         let failed = cache.jars(|_, jars| {
             put(jars, &["half.jar"])?;
             Err("the network went away".to_owned())
@@ -217,8 +217,8 @@ mod tests {
 
     #[test]
     fn a_project_names_each_artifact_and_what_is_left_out() {
-        let plain = Artifact::new("g", "a", "1");
-        let text = pom("x-1", &[plain, Artifact { name: "b", without: &["log"], ..plain }]);
+        let plain = MavenArtifact::new("g", "a", "1");
+        let text = pom("x-1", &[plain, MavenArtifact { name: "b", without: &["log"], ..plain }]);
         for expected in [
             "<artifactId>x-1</artifactId>",
             "<dependency><groupId>g</groupId><artifactId>a</artifactId><version>1</version></dependency>",

@@ -13,5 +13,5 @@ pub mod server;
 mod shared;
 
 pub use self::install::{ZooKeeperProgram, ZooKeeperRelease, find_java, find_zookeeper};
-pub use self::maven::{Artifact, class_path, maven_jars};
-pub use self::shared::{shared_server, shared_server_of, unique_path};
+pub use self::maven::{MavenArtifact, class_path, maven_jars};
+pub use self::shared::{start_shared_server, start_shared_server_of, unique_path};

@@ -30,7 +30,7 @@ const MULTI: i32 = 14;
 
 /// Which requests count for a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Requests {
+pub enum RequestFilter {
     /// All except heartbeats and those for connecting (authentication, closing).
     Any,
     /// Multis.
@@ -48,7 +48,7 @@ pub enum ProxyFault {
 }
 
 /// The state that all connections share.
-struct Switches {
+struct ProxySwitches {
     delay: Duration,
     refusing: bool,
     any_seen: u64,
@@ -60,9 +60,9 @@ struct Switches {
     last_operation: Option<Vec<u8>>,
 }
 
-impl Switches {
+impl ProxySwitches {
     /// Counts a request of this type and returns the fault for it, if any.
-    fn next(&mut self, kind: i32) -> Option<ProxyFault> {
+    fn count_request(&mut self, kind: i32) -> Option<ProxyFault> {
         if !is_counted(kind) {
             return None;
         }
@@ -79,24 +79,24 @@ fn is_counted(kind: i32) -> bool {
     kind > 0 && !matches!(kind, PING | 100 | 102)
 }
 
-struct Shared {
+struct ProxyState {
     upstream: SocketAddr,
-    switches: Mutex<Switches>,
+    switches: Mutex<ProxySwitches>,
     /// Incremented to cut all connections.
     cuts: watch::Sender<u64>,
     frozen: watch::Sender<bool>,
     holds_requests: watch::Sender<bool>,
 }
 
-impl Shared {
-    fn switches(&self) -> MutexGuard<'_, Switches> {
+impl ProxyState {
+    fn switches(&self) -> MutexGuard<'_, ProxySwitches> {
         self.switches.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Counts a request and returns the fault for it, if any.
     fn fault_for(&self, frame: &[u8]) -> Option<ProxyFault> {
         let mut switches = self.switches();
-        let fault = switches.next(number_at(frame, 4)?);
+        let fault = switches.count_request(number_at(frame, 4)?);
         if switches.last_operation.take_if(|bytes| frame.windows(bytes.len()).any(|it| it == *bytes)).is_none() {
             return fault;
         }
@@ -109,7 +109,7 @@ impl Shared {
 /// The proxy. Dropping it cuts all connections.
 pub struct FaultProxy {
     address: SocketAddr,
-    shared: Arc<Shared>,
+    shared: Arc<ProxyState>,
     accepting: JoinHandle<()>,
 }
 
@@ -121,7 +121,7 @@ impl FaultProxy {
     pub async fn start(upstream: SocketAddr) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let address = listener.local_addr()?;
-        let switches = Switches {
+        let switches = ProxySwitches {
             delay: Duration::ZERO,
             refusing: false,
             any_seen: 0,
@@ -131,7 +131,7 @@ impl FaultProxy {
             by_multi: BTreeMap::new(),
             last_operation: None,
         };
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(ProxyState {
             upstream,
             switches: Mutex::new(switches),
             cuts: watch::Sender::new(0),
@@ -173,14 +173,14 @@ impl FaultProxy {
     }
 
     /// Lets `skip` more of `requests` pass, over all connections, and applies `fault` to the next one.
-    pub fn fail(&self, requests: Requests, skip: u64, fault: ProxyFault) {
+    pub fn fail(&self, requests: RequestFilter, skip: u64, fault: ProxyFault) {
         let mut switches = self.shared.switches();
         match requests {
-            Requests::Any => {
+            RequestFilter::Any => {
                 let number = switches.any_seen + skip;
                 switches.by_any.insert(number, fault);
             }
-            Requests::Multi => {
+            RequestFilter::Multi => {
                 let number = switches.multis_seen + skip;
                 switches.by_multi.insert(number, fault);
             }
@@ -203,11 +203,11 @@ impl FaultProxy {
     }
 
     /// How many requests were seen so far, including those hit by a fault.
-    pub fn seen(&self, requests: Requests) -> u64 {
+    pub fn seen(&self, requests: RequestFilter) -> u64 {
         let switches = self.shared.switches();
         match requests {
-            Requests::Any => switches.any_seen,
-            Requests::Multi => switches.multis_seen,
+            RequestFilter::Any => switches.any_seen,
+            RequestFilter::Multi => switches.multis_seen,
         }
     }
 }
@@ -219,7 +219,7 @@ impl Drop for FaultProxy {
     }
 }
 
-async fn accept(listener: TcpListener, shared: Arc<Shared>) {
+async fn accept(listener: TcpListener, shared: Arc<ProxyState>) {
     while let Ok((client, _)) = listener.accept().await {
         if shared.switches().refusing {
             continue;
@@ -239,7 +239,7 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) {
 
 /// The state of one connection, and where a fault ends it.
 #[derive(Default)]
-struct Progress(Mutex<ProgressState>);
+struct ConnectionProgress(Mutex<ProgressState>);
 
 #[derive(Default)]
 struct ProgressState {
@@ -251,12 +251,12 @@ struct ProgressState {
     draining: bool,
 }
 
-impl Progress {
+impl ConnectionProgress {
     fn state(&self) -> MutexGuard<'_, ProgressState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn sent(&self, xid: Option<i32>) {
+    fn note_sent(&self, xid: Option<i32>) {
         self.state().open.extend(xid);
     }
 
@@ -285,20 +285,20 @@ impl Progress {
     }
 }
 
-async fn serve(client: TcpStream, shared: &Shared) -> io::Result<()> {
+async fn serve(client: TcpStream, shared: &ProxyState) -> io::Result<()> {
     let server = TcpStream::connect(shared.upstream).await?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     let (mut from_client, mut to_client) = client.into_split();
     let (mut from_server, mut to_server) = server.into_split();
-    let progress = Progress::default();
+    let progress = ConnectionProgress::default();
     let Some(first) = read_frame(&mut from_client).await? else {
         // A four-letter command, or a client that disconnected.
         return Ok(());
     };
     let connect = match first {
-        Frame::Whole(connect) => connect,
-        Frame::Raw(start) => {
+        ProxyFrame::Whole(connect) => connect,
+        ProxyFrame::Raw(start) => {
             to_server.write_all(&start).await?;
             return tokio::select! {
                 copied = tokio::io::copy(&mut from_server, &mut to_client) => copied.map(drop),
@@ -317,7 +317,7 @@ async fn serve(client: TcpStream, shared: &Shared) -> io::Result<()> {
     }
 }
 
-enum Frame {
+enum ProxyFrame {
     /// A whole frame, including its length.
     Whole(Vec<u8>),
     /// Four bytes that are not a length.
@@ -325,19 +325,19 @@ enum Frame {
 }
 
 /// Reads the next frame; `None` at the end of the stream.
-async fn read_frame(stream: &mut OwnedReadHalf) -> io::Result<Option<Frame>> {
+async fn read_frame(stream: &mut OwnedReadHalf) -> io::Result<Option<ProxyFrame>> {
     let mut length = [0; 4];
     if let Err(error) = stream.read_exact(&mut length).await {
         return if error.kind() == io::ErrorKind::UnexpectedEof { Ok(None) } else { Err(error) };
     }
     let size = u32::from_be_bytes(length);
     if size > FRAME_SIZE_MAX {
-        return Ok(Some(Frame::Raw(length)));
+        return Ok(Some(ProxyFrame::Raw(length)));
     }
     let mut frame = length.to_vec();
     // The buffer grows with the received data, not with the announced length.
     let got = stream.take(u64::from(size)).read_to_end(&mut frame).await?;
-    Ok((got == size as usize).then_some(Frame::Whole(frame)))
+    Ok((got == size as usize).then_some(ProxyFrame::Whole(frame)))
 }
 
 /// The big-endian number at `offset` after the frame's length.
@@ -346,7 +346,7 @@ fn number_at(frame: &[u8], offset: usize) -> Option<i32> {
     Some(i32::from_be_bytes(bytes.try_into().ok()?))
 }
 
-async fn thawed(shared: &Shared) {
+async fn wait_until_thawed(shared: &ProxyState) {
     // The sender is in `shared`, so it can't be gone.
     _ = shared.frozen.subscribe().wait_for(|frozen| !frozen).await;
 }
@@ -355,9 +355,9 @@ async fn thawed(shared: &Shared) {
 async fn take_requests(
     from_client: &mut OwnedReadHalf,
     queue: mpsc::Sender<Vec<u8>>,
-    shared: &Shared,
+    shared: &ProxyState,
 ) -> io::Result<()> {
-    while let Ok(Some(Frame::Whole(frame))) = read_frame(from_client).await {
+    while let Ok(Some(ProxyFrame::Whole(frame))) = read_frame(from_client).await {
         let is_multi = number_at(&frame, 4) == Some(MULTI);
         if queue.send(frame).await.is_err() {
             break;
@@ -373,15 +373,15 @@ async fn take_requests(
 async fn give_requests(
     mut queued: mpsc::Receiver<Vec<u8>>,
     to_server: &mut OwnedWriteHalf,
-    shared: &Shared,
-    progress: &Progress,
+    shared: &ProxyState,
+    progress: &ConnectionProgress,
 ) -> io::Result<()> {
     while let Some(frame) = queued.recv().await {
         _ = shared.holds_requests.subscribe().wait_for(|holds| !holds).await;
-        thawed(shared).await;
+        wait_until_thawed(shared).await;
         match shared.fault_for(&frame) {
             None => {
-                progress.sent(number_at(&frame, 0));
+                progress.note_sent(number_at(&frame, 0));
                 to_server.write_all(&frame).await?;
             }
             Some(fault) => {
@@ -403,11 +403,11 @@ async fn give_requests(
 async fn take_replies(
     from_server: &mut OwnedReadHalf,
     queue: mpsc::Sender<(Instant, Vec<u8>)>,
-    shared: &Shared,
-    progress: &Progress,
+    shared: &ProxyState,
+    progress: &ConnectionProgress,
 ) -> io::Result<()> {
     let mut is_first = true;
-    while let Some(Frame::Whole(frame)) = read_frame(from_server).await? {
+    while let Some(ProxyFrame::Whole(frame)) = read_frame(from_server).await? {
         // The first frame answers the connect request and has no xid.
         let xid = if std::mem::take(&mut is_first) { None } else { number_at(&frame, 0) };
         if progress.is_lost(xid) {
@@ -427,11 +427,11 @@ async fn take_replies(
 async fn give_replies(
     to_client: &mut OwnedWriteHalf,
     mut queued: mpsc::Receiver<(Instant, Vec<u8>)>,
-    shared: &Shared,
+    shared: &ProxyState,
 ) -> io::Result<()> {
     while let Some((due, frame)) = queued.recv().await {
         sleep_until(due).await;
-        thawed(shared).await;
+        wait_until_thawed(shared).await;
         to_client.write_all(&frame).await?;
     }
     to_client.shutdown().await

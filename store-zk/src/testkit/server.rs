@@ -8,7 +8,7 @@ use std::process::Stdio;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use local_process::{Process, take_port};
+use local_process::{ChildProcess, take_port};
 use tempfile::TempDir;
 use thiserror::Error;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -16,7 +16,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::install::{ZooKeeperProgram, ZooKeeperRelease, find_zookeeper};
-use crate::client::config::Credentials;
+use crate::client::config::ZkCredentials;
 
 const MAIN_CLASS: &str = "org.apache.zookeeper.server.quorum.QuorumPeerMain";
 
@@ -78,7 +78,7 @@ pub struct ServerOptions {
     /// If set, the server also listens with TLS, on a port of its own.
     pub tls: Option<ServerTls>,
     /// The users for SASL DIGEST-MD5. Clients may still connect without authentication, unless `extra` forbids it.
-    pub sasl: Vec<Credentials>,
+    pub sasl: Vec<ZkCredentials>,
     /// Additional lines of `zoo.cfg`.
     pub extra: Vec<String>,
     /// The folder for data and logs, instead of a temporary one.
@@ -107,7 +107,7 @@ impl Default for ServerOptions {
 
 /// The ports of one server.
 #[derive(Debug, Clone, Copy)]
-struct Ports {
+struct ServerPorts {
     client: u16,
     secure: u16,
     peer: u16,
@@ -115,12 +115,12 @@ struct Ports {
 }
 
 /// The folder of a server's files.
-enum Folder {
+enum ServerFolder {
     Temporary(TempDir),
     Given(PathBuf),
 }
 
-impl Folder {
+impl ServerFolder {
     fn path(&self) -> &Path {
         match self {
             Self::Temporary(folder) => folder.path(),
@@ -132,12 +132,12 @@ impl Folder {
 /// A real ZooKeeper server. Dropping it kills the process and deletes a temporary folder.
 pub struct ZkServer {
     /// Dropped before the folder is removed.
-    process: Option<Process>,
+    process: Option<ChildProcess>,
     options: ServerOptions,
-    ports: Ports,
-    folder: Folder,
+    ports: ServerPorts,
+    folder: ServerFolder,
     /// The ports of all members, if this is an ensemble.
-    members: Vec<Ports>,
+    members: Vec<ServerPorts>,
     /// The server's id in an ensemble, from 1.
     id: usize,
 }
@@ -158,10 +158,10 @@ async fn find_program(release: ZooKeeperRelease) -> Result<(), ServerError> {
 }
 
 /// Four ports that are free now.
-fn free_ports() -> io::Result<Ports> {
+fn free_ports() -> io::Result<ServerPorts> {
     // All ports are held until the last one is found, so that they differ.
     let [client, secure, peer, election] = [take_port()?, take_port()?, take_port()?, take_port()?];
-    Ok(Ports { client: client.0, secure: secure.0, peer: peer.0, election: election.0 })
+    Ok(ServerPorts { client: client.0, secure: secure.0, peer: peer.0, election: election.0 })
 }
 
 impl ZkServer {
@@ -185,8 +185,8 @@ impl ZkServer {
 
     fn new(options: ServerOptions) -> Result<Self, ServerError> {
         let folder = match &options.folder {
-            Some(folder) => Folder::Given(folder.clone()),
-            None => Folder::Temporary(
+            Some(folder) => ServerFolder::Given(folder.clone()),
+            None => ServerFolder::Temporary(
                 TempDir::with_prefix("zookeeper-").map_err(|error| ServerError::io("no temporary folder", &error))?,
             ),
         };
@@ -216,7 +216,7 @@ impl ZkServer {
 
     /// The id of the Java process while it runs.
     pub fn pid(&self) -> Option<u32> {
-        self.process.as_ref().map(Process::pid)
+        self.process.as_ref().map(ChildProcess::pid)
     }
 
     /// Kills the server (SIGKILL) and waits until the process has ended.
@@ -243,7 +243,7 @@ impl ZkServer {
             .and_then(|log| Ok((log.try_clone()?, log)))
             .map_err(|error| ServerError::io(&self.log_file().display().to_string(), &error))?;
         let arguments = self.arguments(program, &folder);
-        let process = Process::spawn(&program.java, &arguments, |command| {
+        let process = ChildProcess::spawn(&program.java, &arguments, |command| {
             command.current_dir(&folder).stdin(Stdio::null()).stdout(log.0).stderr(log.1);
         });
         let process = process.map_err(|error| ServerError::io("ZooKeeper can't be started", &error))?;
@@ -261,10 +261,10 @@ impl ZkServer {
         let limit = if self.members.is_empty() { START_TIMEOUT } else { ENSEMBLE_START_TIMEOUT };
         let deadline = Instant::now() + limit;
         loop {
-            if self.mode().await.is_some() {
+            if self.read_mode().await.is_some() {
                 return Ok(());
             }
-            if let Some(status) = self.process.as_ref().and_then(Process::ended) {
+            if let Some(status) = self.process.as_ref().and_then(ChildProcess::ended) {
                 return Err(ServerError(format!("ZooKeeper ended at once ({status}):\n{}", self.log_tail())));
             }
             if Instant::now() >= deadline {
@@ -276,8 +276,8 @@ impl ZkServer {
     }
 
     /// `standalone`, `leader` or `follower`; `None` while it doesn't serve requests.
-    pub async fn mode(&self) -> Option<String> {
-        let answer = self.four_letter("srvr").await.ok()?;
+    pub async fn read_mode(&self) -> Option<String> {
+        let answer = self.send_four_letter_word("srvr").await.ok()?;
         let mode = answer.lines().find_map(|line| line.strip_prefix("Mode: "))?;
         Some(mode.trim().to_owned())
     }
@@ -309,7 +309,7 @@ impl ZkServer {
     ///
     /// # Errors
     /// There is no connection, or no complete answer within 2 s.
-    pub async fn four_letter(&self, command: &str) -> io::Result<String> {
+    pub async fn send_four_letter_word(&self, command: &str) -> io::Result<String> {
         let ask = async {
             let mut stream = TcpStream::connect(self.socket_address()).await?;
             stream.write_all(command.as_bytes()).await?;
@@ -393,7 +393,7 @@ impl ZkServer {
             // machine): short limits make it retry sooner.
             lines.extend(["initLimit=8", "syncLimit=8", "standaloneEnabled=false"].map(str::to_owned));
             for (i, member) in self.members.iter().enumerate() {
-                let Ports { client, peer, election, .. } = member;
+                let ServerPorts { client, peer, election, .. } = member;
                 lines.push(format!("server.{}=127.0.0.1:{peer}:{election};127.0.0.1:{client}", i + 1));
             }
         }
@@ -491,9 +491,9 @@ impl ZkEnsemble {
     }
 
     /// The index of the leader, if there is one.
-    pub async fn leader(&self) -> Option<usize> {
+    pub async fn find_leader(&self) -> Option<usize> {
         for (i, server) in self.servers.iter().enumerate() {
-            if server.mode().await.as_deref() == Some("leader") {
+            if server.read_mode().await.as_deref() == Some("leader") {
                 return Some(i);
             }
         }

@@ -18,15 +18,15 @@ const FOLDER_PREFIX: &str = "shared-zookeeper-";
 ///
 /// # Errors
 /// The same as for [`ZkServer::start`]. A test that needs a real ZooKeeper must fail then, not skip.
-pub async fn shared_server() -> Result<&'static ZkServer, ServerError> {
-    shared_server_of(ZooKeeperRelease::default()).await
+pub async fn start_shared_server() -> Result<&'static ZkServer, ServerError> {
+    start_shared_server_of(ZooKeeperRelease::default()).await
 }
 
-/// As [`shared_server`], of this release.
+/// As [`start_shared_server`], of this release.
 ///
 /// # Errors
 /// The same.
-pub async fn shared_server_of(release: ZooKeeperRelease) -> Result<&'static ZkServer, ServerError> {
+pub async fn start_shared_server_of(release: ZooKeeperRelease) -> Result<&'static ZkServer, ServerError> {
     static SERVERS: [OnceCell<ZkServer>; ZooKeeperRelease::ALL.len()] = [const { OnceCell::const_new() }; _];
     let start = || async {
         let folder = Some(own_folder(&target_folder()).join(release.version()));

@@ -3,7 +3,7 @@
 
 /// The access list that a new znode gets (Kafka: `ZkData.defaultAcls`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Access {
+pub enum ZnodeAccess {
     /// `world:anyone` has all rights.
     Open,
     /// The creator has all rights, and any client may read.
@@ -19,13 +19,13 @@ const SENSITIVE: [&str; 3] = ["/config/users", "/config/brokers", "/delegation_t
 ///
 /// The path must be complete. Kafka's migration chooses the list of new config nodes by the path without its root, so
 /// that any client can read credentials.
-pub fn access_for(path: &str, secure: bool) -> Access {
+pub fn access_for(path: &str, secure: bool) -> ZnodeAccess {
     if !secure || path == "/consumers" {
-        Access::Open
+        ZnodeAccess::Open
     } else if SENSITIVE.iter().any(|prefix| path.starts_with(prefix)) {
-        Access::CreatorOnly
+        ZnodeAccess::CreatorOnly
     } else {
-        Access::CreatorAndReaders
+        ZnodeAccess::CreatorAndReaders
     }
 }
 
@@ -36,22 +36,22 @@ mod tests {
     #[test]
     fn access_lists_are_kafkas() {
         let cases = [
-            ("/consumers", Access::Open),
-            ("/consumers/g", Access::CreatorAndReaders),
-            ("/config/users", Access::CreatorOnly),
-            ("/config/users/alice", Access::CreatorOnly),
-            ("/config/users/alice/clients/app", Access::CreatorOnly),
-            ("/config/brokers/1", Access::CreatorOnly),
-            ("/config/brokers/<default>", Access::CreatorOnly),
-            ("/delegation_token/tokens/t", Access::CreatorOnly),
-            ("/delegation_token/token_changes", Access::CreatorAndReaders),
-            ("/config/topics/t", Access::CreatorAndReaders),
-            ("/config/clients/c", Access::CreatorAndReaders),
-            ("/brokers/topics/t", Access::CreatorAndReaders),
+            ("/consumers", ZnodeAccess::Open),
+            ("/consumers/g", ZnodeAccess::CreatorAndReaders),
+            ("/config/users", ZnodeAccess::CreatorOnly),
+            ("/config/users/alice", ZnodeAccess::CreatorOnly),
+            ("/config/users/alice/clients/app", ZnodeAccess::CreatorOnly),
+            ("/config/brokers/1", ZnodeAccess::CreatorOnly),
+            ("/config/brokers/<default>", ZnodeAccess::CreatorOnly),
+            ("/delegation_token/tokens/t", ZnodeAccess::CreatorOnly),
+            ("/delegation_token/token_changes", ZnodeAccess::CreatorAndReaders),
+            ("/config/topics/t", ZnodeAccess::CreatorAndReaders),
+            ("/config/clients/c", ZnodeAccess::CreatorAndReaders),
+            ("/brokers/topics/t", ZnodeAccess::CreatorAndReaders),
         ];
         for (path, secure) in cases {
             assert_eq!(access_for(path, true), secure, "{path}");
-            assert_eq!(access_for(path, false), Access::Open, "{path}");
+            assert_eq!(access_for(path, false), ZnodeAccess::Open, "{path}");
         }
     }
 }

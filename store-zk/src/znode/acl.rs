@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::Malformed;
-use super::json::{Object, ObjectWriter};
+use super::MalformedData;
+use super::json::{JsonObject, ObjectWriter};
 
 /// How the name of an access control resource is matched. The codes are Kafka's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -157,7 +157,7 @@ pub fn permission_word(code: i8) -> Option<&'static str> {
 /// One entry of a resource. The codes are Kafka's. Entries with codes that have no word are not encoded, so check
 /// [`operation_word`] and [`permission_word`] first.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct AclEntry {
+pub struct ResourceAclEntry {
     /// The principal, for example `User:alice`.
     pub principal: String,
     /// The client's host; `*` for any host.
@@ -172,14 +172,14 @@ pub struct AclEntry {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct AclZnode {
     /// The entries; duplicates count once.
-    pub entries: BTreeSet<AclEntry>,
+    pub entries: BTreeSet<ResourceAclEntry>,
     /// Words of operations and permissions that were read as [`UNKNOWN`].
     pub unknown_words: BTreeSet<String>,
 }
 
 impl AclZnode {
     /// Creates the content of a node with these entries.
-    pub fn new(entries: impl IntoIterator<Item = AclEntry>) -> Self {
+    pub fn new(entries: impl IntoIterator<Item = ResourceAclEntry>) -> Self {
         Self { entries: entries.into_iter().collect(), unknown_words: BTreeSet::new() }
     }
 
@@ -188,25 +188,25 @@ impl AclZnode {
     /// # Errors
     /// The data is not a JSON object, has a version other than 1, lacks a value, has one of the wrong type, or has a
     /// principal without a colon.
-    pub fn decode(data: Option<&[u8]>) -> Result<Self, Malformed> {
+    pub fn decode(data: Option<&[u8]>) -> Result<Self, MalformedData> {
         let Some(data) = data.filter(|data| !data.is_empty()) else { return Ok(Self::default()) };
-        let json = Object::parse(data)?;
+        let json = JsonObject::parse(data)?;
         match json.int("version")? {
             1 => {}
-            other => return Err(Malformed::new(format!("version {other} is unknown, expected 1"))),
+            other => return Err(MalformedData::new(format!("version {other} is unknown, expected 1"))),
         }
         let mut node = Self::default();
         for acl in json.objects("acls")? {
             let principal = principal(acl.string("principal")?)?.to_owned();
             let host = acl.string("host")?.to_owned();
-            let operation = node.code(&OPERATIONS, acl.string("operation")?);
-            let permission_type = node.code(&PERMISSIONS, acl.string("permissionType")?);
-            node.entries.insert(AclEntry { principal, host, operation, permission_type });
+            let operation = node.parse_code(&OPERATIONS, acl.string("operation")?);
+            let permission_type = node.parse_code(&PERMISSIONS, acl.string("permissionType")?);
+            node.entries.insert(ResourceAclEntry { principal, host, operation, permission_type });
         }
         Ok(node)
     }
 
-    fn code(&mut self, words: &[&str], word: &str) -> i8 {
+    fn parse_code(&mut self, words: &[&str], word: &str) -> i8 {
         let code = code(words, word);
         if code == UNKNOWN {
             self.unknown_words.insert(word.to_owned());
@@ -230,10 +230,10 @@ impl AclZnode {
 }
 
 /// Checks that a text is `type:name` (Kafka: `SecurityUtils.parseKafkaPrincipal`).
-pub(super) fn principal(text: &str) -> Result<&str, Malformed> {
+pub(super) fn principal(text: &str) -> Result<&str, MalformedData> {
     match text.split_once(':') {
         Some(_) => Ok(text),
-        None => Err(Malformed::new(format!("the principal {text:?} is not of the form type:name"))),
+        None => Err(MalformedData::new(format!("the principal {text:?} is not of the form type:name"))),
     }
 }
 
@@ -246,7 +246,8 @@ mod tests {
     fn kafkas_form_is_read_and_written() {
         let json = r#"{"version":1,"acls":[{"principal":"User:alice","permissionType":"Allow","operation":"Read","host":"*"}]}"#;
         let node = AclZnode::decode(Some(json.as_bytes())).unwrap();
-        let entry = AclEntry { principal: "User:alice".into(), host: "*".into(), operation: 3, permission_type: 3 };
+        let entry =
+            ResourceAclEntry { principal: "User:alice".into(), host: "*".into(), operation: 3, permission_type: 3 };
         assert_eq!(node, AclZnode::new([entry]));
         assert_eq!(node.encode(), json);
     }
@@ -276,8 +277,12 @@ mod tests {
     fn unknown_words_are_kept_as_unknown_and_reported() {
         let json = br#"{"version":1,"acls":[{"principal":"User:a:b","permissionType":"Permit","operation":"Fly","host":"*"}]}"#;
         let node = AclZnode::decode(Some(json)).unwrap();
-        let entry =
-            AclEntry { principal: "User:a:b".into(), host: "*".into(), operation: UNKNOWN, permission_type: UNKNOWN };
+        let entry = ResourceAclEntry {
+            principal: "User:a:b".into(),
+            host: "*".into(),
+            operation: UNKNOWN,
+            permission_type: UNKNOWN,
+        };
         assert_eq!(node.entries, BTreeSet::from([entry]));
         assert_eq!(node.unknown_words, BTreeSet::from(["Fly".to_owned(), "Permit".to_owned()]));
         let again = AclZnode::decode(Some(&node.encode())).unwrap();
@@ -331,7 +336,7 @@ mod tests {
         fn any_entries_survive_the_round_trip(
             entries in proptest::collection::vec(("[A-Za-z]+:.*", ".*", 1i8..15, 1i8..4), 0..6),
         ) {
-            let node = AclZnode::new(entries.into_iter().map(|(principal, host, operation, permission_type)| AclEntry {
+            let node = AclZnode::new(entries.into_iter().map(|(principal, host, operation, permission_type)| ResourceAclEntry {
                 principal, host, operation, permission_type,
             }));
             prop_assert_eq!(AclZnode::decode(Some(&node.encode())), Ok(node));

@@ -7,15 +7,15 @@ use bytes::Bytes;
 use kafka_config::SecurityProtocol;
 use metadata_core::brokers::BrokerListener;
 use metadata_core::id::TimestampMs;
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 
-use super::Malformed;
-use super::json::{Object, ObjectWriter};
+use super::MalformedData;
+use super::json::{JsonObject, ObjectWriter};
 
 /// A listener of a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BrokerEndpoint {
+pub struct ZnodeEndpoint {
     /// The listener's name, in upper case.
     pub listener: String,
     /// The host name or address without brackets; `None` if the broker advertises none.
@@ -30,7 +30,7 @@ pub struct BrokerEndpoint {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerIdZnode {
     /// All listeners of the broker.
-    pub endpoints: Vec<BrokerEndpoint>,
+    pub endpoints: Vec<ZnodeEndpoint>,
     /// The broker's rack, if it is set.
     pub rack: Option<String>,
     /// When the broker registered, if the text is a number.
@@ -63,12 +63,12 @@ impl BrokerIdZnode {
     /// # Errors
     /// The data is not a JSON object, has a version below 1, lacks a value, has one of the wrong type, or has an
     /// invalid endpoint.
-    pub fn decode(data: &[u8]) -> Result<Self, Malformed> {
-        let json = Object::parse(data)?;
+    pub fn decode(data: &[u8]) -> Result<Self, MalformedData> {
+        let json = JsonObject::parse(data)?;
         let version = json.int("version")?;
         let endpoints = match version {
-            ..1 => return Err(Malformed::new("the version is below 1")),
-            1 => vec![BrokerEndpoint {
+            ..1 => return Err(MalformedData::new("the version is below 1")),
+            1 => vec![ZnodeEndpoint {
                 listener: PLAINTEXT.to_owned(),
                 host: json.opt_string("host")?.map(str::to_owned),
                 port: json.int("port")?,
@@ -104,8 +104,8 @@ impl BrokerIdZnode {
 const CONTROLLER_MARK: &str = "zk2kraft.controller";
 
 /// The registration of a controller that stands in for brokers' listeners at these addresses.
-pub(crate) fn encode_controller(relays: &BTreeMap<String, Endpoint>) -> Bytes {
-    let address = |(name, Endpoint { host, port, .. }): (&String, &Endpoint)| match host.contains(':') {
+pub(crate) fn encode_controller(relays: &BTreeMap<String, ListenerEndpoint>) -> Bytes {
+    let address = |(name, ListenerEndpoint { host, port, .. }): (&String, &ListenerEndpoint)| match host.contains(':') {
         true => format!("{name}://[{host}]:{port}"),
         false => format!("{name}://{host}:{port}"),
     };
@@ -127,29 +127,31 @@ pub(crate) fn encode_controller(relays: &BTreeMap<String, Endpoint>) -> Bytes {
 
 /// Whether this is the registration of a controller, and not of a broker.
 pub fn is_controller(data: &[u8]) -> bool {
-    Object::parse(data).is_ok_and(|json| json.has(CONTROLLER_MARK))
+    JsonObject::parse(data).is_ok_and(|json| json.has(CONTROLLER_MARK))
 }
 
-impl From<BrokerEndpoint> for (String, BrokerListener) {
-    fn from(endpoint: BrokerEndpoint) -> Self {
-        let BrokerEndpoint { listener, host, port, security_protocol } = endpoint;
+impl From<ZnodeEndpoint> for (String, BrokerListener) {
+    fn from(endpoint: ZnodeEndpoint) -> Self {
+        let ZnodeEndpoint { listener, host, port, security_protocol } = endpoint;
         (listener, BrokerListener { host, port, security_protocol })
     }
 }
 
-fn endpoints(json: &Object) -> Result<Vec<BrokerEndpoint>, Malformed> {
+fn endpoints(json: &JsonObject) -> Result<Vec<ZnodeEndpoint>, MalformedData> {
     let protocols = match json.opt_object("listener_security_protocol_map")? {
         Some(map) => map.string_map()?,
         None => PROTOCOLS.iter().map(|name| ((*name).to_owned(), (*name).to_owned())).collect(),
     };
     json.strings("endpoints")?
         .into_iter()
-        .map(|text| endpoint(text, &protocols).ok_or_else(|| Malformed::new(format!("{text:?} is not an endpoint"))))
+        .map(|text| {
+            endpoint(text, &protocols).ok_or_else(|| MalformedData::new(format!("{text:?} is not an endpoint")))
+        })
         .collect()
 }
 
 /// `NAME://host:port`; the host may be in brackets or missing (Kafka: `EndPoint.scala`).
-fn endpoint(text: &str, protocols: &BTreeMap<String, String>) -> Option<BrokerEndpoint> {
+fn endpoint(text: &str, protocols: &BTreeMap<String, String>) -> Option<ZnodeEndpoint> {
     let (name, address) = text.rsplit_once("://")?;
     let (host, port) = address.rsplit_once(':')?;
     let host = host.strip_prefix('[').unwrap_or(host);
@@ -160,10 +162,10 @@ fn endpoint(text: &str, protocols: &BTreeMap<String, String>) -> Option<BrokerEn
     let listener = name.to_uppercase();
     let security_protocol = protocols.get(&listener)?.clone();
     let host = (!host.is_empty()).then(|| host.to_owned());
-    Some(BrokerEndpoint { listener, host, port: port.parse().ok()?, security_protocol })
+    Some(ZnodeEndpoint { listener, host, port: port.parse().ok()?, security_protocol })
 }
 
-fn features(json: &Object) -> Result<BTreeMap<String, (i16, i16)>, Malformed> {
+fn features(json: &JsonObject) -> Result<BTreeMap<String, (i16, i16)>, MalformedData> {
     let Some(features) = json.opt_object("features")? else { return Ok(BTreeMap::new()) };
     features
         .object_map()?
@@ -172,11 +174,11 @@ fn features(json: &Object) -> Result<BTreeMap<String, (i16, i16)>, Malformed> {
             let level = |key: &str| {
                 let level = range.int(key)?;
                 i16::try_from(level)
-                    .map_err(|_| Malformed::new(format!("level {level} of feature {name:?} is out of range")))
+                    .map_err(|_| MalformedData::new(format!("level {level} of feature {name:?} is out of range")))
             };
             let (min, max) = (level("min_version")?, level("max_version")?);
             if min > max {
-                return Err(Malformed::new(format!("feature {name:?} is supported from level {min} to {max}")));
+                return Err(MalformedData::new(format!("feature {name:?} is supported from level {min} to {max}")));
             }
             Ok((name.to_owned(), (min, max)))
         })
@@ -198,7 +200,7 @@ mod tests {
 
     #[test]
     fn a_controllers_registration_is_a_brokers_with_a_mark() {
-        let relay = Endpoint { host: "::1".into(), port: 9092, security_protocol: 3 };
+        let relay = ListenerEndpoint { host: "::1".into(), port: 9092, security_protocol: 3 };
         let data = encode_controller(&[("INSIDE".to_owned(), relay)].into());
         assert_eq!(hosts(str::from_utf8(&data).unwrap()), [row("INSIDE", Some("::1"), 9092, "SASL_SSL")]);
         assert!(is_controller(&data) && !is_controller(br#"{"version":5,"endpoints":[],"jmx_port":-1}"#));

@@ -4,17 +4,17 @@
 
 use std::collections::BTreeMap;
 
-use super::Malformed;
-use super::json::Object;
+use super::MalformedData;
+use super::json::JsonObject;
 
 /// Decodes `/cluster/id`. The KRaft quorum must have been formatted with the same id.
 ///
 /// # Errors
 /// The data is not a JSON object, or has no string `id`.
-pub fn decode_cluster_id(data: &[u8]) -> Result<String, Malformed> {
-    let json = Object::parse(data)?;
+pub fn decode_cluster_id(data: &[u8]) -> Result<String, MalformedData> {
+    let json = JsonObject::parse(data)?;
     match json.string("id")? {
-        "" => Err(Malformed::new("`id` is empty")),
+        "" => Err(MalformedData::new("`id` is empty")),
         id => Ok(id.to_owned()),
     }
 }
@@ -33,16 +33,16 @@ impl FeatureZnode {
     ///
     /// # Errors
     /// The data has another version, an unknown status, or an invalid level.
-    pub fn decode(data: &[u8]) -> Result<Self, Malformed> {
-        let json = Object::parse(data)?;
+    pub fn decode(data: &[u8]) -> Result<Self, MalformedData> {
+        let json = JsonObject::parse(data)?;
         match json.int("version")? {
             1 | 2 => {}
-            other => return Err(Malformed::new(format!("version {other} is unknown: expected 1 or 2"))),
+            other => return Err(MalformedData::new(format!("version {other} is unknown: expected 1 or 2"))),
         }
         let enabled = match json.int("status")? {
             0 => false,
             1 => true,
-            other => return Err(Malformed::new(format!("`status` {other} is unknown: expected 0 or 1"))),
+            other => return Err(MalformedData::new(format!("`status` {other} is unknown: expected 0 or 1"))),
         };
         let Some(features) = json.opt_object("features")? else {
             return Ok(Self { enabled, max_levels: BTreeMap::new() });
@@ -53,10 +53,10 @@ impl FeatureZnode {
             .map(|(name, levels)| {
                 let level = levels.int("max_version_level")?;
                 let level = i16::try_from(level)
-                    .map_err(|_| Malformed::new(format!("level {level} of feature {name:?} is out of range")))?;
+                    .map_err(|_| MalformedData::new(format!("level {level} of feature {name:?} is out of range")))?;
                 Ok((name.to_owned(), level))
             })
-            .collect::<Result<_, Malformed>>()?;
+            .collect::<Result<_, MalformedData>>()?;
         Ok(Self { enabled, max_levels })
     }
 }

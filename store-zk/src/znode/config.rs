@@ -6,8 +6,8 @@ use std::fmt;
 
 use bytes::Bytes;
 
-use super::Malformed;
-use super::json::{Object, ObjectWriter};
+use super::MalformedData;
+use super::json::{JsonObject, ObjectWriter};
 
 /// The properties of one entity. Some are secrets (credentials, passwords), so `Debug` only shows the names.
 #[derive(Clone, PartialEq, Eq, Default)]
@@ -26,9 +26,9 @@ impl ConfigZnode {
     /// # Errors
     /// The JSON is broken, `config` is not an object, or a value is not a string. Kafka treats the first two as "no
     /// properties", which would silently drop settings that an operator relies on.
-    pub fn decode(data: Option<&[u8]>) -> Result<Self, Malformed> {
+    pub fn decode(data: Option<&[u8]>) -> Result<Self, MalformedData> {
         let Some(data) = data.filter(|data| !data.is_empty()) else { return Ok(Self::default()) };
-        match Object::parse(data)?.opt_object("config")? {
+        match JsonObject::parse(data)?.opt_object("config")? {
             Some(config) => Ok(Self(config.string_map()?)),
             None => Ok(Self::default()),
         }

@@ -4,8 +4,8 @@
 use bytes::Bytes;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, TimestampMs, ZkControllerEpoch};
 
-use super::Malformed;
-use super::json::{Object, ObjectWriter};
+use super::MalformedData;
+use super::json::{JsonObject, ObjectWriter};
 
 /// The key for the epoch if brokers must not see it. Kafka ignores keys that it doesn't know.
 const UNTOLD_EPOCH: &str = "kraftEpoch";
@@ -38,8 +38,8 @@ impl ControllerZnode {
     ///
     /// # Errors
     /// The data is not a JSON object, has no `brokerid`, or has a value of the wrong type.
-    pub fn decode(data: &[u8]) -> Result<Self, Malformed> {
-        let json = Object::parse(data)?;
+    pub fn decode(data: &[u8]) -> Result<Self, MalformedData> {
+        let json = JsonObject::parse(data)?;
         let told = json.opt_int("kraftControllerEpoch")?.filter(|epoch| *epoch >= 0);
         let untold = if told.is_none() { json.opt_int(UNTOLD_EPOCH)? } else { None };
         Ok(Self {
@@ -67,12 +67,12 @@ impl ControllerZnode {
 ///
 /// # Errors
 /// The data is not a decimal integer of 32 bits.
-pub fn decode_epoch(data: &[u8]) -> Result<ZkControllerEpoch, Malformed> {
+pub fn decode_epoch(data: &[u8]) -> Result<ZkControllerEpoch, MalformedData> {
     std::str::from_utf8(data)
         .ok()
         .and_then(|text| text.parse().ok())
         .map(ZkControllerEpoch)
-        .ok_or_else(|| Malformed::new("should be a decimal integer of 32 bits as text"))
+        .ok_or_else(|| MalformedData::new("should be a decimal integer of 32 bits as text"))
 }
 
 /// Encodes `/controller_epoch`.

@@ -3,11 +3,11 @@
 /// Why data is malformed: a sentence without the znode's name. It never contains a value that may be secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
-pub struct Malformed {
+pub struct MalformedData {
     reason: String,
 }
 
-impl Malformed {
+impl MalformedData {
     /// Creates an error with this reason.
     pub fn new(reason: impl Into<String>) -> Self {
         Self { reason: reason.into() }
@@ -26,5 +26,5 @@ pub struct MalformedZnode {
     /// The znode's path.
     pub path: String,
     /// What is wrong with the data.
-    pub reason: Malformed,
+    pub reason: MalformedData,
 }

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde_json::{Map, Value};
 
-use super::Malformed;
+use super::MalformedData;
 
 /// A JSON object, with the name that errors use for it.
-pub(super) struct Object {
+pub(super) struct JsonObject {
     keys: Map<String, Value>,
 }
 
@@ -25,19 +25,19 @@ fn kind(value: &Value) -> &'static str {
     }
 }
 
-fn wrong(key: &str, expected: &str, found: &Value) -> Malformed {
-    Malformed::new(format!("`{key}` should be {expected} and is {}", kind(found)))
+fn wrong(key: &str, expected: &str, found: &Value) -> MalformedData {
+    MalformedData::new(format!("`{key}` should be {expected} and is {}", kind(found)))
 }
 
-fn int(key: &str, value: &Value) -> Result<i32, Malformed> {
+fn int(key: &str, value: &Value) -> Result<i32, MalformedData> {
     value.as_i64().and_then(|long| i32::try_from(long).ok()).ok_or_else(|| wrong(key, "an integer of 32 bits", value))
 }
 
-fn string<'v>(key: &str, value: &'v Value) -> Result<&'v str, Malformed> {
+fn string<'v>(key: &str, value: &'v Value) -> Result<&'v str, MalformedData> {
     value.as_str().ok_or_else(|| wrong(key, "a string", value))
 }
 
-fn array<'v>(key: &str, value: &'v Value) -> Result<&'v [Value], Malformed> {
+fn array<'v>(key: &str, value: &'v Value) -> Result<&'v [Value], MalformedData> {
     value.as_array().map(Vec::as_slice).ok_or_else(|| wrong(key, "an array", value))
 }
 
@@ -51,16 +51,16 @@ fn has_content(value: &Value) -> bool {
     }
 }
 
-impl Object {
+impl JsonObject {
     /// Parses data that must be a single object. If a key occurs twice, the last one counts, as in Kafka.
-    pub(super) fn parse(data: &[u8]) -> Result<Self, Malformed> {
+    pub(super) fn parse(data: &[u8]) -> Result<Self, MalformedData> {
         if data.is_empty() {
-            return Err(Malformed::new("there is no data"));
+            return Err(MalformedData::new("there is no data"));
         }
         // serde_json's messages contain the position, never the content.
-        match serde_json::from_slice(data).map_err(|error| Malformed::new(format!("not JSON: {error}")))? {
+        match serde_json::from_slice(data).map_err(|error| MalformedData::new(format!("not JSON: {error}")))? {
             Value::Object(keys) => Ok(Self { keys }),
-            other => Err(Malformed::new(format!("should be a JSON object and is {}", kind(&other)))),
+            other => Err(MalformedData::new(format!("should be a JSON object and is {}", kind(&other)))),
         }
     }
 
@@ -69,8 +69,8 @@ impl Object {
         self.keys.get(key).filter(|value| !value.is_null())
     }
 
-    fn require(&self, key: &str) -> Result<&Value, Malformed> {
-        self.keys.get(key).ok_or_else(|| Malformed::new(format!("`{key}` is missing")))
+    fn require(&self, key: &str) -> Result<&Value, MalformedData> {
+        self.keys.get(key).ok_or_else(|| MalformedData::new(format!("`{key}` is missing")))
     }
 
     pub(super) fn has(&self, key: &str) -> bool {
@@ -82,71 +82,71 @@ impl Object {
         self.keys.iter().any(|(key, value)| is_meant(key) && has_content(value))
     }
 
-    pub(super) fn int(&self, key: &str) -> Result<i32, Malformed> {
+    pub(super) fn int(&self, key: &str) -> Result<i32, MalformedData> {
         int(key, self.require(key)?)
     }
 
-    pub(super) fn opt_int(&self, key: &str) -> Result<Option<i32>, Malformed> {
+    pub(super) fn opt_int(&self, key: &str) -> Result<Option<i32>, MalformedData> {
         self.get(key).map(|value| int(key, value)).transpose()
     }
 
-    pub(super) fn long(&self, key: &str) -> Result<i64, Malformed> {
+    pub(super) fn long(&self, key: &str) -> Result<i64, MalformedData> {
         let value = self.require(key)?;
         value.as_i64().ok_or_else(|| wrong(key, "an integer of 64 bits", value))
     }
 
-    pub(super) fn opt_long(&self, key: &str) -> Result<Option<i64>, Malformed> {
+    pub(super) fn opt_long(&self, key: &str) -> Result<Option<i64>, MalformedData> {
         self.get(key).map(|_| self.long(key)).transpose()
     }
 
-    pub(super) fn bool(&self, key: &str) -> Result<bool, Malformed> {
+    pub(super) fn bool(&self, key: &str) -> Result<bool, MalformedData> {
         let value = self.require(key)?;
         value.as_bool().ok_or_else(|| wrong(key, "true or false", value))
     }
 
-    pub(super) fn string(&self, key: &str) -> Result<&str, Malformed> {
+    pub(super) fn string(&self, key: &str) -> Result<&str, MalformedData> {
         string(key, self.require(key)?)
     }
 
-    pub(super) fn opt_string(&self, key: &str) -> Result<Option<&str>, Malformed> {
+    pub(super) fn opt_string(&self, key: &str) -> Result<Option<&str>, MalformedData> {
         self.get(key).map(|value| string(key, value)).transpose()
     }
 
-    pub(super) fn ints(&self, key: &str) -> Result<Vec<i32>, Malformed> {
+    pub(super) fn ints(&self, key: &str) -> Result<Vec<i32>, MalformedData> {
         array(key, self.require(key)?)?.iter().map(|value| int(key, value)).collect()
     }
 
-    pub(super) fn strings(&self, key: &str) -> Result<Vec<&str>, Malformed> {
+    pub(super) fn strings(&self, key: &str) -> Result<Vec<&str>, MalformedData> {
         array(key, self.require(key)?)?.iter().map(|value| string(key, value)).collect()
     }
 
     /// Returns an array of objects.
-    pub(super) fn objects(&self, key: &str) -> Result<Vec<Self>, Malformed> {
+    pub(super) fn objects(&self, key: &str) -> Result<Vec<Self>, MalformedData> {
         array(key, self.require(key)?)?.iter().map(|value| Self::of(key, value)).collect()
     }
 
-    fn of(key: &str, value: &Value) -> Result<Self, Malformed> {
+    fn of(key: &str, value: &Value) -> Result<Self, MalformedData> {
         let keys = value.as_object().ok_or_else(|| wrong(key, "an object", value))?;
         Ok(Self { keys: keys.clone() })
     }
 
     /// Returns an object, or `None` if it is missing or null.
-    pub(super) fn opt_object(&self, key: &str) -> Result<Option<Self>, Malformed> {
+    pub(super) fn opt_object(&self, key: &str) -> Result<Option<Self>, MalformedData> {
         self.get(key).map(|value| Self::of(key, value)).transpose()
     }
 
     /// Returns an object in which all values are strings. Errors contain the key, never the value.
-    pub(super) fn string_map(&self) -> Result<BTreeMap<String, String>, Malformed> {
+    pub(super) fn string_map(&self) -> Result<BTreeMap<String, String>, MalformedData> {
         self.keys.iter().map(|(key, value)| Ok((key.clone(), string(key, value)?.to_owned()))).collect()
     }
 
     /// Returns an object in which all values are arrays of integers.
-    pub(super) fn ints_map(&self) -> Result<BTreeMap<&str, Vec<i32>>, Malformed> {
+    pub(super) fn ints_map(&self) -> Result<BTreeMap<&str, Vec<i32>>, MalformedData> {
         self.keys.keys().map(|key| Ok((key.as_str(), self.ints(key)?))).collect()
     }
 
     /// Returns an object in which all values are objects.
-    pub(super) fn object_map(&self) -> Result<BTreeMap<&str, Self>, Malformed> {
+    pub(super) fn object_map(&self) -> Result<BTreeMap<&str, Self>, MalformedData> {
         self.keys.iter().map(|(key, value)| Ok((key.as_str(), Self::of(key, value)?))).collect()
     }
 }
@@ -227,8 +227,8 @@ impl ObjectWriter {
 mod tests {
     use super::*;
 
-    fn object(text: &str) -> Object {
-        Object::parse(text.as_bytes()).unwrap()
+    fn object(text: &str) -> JsonObject {
+        JsonObject::parse(text.as_bytes()).unwrap()
     }
 
     #[test]
@@ -269,7 +269,7 @@ mod tests {
         let cases: [&[u8]; 9] =
             [b"", b"{", b"[1]", b"7", b"null", b"{\"a\":1}x", b"{\"a\":\"\xff\"}", b"{\"a\":1e999}", deep.as_bytes()];
         for case in cases {
-            assert!(Object::parse(case).is_err(), "{}", String::from_utf8_lossy(&case[..case.len().min(20)]));
+            assert!(JsonObject::parse(case).is_err(), "{}", String::from_utf8_lossy(&case[..case.len().min(20)]));
         }
     }
 
@@ -279,7 +279,7 @@ mod tests {
         for error in [json.string("password").unwrap_err(), json.int("password").unwrap_err()] {
             assert!(!error.to_string().contains("hunter2"));
         }
-        let error = Object::parse(br#"{"password":hunter2}"#).err().unwrap();
+        let error = JsonObject::parse(br#"{"password":hunter2}"#).err().unwrap();
         assert!(!error.to_string().contains("hunter2"), "{error}");
     }
 

@@ -1,18 +1,18 @@
 //! `/migration`: the position of ZooKeeper in the metadata log (Kafka: `MigrationZNode`).
 //!
 //! It contains Kafka's five keys in Kafka's format, so that a Kafka controller could read the node. Our own keys are
-//! beside them, and Kafka ignores them. A node without them was written by Kafka ([`Marker::chain`] is `None`).
+//! beside them, and Kafka ignores them. A node without them was written by Kafka ([`MigrationMarker::chain`] is `None`).
 
 use bytes::Bytes;
 pub use fencing::{QuorumIdentity, SyncState};
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, Position, TimestampMs, ZkVersion};
 
-use super::Malformed;
-use super::json::{Object, ObjectWriter};
+use super::MalformedData;
+use super::json::{JsonObject, ObjectWriter};
 
 /// The content of `/migration`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Marker {
+pub struct MigrationMarker {
     /// The last controller that wrote the marker; −1 in the initial node.
     pub controller: Option<NodeId>,
     /// That controller's epoch; −1 in the initial node.
@@ -51,7 +51,7 @@ pub struct ChainState {
     pub recreated: bool,
 }
 
-impl Marker {
+impl MigrationMarker {
     /// Whether the copy from ZooKeeper into a log is complete, by Kafka's criterion: an offset above 0.
     pub fn copy_is_complete(&self) -> bool {
         self.position.last().is_some_and(|offset| offset.0 > 0)
@@ -62,17 +62,17 @@ impl Marker {
     /// # Errors
     /// There is no data, or it is not a JSON object, has a version other than 0, lacks a value, has one of the wrong
     /// type, or has only some of our keys.
-    pub fn decode(data: Option<&[u8]>) -> Result<Self, Malformed> {
+    pub fn decode(data: Option<&[u8]>) -> Result<Self, MalformedData> {
         let data = data.filter(|data| !data.is_empty()).ok_or_else(|| {
-            Malformed::new(
+            MalformedData::new(
                 "there is no data, so the progress of the migration is unknown; if no migration has begun, delete the node",
             )
         })?;
-        let json = Object::parse(data)?;
+        let json = JsonObject::parse(data)?;
         match json.int("version")? {
             0 => {}
             other => {
-                return Err(Malformed::new(format!(
+                return Err(MalformedData::new(format!(
                     "version {other} is unknown, expected 0: a newer Kafka wrote it, which this library can't continue"
                 )));
             }
@@ -80,9 +80,11 @@ impl Marker {
         let position = match (json.long("kraft_metadata_offset")?, json.int("kraft_metadata_epoch")?) {
             (..0, _) => Position::START,
             (offset, ..0) => {
-                return Err(Malformed::new(format!("`kraft_metadata_offset` is {offset} and its epoch is missing")));
+                return Err(MalformedData::new(format!(
+                    "`kraft_metadata_offset` is {offset} and its epoch is missing"
+                )));
             }
-            (i64::MAX, _) => return Err(Malformed::new("`kraft_metadata_offset` is out of range")),
+            (i64::MAX, _) => return Err(MalformedData::new("`kraft_metadata_offset` is out of range")),
             (offset, epoch) => Position::after(Offset(offset), KRaftLeaderEpoch(epoch)),
         };
         Ok(Self {
@@ -117,27 +119,27 @@ impl Marker {
 const OUR_KEYS: [&str; 8] =
     ["quorum", "epoch_zk_version", "epoch_began", "sync", "batch_end", "next_op", "notify", "projection"];
 
-fn count(json: &Object, key: &str) -> Result<u32, Malformed> {
+fn count(json: &JsonObject, key: &str) -> Result<u32, MalformedData> {
     let value = json.long(key)?;
-    u32::try_from(value).map_err(|_| Malformed::new(format!("`{key}` {value} is out of range")))
+    u32::try_from(value).map_err(|_| MalformedData::new(format!("`{key}` {value} is out of range")))
 }
 
 impl ChainState {
-    fn decode(json: &Object) -> Result<Option<Self>, Malformed> {
+    fn decode(json: &JsonObject) -> Result<Option<Self>, MalformedData> {
         if !OUR_KEYS.iter().any(|key| json.has(key)) {
             return Ok(None);
         }
-        let quorum = json.opt_object("quorum")?.ok_or_else(|| Malformed::new("`quorum` is missing"))?;
+        let quorum = json.opt_object("quorum")?.ok_or_else(|| MalformedData::new("`quorum` is missing"))?;
         let sync = match json.string("sync")? {
             "copied" => SyncState::Copied,
             "running" => SyncState::Running,
             "overruling" => SyncState::Overruling,
             "done" => SyncState::Done,
-            other => return Err(Malformed::new(format!("`sync` {other:?} is unknown"))),
+            other => return Err(MalformedData::new(format!("`sync` {other:?} is unknown"))),
         };
         let batch_end = json.opt_long("batch_end")?;
         if let Some(end) = batch_end.filter(|end| *end < 0) {
-            return Err(Malformed::new(format!("`batch_end` {end} is out of range")));
+            return Err(MalformedData::new(format!("`batch_end` {end} is out of range")));
         }
         Ok(Some(Self {
             quorum: QuorumIdentity {
@@ -189,7 +191,7 @@ mod tests {
     #[test]
     fn kafkas_marker_is_read_and_written() {
         let json = r#"{"version":0,"kraft_controller_id":3000,"kraft_controller_epoch":7,"kraft_metadata_offset":1042,"kraft_metadata_epoch":6}"#;
-        let marker = Marker::decode(Some(json.as_bytes())).unwrap();
+        let marker = MigrationMarker::decode(Some(json.as_bytes())).unwrap();
         assert_eq!(marker.controller, Some(NodeId(3000)));
         assert_eq!(marker.controller_epoch, Some(KRaftLeaderEpoch(7)));
         assert_eq!(marker.position, Position::after(Offset(1042), KRaftLeaderEpoch(6)));
@@ -201,23 +203,24 @@ mod tests {
     #[test]
     fn the_first_marker_of_kafka_is_at_the_start() {
         let json = r#"{"version":0,"kraft_controller_id":-1,"kraft_controller_epoch":-1,"kraft_metadata_offset":-1,"kraft_metadata_epoch":-1}"#;
-        let marker = Marker::decode(Some(json.as_bytes())).unwrap();
-        assert_eq!(marker, Marker::default());
+        let marker = MigrationMarker::decode(Some(json.as_bytes())).unwrap();
+        assert_eq!(marker, MigrationMarker::default());
         assert!(!marker.copy_is_complete());
         assert_eq!(marker.encode(), json);
     }
 
     #[test]
     fn an_offset_of_zero_is_no_complete_copy() {
-        let marker = Marker { position: Position::after(Offset(0), KRaftLeaderEpoch(1)), ..Default::default() };
+        let marker =
+            MigrationMarker { position: Position::after(Offset(0), KRaftLeaderEpoch(1)), ..Default::default() };
         assert!(!marker.copy_is_complete());
-        assert_eq!(Marker::decode(Some(&marker.encode())), Ok(marker));
+        assert_eq!(MigrationMarker::decode(Some(&marker.encode())), Ok(marker));
     }
 
     #[test]
     fn a_marker_without_data_says_what_to_do() {
         for none in [None, Some("".as_bytes())] {
-            assert!(Marker::decode(none).unwrap_err().to_string().contains("delete the node"));
+            assert!(MigrationMarker::decode(none).unwrap_err().to_string().contains("delete the node"));
         }
     }
 
@@ -244,7 +247,7 @@ mod tests {
             ),
         ];
         for (json, reason) in cases {
-            let error = Marker::decode(Some(json.as_bytes())).unwrap_err().to_string();
+            let error = MigrationMarker::decode(Some(json.as_bytes())).unwrap_err().to_string();
             assert!(error.contains(reason), "{json}: {error}");
         }
     }
@@ -252,7 +255,7 @@ mod tests {
     #[test]
     fn keys_of_others_are_ignored() {
         let json = r#"{"version":0,"kraft_controller_id":1,"kraft_controller_epoch":1,"kraft_metadata_offset":1,"kraft_metadata_epoch":1,"later":{}}"#;
-        assert_eq!(Marker::decode(Some(json.as_bytes())).unwrap().chain, None);
+        assert_eq!(MigrationMarker::decode(Some(json.as_bytes())).unwrap().chain, None);
     }
 
     proptest! {
@@ -270,7 +273,7 @@ mod tests {
             began: Option<i64>,
             names: (String, String),
         ) {
-            let marker = Marker {
+            let marker = MigrationMarker {
                 controller: id.map(NodeId),
                 controller_epoch: epoch.map(KRaftLeaderEpoch),
                 position: last.map_or(Position::START, |(o, e)| Position::after(Offset(o), KRaftLeaderEpoch(e))),
@@ -287,7 +290,7 @@ mod tests {
                     recreated,
                 }),
             };
-            prop_assert_eq!(Marker::decode(Some(&marker.encode())), Ok(marker));
+            prop_assert_eq!(MigrationMarker::decode(Some(&marker.encode())), Ok(marker));
         }
     }
 }

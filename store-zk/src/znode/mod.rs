@@ -35,7 +35,7 @@ use metadata_core::id::ZkVersion;
 
 use crate::client::NodeData;
 
-pub use error::{Malformed, MalformedZnode};
+pub use error::{MalformedData, MalformedZnode};
 
 /// A znode as it was read.
 #[derive(Clone, PartialEq, Eq, Default)]

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use super::Malformed;
+use super::MalformedData;
 
 /// The name of the znode for "all brokers", "any user" and so on. It is never sanitised; a user who really has this
 /// name is stored as `%3Cdefault%3E` (`ZooKeeperInternals.java`).
@@ -33,7 +33,7 @@ pub fn sanitise(name: &str) -> String {
 ///
 /// # Errors
 /// A `%` is not followed by two hexadecimal digits, or the bytes are not UTF-8.
-pub fn desanitise(text: &str) -> Result<String, Malformed> {
+pub fn desanitise(text: &str) -> Result<String, MalformedData> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let Some((first, tail)) = rest.split_first() {
@@ -48,11 +48,11 @@ pub fn desanitise(text: &str) -> Result<String, Malformed> {
             byte => bytes.push(*byte),
         }
     }
-    String::from_utf8(bytes).map_err(|_| Malformed::new(format!("the name {text:?} is not UTF-8 once decoded")))
+    String::from_utf8(bytes).map_err(|_| MalformedData::new(format!("the name {text:?} is not UTF-8 once decoded")))
 }
 
-fn bad_escape(text: &str) -> Malformed {
-    Malformed::new(format!("the name {text:?} has a % that is not followed by two hexadecimal digits"))
+fn bad_escape(text: &str) -> MalformedData {
+    MalformedData::new(format!("the name {text:?} has a % that is not followed by two hexadecimal digits"))
 }
 
 fn hex_byte(digits: &[u8]) -> Option<u8> {
@@ -75,7 +75,7 @@ pub fn entity(name: Option<&str>) -> Cow<'static, str> {
 pub enum BadName {
     /// The name can't be decoded.
     #[error(transparent)]
-    Malformed(#[from] Malformed),
+    Malformed(#[from] MalformedData),
     /// Kafka encodes the decoded name as given here. Kafka would not find such a znode under the entity's real name,
     /// and there could be two znodes for one entity.
     #[error("Kafka writes this name as {0:?}")]

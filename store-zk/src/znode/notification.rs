@@ -5,19 +5,19 @@ use bytes::Bytes;
 use metadata_core::id::NodeId;
 
 use super::acl::{PatternType, ResourceType};
-use super::json::{Object, ObjectWriter};
-use super::{Malformed, path};
+use super::json::{JsonObject, ObjectWriter};
+use super::{MalformedData, path};
 
 /// A notification to be created.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Notification {
+pub struct ChangeNotification {
     /// The path of the sequential znode without its number.
     pub prefix: &'static str,
     /// The notification's content.
     pub data: Bytes,
 }
 
-impl Notification {
+impl ChangeNotification {
     /// A config, quota or credential changed. `entity_path` is the entity's path below `/config`, with sanitised names,
     /// for example `topics/T`, `users/U/clients/C` or `brokers/<default>` (Kafka:
     /// `ConfigEntityChangeNotificationZNode`).
@@ -57,16 +57,16 @@ impl Notification {
 /// # Errors
 /// The data is not a JSON object, has another version, lacks a value, has one of the wrong type, or has an unknown
 /// root.
-pub fn decode_config_change(data: &[u8]) -> Result<String, Malformed> {
-    let json = Object::parse(data)?;
+pub fn decode_config_change(data: &[u8]) -> Result<String, MalformedData> {
+    let json = JsonObject::parse(data)?;
     let (roots, entity_path): (&[&str], String) = match json.int("version")? {
         1 => (&["topics", "clients"], format!("{}/{}", json.string("entity_type")?, json.string("entity_name")?)),
         2 => (&["topics", "brokers", "users", "clients", "ips"], json.string("entity_path")?.to_owned()),
-        other => return Err(Malformed::new(format!("version {other} is unknown, expected 1 or 2"))),
+        other => return Err(MalformedData::new(format!("version {other} is unknown, expected 1 or 2"))),
     };
     match entity_path.split_once('/') {
         Some((root, _)) if roots.contains(&root) => Ok(entity_path),
-        _ => Err(Malformed::new(format!("{entity_path:?} is not the path of an entity"))),
+        _ => Err(MalformedData::new(format!("{entity_path:?} is not the path of an entity"))),
     }
 }
 
@@ -75,19 +75,19 @@ pub fn decode_config_change(data: &[u8]) -> Result<String, Malformed> {
 ///
 /// # Errors
 /// The data is not a JSON object, or has no number in `broker`.
-pub fn decode_log_dir_event(data: &[u8]) -> Result<NodeId, Malformed> {
-    Object::parse(data)?.int("broker").map(NodeId)
+pub fn decode_log_dir_event(data: &[u8]) -> Result<NodeId, MalformedData> {
+    JsonObject::parse(data)?.int("broker").map(NodeId)
 }
 
 /// The resource in a literal access control notification, for example `TOPIC:foo`.
 ///
 /// # Errors
 /// There is no colon, or the type is unknown.
-pub fn decode_acl_change(data: &[u8]) -> Result<(ResourceType, String), Malformed> {
-    let text = std::str::from_utf8(data).map_err(|_| Malformed::new("not UTF-8"))?;
+pub fn decode_acl_change(data: &[u8]) -> Result<(ResourceType, String), MalformedData> {
+    let text = std::str::from_utf8(data).map_err(|_| MalformedData::new("not UTF-8"))?;
     text.split_once(':')
         .and_then(|(resource, name)| Some((resource_type(resource)?, name.to_owned())))
-        .ok_or_else(|| Malformed::new(format!("{text:?} does not name a resource")))
+        .ok_or_else(|| MalformedData::new(format!("{text:?} does not name a resource")))
 }
 
 /// The resource in an extended access control notification.
@@ -95,20 +95,20 @@ pub fn decode_acl_change(data: &[u8]) -> Result<(ResourceType, String), Malforme
 /// # Errors
 /// The data is not a JSON object, has a version above 1, lacks a value, has one of the wrong type, or has an unknown
 /// resource type.
-pub fn decode_extended_acl_change(data: &[u8]) -> Result<(PatternType, ResourceType, String), Malformed> {
-    let json = Object::parse(data)?;
+pub fn decode_extended_acl_change(data: &[u8]) -> Result<(PatternType, ResourceType, String), MalformedData> {
+    let json = JsonObject::parse(data)?;
     let version = json.int("version")?;
     if version > 1 {
-        return Err(Malformed::new(format!("version {version} is unknown, expected 1")));
+        return Err(MalformedData::new(format!("version {version} is unknown, expected 1")));
     }
     let pattern = match json.string("patternType")? {
         "LITERAL" => PatternType::Literal,
         "PREFIXED" => PatternType::Prefixed,
-        other => return Err(Malformed::new(format!("`patternType` {other:?} is unknown"))),
+        other => return Err(MalformedData::new(format!("`patternType` {other:?} is unknown"))),
     };
     let resource = json.string("resourceType")?;
     let resource =
-        resource_type(resource).ok_or_else(|| Malformed::new(format!("`resourceType` {resource:?} is unknown")))?;
+        resource_type(resource).ok_or_else(|| MalformedData::new(format!("`resourceType` {resource:?} is unknown")))?;
     Ok((pattern, resource, json.string("name")?.to_owned()))
 }
 
@@ -125,7 +125,7 @@ mod tests {
     #[test]
     fn config_notifications_are_plain_entity_paths() {
         // KAFKA-16428: the text was once `Some(topics)/T`.
-        let notification = Notification::config("topics/T");
+        let notification = ChangeNotification::config("topics/T");
         assert_eq!(notification.prefix, "/config/changes/config_change_");
         assert_eq!(notification.data, r#"{"version":2,"entity_path":"topics/T"}"#);
         assert_eq!(decode_config_change(&notification.data).as_deref(), Ok("topics/T"));
@@ -147,12 +147,12 @@ mod tests {
 
     #[test]
     fn acl_notifications_have_upper_case_types_and_raw_names() {
-        let literal = Notification::acl(PatternType::Literal, ResourceType::TransactionalId, "a:b");
+        let literal = ChangeNotification::acl(PatternType::Literal, ResourceType::TransactionalId, "a:b");
         assert_eq!(literal.prefix, "/kafka-acl-changes/acl_changes_");
         assert_eq!(literal.data, "TRANSACTIONAL_ID:a:b");
         assert_eq!(decode_acl_change(&literal.data), Ok((ResourceType::TransactionalId, "a:b".to_owned())));
 
-        let prefixed = Notification::acl(PatternType::Prefixed, ResourceType::Topic, "foo");
+        let prefixed = ChangeNotification::acl(PatternType::Prefixed, ResourceType::Topic, "foo");
         assert_eq!(prefixed.prefix, "/kafka-acl-extended-changes/acl_changes_");
         assert_eq!(prefixed.data, r#"{"version":1,"resourceType":"TOPIC","name":"foo","patternType":"PREFIXED"}"#);
         let expected = (PatternType::Prefixed, ResourceType::Topic, "foo".to_owned());
@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn token_notifications_are_the_bare_id() {
-        let notification = Notification::token("w2bZ9iV2T9W0k0Z3dCkO3A");
+        let notification = ChangeNotification::token("w2bZ9iV2T9W0k0Z3dCkO3A");
         assert_eq!(notification.prefix, "/delegation_token/token_changes/token_change_");
         assert_eq!(notification.data, "w2bZ9iV2T9W0k0Z3dCkO3A");
     }

@@ -5,8 +5,8 @@ use bytes::Bytes;
 use metadata_core::id::{LeaderEpoch, NodeId, ZkControllerEpoch};
 use metadata_core::image::LeaderRecoveryState;
 
-use super::Malformed;
-use super::json::{Object, ObjectWriter};
+use super::MalformedData;
+use super::json::{JsonObject, ObjectWriter};
 
 /// The content of a partition's state.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,18 +30,18 @@ impl PartitionState {
     /// # Errors
     /// The data is not a JSON object, lacks a value, or has one of the wrong type. Kafka treats broken JSON as a
     /// missing state, which resets the leader epoch to 0.
-    pub fn decode(data: &[u8]) -> Result<Self, Malformed> {
-        let json = Object::parse(data)?;
+    pub fn decode(data: &[u8]) -> Result<Self, MalformedData> {
+        let json = JsonObject::parse(data)?;
         let leader = match json.int("leader")? {
             -1 => None,
             id if id >= 0 => Some(NodeId(id)),
-            id => return Err(Malformed::new(format!("`leader` is {id}, neither a broker nor -1"))),
+            id => return Err(MalformedData::new(format!("`leader` is {id}, neither a broker nor -1"))),
         };
         let recovery = json.opt_int("leader_recovery_state")?.unwrap_or_default();
         let leader_recovery_state = i8::try_from(recovery)
             .ok()
             .and_then(LeaderRecoveryState::from_code)
-            .ok_or_else(|| Malformed::new(format!("`leader_recovery_state` {recovery} is unknown")))?;
+            .ok_or_else(|| MalformedData::new(format!("`leader_recovery_state` {recovery} is unknown")))?;
         Ok(Self {
             leader,
             leader_epoch: LeaderEpoch(json.int("leader_epoch")?),

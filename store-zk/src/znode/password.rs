@@ -23,7 +23,7 @@ use sha1::Sha1;
 use sha2::{Sha224, Sha256, Sha384, Sha512};
 
 use super::config::ConfigZnode;
-use super::{Malformed, base64};
+use super::{MalformedData, base64};
 
 /// Kafka's `password.encoder.*`: the secret, which is the same on all brokers and controllers, the previous one, and
 /// the encoding. Neither secret is ever shown.
@@ -84,7 +84,7 @@ const ITERATIONS_MAX: u32 = 1_000_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PasswordEncoding {
     key_factory: KeyFactory,
-    mode: Mode,
+    mode: CipherMode,
     key_length: KeyLength,
     iterations: u32,
 }
@@ -92,7 +92,12 @@ pub struct PasswordEncoding {
 /// Kafka's defaults (`PasswordEncoderConfigs.java`).
 impl Default for PasswordEncoding {
     fn default() -> Self {
-        Self { key_factory: KeyFactory::Sha512, mode: Mode::Cbc, key_length: KeyLength::Bits128, iterations: 4096 }
+        Self {
+            key_factory: KeyFactory::Sha512,
+            mode: CipherMode::Cbc,
+            key_length: KeyLength::Bits128,
+            iterations: 4096,
+        }
     }
 }
 
@@ -106,10 +111,10 @@ impl PasswordEncoding {
         cipher: Option<&str>,
         key_bits: Option<u32>,
         iterations: Option<u32>,
-    ) -> Result<Self, Malformed> {
+    ) -> Result<Self, MalformedData> {
         let default = Self::default();
         let unknown = |key: &str, value: &str, known: &str| {
-            Malformed::new(format!("password.encoder.{key} is {value:?}, which is not supported: use {known}"))
+            MalformedData::new(format!("password.encoder.{key} is {value:?}, which is not supported: use {known}"))
         };
         let key_factory = match key_factory {
             None => default.key_factory,
@@ -118,7 +123,7 @@ impl PasswordEncoding {
         };
         let mode = match cipher {
             None => default.mode,
-            Some(name) => Mode::of(name).ok_or_else(|| {
+            Some(name) => CipherMode::of(name).ok_or_else(|| {
                 unknown("cipher.algorithm", name, "AES/CBC/PKCS5Padding, AES/GCM/NoPadding, or AES with CFB or OFB")
             })?,
         };
@@ -140,9 +145,9 @@ pub fn encode(password: &str, path: &str, key: &str, secret: &PasswordSecret) ->
     let PasswordEncoding { key_factory, mode, key_length, iterations } = secret.encoding;
     let derived = derive(password, path, key, secret);
     let (salt, rest) = derived.split_at(SALT_BYTES);
-    let mut block: Block = [0; VECTOR_BYTES];
+    let mut block: CipherBlock = [0; VECTOR_BYTES];
     block.iter_mut().zip(rest).for_each(|(target, byte)| *target = *byte);
-    let job = Encryption { key_factory, mode, salt, iterations, secret: secret.secret.as_bytes(), block };
+    let job = EncryptionScheme { key_factory, mode, salt, iterations, secret: secret.secret.as_bytes(), block };
     let encrypted = match key_length {
         KeyLength::Bits128 => job.encrypt::<Aes128>(password.as_bytes()),
         KeyLength::Bits192 => job.encrypt::<Aes192>(password.as_bytes()),
@@ -158,7 +163,7 @@ pub fn encode(password: &str, path: &str, key: &str, secret: &PasswordSecret) ->
         (LENGTH, utf16_len(password).to_string()),
         (VECTOR, base64::encode(mode.vector(&block))),
     ];
-    if mode == Mode::Gcm {
+    if mode == CipherMode::Gcm {
         parameters.push((TAG_LENGTH, GCM_TAG_BITS.to_owned()));
     }
     let parameters: Vec<String> = parameters.iter().map(|(name, value)| format!("{name}:{value}")).collect();
@@ -166,16 +171,16 @@ pub fn encode(password: &str, path: &str, key: &str, secret: &PasswordSecret) ->
 }
 
 /// How one password is encrypted, except for the size of the key.
-struct Encryption<'a> {
+struct EncryptionScheme<'a> {
     key_factory: KeyFactory,
-    mode: Mode,
+    mode: CipherMode,
     salt: &'a [u8],
     iterations: u32,
     secret: &'a [u8],
-    block: Block,
+    block: CipherBlock,
 }
 
-impl Encryption<'_> {
+impl EncryptionScheme<'_> {
     fn encrypt<C>(&self, plain: &[u8]) -> Vec<u8>
     where
         C: KeyInit + BlockCipherEncrypt + BlockSizeUser<BlockSize = U16>,
@@ -210,17 +215,17 @@ fn utf16_len(text: &str) -> usize {
 /// # Errors
 /// A parameter is missing or unknown, or the password was encrypted with another secret. The message contains no part
 /// of the text.
-pub fn decode(encoded: &str, secret: &PasswordSecret) -> Result<String, Malformed> {
-    Parameters::parse(encoded)?.decode(secret)
+pub fn decode(encoded: &str, secret: &PasswordSecret) -> Result<String, MalformedData> {
+    CipherParameters::parse(encoded)?.decode(secret)
 }
 
 /// The passwords in a config node that `secret` doesn't decrypt, by key, each with the reason: Kafka has encrypted them
 /// with another secret, or in a way that is not supported. Check this before writing, because overwriting such a
 /// password destroys it for the brokers.
-pub fn undecryptable(config: &ConfigZnode, secret: Option<&PasswordSecret>) -> BTreeMap<String, Malformed> {
+pub fn undecryptable(config: &ConfigZnode, secret: Option<&PasswordSecret>) -> BTreeMap<String, MalformedData> {
     let passwords = config.0.iter().filter(|(key, _)| is_password_key(key));
     let refused = passwords.filter_map(|(key, text)| {
-        let parameters = Parameters::parse(text).ok()?;
+        let parameters = CipherParameters::parse(text).ok()?;
         let reason = match secret {
             Some(secret) => parameters.decode(secret).err()?,
             None => no_secret(),
@@ -231,19 +236,19 @@ pub fn undecryptable(config: &ConfigZnode, secret: Option<&PasswordSecret>) -> B
 }
 
 /// The reason if a password is encrypted and no secret is configured.
-pub(crate) fn no_secret() -> Malformed {
-    Malformed::new("the value is encrypted: set password.encoder.secret to the one that the brokers have")
+pub(crate) fn no_secret() -> MalformedData {
+    MalformedData::new("the value is encrypted: set password.encoder.secret to the one that the brokers have")
 }
 
-fn wrong_secret() -> Malformed {
-    Malformed::new(
+fn wrong_secret() -> MalformedData {
+    MalformedData::new(
         "the password can't be decrypted: neither `password.encoder.secret` nor `password.encoder.old.secret` is the \
          one that it was encrypted with; set them to those that the brokers have",
     )
 }
 
 /// The parameters that are stored with an encrypted password.
-struct Parameters<'t> {
+struct CipherParameters<'t> {
     key_factory: &'t str,
     cipher: &'t str,
     key_bits: u32,
@@ -255,29 +260,29 @@ struct Parameters<'t> {
     tag_length: Option<&'t str>,
 }
 
-impl<'t> Parameters<'t> {
+impl<'t> CipherParameters<'t> {
     /// Parses comma-separated `name:value` pairs in any order. A name may contain colons, so the last one separates the
     /// two.
-    fn parse(encoded: &'t str) -> Result<Self, Malformed> {
+    fn parse(encoded: &'t str) -> Result<Self, MalformedData> {
         let pairs: BTreeMap<&str, &str> = encoded
             .split(',')
             .map(|pair| pair.rsplit_once(':').map(|(name, value)| (name.trim(), value.trim())))
             .collect::<Option<_>>()
-            .ok_or_else(|| Malformed::new("the value of a password key is not encrypted as Kafka encrypts it"))?;
+            .ok_or_else(|| MalformedData::new("the value of a password key is not encrypted as Kafka encrypts it"))?;
         let get = |name: &str| {
             pairs
                 .get(name)
                 .copied()
-                .ok_or_else(|| Malformed::new(format!("`{name}` of the encrypted password is missing")))
+                .ok_or_else(|| MalformedData::new(format!("`{name}` of the encrypted password is missing")))
         };
         let number = |name: &str| {
             get(name)?
                 .parse::<u32>()
-                .map_err(|_| Malformed::new(format!("`{name}` of the encrypted password is not a number")))
+                .map_err(|_| MalformedData::new(format!("`{name}` of the encrypted password is not a number")))
         };
         let bytes = |name: &str| {
             base64::decode(get(name)?)
-                .ok_or_else(|| Malformed::new(format!("`{name}` of the encrypted password is not base64")))
+                .ok_or_else(|| MalformedData::new(format!("`{name}` of the encrypted password is not base64")))
         };
         Ok(Self {
             key_factory: get(KEY_FACTORY)?,
@@ -292,7 +297,7 @@ impl<'t> Parameters<'t> {
         })
     }
 
-    fn decode(&self, secret: &PasswordSecret) -> Result<String, Malformed> {
+    fn decode(&self, secret: &PasswordSecret) -> Result<String, MalformedData> {
         let with = |secret: &str| {
             let password = String::from_utf8(self.decrypt(secret.as_bytes())?).map_err(|_| wrong_secret())?;
             if utf16_len(&password) == self.password_length { Ok(password) } else { Err(wrong_secret()) }
@@ -303,29 +308,31 @@ impl<'t> Parameters<'t> {
         }
     }
 
-    fn decrypt(&self, secret: &[u8]) -> Result<Vec<u8>, Malformed> {
-        let mode = Mode::of(self.cipher).ok_or_else(|| {
-            Malformed::new(format!(
+    fn decrypt(&self, secret: &[u8]) -> Result<Vec<u8>, MalformedData> {
+        let mode = CipherMode::of(self.cipher).ok_or_else(|| {
+            MalformedData::new(format!(
                 "the password is encrypted with {:?}, which this library does not know: set \
                  `password.encoder.cipher.algorithm` to {} on the brokers and set the password again",
                 self.cipher,
-                Mode::Cbc.name()
+                CipherMode::Cbc.name()
             ))
         })?;
-        if mode == Mode::Gcm && self.tag_length != Some(GCM_TAG_BITS) {
-            return Err(Malformed::new(format!("`{TAG_LENGTH}` of the encrypted password should be {GCM_TAG_BITS}")));
+        if mode == CipherMode::Gcm && self.tag_length != Some(GCM_TAG_BITS) {
+            return Err(MalformedData::new(format!(
+                "`{TAG_LENGTH}` of the encrypted password should be {GCM_TAG_BITS}"
+            )));
         }
         if !(1..=ITERATIONS_MAX).contains(&self.iterations) {
-            return Err(Malformed::new(format!(
+            return Err(MalformedData::new(format!(
                 "`{ITERATIONS}` of the encrypted password is {}, expected 1 to {ITERATIONS_MAX}",
                 self.iterations
             )));
         }
         let key_length = KeyLength::of(self.key_bits).ok_or_else(|| {
-            Malformed::new(format!("`{KEY_LENGTH}` of the encrypted password should be 128, 192 or 256"))
+            MalformedData::new(format!("`{KEY_LENGTH}` of the encrypted password should be 128, 192 or 256"))
         })?;
         let key_factory = KeyFactory::of(self.key_factory).ok_or_else(|| {
-            Malformed::new(format!(
+            MalformedData::new(format!(
                 "the password's key was derived with {:?}, which this library does not know: set \
                  `password.encoder.keyfactory.algorithm` to {} on the brokers and set the password again",
                 self.key_factory,
@@ -407,16 +414,16 @@ impl KeyLength {
 
 /// The block cipher mode of AES. Kafka accepts any transformation that the JVM supports; these are the useful ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mode {
+enum CipherMode {
     Cbc,
     Cfb { padded: bool },
     Ofb { padded: bool },
     Gcm,
 }
 
-type Block = [u8; VECTOR_BYTES];
+type CipherBlock = [u8; VECTOR_BYTES];
 
-impl Mode {
+impl CipherMode {
     const ALL: [Self; 6] = [
         Self::Cbc,
         Self::Cfb { padded: true },
@@ -444,12 +451,12 @@ impl Mode {
     }
 
     /// The part of a block that the mode uses as its initialization vector.
-    fn vector(self, block: &Block) -> &[u8] {
+    fn vector(self, block: &CipherBlock) -> &[u8] {
         let (nonce, _) = block.split_at(GCM_VECTOR_BYTES);
         if self == Self::Gcm { nonce } else { block }
     }
 
-    fn encrypt<C>(self, cipher: C, block: &Block, plain: &[u8]) -> Vec<u8>
+    fn encrypt<C>(self, cipher: C, block: &CipherBlock, plain: &[u8]) -> Vec<u8>
     where
         C: BlockCipherEncrypt + BlockSizeUser<BlockSize = U16>,
     {
@@ -463,7 +470,7 @@ impl Mode {
             Self::Cbc => cbc::Encryptor::inner_iv_init(cipher, &(*block).into()).encrypt_padded_vec::<Pkcs7>(plain),
             Self::Cfb { padded } | Self::Ofb { padded } => {
                 let plain = if padded { pad(plain) } else { plain.to_vec() };
-                self.stream(&cipher, *block, &plain, Direction::Encrypt)
+                self.stream(&cipher, *block, &plain, CipherDirection::Encrypt)
             }
         }
     }
@@ -483,7 +490,7 @@ impl Mode {
             }
             Self::Cfb { padded } | Self::Ofb { padded } => {
                 let cipher = C::new_from_slice(key).ok()?;
-                let plain = self.stream(&cipher, vector.try_into().ok()?, encrypted, Direction::Decrypt);
+                let plain = self.stream(&cipher, vector.try_into().ok()?, encrypted, CipherDirection::Decrypt);
                 if padded { unpad(plain) } else { Some(plain) }
             }
         }
@@ -491,7 +498,7 @@ impl Mode {
 
     /// CFB and OFB generate a stream of key bytes by encrypting, block by block, the previous encrypted text (CFB) or
     /// the stream's own previous block (OFB).
-    fn stream<C>(self, cipher: &C, vector: Block, text: &[u8], direction: Direction) -> Vec<u8>
+    fn stream<C>(self, cipher: &C, vector: CipherBlock, text: &[u8], direction: CipherDirection) -> Vec<u8>
     where
         C: BlockCipherEncrypt + BlockSizeUser<BlockSize = U16>,
     {
@@ -500,11 +507,11 @@ impl Mode {
         for chunk in text.chunks(VECTOR_BYTES) {
             let mut block = register.into();
             cipher.encrypt_block(&mut block);
-            let stream: Block = block.into();
+            let stream: CipherBlock = block.into();
             let other: Vec<u8> = chunk.iter().zip(stream).map(|(byte, mask)| byte ^ mask).collect();
             let encrypted = match direction {
-                Direction::Encrypt => &other,
-                Direction::Decrypt => chunk,
+                CipherDirection::Encrypt => &other,
+                CipherDirection::Decrypt => chunk,
             };
             // The last block may be short, but no block follows it.
             register = match self {
@@ -518,7 +525,7 @@ impl Mode {
 }
 
 #[derive(Clone, Copy)]
-enum Direction {
+enum CipherDirection {
     Encrypt,
     Decrypt,
 }
@@ -604,7 +611,7 @@ mod tests {
     #[test]
     fn every_encoding_that_can_be_configured_is_written_and_read() {
         for factory in KeyFactory::ALL {
-            for mode in Mode::ALL {
+            for mode in CipherMode::ALL {
                 for bits in [128, 192, 256] {
                     let encoding =
                         PasswordEncoding::new(Some(factory.name()), Some(mode.name()), Some(bits), Some(1024)).unwrap();

@@ -232,7 +232,7 @@ pub fn walk_order(one: &str, other: &str) -> Ordering {
 
 /// The kind of znode at a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place<'p> {
+pub enum ZnodeKind<'p> {
     /// A node that only has children, see [`containers`]; also `/cluster`.
     Container,
     /// [`CONTROLLER`].
@@ -299,8 +299,8 @@ pub enum Place<'p> {
     Unknown,
 }
 
-impl<'p> Place<'p> {
-    /// Returns the kind of znode at `path`. Every path has one: those that are not Kafka's are [`Place::Unknown`].
+impl<'p> ZnodeKind<'p> {
+    /// Returns the kind of znode at `path`. Every path has one: those that are not Kafka's are [`ZnodeKind::Unknown`].
     pub fn of(path: &'p str) -> Self {
         let Some(path) = path.strip_prefix('/') else { return Self::Unknown };
         // Kafka's longest path has six parts.
@@ -408,37 +408,37 @@ impl<'p> Place<'p> {
     }
 
     /// The family of the znode.
-    pub fn family(&self) -> Family {
+    pub fn family(&self) -> ZnodeFamily {
         match self {
-            Self::Container => Family::Containers,
-            Self::Controller | Self::ControllerEpoch => Family::Controller,
-            Self::Migration | Self::ControllerGuard => Family::Migration,
-            Self::ClusterId => Family::ClusterId,
-            Self::BrokerId(_) => Family::BrokerIds,
-            Self::Topic(_) | Self::Partitions(_) | Self::Partition(..) => Family::Topics,
-            Self::PartitionState(..) => Family::PartitionStates,
-            Self::TopicConfig(_) => Family::TopicConfigs,
-            Self::BrokerConfig(_) => Family::BrokerConfigs,
-            Self::User(_) | Self::UserClients(_) | Self::UserClient(..) => Family::Users,
-            Self::Client(_) => Family::Clients,
-            Self::Ip(_) => Family::Ips,
-            Self::ConfigChange | Self::AclChange | Self::TokenChange => Family::Notifications,
-            Self::PendingDeletion(_) => Family::PendingDeletions,
-            Self::Reassignment | Self::PreferredElection => Family::AdminRequests,
-            Self::IsrChange | Self::LogDirEvent => Family::BrokerEvents,
-            Self::ProducerIds => Family::ProducerIds,
-            Self::Acl(..) => Family::Acls,
-            Self::Token(_) => Family::DelegationTokens,
-            Self::Feature => Family::Features,
-            Self::OldConsumer => Family::OldConsumers,
-            Self::Unknown => Family::Unknown,
+            Self::Container => ZnodeFamily::Containers,
+            Self::Controller | Self::ControllerEpoch => ZnodeFamily::Controller,
+            Self::Migration | Self::ControllerGuard => ZnodeFamily::Migration,
+            Self::ClusterId => ZnodeFamily::ClusterId,
+            Self::BrokerId(_) => ZnodeFamily::BrokerIds,
+            Self::Topic(_) | Self::Partitions(_) | Self::Partition(..) => ZnodeFamily::Topics,
+            Self::PartitionState(..) => ZnodeFamily::PartitionStates,
+            Self::TopicConfig(_) => ZnodeFamily::TopicConfigs,
+            Self::BrokerConfig(_) => ZnodeFamily::BrokerConfigs,
+            Self::User(_) | Self::UserClients(_) | Self::UserClient(..) => ZnodeFamily::Users,
+            Self::Client(_) => ZnodeFamily::Clients,
+            Self::Ip(_) => ZnodeFamily::Ips,
+            Self::ConfigChange | Self::AclChange | Self::TokenChange => ZnodeFamily::Notifications,
+            Self::PendingDeletion(_) => ZnodeFamily::PendingDeletions,
+            Self::Reassignment | Self::PreferredElection => ZnodeFamily::AdminRequests,
+            Self::IsrChange | Self::LogDirEvent => ZnodeFamily::BrokerEvents,
+            Self::ProducerIds => ZnodeFamily::ProducerIds,
+            Self::Acl(..) => ZnodeFamily::Acls,
+            Self::Token(_) => ZnodeFamily::DelegationTokens,
+            Self::Feature => ZnodeFamily::Features,
+            Self::OldConsumer => ZnodeFamily::OldConsumers,
+            Self::Unknown => ZnodeFamily::Unknown,
         }
     }
 }
 
 /// Znodes that are treated alike. Reports use the names of `Display`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Family {
+pub enum ZnodeFamily {
     /// Nodes that only have children.
     Containers,
     /// Topics with their assignments.
@@ -485,7 +485,7 @@ pub enum Family {
     Unknown,
 }
 
-impl Family {
+impl ZnodeFamily {
     /// Whether the image determines the family's znodes. Other families are neither written nor compared.
     pub fn is_projected(self) -> bool {
         matches!(
@@ -534,7 +534,7 @@ impl Family {
     }
 }
 
-impl fmt::Display for Family {
+impl fmt::Display for ZnodeFamily {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
@@ -547,7 +547,7 @@ mod tests {
 
     #[test]
     fn every_path_of_kafka_has_its_place() {
-        use Place::*;
+        use ZnodeKind::*;
         let cases = [
             ("/controller", Controller),
             (CONTROLLER_GUARD, ControllerGuard),
@@ -603,7 +603,7 @@ mod tests {
             ("/a/b/c/d/e/f/g/h/i", Unknown),
         ];
         for (path, place) in cases {
-            assert_eq!(Place::of(path), place, "{path}");
+            assert_eq!(ZnodeKind::of(path), place, "{path}");
         }
     }
 
@@ -611,8 +611,8 @@ mod tests {
     fn containers_are_recognised_and_in_the_order_of_a_walk() {
         let paths: Vec<String> = containers().collect();
         for path in &paths {
-            let expected = if path == PRODUCER_IDS { Place::ProducerIds } else { Place::Container };
-            assert_eq!(Place::of(path), expected, "{path}");
+            let expected = if path == PRODUCER_IDS { ZnodeKind::ProducerIds } else { ZnodeKind::Container };
+            assert_eq!(ZnodeKind::of(path), expected, "{path}");
         }
         assert!(paths.is_sorted_by(|a, b| walk_order(a, b) == Ordering::Less), "{paths:?}");
         assert!(ROOTS.is_sorted_by(|a, b| walk_order(a, b) == Ordering::Less));
@@ -631,7 +631,7 @@ mod tests {
     proptest! {
         #[test]
         fn any_text_has_a_place(path: String) {
-            let _ = Place::of(&path).family();
+            let _ = ZnodeKind::of(&path).family();
         }
     }
 }

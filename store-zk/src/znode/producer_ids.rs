@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use metadata_core::id::{NodeId, ProducerId};
 
-use super::Malformed;
-use super::json::{Object, ObjectWriter};
+use super::MalformedData;
+use super::json::{JsonObject, ObjectWriter};
 
 /// The number of ids in a block (Kafka: `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
 pub const BLOCK_SIZE: i64 = 1000;
@@ -37,19 +37,19 @@ impl ProducerIdBlock {
     ///
     /// # Errors
     /// The data is not a JSON object, has a value of the wrong type, or has an invalid block.
-    pub fn decode(data: Option<&[u8]>) -> Result<Option<Self>, Malformed> {
+    pub fn decode(data: Option<&[u8]>) -> Result<Option<Self>, MalformedData> {
         let Some(data) = data.filter(|data| !data.is_empty()) else { return Ok(None) };
-        let json = Object::parse(data)?;
+        let json = JsonObject::parse(data)?;
         let id = |key: &str| {
             let text = json.string(key)?;
             text.parse::<i64>()
                 .ok()
                 .filter(|id| (0..i64::MAX).contains(id))
-                .ok_or_else(|| Malformed::new(format!("`{key}` {text:?} is not a producer id")))
+                .ok_or_else(|| MalformedData::new(format!("`{key}` {text:?} is not a producer id")))
         };
         let (first, last) = (id("block_start")?, id("block_end")?);
         if first > last {
-            return Err(Malformed::new(format!("the block starts at {first} and ends before it, at {last}")));
+            return Err(MalformedData::new(format!("the block starts at {first} and ends before it, at {last}")));
         }
         Ok(Some(Self { broker: NodeId(json.int("broker")?).known(), first, last }))
     }

@@ -2,7 +2,7 @@
 
 use metadata_core::image::ScramCredential;
 
-use super::{Malformed, base64};
+use super::{MalformedData, base64};
 
 /// The mechanisms that ZooKeeper supports, as Kafka's code and the property's name.
 pub const MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")];
@@ -32,23 +32,25 @@ pub fn encode(credential: &ScramCredential) -> String {
 ///
 /// # Errors
 /// There are more or fewer pairs, a key is missing or duplicate, or a value is not valid base64 or not a number.
-pub fn decode(text: &str) -> Result<ScramCredential, Malformed> {
+pub fn decode(text: &str) -> Result<ScramCredential, MalformedData> {
     let pairs: Vec<(&str, &str)> = text
         .split(',')
         .map(|pair| pair.split_once('='))
         .collect::<Option<_>>()
         .filter(|pairs: &Vec<_>| pairs.len() == 4)
-        .ok_or_else(|| Malformed::new("a SCRAM credential has four pairs: salt, stored_key, server_key, iterations"))?;
+        .ok_or_else(|| {
+            MalformedData::new("a SCRAM credential has four pairs: salt, stored_key, server_key, iterations")
+        })?;
     let value = |key: &str| {
         pairs
             .iter()
             .find(|(known, _)| *known == key)
             .map(|(_, value)| *value)
-            .ok_or_else(|| Malformed::new(format!("`{key}` is missing from a SCRAM credential")))
+            .ok_or_else(|| MalformedData::new(format!("`{key}` is missing from a SCRAM credential")))
     };
     let bytes = |key: &str| {
         base64::decode(value(key)?)
-            .ok_or_else(|| Malformed::new(format!("`{key}` of a SCRAM credential is not base64")))
+            .ok_or_else(|| MalformedData::new(format!("`{key}` of a SCRAM credential is not base64")))
     };
     Ok(ScramCredential {
         salt: bytes("salt")?,
@@ -56,7 +58,7 @@ pub fn decode(text: &str) -> Result<ScramCredential, Malformed> {
         server_key: bytes("server_key")?,
         iterations: value("iterations")?
             .parse()
-            .map_err(|_| Malformed::new("`iterations` of a SCRAM credential is not an integer"))?,
+            .map_err(|_| MalformedData::new("`iterations` of a SCRAM credential is not an integer"))?,
     })
 }
 

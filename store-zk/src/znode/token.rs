@@ -4,8 +4,8 @@ use bytes::Bytes;
 use metadata_core::id::TimestampMs;
 
 use super::acl::principal;
-use super::json::{Object, ObjectWriter};
-use super::{Malformed, name};
+use super::json::{JsonObject, ObjectWriter};
+use super::{MalformedData, name};
 
 /// A delegation token.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub struct TokenZnode {
 }
 
 /// Decodes a principal, which is sanitised inside the JSON too.
-fn stored_principal(text: &str) -> Result<String, Malformed> {
+fn stored_principal(text: &str) -> Result<String, MalformedData> {
     let decoded = name::desanitise(text)?;
     principal(&decoded)?;
     Ok(decoded)
@@ -39,11 +39,11 @@ impl TokenZnode {
     /// # Errors
     /// The data has another version, is not a JSON object, lacks a value, has one of the wrong type, or has an invalid
     /// principal.
-    pub fn decode(data: &[u8]) -> Result<Self, Malformed> {
-        let json = Object::parse(data)?;
+    pub fn decode(data: &[u8]) -> Result<Self, MalformedData> {
+        let json = JsonObject::parse(data)?;
         let version = json.int("version")?;
         if !(1..=3).contains(&version) {
-            return Err(Malformed::new(format!("version {version} is unknown, expected 1 to 3")));
+            return Err(MalformedData::new(format!("version {version} is unknown, expected 1 to 3")));
         }
         let owner = stored_principal(json.string("owner")?)?;
         let requester = match version {

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use metadata_core::id::{NodeId, PartitionId, TopicId};
 
-use super::Malformed;
-use super::json::{Object, ObjectWriter};
+use super::MalformedData;
+use super::json::{JsonObject, ObjectWriter};
 
 /// The replicas of one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Assignment {
+pub struct ReplicaAssignment {
     /// All replicas in preferred order, including those of a reassignment in progress.
     pub replicas: Vec<NodeId>,
     /// Replicas that a reassignment in progress adds.
@@ -26,25 +26,24 @@ pub struct TopicZnode {
     /// controller has added it.
     pub topic_id: Option<TopicId>,
     /// The assignment of each partition.
-    pub partitions: BTreeMap<PartitionId, Assignment>,
+    pub partitions: BTreeMap<PartitionId, ReplicaAssignment>,
     /// Partitions that have a reassignment but are not listed. Kafka ignores them too.
     pub unlisted: BTreeSet<PartitionId>,
 }
 
-type Replicas = BTreeMap<PartitionId, Vec<NodeId>>;
+type ReplicasByPartition = BTreeMap<PartitionId, Vec<NodeId>>;
 
-fn replicas(json: &Object, key: &str) -> Result<Replicas, Malformed> {
-    let Some(map) = json.opt_object(key)? else { return Ok(Replicas::new()) };
-    let lists = map.ints_map().map_err(|error| Malformed::new(format!("in `{key}`: {error}")))?;
+fn replicas(json: &JsonObject, key: &str) -> Result<ReplicasByPartition, MalformedData> {
+    let Some(map) = json.opt_object(key)? else { return Ok(ReplicasByPartition::new()) };
+    let lists = map.ints_map().map_err(|error| MalformedData::new(format!("in `{key}`: {error}")))?;
     lists
         .into_iter()
         .map(|(partition, ids)| {
             // Another spelling of a number would be a duplicate of the same partition.
-            let id = partition
-                .parse()
-                .ok()
-                .filter(|id: &i32| *id >= 0 && id.to_string() == partition)
-                .ok_or_else(|| Malformed::new(format!("in `{key}`: {partition:?} is not a partition number")))?;
+            let id =
+                partition.parse().ok().filter(|id: &i32| *id >= 0 && id.to_string() == partition).ok_or_else(|| {
+                    MalformedData::new(format!("in `{key}`: {partition:?} is not a partition number"))
+                })?;
             Ok((PartitionId(id), ids.into_iter().map(NodeId).collect()))
         })
         .collect()
@@ -57,20 +56,20 @@ impl TopicZnode {
     /// # Errors
     /// The data is not a JSON object, has a value of the wrong type, or has an invalid topic id. Kafka treats broken
     /// JSON as "no id".
-    pub fn decode(data: &[u8]) -> Result<Self, Malformed> {
-        let json = Object::parse(data)?;
+    pub fn decode(data: &[u8]) -> Result<Self, MalformedData> {
+        let json = JsonObject::parse(data)?;
         let topic_id = match json.opt_string("topic_id")? {
             None => None,
             Some(text) => {
-                Some(TopicId(text.parse().map_err(|error| Malformed::new(format!("in `topic_id`: {error}")))?))
+                Some(TopicId(text.parse().map_err(|error| MalformedData::new(format!("in `topic_id`: {error}")))?))
             }
         };
         let mut adding = replicas(&json, "adding_replicas")?;
         let mut removing = replicas(&json, "removing_replicas")?;
-        let partitions: BTreeMap<PartitionId, Assignment> = replicas(&json, "partitions")?
+        let partitions: BTreeMap<PartitionId, ReplicaAssignment> = replicas(&json, "partitions")?
             .into_iter()
             .map(|(partition, replicas)| {
-                let assignment = Assignment {
+                let assignment = ReplicaAssignment {
                     replicas,
                     adding: adding.remove(&partition).unwrap_or_default(),
                     removing: removing.remove(&partition).unwrap_or_default(),
@@ -103,10 +102,10 @@ pub(crate) fn has_observers(data: &[u8]) -> bool {
     const KEY: &str = "observers";
     // Most clusters have none, and millions of partitions.
     let is_named = data.windows(KEY.len()).any(|part| part == KEY.as_bytes());
-    is_named && Object::parse(data).is_ok_and(|json| json.has_content_at(|key| key.ends_with(KEY)))
+    is_named && JsonObject::parse(data).is_ok_and(|json| json.has_content_at(|key| key.ends_with(KEY)))
 }
 
-/// A borrowed [`Assignment`].
+/// A borrowed [`ReplicaAssignment`].
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct AssignmentRef<'a> {
     pub(crate) replicas: &'a [NodeId],
@@ -154,13 +153,13 @@ mod tests {
         let one = TopicZnode::decode(br#"{"version":1,"partitions":{"0":[1,2],"11":[]}}"#).unwrap();
         assert_eq!(one.topic_id, None);
         assert_eq!(one.partitions[&PartitionId(0)].replicas, ids(&[1, 2]));
-        assert_eq!(one.partitions[&PartitionId(11)], Assignment::default());
+        assert_eq!(one.partitions[&PartitionId(11)], ReplicaAssignment::default());
 
         let two = TopicZnode::decode(
             br#"{"removing_replicas":{"0":[1]},"partitions":{"0":[3,1,2]},"adding_replicas":{"0":[3],"9":[4]},"version":2}"#,
         )
         .unwrap();
-        let expected = Assignment { replicas: ids(&[3, 1, 2]), adding: ids(&[3]), removing: ids(&[1]) };
+        let expected = ReplicaAssignment { replicas: ids(&[3, 1, 2]), adding: ids(&[3]), removing: ids(&[1]) };
         assert_eq!(two.partitions, BTreeMap::from([(PartitionId(0), expected)]));
         assert_eq!(two.unlisted, BTreeSet::from([PartitionId(9)]));
 
@@ -195,8 +194,11 @@ mod tests {
         let topic = TopicZnode {
             topic_id: Some(TopicId(Uuid::from_u64_pair(0, 7))),
             partitions: BTreeMap::from([
-                (PartitionId(10), Assignment { replicas: ids(&[1]), ..Default::default() }),
-                (PartitionId(2), Assignment { replicas: ids(&[2, 1, 3]), adding: ids(&[3]), removing: ids(&[1]) }),
+                (PartitionId(10), ReplicaAssignment { replicas: ids(&[1]), ..Default::default() }),
+                (
+                    PartitionId(2),
+                    ReplicaAssignment { replicas: ids(&[2, 1, 3]), adding: ids(&[3]), removing: ids(&[1]) },
+                ),
             ]),
             unlisted: BTreeSet::new(),
         };

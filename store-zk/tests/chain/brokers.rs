@@ -9,7 +9,7 @@ use store_zk::ZkBrokerIds;
 use store_zk::client::config::ZkClientConfig;
 use store_zk::client::real::ZooKeeperConnector;
 use store_zk::client::{CreateMode, ZkAcl, ZkConnector, ZkOp};
-use store_zk::fake::{FakeZooKeeper, Fault};
+use store_zk::fake::{FakeZooKeeper, InjectedFault};
 use store_zk::testkit::proxy::FaultProxy;
 
 use crate::real_faults::{connector, own_server, run};
@@ -37,7 +37,7 @@ async fn cluster() -> (FakeZooKeeper, ZkBrokerIds) {
 /// The present ids, as soon as the watch has them. Errors on the way are expected.
 async fn next(watch: &mut ZkBrokerIds) -> Vec<i32> {
     for _ in 0..100 {
-        match tokio::time::timeout(Duration::from_secs(3600), watch.next()).await.expect("the watch is deaf") {
+        match tokio::time::timeout(Duration::from_secs(3600), watch.next_brokers()).await.expect("the watch is deaf") {
             Ok(brokers) => return brokers.keys().map(|NodeId(id)| *id).collect(),
             Err(_) => continue,
         }
@@ -50,7 +50,7 @@ async fn every_change_is_reported_with_what_the_broker_says() {
     let (zookeeper, mut watch) = cluster().await;
     assert_eq!(next(&mut watch).await, [] as [i32; 0]);
     register(&zookeeper, 1);
-    let brokers = watch.next().await.expect("a change");
+    let brokers = watch.next_brokers().await.expect("a change");
     let broker = brokers.get(&NodeId(1)).expect("broker 1");
     assert_eq!(broker.endpoints.get("PLAINTEXT").map(ToString::to_string).as_deref(), Some("h:9092"));
     assert_eq!(broker.malformed, None);
@@ -64,7 +64,7 @@ async fn every_change_is_reported_with_what_the_broker_says() {
 async fn a_malformed_registration_is_a_broker_with_a_reason() {
     let (zookeeper, mut watch) = cluster().await;
     zookeeper.foreign(vec![ZkOp::create("/brokers/ids/7", "{", ZkAcl::world_all())]).expect("a registration");
-    let brokers = watch.next().await.expect("the present state");
+    let brokers = watch.next_brokers().await.expect("the present state");
     assert!(brokers.get(&NodeId(7)).is_some_and(|broker| broker.malformed.is_some()));
 }
 
@@ -88,19 +88,20 @@ async fn a_registration_that_is_written_anew_is_a_change() {
     let (zookeeper, mut watch) = cluster().await;
     register(&zookeeper, 1);
     register(&zookeeper, 2);
-    watch.next().await.expect("the present state");
+    watch.next_brokers().await.expect("the present state");
     for id in [2, 1, 2] {
         let endpoint = format!("PLAINTEXT://moved-{id}:9092");
         let data = BROKER.replace("PLAINTEXT://h:9092", &endpoint);
         zookeeper.foreign(vec![ZkOp::set_data(format!("/brokers/ids/{id}"), data, None)]).expect("a new registration");
-        let change = tokio::time::timeout(Duration::from_secs(3600), watch.next()).await.expect("the watch is deaf");
+        let change =
+            tokio::time::timeout(Duration::from_secs(3600), watch.next_brokers()).await.expect("the watch is deaf");
         let brokers = change.expect("a change");
         assert!(
             brokers.get(&NodeId(id)).is_some_and(|broker| broker.endpoints["PLAINTEXT"].to_string().contains("moved"))
         );
         assert_eq!(brokers.len(), 2);
         zookeeper.foreign(vec![ZkOp::set_data(format!("/brokers/ids/{id}"), BROKER, None)]).expect("and back");
-        watch.next().await.expect("a change");
+        watch.next_brokers().await.expect("a change");
     }
 }
 
@@ -108,10 +109,10 @@ async fn a_registration_that_is_written_anew_is_a_change() {
 async fn a_broker_that_restarts_between_two_looks_has_another_incarnation() {
     let (zookeeper, mut watch) = cluster().await;
     register(&zookeeper, 1);
-    let before = watch.next().await.expect("the present state");
+    let before = watch.next_brokers().await.expect("the present state");
     unregister(&zookeeper, 1);
     register(&zookeeper, 1);
-    let after = watch.next().await.expect("a change");
+    let after = watch.next_brokers().await.expect("a change");
     assert_ne!(before.get(&NodeId(1)).map(|b| b.incarnation), after.get(&NodeId(1)).map(|b| b.incarnation));
 }
 
@@ -155,7 +156,7 @@ fn real_changes_while_the_connection_or_the_session_is_lost_are_not_missed() {
         until_reported(&mut watch, &[1]).await;
         let moved = BROKER.replace("h:9092", "moved:9092");
         observer.multi(vec![ZkOp::set_data("/brokers/ids/1", moved, None)]).await.expect("a new registration");
-        let brokers = watch.next().await.expect("a change");
+        let brokers = watch.next_brokers().await.expect("a change");
         assert!(brokers[&NodeId(1)].endpoints["PLAINTEXT"].to_string().contains("moved"));
 
         // Disconnected for a moment, while the session lives on.
@@ -192,10 +193,10 @@ async fn the_end_of_an_outage_is_told_though_nobody_came_or_went() {
     let (zookeeper, mut watch) = cluster().await;
     register(&zookeeper, 1);
     assert_eq!(next(&mut watch).await, [1]);
-    zookeeper.fail_request(0, Fault::DropRequest);
+    zookeeper.fail_request(0, InjectedFault::DropRequest);
     register(&zookeeper, 2);
     unregister(&zookeeper, 2);
-    assert!(watch.next().await.is_err(), "the caller learns that the watch is disconnected");
+    assert!(watch.next_brokers().await.is_err(), "the caller learns that the watch is disconnected");
     assert_eq!(next(&mut watch).await, [1], "and that it is connected again");
 }
 
@@ -207,7 +208,8 @@ async fn a_failed_log_directory_counts_for_the_run_of_the_broker_that_reported_i
         zookeeper.foreign(vec![ZkOp::create(path, data, ZkAcl::world_all())]).expect("a report");
     };
     let failures = async |watch: &mut ZkBrokerIds| {
-        let brokers = tokio::time::timeout(Duration::from_secs(3600), watch.next()).await.expect("the watch is deaf");
+        let brokers =
+            tokio::time::timeout(Duration::from_secs(3600), watch.next_brokers()).await.expect("the watch is deaf");
         brokers.expect("the brokers").values().map(|broker| broker.log_dir_failures).collect::<Vec<_>>()
     };
     register(&zookeeper, 1);

@@ -7,8 +7,8 @@ use metadata_core::contract::{StoreHarness, leadership};
 use metadata_core::contract_tests;
 use metadata_core::id::{Offset, Position};
 use metadata_core::image::MetadataImage;
-use metadata_core::leadership::{Expected, KraftLeadership};
-use metadata_core::projection::Projection;
+use metadata_core::leadership::{ExpectedContent, KraftLeadership};
+use metadata_core::projection::StoreProjection;
 use metadata_core::store::MetadataStore;
 use store_zk::ZkStore;
 use store_zk::client::{ZkConnector, ZkOp};
@@ -35,17 +35,17 @@ impl StoreHarness for Harness {
         Arc::new(ZkStore::new(Arc::clone(&self.connector), options()))
     }
 
-    async fn next_leadership(&mut self) -> KraftLeadership {
+    async fn elect_next_leader(&mut self) -> KraftLeadership {
         self.epoch += 1;
         leadership(3000 + self.epoch % 3, self.epoch)
     }
 
-    async fn fill(&mut self, metadata: &MetadataImage) -> Option<Arc<dyn Projection>> {
+    async fn fill(&mut self, metadata: &MetadataImage) -> Option<Arc<dyn StoreProjection>> {
         let store = ZkStore::new(Arc::clone(&self.connector), options());
-        let first = self.next_leadership().await;
-        let claimed = store.claim(&first, &Expected::Nothing).await.expect("a claim");
+        let first = self.elect_next_leader().await;
+        let claimed = store.claim(&first, &ExpectedContent::Nothing).await.expect("a claim");
         let metadata = metadata.at(Position { epoch: first.epoch, end_offset: Offset(1) }, metadata.timestamp());
-        store.writer(claimed).await.expect("a writer").full_sync(&metadata).await.expect("the content");
+        store.open_writer(claimed).await.expect("a writer").full_sync(&metadata).await.expect("the content");
         // Without the traces of that claim, the znodes are those of a cluster that was never migrated.
         let session = self.connector.connect().await.expect("a session");
         let guards = session.get_children("/controller").await.expect("the controller's znode").names;

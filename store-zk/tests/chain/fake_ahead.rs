@@ -6,8 +6,8 @@ use std::time::Duration;
 use metadata_core::error::ErrorKind;
 use metadata_core::id::{AclId, KRaftLeaderEpoch, Offset, Position, ProducerId, TimestampMs};
 use metadata_core::image::{MetadataDelta, MetadataImage};
-use metadata_core::leadership::{AfterClaim, Expected, LogExtent};
-use metadata_core::projection::Projection;
+use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, LogExtent};
+use metadata_core::projection::StoreProjection;
 use metadata_core::record::{MetadataRecord, ProducerIdsRecord, RemoveAccessControlEntryRecord, VersionedRecord};
 use metadata_core::store::{MetadataStore, StoreWriter};
 use metadata_core::uuid::Uuid;
@@ -71,8 +71,8 @@ fn replayed(image: &MetadataImage, records: &[VersionedRecord]) -> MetadataImage
 
 /// Claims ZooKeeper and copies it.
 pub(crate) async fn copied(store: &ZkStore) -> (MetadataImage, Box<dyn StoreWriter>) {
-    let claimed = store.claim(&leader(1), &Expected::Nothing).await.expect("the claim");
-    let writer = store.writer(claimed).await.expect("the writer");
+    let claimed = store.claim(&leader(1), &ExpectedContent::Nothing).await.expect("the claim");
+    let writer = store.open_writer(claimed).await.expect("the writer");
     let mut records = Vec::new();
     store.load(&mut records).await.expect("what is there");
     (replayed(&MetadataImage::empty(), &records), writer)
@@ -146,10 +146,10 @@ async fn what_brokers_change_before_the_first_sync_is_done_is_kept_by_the_next_l
     zookeeper.foreign(changes).expect("the changes");
     for epoch in 2..5 {
         let epochs = vec![(KRaftLeaderEpoch(1), Offset(0))];
-        let log = Expected::Log(LogExtent { epochs, end_offset: Offset(1000), ..LogExtent::default() });
+        let log = ExpectedContent::Log(LogExtent { epochs, end_offset: Offset(1000), ..LogExtent::default() });
         let claimed = store.claim(&leader(epoch), &log).await.expect("the successor's claim");
-        assert_eq!(claimed.next, AfterClaim::FullSync);
-        let mut writer = store.writer(claimed).await.expect("its writer");
+        assert_eq!(claimed.next, ClaimFollowUp::FullSync);
+        let mut writer = store.open_writer(claimed).await.expect("its writer");
         if epoch < 4 {
             // This one crashes too, after a sync that found something.
             assert_eq!(writer.full_sync(&image).await.expect("a sync").ahead.len(), 2);
@@ -183,9 +183,9 @@ async fn a_leader_that_dies_before_the_log_has_it_leaves_a_sync_to_be_done() {
     assert_eq!(writer.full_sync(&image).await.expect("the sync").ahead.len(), 1);
     drop(writer);
     let epochs = vec![(KRaftLeaderEpoch(1), Offset(0))];
-    let log = Expected::Log(LogExtent { epochs, end_offset: Offset(1000), ..LogExtent::default() });
+    let log = ExpectedContent::Log(LogExtent { epochs, end_offset: Offset(1000), ..LogExtent::default() });
     let claimed = store.claim(&leader(2), &log).await.expect("the successor's claim");
-    assert_eq!(claimed.next, AfterClaim::FullSync);
+    assert_eq!(claimed.next, ClaimFollowUp::FullSync);
 }
 
 /// A controller that doesn't know yet that it was deposed may hand out a block at any moment of a sync.
@@ -257,10 +257,10 @@ async fn ids_that_a_deposed_controller_hands_out_late_are_not_handed_out_again()
         assert_eq!(data(&zookeeper, IDS), Some(ids(late)));
 
         let epochs = vec![(KRaftLeaderEpoch(1), Offset(0))];
-        let log = Expected::Log(LogExtent { epochs, end_offset: Offset(1000), ..LogExtent::default() });
+        let log = ExpectedContent::Log(LogExtent { epochs, end_offset: Offset(1000), ..LogExtent::default() });
         let claimed = store.claim(&leader(1), &log).await.expect("the next claim");
-        assert_eq!(claimed.next, AfterClaim::FullSync);
-        let mut writer = store.writer(claimed).await.expect("the next writer");
+        assert_eq!(claimed.next, ClaimFollowUp::FullSync);
+        let mut writer = store.open_writer(claimed).await.expect("the next writer");
         let ahead = writer.full_sync(&image).await.expect("the sync").ahead;
         let [VersionedRecord { record: MetadataRecord::ProducerIds(ids), .. }] = ahead.as_slice() else {
             panic!("{ahead:?}")

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use metadata_core::error::ErrorKind;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, PartitionId};
 use metadata_core::image::MetadataImage;
-use metadata_core::leadership::{AfterClaim, Expected, LogExtent};
-use metadata_core::projection::Projection;
+use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, LogExtent};
+use metadata_core::projection::StoreProjection;
 use metadata_core::record::{PartitionChangeRecord, RegisterBrokerRecord, RemoveTopicRecord, VersionedRecord};
 use metadata_core::store::{MetadataStore, StoreWriter};
 use store_zk::client::{ZkCode, ZkError, ZkOp};
-use store_zk::fake::{FakeZooKeeper, Fault};
+use store_zk::fake::{FakeZooKeeper, InjectedFault};
 use store_zk::znode::path::{self, CONTROLLER, CONTROLLER_GUARD};
 use store_zk::{ZkStore, ZkStoreOptions};
 
@@ -64,9 +64,9 @@ async fn overrule(zookeeper: &FakeZooKeeper, store: &ZkStore, image: MetadataIma
     delete_controller(zookeeper);
     elect_broker(zookeeper);
     zookeeper.foreign(ops).expect("the broker's changes");
-    let claimed = store.claim(&leader(2), &Expected::LogOverruling(extent(&image))).await.expect("the claim");
+    let claimed = store.claim(&leader(2), &ExpectedContent::LogOverruling(extent(&image))).await.expect("the claim");
     let base = (claimed.position == image.position()).then(|| image.clone());
-    sync(store, &mut *store.writer(claimed).await.expect("a writer"), image, base.as_ref()).await
+    sync(store, &mut *store.open_writer(claimed).await.expect("a writer"), image, base.as_ref()).await
 }
 
 /// The leader, the leader epoch, the partition epoch and the ISR of `orders`.
@@ -78,7 +78,7 @@ fn orders(image: &MetadataImage) -> (i32, i32, i32, Vec<i32>) {
 
 #[tokio::test(start_paused = true)]
 async fn controller_cannot_be_deleted_by_itself_until_the_migration_is_finalized() {
-    for fault in [None, Some(Fault::DropRequest), Some(Fault::LoseReply)] {
+    for fault in [None, Some(InjectedFault::DropRequest), Some(InjectedFault::LoseReply)] {
         let (zookeeper, store) = used().await;
         let (image, mut writer) = governed(&store).await;
         let delete = || zookeeper.foreign(vec![ZkOp::delete(CONTROLLER, None)]);
@@ -88,8 +88,8 @@ async fn controller_cannot_be_deleted_by_itself_until_the_migration_is_finalized
             if is_removed {
                 zookeeper.foreign(vec![ZkOp::delete(CONTROLLER_GUARD, None)]).expect("by hand");
             }
-            let claimed = store.claim(&leader(epoch), &Expected::Log(extent(&image))).await.expect("a claim");
-            writer = store.writer(claimed).await.expect("a writer");
+            let claimed = store.claim(&leader(epoch), &ExpectedContent::Log(extent(&image))).await.expect("a claim");
+            writer = store.open_writer(claimed).await.expect("a writer");
         }
         delete().expect_err("it has its child again");
         if let Some(fault) = fault {
@@ -176,16 +176,17 @@ async fn a_partition_that_has_had_two_leaders_stops_the_sync_and_is_left_alone()
         zookeeper.foreign(vec![ZkOp::set_data(STATE, found.clone(), None)]).expect("the broker's change");
         // The second claim is that of a restart.
         for epoch in [2, 3] {
-            let claimed = store.claim(&leader(epoch), &Expected::LogOverruling(extent(&image))).await.expect(what);
+            let claimed =
+                store.claim(&leader(epoch), &ExpectedContent::LogOverruling(extent(&image))).await.expect(what);
             assert_eq!(claimed.position, base.position(), "{what}");
-            let mut writer = store.writer(claimed).await.expect("a writer");
+            let mut writer = store.open_writer(claimed).await.expect("a writer");
             let refusal = writer.overrule(&image, has_base.then_some(&base)).await.err();
             assert_eq!(refusal.is_some(), named.is_some(), "{what}: {refusal:?}");
             let Some((refusal, theirs)) = refusal.zip(named) else { break };
             let leaders = format!("orders-0 (broker 2 in the log, broker {theirs} in ZooKeeper)");
             assert!(refusal.to_string().contains(&leaders), "{refusal}");
             assert_eq!(zookeeper.node(STATE).expect("the state").data, found, "{what}");
-            let without_permission = store.claim(&leader(epoch + 1), &Expected::Log(extent(&image))).await;
+            let without_permission = store.claim(&leader(epoch + 1), &ExpectedContent::Log(extent(&image))).await;
             assert_eq!(without_permission.map_err(|error| error.kind()), Err(ErrorKind::GovernedElsewhere), "{what}");
         }
     }
@@ -245,8 +246,9 @@ async fn a_topic_that_the_log_has_created_unseen_is_not_replaced_by_zookeepers_o
         delete_controller(&zookeeper);
         elect_broker(&zookeeper);
         zookeeper.foreign(ops).expect("the broker's changes");
-        let claimed = store.claim(&leader(2), &Expected::LogOverruling(extent(&image))).await.expect("the claim");
-        match store.writer(claimed).await.expect("a writer").overrule(&image, Some(&base)).await {
+        let claimed =
+            store.claim(&leader(2), &ExpectedContent::LogOverruling(extent(&image))).await.expect("the claim");
+        match store.open_writer(claimed).await.expect("a writer").overrule(&image, Some(&base)).await {
             Ok(report) => assert!(!is_refused && report.ahead.is_empty(), "{name}: {report:?}"),
             Err(error) => assert!(is_refused && error.to_string().contains("every partition of new"), "{error}"),
         }
@@ -269,9 +271,10 @@ async fn after_a_restore_a_topic_that_brokers_have_created_again_is_not_replaced
         delete_controller(&zookeeper);
         elect_broker(&zookeeper);
         let image = creation.after;
-        let claimed = store.claim(&leader(2), &Expected::LogOverruling(extent(&image))).await.expect("the claim");
+        let claimed =
+            store.claim(&leader(2), &ExpectedContent::LogOverruling(extent(&image))).await.expect("the claim");
         assert!(store.is_restored());
-        match store.writer(claimed).await.expect("a writer").overrule(&image, Some(&base)).await {
+        match store.open_writer(claimed).await.expect("a writer").overrule(&image, Some(&base)).await {
             Ok(report) => assert!(accepts_loss && report.ahead.is_empty(), "{report:?}"),
             Err(error) => {
                 assert!(!accepts_loss && error.to_string().contains(&format!("every partition of {name} ")), "{error}");
@@ -298,18 +301,21 @@ async fn the_settings_of_a_zookeeper_that_went_back_in_time_stay_out_of_the_log_
     zookeeper.foreign(backup.to_vec()).expect("the restore");
 
     // The first successor knows the watermark; the second only finds what the first has noted in the marker.
-    let (image, log) = (change.after.clone(), Expected::Log(extent(&change.after)));
+    let (image, log) = (change.after.clone(), ExpectedContent::Log(extent(&change.after)));
     let mut last = None;
     for (epoch, options) in [(2, shared), (3, ZkStoreOptions { brokers_write: true, ..options() })] {
         let store = store_with(options);
         let claimed = store.claim(&leader(epoch), &log).await.expect("a claim");
-        assert_eq!((claimed.next, store.is_restored()), (AfterClaim::Resume, true), "epoch {epoch}");
-        let mut writer = store.writer(claimed).await.expect("a writer");
+        assert_eq!((claimed.next, store.is_restored()), (ClaimFollowUp::Resume, true), "epoch {epoch}");
+        let mut writer = store.open_writer(claimed).await.expect("a writer");
         if claimed.position == before.position() {
             writer.submit(change.clone()).await.expect("the batch again");
         }
         writer.full_sync(&image).await.expect("a sync that the operator has not asked for");
-        assert_eq!(writer.shared_settings().expect("brokers write").lacking(&image, true).await.expect("a look"), []);
+        assert_eq!(
+            writer.shared_settings().expect("brokers write").read_missing_records(&image, true).await.expect("a look"),
+            []
+        );
         let differences = store.compare(&image, 10).await.expect("a comparison").differences;
         assert!(differences.iter().map(|it| &it.entity).eq(&paths), "{differences:?}");
         last = Some((store, writer));
@@ -324,14 +330,14 @@ async fn the_settings_of_a_zookeeper_that_went_back_in_time_stay_out_of_the_log_
 async fn the_claim_after_a_restore_is_above_every_epoch_that_brokers_have_seen() {
     let (zookeeper, store) = used().await;
     let (image, _) = governed(&store).await;
-    let backup = store_zk::backup::Backup::read(&zookeeper.connector(), Default::default()).await.expect("a backup");
+    let backup = store_zk::backup::ZkBackup::read(&zookeeper.connector(), Default::default()).await.expect("a backup");
     let (restored, log) = (FakeZooKeeper::holding(&backup), extent(&image));
     let options = options();
     let mut epochs = Vec::new();
     for (zookeeper, epoch) in [(&zookeeper, 2), (&zookeeper, 3), (&restored, 4)] {
         let store = ZkStore::new(Arc::new(zookeeper.connector()), options.clone());
-        let claimed = store.claim(&leader(epoch), &Expected::Log(log.clone())).await.expect("a claim");
-        store.writer(claimed).await.expect("a writer").barrier().await.expect("it holds");
+        let claimed = store.claim(&leader(epoch), &ExpectedContent::Log(log.clone())).await.expect("a claim");
+        store.open_writer(claimed).await.expect("a writer").barrier().await.expect("it holds");
         epochs.push((zookeeper.node(path::CONTROLLER_EPOCH).expect("the epoch").data, store.is_restored()));
     }
     assert_eq!(epochs, [("3".into(), false), ("4".into(), false), ("5".into(), true)]);

@@ -6,16 +6,16 @@ use std::collections::BTreeSet;
 use metadata_core::error::ErrorKind;
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs};
 use metadata_core::image::{MetadataDelta, MetadataImage};
-use metadata_core::leadership::{AfterClaim, Expected};
-use metadata_core::projection::Projection;
+use metadata_core::leadership::{ClaimFollowUp, ExpectedContent};
+use metadata_core::projection::StoreProjection;
 use metadata_core::record::VersionedRecord;
 use metadata_core::store::MetadataStore;
-use store_zk::backup::Backup;
+use store_zk::backup::ZkBackup;
 use store_zk::client::{ZkAcl, ZkOp};
 use store_zk::fake::FakeZooKeeper;
 use store_zk::import::{ImportContext, import_tree};
 use store_zk::znode::password::PasswordSecret;
-use store_zk::znode::path::{Family, Place};
+use store_zk::znode::path::{ZnodeFamily, ZnodeKind};
 use store_zk::{ZkStore, ZkStoreOptions};
 
 use crate::story::{leader, options};
@@ -32,8 +32,8 @@ const MIGRATABLE: [(&str, &str); 5] = [
 ];
 
 /// A ZooKeeper with a captured tree, at the captured versions. No broker runs, and any client may do anything.
-fn zookeeper(text: &str) -> (Backup, FakeZooKeeper, ZkStore) {
-    let tree = Backup::parse(text).expect("a captured tree");
+fn zookeeper(text: &str) -> (ZkBackup, FakeZooKeeper, ZkStore) {
+    let tree = ZkBackup::parse(text).expect("a captured tree");
     let zookeeper = FakeZooKeeper::new();
     let mut ops = Vec::new();
     for (path, znode) in tree.znodes.iter().filter(|(_, znode)| !znode.ephemeral) {
@@ -82,12 +82,12 @@ async fn a_copied_cluster_is_claimed_and_synchronized_with_few_writes_and_equals
     for (name, text) in MIGRATABLE {
         let (tree, zookeeper, store) = zookeeper(text);
         let before = zookeeper.dump();
-        let claimed = store.claim(&leader(1), &Expected::Nothing).await.expect("a claim");
-        assert_eq!(claimed.next, AfterClaim::Copy, "{name}");
+        let claimed = store.claim(&leader(1), &ExpectedContent::Nothing).await.expect("a claim");
+        assert_eq!(claimed.next, ClaimFollowUp::Copy, "{name}");
         let mut records = Vec::new();
         store.load(&mut records).await.expect("a copy");
         let image = image_of(&records);
-        let mut writer = store.writer(claimed).await.expect("a writer");
+        let mut writer = store.open_writer(claimed).await.expect("a writer");
         let report = writer.full_sync(&image).await.expect("a sync");
         assert_eq!(report.unrepresentable, [], "{name}");
         let comparison = store.compare(&image, 100).await.expect("a comparison");
@@ -103,7 +103,7 @@ async fn a_copied_cluster_is_claimed_and_synchronized_with_few_writes_and_equals
             .filter(|path| before.get(*path) != after.get(*path))
             .map(String::as_str)
             .filter(|path| {
-                let claim = matches!(Place::of(path).family(), Family::Controller | Family::Migration);
+                let claim = matches!(ZnodeKind::of(path).family(), ZnodeFamily::Controller | ZnodeFamily::Migration);
                 // The rest of a parent's stat depends on its children.
                 let same = before
                     .get(*path)

@@ -1,13 +1,13 @@
 //! Claims whose answer is lost, claims after manual changes, and writes by controllers that a claim has deposed.
 
-use metadata_core::error::{Error, ErrorKind, Outcome};
+use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs, ZkVersion};
-use metadata_core::leadership::{AfterClaim, Expected, LogExtent};
-use metadata_core::store::{Claimed, MetadataStore};
+use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, LogExtent};
+use metadata_core::store::{ClaimGrant, MetadataStore};
 use store_zk::ZkStore;
 use store_zk::client::{ZkAcl, ZkCode, ZkConnector, ZkError, ZkOp};
-use store_zk::fake::{FakeZooKeeper, Fault};
-use store_zk::znode::marker::Marker;
+use store_zk::fake::{FakeZooKeeper, InjectedFault};
+use store_zk::znode::marker::MigrationMarker;
 
 use crate::fake_faults::{chain_session, cluster};
 use crate::story::{Story, leader, store};
@@ -41,22 +41,22 @@ fn version_of(zookeeper: &FakeZooKeeper, path: &str) -> ZkVersion {
 }
 
 /// Makes a claim that must be refused and must write nothing.
-async fn refused(zookeeper: &FakeZooKeeper, store: &ZkStore, epoch: i32, expected: &Expected) -> Error {
+async fn refused(zookeeper: &FakeZooKeeper, store: &ZkStore, epoch: i32, expected: &ExpectedContent) -> Error {
     let before = zookeeper.dump();
     let error = store.claim(&leader(epoch), expected).await.expect_err("a claim that must be refused");
-    assert_eq!(error.outcome(), Outcome::NotApplied, "{error}");
+    assert_eq!(error.outcome(), WriteOutcome::NotApplied, "{error}");
     assert_eq!(zookeeper.dump(), before, "{error}");
     error
 }
 
 /// Writes the rest of the story after a claim, with whatever the claim requires first.
-async fn go_on(store: &ZkStore, story: &Story, claimed: Claimed) {
-    let mut writer = store.writer(claimed).await.expect("a writer");
+async fn go_on(store: &ZkStore, story: &Story, claimed: ClaimGrant) {
+    let mut writer = store.open_writer(claimed).await.expect("a writer");
     let synced = match claimed.next {
-        AfterClaim::Resume => None,
-        AfterClaim::Copy => Some(&story.base),
+        ClaimFollowUp::Resume => None,
+        ClaimFollowUp::Copy => Some(&story.base),
         // ZooKeeper has all of it, including producer ids, which never go back.
-        AfterClaim::FullSync => Some(story.last()),
+        ClaimFollowUp::FullSync => Some(story.last()),
     };
     if let Some(image) = synced {
         writer.full_sync(image).await.expect("a sync");
@@ -69,22 +69,22 @@ async fn go_on(store: &ZkStore, story: &Story, claimed: Claimed) {
 #[tokio::test(start_paused = true)]
 async fn a_claim_whose_answer_was_lost_is_recognised_as_our_own() {
     for is_first in [true, false] {
-        for fault in [Fault::DropRequest, Fault::LoseReply] {
+        for fault in [InjectedFault::DropRequest, InjectedFault::LoseReply] {
             let (zookeeper, store) = cluster().await;
             let story = Story::new(101, 24);
-            let log = if is_first { Expected::Nothing } else { story.log() };
+            let log = if is_first { ExpectedContent::Nothing } else { story.log() };
             if !is_first {
                 drop(story.begin(&store, 1).await);
             }
             let before = version_of(&zookeeper, "/controller_epoch");
             zookeeper.fail_multi(0, fault);
             let error = store.claim(&leader(2), &log).await.expect_err("no answer came");
-            assert_eq!((error.kind(), error.outcome()), (ErrorKind::Unavailable, Outcome::Unknown), "{error}");
+            assert_eq!((error.kind(), error.outcome()), (ErrorKind::Unavailable, WriteOutcome::Unknown), "{error}");
 
             let again = store.claim(&leader(2), &log).await.unwrap_or_else(|e| panic!("{fault:?}, {is_first}: {e}"));
-            assert_eq!(again.next, if is_first { AfterClaim::Copy } else { AfterClaim::Resume });
+            assert_eq!(again.next, if is_first { ClaimFollowUp::Copy } else { ClaimFollowUp::Resume });
             let claims = version_of(&zookeeper, "/controller_epoch").0 - before.0;
-            assert_eq!(claims, if fault == Fault::LoseReply { 2 } else { 1 }, "{fault:?}");
+            assert_eq!(claims, if fault == InjectedFault::LoseReply { 2 } else { 1 }, "{fault:?}");
             go_on(&store, &story, again).await;
         }
     }
@@ -103,7 +103,7 @@ async fn what_a_deposed_zookeeper_controller_had_on_its_way_fails_after_the_clai
     let session = *zookeeper.sessions().last().expect("it is there");
     zookeeper.hold(session);
     let late = broker.multi(guarded(epoch));
-    store.claim(&leader(1), &Expected::Nothing).await.expect("the claim");
+    store.claim(&leader(1), &ExpectedContent::Nothing).await.expect("the claim");
     zookeeper.release(session);
     let error = late.await.expect_err("it was deposed");
     assert!(
@@ -117,17 +117,17 @@ async fn what_a_deposed_zookeeper_controller_had_on_its_way_fails_after_the_clai
 async fn of_two_copies_of_a_log_that_both_went_on_only_the_one_that_wrote_zookeeper_claims() {
     let story = Story::new(102, 24);
     let of_copy = |began: i64| {
-        let Expected::Log(extent) = story.log() else { panic!("the story has a log") };
+        let ExpectedContent::Log(extent) = story.log() else { panic!("the story has a log") };
         let epochs = [extent.epochs, vec![(KRaftLeaderEpoch(2), extent.end_offset)]].concat();
         let end_offset = extent.end_offset.plus(1);
         let began = [(KRaftLeaderEpoch(1), TimestampMs(10)), (KRaftLeaderEpoch(2), TimestampMs(began))].into();
-        Expected::Log(LogExtent { epochs, end_offset, began })
+        ExpectedContent::Log(LogExtent { epochs, end_offset, began })
     };
     let (first, second) = (of_copy(200), of_copy(201));
     let (zookeeper, store) = cluster().await;
     drop(story.begin(&store, 1).await);
     let claimed = store.claim(&leader(2), &first).await.expect("the copy that was started first");
-    let mut writer = store.writer(claimed).await.expect("its writer");
+    let mut writer = store.open_writer(claimed).await.expect("its writer");
     let (begun, rest) = story.batches.split_at(2);
     for batch in begun {
         writer.submit(batch.clone()).await.expect("a batch");
@@ -140,7 +140,7 @@ async fn of_two_copies_of_a_log_that_both_went_on_only_the_one_that_wrote_zookee
     assert!(error.to_string().contains("two copies of one data directory"), "{error}");
 
     let claimed = store.claim(&leader(2), &first).await.expect("the first copy goes on");
-    assert_eq!((claimed.next, claimed.position), (AfterClaim::Resume, rest[0].expected()));
+    assert_eq!((claimed.next, claimed.position), (ClaimFollowUp::Resume, rest[0].expected()));
     go_on(&store, &story, claimed).await;
 }
 
@@ -150,15 +150,15 @@ async fn a_marker_without_data_counts_as_none() {
     let (zookeeper, store) = cluster().await;
     let story = Story::new(103, 24);
     zookeeper.foreign(vec![ZkOp::create("/migration", "", ZkAcl::world_all())]).expect("an empty node");
-    assert_eq!(store.position().await.expect("a position"), Position::START);
-    let claimed = store.claim(&leader(1), &Expected::Nothing).await.expect("a claim over it");
-    assert_eq!(claimed.next, AfterClaim::Copy);
+    assert_eq!(store.read_position().await.expect("a position"), Position::START);
+    let claimed = store.claim(&leader(1), &ExpectedContent::Nothing).await.expect("a claim over it");
+    assert_eq!(claimed.next, ClaimFollowUp::Copy);
     go_on(&store, &story, claimed).await;
 
     // The node is emptied while we hold /controller, which counts as deleted.
     set(&zookeeper, "/migration", "");
     let claimed = store.claim(&leader(2), &story.log()).await.expect("/controller is ours");
-    assert_eq!(claimed.next, AfterClaim::FullSync);
+    assert_eq!(claimed.next, ClaimFollowUp::FullSync);
     go_on(&store, &story, claimed).await;
 
     // The node is emptied and /controller doesn't exist, so it is unknown which controller was active since.
@@ -174,7 +174,7 @@ async fn a_marker_that_cannot_be_continued_is_refused_with_the_reason() {
     drop(story.begin(&store, 1).await);
     let ours = zookeeper.dump()["/migration"].data.clone();
     let text = String::from_utf8_lossy(&ours).into_owned();
-    let mut kafkas = Marker::decode(Some(&ours)).expect("our marker");
+    let mut kafkas = MigrationMarker::decode(Some(&ours)).expect("our marker");
     kafkas.chain = None;
     let changed = |from: &str, to: &str| {
         assert!(text.contains(from), "{text}");
@@ -192,7 +192,7 @@ async fn a_marker_that_cannot_be_continued_is_refused_with_the_reason() {
     ];
     for (data, reason) in table {
         set(&zookeeper, "/migration", data.clone());
-        for log in [story.log(), Expected::Nothing] {
+        for log in [story.log(), ExpectedContent::Nothing] {
             let error = refused(&zookeeper, &store, 2, &log).await;
             assert_eq!(error.kind(), ErrorKind::Invalid, "{error}");
             assert!(error.to_string().contains(reason), "{:?}: {error}", String::from_utf8_lossy(&data));
@@ -233,7 +233,7 @@ async fn a_controller_znode_that_is_deleted_by_hand_lets_brokers_in_and_nobody_e
     writer.submit(story.batches[0].clone()).await.expect("the claim still holds");
     drop(writer);
     let claimed = store.claim(&leader(2), &story.log()).await.expect("the next claim");
-    assert_eq!((claimed.next, claimed.position), (AfterClaim::Resume, story.batches[0].end()));
+    assert_eq!((claimed.next, claimed.position), (ClaimFollowUp::Resume, story.batches[0].end()));
     assert!(zookeeper.dump().contains_key("/controller"));
 
     // An older leader of ours that resumes must not be let in because the node is missing.
@@ -242,11 +242,11 @@ async fn a_controller_znode_that_is_deleted_by_hand_lets_brokers_in_and_nobody_e
     assert_eq!(error.kind(), ErrorKind::ControllerFenced, "{error}");
 
     // A broker takes the role: our writes are refused, and we don't take the role back.
-    let mut writer = store.writer(claimed).await.expect("the writer of the claim");
+    let mut writer = store.open_writer(claimed).await.expect("the writer of the claim");
     elect_broker(&zookeeper);
     let before = zookeeper.dump();
     let error = writer.submit(story.batches[1].clone()).await.expect_err("a broker governs");
-    assert_eq!(error.outcome(), Outcome::NotApplied, "{error}");
+    assert_eq!(error.outcome(), WriteOutcome::NotApplied, "{error}");
     assert!(matches!(error.kind(), ErrorKind::ControllerFenced | ErrorKind::GovernedElsewhere), "{error}");
     assert_eq!(zookeeper.dump(), before);
     assert_eq!(refused(&zookeeper, &store, 2, &story.log()).await.kind(), ErrorKind::GovernedElsewhere);
@@ -281,8 +281,8 @@ async fn a_clock_that_jumps_decides_nothing() {
             story.begin(&store, epoch).await
         } else {
             let claimed = store.claim(&leader(epoch), &story.log()).await.expect("a claim");
-            assert_eq!((claimed.next, Some(claimed.position)), (AfterClaim::Resume, at));
-            store.writer(claimed).await.expect("a writer")
+            assert_eq!((claimed.next, Some(claimed.position)), (ClaimFollowUp::Resume, at));
+            store.open_writer(claimed).await.expect("a writer")
         };
         for batch in batches {
             at = Some(writer.submit(batch.clone()).await.expect("a batch"));

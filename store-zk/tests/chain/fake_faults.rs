@@ -1,15 +1,15 @@
 //! Each rule of the chain on the in-memory ZooKeeper, with a fault at every point where one can occur.
 
-use metadata_core::error::{ErrorKind, Outcome};
+use metadata_core::error::{ErrorKind, WriteOutcome};
 use metadata_core::id::{Offset, Position, TimestampMs};
 use metadata_core::image::{ConfigResource, MetadataDelta};
-use metadata_core::leadership::{AfterClaim, Expected, LogExtent};
-use metadata_core::projection::Projection;
+use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, LogExtent};
+use metadata_core::projection::StoreProjection;
 use metadata_core::record::{ConfigRecord, TopicRecord, VersionedRecord};
 use metadata_core::store::{MetadataStore, StoreWriter};
 use metadata_core::uuid::Uuid;
 use store_zk::client::{CreateMode, SessionId, ZkAcl, ZkOp};
-use store_zk::fake::{FakeZooKeeper, Fault};
+use store_zk::fake::{FakeZooKeeper, InjectedFault};
 use store_zk::project::{ProjectionContext, ZnodeOp, project};
 use store_zk::{ZkStore, ZkStoreOptions};
 
@@ -96,7 +96,7 @@ async fn a_request_or_an_answer_lost_at_any_multi_loses_nothing_and_writes_nothi
         story.tell(&mut *writer).await.expect("the story");
         zookeeper.multi_count() - begun
     };
-    for fault in [Fault::DropRequest, Fault::LoseReply] {
+    for fault in [InjectedFault::DropRequest, InjectedFault::LoseReply] {
         for at in 0..undisturbed as u64 {
             let (zookeeper, store) = cluster().await;
             let mut writer = story.begin(&store, 1).await;
@@ -165,9 +165,10 @@ async fn a_hole_is_never_possible_whatever_is_cut_when() {
         let story = Story::new(100 + seed, 40);
         let (zookeeper, store) = cluster().await;
         let mut writer = story.begin(&store, 1).await;
-        zookeeper.fail_multi(seed % 7, if seed % 2 == 0 { Fault::DropRequest } else { Fault::LoseReply });
+        zookeeper
+            .fail_multi(seed % 7, if seed % 2 == 0 { InjectedFault::DropRequest } else { InjectedFault::LoseReply });
         if seed % 3 == 0 {
-            zookeeper.fail_request(seed % 5, Fault::LoseReply);
+            zookeeper.fail_request(seed % 5, InjectedFault::LoseReply);
         }
         story.tell(&mut *writer).await.expect("the story");
         let mut version = None;
@@ -193,7 +194,7 @@ async fn a_foreign_write_under_any_op_is_repaired_and_counted_as_no_success_of_o
         secret: None,
         secure: false,
         notify: false,
-        settings: store_zk::project::Settings::FromTheLog,
+        settings: store_zk::project::SettingsAuthority::FromTheLog,
     };
     let mut disturbed = 0;
     for (at, batch) in story.batches.iter().enumerate() {
@@ -234,13 +235,13 @@ async fn an_operator_who_deletes_the_marker_stops_the_chain_before_it_writes_mor
     zookeeper.foreign(vec![ZkOp::delete("/migration", None)]).expect("the operator's delete");
     let before = zookeeper.dump();
     let error = writer.submit(story.batches[0].clone()).await.expect_err("the marker is gone");
-    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Conflict, Outcome::NotApplied), "{error}");
+    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Conflict, WriteOutcome::NotApplied), "{error}");
     assert_eq!(zookeeper.dump(), before, "something was written behind the deletion");
 
     // /controller is still ours: the table allows the claim, and a full sync follows.
     let claimed = store.claim(&leader(2), &story.log()).await.expect("a claim without a marker");
-    assert_eq!(claimed.next, AfterClaim::FullSync);
-    let mut writer = store.writer(claimed).await.expect("a writer");
+    assert_eq!(claimed.next, ClaimFollowUp::FullSync);
+    let mut writer = store.open_writer(claimed).await.expect("a writer");
     writer.full_sync(story.last()).await.expect("a sync");
     story.is_told(&store).await;
 }
@@ -299,15 +300,15 @@ async fn a_sync_that_would_delete_most_topics_is_refused_before_it_writes() {
     let full = many.apply(Position { end_offset: Offset(500), ..story.base.position() }, TimestampMs(0));
     let epochs = vec![(full.position().epoch, Offset(0))];
     let extent = LogExtent { epochs, end_offset: Offset(900), ..LogExtent::default() };
-    let claimed = store.claim(&leader(2), &Expected::Log(extent.clone())).await.expect("a claim");
-    store.writer(claimed).await.expect("a writer").full_sync(&full).await.expect("a sync that adds");
+    let claimed = store.claim(&leader(2), &ExpectedContent::Log(extent.clone())).await.expect("a claim");
+    store.open_writer(claimed).await.expect("a writer").full_sync(&full).await.expect("a sync that adds");
 
-    let claimed = careful.claim(&leader(3), &Expected::Log(extent)).await.expect("a claim");
-    let mut writer = careful.writer(claimed).await.expect("a writer");
+    let claimed = careful.claim(&leader(3), &ExpectedContent::Log(extent)).await.expect("a claim");
+    let mut writer = careful.open_writer(claimed).await.expect("a writer");
     let before = zookeeper.dump();
     let nearly_empty = story.base.at(Position { end_offset: Offset(600), ..story.base.position() }, TimestampMs(0));
     let error = writer.full_sync(&nearly_empty).await.expect_err("30 topics would go");
-    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Invalid, Outcome::NotApplied), "{error}");
+    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Invalid, WriteOutcome::NotApplied), "{error}");
     assert!(error.to_string().contains("kept-"), "the topics are named: {error}");
     assert_eq!(zookeeper.dump(), before);
 }
@@ -464,8 +465,8 @@ async fn after_a_sync_in_place_of_a_resumption_the_next_batch_is_written_from_it
         let written = claimed.batch_end.unwrap_or(claimed.position.end_offset);
         let middle =
             story.batches[9..].iter().find(|it| it.end().end_offset >= written).expect("a batch").after.clone();
-        (claimed.next, claimed.batch_end) = (AfterClaim::FullSync, None);
-        let mut writer = successor.writer(claimed).await.expect("the successor's writer");
+        (claimed.next, claimed.batch_end) = (ClaimFollowUp::FullSync, None);
+        let mut writer = successor.open_writer(claimed).await.expect("the successor's writer");
         writer.full_sync(&middle).await.expect("the sync");
         story.tell_from(&mut *writer, middle.position()).await.expect("the rest of the story");
         story.is_told(&successor).await;

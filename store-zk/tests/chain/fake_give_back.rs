@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use metadata_core::error::{ErrorKind, Outcome};
-use metadata_core::give_back::{ControllerRole, GiveBackPlan, GiveBackStage, OwnLog};
+use metadata_core::error::{ErrorKind, WriteOutcome};
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Position, ZkControllerEpoch};
-use metadata_core::leadership::Expected;
+use metadata_core::leadership::ExpectedContent;
 use metadata_core::record::ZkMigrationState;
+use metadata_core::rollback::{ControllerRole, OwnLogState, RollbackPlan, RollbackStage};
 use metadata_core::store::MetadataStore;
 use store_zk::ZkStore;
 use store_zk::client::{CreateMode, ZkAcl, ZkConnector, ZkOp, ZkSession};
-use store_zk::fake::{FakeZooKeeper, Fault};
+use store_zk::fake::{FakeZooKeeper, InjectedFault};
 use store_zk::znode::partition::PartitionState;
 use store_zk::znode::path;
 
@@ -24,9 +24,9 @@ const CONTROLLER: &str = "/controller";
 const EPOCH: &str = "/controller_epoch";
 
 /// The log of a story, with a controller of this epoch.
-fn log(story: &Story, epoch: i32, drained: Option<Position>) -> OwnLog {
-    let Expected::Log(extent) = story.log() else { panic!("a story is a log") };
-    OwnLog {
+fn log(story: &Story, epoch: i32, drained: Option<Position>) -> OwnLogState {
+    let ExpectedContent::Log(extent) = story.log() else { panic!("a story is a log") };
+    OwnLogState {
         state: ZkMigrationState::Migration,
         empty: false,
         epoch: KRaftLeaderEpoch(epoch),
@@ -36,9 +36,9 @@ fn log(story: &Story, epoch: i32, drained: Option<Position>) -> OwnLog {
     }
 }
 
-pub(crate) async fn plan(store: &ZkStore, story: &Story, epoch: i32, drained: bool) -> GiveBackPlan {
+pub(crate) async fn plan(store: &ZkStore, story: &Story, epoch: i32, drained: bool) -> RollbackPlan {
     let at = drained.then(|| story.last().position());
-    store.plan_give_back(&log(story, epoch, at), story.last()).await.expect("a plan")
+    store.plan_rollback(&log(story, epoch, at), story.last()).await.expect("a plan")
 }
 
 /// Checks that there is no marker and no controller, and that the epoch is this one.
@@ -71,7 +71,7 @@ async fn dual_writing_is_given_back_in_one_multi_and_late_writes_bounce() {
     story.tell(&mut *writer).await.expect("the story");
     let before = zookeeper.dump();
     let planned = plan(&store, &story, 7, true).await;
-    assert_eq!((planned.stage, planned.unfinished.as_deref()), (GiveBackStage::Migrating, None));
+    assert_eq!((planned.stage, planned.unfinished.as_deref()), (RollbackStage::Migrating, None));
     let raise = planned.raise.expect("the epoch is raised");
     // The claim set it to 2, and the log is in epoch 7.
     assert_eq!((raise.present, raise.raised), (ZkControllerEpoch(2), ZkControllerEpoch(8)));
@@ -83,7 +83,7 @@ async fn dual_writing_is_given_back_in_one_multi_and_late_writes_bounce() {
         assert_eq!((entry.zk_version, entry.mzxid), (before[&entry.path].stat.version, before[&entry.path].stat.mzxid));
     }
     let multis = zookeeper.multi_count();
-    store.give_back(&planned).await.expect("given back");
+    store.roll_back(&planned).await.expect("given back");
     assert_eq!(zookeeper.multi_count() - multis, 1, "one multi");
     assert_given_back(&zookeeper, "8");
     // Everything else is unchanged.
@@ -99,26 +99,30 @@ async fn dual_writing_is_given_back_in_one_multi_and_late_writes_bounce() {
     let late = store.claim(&leader(8), &story.log()).await.expect_err("no claim follows");
     assert_eq!(late.kind(), ErrorKind::GovernedElsewhere, "{late}");
     let again = plan(&store, &story, 8, false).await;
-    assert_eq!((again.stage, again.writes()), (GiveBackStage::GivenBack, false));
-    store.give_back(&again).await.expect("nothing to do");
+    assert_eq!((again.stage, again.writes()), (RollbackStage::GivenBack, false));
+    store.roll_back(&again).await.expect("nothing to do");
 }
 
 #[tokio::test]
 async fn a_lost_request_or_answer_leaves_all_of_it_or_nothing_and_the_next_plan_tells() {
-    for (fault, happened) in [(Fault::DropRequest, false), (Fault::LoseReply, true)] {
+    for (fault, happened) in [(InjectedFault::DropRequest, false), (InjectedFault::LoseReply, true)] {
         let (zookeeper, store) = cluster().await;
         let story = Story::new(32, 20);
         let mut writer = story.begin(&store, 1).await;
         story.tell(&mut *writer).await.expect("the story");
         let planned = plan(&store, &story, 1, true).await;
         zookeeper.fail_multi(0, fault);
-        let error = store.give_back(&planned).await.expect_err("no server answers");
-        assert_eq!((error.kind(), error.outcome()), (ErrorKind::Unavailable, Outcome::Unknown), "{fault:?}: {error}");
+        let error = store.roll_back(&planned).await.expect_err("no server answers");
+        assert_eq!(
+            (error.kind(), error.outcome()),
+            (ErrorKind::Unavailable, WriteOutcome::Unknown),
+            "{fault:?}: {error}"
+        );
         assert_eq!(!zookeeper.dump().contains_key(MARKER), happened, "{fault:?}");
         let next = plan(&store, &story, 1, true).await;
-        let expected = if happened { GiveBackStage::GivenBack } else { GiveBackStage::Migrating };
+        let expected = if happened { RollbackStage::GivenBack } else { RollbackStage::Migrating };
         assert_eq!(next.stage, expected, "{fault:?}");
-        store.give_back(&next).await.expect("the rest");
+        store.roll_back(&next).await.expect("the rest");
         assert_given_back(&zookeeper, "3");
     }
 }
@@ -140,13 +144,13 @@ async fn a_batch_that_is_half_written_holds_it_back_until_a_successor_has_finish
         if planned.unfinished.is_some() {
             half += 1;
             let before = zookeeper.dump();
-            let error = store.give_back(&planned).await.expect_err("half a batch");
-            assert_eq!((error.kind(), error.outcome()), (ErrorKind::Conflict, Outcome::NotApplied), "{error}");
+            let error = store.roll_back(&planned).await.expect_err("half a batch");
+            assert_eq!((error.kind(), error.outcome()), (ErrorKind::Conflict, WriteOutcome::NotApplied), "{error}");
             assert_eq!(zookeeper.dump(), before, "nothing is given back half way");
         }
         story.succeed(&store, 2).await;
         let planned = plan(&store, &story, 2, true).await;
-        store.give_back(&planned).await.expect("given back at a whole batch");
+        store.roll_back(&planned).await.expect("given back at a whole batch");
         story.is_told(&store).await;
     }
     assert!(half > 1, "no kill fell into the batch, so nothing was shown");
@@ -156,13 +160,13 @@ async fn a_batch_that_is_half_written_holds_it_back_until_a_successor_has_finish
 async fn a_sync_that_never_ended_holds_it_back() {
     let (zookeeper, store) = cluster().await;
     let story = Story::new(34, 10);
-    let claimed = store.claim(&leader(1), &Expected::Nothing).await.expect("a claim");
-    let mut writer = store.writer(claimed).await.expect("a writer");
+    let claimed = store.claim(&leader(1), &ExpectedContent::Nothing).await.expect("a claim");
+    let mut writer = store.open_writer(claimed).await.expect("a writer");
     // It can't be ruled out yet that something was written.
     assert!(plan(&store, &story, 1, false).await.unfinished.is_some());
     writer.full_sync(&story.base).await.expect("a first sync");
     // The first multi of the second sync arrives, then the controller crashes.
-    zookeeper.fail_multi(1, Fault::DropRequest);
+    zookeeper.fail_multi(1, InjectedFault::DropRequest);
     zookeeper.set_reachable(false);
     writer.full_sync(story.last()).await.expect_err("nothing is reachable");
     zookeeper.set_reachable(true);
@@ -183,17 +187,17 @@ async fn an_election_between_the_plan_and_the_multi_fails_it_whole() {
         .expect("deleted by hand");
     let _broker = elect(&zookeeper, "3").await;
     let before = zookeeper.dump();
-    let error = store.give_back(&planned).await.expect_err("the epoch moved");
-    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Conflict, Outcome::NotApplied), "{error}");
+    let error = store.roll_back(&planned).await.expect_err("the epoch moved");
+    assert_eq!((error.kind(), error.outcome()), (ErrorKind::Conflict, WriteOutcome::NotApplied), "{error}");
     assert_eq!(zookeeper.dump(), before);
     // Only the marker is left then, and the broker that is the active controller is not disturbed.
     let next = plan(&store, &story, 1, false).await;
-    assert_eq!((next.stage, next.raise), (GiveBackStage::MarkerLeft, None));
-    store.give_back(&next).await.expect("the marker goes");
+    assert_eq!((next.stage, next.raise), (RollbackStage::MarkerLeft, None));
+    store.roll_back(&next).await.expect("the marker goes");
     let tree = zookeeper.dump();
     assert!(!tree.contains_key(MARKER));
     assert_eq!((tree[EPOCH].data.as_ref(), tree[EPOCH].stat.version), (&b"3"[..], before[EPOCH].stat.version));
-    let now = store.governance().await.expect("a controller is active");
+    let now = store.read_active_controller().await.expect("a controller is active");
     assert_eq!((now.elected_broker().map(|id| id.0), now.marker), (Some(1), false));
 }
 
@@ -213,8 +217,8 @@ async fn partitions_whose_znode_version_is_not_their_epoch_are_counted_and_named
     assert!(planned.partitions.named[0].contains(topic), "{:?}", planned.partitions.named);
     // An epoch written by another client doesn't lock out the next controller.
     assert_eq!(planned.raise.expect("raised").raised, ZkControllerEpoch(41));
-    store.give_back(&planned).await.expect("given back");
-    assert_eq!(store.partition_epoch_max().await.expect("an epoch"), Some(ZkControllerEpoch(40)));
+    store.roll_back(&planned).await.expect("given back");
+    assert_eq!(store.read_partition_epoch_max().await.expect("an epoch"), Some(ZkControllerEpoch(40)));
     assert_given_back(&zookeeper, "41");
 }
 
@@ -222,9 +226,9 @@ async fn partitions_whose_znode_version_is_not_their_epoch_are_counted_and_named
 #[tokio::test]
 async fn the_role_is_not_held_once_a_broker_was_elected_in_between() {
     let (zookeeper, store) = cluster().await;
-    let holds_role = async || store.survey(&leader(2), &Expected::Nothing).await.expect("a survey").holds_role;
+    let holds_role = async || store.survey(&leader(2), &ExpectedContent::Nothing).await.expect("a survey").holds_role;
     assert!(!holds_role().await, "before the claim");
-    store.claim(&leader(1), &Expected::Nothing).await.expect("a claim");
+    store.claim(&leader(1), &ExpectedContent::Nothing).await.expect("a claim");
     assert!(holds_role().await);
     let deletions = ["/controller/zk2kraft", CONTROLLER].map(|path| ZkOp::delete(path, None));
     zookeeper.foreign(deletions.into()).expect("deleteall");
@@ -240,7 +244,7 @@ async fn after_a_rollback_another_log_begins_anew() {
     let mut writer = story.begin(&first, 9).await;
     story.tell(&mut *writer).await.expect("the story");
     let planned = plan(&first, &story, 9, true).await;
-    first.give_back(&planned).await.expect("given back");
+    first.roll_back(&planned).await.expect("given back");
     drop(writer);
     let _broker = elect(&zookeeper, "11").await;
     // Another log, whose epochs begin at 1 again and which has no producer ids, because it would get them from its copy.
@@ -263,8 +267,8 @@ async fn an_empty_marker_keeps_nobody_from_going_back() {
     drop(writer);
     zookeeper.foreign(vec![ZkOp::set_data(MARKER, "", None)]).expect("the node is emptied");
     let plan = plan(&zk_store, &story, 1, true).await;
-    assert_eq!(plan.stage, GiveBackStage::ControllerLeft);
-    zk_store.give_back(&plan).await.expect("it is given back");
+    assert_eq!(plan.stage, RollbackStage::ControllerLeft);
+    zk_store.roll_back(&plan).await.expect("it is given back");
     assert!(!zookeeper.dump().contains_key(CONTROLLER), "our registration is left");
 }
 
@@ -280,7 +284,7 @@ async fn told_story() -> (FakeZooKeeper, ZkStore, Story, NodeId) {
     (zookeeper, zk_store, story, broker)
 }
 
-fn named(plan: &GiveBackPlan) -> Vec<NodeId> {
+fn named(plan: &RollbackPlan) -> Vec<NodeId> {
     plan.restarts.iter().filter(|it| it.shares_older_isr).map(|it| it.id).collect()
 }
 
@@ -297,7 +301,7 @@ async fn a_restart_is_named_whatever_becomes_of_the_marker() {
     assert_eq!(named(1).await, [broker], "with an empty marker");
     for epoch in [2, 3] {
         let claimed = zk_store.claim(&leader(epoch), &story.log()).await.expect("a claim");
-        let mut writer = zk_store.writer(claimed).await.expect("a writer");
+        let mut writer = zk_store.open_writer(claimed).await.expect("a writer");
         writer.full_sync(story.last()).await.expect("a full sync");
         assert_eq!(named(epoch).await, [broker], "after the claim in epoch {epoch}");
     }

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use metadata_core::error::{ErrorKind, Outcome};
+use metadata_core::error::{ErrorKind, WriteOutcome};
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, Position, TimestampMs};
 use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::record::RegisterBrokerRecord;
 use serde_json::{Value, json};
 use store_zk::ZkStore;
 use store_zk::client::{ZkAcl, ZkConnector, ZkOp};
-use store_zk::fake::{FakeZooKeeper, Fault};
+use store_zk::fake::{FakeZooKeeper, InjectedFault};
 use store_zk::znode::path;
 use tokio::time::timeout;
 
@@ -96,11 +96,11 @@ async fn nothing_is_written_if_a_broker_registers_with_the_controllers_id_after_
 
 #[tokio::test]
 async fn after_a_lost_request_or_answer_the_next_step_finds_out() {
-    for (fault, is_left) in [(Fault::DropRequest, true), (Fault::LoseReply, false)] {
+    for (fault, is_left) in [(InjectedFault::DropRequest, true), (InjectedFault::LoseReply, false)] {
         let (zookeeper, store) = given_back(&[3000], None).await;
         zookeeper.fail_multi(0, fault);
         let error = store.repair_misplaced_topics(&image()).await.expect_err("no server answers");
-        assert_eq!(error.outcome(), Outcome::Unknown, "{fault:?}");
+        assert_eq!(error.outcome(), WriteOutcome::Unknown, "{fault:?}");
         assert_eq!(!store.repair_misplaced_topics(&image()).await.expect("a step").is_empty(), is_left, "{fault:?}");
         assert_eq!(outcome(&zookeeper), json!([[1], null, true]), "{fault:?}");
     }
@@ -118,7 +118,7 @@ async fn a_repair_that_an_acl_forbids_is_reported_as_that() {
 
 #[tokio::test(start_paused = true)]
 async fn the_controller_has_started_when_it_deletes_the_request() {
-    for fault in [None, Some(Fault::DropRequest), Some(Fault::LoseReply)] {
+    for fault in [None, Some(InjectedFault::DropRequest), Some(InjectedFault::LoseReply)] {
         let (zookeeper, store) = given_back(&[1], None).await;
         if let Some(fault) = fault {
             zookeeper.fail_multi(0, fault);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use metadata_core::brokers::{AssignedReplicas as _, AssignedTopics as _};
 use metadata_core::id::{NodeId, PartitionId};
-use metadata_core::projection::Projection as _;
+use metadata_core::projection::StoreProjection as _;
 use store_zk::client::ZkOp;
 use store_zk::{ToolRequest, ZkStore, ZkStoreOptions};
 
@@ -19,8 +19,8 @@ async fn where_deletions_are_forbidden_a_marked_topic_stays() {
         let mark = "/admin/delete_topics/marked";
         zookeeper.foreign(vec![create("/brokers/topics/marked", marked), create(mark, "")]).expect("the mark");
         let store = ZkStore::new(Arc::new(zookeeper.connector()), ZkStoreOptions { delete_topics, ..options() });
-        let replicas = store.assigned_replicas().await.expect("the count");
-        let topics = store.assigned_topics().await.expect("the topics");
+        let replicas = store.count_assigned_replicas().await.expect("the count");
+        let topics = store.list_assigned_topics().await.expect("the topics");
         let assigned = topics.iter().find(|topic| topic.name == "marked");
         assert_eq!(
             assigned.map(|topic| topic.replicas[&PartitionId(0)].clone()),
@@ -55,8 +55,8 @@ async fn requests_that_come_after_the_copy_are_reported_and_outlast_a_sync() {
     let store = ZkStore::new(Arc::new(zookeeper.connector()), options());
     let (image, mut writer) = copied(&store).await;
     writer.full_sync(&image).await.expect("the first sync");
-    assert_eq!(store.admin_requests().await.expect("the requests"), []);
-    assert_eq!(store.added_partitions(|| image.clone()).await.expect("the topics"), []);
+    assert_eq!(store.read_admin_requests().await.expect("the requests"), []);
+    assert_eq!(store.find_added_partitions(|| image.clone()).await.expect("the topics"), []);
 
     let requests =
         [ToolRequest::DeleteTopic("kept".into()), ToolRequest::ReassignPartitions, ToolRequest::ElectPreferredLeaders];
@@ -64,10 +64,10 @@ async fn requests_that_come_after_the_copy_are_reported_and_outlast_a_sync() {
     let without_id = r#"{"version":1,"partitions":{"0":[7],"1":[7]}}"#;
     zookeeper.foreign(vec![ZkOp::set_data("/brokers/topics/grown", without_id, None)]).expect("another partition");
     let added = ToolRequest::AddPartitions { topic: "grown".into(), partitions: 2 };
-    assert_eq!(store.added_partitions(|| image.clone()).await.expect("the topics"), [added]);
+    assert_eq!(store.find_added_partitions(|| image.clone()).await.expect("the topics"), [added]);
 
     writer.full_sync(&image).await.expect("another sync");
-    assert_eq!(store.admin_requests().await.expect("the requests"), requests);
+    assert_eq!(store.read_admin_requests().await.expect("the requests"), requests);
     let comparison = store.compare(&image, 10).await.expect("a comparison");
     assert_eq!(comparison.ignored_requests, requests.map(|request| request.path()));
     assert_eq!(comparison.differences, []);

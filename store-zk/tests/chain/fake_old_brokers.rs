@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use kafka_config::BrokerRelease;
-use metadata_core::give_back::ControllerRole;
 use metadata_core::id::{KRaftLeaderEpoch, Offset};
-use metadata_core::image::Endpoint;
-use metadata_core::leadership::{Expected, LogExtent};
+use metadata_core::image::ListenerEndpoint;
+use metadata_core::leadership::{ExpectedContent, LogExtent};
 use metadata_core::producer_ids::ReservedRange;
+use metadata_core::rollback::ControllerRole;
 use metadata_core::store::MetadataStore;
 use store_zk::client::ZkOp;
-use store_zk::fake::{FakeZooKeeper, Fault};
+use store_zk::fake::{FakeZooKeeper, InjectedFault};
 use store_zk::znode::path;
 use store_zk::znode::producer_ids::ProducerIdBlock;
-use store_zk::{ControllerRegistration, ZkStore, ZkStoreOptions};
+use store_zk::{ControllerZnodeRegistration, ZkStore, ZkStoreOptions};
 
 use crate::fake_ahead::{copied, used};
 use crate::fake_faults::cluster;
@@ -27,7 +27,7 @@ fn counter(zookeeper: &FakeZooKeeper) -> i64 {
 
 #[tokio::test(start_paused = true)]
 async fn a_range_is_only_given_once_the_counter_has_passed_it_whatever_is_lost() {
-    for (fault, number) in [(None, 1), (Some(Fault::DropRequest), 1), (Some(Fault::LoseReply), 3)] {
+    for (fault, number) in [(None, 1), (Some(InjectedFault::DropRequest), 1), (Some(InjectedFault::LoseReply), 3)] {
         let (zookeeper, _) = used().await;
         let store = ZkStore::new(Arc::new(zookeeper.connector()), ZkStoreOptions { brokers_write: true, ..options() });
         let (image, mut writer) = copied(&store).await;
@@ -38,9 +38,9 @@ async fn a_range_is_only_given_once_the_counter_has_passed_it_whatever_is_lost()
             Ok(range) => range,
             Err(_) => {
                 let (epochs, end_offset) = (vec![(KRaftLeaderEpoch(1), Offset(0))], image.position().end_offset);
-                let log = Expected::Log(LogExtent { epochs, end_offset, ..LogExtent::default() });
+                let log = ExpectedContent::Log(LogExtent { epochs, end_offset, ..LogExtent::default() });
                 let claimed = store.claim(&leader(9), &log).await.expect("the next claim");
-                writer = store.writer(claimed).await.expect("its writer");
+                writer = store.open_writer(claimed).await.expect("its writer");
                 writer.reserve_producer_ids(None).await.expect("a reservation")
             }
         };
@@ -59,8 +59,9 @@ async fn a_range_is_only_given_once_the_counter_has_passed_it_whatever_is_lost()
 async fn the_controller_is_in_the_list_of_brokers_only_for_kafka_2_8_and_never_after_a_rollback() {
     for (release, is_listed) in [(BrokerRelease::V2_8, true), (BrokerRelease::V3_0, false)] {
         let (zookeeper, _) = cluster().await;
-        let relays = [("IN".to_owned(), Endpoint { host: "c".into(), port: 9092, security_protocol: 0 })].into();
-        let registration = ControllerRegistration { relays, oldest_release: release.into() };
+        let relays =
+            [("IN".to_owned(), ListenerEndpoint { host: "c".into(), port: 9092, security_protocol: 0 })].into();
+        let registration = ControllerZnodeRegistration { relays, oldest_release: release.into() };
         let store = ZkStore::new(Arc::new(zookeeper.connector()), ZkStoreOptions { registration, ..options() });
         let (story, own) = (Story::new(31, 10), path::broker(leader(7).id));
         let mut writer = story.begin(&store, 7).await;
@@ -69,8 +70,8 @@ async fn the_controller_is_in_the_list_of_brokers_only_for_kafka_2_8_and_never_a
         // Its earlier session still has the entry.
         let _successor = store.claim(&leader(8), &story.log()).await.expect("a second claim");
         assert_eq!(zookeeper.node(&own).is_some(), is_listed, "{release}");
-        assert!(!store.governance().await.expect("a look").brokers.contains(&leader(7).id));
-        store.give_back(&plan(&store, &story, 8, true).await).await.expect("a rollback");
+        assert!(!store.read_active_controller().await.expect("a look").brokers.contains(&leader(7).id));
+        store.roll_back(&plan(&store, &story, 8, true).await).await.expect("a rollback");
         assert_eq!(zookeeper.node(&own), None, "{release}");
     }
 }

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs};
 use metadata_core::image::{MetadataDelta, MetadataImage};
-use metadata_core::leadership::AfterClaim;
+use metadata_core::leadership::ClaimFollowUp;
 use metadata_core::record::{ConfigRecord, MetadataRecord, VersionedRecord};
-use metadata_core::store::{MetadataBatch, MetadataStore, Txn};
+use metadata_core::store::{MetadataBatch, MetadataStore, TransactionPart};
 use store_zk::fake::FakeZooKeeper;
 use store_zk::znode::password::PasswordSecret;
 use store_zk::{ZkStore, ZkStoreOptions};
@@ -41,7 +41,7 @@ fn story() -> Story {
     let base = then(&MetadataImage::empty(), &[config("1", "a", "1"), config("1", "ssl.key.password", "hunter2")]);
     let records = vec![config("1", "a", "2"), config("2", "a", "2")];
     let after = then(&base, &records);
-    let batch = MetadataBatch { txn: Txn::None, records: records.into(), before: base.clone(), after };
+    let batch = MetadataBatch { txn: TransactionPart::None, records: records.into(), before: base.clone(), after };
     Story { base, batches: vec![batch] }
 }
 
@@ -66,7 +66,7 @@ async fn without_the_secret_a_brokers_password_outlives_a_change_and_a_sync() {
     assert!(data(&zookeeper, "/config/brokers/2").contains(r#""a":"2""#));
 
     let claimed = blind.claim(&leader(3), &story.log()).await.expect("the claim");
-    let mut writer = blind.writer(claimed).await.expect("the writer");
+    let mut writer = blind.open_writer(claimed).await.expect("the writer");
     let report = writer.full_sync(story.last()).await.expect("the sync");
     assert_eq!(data(&zookeeper, "/config/brokers/1"), there);
     let lost: Vec<&str> = report.unrepresentable.iter().map(|lost| lost.entity.as_str()).collect();
@@ -75,8 +75,8 @@ async fn without_the_secret_a_brokers_password_outlives_a_change_and_a_sync() {
     // A controller that has the secret synchronizes it.
     let knowing = store(&zookeeper, Some("s"));
     let claimed = knowing.claim(&leader(4), &story.log()).await.expect("the claim");
-    assert_eq!(claimed.next, AfterClaim::Resume);
-    let mut writer = knowing.writer(claimed).await.expect("the writer");
+    assert_eq!(claimed.next, ClaimFollowUp::Resume);
+    let mut writer = knowing.open_writer(claimed).await.expect("the writer");
     let report = writer.full_sync(story.last()).await.expect("the sync");
     assert_eq!((report.written, report.unrepresentable), (1, vec![]));
     assert!(data(&zookeeper, "/config/brokers/1").contains(r#""a":"2""#));
@@ -92,7 +92,7 @@ async fn a_wrong_secret_does_not_get_into_zookeeper_by_a_sync() {
 
     let wrong = store(&zookeeper, Some("another"));
     let claimed = wrong.claim(&leader(2), &story.log()).await.expect("the claim");
-    let mut writer = wrong.writer(claimed).await.expect("the writer");
+    let mut writer = wrong.open_writer(claimed).await.expect("the writer");
     let report = writer.full_sync(story.last()).await.expect("the sync");
     assert_eq!(data(&zookeeper, "/config/brokers/1"), there);
     assert!(data(&zookeeper, "/config/brokers/2").contains(r#""a":"2""#));

@@ -7,13 +7,13 @@ use std::time::Duration;
 use metadata_core::error::ErrorKind;
 use metadata_core::id::{KRaftLeaderEpoch, Offset};
 use metadata_core::image::{ConfigResource, MetadataImage};
-use metadata_core::leadership::{AfterClaim, Expected, LogExtent};
+use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, LogExtent};
 use metadata_core::metadata_version::MetadataVersion;
-use metadata_core::projection::Projection;
+use metadata_core::projection::StoreProjection;
 use metadata_core::record::{FeatureLevelRecord, MetadataRecord, RemoveTopicRecord, VersionedRecord};
 use metadata_core::store::{EmptyConfigs, MetadataStore, StoreWriter};
 use store_zk::client::{CreateMode, ZkAcl, ZkOp};
-use store_zk::fake::{FakeZooKeeper, Fault};
+use store_zk::fake::{FakeZooKeeper, InjectedFault};
 use store_zk::{ZkStore, ZkStoreOptions};
 
 use crate::fake_ahead::{copied, create, used};
@@ -49,7 +49,7 @@ impl Governed {
 
     async fn lacking(&mut self, everything: bool) -> Vec<VersionedRecord> {
         let settings = self.writer.shared_settings().expect("brokers write");
-        settings.lacking(&self.image, everything).await.expect("a look")
+        settings.read_missing_records(&self.image, everything).await.expect("a look")
     }
 
     async fn find_empty_configs(&mut self) -> Vec<EmptyConfigs> {
@@ -63,7 +63,7 @@ impl Governed {
     }
 
     async fn is_noticed(&mut self) -> bool {
-        let noticed = self.writer.shared_settings().expect("brokers write").noticed();
+        let noticed = self.writer.shared_settings().expect("brokers write").wait_for_foreign_write();
         tokio::time::timeout(Duration::from_secs(1), noticed).await.is_ok()
     }
 
@@ -106,10 +106,10 @@ impl Governed {
     async fn led_by(&mut self, epoch: i32) {
         let end_offset = self.image.position().end_offset;
         let epochs = vec![(KRaftLeaderEpoch(1), Offset(0))];
-        let log = Expected::Log(LogExtent { epochs, end_offset, ..LogExtent::default() });
+        let log = ExpectedContent::Log(LogExtent { epochs, end_offset, ..LogExtent::default() });
         let claimed = self.store.claim(&leader(epoch), &log).await.expect("the successor's claim");
-        assert_eq!(claimed.next, AfterClaim::Resume);
-        self.writer = self.store.writer(claimed).await.expect("its writer");
+        assert_eq!(claimed.next, ClaimFollowUp::Resume);
+        self.writer = self.store.open_writer(claimed).await.expect("its writer");
     }
 
     async fn assert_in_step(&self, what: &str) {
@@ -236,7 +236,7 @@ async fn emptied() -> Governed {
 
 #[tokio::test(start_paused = true)]
 async fn emptied_configs_are_found_and_put_back_with_a_notification_whichever_request_is_lost() {
-    for fault in [None, Some(Fault::DropRequest), Some(Fault::LoseReply)] {
+    for fault in [None, Some(InjectedFault::DropRequest), Some(InjectedFault::LoseReply)] {
         let mut governed = emptied().await;
         let notifications = |it: &Governed| it.zookeeper.node("/config/changes").expect("it exists").stat.num_children;
         let before = notifications(&governed);
@@ -360,7 +360,9 @@ async fn what_is_asked_for_elsewhere_is_refused() {
     let mut governed = Governed::new().await;
     let elsewhere = batch(&governed.image, vec![config(2, "t", "segment.bytes", Some("5"))]).after;
     let settings = governed.writer.shared_settings().expect("brokers write");
-    for refused in [settings.lacking(&elsewhere, true).await, settings.change(&elsewhere, &governed.image).await] {
+    for refused in
+        [settings.read_missing_records(&elsewhere, true).await, settings.change(&elsewhere, &governed.image).await]
+    {
         assert_eq!(refused.expect_err("ZooKeeper is not there").kind(), ErrorKind::Conflict);
     }
 }

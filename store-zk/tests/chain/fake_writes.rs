@@ -2,7 +2,7 @@
 
 use metadata_core::brokers::BrokerIds;
 use metadata_core::id::NodeId;
-use metadata_core::projection::Projection;
+use metadata_core::projection::StoreProjection;
 use metadata_core::record::RegisterBrokerRecord;
 use metadata_core::store::MetadataStore;
 use store_zk::client::{ZkAcl, ZkOp};
@@ -60,7 +60,7 @@ async fn only_brokers_and_their_failed_disks_are_watched() {
     let reports = ZkOp::create("/log_dir_event_notification", "", ZkAcl::world_all());
     zookeeper.foreign(vec![broker(), reports]).expect("a registration");
     let mut watch = ZkBrokerIds::new(std::sync::Arc::new(zookeeper.connector()));
-    drop(watch.next().await.expect("the brokers"));
+    drop(watch.next_brokers().await.expect("the brokers"));
     // A watch is gone once it has fired, so look before the story too.
     let mut watched = zookeeper.watched();
     let story = Story::new(113, 24);

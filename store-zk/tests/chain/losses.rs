@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use metadata_core::error::{ErrorKind, Outcome};
+use metadata_core::error::{ErrorKind, WriteOutcome};
 use metadata_core::image::MetadataImage;
-use metadata_core::leadership::{AfterClaim, Expected};
-use metadata_core::projection::Projection;
+use metadata_core::leadership::{ClaimFollowUp, ExpectedContent};
+use metadata_core::projection::StoreProjection;
 use metadata_core::store::{MetadataBatch, MetadataStore};
 use store_zk::client::{ZkAcl, ZkOp};
-use store_zk::fake::{FakeZooKeeper, Fault};
+use store_zk::fake::{FakeZooKeeper, InjectedFault};
 use store_zk::{ZkStore, ZkStoreOptions};
 
 use crate::fake_faults::{chain_session, cluster, obstruct, until};
@@ -99,7 +99,7 @@ async fn nothing_that_was_sent_is_told_as_not_applied_when_a_rival_claims() {
         let mut certain = 0;
         for (batch, receipt) in story.batches.iter().zip(receipts) {
             let error = receipt.await.expect_err("deposed");
-            if error.outcome() == Outcome::NotApplied {
+            if error.outcome() == WriteOutcome::NotApplied {
                 certain += 1;
                 let begun = claimed.batch_end == Some(batch.end().end_offset);
                 assert!(batch.end() > claimed.position && !begun, "it is applied, or begun: {}", batch.end());
@@ -124,18 +124,18 @@ async fn a_batch_of_which_a_part_is_there_is_never_told_as_not_applied() {
     zookeeper.foreign(vec![ZkOp::set_data("/controller_epoch", "9", None)]).expect("an election");
     zookeeper.release(session);
     let error = wide.await.expect_err("deposed in the middle");
-    assert_eq!((error.kind(), error.outcome()), (ErrorKind::ControllerFenced, Outcome::Unknown));
+    assert_eq!((error.kind(), error.outcome()), (ErrorKind::ControllerFenced, WriteOutcome::Unknown));
     let error = behind.await.expect_err("deposed");
-    assert_eq!((error.kind(), error.outcome()), (ErrorKind::ControllerFenced, Outcome::NotApplied));
+    assert_eq!((error.kind(), error.outcome()), (ErrorKind::ControllerFenced, WriteOutcome::NotApplied));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_copy_is_not_confirmed_by_a_claim_over_someone_who_governed_meanwhile() {
     for governed in [false, true] {
         let (zookeeper, store) = cluster().await;
-        let claimed = store.claim(&leader(1), &Expected::Nothing).await.expect("the first claim");
-        assert_eq!(claimed.next, AfterClaim::Copy);
-        let mut writer = store.writer(claimed).await.expect("a writer");
+        let claimed = store.claim(&leader(1), &ExpectedContent::Nothing).await.expect("the first claim");
+        assert_eq!(claimed.next, ClaimFollowUp::Copy);
+        let mut writer = store.open_writer(claimed).await.expect("a writer");
         let session = chain_session(&zookeeper);
         if governed {
             let ops = vec![
@@ -164,10 +164,10 @@ async fn a_connection_lost_while_looking_at_a_foreign_write_is_no_refusal() {
             secret: None,
             secure: false,
             notify: false,
-            settings: store_zk::project::Settings::FromTheLog,
+            settings: store_zk::project::SettingsAuthority::FromTheLog,
         },
     );
-    for fault in [Fault::DropRequest, Fault::LoseReply] {
+    for fault in [InjectedFault::DropRequest, InjectedFault::LoseReply] {
         // The refused multi, the barrier, a read of the node and one of its parent.
         for at in 1..=3 {
             let (zookeeper, store) = cluster().await;
@@ -233,7 +233,7 @@ async fn a_request_that_the_server_never_takes_is_not_sent_for_ever() {
     let mut writer = story.begin(&store, 1).await;
     let error = writer.full_sync(&huge.after).await.expect_err("larger than the server takes");
     assert!(error.to_string().contains("jute.maxbuffer"), "{error}");
-    assert_eq!(error.outcome(), Outcome::Unknown, "the sync has begun");
+    assert_eq!(error.outcome(), WriteOutcome::Unknown, "the sync has begun");
 }
 
 #[tokio::test(start_paused = true)]
@@ -246,7 +246,7 @@ async fn loading_does_not_use_the_connection_of_the_chain() {
     let waiting = writer.submit(batch(story.last(), topic(1, "held", 1)));
     until(|| zookeeper.held(session) > 0).await;
     let hour = std::time::Duration::from_secs(3600);
-    let position = tokio::time::timeout(hour, store.position()).await.expect("it waits behind the chain's multis");
+    let position = tokio::time::timeout(hour, store.read_position()).await.expect("it waits behind the chain's multis");
     assert_eq!(position.expect("a position"), story.last().position());
     zookeeper.release(session);
     waiting.await.expect("the batch");
@@ -255,8 +255,8 @@ async fn loading_does_not_use_the_connection_of_the_chain() {
 #[tokio::test(start_paused = true)]
 async fn asking_for_the_writer_of_an_old_claim_does_not_lose_the_newest() {
     let (_, store) = cluster().await;
-    let old = store.claim(&leader(1), &Expected::Nothing).await.expect("a claim");
-    let newest = store.claim(&leader(1), &Expected::Nothing).await.expect("another");
-    assert!(store.writer(old).await.is_err());
-    store.writer(newest).await.expect("the newest claim's writer");
+    let old = store.claim(&leader(1), &ExpectedContent::Nothing).await.expect("a claim");
+    let newest = store.claim(&leader(1), &ExpectedContent::Nothing).await.expect("another");
+    assert!(store.open_writer(old).await.is_err());
+    store.open_writer(newest).await.expect("the newest claim's writer");
 }

@@ -3,14 +3,14 @@
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
-use metadata_core::leadership::{AfterClaim, Expected};
+use metadata_core::leadership::{ClaimFollowUp, ExpectedContent};
 use metadata_core::store::MetadataStore;
 use store_zk::client::config::ZkClientConfig;
 use store_zk::client::real::ZooKeeperConnector;
 use store_zk::client::{ZkAcl, ZkConnector, ZkOp};
-use store_zk::testkit::proxy::{FaultProxy, ProxyFault, Requests};
+use store_zk::testkit::proxy::{FaultProxy, ProxyFault, RequestFilter};
 use store_zk::testkit::server::{ServerOptions, ZkServer};
-use store_zk::testkit::{shared_server, unique_path};
+use store_zk::testkit::{start_shared_server, unique_path};
 
 use crate::story::{Story, leader, make_cluster, store};
 
@@ -27,7 +27,8 @@ pub(crate) fn connector(address: &str) -> ZooKeeperConnector {
 
 /// A separate path in the server that all tests share.
 pub(crate) async fn chroot_of_shared_server() -> String {
-    let server = shared_server().await.unwrap_or_else(|error| panic!("this test needs a real ZooKeeper: {error}"));
+    let server =
+        start_shared_server().await.unwrap_or_else(|error| panic!("this test needs a real ZooKeeper: {error}"));
     let path = unique_path();
     let session = connector(&server.address()).connect().await.expect("a session");
     session.multi(vec![ZkOp::create(&path, "", ZkAcl::world_all())]).await.expect("a chroot");
@@ -62,7 +63,7 @@ fn real_a_request_or_an_answer_lost_at_any_multi_loses_nothing() {
 
                 let store = store(connector(&format!("{}{cluster}", proxy.address())));
                 let mut writer = story.begin(&store, 1).await;
-                proxy.fail(Requests::Multi, at, fault);
+                proxy.fail(RequestFilter::Multi, at, fault);
                 let end = story.tell(&mut *writer).await.unwrap_or_else(|e| panic!("{fault:?} at multi {at}: {e}"));
                 assert_eq!(end, story.last().position());
                 story.is_told(&store).await;
@@ -81,7 +82,7 @@ fn real_a_server_killed_in_the_middle_leaves_a_prefix_and_the_chain_goes_on() {
         let mut writer = story.begin(&store, 1).await;
         let mut receipts = Vec::new();
         for (index, batch) in story.batches.iter().enumerate() {
-            writer.ready().await.expect("room");
+            writer.wait_until_ready().await.expect("room");
             receipts.push(writer.submit(batch.clone()));
             if index % 60 == 59 {
                 server.kill();
@@ -164,8 +165,8 @@ fn real_a_session_that_expires_is_claimed_again_by_the_chain_itself() {
             Err(error) => {
                 assert_eq!(error.kind(), metadata_core::error::ErrorKind::Unavailable, "{error}");
                 let claimed = store.claim(&leader(1), &story.log()).await.expect("a new claim");
-                assert_eq!(claimed.next, AfterClaim::Resume);
-                let mut writer = store.writer(claimed).await.expect("a new writer");
+                assert_eq!(claimed.next, ClaimFollowUp::Resume);
+                let mut writer = store.open_writer(claimed).await.expect("a new writer");
                 story.tell_from(&mut *writer, claimed.position).await.expect("the rest");
             }
         }
@@ -183,14 +184,14 @@ fn real_many_rivals_claim_one_after_the_other_and_one_writes() {
         // Epochs increase; each claim fences the previous one, and a claim with an older epoch is refused.
         let first = store(connector(&chroot));
         let claimed = first.claim(&leader(2), &story.log()).await.expect("epoch 2");
-        let mut deposed = first.writer(claimed).await.expect("its writer");
+        let mut deposed = first.open_writer(claimed).await.expect("its writer");
         let second = store(connector(&chroot));
         story.succeed(&second, 3).await;
         let error = deposed.submit(story.batches[0].clone()).await.expect_err("deposed");
         assert_eq!(error.kind(), metadata_core::error::ErrorKind::ControllerFenced);
         let old = first.claim(&leader(2), &story.log()).await.expect_err("an older epoch");
         assert_eq!(old.kind(), metadata_core::error::ErrorKind::ControllerFenced);
-        assert!(first.claim(&leader(4), &Expected::Nothing).await.is_err(), "a log without metadata");
+        assert!(first.claim(&leader(4), &ExpectedContent::Nothing).await.is_err(), "a log without metadata");
         story.is_told(&second).await;
     });
 }

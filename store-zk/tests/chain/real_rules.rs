@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use metadata_core::error::{ErrorKind, Outcome};
-use metadata_core::leadership::AfterClaim;
-use metadata_core::projection::Projection;
+use metadata_core::error::{ErrorKind, WriteOutcome};
+use metadata_core::leadership::ClaimFollowUp;
+use metadata_core::projection::StoreProjection;
 use metadata_core::store::MetadataStore;
-use store_zk::client::config::{Credentials, Secret, ZkClientConfig};
+use store_zk::client::config::{Secret, ZkClientConfig, ZkCredentials};
 use store_zk::client::real::ZooKeeperConnector;
 use store_zk::client::{ZkAcl, ZkConnector, ZkOp, ZkSession};
 use store_zk::project::{ProjectionContext, ZnodeOp, project};
-use store_zk::testkit::proxy::{FaultProxy, ProxyFault, Requests};
+use store_zk::testkit::proxy::{FaultProxy, ProxyFault, RequestFilter};
 use store_zk::testkit::server::{ServerOptions, ZkServer};
 use store_zk::{ZkStore, ZkStoreOptions};
 
@@ -36,15 +36,15 @@ fn real_late_multis_bounce_off_a_claim_of_the_same_leader() {
         let story = Story::new(90, 100);
         let slow = store(connector(&proxy.address()));
         let mut writer = story.begin(&slow, 1).await;
-        let before = proxy.seen(Requests::Multi);
+        let before = proxy.seen(RequestFilter::Multi);
 
         // Eight multis are in flight, and are held by the proxy.
         proxy.set_frozen(true);
         let receipts: Vec<_> = story.batches.iter().map(|batch| writer.submit(batch.clone())).collect();
         let direct = store(connector(&server.address()));
         let claimed = direct.claim(&leader(1), &story.log()).await.expect("the same leader, on a new session");
-        assert_eq!((claimed.next, claimed.position), (AfterClaim::Resume, story.base.position()));
-        let mut again = direct.writer(claimed).await.expect("its writer");
+        assert_eq!((claimed.next, claimed.position), (ClaimFollowUp::Resume, story.base.position()));
+        let mut again = direct.open_writer(claimed).await.expect("its writer");
         let (first, rest) = story.batches.split_at(2);
         for batch in first {
             again.submit(batch.clone()).await.expect("a batch of the new session");
@@ -54,9 +54,13 @@ fn real_late_multis_bounce_off_a_claim_of_the_same_leader() {
         proxy.set_frozen(false);
         for receipt in receipts {
             let error = receipt.await.expect_err("the claim is another one now");
-            assert_eq!((error.kind(), error.outcome()), (ErrorKind::ControllerFenced, Outcome::NotApplied), "{error}");
+            assert_eq!(
+                (error.kind(), error.outcome()),
+                (ErrorKind::ControllerFenced, WriteOutcome::NotApplied),
+                "{error}"
+            );
         }
-        assert_eq!(proxy.seen(Requests::Multi) - before, 8, "they reached the server");
+        assert_eq!(proxy.seen(RequestFilter::Multi) - before, 8, "they reached the server");
         for batch in rest {
             again.submit(batch.clone()).await.expect("a batch behind the late ones");
         }
@@ -82,7 +86,7 @@ fn real_a_foreign_write_in_the_middle_is_repaired() {
             secret: None,
             secure: false,
             notify: false,
-            settings: store_zk::project::Settings::FromTheLog,
+            settings: store_zk::project::SettingsAuthority::FromTheLog,
         };
         let mut disturbed = 0;
         for (at, batch) in story.batches.iter().enumerate().step_by(2) {
@@ -111,7 +115,7 @@ fn real_a_foreign_write_in_the_middle_is_repaired() {
 #[test]
 fn real_secrets_are_the_brokers_alone_by_their_full_path() {
     run(async {
-        let kafka = Credentials { user: "kafka".to_owned(), password: Secret::new("a-password") };
+        let kafka = ZkCredentials { user: "kafka".to_owned(), password: Secret::new("a-password") };
         let server = server_with(ServerOptions { sasl: vec![kafka.clone()], ..ServerOptions::default() }).await;
         let root = session(&server.address()).await;
         root.multi(vec![ZkOp::create("/kafka", "", ZkAcl::world_all())]).await.expect("a chroot");
@@ -130,7 +134,13 @@ fn real_secrets_are_the_brokers_alone_by_their_full_path() {
         root.multi(vec![ZkOp::delete(format!("/kafka{guard}"), None)]).await.expect_err("only Kafka's user may");
         let claimed = store.claim(&crate::story::leader(2), &story.log()).await.expect("a successor's claim");
         owner.multi(vec![ZkOp::delete("/controller", None)]).await.expect_err("it has a child");
-        store.writer(claimed).await.expect("its writer").prepare_finalization().await.expect("the child is removed");
+        store
+            .open_writer(claimed)
+            .await
+            .expect("its writer")
+            .prepare_finalization()
+            .await
+            .expect("the child is removed");
         assert_eq!(owner.exists(guard).await.expect("an answer"), None);
 
         let (mut secret, mut open) = (0, 0);
@@ -176,16 +186,16 @@ fn real_what_is_too_large_is_left_out_and_what_is_larger_than_we_know_ends_the_c
 
         let unknowing = ZkStore::new(connector, options());
         let claimed = unknowing.claim(&leader(2), &log_up_to(&gone)).await.expect("a claim");
-        assert_eq!(claimed.next, AfterClaim::Resume, "nothing is left out any more");
-        let mut writer = unknowing.writer(claimed).await.expect("a writer");
+        assert_eq!(claimed.next, ClaimFollowUp::Resume, "nothing is left out any more");
+        let mut writer = unknowing.open_writer(claimed).await.expect("a writer");
         let error = writer.submit(batch(&gone.after, topic(3, "huge", 8000))).await.expect_err("too large");
         assert_eq!(error.kind(), ErrorKind::Unavailable, "{error}");
         assert!(error.to_string().contains("jute.maxbuffer"), "{error}");
     });
 }
 
-fn log_up_to(batch: &metadata_core::store::MetadataBatch) -> metadata_core::leadership::Expected {
-    metadata_core::leadership::Expected::Log(metadata_core::leadership::LogExtent {
+fn log_up_to(batch: &metadata_core::store::MetadataBatch) -> metadata_core::leadership::ExpectedContent {
+    metadata_core::leadership::ExpectedContent::Log(metadata_core::leadership::LogExtent {
         epochs: vec![(batch.end().epoch, metadata_core::id::Offset(0))],
         end_offset: batch.end().end_offset,
         ..Default::default()
@@ -204,8 +214,8 @@ fn real_a_deleted_marker_stops_the_chain_and_a_sync_follows() {
         let error = story.tell(&mut *writer).await.expect_err("ZooKeeper's position is unknown");
         assert_eq!(error.kind(), ErrorKind::Conflict, "{error}");
         let claimed = store.claim(&leader(1), &story.log()).await.expect("/controller is still ours");
-        assert_eq!(claimed.next, AfterClaim::FullSync);
-        let mut writer = store.writer(claimed).await.expect("a writer");
+        assert_eq!(claimed.next, ClaimFollowUp::FullSync);
+        let mut writer = store.open_writer(claimed).await.expect("a writer");
         writer.full_sync(story.last()).await.expect("a sync");
         story.is_told(&store).await;
     });
@@ -234,15 +244,15 @@ fn real_a_sync_that_was_interrupted_is_followed_by_another() {
                 let dying = store(impatient);
                 let mut writer = story.begin(&dying, 1).await;
                 let much = batch(story.last(), topic(1, "wide", 300));
-                proxy.fail(Requests::Multi, at, fault);
+                proxy.fail(RequestFilter::Multi, at, fault);
                 proxy.set_refusing(true);
                 let error = writer.full_sync(&much.after).await.expect_err("interrupted");
-                assert_eq!(error.outcome(), Outcome::Unknown, "{error}");
+                assert_eq!(error.outcome(), WriteOutcome::Unknown, "{error}");
 
                 let successor = store(connector(&direct));
                 let claimed = successor.claim(&leader(2), &log_up_to(&much)).await.expect("the successor's claim");
-                assert_eq!(claimed.next, AfterClaim::FullSync, "{fault:?} at multi {at}");
-                let mut writer = successor.writer(claimed).await.expect("its writer");
+                assert_eq!(claimed.next, ClaimFollowUp::FullSync, "{fault:?} at multi {at}");
+                let mut writer = successor.open_writer(claimed).await.expect("its writer");
                 writer.full_sync(&much.after).await.expect("the sync");
                 let compared = successor.compare(&much.after, 10).await.expect("a comparison");
                 assert_eq!(compared.differences, []);
@@ -267,7 +277,7 @@ fn real_a_paused_zookeeper_controllers_write_bounces_off_the_claim() {
         ];
         let late = broker.multi(ops);
         let store = store(connector(&server.address()));
-        store.claim(&leader(1), &metadata_core::leadership::Expected::Nothing).await.expect("the claim");
+        store.claim(&leader(1), &metadata_core::leadership::ExpectedContent::Nothing).await.expect("the claim");
         proxy.set_frozen(false);
         let error = late.await.expect_err("it was deposed meanwhile");
         assert!(error.is_definite() && error.to_string().contains("/controller_epoch"), "{error}");

@@ -5,7 +5,7 @@ use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::record::{
     ConfigRecord, PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord, VersionedRecord,
 };
-use metadata_core::store::{MetadataBatch, Txn};
+use metadata_core::store::{MetadataBatch, TransactionPart};
 use metadata_core::uuid::Uuid;
 
 /// A topic id that is derived from a number.
@@ -66,5 +66,5 @@ pub(crate) fn batch(before: &MetadataImage, records: Vec<VersionedRecord>) -> Me
     delta.replay_all(&records).expect("records that fit");
     let end_offset = before.position().end_offset.plus(i64::try_from(records.len()).expect("a small number"));
     let after = delta.apply(Position { end_offset, ..before.position() }, TimestampMs(0));
-    MetadataBatch { txn: Txn::None, records: records.into(), before: before.clone(), after }
+    MetadataBatch { txn: TransactionPart::None, records: records.into(), before: before.clone(), after }
 }

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use fencing::QuorumIdentity;
-use metadata_core::contract::Workload;
+use metadata_core::contract::ChangeWorkload;
 use metadata_core::error::Result;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, Position, TimestampMs};
 use metadata_core::image::{MetadataDelta, MetadataImage};
-use metadata_core::leadership::{AfterClaim, Expected, KraftLeadership, LogExtent};
-use metadata_core::projection::Projection;
-use metadata_core::store::{Claimed, MetadataBatch, MetadataStore, StoreWriter, Txn};
+use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, KraftLeadership, LogExtent};
+use metadata_core::projection::StoreProjection;
+use metadata_core::store::{ClaimGrant, MetadataBatch, MetadataStore, StoreWriter, TransactionPart};
 use store_zk::client::{ZkAcl, ZkConnector, ZkOp};
 use store_zk::{ZkStore, ZkStoreOptions};
 
@@ -55,14 +55,14 @@ pub(crate) struct Story {
 impl Story {
     /// A story with `changes` changes, up to four of them in each batch.
     pub(crate) fn new(seed: u64, changes: usize) -> Self {
-        let mut workload = Workload::new(seed);
+        let mut workload = ChangeWorkload::new(seed);
         let mut delta = MetadataDelta::new(&MetadataImage::empty());
-        for change in workload.changes(delta.image(), 30) {
+        for change in workload.draw_changes(delta.image(), 30) {
             delta.replay_all(&change).expect("the workload fits its image");
         }
         let base = delta.apply(Position { epoch: EPOCH, end_offset: Offset(100) }, TimestampMs(0));
         let mut image = base.clone();
-        let all = workload.changes(&base, changes);
+        let all = workload.draw_changes(&base, changes);
         let batches = all
             .chunks(4)
             .map(|changes| {
@@ -72,7 +72,7 @@ impl Story {
                 let end_offset = image.position().end_offset.plus(records.len() as i64);
                 let after = delta.apply(Position { epoch: EPOCH, end_offset }, TimestampMs(0));
                 let before = std::mem::replace(&mut image, after.clone());
-                MetadataBatch { txn: Txn::None, records: records.into(), before, after }
+                MetadataBatch { txn: TransactionPart::None, records: records.into(), before, after }
             })
             .collect();
         Self { base, batches }
@@ -83,16 +83,16 @@ impl Story {
     }
 
     /// The extent of our log, in which the whole story is committed.
-    pub(crate) fn log(&self) -> Expected {
+    pub(crate) fn log(&self) -> ExpectedContent {
         let end_offset = self.last().position().end_offset;
-        Expected::Log(LogExtent { epochs: vec![(EPOCH, Offset(0))], end_offset, ..LogExtent::default() })
+        ExpectedContent::Log(LogExtent { epochs: vec![(EPOCH, Offset(0))], end_offset, ..LogExtent::default() })
     }
 
     /// Starts the first controller: it claims ZooKeeper and synchronizes it with the beginning of the story.
     pub(crate) async fn begin(&self, store: &ZkStore, epoch: i32) -> Box<dyn StoreWriter> {
-        let claimed = store.claim(&leader(epoch), &Expected::Nothing).await.expect("the first claim");
-        assert_eq!(claimed.next, AfterClaim::Copy);
-        let mut writer = store.writer(claimed).await.expect("the first writer");
+        let claimed = store.claim(&leader(epoch), &ExpectedContent::Nothing).await.expect("the first claim");
+        assert_eq!(claimed.next, ClaimFollowUp::Copy);
+        let mut writer = store.open_writer(claimed).await.expect("the first writer");
         writer.full_sync(&self.base).await.expect("the first sync");
         writer
     }
@@ -102,7 +102,7 @@ impl Story {
         let rest = self.batches.iter().skip_while(|batch| batch.expected() != position);
         let mut receipts = Vec::new();
         for batch in rest {
-            writer.ready().await?;
+            writer.wait_until_ready().await?;
             receipts.push(writer.submit(batch.clone()));
         }
         let position = writer.barrier().await?;
@@ -117,10 +117,10 @@ impl Story {
     }
 
     /// Starts a successor of a controller that crashed. It must be able to continue from ZooKeeper's position.
-    pub(crate) async fn succeed(&self, store: &ZkStore, epoch: i32) -> Claimed {
+    pub(crate) async fn succeed(&self, store: &ZkStore, epoch: i32) -> ClaimGrant {
         let claimed = store.claim(&leader(epoch), &self.log()).await.expect("the successor's claim");
-        assert_eq!(claimed.next, AfterClaim::Resume, "a successor resumes, it does not compare everything");
-        let mut writer = store.writer(claimed).await.expect("the successor's writer");
+        assert_eq!(claimed.next, ClaimFollowUp::Resume, "a successor resumes, it does not compare everything");
+        let mut writer = store.open_writer(claimed).await.expect("the successor's writer");
         let end = self.tell_from(&mut *writer, claimed.position).await.expect("the rest of the story");
         assert_eq!(end, self.last().position());
         claimed

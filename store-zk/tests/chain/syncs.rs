@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use metadata_core::error::{ErrorKind, Outcome};
+use metadata_core::error::{ErrorKind, WriteOutcome};
 use metadata_core::id::{Offset, Position, TimestampMs};
 use metadata_core::image::MetadataImage;
-use metadata_core::leadership::{AfterClaim, Expected, LogExtent};
-use metadata_core::projection::Projection;
+use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, LogExtent};
+use metadata_core::projection::StoreProjection;
 use metadata_core::store::{MetadataStore, StoreWriter};
 use store_zk::client::ZkOp;
-use store_zk::fake::{FakeZooKeeper, Fault};
+use store_zk::fake::{FakeZooKeeper, InjectedFault};
 use store_zk::{ZkStore, ZkStoreOptions};
 
 use crate::fake_faults::cluster;
@@ -23,23 +23,23 @@ fn later(image: &MetadataImage, by: i64) -> MetadataImage {
 }
 
 /// A log that contains all images of a test.
-fn log(story: &Story) -> Expected {
+fn log(story: &Story) -> ExpectedContent {
     let epochs = vec![(story.base.position().epoch, Offset(0))];
-    Expected::Log(LogExtent { epochs, end_offset: Offset(1_000_000), ..LogExtent::default() })
+    ExpectedContent::Log(LogExtent { epochs, end_offset: Offset(1_000_000), ..LogExtent::default() })
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_sync_that_was_interrupted_is_never_resumed_as_if_it_were_done() {
     let other = Story::new(81, 40);
     for first in [true, false] {
-        for fault in [Fault::DropRequest, Fault::LoseReply] {
+        for fault in [InjectedFault::DropRequest, InjectedFault::LoseReply] {
             let mut whole = None;
             for at in 0.. {
                 let (zookeeper, store) = cluster().await;
                 let story = Story::new(80, 12);
                 let mut writer = if first {
-                    let claimed = store.claim(&leader(1), &Expected::Nothing).await.expect("the first claim");
-                    store.writer(claimed).await.expect("the first writer")
+                    let claimed = store.claim(&leader(1), &ExpectedContent::Nothing).await.expect("the first claim");
+                    store.open_writer(claimed).await.expect("the first writer")
                 } else {
                     // The marker is within the log, so resuming would be possible.
                     let mut writer = story.begin(&store, 1).await;
@@ -62,7 +62,7 @@ async fn a_sync_that_was_interrupted_is_never_resumed_as_if_it_were_done() {
                 if at > whole as u64 {
                     break;
                 }
-                assert_eq!(result.expect_err("interrupted").outcome(), Outcome::Unknown);
+                assert_eq!(result.expect_err("interrupted").outcome(), WriteOutcome::Unknown);
                 drop(writer);
                 if first && applied == 0 {
                     // ZooKeeper only has the claim that was made in order to copy it, and nothing was written since, so
@@ -73,12 +73,13 @@ async fn a_sync_that_was_interrupted_is_never_resumed_as_if_it_were_done() {
                 let successor = self::store(zookeeper.connector());
                 let claimed = successor.claim(&leader(2), &log(&story)).await.expect("the successor's claim");
                 let untouched = applied == 0 && !first;
-                let expected = if untouched || applied == whole { AfterClaim::Resume } else { AfterClaim::FullSync };
+                let expected =
+                    if untouched || applied == whole { ClaimFollowUp::Resume } else { ClaimFollowUp::FullSync };
                 assert_eq!(claimed.next, expected, "first: {first}, {fault:?} at multi {}", at - 1);
-                let mut writer = successor.writer(claimed).await.expect("the successor's writer");
-                if claimed.next == AfterClaim::FullSync {
+                let mut writer = successor.open_writer(claimed).await.expect("the successor's writer");
+                if claimed.next == ClaimFollowUp::FullSync {
                     let error = writer.submit(story.batches[0].clone()).await.expect_err("not in step yet");
-                    assert_eq!(error.outcome(), Outcome::NotApplied);
+                    assert_eq!(error.outcome(), WriteOutcome::NotApplied);
                 }
                 writer.full_sync(&image).await.expect("the sync");
                 let compared = successor.compare(&image, 10).await.expect("a comparison");
@@ -112,12 +113,12 @@ async fn a_sync_that_would_delete_every_topic_is_refused_however_few_they_are() 
         let empty = MetadataImage::empty().at(Story::new(83, 0).base.position(), TimestampMs(0));
         let topics = (0..count).flat_map(|number| topic(number, &format!("kept-{number}"), 1)).collect();
         let full = batch(&empty, topics).after;
-        let claimed = store.claim(&leader(1), &Expected::Nothing).await.expect("a claim");
-        let mut writer = store.writer(claimed).await.expect("a writer");
+        let claimed = store.claim(&leader(1), &ExpectedContent::Nothing).await.expect("a claim");
+        let mut writer = store.open_writer(claimed).await.expect("a writer");
         writer.full_sync(&full).await.expect("a sync that adds");
         let before = zookeeper.dump();
         let error = writer.full_sync(&later(&empty, 10_000)).await.expect_err("every topic would go");
-        assert_eq!((error.kind(), error.outcome()), (ErrorKind::Invalid, Outcome::NotApplied), "{error}");
+        assert_eq!((error.kind(), error.outcome()), (ErrorKind::Invalid, WriteOutcome::NotApplied), "{error}");
         assert_eq!(zookeeper.dump(), before);
     }
 }
@@ -139,7 +140,7 @@ fn small_store(zookeeper: &FakeZooKeeper) -> ZkStore {
 }
 
 /// What a successor would have to do.
-async fn next_of_a_successor(zookeeper: &FakeZooKeeper, story: &Story, epoch: i32) -> AfterClaim {
+async fn next_of_a_successor(zookeeper: &FakeZooKeeper, story: &Story, epoch: i32) -> ClaimFollowUp {
     let successor = small_store(zookeeper);
     successor.claim(&leader(epoch), &log(story)).await.expect("the successor's claim").next
 }
@@ -153,16 +154,16 @@ async fn while_something_is_left_out_a_successor_compares_everything() {
     let report = writer.full_sync(&huge.after).await.expect("a sync");
     assert!(report.unrepresentable.iter().any(|lost| lost.entity.contains("huge")), "{report:?}");
     let gone = batch(&huge.after, vec![remove_topic(1)]);
-    assert_eq!(next_of_a_successor(&zookeeper, &story, 2).await, AfterClaim::FullSync);
+    assert_eq!(next_of_a_successor(&zookeeper, &story, 2).await, ClaimFollowUp::FullSync);
 
     // The successor has deposed the writer; it starts with a sync and continues.
     let claimed = store.claim(&leader(3), &log(&story)).await.expect("a claim");
-    let mut writer = store.writer(claimed).await.expect("a writer");
+    let mut writer = store.open_writer(claimed).await.expect("a writer");
     writer.full_sync(&huge.after).await.expect("a sync");
     writer.submit(gone.clone()).await.expect("a deletion of what was never there");
     let compared = store.compare(&gone.after, 10).await.expect("a comparison");
     assert_eq!(compared.differences, []);
-    assert_eq!(next_of_a_successor(&zookeeper, &story, 4).await, AfterClaim::Resume);
+    assert_eq!(next_of_a_successor(&zookeeper, &story, 4).await, ClaimFollowUp::Resume);
 }
 
 #[tokio::test(start_paused = true)]
@@ -181,14 +182,14 @@ async fn a_topic_that_grew_too_large_is_deleted_as_it_stands() {
     assert_eq!(compared.differences, []);
     assert_eq!(store.left_out(), []);
     assert_eq!(store.foreign_writes(), 0, "nothing had to be guessed");
-    assert_eq!(next_of_a_successor(&zookeeper, &story, 2).await, AfterClaim::Resume);
+    assert_eq!(next_of_a_successor(&zookeeper, &story, 2).await, ClaimFollowUp::Resume);
 }
 
 #[tokio::test(start_paused = true)]
 async fn what_fits_again_is_made_whole_also_behind_a_lost_connection() {
     let undisturbed = too_large_and_back(None).await;
     assert!(undisturbed >= 5, "{undisturbed} requests");
-    for fault in [Fault::DropRequest, Fault::LoseReply] {
+    for fault in [InjectedFault::DropRequest, InjectedFault::LoseReply] {
         for at in 0..undisturbed {
             too_large_and_back(Some((at, fault))).await;
         }
@@ -196,7 +197,7 @@ async fn what_fits_again_is_made_whole_also_behind_a_lost_connection() {
 }
 
 /// A config that is too large for a while, with another change meanwhile. Returns how many requests it took.
-async fn too_large_and_back(fault: Option<(u64, Fault)>) -> u64 {
+async fn too_large_and_back(fault: Option<(u64, InjectedFault)>) -> u64 {
     let (zookeeper, store, story, mut writer) = small_requests().await;
     let set =
         |before: &MetadataImage, name: &str, value: Option<&str>| batch(before, vec![config(4, "7", name, value)]);
@@ -219,7 +220,7 @@ async fn too_large_and_back(fault: Option<(u64, Fault)>) -> u64 {
     let requests = zookeeper.request_count() - before;
     let compared = store.compare(&steps[3].after, 10).await.expect("a comparison");
     assert_eq!(compared.differences, [], "{fault:?}");
-    assert_eq!(next_of_a_successor(&zookeeper, &story, 2).await, AfterClaim::Resume);
+    assert_eq!(next_of_a_successor(&zookeeper, &story, 2).await, ClaimFollowUp::Resume);
     requests
 }
 

@@ -1,9 +1,9 @@
 //! Batches of several multis: a successor that continues in the middle of one must count as its predecessor did.
 
 use store_zk::client::{SessionId, ZkAcl, ZkConnector, ZkOp};
-use store_zk::fake::{FakeZooKeeper, Fault};
+use store_zk::fake::{FakeZooKeeper, InjectedFault};
 use store_zk::project::{ProjectionContext, project};
-use store_zk::testkit::proxy::{FaultProxy, ProxyFault, Requests};
+use store_zk::testkit::proxy::{FaultProxy, ProxyFault, RequestFilter};
 use store_zk::{ZkStore, testkit};
 
 use crate::fake_faults::{chain_session, cluster, eventually, kill_after, obstruct, until};
@@ -59,7 +59,7 @@ fn the_batches_are_as_wide_as_they_should_be() {
         secret: None,
         secure: false,
         notify,
-        settings: store_zk::project::Settings::FromTheLog,
+        settings: store_zk::project::SettingsAuthority::FromTheLog,
     };
     for batch in wide_story(60).batches {
         let count = |notify| project(&batch.before, &batch.after, &context(notify)).ops.len();
@@ -111,7 +111,7 @@ async fn a_lost_request_or_answer_inside_a_batch_loses_nothing_and_writes_nothin
         assert!(half_written(&zookeeper) > 10, "the marker was hardly ever inside a batch");
         zookeeper.multi_count() - before
     };
-    for fault in [Fault::DropRequest, Fault::LoseReply] {
+    for fault in [InjectedFault::DropRequest, InjectedFault::LoseReply] {
         for at in 0..undisturbed as u64 {
             let (zookeeper, store, mut writer) = begun(&story, true).await;
             zookeeper.fail_multi(at, fault);
@@ -158,7 +158,7 @@ async fn a_foreign_write_inside_a_batch_is_repaired_under_its_own_number() {
         secret: None,
         secure: false,
         notify: true,
-        settings: store_zk::project::Settings::FromTheLog,
+        settings: store_zk::project::SettingsAuthority::FromTheLog,
     };
     let mut disturbed = 0;
     for (at, batch) in story.batches.iter().enumerate() {
@@ -184,7 +184,7 @@ async fn a_foreign_write_inside_a_batch_is_repaired_under_its_own_number() {
 /// A separate chroot on the shared server: its path within the server, and the server's address.
 async fn real_cluster() -> (String, &'static testkit::server::ZkServer) {
     let chroot = chroot_of_shared_server().await;
-    let server = testkit::shared_server().await.expect("the server that gave the chroot");
+    let server = testkit::start_shared_server().await.expect("the server that gave the chroot");
     make_cluster(&connector(&chroot)).await;
     let path = chroot.strip_prefix(&server.address()).expect("the server's own address").to_owned();
     (path, server)
@@ -200,7 +200,7 @@ fn real_a_lost_request_or_answer_inside_a_batch_loses_nothing() {
                 let proxy = FaultProxy::start(server.socket_address()).await.expect("a proxy");
                 let store = store(connector(&format!("{}{path}", proxy.address())));
                 let mut writer = story.begin(&store, 1).await;
-                proxy.fail(Requests::Multi, at, fault);
+                proxy.fail(RequestFilter::Multi, at, fault);
                 let end = story.tell(&mut *writer).await.unwrap_or_else(|e| panic!("{fault:?} at multi {at}: {e}"));
                 assert_eq!(end, story.last().position());
                 story.is_told(&store).await;
@@ -226,13 +226,13 @@ fn real_a_controller_that_vanishes_inside_a_batch_is_succeeded_there() {
             let proxy = FaultProxy::start(server.socket_address()).await.expect("a proxy");
             let dying = store(connector(&format!("{}{path}", proxy.address())));
             let mut writer = story.begin(&dying, 1).await;
-            proxy.fail(Requests::Multi, at, ProxyFault::LoseReply);
+            proxy.fail(RequestFilter::Multi, at, ProxyFault::LoseReply);
             proxy.set_refusing(true);
             let receipts: Vec<_> = story.batches.iter().map(|batch| writer.submit(batch.clone())).collect();
             drop(writer);
             session.multi(toggle_broker(false)).await.expect("the broker goes");
             // The server has processed that multi once the marker shows it, or the proxy has cut the connection.
-            while proxy.seen(Requests::Multi) < at {
+            while proxy.seen(RequestFilter::Multi) < at {
                 tokio::task::yield_now().await;
             }
             let successor = store(connector(&direct));

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use store_zk::client::config::{Credentials, Secret, ZkClientConfig};
+use store_zk::client::config::{Secret, ZkClientConfig, ZkCredentials};
 use store_zk::client::real::ZooKeeperConnector;
-use store_zk::client::{ConnectError, Permissions, ZkAcl, ZkCode, ZkConnector, ZkError, ZkOp};
+use store_zk::client::{ConnectError, ZkAcl, ZkCode, ZkConnector, ZkError, ZkOp, ZkPermissions};
 use store_zk::testkit::server::{ServerOptions, ZkServer};
 
 use crate::{config, connect, own_server, run, session};
 
-fn credentials(user: &str, password: &str) -> Credentials {
-    Credentials { user: user.to_owned(), password: Secret::new(password) }
+fn credentials(user: &str, password: &str) -> ZkCredentials {
+    ZkCredentials { user: user.to_owned(), password: Secret::new(password) }
 }
 
 async fn sasl_server(extra: &[&str]) -> ZkServer {
@@ -34,7 +34,7 @@ fn a_sasl_user_owns_what_it_creates_also_after_resuming() {
         s.multi(vec![ZkOp::create("/secret", "x", ZkAcl::creator_all())]).await.unwrap();
         let stored = s.get_acl("/secret").await.unwrap().0;
         let [entry] = stored.entries() else { panic!("{stored:?}") };
-        assert_eq!((entry.permissions, &*entry.scheme, &*entry.id), (Permissions::ALL, "sasl", "kafka"));
+        assert_eq!((entry.permissions, &*entry.scheme, &*entry.id), (ZkPermissions::ALL, "sasl", "kafka"));
 
         let refused = ZkError::definite(ZkCode::NoAuth, "/secret");
         let other = connect(&as_user(&server, "other", "other-secret")).await;

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use metadata_core::id::ZkVersion;
-use store_zk::client::config::{Credentials, Secret, ZkClientConfig};
+use store_zk::client::config::{Secret, ZkClientConfig, ZkCredentials};
 use store_zk::client::real::ZooKeeperConnector;
 use store_zk::client::{
-    AclEntry, ConnectError, CreateMode, MULTI_FRAME_OVERHEAD, OpResult, Permissions, ReadOutcome, SessionState,
-    UnknownCause, WatchEvent, ZkAcl, ZkCode, ZkConnector, ZkError, ZkOp, ZkRead, ZkSession,
+    ConnectError, CreateMode, MULTI_FRAME_OVERHEAD, OpResult, ReadOutcome, SessionState, UnknownCause, WatchEvent,
+    ZkAcl, ZkAclEntry, ZkCode, ZkConnector, ZkError, ZkOp, ZkPermissions, ZkRead, ZkSession,
 };
 use store_zk::fake::{self, FakeConnector, FakeZooKeeper};
-use store_zk::testkit::proxy::{FaultProxy, ProxyFault, Requests};
-use store_zk::testkit::{ZooKeeperRelease, shared_server_of, unique_path};
+use store_zk::testkit::proxy::{FaultProxy, ProxyFault, RequestFilter};
+use store_zk::testkit::{ZooKeeperRelease, start_shared_server_of, unique_path};
 
 use crate::{config, connect, node, session};
 
@@ -42,7 +42,7 @@ impl Fixture {
     }
 
     async fn real(release: ZooKeeperRelease) -> Self {
-        let server = shared_server_of(release).await.unwrap();
+        let server = start_shared_server_of(release).await.unwrap();
         let chroot = unique_path();
         let root = session(&server.address()).await;
         root.multi(vec![node(&chroot)]).await.unwrap();
@@ -61,7 +61,7 @@ impl Fixture {
             }
             Backend::Real(proxy) => Arc::new(ZooKeeperConnector::new(ZkClientConfig {
                 digest: digest
-                    .map(|(user, password)| Credentials { user: user.to_owned(), password: Secret::new(password) }),
+                    .map(|(user, password)| ZkCredentials { user: user.to_owned(), password: Secret::new(password) }),
                 ..config(&format!("{}{chroot}", proxy.address()))
             })),
         }
@@ -92,10 +92,14 @@ impl Fixture {
     /// Breaks the multi after the next `skip` ones.
     fn fail_multi(&self, skip: u64, fault: Fault) {
         match (&self.backend, fault) {
-            (Backend::Fake(zookeeper), Fault::DropRequest) => zookeeper.fail_multi(skip, fake::Fault::DropRequest),
-            (Backend::Fake(zookeeper), Fault::LoseReply) => zookeeper.fail_multi(skip, fake::Fault::LoseReply),
-            (Backend::Real(proxy), Fault::DropRequest) => proxy.fail(Requests::Multi, skip, ProxyFault::DropRequest),
-            (Backend::Real(proxy), Fault::LoseReply) => proxy.fail(Requests::Multi, skip, ProxyFault::LoseReply),
+            (Backend::Fake(zookeeper), Fault::DropRequest) => {
+                zookeeper.fail_multi(skip, fake::InjectedFault::DropRequest)
+            }
+            (Backend::Fake(zookeeper), Fault::LoseReply) => zookeeper.fail_multi(skip, fake::InjectedFault::LoseReply),
+            (Backend::Real(proxy), Fault::DropRequest) => {
+                proxy.fail(RequestFilter::Multi, skip, ProxyFault::DropRequest)
+            }
+            (Backend::Real(proxy), Fault::LoseReply) => proxy.fail(RequestFilter::Multi, skip, ProxyFault::LoseReply),
         }
     }
 }
@@ -597,8 +601,8 @@ mod cases {
         s.multi(vec![node("/open")]).await.unwrap();
         assert_eq!(s.get_acl("/open").await.unwrap().0, ZkAcl::world_all());
         let own = ZkAcl::new(vec![
-            AclEntry { permissions: Permissions::ALL, scheme: "world".into(), id: "anyone".into() },
-            AclEntry { permissions: Permissions::READ, scheme: "digest".into(), id: "user:aGFzaA==".into() },
+            ZkAclEntry { permissions: ZkPermissions::ALL, scheme: "world".into(), id: "anyone".into() },
+            ZkAclEntry { permissions: ZkPermissions::READ, scheme: "digest".into(), id: "user:aGFzaA==".into() },
         ]);
         s.multi(vec![ZkOp::create("/own", "", own.clone())]).await.unwrap();
         let (stored, stat) = s.get_acl("/own").await.unwrap();
@@ -607,7 +611,7 @@ mod cases {
             let error = s.multi(vec![ZkOp::create("/mine", "", list)]).await.unwrap_err();
             assert_eq!(error, definite(ZkCode::InvalidAcl, 0, "/mine"));
         }
-        let nonsense = AclEntry { permissions: Permissions::ALL, scheme: "nonsense".into(), id: "x".into() };
+        let nonsense = ZkAclEntry { permissions: ZkPermissions::ALL, scheme: "nonsense".into(), id: "x".into() };
         let error = s.multi(vec![ZkOp::create("/mine", "", ZkAcl::new(vec![nonsense]))]).await.unwrap_err();
         assert_eq!(error, definite(ZkCode::InvalidAcl, 0, "/mine"));
     }
@@ -623,7 +627,7 @@ mod cases {
             .unwrap();
         let stored = owner.get_acl("/secret").await.unwrap().0;
         let [entry] = stored.entries() else { panic!("{stored:?}") };
-        assert_eq!((entry.permissions, entry.scheme.as_ref()), (Permissions::ALL, "digest"));
+        assert_eq!((entry.permissions, entry.scheme.as_ref()), (ZkPermissions::ALL, "digest"));
         // base64(sha1("kafka:secret")), as ZooKeeper's DigestAuthenticationProvider makes it.
         assert_eq!(entry.id, "kafka:cHI0nVZW0ogIqS6kVPfrpKU0GoU=");
 

@@ -8,7 +8,7 @@ use store_zk::client::{
     ConnectError, CreateMode, SessionState, UnknownCause, WatchEvent, ZkAcl, ZkCode, ZkConnector, ZkError, ZkOp,
     ZkSession,
 };
-use store_zk::fake::{FakeZooKeeper, Fault};
+use store_zk::fake::{FakeZooKeeper, InjectedFault};
 
 use crate::{connect, node, run};
 
@@ -146,7 +146,7 @@ fn an_unreachable_server_refuses_sessions_old_and_new() {
 fn faults_hit_the_request_that_was_counted() {
     run(async {
         let zookeeper = FakeZooKeeper::new();
-        zookeeper.fail_multi(2, Fault::LoseReply);
+        zookeeper.fail_multi(2, InjectedFault::LoseReply);
         let mut s = open(&zookeeper).await;
         for i in 0..4 {
             // Reads are not multis.

@@ -129,7 +129,7 @@ async fn survives_two_leaders() -> bool {
     s.multi(vec![node("/marker"), node("/n")]).await.unwrap();
     let mut length = 0;
     for _ in 0..2 {
-        let leader = ensemble.leader().await.unwrap();
+        let leader = ensemble.find_leader().await.unwrap();
         let mut answers = issue_chain(&*s, length);
         let rest = answers.split_off(200);
         let known = settle(answers).await;

@@ -35,7 +35,7 @@ fn run<T>(body: impl Future<Output = T>) -> T {
 
 /// The shared server, which no test may stop or disturb.
 async fn shared_server() -> &'static ZkServer {
-    let server = store_zk::testkit::shared_server().await;
+    let server = store_zk::testkit::start_shared_server().await;
     server.unwrap_or_else(|error| panic!("this test needs a real ZooKeeper: {error}"))
 }
 

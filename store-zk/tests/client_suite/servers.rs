@@ -6,7 +6,7 @@ use bytes::Bytes;
 use metadata_core::id::ZkVersion;
 use store_zk::client::{CreateMode, SessionState, ZkAcl, ZkOp, ZkRead};
 use store_zk::client::{NodeData, ReadOutcome};
-use store_zk::testkit::proxy::{FaultProxy, Requests};
+use store_zk::testkit::proxy::{FaultProxy, RequestFilter};
 use store_zk::testkit::server::{ServerOptions, ZkEnsemble, ZkServer};
 use store_zk::testkit::unique_path;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -18,14 +18,14 @@ use crate::{node, own_server, run, session, shared_server};
 fn a_killed_server_comes_back_with_its_data_and_its_sessions() {
     run(async {
         let mut server = own_server(ServerOptions::default()).await;
-        assert_eq!(server.mode().await.as_deref(), Some("standalone"));
+        assert_eq!(server.read_mode().await.as_deref(), Some("standalone"));
         let s = session(&server.address()).await;
         let (path, data, acl) = ("/e".to_owned(), Bytes::new(), ZkAcl::world_all());
         s.multi(vec![ZkOp::Create { path, data, acl, mode: CreateMode::Ephemeral }]).await.unwrap();
         let (pid, address) = (server.pid().unwrap(), server.address());
 
         server.kill();
-        assert_eq!((server.pid(), server.mode().await), (None, None));
+        assert_eq!((server.pid(), server.read_mode().await), (None, None));
         server.restart().await.unwrap();
         assert_ne!(server.pid().unwrap(), pid);
         assert_eq!(server.address(), address);
@@ -87,17 +87,17 @@ fn an_ensemble_elects_another_leader_when_one_is_killed() {
     run(async {
         let started = ZkEnsemble::start(3, ServerOptions::default()).await;
         let mut ensemble = started.unwrap_or_else(|error| panic!("this test needs a real ZooKeeper: {error}"));
-        let first = ensemble.leader().await.unwrap();
+        let first = ensemble.find_leader().await.unwrap();
         ensemble.servers_mut()[first].kill();
         let second = loop {
-            match ensemble.leader().await {
+            match ensemble.find_leader().await {
                 Some(leader) => break leader,
                 None => tokio::time::sleep(Duration::from_millis(20)).await,
             }
         };
         assert_ne!(first, second);
         ensemble.restart(first).await.unwrap();
-        assert_eq!(ensemble.servers()[first].mode().await.as_deref(), Some("follower"));
+        assert_eq!(ensemble.servers()[first].read_mode().await.as_deref(), Some("follower"));
     });
 }
 
@@ -105,13 +105,13 @@ fn an_ensemble_elects_another_leader_when_one_is_killed() {
 fn four_letter_commands_pass_the_proxy_and_are_no_requests() {
     run(async {
         let server = shared_server().await;
-        assert!(server.four_letter("mntr").await.unwrap().contains("zk_znode_count"));
+        assert!(server.send_four_letter_word("mntr").await.unwrap().contains("zk_znode_count"));
         let proxy = FaultProxy::start(server.socket_address()).await.unwrap();
         let mut stream = TcpStream::connect(proxy.address()).await.unwrap();
         stream.write_all(b"ruok").await.unwrap();
         let mut answer = String::new();
         stream.read_to_string(&mut answer).await.unwrap();
-        assert_eq!((answer.as_str(), proxy.seen(Requests::Any)), ("imok", 0));
+        assert_eq!((answer.as_str(), proxy.seen(RequestFilter::Any)), ("imok", 0));
     });
 }
 
@@ -132,7 +132,7 @@ fn the_proxy_counts_requests_and_delays_keep_their_order() {
         }
         assert_eq!(read.await.unwrap().stat.version, ZkVersion(50));
         // The first request has shown which requests the server knows.
-        assert_eq!((proxy.seen(Requests::Multi), proxy.seen(Requests::Any)), (51, 53));
+        assert_eq!((proxy.seen(RequestFilter::Multi), proxy.seen(RequestFilter::Any)), (51, 53));
     });
 }
 

@@ -9,7 +9,7 @@ use metadata_core::id::ZkVersion;
 use store_zk::client::config::ZkClientConfig;
 use store_zk::client::real::ZooKeeperConnector;
 use store_zk::client::{CreateMode, OpResult, SessionState, UnknownCause, ZkAcl, ZkFuture, ZkOp, ZkSession};
-use store_zk::testkit::proxy::{FaultProxy, ProxyFault, Requests};
+use store_zk::testkit::proxy::{FaultProxy, ProxyFault, RequestFilter};
 use store_zk::testkit::server::ServerOptions;
 use store_zk::testkit::unique_path;
 use tokio::time::timeout;
@@ -47,7 +47,7 @@ fn the_crate_writes_behind_a_hole_and_our_session_does_not() {
 
         let client = raw(&proxy.address(), SESSION_TIMEOUT).await;
         proxy.set_refusing(true);
-        proxy.fail(Requests::Any, 0, ProxyFault::DropRequest);
+        proxy.fail(RequestFilter::Any, 0, ProxyFault::DropRequest);
         client.create(&lost, b"", &OPEN).await.unwrap_err();
         reaches(&client, zk::SessionState::Disconnected).await;
         let behind = client.create(&late, b"", &OPEN);
@@ -58,10 +58,10 @@ fn the_crate_writes_behind_a_hole_and_our_session_does_not() {
 
         let s = session(&proxy.address()).await;
         proxy.set_refusing(true);
-        proxy.fail(Requests::Multi, 0, ProxyFault::DropRequest);
+        proxy.fail(RequestFilter::Multi, 0, ProxyFault::DropRequest);
         // The answer is not read yet, because the loss itself must end the object, not its discovery.
         let lost = s.multi(vec![node(&lost)]);
-        while proxy.seen(Requests::Multi) == 0 {
+        while proxy.seen(RequestFilter::Multi) == 0 {
             tokio::task::yield_now().await;
         }
         let behind = s.multi(vec![node(&late)]);
@@ -83,7 +83,7 @@ fn no_request_that_is_issued_during_a_loss_comes_through() {
         let mut s = session(&proxy.address()).await;
         for round in 0..10 {
             let sent = 200 * round;
-            proxy.fail(Requests::Multi, sent as u64, ProxyFault::DropRequest);
+            proxy.fail(RequestFilter::Multi, sent as u64, ProxyFault::DropRequest);
             let requests = issue_through_a_loss(&s, &format!("{path}/{round}-")).await;
             let mut answered = 0;
             for (i, request) in requests.into_iter().enumerate() {
@@ -124,7 +124,7 @@ fn the_crates_errors_after_a_loss_are_never_definite() {
         let lost = format!("{path}/lost");
 
         let client = raw(&proxy.address(), SESSION_TIMEOUT).await;
-        proxy.fail(Requests::Any, 0, ProxyFault::LoseReply);
+        proxy.fail(RequestFilter::Any, 0, ProxyFault::LoseReply);
         let error = client.create(&lost, b"", &OPEN).await.unwrap_err();
         assert!(matches!(error, zk::Error::ConnectionLoss | zk::Error::Custom(_)), "{error:?}");
         reaches(&client, zk::SessionState::SyncConnected).await;
@@ -132,7 +132,7 @@ fn the_crates_errors_after_a_loss_are_never_definite() {
         client.delete(&lost, None).await.unwrap();
 
         let s = session(&proxy.address()).await;
-        proxy.fail(Requests::Any, 0, ProxyFault::LoseReply);
+        proxy.fail(RequestFilter::Any, 0, ProxyFault::LoseReply);
         let error = s.multi(vec![node(&lost)]).await.unwrap_err();
         assert_eq!(error.cause(), Some(UnknownCause::ConnectionLost));
         assert_eq!(*s.state().borrow(), SessionState::Lost, "an unknown answer ends the object");

@@ -10,14 +10,15 @@ use metadata_core::id::{Position, TimestampMs, ZkControllerEpoch};
 use metadata_core::image::{ConfigResourceType, MetadataDelta, MetadataImage};
 use metadata_core::metadata_version::MetadataVersion;
 use proptest::prelude::*;
-use store_zk::compare::{Comparer, compare_trees};
-use store_zk::import::{ImportContext, Imported, import_tree};
+use store_zk::compare::{ZnodeComparer, compare_trees};
+use store_zk::import::{ImportContext, ImportResult, import_tree};
 use store_zk::project::{
-    Entity, EntityKind, ExpectedZnode, ProjectionContext, Projector, Settings, ZnodeOp, plan_sync, project,
+    EntityKind, ExpectedZnode, ImageProjector, ProjectedEntity, ProjectionContext, SettingsAuthority, ZnodeOp,
+    plan_sync, project,
 };
 use store_zk::znode::Znode;
 use store_zk::znode::password::{PasswordEncoding, PasswordSecret};
-use store_zk::znode::path::{Place, walk_order};
+use store_zk::znode::path::{ZnodeKind, walk_order};
 
 /// Uses a single iteration for each password, because thousands of them would take most of the tests' time.
 fn secret() -> PasswordSecret {
@@ -31,7 +32,7 @@ fn context() -> ProjectionContext {
         secret: Some(secret()),
         secure: true,
         notify: true,
-        settings: Settings::FromTheLog,
+        settings: SettingsAuthority::FromTheLog,
     }
 }
 
@@ -40,11 +41,11 @@ fn blind() -> ProjectionContext {
     ProjectionContext { secret: None, ..context() }
 }
 
-fn import(znodes: &BTreeMap<String, Znode>) -> (MetadataImage, Imported) {
+fn import(znodes: &BTreeMap<String, Znode>) -> (MetadataImage, ImportResult) {
     import_with(Some(secret()), znodes)
 }
 
-fn import_with(secret: Option<PasswordSecret>, znodes: &BTreeMap<String, Znode>) -> (MetadataImage, Imported) {
+fn import_with(secret: Option<PasswordSecret>, znodes: &BTreeMap<String, Znode>) -> (MetadataImage, ImportResult) {
     let context = ImportContext { secret, metadata_version: MetadataVersion::V3_9_IV0 };
     let (records, imported) = import_tree(znodes, context).unwrap_or_else(|error| panic!("{error:#?}"));
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
@@ -53,7 +54,7 @@ fn import_with(secret: Option<PasswordSecret>, znodes: &BTreeMap<String, Znode>)
 }
 
 fn projected(image: &MetadataImage) -> Vec<ExpectedZnode> {
-    Projector::new(image, &context()).znodes().collect()
+    ImageProjector::new(image, &context()).znodes().collect()
 }
 
 /// Trees as text, so that failures are readable.
@@ -77,11 +78,12 @@ fn kafka_tree(image: &MetadataImage, seed: u64) -> BTreeMap<String, Znode> {
 }
 
 /// Every entity that is in the image or in the tree, in the order of a full sync.
-fn all_entities(projector: &Projector<'_>, tree: &Tree) -> Vec<Entity> {
+fn all_entities(projector: &ImageProjector<'_>, tree: &Tree) -> Vec<ProjectedEntity> {
     let mut all = Vec::new();
     for kind in EntityKind::ALL {
-        let there = tree.znodes.keys().filter_map(|path| Entity::at(path)).filter(|entity| entity.kind() == kind);
-        let entities: BTreeSet<Entity> = projector.entities(kind).chain(there).collect();
+        let there =
+            tree.znodes.keys().filter_map(|path| ProjectedEntity::at(path)).filter(|entity| entity.kind() == kind);
+        let entities: BTreeSet<ProjectedEntity> = projector.entities(kind).chain(there).collect();
         all.extend(entities);
     }
     all
@@ -103,10 +105,10 @@ pub(crate) fn full_sync_ops(
     image: &MetadataImage,
     tree: &mut Tree,
 ) -> (Vec<ZnodeOp>, Vec<String>) {
-    let projector = Projector::new(image, context);
+    let projector = ImageProjector::new(image, context);
     let (mut ops, mut warnings) = (Vec::new(), Vec::new());
     for entity in all_entities(&projector, tree) {
-        let actual = tree.below(&entity.roots(), entity != Entity::Containers);
+        let actual = tree.below(&entity.roots(), entity != ProjectedEntity::Containers);
         let plan = plan_sync(&projector, &entity, &actual);
         assert!(plan.ops.iter().all(|op| op.entity == entity));
         tree.apply_all(&plan.ops);
@@ -116,11 +118,11 @@ pub(crate) fn full_sync_ops(
     (ops, warnings)
 }
 
-fn divergent(image: &MetadataImage, tree: &Tree) -> (u64, Comparer) {
+fn divergent(image: &MetadataImage, tree: &Tree) -> (u64, ZnodeComparer) {
     let context = context();
-    let mut comparer = Comparer::new((&context).into(), 10);
-    compare_trees(Projector::new(image, &context).znodes(), tree.walk(), &mut comparer);
-    let (comparison, _) = std::mem::replace(&mut comparer, Comparer::new((&context).into(), 10)).finish();
+    let mut comparer = ZnodeComparer::new((&context).into(), 10);
+    compare_trees(ImageProjector::new(image, &context).znodes(), tree.walk(), &mut comparer);
+    let (comparison, _) = std::mem::replace(&mut comparer, ZnodeComparer::new((&context).into(), 10)).finish();
     assert!(comparison.total().compared > 0);
     (comparison.total().divergent, comparer)
 }
@@ -145,13 +147,13 @@ fn edits_with_password() -> impl Strategy<Value = Vec<Edit>> {
 }
 
 /// The entities with a password in their config.
-fn with_passwords(image: &MetadataImage) -> BTreeSet<Entity> {
+fn with_passwords(image: &MetadataImage) -> BTreeSet<ProjectedEntity> {
     let configs = image.configs().iter();
     let with = configs.filter(|(_, entries)| entries.0.keys().any(|key| key.ends_with("ssl.key.password")));
     with.filter_map(|(resource, _)| match (resource.resource_type, &*resource.name) {
-        (ConfigResourceType::Topic, name) => image.topics().id(name).map(|_| Entity::Topic(name.into())),
-        (ConfigResourceType::Broker, "") => Some(Entity::BrokerConfig("<default>".into())),
-        (ConfigResourceType::Broker, id @ ("1" | "20")) => Some(Entity::BrokerConfig(id.into())),
+        (ConfigResourceType::Topic, name) => image.topics().id(name).map(|_| ProjectedEntity::Topic(name.into())),
+        (ConfigResourceType::Broker, "") => Some(ProjectedEntity::BrokerConfig("<default>".into())),
+        (ConfigResourceType::Broker, id @ ("1" | "20")) => Some(ProjectedEntity::BrokerConfig(id.into())),
         _ => None,
     })
     .collect()
@@ -177,7 +179,7 @@ proptest! {
     fn what_is_lost_is_reported_and_nothing_else(edits in edits()) {
         let image = Editor::new().apply(&edits);
         let context = context();
-        let lost = Projector::new(&image, &context).unrepresentable();
+        let lost = ImageProjector::new(&image, &context).unrepresentable();
         let kept = normal(&image, true);
         let counts = |image: &MetadataImage| {
             let configs: usize = image.configs().values().map(|entries| entries.0.len()).sum();
@@ -188,7 +190,7 @@ proptest! {
             let entries: BTreeSet<_> = image.acls().iter().map(|(_, entry)| (**entry).clone()).collect();
             entries.len() == kept.acls().len()
         });
-        prop_assert!(Projector::new(&kept, &context).unrepresentable().is_empty());
+        prop_assert!(ImageProjector::new(&kept, &context).unrepresentable().is_empty());
     }
 
     #[test]
@@ -211,8 +213,8 @@ proptest! {
         // Nor is a leader epoch ever lowered: that state stays, and is reported.
         let newer = states_with_higher_leader_epoch(&source, &target);
         prop_assert_eq!(divergent(&target, &tree).0, u64::from(ahead) + newer.len() as u64);
-        let block = tree.below(&Entity::ProducerIds.roots(), true);
-        let told = plan_sync(&Projector::new(&target, &context()), &Entity::ProducerIds, &block).next_producer_id;
+        let block = tree.below(&ProjectedEntity::ProducerIds.roots(), true);
+        let told = plan_sync(&ImageProjector::new(&target, &context()), &ProjectedEntity::ProducerIds, &block).next_producer_id;
         prop_assert_eq!(told, source.producer_id().filter(|_| ahead));
         for node in projected(&target) {
             let epoch = node.partition_epoch.map(|epoch| epoch.0);
@@ -268,7 +270,7 @@ proptest! {
         let mut expected = Tree::of(&after, &context());
         for entity in &plan.withheld {
             prop_assert!(with_passwords(&after).contains(entity), "{}", entity);
-            expected.znodes.retain(|path, _| Entity::at(path).as_ref() != Some(entity));
+            expected.znodes.retain(|path, _| ProjectedEntity::at(path).as_ref() != Some(entity));
             expected.znodes.extend(there.below(&entity.roots(), true));
         }
         prop_assert_eq!(tree.content(), expected.content());
@@ -283,7 +285,7 @@ proptest! {
         let (_, warnings) = full_sync(&imported, &mut tree);
         prop_assert!(warnings.is_empty(), "{warnings:?}");
         for (path, znode) in &before.znodes {
-            let known = matches!(Place::of(path), Place::PartitionState(..)) && !path.contains("/99/") && !path.contains("/ghost/");
+            let known = matches!(ZnodeKind::of(path), ZnodeKind::PartitionState(..)) && !path.contains("/99/") && !path.contains("/ghost/");
             if known {
                 prop_assert_eq!(tree.znodes.get(path), Some(znode), "{}", path);
             }
@@ -322,7 +324,7 @@ proptest! {
         let mut editor = Editor::new();
         let before = editor.apply(&start);
         let after = editor.apply(&step);
-        let shape = |context: &ProjectionContext| -> Vec<(String, Entity)> {
+        let shape = |context: &ProjectionContext| -> Vec<(String, ProjectedEntity)> {
             let ops = project(&before, &after, context).ops;
             let name = |op: &store_zk::project::ZnodeOp| {
                 let debug = format!("{op:?}");
@@ -350,7 +352,7 @@ proptest! {
     fn the_whole_tree_is_a_walk_and_the_union_of_its_entities(edits in edits()) {
         let image = Editor::new().apply(&edits);
         let context = context();
-        let projector = Projector::new(&image, &context);
+        let projector = ImageProjector::new(&image, &context);
         let whole: Vec<ExpectedZnode> = projector.znodes().collect();
         prop_assert!(whole.is_sorted_by(|one, other| walk_order(&one.path, &other.path).is_lt()));
         let mut parts: Vec<ExpectedZnode> = Vec::new();
@@ -359,7 +361,7 @@ proptest! {
                 let nodes = projector.expected(&entity);
                 prop_assert!(!nodes.is_empty(), "{entity} has no znodes");
                 for node in &nodes {
-                    prop_assert_eq!(Entity::at(&node.path), Some(entity.clone()));
+                    prop_assert_eq!(ProjectedEntity::at(&node.path), Some(entity.clone()));
                 }
                 parts.extend(nodes);
             }
@@ -379,7 +381,7 @@ fn the_generated_images_are_not_trivial() {
         let edits: Vec<Edit> = edits().new_tree(&mut runner).unwrap().current();
         let image = Editor::new().apply(&edits);
         let context = context();
-        let projector = Projector::new(&image, &context);
+        let projector = ImageProjector::new(&image, &context);
         let mut count = |what, there: bool| *seen.entry(what).or_default() += u32::from(there);
         count("topics", image.topics().len() > 1);
         count(
@@ -388,7 +390,10 @@ fn the_generated_images_are_not_trivial() {
         );
         count("broker configs", projector.entities(EntityKind::BrokerConfigs).next().is_some());
         count("users", projector.entities(EntityKind::Users).next().is_some());
-        count("user clients", projector.znodes().any(|node| matches!(Place::of(&node.path), Place::UserClient(..))));
+        count(
+            "user clients",
+            projector.znodes().any(|node| matches!(ZnodeKind::of(&node.path), ZnodeKind::UserClient(..))),
+        );
         count("clients", projector.entities(EntityKind::Clients).next().is_some());
         count("ips", projector.entities(EntityKind::Ips).next().is_some());
         count("acls", projector.entities(EntityKind::Acls).next().is_some());

@@ -8,19 +8,19 @@ use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{MetadataRecord, VersionedRecord};
 use serde_json::{Value, json};
-use store_zk::backup::Backup;
-use store_zk::client::{AclEntry, Permissions, ZkAcl};
-use store_zk::compare::{Comparer, compare_trees};
-use store_zk::import::{ImportContext, ImportError, Imported, import_tree};
-use store_zk::project::{ProjectionContext, Projector, Settings, ZnodeOp};
+use store_zk::backup::ZkBackup;
+use store_zk::client::{ZkAcl, ZkAclEntry, ZkPermissions};
+use store_zk::compare::{ZnodeComparer, compare_trees};
+use store_zk::import::{ImportContext, ImportError, ImportResult, import_tree};
+use store_zk::project::{ImageProjector, ProjectionContext, SettingsAuthority, ZnodeOp};
 use store_zk::znode::Znode;
-use store_zk::znode::access::{Access, access_for};
+use store_zk::znode::access::{ZnodeAccess, access_for};
 use store_zk::znode::broker::BrokerIdZnode;
 use store_zk::znode::cluster::{FeatureZnode, decode_cluster_id};
 use store_zk::znode::controller::{ControllerZnode, decode_epoch};
 use store_zk::znode::notification::{decode_acl_change, decode_config_change, decode_extended_acl_change};
 use store_zk::znode::password::PasswordSecret;
-use store_zk::znode::path::{Family, Place};
+use store_zk::znode::path::{ZnodeFamily, ZnodeKind};
 
 use crate::both_ways::full_sync_ops;
 use crate::canonical::{canonical, readable};
@@ -53,7 +53,7 @@ type Entity<'a> = &'a [(&'a str, Option<&'a str>)];
 /// A capture, prepared for the laws.
 struct Capture {
     name: &'static str,
-    tree: Backup,
+    tree: ZkBackup,
     /// The captured znodes, but topics without an id get one, as from a newer controller.
     znodes: BTreeMap<String, Znode>,
     context: ProjectionContext,
@@ -65,10 +65,10 @@ impl Capture {
     }
 
     fn new(name: &'static str, text: &str) -> Self {
-        let tree = Backup::parse(text).unwrap_or_else(|reason| panic!("{name}: {reason}"));
+        let tree = ZkBackup::parse(text).unwrap_or_else(|reason| panic!("{name}: {reason}"));
         let mut znodes = tree.znodes();
         for (number, (path, znode)) in znodes.iter_mut().enumerate() {
-            if matches!(Place::of(path), Place::Topic(_)) {
+            if matches!(ZnodeKind::of(path), ZnodeKind::Topic(_)) {
                 let mut topic: Value = serde_json::from_slice(znode.content().unwrap()).unwrap();
                 if topic.get("topic_id").is_none() {
                     topic["topic_id"] = json!(format!("AAAAAAAAAAEAAAAA{number:05}A"));
@@ -83,7 +83,7 @@ impl Capture {
             secret,
             secure: name.contains("secure"),
             notify: true,
-            settings: Settings::FromTheLog,
+            settings: SettingsAuthority::FromTheLog,
         };
         Self { name, tree, znodes, context }
     }
@@ -92,13 +92,13 @@ impl Capture {
         self.context.secret.as_ref().unwrap()
     }
 
-    fn import(&self, znodes: &BTreeMap<String, Znode>) -> Result<(Vec<VersionedRecord>, Imported), ImportError> {
+    fn import(&self, znodes: &BTreeMap<String, Znode>) -> Result<(Vec<VersionedRecord>, ImportResult), ImportError> {
         let context =
             ImportContext { secret: self.context.secret.clone(), metadata_version: MetadataVersion::V3_9_IV0 };
         import_tree(znodes, context)
     }
 
-    fn records(&self) -> (Vec<VersionedRecord>, Imported) {
+    fn records(&self) -> (Vec<VersionedRecord>, ImportResult) {
         self.import(&self.znodes).unwrap_or_else(|error| panic!("{}: {error:#?}", self.name))
     }
 
@@ -110,8 +110,8 @@ impl Capture {
         self.tree.znodes.contains_key("/admin/delete_topics/doomed")
     }
 
-    fn of_place(&self, is: impl Fn(&Place<'_>) -> bool) -> impl Iterator<Item = (&str, &[u8])> {
-        let there = self.tree.znodes.iter().filter(move |(path, _)| is(&Place::of(path)));
+    fn of_place(&self, is: impl Fn(&ZnodeKind<'_>) -> bool) -> impl Iterator<Item = (&str, &[u8])> {
+        let there = self.tree.znodes.iter().filter(move |(path, _)| is(&ZnodeKind::of(path)));
         there.map(|(path, znode)| (path.as_str(), &*znode.data))
     }
 }
@@ -124,7 +124,7 @@ fn image_of(records: &[VersionedRecord]) -> MetadataImage {
 
 #[test]
 fn each_capture_has_znodes_of_every_family_of_its_release() {
-    use Family::*;
+    use ZnodeFamily::*;
     let always = [
         Containers,
         Topics,
@@ -142,28 +142,29 @@ fn each_capture_has_znodes_of_every_family_of_its_release() {
         Notifications,
     ];
     for capture in Capture::all() {
-        let also: &[Family] = match capture.name {
+        let also: &[ZnodeFamily] = match capture.name {
             "3.9.2" | "3.9.2 secure" => &[Ips, Features],
             "3.9.2 half done" | "3.9.2 unclean" => &[Ips, Features, PendingDeletions],
             "2.4.1 half done" => &[PendingDeletions, AdminRequests],
             _ => &[PendingDeletions, AdminRequests, Features],
         };
-        let found: BTreeSet<Family> = capture.tree.znodes.keys().map(|path| Place::of(path).family()).collect();
-        let expected: BTreeSet<Family> = always.iter().chain(also).copied().collect();
+        let found: BTreeSet<ZnodeFamily> =
+            capture.tree.znodes.keys().map(|path| ZnodeKind::of(path).family()).collect();
+        let expected: BTreeSet<ZnodeFamily> = always.iter().chain(also).copied().collect();
         assert_eq!(found, expected, "{}", capture.name);
     }
 }
 
 #[test]
 fn the_old_formats_are_really_there() {
-    let versions = |capture: &Capture, is: fn(&Place<'_>) -> bool| -> BTreeSet<i64> {
+    let versions = |capture: &Capture, is: fn(&ZnodeKind<'_>) -> bool| -> BTreeSet<i64> {
         let version = |data: &[u8]| serde_json::from_slice::<Value>(data).unwrap()["version"].as_i64().unwrap();
         capture.of_place(is).map(|(_, data)| version(data)).collect()
     };
-    let topics = |place: &Place<'_>| matches!(place, Place::Topic(_));
-    let brokers = |place: &Place<'_>| matches!(place, Place::BrokerId(_));
-    let tokens = |place: &Place<'_>| matches!(place, Place::Token(_));
-    let controller = |place: &Place<'_>| matches!(place, Place::Controller);
+    let topics = |place: &ZnodeKind<'_>| matches!(place, ZnodeKind::Topic(_));
+    let brokers = |place: &ZnodeKind<'_>| matches!(place, ZnodeKind::BrokerId(_));
+    let tokens = |place: &ZnodeKind<'_>| matches!(place, ZnodeKind::Token(_));
+    let controller = |place: &ZnodeKind<'_>| matches!(place, ZnodeKind::Controller);
     for capture in Capture::all() {
         let found = [topics, brokers, tokens, controller].map(|is| versions(&capture, is));
         let expected: [&[i64]; 4] = match capture.name {
@@ -176,7 +177,7 @@ fn the_old_formats_are_really_there() {
         let with_ids = capture.of_place(topics).filter(|(_, data)| String::from_utf8_lossy(data).contains("topic_id"));
         assert_eq!(with_ids.count() == 0, capture.name == "2.4.1 half done", "{}", capture.name);
         // What is not copied appears only there in the tree, but a reassignment is in the topic too.
-        let moving = capture.of_place(|place| *place == Place::Topic(MOVING)).next();
+        let moving = capture.of_place(|place| *place == ZnodeKind::Topic(MOVING)).next();
         let adding = moving.map(|(_, data)| serde_json::from_slice::<Value>(data).unwrap()["adding_replicas"].clone());
         assert_eq!(adding.is_some_and(|map| map["0"] == json!([2])), capture.half_done(), "{}", capture.name);
     }
@@ -205,7 +206,7 @@ fn topics_without_ids_are_the_only_problem_of_an_old_tree() {
             assert_eq!(problems, BTreeMap::new(), "{}", capture.name);
             continue;
         }
-        let topics = capture.of_place(|place| matches!(place, Place::Topic(name) if *name != DOOMED));
+        let topics = capture.of_place(|place| matches!(place, ZnodeKind::Topic(name) if *name != DOOMED));
         let topics: BTreeSet<String> = topics.map(|(path, _)| path.to_owned()).collect();
         assert_eq!(problems.keys().cloned().collect::<BTreeSet<_>>(), topics);
         assert!(problems.values().all(|reason| reason.starts_with("the topic has no id")), "{problems:?}");
@@ -216,7 +217,8 @@ fn topics_without_ids_are_the_only_problem_of_an_old_tree() {
 fn an_import_warns_of_what_is_half_done_and_of_nothing_else() {
     for capture in Capture::all() {
         let warnings: Vec<String> = capture.records().1.warnings.into_iter().map(|warning| warning.path).collect();
-        let is_half_done = |place: &Place<'_>| matches!(place, Place::PendingDeletion(_) | Place::Reassignment);
+        let is_half_done =
+            |place: &ZnodeKind<'_>| matches!(place, ZnodeKind::PendingDeletion(_) | ZnodeKind::Reassignment);
         let expected: Vec<String> = capture.of_place(is_half_done).map(|(path, _)| path.to_owned()).collect();
         assert_eq!((&warnings, warnings.is_empty()), (&expected, !capture.half_done()), "{}", capture.name);
     }
@@ -226,7 +228,7 @@ fn an_import_warns_of_what_is_half_done_and_of_nothing_else() {
 fn importing_a_projected_capture_gives_its_image() {
     for capture in Capture::all() {
         let image = capture.image();
-        assert_eq!(Projector::new(&image, &capture.context).unrepresentable(), [], "{}", capture.name);
+        assert_eq!(ImageProjector::new(&image, &capture.context).unrepresentable(), [], "{}", capture.name);
         assert!(normal(&image, true).same_metadata(&image), "{}: what is imported is in normal form", capture.name);
         let (records, imported) = capture.import(&Tree::of(&image, &capture.context).znodes).unwrap();
         assert!(image_of(&records).same_metadata(&image), "{}", capture.name);
@@ -238,7 +240,7 @@ fn importing_a_projected_capture_gives_its_image() {
 fn projecting_an_imported_capture_gives_its_canonical_form() {
     for capture in Capture::all() {
         let image = capture.image();
-        let projected = readable(Projector::new(&image, &capture.context).znodes(), capture.secret());
+        let projected = readable(ImageProjector::new(&image, &capture.context).znodes(), capture.secret());
         let expected = canonical(&capture.znodes, capture.context.zk_epoch.0, capture.secret());
         // One by one, so that failures are readable.
         for (path, expected) in &expected {
@@ -251,17 +253,17 @@ fn projecting_an_imported_capture_gives_its_canonical_form() {
 
 /// Whether a full sync would change this path.
 fn awaits_a_sync(capture: &Capture, path: &str) -> bool {
-    match Place::of(path) {
+    match ZnodeKind::of(path) {
         // Containers for things that the old release didn't know.
-        Place::Container => !capture.tree.znodes.contains_key(path),
-        Place::PendingDeletion(topic)
-        | Place::Topic(topic)
-        | Place::Partitions(topic)
-        | Place::Partition(topic, _)
-        | Place::PartitionState(topic, _)
-        | Place::TopicConfig(topic) => topic == DOOMED,
+        ZnodeKind::Container => !capture.tree.znodes.contains_key(path),
+        ZnodeKind::PendingDeletion(topic)
+        | ZnodeKind::Topic(topic)
+        | ZnodeKind::Partitions(topic)
+        | ZnodeKind::Partition(topic, _)
+        | ZnodeKind::PartitionState(topic, _)
+        | ZnodeKind::TopicConfig(topic) => topic == DOOMED,
         // The old tool for configs left it empty.
-        Place::Client(client) => client == "former" && capture.tree.origin.kafka == "2.4.1",
+        ZnodeKind::Client(client) => client == "former" && capture.tree.origin.kafka == "2.4.1",
         _ => false,
     }
 }
@@ -271,14 +273,14 @@ fn a_capture_and_the_projection_of_its_import_differ_in_nothing_but_what_awaits_
     for capture in Capture::all() {
         let image = capture.image();
         let tree = Tree { znodes: capture.znodes.clone(), ..Tree::default() };
-        let mut comparer = Comparer::new((&capture.context).into(), 1000);
-        compare_trees(Projector::new(&image, &capture.context).znodes(), tree.walk(), &mut comparer);
+        let mut comparer = ZnodeComparer::new((&capture.context).into(), 1000);
+        compare_trees(ImageProjector::new(&image, &capture.context).znodes(), tree.walk(), &mut comparer);
         let (comparison, warning) = comparer.finish();
         assert_eq!(warning, None, "{}", capture.name);
         assert_eq!(comparison.unknown, Vec::<String>::new(), "{}", capture.name);
         let compared = comparison.total().compared;
         let different: BTreeSet<String> = comparison.differences.into_iter().map(|it| it.entity).collect();
-        let expected: BTreeSet<String> = Projector::new(&image, &capture.context)
+        let expected: BTreeSet<String> = ImageProjector::new(&image, &capture.context)
             .znodes()
             .map(|node| node.path.to_string())
             .chain(capture.znodes.keys().cloned())
@@ -310,15 +312,15 @@ fn a_full_sync_after_the_copy_does_what_is_half_done_and_nothing_else() {
 #[test]
 fn znodes_get_the_access_lists_that_kafka_gives_them() {
     let capture = Capture::new("3.9.2 secure", SECURE);
-    let kafka = |permissions| AclEntry { permissions, scheme: "sasl".into(), id: "kafka".into() };
-    let anyone = AclEntry { permissions: Permissions::READ, scheme: "world".into(), id: "anyone".into() };
+    let kafka = |permissions| ZkAclEntry { permissions, scheme: "sasl".into(), id: "kafka".into() };
+    let anyone = ZkAclEntry { permissions: ZkPermissions::READ, scheme: "world".into(), id: "anyone".into() };
     let mut seen = BTreeMap::new();
     for (path, znode) in &capture.tree.znodes {
         let access = access_for(path, true);
         let expected = match access {
-            Access::Open => ZkAcl::world_all(),
-            Access::CreatorOnly => ZkAcl::new(vec![kafka(Permissions::ALL)]),
-            Access::CreatorAndReaders => ZkAcl::new(vec![kafka(Permissions::ALL), anyone.clone()]),
+            ZnodeAccess::Open => ZkAcl::world_all(),
+            ZnodeAccess::CreatorOnly => ZkAcl::new(vec![kafka(ZkPermissions::ALL)]),
+            ZnodeAccess::CreatorAndReaders => ZkAcl::new(vec![kafka(ZkPermissions::ALL), anyone.clone()]),
         };
         assert_eq!(znode.acl, expected, "{path}");
         *seen.entry(format!("{access:?}")).or_insert(0) += 1;
@@ -333,33 +335,37 @@ fn znodes_get_the_access_lists_that_kafka_gives_them() {
 #[test]
 fn what_is_not_imported_is_understood_too() {
     for capture in Capture::all() {
-        let mut read: BTreeMap<Family, u32> = BTreeMap::new();
+        let mut read: BTreeMap<ZnodeFamily, u32> = BTreeMap::new();
         for (path, znode) in &capture.tree.znodes {
-            let (data, place) = (&*znode.data, Place::of(path));
+            let (data, place) = (&*znode.data, ZnodeKind::of(path));
             let understood = match place {
-                Place::BrokerId(_) => BrokerIdZnode::decode(data).map(|broker| {
+                ZnodeKind::BrokerId(_) => BrokerIdZnode::decode(data).map(|broker| {
                     assert_eq!(broker.endpoints.len(), 2, "{path}");
                     // The broker's epoch is the zxid of its znode's creation.
                     assert!(znode.ephemeral && znode.czxid.is_some_and(|zxid| zxid > 0), "{path}");
                 }),
-                Place::Controller => ControllerZnode::decode(data).map(|controller| {
+                ZnodeKind::Controller => ControllerZnode::decode(data).map(|controller| {
                     assert!(znode.ephemeral && !controller.is_kraft(), "{path}");
                 }),
-                Place::ControllerEpoch => {
+                ZnodeKind::ControllerEpoch => {
                     decode_epoch(data).map(|epoch| assert!(epoch >= ZkControllerEpoch(1), "{path}"))
                 }
-                Place::ClusterId => decode_cluster_id(data).map(|id| assert_eq!(id.len(), 22)),
-                Place::Feature => FeatureZnode::decode(data).map(|feature| assert!(feature.enabled)),
-                Place::ConfigChange => decode_config_change(data).map(drop),
-                Place::AclChange if path.starts_with("/kafka-acl-changes/") => decode_acl_change(data).map(drop),
-                Place::AclChange => decode_extended_acl_change(data).map(drop),
+                ZnodeKind::ClusterId => decode_cluster_id(data).map(|id| assert_eq!(id.len(), 22)),
+                ZnodeKind::Feature => FeatureZnode::decode(data).map(|feature| assert!(feature.enabled)),
+                ZnodeKind::ConfigChange => decode_config_change(data).map(drop),
+                ZnodeKind::AclChange if path.starts_with("/kafka-acl-changes/") => decode_acl_change(data).map(drop),
+                ZnodeKind::AclChange => decode_extended_acl_change(data).map(drop),
                 _ => continue,
             };
             understood.unwrap_or_else(|reason| panic!("{}: {path}: {reason}", capture.name));
-            assert_ne!(znode.ephemeral, !matches!(place, Place::BrokerId(_) | Place::Controller), "{path}");
+            assert_ne!(znode.ephemeral, !matches!(place, ZnodeKind::BrokerId(_) | ZnodeKind::Controller), "{path}");
             *read.entry(place.family()).or_default() += 1;
         }
-        assert!(read[&Family::Notifications] > 20 && read[&Family::BrokerIds] >= 1, "{}: {read:?}", capture.name);
+        assert!(
+            read[&ZnodeFamily::Notifications] > 20 && read[&ZnodeFamily::BrokerIds] >= 1,
+            "{}: {read:?}",
+            capture.name
+        );
     }
 }
 

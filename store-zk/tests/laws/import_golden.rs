@@ -8,13 +8,13 @@ use store_zk::znode::broker::BrokerIdZnode;
 use store_zk::znode::cluster::decode_cluster_id;
 use store_zk::znode::config::ConfigZnode;
 use store_zk::znode::controller::{ControllerZnode, decode_epoch, encode_epoch};
-use store_zk::znode::marker::Marker;
+use store_zk::znode::marker::MigrationMarker;
 use store_zk::znode::notification::{
-    Notification, decode_acl_change, decode_config_change, decode_extended_acl_change,
+    ChangeNotification, decode_acl_change, decode_config_change, decode_extended_acl_change,
 };
 use store_zk::znode::partition::PartitionState;
 use store_zk::znode::password::{self, PasswordSecret};
-use store_zk::znode::path::{self, Place};
+use store_zk::znode::path::{self, ZnodeKind};
 use store_zk::znode::producer_ids::ProducerIdBlock;
 use store_zk::znode::token::TokenZnode;
 use store_zk::znode::topic::TopicZnode;
@@ -44,13 +44,13 @@ fn every_captured_znode_has_its_place() {
     for row in rows(ZNODES) {
         // Sequential znodes were captured without their number.
         let path = if row[0].ends_with('_') { format!("{}0000000000", row[0]) } else { row[0].to_owned() };
-        assert_ne!(Place::of(&path), Place::Unknown, "{path}");
+        assert_ne!(ZnodeKind::of(&path), ZnodeKind::Unknown, "{path}");
     }
 }
 
 #[test]
 fn topics_say_the_same() {
-    for (path, data) in captured(|path| matches!(Place::of(path), Place::Topic(_))) {
+    for (path, data) in captured(|path| matches!(ZnodeKind::of(path), ZnodeKind::Topic(_))) {
         let topic = TopicZnode::decode(data).unwrap();
         assert_eq!(topic.topic_id.is_some(), path.ends_with("orders"));
         assert_eq!(json(&topic.encode()), json(data), "{path}");
@@ -59,7 +59,7 @@ fn topics_say_the_same() {
 
 #[test]
 fn partition_states_say_the_same() {
-    for (path, data) in captured(|path| matches!(Place::of(path), Place::PartitionState(..))) {
+    for (path, data) in captured(|path| matches!(ZnodeKind::of(path), ZnodeKind::PartitionState(..))) {
         let state = PartitionState::decode(data).unwrap();
         assert_eq!(state.leader.is_none(), state.leader_recovery_state == LeaderRecoveryState::Recovering);
         assert_eq!(json(&state.encode()), json(data), "{path}");
@@ -68,7 +68,7 @@ fn partition_states_say_the_same() {
 
 #[test]
 fn configs_and_credentials_say_the_same() {
-    for (path, data) in captured(|path| matches!(Place::of(path), Place::TopicConfig(_) | Place::User(_))) {
+    for (path, data) in captured(|path| matches!(ZnodeKind::of(path), ZnodeKind::TopicConfig(_) | ZnodeKind::User(_))) {
         let config = ConfigZnode::decode(Some(data)).unwrap();
         assert_eq!(json(&config.encode()), json(data), "{path}");
         if let Some(text) = config.0.get("SCRAM-SHA-256") {
@@ -143,7 +143,7 @@ fn quotas_of_client_ids_and_addresses_are_read() {
         (path::ip("<default>"), "connection_creation_rate", "100"),
     ];
     for (place, key, value) in cases {
-        assert!(matches!(Place::of(&place), Place::Client(_) | Place::Ip(_)), "{place}");
+        assert!(matches!(ZnodeKind::of(&place), ZnodeKind::Client(_) | ZnodeKind::Ip(_)), "{place}");
         let json = format!(r#"{{"version":1,"config":{{"{key}":"{value}"}}}}"#);
         let config = ConfigZnode::decode(Some(json.as_bytes())).unwrap();
         let known = if place.starts_with(path::IPS) { quota::ip_quota(key) } else { quota::user_or_client_quota(key) };
@@ -158,7 +158,7 @@ fn names_are_sanitised_as_kafka_sanitises_them() {
     let name = "user/1@prod *~+%é<default>";
     let (path, _) = captured(|path| path.starts_with(path::USERS))[0];
     assert_eq!(path, path::user(&name::sanitise(name)));
-    let Place::User(znode) = Place::of(path) else { panic!("{path}") };
+    let ZnodeKind::User(znode) = ZnodeKind::of(path) else { panic!("{path}") };
     assert_eq!(name::parse_entity(znode), Ok(Some(name.to_owned())));
 }
 
@@ -175,7 +175,7 @@ fn controllers_and_epochs_say_the_same() {
 #[test]
 fn markers_say_the_same() {
     for (path, data) in captured(|path| path == path::MIGRATION) {
-        assert_eq!(json(&Marker::decode(Some(data)).unwrap().encode()), json(data), "{path}");
+        assert_eq!(json(&MigrationMarker::decode(Some(data)).unwrap().encode()), json(data), "{path}");
     }
 }
 
@@ -189,7 +189,7 @@ fn producer_id_blocks_say_the_same() {
 
 #[test]
 fn brokers_and_the_cluster_id_are_read() {
-    for (path, data) in captured(|path| matches!(Place::of(path), Place::BrokerId(_))) {
+    for (path, data) in captured(|path| matches!(ZnodeKind::of(path), ZnodeKind::BrokerId(_))) {
         let broker = BrokerIdZnode::decode(data).unwrap();
         let protocols: Vec<&str> = broker.endpoints.iter().map(|e| e.security_protocol.as_str()).collect();
         let hosts: Vec<Option<&str>> = broker.endpoints.iter().map(|e| e.host.as_deref()).collect();
@@ -209,7 +209,7 @@ fn brokers_and_the_cluster_id_are_read() {
 
 #[test]
 fn access_control_entries_say_the_same() {
-    for (path, data) in captured(|path| matches!(Place::of(path), Place::Acl(..))) {
+    for (path, data) in captured(|path| matches!(ZnodeKind::of(path), ZnodeKind::Acl(..))) {
         let node = AclZnode::decode(Some(data)).unwrap();
         assert_eq!(node.entries.len(), 13, "{path}");
         assert!(node.unknown_words.is_empty());
@@ -225,7 +225,7 @@ fn access_control_entries_say_the_same() {
 
 #[test]
 fn tokens_say_the_same() {
-    for (path, data) in captured(|path| matches!(Place::of(path), Place::Token(_))) {
+    for (path, data) in captured(|path| matches!(ZnodeKind::of(path), ZnodeKind::Token(_))) {
         let token = TokenZnode::decode(data).unwrap();
         assert_eq!(
             (token.owner.as_str(), token.renewers.as_slice()),
@@ -241,19 +241,19 @@ fn notifications_are_kafkas_to_the_letter() {
     let wanted = |prefix: &'static str| captured(move |path| path == prefix);
     for (_, data) in wanted(path::CONFIG_CHANGE_PREFIX) {
         let entity_path = decode_config_change(data).unwrap();
-        assert_eq!(json(&Notification::config(&entity_path).data), json(data));
+        assert_eq!(json(&ChangeNotification::config(&entity_path).data), json(data));
     }
     for (_, data) in wanted(path::ACL_CHANGE_PREFIX) {
         let (resource, name) = decode_acl_change(data).unwrap();
-        assert_eq!(Notification::acl(PatternType::Literal, resource, &name).data, data);
+        assert_eq!(ChangeNotification::acl(PatternType::Literal, resource, &name).data, data);
     }
     for (_, data) in wanted(path::EXTENDED_ACL_CHANGE_PREFIX) {
         let (pattern, resource, name) = decode_extended_acl_change(data).unwrap();
         assert!(matches!(resource, ResourceType::Topic | ResourceType::TransactionalId));
-        assert_eq!(json(&Notification::acl(pattern, resource, &name).data), json(data));
+        assert_eq!(json(&ChangeNotification::acl(pattern, resource, &name).data), json(data));
     }
     for (_, data) in wanted(path::TOKEN_CHANGE_PREFIX) {
-        assert_eq!(Notification::token("w2bZ9iV2T9W0k0Z3dCkO3A").data, data);
+        assert_eq!(ChangeNotification::token("w2bZ9iV2T9W0k0Z3dCkO3A").data, data);
     }
 }
 

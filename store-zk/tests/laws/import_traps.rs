@@ -11,12 +11,13 @@ use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{MetadataRecord, VersionedRecord};
 use proptest::prelude::*;
 use store_zk::import::{
-    Concern, ImportContext, ImportError, Imported, Importer, PROBLEMS_KEPT_MAX, Remedy, import_tree,
+    ImportConcern, ImportContext, ImportError, ImportRemedy, ImportResult, PROBLEMS_KEPT_MAX, ZnodeImporter,
+    import_tree,
 };
 use store_zk::znode::Znode;
 use store_zk::znode::password::{self, PasswordSecret};
 
-type Result = std::result::Result<(Vec<VersionedRecord>, Imported), ImportError>;
+type Result = std::result::Result<(Vec<VersionedRecord>, ImportResult), ImportError>;
 
 fn tree(znodes: &[(&str, &str)]) -> BTreeMap<String, Znode> {
     let znode = |data: &str| if data.is_empty() { Znode::container() } else { Znode::new(data.to_owned(), 5.into()) };
@@ -267,7 +268,7 @@ fn a_topic_is_imported_whole_or_not_at_all() {
     let paths: Vec<&str> = error.problems.iter().map(|problem| problem.path.as_str()).collect();
     assert_eq!(paths, ["/brokers/topics/a", "/config/topics/a", "/brokers/topics/a/partitions/0/state"]);
 
-    let mut importer = Importer::new(context());
+    let mut importer = ZnodeImporter::new(context());
     let topic = Znode::new(TOPIC, 0.into());
     let state = Znode::new("{", 0.into());
     let states = BTreeMap::from([(0.into(), state)]);
@@ -278,7 +279,7 @@ fn a_topic_is_imported_whole_or_not_at_all() {
         states: &states,
         stateless: &BTreeSet::new(),
     };
-    assert_eq!(importer.topic(&znodes), []);
+    assert_eq!(importer.import_topic(&znodes), []);
     assert_eq!(importer.manifest().record_count(), 0);
     // The replicas are still known.
     assert_eq!(importer.manifest().replicas, [NodeId(1), NodeId(2)].into());
@@ -323,7 +324,7 @@ fn passwords_without_a_secret_are_named_one_by_one() {
     let error = import_tree(&tree(&[("/config/brokers/1", &data)]), context).unwrap_err();
     assert_eq!(error.problem_count, 2);
     assert!(error.problems[0].reason.contains("`ssl.key.password`"));
-    assert_eq!(error.problems[0].remedy, Remedy::GiveSecret("ssl.key.password".to_owned()));
+    assert_eq!(error.problems[0].remedy, ImportRemedy::GiveSecret("ssl.key.password".to_owned()));
     // Set again through a broker with another secret, it would be encrypted with that one.
     assert!(
         error.problems[0]
@@ -373,16 +374,16 @@ fn what_is_copied_and_makes_trouble_in_kraft_mode_is_reported() {
     let quota = config(&[("connection_creation_rate", "7")]);
     for (path, data, expected) in [
         (fits.as_str(), TOPIC, None),
-        (&too_long, TOPIC, Some((Concern::Unsupported, "more than 249 characters"))),
+        (&too_long, TOPIC, Some((ImportConcern::Unsupported, "more than 249 characters"))),
         ("/config/ips/10.0.0.1", &quota, None),
         ("/config/ips/%3A%3A1", &quota, None),
         ("/config/ips/<default>", &quota, None),
-        ("/config/ips/no-such-host.example", &quota, Some((Concern::Unsupported, "host name"))),
+        ("/config/ips/no-such-host.example", &quota, Some((ImportConcern::Unsupported, "host name"))),
         ("/config/ips/no-such-host.example", &config(&[]), None),
         (
             "/admin/reassign_partitions",
             "{}",
-            Some((Concern::NotCopied, "after a rollback a broker would carry it out")),
+            Some((ImportConcern::NotCopied, "after a rollback a broker would carry it out")),
         ),
     ] {
         let state = format!("{path}/partitions/0/state");
@@ -396,7 +397,7 @@ fn what_is_copied_and_makes_trouble_in_kraft_mode_is_reported() {
             None => assert_eq!(found, [], "{path}"),
             Some((concern, part)) => {
                 assert!(matches!(&found[..], [one] if one.0 == concern && one.1.contains(part)), "{path}: {found:?}");
-                assert_eq!(records.is_empty(), concern == Concern::NotCopied, "{path}");
+                assert_eq!(records.is_empty(), concern == ImportConcern::NotCopied, "{path}");
             }
         }
     }
@@ -418,7 +419,7 @@ fn credentials_and_tokens_need_a_metadata_version_that_has_them() {
         assert_eq!(at(version).map_or_else(|error| error.problem_count, |_| 0), problems, "{version}");
     }
     let error = at(MetadataVersion::V3_4_IV0).unwrap_err();
-    let remedies = [MetadataVersion::V3_5_IV2, MetadataVersion::V3_6_IV2].map(Remedy::RaiseMetadataVersion);
+    let remedies = [MetadataVersion::V3_5_IV2, MetadataVersion::V3_6_IV2].map(ImportRemedy::RaiseMetadataVersion);
     assert_eq!([&error.problems[0].remedy, &error.problems[1].remedy], [&remedies[0], &remedies[1]]);
 }
 

@@ -8,7 +8,7 @@ use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::*;
 use store_zk::import::{ImportContext, acl_id, import_tree};
-use store_zk::project::{Projector, project};
+use store_zk::project::{ImageProjector, project};
 use store_zk::znode::Znode;
 use store_zk::znode::password;
 
@@ -36,7 +36,7 @@ fn back_and_there(znodes: &[(&str, &str)]) -> BTreeMap<String, String> {
     });
     let context = context();
     let image = import(&tree.collect());
-    let projector = Projector::new(&image, &context);
+    let projector = ImageProjector::new(&image, &context);
     let nodes = projector
         .znodes()
         .filter_map(|node| Some((node.path.to_string(), String::from_utf8(node.data?.into()).unwrap())));
@@ -69,7 +69,7 @@ fn registrations_reach_no_znode() {
             let plan = project(source, target, &context());
             assert_eq!((plan.ops.len(), plan.unrepresentable.len()), (0, 0), "{is_migrating_zk_broker}");
         }
-        assert!(Projector::new(&after, &context()).unrepresentable().is_empty());
+        assert!(ImageProjector::new(&after, &context()).unrepresentable().is_empty());
     }
 }
 
@@ -122,7 +122,7 @@ fn n5_no_producer_id_was_handed_out_below_one() {
 #[test]
 fn n6_what_was_reported_is_gone() {
     let with = image([config(16, "m", "a", Some("1")), scram("a", 1)]);
-    assert_eq!(Projector::new(&with, &context()).unrepresentable().len(), 1);
+    assert_eq!(ImageProjector::new(&with, &context()).unrepresentable().len(), 1);
     assert!(there_and_back(&with).same_metadata(&image([scram("a", 1)])));
 }
 
@@ -226,7 +226,7 @@ fn c10_the_producer_id_block_keeps_its_end() {
 fn c11_all_containers_are_there() {
     let context = context();
     let empty = MetadataImage::empty();
-    let paths: Vec<String> = Projector::new(&empty, &context).znodes().map(|node| node.path.to_string()).collect();
+    let paths: Vec<String> = ImageProjector::new(&empty, &context).znodes().map(|node| node.path.to_string()).collect();
     assert_eq!(paths, store_zk::znode::path::containers().collect::<Vec<_>>());
     for path in ["/consumers", "/brokers/seqid", "/kafka-acl/Cluster", "/delegation_token/token_changes"] {
         assert!(paths.iter().any(|found| found == path), "{path}");

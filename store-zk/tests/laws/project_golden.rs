@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use metadata_core::id::{NodeId, ProducerId};
 use metadata_core::record::{MetadataRecord, PartitionChangeRecord, ProducerIdsRecord};
-use store_zk::project::{PROJECTION_VERSION, Projector};
+use store_zk::project::{ImageProjector, PROJECTION_VERSION};
 
 use crate::project_traps::{acl, change, config, context, image, partition, quota, scram, token, topic};
 
@@ -50,7 +50,7 @@ fn records() -> Vec<MetadataRecord> {
 fn the_projection_is_the_checked_in_one() {
     let image = image(records());
     let context = context();
-    let projector = Projector::new(&image, &context);
+    let projector = ImageProjector::new(&image, &context);
     assert_eq!(projector.unrepresentable(), []);
     let mut tree = String::new();
     for node in projector.znodes() {

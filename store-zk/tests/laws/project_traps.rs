@@ -11,9 +11,10 @@ use metadata_core::image::{MetadataDelta, MetadataImage, ScramCredential, ScramK
 use metadata_core::record::*;
 use metadata_core::uuid::Uuid;
 use store_zk::project::{
-    CreateMode, Entity, PADDING_MAX, Plan, ProjectionContext, Projector, Replanned, Settings, ZnodeOp, project,
+    ImageProjector, PADDING_MAX, ProjectedEntity, ProjectionContext, ProjectionPlan, ReplacementOps, SettingsAuthority,
+    ZnodeLifetime, ZnodeOp, project,
 };
-use store_zk::znode::access::Access;
+use store_zk::znode::access::ZnodeAccess;
 use store_zk::znode::password::{self, PasswordSecret};
 
 use crate::tree::Tree;
@@ -24,7 +25,7 @@ pub(crate) fn context() -> ProjectionContext {
         secret: Some(PasswordSecret::new("encoder-secret")),
         secure: true,
         notify: true,
-        settings: Settings::FromTheLog,
+        settings: SettingsAuthority::FromTheLog,
     }
 }
 
@@ -129,12 +130,12 @@ pub(crate) fn token(id: &str, owner: &str) -> MetadataRecord {
 }
 
 /// A plan as lines: `create /path {data}`, notifications as `notify {data}`.
-pub(crate) fn lines(plan: &Plan) -> Vec<String> {
+pub(crate) fn lines(plan: &ProjectionPlan) -> Vec<String> {
     let text = |op: &ZnodeOp| String::from_utf8(op.data().cloned().unwrap_or_default().into()).unwrap();
     plan.ops
         .iter()
         .map(|planned| match &planned.op {
-            op @ ZnodeOp::Create { mode: CreateMode::PersistentSequential, .. } => format!("notify {}", text(op)),
+            op @ ZnodeOp::Create { mode: ZnodeLifetime::PersistentSequential, .. } => format!("notify {}", text(op)),
             op @ ZnodeOp::Create { path, .. } => format!("create {path} {}", text(op)).trim_end().to_owned(),
             op @ ZnodeOp::Set { path, .. } => format!("set {path} {}", text(op)).trim_end().to_owned(),
             ZnodeOp::Delete { path } => format!("delete {path}"),
@@ -142,11 +143,11 @@ pub(crate) fn lines(plan: &Plan) -> Vec<String> {
         .collect()
 }
 
-fn step(before: &MetadataImage, records: impl IntoIterator<Item = MetadataRecord>) -> Plan {
+fn step(before: &MetadataImage, records: impl IntoIterator<Item = MetadataRecord>) -> ProjectionPlan {
     project(before, &then(before, records), &context())
 }
 
-fn verbs(plan: &Plan) -> Vec<String> {
+fn verbs(plan: &ProjectionPlan) -> Vec<String> {
     lines(plan).iter().map(|line| line.split(" {").next().unwrap().to_owned()).collect()
 }
 
@@ -357,12 +358,12 @@ fn without_a_secret_a_config_with_passwords_is_withheld_and_reported() {
     let plan = project(&MetadataImage::empty(), &after, &blind);
     // Its operations keep their indices.
     assert_eq!(verbs(&plan), ["create /config/brokers/1", "create /config/brokers/2"]);
-    assert_eq!(plan.withheld, BTreeSet::from([Entity::BrokerConfig("1".into())]));
-    assert_eq!(plan.withheld_ops(), BTreeMap::from([(0, Replanned::Nothing)]));
+    assert_eq!(plan.withheld, BTreeSet::from([ProjectedEntity::BrokerConfig("1".into())]));
+    assert_eq!(plan.withheld_ops(), BTreeMap::from([(0, ReplacementOps::Nothing)]));
     assert_eq!(plan.unrepresentable.len(), 1);
     assert_eq!(plan.unrepresentable[0].entity, "config of broker 1");
     assert!(plan.unrepresentable[0].reason.contains("ssl.key.password"), "{:?}", plan.unrepresentable);
-    assert_eq!(plan.unrepresentable, Projector::new(&after, &blind).unrepresentable());
+    assert_eq!(plan.unrepresentable, ImageProjector::new(&after, &blind).unrepresentable());
     assert!(!format!("{plan:?}").contains("hunter2"));
     // Nothing is withheld with a secret, or without passwords.
     assert_eq!(
@@ -517,7 +518,7 @@ fn secrets_are_created_for_their_creator_alone() {
         quota(&[("client-id", Some("c"))], "request_percentage", Some(1.0)),
         topic("t", 7),
     ]);
-    let access = |secure: bool| -> Vec<(String, Access)> {
+    let access = |secure: bool| -> Vec<(String, ZnodeAccess)> {
         let plan = project(&MetadataImage::empty(), &after, &ProjectionContext { secure, ..context() });
         let creates = plan.ops.into_iter().filter_map(|planned| match planned.op {
             ZnodeOp::Create { path, access, .. } => Some((path.to_string(), access)),
@@ -528,9 +529,9 @@ fn secrets_are_created_for_their_creator_alone() {
     for (path, given) in access(true) {
         let secret = ["/config/users", "/config/brokers", "/delegation_token/tokens"];
         let secret = secret.iter().any(|prefix| path.starts_with(prefix));
-        assert_eq!(given, if secret { Access::CreatorOnly } else { Access::CreatorAndReaders }, "{path}");
+        assert_eq!(given, if secret { ZnodeAccess::CreatorOnly } else { ZnodeAccess::CreatorAndReaders }, "{path}");
     }
-    assert!(access(false).iter().all(|(_, given)| *given == Access::Open));
+    assert!(access(false).iter().all(|(_, given)| *given == ZnodeAccess::Open));
 }
 
 /// L6, G23: Kafka's full sync stops at the first such config, and never gets further.
@@ -583,7 +584,7 @@ fn what_zookeeper_can_not_hold_is_reported_and_blocks_nothing() {
         assert!(lost.entity.starts_with(entity), "{lost:?}");
         assert!(!lost.reason.is_empty());
         assert_eq!(verbs(&plan), ["create /kafka-acl/Group/g", "notify GROUP:g"], "{record:?}");
-        assert_eq!(Projector::new(&after, &context()).unrepresentable(), plan.unrepresentable);
+        assert_eq!(ImageProjector::new(&after, &context()).unrepresentable(), plan.unrepresentable);
         // If it is removed, it is neither a loss nor an operation.
         let plan = project(&after, &image([acl(9, 3, "g", 3, "User:z")]), &context());
         assert!(plan.ops.is_empty() && plan.unrepresentable.is_empty(), "{record:?}");

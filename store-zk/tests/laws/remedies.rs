@@ -6,7 +6,7 @@ use std::mem::discriminant;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::uuid::Uuid;
 use serde_json::{Value, json};
-use store_zk::import::{ImportContext, ImportError, Importer, Problem, Remedy, import_tree};
+use store_zk::import::{ImportContext, ImportError, ImportProblem, ImportRemedy, ZnodeImporter, import_tree};
 use store_zk::znode::Znode;
 use store_zk::znode::password::PasswordSecret;
 
@@ -29,51 +29,53 @@ pub(crate) fn repaired(mut znodes: Znodes, mut context: ImportContext) -> Result
     }
 }
 
-fn follow(problem: &Problem, znodes: &mut Znodes, context: &mut ImportContext) {
+fn follow(problem: &ImportProblem, znodes: &mut Znodes, context: &mut ImportContext) {
     let path = &problem.path;
     match &problem.remedy {
-        Remedy::Reset(data) => write(znodes, path, data),
-        Remedy::Delete | Remedy::DeleteNestedAcls | Remedy::RestoreTopic => delete_all(znodes, path),
-        Remedy::GiveSecret(_) if context.secret.is_none() => {
+        ImportRemedy::Reset(data) => write(znodes, path, data),
+        ImportRemedy::Delete | ImportRemedy::DeleteNestedAcls | ImportRemedy::RestoreTopic => delete_all(znodes, path),
+        ImportRemedy::GiveSecret(_) if context.secret.is_none() => {
             context.secret = Some(PasswordSecret::new("known to brokers"))
         }
-        Remedy::SetProperty { name, value } => edit(znodes, path, |data| data["config"][name] = value.as_str().into()),
-        Remedy::DeleteProperty(name) | Remedy::GiveSecret(name) => edit(znodes, path, |data| {
+        ImportRemedy::SetProperty { name, value } => {
+            edit(znodes, path, |data| data["config"][name] = value.as_str().into())
+        }
+        ImportRemedy::DeleteProperty(name) | ImportRemedy::GiveSecret(name) => edit(znodes, path, |data| {
             if let Some(config) = data["config"].as_object_mut() {
                 config.remove(name);
             }
         }),
-        Remedy::ClearThrottles(_) => edit(znodes, path, |data| {
+        ImportRemedy::ClearThrottles(_) => edit(znodes, path, |data| {
             if let Some(config) = data["config"].as_object_mut() {
                 config.retain(|name, _| !name.ends_with(".replication.throttled.replicas"));
             }
         }),
         // `import_tree` does not look for it.
-        Remedy::DoWithout(_) => delete_all(znodes, path),
-        Remedy::RaiseMetadataVersion(version) => context.metadata_version = *version,
-        Remedy::MoveTo(to) => {
+        ImportRemedy::DoWithout(_) => delete_all(znodes, path),
+        ImportRemedy::RaiseMetadataVersion(version) => context.metadata_version = *version,
+        ImportRemedy::MoveTo(to) => {
             if let Some(znode) = znodes.remove(path) {
                 znodes.entry(to.clone()).or_insert(znode);
             }
         }
-        Remedy::RestoreTopicId => {
+        ImportRemedy::RestoreTopicId => {
             let id = Uuid::from_u64_pair(7, znodes.keys().position(|other| other == path).unwrap() as u64 + 1);
             edit(znodes, path, |data| data["topic_id"] = id.to_string().into());
         }
-        Remedy::SetBrokers { key, brokers } => {
+        ImportRemedy::SetBrokers { key, brokers } => {
             let partition = problem.reason.strip_prefix("partition ").and_then(|rest| rest.split_once(':')).unwrap().0;
             let brokers: Vec<i32> = brokers.iter().map(|id| id.0).collect();
             edit(znodes, path, |data| data[key][partition] = brokers.into());
         }
-        Remedy::RestoreState => {
+        ImportRemedy::RestoreState => {
             let state = r#"{"version":1,"leader":1,"leader_epoch":8,"controller_epoch":1,"isr":[1]}"#;
             write(znodes, path, state);
         }
-        Remedy::RestoreProducerIds => {
+        ImportRemedy::RestoreProducerIds => {
             write(znodes, path, r#"{"version":1,"broker":-1,"block_start":"7000","block_end":"7999"}"#);
         }
         // An import never returns the second one.
-        Remedy::ReadAgain | Remedy::RestoreSettings => {}
+        ImportRemedy::ReadAgain | ImportRemedy::RestoreSettings => {}
     }
 }
 
@@ -129,7 +131,7 @@ fn each_kind_of_remedy_leads_on() {
     let thrice: Value = serde_json::from_slice(repaired["/brokers/topics/thrice"].content().unwrap()).unwrap();
     assert_eq!((&thrice["partitions"]["0"], &thrice["topic_id"]), (&json!([7]), &json!(ID)));
 
-    let mut importer = Importer::new(ImportContext { secret: None, metadata_version: MetadataVersion::V3_9_IV0 });
-    importer.made_anew_meanwhile("t");
-    assert_eq!(importer.findings().problems()[0].remedy, Remedy::ReadAgain);
+    let mut importer = ZnodeImporter::new(ImportContext { secret: None, metadata_version: MetadataVersion::V3_9_IV0 });
+    importer.note_recreated_meanwhile("t");
+    assert_eq!(importer.findings().problems()[0].remedy, ImportRemedy::ReadAgain);
 }

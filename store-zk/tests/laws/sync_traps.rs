@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use metadata_core::image::MetadataImage;
 use metadata_core::record::{MetadataRecord, ProducerIdsRecord};
-use store_zk::project::{Entity, PADDING_MAX, Plan, ProjectionContext, Projector, SyncPlan, plan_sync};
+use store_zk::project::{
+    ImageProjector, PADDING_MAX, ProjectedEntity, ProjectionContext, ProjectionPlan, SyncPlan, plan_sync,
+};
 use store_zk::znode::Znode;
 use store_zk::znode::password::{self, PasswordSecret};
 
@@ -26,26 +28,26 @@ fn tree(image: &MetadataImage, edits: &[(&str, Option<&str>)]) -> Tree {
     tree
 }
 
-fn sync(image: &MetadataImage, tree: &Tree, entity: &Entity) -> SyncPlan {
+fn sync(image: &MetadataImage, tree: &Tree, entity: &ProjectedEntity) -> SyncPlan {
     sync_with(&context(), image, tree, entity)
 }
 
-fn sync_with(context: &ProjectionContext, image: &MetadataImage, tree: &Tree, entity: &Entity) -> SyncPlan {
-    let projector = Projector::new(image, context);
-    let actual: BTreeMap<String, Znode> = tree.below(&entity.roots(), *entity != Entity::Containers);
+fn sync_with(context: &ProjectionContext, image: &MetadataImage, tree: &Tree, entity: &ProjectedEntity) -> SyncPlan {
+    let projector = ImageProjector::new(image, context);
+    let actual: BTreeMap<String, Znode> = tree.below(&entity.roots(), *entity != ProjectedEntity::Containers);
     plan_sync(&projector, entity, &actual)
 }
 
 fn ops(plan: &SyncPlan) -> Vec<String> {
-    lines(&Plan { ops: plan.ops.clone(), ..Plan::default() })
+    lines(&ProjectionPlan { ops: plan.ops.clone(), ..ProjectionPlan::default() })
 }
 
 fn short(plan: &SyncPlan) -> Vec<String> {
     ops(plan).iter().map(|line| line.split(" {").next().unwrap().to_owned()).collect()
 }
 
-fn t() -> Entity {
-    Entity::Topic("t".into())
+fn t() -> ProjectedEntity {
+    ProjectedEntity::Topic("t".into())
 }
 
 const STATE: &str = "/brokers/topics/t/partitions/0/state";
@@ -111,9 +113,12 @@ fn what_means_the_same_is_not_written() {
             ),
         ],
     );
-    for entity in
-        [t(), Entity::User("u".into()), Entity::BrokerConfig("1".into()), Entity::at("/kafka-acl/Topic/x").unwrap()]
-    {
+    for entity in [
+        t(),
+        ProjectedEntity::User("u".into()),
+        ProjectedEntity::BrokerConfig("1".into()),
+        ProjectedEntity::at("/kafka-acl/Topic/x").unwrap(),
+    ] {
         let plan = sync(&image, &tree, &entity);
         assert_eq!(short(&plan), [] as [&str; 0], "{entity}");
         assert!(plan.compared > 0);
@@ -220,7 +225,7 @@ fn a_request_to_delete_a_topic_that_lives_is_neither_carried_out_nor_dropped() {
 #[test]
 fn a_config_without_its_topic_goes() {
     let tree = tree(&MetadataImage::empty(), &[("/config/topics/x", Some(r#"{"version":1,"config":{"a":"1"}}"#))]);
-    let plan = sync(&MetadataImage::empty(), &tree, &Entity::Topic("x".into()));
+    let plan = sync(&MetadataImage::empty(), &tree, &ProjectedEntity::Topic("x".into()));
     assert_eq!(short(&plan), ["delete /config/topics/x"]);
 }
 
@@ -248,17 +253,17 @@ fn broken_data_is_mended() {
 fn containers_are_created_parents_first() {
     let empty = MetadataImage::empty();
     let mut bare = Tree::default();
-    let plan = sync(&empty, &bare, &Entity::Containers);
+    let plan = sync(&empty, &bare, &ProjectedEntity::Containers);
     bare.apply_all(&plan.ops);
     for path in ["/kafka-acl/Topic", "/kafka-acl-extended/prefixed/User", "/delegation_token/tokens", "/config/changes"]
     {
         assert!(bare.znodes.contains_key(path), "{path}");
     }
-    let plan = sync(&empty, &bare, &Entity::ProducerIds);
+    let plan = sync(&empty, &bare, &ProjectedEntity::ProducerIds);
     assert_eq!(short(&plan), ["create /latest_producer_id_block"]);
     bare.apply_all(&plan.ops);
     assert_eq!(bare.content(), Tree::of(&empty, &context()).content());
-    assert_eq!(short(&sync(&empty, &bare, &Entity::Containers)), [] as [&str; 0]);
+    assert_eq!(short(&sync(&empty, &bare, &ProjectedEntity::Containers)), [] as [&str; 0]);
 }
 
 #[test]
@@ -266,13 +271,13 @@ fn what_kafka_does_not_know_is_left_alone() {
     let image = image([topic("t", 7), scram("u", 1)]);
     let tree = tree(&image, &[("/brokers/topics/t/tool", Some("x")), ("/config/users/u/tool", Some("x"))]);
     assert_eq!(short(&sync(&image, &tree, &t())), [] as [&str; 0]);
-    assert_eq!(short(&sync(&image, &tree, &Entity::User("u".into()))), [] as [&str; 0]);
+    assert_eq!(short(&sync(&image, &tree, &ProjectedEntity::User("u".into()))), [] as [&str; 0]);
     // Its parent is emptied instead of deleted, once; a topic is deleted with everything below it.
     let empty = MetadataImage::empty();
-    let plan = sync(&empty, &tree, &Entity::User("u".into()));
+    let plan = sync(&empty, &tree, &ProjectedEntity::User("u".into()));
     assert_eq!((short(&plan), plan.warnings.len()), (vec!["set /config/users/u".to_owned(), "notify".to_owned()], 1));
     let emptied = self::tree(&image, &[("/config/users/u", Some("")), ("/config/users/u/tool", Some("x"))]);
-    assert_eq!(short(&sync(&empty, &emptied, &Entity::User("u".into()))), [] as [&str; 0]);
+    assert_eq!(short(&sync(&empty, &emptied, &ProjectedEntity::User("u".into()))), [] as [&str; 0]);
     assert!(short(&sync(&empty, &tree, &t())).contains(&"delete /brokers/topics/t/tool".to_owned()));
 }
 
@@ -281,7 +286,7 @@ fn brokers_hear_of_what_a_sync_changes_and_of_nothing_else() {
     let user = |records: Vec<MetadataRecord>| image(records);
     let with = user(vec![quota(&[("user", Some("u"))], "request_percentage", Some(1.0))]);
     let empty = MetadataImage::empty();
-    let entity = Entity::User("u".into());
+    let entity = ProjectedEntity::User("u".into());
     let notify = r#"notify {"version":2,"entity_path":"users/u"}"#;
     assert_eq!(ops(&sync(&with, &tree(&empty, &[]), &entity))[1], notify);
     assert_eq!(ops(&sync(&empty, &tree(&with, &[]), &entity)), ["delete /config/users/u", notify]);
@@ -289,8 +294,8 @@ fn brokers_hear_of_what_a_sync_changes_and_of_nothing_else() {
     assert_eq!(ops(&sync(&empty, &leftover, &entity)), ["delete /config/users/u"]);
 }
 
-fn broker() -> Entity {
-    Entity::BrokerConfig("1".into())
+fn broker() -> ProjectedEntity {
+    ProjectedEntity::BrokerConfig("1".into())
 }
 
 fn with_password() -> MetadataImage {
@@ -360,7 +365,7 @@ fn the_producer_id_block_never_goes_back() {
     ];
     for (image, found, ops, next, warnings) in cases {
         let tree = tree(&MetadataImage::empty(), &[(path, Some(found))]);
-        let plan = sync(&image, &tree, &Entity::ProducerIds);
+        let plan = sync(&image, &tree, &ProjectedEntity::ProducerIds);
         let planned = (plan.ops.len(), plan.next_producer_id.map(|next| next.0), plan.warnings.len());
         assert_eq!(planned, (ops, next, warnings), "{:?} {found}", image.producer_id());
         assert!(plan.warnings.iter().all(|warning| warning.starts_with(path)), "{:?}", plan.warnings);
@@ -388,7 +393,7 @@ fn access_control_entries_below_others_stay() {
         &MetadataImage::empty(),
         &[("/kafka-acl/Group/team", Some("")), ("/kafka-acl/Group/team/app", Some(entry))],
     );
-    let entity = Entity::at("/kafka-acl/Group/team").unwrap();
+    let entity = ProjectedEntity::at("/kafka-acl/Group/team").unwrap();
     let plan = sync(&MetadataImage::empty(), &tree, &entity);
     assert_eq!((plan.ops.len(), plan.deleted, plan.warnings.len()), (0, 0, 1));
     assert!(plan.warnings[0].starts_with("/kafka-acl/Group/team/app "), "{}", plan.warnings[0]);

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use metadata_core::image::MetadataImage;
-use store_zk::project::{CreateMode, ExpectedZnode, Plan, PlannedOp, ProjectionContext, Projector, ZnodeOp};
+use store_zk::project::{
+    ExpectedZnode, ImageProjector, PlannedOp, ProjectionContext, ProjectionPlan, ZnodeLifetime, ZnodeOp,
+};
 use store_zk::znode::Znode;
-use store_zk::znode::path::{Place, walk_order};
+use store_zk::znode::path::{ZnodeKind, walk_order};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Tree {
@@ -18,7 +20,7 @@ impl Tree {
     /// The projection of an image, as a full sync leaves it.
     pub(crate) fn of(image: &MetadataImage, context: &ProjectionContext) -> Self {
         let mut tree = Self::default();
-        for node in Projector::new(image, context).znodes() {
+        for node in ImageProjector::new(image, context).znodes() {
             tree.put(&node);
         }
         tree
@@ -36,7 +38,7 @@ impl Tree {
     }
 
     /// Applies the operations of a batch's plan that may be sent.
-    pub(crate) fn apply_plan(&mut self, plan: &Plan) {
+    pub(crate) fn apply_plan(&mut self, plan: &ProjectionPlan) {
         let sent: Vec<PlannedOp> = plan.ops.iter().filter(|op| !plan.withheld.contains(&op.entity)).cloned().collect();
         self.apply_all(&sent);
     }
@@ -47,7 +49,7 @@ impl Tree {
         let parent_exists = parent.is_none_or(|parent| self.znodes.contains_key(parent));
         match op {
             ZnodeOp::Create { .. } if !parent_exists => return Err("no parent"),
-            ZnodeOp::Create { data, mode: CreateMode::PersistentSequential, .. } => {
+            ZnodeOp::Create { data, mode: ZnodeLifetime::PersistentSequential, .. } => {
                 let data = String::from_utf8(data.clone().unwrap_or_default().into()).unwrap();
                 self.notifications.push((path, data));
             }
@@ -97,7 +99,7 @@ impl Tree {
             .iter()
             .map(|(path, znode)| {
                 let data = String::from_utf8_lossy(znode.data.as_deref().unwrap_or_default()).into_owned();
-                let state = matches!(Place::of(path), Place::PartitionState(..));
+                let state = matches!(ZnodeKind::of(path), ZnodeKind::PartitionState(..));
                 let version = state.then_some(znode.version.0);
                 (path.clone(), (data, version))
             })

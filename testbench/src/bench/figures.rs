@@ -4,7 +4,7 @@ use serde::Serialize;
 
 /// Several measurements of the same thing.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-pub(crate) struct Spread {
+pub(crate) struct SampleSpread {
     /// The middle value, or the mean of the two in the middle.
     pub(crate) median: f64,
     /// The smallest value.
@@ -13,7 +13,7 @@ pub(crate) struct Spread {
     pub(crate) most: f64,
 }
 
-impl Spread {
+impl SampleSpread {
     /// The spread of at least one measurement; `None` if there is none.
     pub(crate) fn of(values: &[f64]) -> Option<Self> {
         let mut sorted = values.to_vec();
@@ -54,10 +54,10 @@ mod tests {
             (&[4.0, 1.0, 2.0, 9.0], Some((3.0, 1.0, 9.0))),
             (&[], None),
         ] {
-            let found = Spread::of(values).map(|it| (it.median, it.least, it.most));
+            let found = SampleSpread::of(values).map(|it| (it.median, it.least, it.most));
             assert_eq!(found, expected, "{values:?}");
         }
-        assert_eq!(Spread::of(&[0.5, 0.25, 1.0]).unwrap().text(2), "0.50 (0.25 to 1.00)");
+        assert_eq!(SampleSpread::of(&[0.5, 0.25, 1.0]).unwrap().text(2), "0.50 (0.25 to 1.00)");
     }
 
     #[test]

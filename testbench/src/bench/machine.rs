@@ -4,11 +4,11 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use super::figures::Spread;
+use super::figures::SampleSpread;
 
 /// The properties of the machine that the figures depend on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct Machine {
+pub(crate) struct MachineProfile {
     pub(crate) build: &'static str,
     /// Number of processors that this process may use.
     pub(crate) cores: usize,
@@ -16,7 +16,7 @@ pub(crate) struct Machine {
     pub(crate) filesystem: Option<String>,
 }
 
-impl Machine {
+impl MachineProfile {
     /// This machine, for a run that writes to `folder`.
     pub(crate) fn of(folder: &Path) -> Self {
         let mounts = std::fs::read_to_string("/proc/mounts").unwrap_or_default();
@@ -49,7 +49,7 @@ impl Machine {
 }
 
 /// Whether the rounds differ too much.
-pub(crate) fn is_noisy(spread: &Spread) -> bool {
+pub(crate) fn is_noisy(spread: &SampleSpread) -> bool {
     spread.least > 0.0 && spread.most / spread.least > NOISE_MAX
 }
 
@@ -89,10 +89,11 @@ mod tests {
 
     #[test]
     fn what_weakens_the_figures_is_said() {
-        let machine = |build, filesystem: &str| Machine { build, cores: 2, filesystem: Some(filesystem.to_owned()) };
+        let machine =
+            |build, filesystem: &str| MachineProfile { build, cores: 2, filesystem: Some(filesystem.to_owned()) };
         assert_eq!(machine("release", "ext4").doubts(), [""; 0]);
         assert_eq!(machine("dev", "tmpfs").doubts().len(), 2);
-        assert!(is_noisy(&Spread { median: 1.0, least: 0.9, most: 1.9 }));
-        assert!(!is_noisy(&Spread { median: 1.0, least: 1.0, most: 2.0 }));
+        assert!(is_noisy(&SampleSpread { median: 1.0, least: 0.9, most: 1.9 }));
+        assert!(!is_noisy(&SampleSpread { median: 1.0, least: 1.0, most: 2.0 }));
     }
 }

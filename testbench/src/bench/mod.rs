@@ -21,7 +21,7 @@ use std::path::Path;
 use controller::failure::Failure;
 
 /// A temporary folder on the disk to measure, removed when the value is dropped.
-fn folder() -> Result<tempfile::TempDir, Failure> {
+fn create_folder() -> Result<tempfile::TempDir, Failure> {
     tempfile::Builder::new().prefix("xtask-bench-").tempdir().map_err(|error| {
         Failure::failed("can't create a temporary folder").because(&error).next("check the space and TMPDIR")
     })

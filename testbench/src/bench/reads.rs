@@ -13,11 +13,11 @@ use store_zk::testkit::ZooKeeperRelease;
 use store_zk::testkit::server::ServerOptions;
 use store_zk::znode::password::PasswordSecret;
 use store_zk::{ZkStore, ZkStoreOptions};
-use zk2kraft::cli::{Interrupt, Shell, ZooKeeperArgs, columns};
+use zk2kraft::cli::{InterruptSignal, Shell, ZooKeeperArgs, columns};
 
-use super::figures::{Spread, ratios};
-use super::machine::Machine;
-use crate::seed::{Blueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
+use super::figures::{SampleSpread, ratios};
+use super::machine::MachineProfile;
+use crate::seed::{ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
 use crate::verb::seed::write_seed;
 use crate::zookeeper::{HEAP, TICK, for_large_work, start_zookeeper};
 
@@ -48,7 +48,7 @@ impl Default for ReadsArgs {
 /// All measurements, and their conditions.
 #[derive(Debug, Serialize)]
 pub(crate) struct ReadsReport {
-    machine: Machine,
+    machine: MachineProfile,
     partitions: u32,
     rounds: u32,
     servers: Vec<ServerReads>,
@@ -57,9 +57,9 @@ pub(crate) struct ReadsReport {
 #[derive(Debug, Serialize)]
 struct ServerReads {
     zookeeper: &'static str,
-    read_ms: Option<Spread>,
+    read_ms: Option<SampleSpread>,
     /// That time divided by the one with multi-reads, round by round.
-    ratio: Option<Spread>,
+    ratio: Option<SampleSpread>,
 }
 
 impl ReadsReport {
@@ -67,17 +67,17 @@ impl ReadsReport {
     pub(crate) fn of(ReadsArgs { partitions, rounds }: ReadsArgs, times: &[Vec<f64>; 3]) -> Self {
         let server = |(release, own): (&ZooKeeperRelease, &Vec<f64>)| ServerReads {
             zookeeper: release.version(),
-            read_ms: Spread::of(own),
-            ratio: Spread::of(&ratios(own, &times[0])),
+            read_ms: SampleSpread::of(own),
+            ratio: SampleSpread::of(&ratios(own, &times[0])),
         };
         let servers = RELEASES.iter().zip(times).map(server).collect();
-        Self { machine: Machine::of(&std::env::temp_dir()), partitions, rounds, servers }
+        Self { machine: MachineProfile::of(&std::env::temp_dir()), partitions, rounds, servers }
     }
 
     /// The report as text, for people.
     pub(crate) fn lines(&self) -> Vec<String> {
         let Self { machine, partitions, rounds, servers } = self;
-        let text = |spread: Option<Spread>, digits| spread.map_or_else(String::new, |it| it.text(digits));
+        let text = |spread: Option<SampleSpread>, digits| spread.map_or_else(String::new, |it| it.text(digits));
         let mut rows = vec![["  ZooKeeper", "ms", "to multi-reads"].map(str::to_owned)];
         rows.extend(servers.iter().map(|it| [format!("  {}", it.zookeeper), text(it.read_ms, 0), text(it.ratio, 2)]));
         let head = [
@@ -94,11 +94,11 @@ impl ReadsReport {
 ///
 /// # Errors
 /// A server does not start, or the releases yield different records.
-pub(crate) async fn run(args: ReadsArgs, interrupt: &Interrupt, shell: &Shell) -> Result<ReadsReport, Failure> {
+pub(crate) async fn run(args: ReadsArgs, interrupt: &InterruptSignal, shell: &Shell) -> Result<ReadsReport, Failure> {
     let topics = args.partitions.div_ceil(PARTITIONS_PER_TOPIC);
     let options =
         SeedOptions { topics, partitions_per_topic: PARTITIONS_PER_TOPIC, awkward: false, ..SeedOptions::default() };
-    let blueprint = Blueprint::new(options).map_err(|error| Failure::usage(error.to_string()))?;
+    let blueprint = ClusterBlueprint::new(options).map_err(|error| Failure::usage(error.to_string()))?;
     let mut stores = Vec::new();
     for release in RELEASES {
         let options = ServerOptions { release, heap: HEAP.to_owned(), tick: TICK, ..ServerOptions::default() };

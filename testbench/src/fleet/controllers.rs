@@ -3,23 +3,26 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use controller::failure::{Failure, blocking};
+use controller::failure::{Failure, run_blocking};
 use controller::peak_resident_bytes_of;
-use kafka_config::Voters;
+use kafka_config::QuorumVoters;
 use kafka_config::controller_config::keys;
 use metadata_core::id::NodeId;
 use serde_json::Value;
-use zk2kraft::cli::ZooKeeper;
+use zk2kraft::cli::ZooKeeperTarget;
 
-use crate::bench::failover::watch::look;
+use crate::bench::failover::watch::poll;
 use crate::bench::not_written;
-use crate::interop::Whose;
-use crate::interop::lab::port;
-use crate::kafka::{ControllersSecurity, Kafka, KafkaServer, Program, Properties, Release, ServerSpec, quorum_leader};
+use crate::interop::ControllerKind;
+use crate::interop::lab::reserve_port;
+use crate::kafka::{
+    ControllersSecurity, KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease,
+    find_quorum_leader,
+};
 use crate::local_quorum::{LocalQuorum, LocalQuorumSpec, MemberProcess};
-use crate::own::{finished, program, this_program};
 use crate::seed::PASSWORD_ENCODER_SECRET;
 use crate::stand_in::StandIns;
+use crate::subprocess::{find_own_program, run_to_success, this_program};
 
 /// The controllers' ids, well above those of the brokers.
 pub(super) const IDS: [i32; 3] = [3000, 3001, 3002];
@@ -31,53 +34,53 @@ const HEAP: &str = "5g";
 const JAVA: [&str; 3] = ["-XX:-UseSerialGC", "-XX:+UseG1GC", "-XX:TieredStopAtLevel=4"];
 
 /// The leader, and its epoch if it is known.
-pub(super) type Leadership = (i32, Option<i32>);
+pub(super) type FleetLeader = (i32, Option<i32>);
 
-pub(super) enum Controllers {
+pub(super) enum FleetControllers {
     /// Our controllers, with the addresses for brokers without migration settings and for clients.
     Ours {
         controllers: Box<LocalQuorum>,
         folder: PathBuf,
-        among_brokers: Voters,
+        among_brokers: QuorumVoters,
     },
     Kafkas(BTreeMap<i32, (KafkaServer, u16)>),
 }
 
-fn voters(ports: &BTreeMap<i32, u16>) -> Voters {
-    Voters(ports.iter().map(|(id, port)| (NodeId(*id), format!("127.0.0.1:{port}"))).collect())
+fn voters(ports: &BTreeMap<i32, u16>) -> QuorumVoters {
+    QuorumVoters(ports.iter().map(|(id, port)| (NodeId(*id), format!("127.0.0.1:{port}"))).collect())
 }
 
-fn ports() -> Result<BTreeMap<i32, u16>, Failure> {
-    IDS.into_iter().map(|id| Ok((id, port()?))).collect()
+fn reserve_ports() -> Result<BTreeMap<i32, u16>, Failure> {
+    IDS.into_iter().map(|id| Ok((id, reserve_port()?))).collect()
 }
 
-impl Controllers {
+impl FleetControllers {
     /// Starts the controllers, and gives the brokers their addresses. Ours then wait for `go`, Kafka's for registered
     /// brokers.
     pub(super) async fn start(
-        whose: Whose,
-        zookeeper: &ZooKeeper,
+        whose: ControllerKind,
+        zookeeper: &ZooKeeperTarget,
         folder: &Path,
         brokers: &StandIns,
     ) -> Result<Self, Failure> {
-        let ports = ports()?;
-        brokers.know_controllers(voters(&ports).0.into_iter().map(|(id, at)| (id.0, at)).collect());
+        let ports = reserve_ports()?;
+        brokers.connect_to_controllers(voters(&ports).0.into_iter().map(|(id, at)| (id.0, at)).collect());
         match whose {
-            Whose::Ours => Self::ours(zookeeper, folder, voters(&ports)),
-            Whose::Kafkas => Self::kafkas(zookeeper, folder, brokers.cluster_id(), ports).await,
+            ControllerKind::Ours => Self::start_ours(zookeeper, folder, voters(&ports)),
+            ControllerKind::Kafkas => Self::start_kafkas(zookeeper, folder, brokers.cluster_id(), ports).await,
         }
     }
 
-    fn ours(zookeeper: &ZooKeeper, folder: &Path, for_brokers: Voters) -> Result<Self, Failure> {
+    fn start_ours(zookeeper: &ZooKeeperTarget, folder: &Path, for_brokers: QuorumVoters) -> Result<Self, Failure> {
         // The seed has access control entries, which the stand-ins ignore.
         let settings = Properties::new()
             .with("zookeeper.connect", zookeeper.connector.describe())
             .with("password.encoder.secret", PASSWORD_ENCODER_SECRET)
             .with("authorizer.class.name", "");
-        let among_brokers = voters(&ports()?);
+        let among_brokers = voters(&reserve_ports()?);
         let folder = folder.join("controllers");
         let controllers = LocalQuorum::start(LocalQuorumSpec {
-            program: program()?,
+            program: find_own_program()?,
             folder: folder.clone(),
             ids: IDS.map(NodeId).into(),
             settings: settings.with(&keys::relay("PLAINTEXT"), &among_brokers),
@@ -87,15 +90,15 @@ impl Controllers {
         Ok(Self::Ours { controllers: Box::new(controllers), folder, among_brokers })
     }
 
-    async fn kafkas(
-        zookeeper: &ZooKeeper,
+    async fn start_kafkas(
+        zookeeper: &ZooKeeperTarget,
         folder: &Path,
         cluster_id: &str,
         ports: BTreeMap<i32, u16>,
     ) -> Result<Self, Failure> {
         let failed = |reason: String| Failure::failed("Kafka's controllers don't start").why(reason);
-        let find = move || Kafka::find(Release::V3_9, &|_| ()).map_err(failed);
-        let kafka = blocking("can't look for Kafka", find).await?;
+        let find = move || KafkaInstallation::find(TestedRelease::V3_9, &|_| ()).map_err(failed);
+        let kafka = run_blocking("can't look for Kafka", find).await?;
         let mut servers = BTreeMap::new();
         for (id, port) in &ports {
             let properties = Properties::new()
@@ -114,33 +117,33 @@ impl Controllers {
             let config = folder.join(format!("format-{id}.properties"));
             properties.write(&config).map_err(|error| not_written(&config, &error))?;
             let format = ["format", "--cluster-id", cluster_id, "--config", &config.display().to_string()];
-            kafka.run(Program::Storage, &format, "").await.map_err(failed)?;
+            kafka.run(KafkaProgram::Storage, &format, "").await.map_err(failed)?;
             let mut spec = ServerSpec::new(&kafka, format!("controller-{id}"), folder, properties);
             HEAP.clone_into(&mut spec.heap);
             spec.java = JAVA.map(str::to_owned).into();
             servers.insert(*id, (KafkaServer::launch(spec).map_err(failed)?, *port));
         }
         for (server, _) in servers.values_mut() {
-            server.started().await.map_err(failed)?;
+            server.wait_until_started().await.map_err(failed)?;
         }
         Ok(Self::Kafkas(servers))
     }
 
     /// Runs an operators' verb; `None` for Kafka's controllers, which have none.
-    pub(super) async fn verb(&self, verb: &str, flags: &[&str]) -> Result<Option<Value>, Failure> {
+    pub(super) async fn run_verb(&self, verb: &str, flags: &[&str]) -> Result<Option<Value>, Failure> {
         let Self::Ours { folder, .. } = self else { return Ok(None) };
         let mut command = this_program(verb)?;
         command.arg("--data-dir").arg(folder).args(flags);
-        finished(verb, command).await.map(Some)
+        run_to_success(verb, command).await.map(Some)
     }
 
-    pub(super) async fn leadership(&self) -> Option<Leadership> {
+    pub(super) async fn find_leader(&self) -> Option<FleetLeader> {
         match self {
-            Self::Ours { controllers, .. } => look(controllers).await.leader().map(|(id, now)| (id.0, Some(now.epoch))),
+            Self::Ours { controllers, .. } => poll(controllers).await.leader().map(|(id, now)| (id.0, Some(now.epoch))),
             Self::Kafkas(servers) => {
                 let ports: Vec<u16> = servers.values().map(|(_, port)| *port).collect();
                 let plain = ControllersSecurity { channel: Default::default(), protocol: 0 };
-                quorum_leader(&ports, &plain).await.map(|id| (id, None))
+                find_quorum_leader(&ports, &plain).await.map(|id| (id, None))
             }
         }
     }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use plotters::prelude::*;
 
-use super::report::{FleetReport, Restart};
+use super::report::{FleetReport, RestartFigures};
 
 const SIZE: (u32, u32) = (800, 420);
 
@@ -25,7 +25,7 @@ pub(crate) fn table(fleets: &[FleetReport]) -> Vec<String> {
             takeover.map(|it| it.told_seconds),
             takeover.map(|it| it.without_controller_seconds),
             fleet.deaths.as_ref().map(|it| it.led_seconds),
-            fleet.slowest_restart().map(Restart::seconds),
+            fleet.slowest_restart().map(RestartFigures::seconds),
         ];
         let figures = figures.map(seconds).join(" | ");
         format!("| {} | {} | {} | {figures} | {memory} |", fleet.brokers, fleet.partitions, fleet.controllers)
@@ -97,19 +97,23 @@ pub(crate) fn draw(fleets: &[FleetReport], into: &Path) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::report::Takeover;
+    use super::super::report::TakeoverFigures;
     use super::super::report::tests::report;
     use super::*;
-    use crate::interop::Whose;
+    use crate::interop::ControllerKind;
 
     #[test]
     fn every_fleet_has_its_row_and_every_kind_of_controllers_its_line() {
         let folder = tempfile::tempdir().unwrap();
         let picture = folder.path().join("curve.svg");
-        let mut fleets = vec![report(Whose::Ours, 2.5), report(Whose::Ours, 2.5), report(Whose::Kafkas, 38.5)];
+        let mut fleets = vec![
+            report(ControllerKind::Ours, 2.5),
+            report(ControllerKind::Ours, 2.5),
+            report(ControllerKind::Kafkas, 38.5),
+        ];
         assert!(draw(&fleets, &picture).is_err(), "nothing is known yet");
         for (fleet, seconds) in fleets.iter_mut().zip([1.5, 15.0, 60.0]) {
-            let takeover = Takeover {
+            let takeover = TakeoverFigures {
                 proved_seconds: None,
                 told_seconds: seconds,
                 without_controller_seconds: 1.0,

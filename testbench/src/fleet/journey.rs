@@ -8,9 +8,9 @@ use serde_json::Value;
 use tokio::time::sleep;
 use zk2kraft::cli::Shell;
 
-use super::controllers::{Controllers, IDS, Leadership};
-use super::report::{Deaths, FleetReport, Takeover};
-use crate::stand_in::{StandIns, Unaware};
+use super::controllers::{FleetControllers, FleetLeader, IDS};
+use super::report::{FailoverFigures, FleetReport, TakeoverFigures};
+use crate::stand_in::{MetadataLag, StandIns};
 
 /// How long to wait for any event before the run fails, until the brokers are taken over and afterwards.
 pub(super) const PATIENCE_AT_FIRST: Duration = Duration::from_secs(600);
@@ -30,33 +30,33 @@ pub(super) const ASK_EVERY: Duration = Duration::from_millis(500);
 const SAY_EVERY: Duration = Duration::from_secs(10);
 
 /// A fleet during its migration.
-pub(super) struct Journey<'a> {
+pub(super) struct FleetMigration<'a> {
     pub(super) brokers: StandIns,
-    pub(super) controllers: Controllers,
+    pub(super) controllers: FleetControllers,
     pub(super) report: FleetReport,
     pub(super) shell: &'a Shell,
     pub(super) patience: Duration,
 }
 
-impl Journey<'_> {
+impl FleetMigration<'_> {
     pub(super) async fn go_all_the_way(&mut self, hold: Option<u32>, restarts: Option<usize>) -> Result<(), Failure> {
         self.is_ready().await?;
-        let leadership = self.takes_over().await?;
+        let leadership = self.take_over().await?;
         self.patience = PATIENCE;
         self.brokers.keep_up();
-        self.answers().await?;
+        self.wait_for_answers().await?;
         if let Some(minutes) = hold {
             self.hold(minutes).await?;
         }
         self.is_still_led(leadership).await?;
-        let (leadership, died) = self.outlives_deaths().await?;
-        self.restarts(died, restarts).await?;
+        let (leadership, died) = self.survive_deaths().await?;
+        self.restart_brokers(died, restarts).await?;
         let leadership = self.is_still_led(leadership).await?;
         if restarts.is_none() {
             let began = Instant::now();
-            if self.controllers.verb("finalize", &["--yes"]).await?.is_some() {
+            if self.controllers.run_verb("finalize", &["--yes"]).await?.is_some() {
                 self.report.finalize_seconds = Some(began.elapsed().as_secs_f64());
-                self.knows_all("the migration is finalized").await?;
+                self.wait_for_full_state("the migration is finalized").await?;
                 self.is_still_led(leadership).await?;
             }
         }
@@ -71,36 +71,36 @@ impl Journey<'_> {
             status["driver_state"] == "WAIT_FOR_BROKERS" && seen == count
         };
         let since = Instant::now();
-        while !self.controllers.verb("status", &[]).await.is_ok_and(|status| status.is_none_or(|it| ready(&it))) {
-            self.late(since, "the controllers wait for `go`")?;
+        while !self.controllers.run_verb("status", &[]).await.is_ok_and(|status| status.is_none_or(|it| ready(&it))) {
+            self.check_deadline(since, "the controllers wait for `go`")?;
             sleep(ASK_EVERY).await;
         }
         Ok(())
     }
 
     /// Waits until there is a leader other than `not`.
-    pub(super) async fn leadership(&self, not: Option<i32>) -> Result<Leadership, Failure> {
+    pub(super) async fn wait_for_leader(&self, not: Option<i32>) -> Result<FleetLeader, Failure> {
         let since = Instant::now();
         loop {
-            match self.controllers.leadership().await {
+            match self.controllers.find_leader().await {
                 Some(now) if Some(now.0) != not => return Ok(now),
-                _ => self.late(since, "a controller leads")?,
+                _ => self.check_deadline(since, "a controller leads")?,
             }
             sleep(LOOK_EVERY).await;
         }
     }
 
     /// Our controllers must not lose their leadership; Kafka's may, which is counted. Returns the current leader.
-    async fn is_still_led(&mut self, by: Leadership) -> Result<Leadership, Failure> {
+    async fn is_still_led(&mut self, by: FleetLeader) -> Result<FleetLeader, Failure> {
         self.report.controller_mib = self.report.controller_mib.max(self.controllers.peak_mib());
-        let now = self.leadership(None).await?;
+        let now = self.wait_for_leader(None).await?;
         if now == by {
             return Ok(now);
         }
         self.report.leaderships_lost += 1;
         match (&self.controllers, by, now) {
-            (Controllers::Kafkas(_), ..) => Ok(now),
-            (Controllers::Ours { .. }, (id, epoch), (other, newer)) => {
+            (FleetControllers::Kafkas(_), ..) => Ok(now),
+            (FleetControllers::Ours { .. }, (id, epoch), (other, newer)) => {
                 let why = format!("{id} led in epoch {epoch:?}, and {other} leads in epoch {newer:?}");
                 Err(Failure::failed("a controller has lost its leadership without a kill").why(why))
             }
@@ -109,14 +109,14 @@ impl Journey<'_> {
 
     /// Waits until every broker has the state of the log. Returns when the last one got it, so that the duration of the
     /// checks is not included.
-    pub(super) async fn knows_all(&self, when: &str) -> Result<Instant, Failure> {
+    pub(super) async fn wait_for_full_state(&self, when: &str) -> Result<Instant, Failure> {
         let since = Instant::now();
         let mut known = None;
         loop {
-            let found = self.all_are_told(when).await?;
+            let found = self.wait_until_up_to_date(when).await?;
             let seen = self.brokers.image().position();
             // The log may have been read before its latest records, and a broker may have forgotten what it knew.
-            self.brokers.have_read_the_log().await;
+            self.brokers.wait_until_log_read().await;
             let was_complete = self.brokers.image().position() == seen;
             let unaware = self.unaware(StandIns::unaware_of_any);
             if unaware.is_some_and(|unaware| unaware.is_none()) {
@@ -126,20 +126,25 @@ impl Journey<'_> {
             // election of preferred leaders, it must be repeated, but that time does not belong to this step.
             let is_new = was_complete && self.brokers.image().position() != seen;
             known = known.or(is_new.then_some(found));
-            self.late(since, when).map_err(|failure| failure.whys(unaware.map(|it| it.to_string())))?;
+            self.check_deadline(since, when).map_err(|failure| failure.whys(unaware.map(|it| it.to_string())))?;
         }
     }
 
     /// Waits until no broker lacks anything of what has changed. Returns when the last one got it.
-    async fn all_are_told(&self, when: &str) -> Result<Instant, Failure> {
+    async fn wait_until_up_to_date(&self, when: &str) -> Result<Instant, Failure> {
         let began = Instant::now();
-        let told = self.finds(when, StandIns::unaware, QUIET).await?;
+        let told = self.wait_until_none_lags(when, StandIns::unaware, QUIET).await?;
         Ok(told.max(began))
     }
 
     /// Waits until `look` finds no broker that lacks anything, and lets it look only after a time of `quiet`. Returns when a
     /// broker was last told something before that look.
-    async fn finds(&self, when: &str, look: fn(&StandIns) -> Unaware, quiet: Duration) -> Result<Instant, Failure> {
+    async fn wait_until_none_lags(
+        &self,
+        when: &str,
+        look: fn(&StandIns) -> MetadataLag,
+        quiet: Duration,
+    ) -> Result<Instant, Failure> {
         let (began, mut said) = (Instant::now(), Instant::now());
         loop {
             let (told, looked) = (self.brokers.last_told().unwrap_or(began), Instant::now());
@@ -150,7 +155,7 @@ impl Journey<'_> {
                     Some(unaware) => unaware.to_string(),
                     None => "the copy is not in the log yet".to_owned(),
                 };
-                self.late(began, when).map_err(|failure| failure.why(&lacking))?;
+                self.check_deadline(began, when).map_err(|failure| failure.why(&lacking))?;
                 if is_due {
                     said = Instant::now();
                     self.shell.note(format_args!("after {} s {lacking}", began.elapsed().as_secs()));
@@ -162,36 +167,36 @@ impl Journey<'_> {
     }
 
     /// `None` before the copy is read, because there is nothing yet that brokers could lack.
-    fn unaware(&self, compare: fn(&StandIns) -> Unaware) -> Option<Unaware> {
+    fn unaware(&self, compare: fn(&StandIns) -> MetadataLag) -> Option<MetadataLag> {
         let is_copied = self.brokers.image().topics().partition_count() as u64 >= self.report.partitions;
         is_copied.then(|| tokio::task::block_in_place(|| compare(&self.brokers)))
     }
 
-    async fn takes_over(&mut self) -> Result<Leadership, Failure> {
-        let leadership = self.leadership(None).await?;
-        if matches!(self.controllers, Controllers::Kafkas(_)) {
+    async fn take_over(&mut self) -> Result<FleetLeader, Failure> {
+        let leadership = self.wait_for_leader(None).await?;
+        if matches!(self.controllers, FleetControllers::Kafkas(_)) {
             self.shell.note("the brokers register with the controllers");
-            self.brokers.have_migration_settings().await?;
+            self.brokers.enable_migration_settings().await?;
         }
         self.shell.note("the brokers are taken over");
         let began = Instant::now();
         let seconds = |until: Instant| until.duration_since(began).as_secs_f64();
         let proved = async {
-            let went = self.controllers.verb("go", &["--within", &self.within()]).await?;
+            let went = self.controllers.run_verb("go", &["--within", &self.within()]).await?;
             // Use the time that it reports itself: here the end may be noticed late, because of all the comparisons.
             Ok::<_, Failure>(went.and_then(|went| went["seconds"].as_f64()))
         };
         let told = async {
-            self.until("the old controller has lost its role", || !self.brokers.govern_themselves()).await?;
+            self.wait_until("the old controller has lost its role", || !self.brokers.govern_themselves()).await?;
             let lost = Instant::now();
-            self.until("every broker knows the new controller", || self.are_governed(None)).await?;
+            self.wait_until("every broker knows the new controller", || self.are_governed(None)).await?;
             let heard = lost.elapsed().as_secs_f64();
-            let known = self.knows_all("every broker is taken over").await?;
+            let known = self.wait_for_full_state("every broker is taken over").await?;
             Ok::<_, Failure>((heard, seconds(known)))
         };
         let (proved_seconds, (without_controller_seconds, told_seconds)) = tokio::try_join!(proved, told)?;
-        let status = self.controllers.verb("status", &[]).await?.unwrap_or_default();
-        self.report.takeover = Some(Takeover {
+        let status = self.controllers.run_verb("status", &[]).await?.unwrap_or_default();
+        self.report.takeover = Some(TakeoverFigures {
             proved_seconds,
             told_seconds,
             without_controller_seconds,
@@ -208,51 +213,54 @@ impl Journey<'_> {
         governed == self.brokers.in_zookeeper_mode().len()
     }
 
-    pub(super) async fn until(&self, what: &str, is_so: impl Fn() -> bool) -> Result<(), Failure> {
+    pub(super) async fn wait_until(&self, what: &str, is_so: impl Fn() -> bool) -> Result<(), Failure> {
         let since = Instant::now();
         while !is_so() {
-            self.late(since, what)?;
+            self.check_deadline(since, what)?;
             sleep(LOOK_EVERY).await;
         }
         Ok(())
     }
 
-    async fn answers(&mut self) -> Result<(), Failure> {
+    async fn wait_for_answers(&mut self) -> Result<(), Failure> {
         let began = Instant::now();
-        if self.controllers.verb("status", &[]).await?.is_none() {
+        if self.controllers.run_verb("status", &[]).await?.is_none() {
             return Ok(());
         }
         self.report.status_seconds = Some(began.elapsed().as_secs_f64());
         let began = Instant::now();
         // It may still have to wait for something, but reports that just as quickly.
-        drop(self.controllers.verb("next", &[]).await);
+        drop(self.controllers.run_verb("next", &[]).await);
         self.report.next_seconds = Some(began.elapsed().as_secs_f64());
         Ok(())
     }
 
     /// The leading controller and a broker die. Returns the next leader, and the broker.
-    async fn outlives_deaths(&mut self) -> Result<(Leadership, i32), Failure> {
-        self.until("every replica is in sync", || self.brokers.out_of_sync() == 0).await?;
+    async fn survive_deaths(&mut self) -> Result<(FleetLeader, i32), Failure> {
+        self.wait_until("every replica is in sync", || self.brokers.out_of_sync() == 0).await?;
         // The first check covers all partitions, which takes a while.
         self.unaware(StandIns::unled);
-        let (leader, _) = self.leadership(None).await?;
+        let (leader, _) = self.wait_for_leader(None).await?;
         let died = self.brokers.alive().last().copied().unwrap_or_default();
         self.shell.note(format_args!("controller {leader} and broker {died} die"));
         let began = Instant::now();
         self.controllers.kill(leader);
         self.brokers.die(died).await;
         let seconds = |until: Instant| until.duration_since(began).as_secs_f64();
-        let next = self.leadership(Some(leader)).await?;
+        let next = self.wait_for_leader(Some(leader)).await?;
         let elected_seconds = seconds(Instant::now());
-        self.until("every broker knows the next controller", || self.are_governed(Some(leader))).await?;
+        self.wait_until("every broker knows the next controller", || self.are_governed(Some(leader))).await?;
         let heard_seconds = seconds(Instant::now());
-        let led = self.finds("every partition has a leader again", StandIns::unled, Duration::ZERO).await?;
-        let told = self.finds("every broker reports the leaders to its clients", StandIns::unaware, QUIET).await?;
+        let led =
+            self.wait_until_none_lags("every partition has a leader again", StandIns::unled, Duration::ZERO).await?;
+        let told = self
+            .wait_until_none_lags("every broker reports the leaders to its clients", StandIns::unaware, QUIET)
+            .await?;
         let (led_seconds, told_seconds) = (seconds(led), seconds(told));
-        self.report.deaths = Some(Deaths { elected_seconds, heard_seconds, led_seconds, told_seconds });
-        self.knows_all("every broker is up to date again").await?;
+        self.report.deaths = Some(FailoverFigures { elected_seconds, heard_seconds, led_seconds, told_seconds });
+        self.wait_for_full_state("every broker is up to date again").await?;
         self.controllers.start_again(leader).await?;
-        let status = self.controllers.verb("status", &[]).await?;
+        let status = self.controllers.run_verb("status", &[]).await?;
         let unready = status.as_ref().and_then(|status| status["unready"].as_array());
         if let Some(unready) = unready.filter(|unready| !unready.is_empty()) {
             let unready = unready.iter().map(ToString::to_string);
@@ -262,7 +270,7 @@ impl Journey<'_> {
     }
 
     /// An error if the run has waited too long for `what`.
-    pub(super) fn late(&self, since: Instant, what: &str) -> Result<(), Failure> {
+    pub(super) fn check_deadline(&self, since: Instant, what: &str) -> Result<(), Failure> {
         if since.elapsed() < self.patience {
             return Ok(());
         }

@@ -14,10 +14,10 @@
 
 mod controllers;
 pub(crate) mod curve;
-mod hold;
 mod journey;
 pub(crate) mod report;
 mod restart;
+mod soak;
 
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -25,13 +25,13 @@ use std::str::FromStr;
 
 use controller::failure::Failure;
 use store_zk::testkit::server::{ServerOptions, ZkServer};
-use zk2kraft::cli::{Interrupt, Shell, ZooKeeper, ZooKeeperArgs};
+use zk2kraft::cli::{InterruptSignal, Shell, ZooKeeperArgs, ZooKeeperTarget};
 
-use self::controllers::Controllers;
-use self::journey::{Journey, PATIENCE_AT_FIRST};
+use self::controllers::FleetControllers;
+use self::journey::{FleetMigration, PATIENCE_AT_FIRST};
 use self::report::FleetReport;
-use crate::interop::Whose;
-use crate::seed::{Blueprint, SeedOptions};
+use crate::interop::ControllerKind;
+use crate::seed::{ClusterBlueprint, SeedOptions};
 use crate::stand_in::StandIns;
 use crate::verb::seed::write_seed;
 use crate::zookeeper::{HEAP, TICK, for_large_work, start_zookeeper};
@@ -45,12 +45,12 @@ const PARTITIONS: RangeInclusive<i64> = 10..=10_000_000;
 
 /// The size of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Size {
+pub(crate) struct ClusterSize {
     brokers: u32,
     partitions: u32,
 }
 
-impl FromStr for Size {
+impl FromStr for ClusterSize {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -82,7 +82,7 @@ pub(crate) struct FleetArgs {
     /// Migrate several clusters, one after the other, given as brokers x partitions: `10x10000,100x200000`. A table
     /// shows how the figures grow
     #[arg(long, value_name = "NxN", value_delimiter = ',', conflicts_with_all = ["brokers", "partitions"])]
-    pub(crate) sizes: Vec<Size>,
+    pub(crate) sizes: Vec<ClusterSize>,
 
     /// Write a chart to this file (SVG) that shows how long brokers take to be up to date, by the size of the cluster
     #[arg(long, value_name = "FILE", requires = "sizes")]
@@ -90,8 +90,8 @@ pub(crate) struct FleetArgs {
 
     /// The controllers that take over; may be repeated, to run one after another. With Kafka's, the brokers have
     /// migration settings from the start
-    #[arg(long, value_enum, default_values_t = [Whose::Ours], value_name = "WHOSE")]
-    pub(crate) controllers: Vec<Whose>,
+    #[arg(long, value_enum, default_values_t = [ControllerKind::Ours], value_name = "WHOSE")]
+    pub(crate) controllers: Vec<ControllerKind>,
 
     /// Create and delete topics for N minutes after the takeover, and check that the controllers' disk use stays within
     /// its limits
@@ -108,20 +108,24 @@ pub(crate) struct FleetArgs {
 /// # Errors
 /// A migration did not finish; the failure contains what was measured until then. If several sizes are tried, Kafka's
 /// controllers may fail, because that is a result too.
-pub(crate) async fn run(args: &FleetArgs, interrupt: &Interrupt, shell: &Shell) -> Result<Vec<FleetReport>, Failure> {
-    let one_size = [Size { brokers: args.brokers, partitions: args.partitions }];
+pub(crate) async fn run(
+    args: &FleetArgs,
+    interrupt: &InterruptSignal,
+    shell: &Shell,
+) -> Result<Vec<FleetReport>, Failure> {
+    let one_size = [ClusterSize { brokers: args.brokers, partitions: args.partitions }];
     let sizes = if args.sizes.is_empty() { &one_size[..] } else { &args.sizes };
     let mut fleets = Vec::new();
     for (size, whose) in sizes.iter().flat_map(|size| args.controllers.iter().map(move |whose| (*size, *whose))) {
-        let (report, went) = one(whose, size, args, interrupt, shell).await?;
+        let (report, went) = migrate_one(whose, size, args, interrupt, shell).await?;
         fleets.push(report);
         match went {
-            Err(failure) if whose == Whose::Kafkas && !args.sizes.is_empty() => {
+            Err(failure) if whose == ControllerKind::Kafkas && !args.sizes.is_empty() => {
                 shell.note(format_args!("Kafka's controllers did not finish: {failure}"));
             }
             Err(failure) => {
                 for line in report::lines(&fleets) {
-                    shell.say(line);
+                    shell.print_line(line);
                 }
                 return Err(failure.field("fleets", serde_json::to_value(&fleets).unwrap_or_default()));
             }
@@ -132,19 +136,19 @@ pub(crate) async fn run(args: &FleetArgs, interrupt: &Interrupt, shell: &Shell) 
 }
 
 /// The measurements, and whether the migration finished.
-type Went = (FleetReport, Result<(), Failure>);
+type FleetOutcome = (FleetReport, Result<(), Failure>);
 
-async fn one(
-    whose: Whose,
-    Size { brokers, partitions }: Size,
+async fn migrate_one(
+    whose: ControllerKind,
+    ClusterSize { brokers, partitions }: ClusterSize,
     args: &FleetArgs,
-    interrupt: &Interrupt,
+    interrupt: &InterruptSignal,
     shell: &Shell,
-) -> Result<Went, Failure> {
+) -> Result<FleetOutcome, Failure> {
     let folder = tempfile::Builder::new().prefix("xtask-fleet-").tempdir().map_err(|error| {
         Failure::failed("can't create a temporary folder").because(&error).next("check the space and TMPDIR")
     })?;
-    let (zookeeper, _server) = zookeeper(shell).await?;
+    let (zookeeper, _server) = start_fleet_zookeeper(shell).await?;
     let options = SeedOptions {
         topics: partitions.div_ceil(PARTITIONS_PER_TOPIC),
         partitions_per_topic: PARTITIONS_PER_TOPIC,
@@ -152,20 +156,20 @@ async fn one(
         awkward: false,
         ..SeedOptions::default()
     };
-    let blueprint = Blueprint::new(options).map_err(|error| Failure::usage(error.to_string()))?;
+    let blueprint = ClusterBlueprint::new(options).map_err(|error| Failure::usage(error.to_string()))?;
     let seeded = write_seed(&blueprint, &zookeeper, interrupt, shell).await?;
     shell.note(format_args!("starting {brokers} brokers with {} partitions", seeded.partitions));
     let report = FleetReport::of(whose, brokers, seeded.partitions);
     let count = i32::try_from(brokers).unwrap_or(i32::MAX);
     let brokers = StandIns::start(zookeeper.connector.clone(), count, 0).await?;
-    let controllers = Controllers::start(whose, &zookeeper, folder.path(), &brokers).await?;
-    let mut journey = Journey { brokers, controllers, report, shell, patience: PATIENCE_AT_FIRST };
+    let controllers = FleetControllers::start(whose, &zookeeper, folder.path(), &brokers).await?;
+    let mut journey = FleetMigration { brokers, controllers, report, shell, patience: PATIENCE_AT_FIRST };
     let went = journey.go_all_the_way(args.hold, args.restarts.map(|count| count as usize)).await;
     journey.controllers.stop().await;
     Ok((journey.report, went))
 }
 
-async fn zookeeper(shell: &Shell) -> Result<(ZooKeeper, ZkServer), Failure> {
+async fn start_fleet_zookeeper(shell: &Shell) -> Result<(ZooKeeperTarget, ZkServer), Failure> {
     let options = ServerOptions { heap: HEAP.to_owned(), tick: TICK, ..ServerOptions::default() };
     let server = start_zookeeper(options, shell).await?;
     let args = ZooKeeperArgs::at(server.address().parse()?);
@@ -178,9 +182,9 @@ mod tests {
 
     #[test]
     fn a_size_is_brokers_and_partitions_and_nothing_out_of_range() {
-        assert_eq!("100x200000".parse(), Ok(Size { brokers: 100, partitions: 200_000 }));
+        assert_eq!("100x200000".parse(), Ok(ClusterSize { brokers: 100, partitions: 200_000 }));
         for text in ["", "100", "2x100", "100x9", "100x1x1", "-5x100", "1001x100"] {
-            let refused = text.parse::<Size>().unwrap_err();
+            let refused = text.parse::<ClusterSize>().unwrap_err();
             assert!(refused.contains("3 to 1000 brokers") && refused.contains("10x10000"), "{refused}");
         }
     }

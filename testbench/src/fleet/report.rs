@@ -3,8 +3,8 @@
 use serde::Serialize;
 use zk2kraft::cli::columns;
 
-use super::hold::Held;
-use crate::interop::Whose;
+use super::soak::SoakReport;
+use crate::interop::ControllerKind;
 
 /// The measurements, in seconds unless noted otherwise; null for those that were not reached.
 #[derive(Debug, Clone, PartialEq, Serialize)]
@@ -14,7 +14,7 @@ pub(crate) struct FleetReport {
     pub(crate) brokers: u32,
     pub(crate) partitions: u64,
     /// The takeover of brokers without migration settings.
-    pub(crate) takeover: Option<Takeover>,
+    pub(crate) takeover: Option<TakeoverFigures>,
     /// How long `status` takes, including the start of the program.
     pub(crate) status_seconds: Option<f64>,
     /// How long `next` takes, including the start of the program.
@@ -22,11 +22,11 @@ pub(crate) struct FleetReport {
     /// How long `wait` took for the last broker, which was already back.
     pub(crate) wait_seconds: Option<f64>,
     /// The phase in which topics are created and deleted, if requested.
-    pub(crate) held: Option<Held>,
+    pub(crate) held: Option<SoakReport>,
     /// The simultaneous death of the leading controller and a broker.
-    pub(crate) deaths: Option<Deaths>,
+    pub(crate) deaths: Option<FailoverFigures>,
     /// The restarts of brokers in KRaft mode.
-    pub(crate) restarts: Vec<Restart>,
+    pub(crate) restarts: Vec<RestartFigures>,
     /// The time until `finalize` returned.
     pub(crate) finalize_seconds: Option<f64>,
     /// Number of leaderships that were lost without a kill. For our controllers, one fails the run.
@@ -37,7 +37,7 @@ pub(crate) struct FleetReport {
 
 /// The takeover, measured from `go`.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-pub(crate) struct Takeover {
+pub(crate) struct TakeoverFigures {
     /// The time until `go` returned, when every broker had shown that it works with the new controllers.
     pub(crate) proved_seconds: Option<f64>,
     /// The time until every broker had the state of the log.
@@ -52,7 +52,7 @@ pub(crate) struct Takeover {
 
 /// The failover, measured from the moment when the leading controller and a broker die.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-pub(crate) struct Deaths {
+pub(crate) struct FailoverFigures {
     /// The time until another controller led.
     pub(crate) elected_seconds: f64,
     /// The time until the last broker had learned of it.
@@ -65,7 +65,7 @@ pub(crate) struct Deaths {
 
 /// One broker's restart, without its downtime.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
-pub(crate) struct Restart {
+pub(crate) struct RestartFigures {
     pub(crate) broker: i32,
     /// The time until it may stop, and others lead its partitions and know it.
     pub(crate) leaves_seconds: f64,
@@ -75,7 +75,7 @@ pub(crate) struct Restart {
     pub(crate) in_sync_seconds: f64,
 }
 
-impl Restart {
+impl RestartFigures {
     pub(super) fn seconds(&self) -> f64 {
         self.leaves_seconds + self.let_in_seconds + self.in_sync_seconds
     }
@@ -83,7 +83,7 @@ impl Restart {
 
 impl FleetReport {
     /// A report without measurements.
-    pub(super) fn of(whose: Whose, brokers: u32, partitions: u64) -> Self {
+    pub(super) fn of(whose: ControllerKind, brokers: u32, partitions: u64) -> Self {
         Self {
             controllers: whose.to_string(),
             brokers,
@@ -101,7 +101,7 @@ impl FleetReport {
         }
     }
 
-    pub(super) fn slowest_restart(&self) -> Option<&Restart> {
+    pub(super) fn slowest_restart(&self) -> Option<&RestartFigures> {
         self.restarts.iter().max_by(|one, other| one.seconds().total_cmp(&other.seconds()))
     }
 
@@ -120,7 +120,7 @@ impl FleetReport {
             ("  until every broker knows the new leader", deaths.map(|it| it.heard_seconds)),
             ("  until every partition has a leader, and its brokers know it", deaths.map(|it| it.led_seconds)),
             ("  until every broker reports it to its clients", deaths.map(|it| it.told_seconds)),
-            ("slowest restart of a broker, without its downtime", restart.map(Restart::seconds)),
+            ("slowest restart of a broker, without its downtime", restart.map(RestartFigures::seconds)),
             ("  of that, until the controllers unfence it", restart.map(|it| it.let_in_seconds)),
             ("finalize", self.finalize_seconds),
         ]
@@ -178,9 +178,13 @@ fn side_by_side(fleets: &[FleetReport]) -> Vec<String> {
 pub(super) mod tests {
     use super::*;
 
-    pub(in super::super) fn report(whose: Whose, seconds: f64) -> FleetReport {
-        let restart =
-            |broker, in_sync_seconds| Restart { broker, leaves_seconds: 1.0, let_in_seconds: 0.5, in_sync_seconds };
+    pub(in super::super) fn report(whose: ControllerKind, seconds: f64) -> FleetReport {
+        let restart = |broker, in_sync_seconds| RestartFigures {
+            broker,
+            leaves_seconds: 1.0,
+            let_in_seconds: 0.5,
+            in_sync_seconds,
+        };
         let mut report = FleetReport::of(whose, 10, 10_100);
         report.restarts = vec![restart(1, 0.5), restart(2, seconds), restart(3, 1.5)];
         report
@@ -188,7 +192,7 @@ pub(super) mod tests {
 
     #[test]
     fn the_slowest_restart_stands_for_all_and_what_was_not_measured_is_a_dash() {
-        let one = lines(&[report(Whose::Ours, 2.5)]);
+        let one = lines(&[report(ControllerKind::Ours, 2.5)]);
         assert_eq!(one[0], "fleet: 10 brokers, 10100 partitions");
         let of = |lines: &[String], name: &str| {
             let line = lines.iter().find(|line| line.contains(name)).unwrap();
@@ -196,7 +200,7 @@ pub(super) mod tests {
         };
         assert_eq!(of(&one, "slowest restart")[0], "4.0");
         assert_eq!(of(&one, "finalize")[0], "-");
-        let both = lines(&[report(Whose::Ours, 2.5), report(Whose::Kafkas, 38.5)]);
+        let both = lines(&[report(ControllerKind::Ours, 2.5), report(ControllerKind::Kafkas, 38.5)]);
         assert_eq!(of(&both, "slowest restart"), ["10.0", "40.0", "4.0"]);
     }
 }

@@ -6,45 +6,45 @@ use std::path::{Path, PathBuf};
 use controller::failure::Failure;
 use store_zk::client::ZkOp;
 
-use super::run::Run;
+use super::run::ScenarioRun;
 use super::wait::STEP_MAX;
-use super::zookeeper::{Link, ZooKeeper};
-use crate::interop::lab::{failed, port};
+use super::zookeeper::{TestZooKeeper, ZooKeeperLink};
+use crate::interop::lab::{failed, reserve_port};
 use crate::kafka::log_dir::set_aside;
-use crate::kafka::{Kafka, KafkaServer, Properties, Release, ServerSpec};
+use crate::kafka::{KafkaInstallation, KafkaServer, Properties, ServerSpec, TestedRelease};
 
 /// A value of `zookeeper.session.timeout.ms` for scenarios that wait for the end of a running broker's session.
 pub(crate) const SHORT_SESSION_MS: &str = "12000";
 
 /// A real broker, running or not.
-pub(crate) struct Broker {
+pub(crate) struct TestBroker {
     pub(crate) id: i32,
     /// Its listener for other brokers, `127.0.0.1:PORT`.
     pub(crate) address: String,
     pub(crate) log_dirs: Vec<PathBuf>,
     /// Its way to ZooKeeper.
-    pub(crate) link: Link,
+    pub(crate) link: ZooKeeperLink,
     /// Its settings for the next start in ZooKeeper mode.
     pub(crate) settings: Properties,
     /// Additional Java options for its next start.
     pub(crate) java: Vec<String>,
     folder: PathBuf,
-    zookeeper_mode_release: Kafka,
-    pub(crate) kraft_mode_release: Kafka,
+    zookeeper_mode_release: KafkaInstallation,
+    pub(crate) kraft_mode_release: KafkaInstallation,
     server: Option<KafkaServer>,
 }
 
-impl Broker {
+impl TestBroker {
     /// Prepares a broker with few threads and small buffers; `more` overrides these settings.
     pub(super) async fn new(
-        run: &Run,
-        zookeeper: &ZooKeeper,
+        run: &ScenarioRun,
+        zookeeper: &TestZooKeeper,
         id: i32,
-        release: Release,
+        release: TestedRelease,
         log_dirs: usize,
         more: &Properties,
     ) -> Result<Self, Failure> {
-        let (address, link) = (format!("127.0.0.1:{}", port()?), zookeeper.link().await?);
+        let (address, link) = (format!("127.0.0.1:{}", reserve_port()?), zookeeper.open_link().await?);
         let log_dirs: Vec<_> = (0..log_dirs).map(|disk| run.folder.join(format!("broker-{id}-disk-{disk}"))).collect();
         let listed: Vec<_> = log_dirs.iter().map(|dir| dir.display().to_string()).collect();
         let mut settings = Properties::new()
@@ -67,10 +67,13 @@ impl Broker {
             settings,
             java: Vec::new(),
             folder: run.folder.clone(),
-            zookeeper_mode_release: run.lab.kafka(release).await?,
+            zookeeper_mode_release: run.lab.install_kafka(release).await?,
             kraft_mode_release: run
                 .lab
-                .kafka_beside(release, if run.quick && release == Release::V3_9 { release } else { Release::V4 })
+                .install_kafka_beside(
+                    release,
+                    if run.quick && release == TestedRelease::V3_9 { release } else { TestedRelease::V4 },
+                )
                 .await?,
             server: None,
         })
@@ -133,12 +136,12 @@ impl Broker {
     }
 
     /// The replicas that it has set aside.
-    pub(crate) fn strays(&self) -> Result<Vec<String>, Failure> {
+    pub(crate) fn list_strays(&self) -> Result<Vec<String>, Failure> {
         Ok(self.log_dirs.iter().map(|dir| set_aside(dir)).collect::<Result<Vec<_>, _>>()?.concat())
     }
 
     /// Starts it with this release, and with a file as it is, or else with its settings.
-    pub(crate) fn launch_release(&mut self, kafka: &Kafka, file: Option<PathBuf>) -> Result<(), Failure> {
+    pub(crate) fn launch_release(&mut self, kafka: &KafkaInstallation, file: Option<PathBuf>) -> Result<(), Failure> {
         let spec = ServerSpec::new(kafka, format!("broker-{}", self.id), &self.folder, self.settings.clone());
         let server = KafkaServer::launch(ServerSpec { file, java: self.java.clone(), ..spec });
         self.server = Some(server.map_err(failed("a broker does not start"))?);
@@ -147,13 +150,13 @@ impl Broker {
 
     /// Waits until its log says that it has started.
     pub(crate) async fn wait_until_started(&mut self) -> Result<(), Failure> {
-        self.server()?.started().await.map_err(failed("a broker does not start"))
+        self.running_server()?.wait_until_started().await.map_err(failed("a broker does not start"))
     }
 
     /// Waits until its log since the last start has this text.
     pub(crate) async fn wait_for_log(&mut self, text: &str) -> Result<(), Failure> {
         let what = format!("log \"{text}\"");
-        self.server()?.wait_for(|log| log.contains(text), STEP_MAX, &what).await.map_err(Failure::failed)
+        self.running_server()?.wait_for(|log| log.contains(text), STEP_MAX, &what).await.map_err(Failure::failed)
     }
 
     /// What it has logged since its last start; empty if it does not run.
@@ -168,49 +171,49 @@ impl Broker {
 
     /// Stops it as an operator does (SIGTERM), and waits for its end.
     pub(crate) async fn stop(&mut self) -> Result<(), Failure> {
-        let stopped = self.server()?.stop().await;
+        let stopped = self.running_server()?.stop().await;
         self.server = None;
         stopped.map_err(failed("a broker does not stop"))
     }
 
     /// Kills it. Its znodes are deleted at once, as ZooKeeper would when the session expires: that saves the wait, and
     /// sessions can be long enough for a busy machine.
-    pub(crate) async fn kill(&mut self, zookeeper: &ZooKeeper) -> Result<(), Failure> {
+    pub(crate) async fn kill(&mut self, zookeeper: &TestZooKeeper) -> Result<(), Failure> {
         kill_together([self], zookeeper).await
     }
 
     /// Takes the present end of one of its replicas, for example of `orders-0`, for the last that was synced.
-    pub(crate) fn synced_end(&self, partition: &str) -> Result<SyncedEnd, Failure> {
-        let segment = self.replica_dir(partition)?.join("00000000000000000000.log");
+    pub(crate) fn read_synced_end(&self, partition: &str) -> Result<SyncedEnd, Failure> {
+        let segment = self.find_replica_dir(partition)?.join("00000000000000000000.log");
         Ok(SyncedEnd { length: segment.metadata().map_err(Failure::unwritten(&segment))?.len(), segment })
     }
 
     /// Sends it a signal by name, for example `STOP`.
     pub(crate) fn signal(&mut self, signal: &str) -> Result<(), Failure> {
-        self.server()?.signal(signal).map_err(Failure::failed)
+        self.running_server()?.signal(signal).map_err(Failure::failed)
     }
 
     /// The directory of one of its replicas, for example of `orders-0`.
-    pub(crate) fn replica_dir(&self, partition: &str) -> Result<PathBuf, Failure> {
+    pub(crate) fn find_replica_dir(&self, partition: &str) -> Result<PathBuf, Failure> {
         let found = self.log_dirs.iter().map(|dir| dir.join(partition)).find(|dir| Path::is_dir(dir));
         found.ok_or_else(|| Failure::failed(format!("broker {} has no directory for {partition}", self.id)))
     }
 
-    fn server(&mut self) -> Result<&mut KafkaServer, Failure> {
+    fn running_server(&mut self) -> Result<&mut KafkaServer, Failure> {
         self.server.as_mut().ok_or_else(|| Failure::failed(format!("broker {} does not run", self.id)))
     }
 }
 
-/// As [`Broker::kill`], but their znodes vanish in one transaction.
+/// As [`TestBroker::kill`], but their znodes vanish in one transaction.
 pub(super) async fn kill_together(
-    brokers: impl IntoIterator<Item = &mut Broker>,
-    zookeeper: &ZooKeeper,
+    brokers: impl IntoIterator<Item = &mut TestBroker>,
+    zookeeper: &TestZooKeeper,
 ) -> Result<(), Failure> {
     let mut paths = Vec::new();
     for broker in brokers {
         broker.server = None;
         paths.extend(zookeeper.get(&broker.znode()).await?.map(|_| broker.znode()));
-        paths.extend((zookeeper.controller().await == Some(broker.id)).then(|| "/controller".to_owned()));
+        paths.extend((zookeeper.read_controller().await == Some(broker.id)).then(|| "/controller".to_owned()));
     }
     let deletions: Vec<_> = paths.into_iter().map(|path| ZkOp::delete(path, None)).collect();
     if deletions.is_empty() { Ok(()) } else { zookeeper.write(deletions).await }

@@ -22,8 +22,8 @@ use kafka_protocol::records::{
     RecordBatchEncoder, RecordEncodeOptions, TimestampType,
 };
 
-use super::wait::{REACTION_MAX, eventually};
-use crate::kafka::{KafkaConnection, MetadataSeen, PartitionSeen, metadata};
+use super::wait::{REACTION_MAX, holds_within};
+use crate::kafka::{ClusterMetadata, KafkaConnection, PartitionMetadata, read_metadata};
 
 /// Versions that Kafka 3.9 and 4 both support, and that have topics by name.
 const PRODUCE_VERSION: i16 = 8;
@@ -40,7 +40,7 @@ const FETCH_BYTES_MAX: i32 = 8 << 20;
 type PartitionName = (String, i32);
 
 /// The client. Each message is a number that no other message has.
-pub(crate) struct Client {
+pub(crate) struct TrackingClient {
     /// The brokers' addresses, by id.
     addresses: BTreeMap<i32, String>,
     next_message: Cell<u64>,
@@ -53,11 +53,11 @@ pub(crate) fn topic_name(name: &str) -> TopicName {
 }
 
 /// Turns one of Kafka's error codes into its name.
-pub(crate) fn accepted(error_code: i16) -> Result<(), String> {
+pub(crate) fn check_code(error_code: i16) -> Result<(), String> {
     ResponseError::try_from_code(error_code).map_or(Ok(()), |error| Err(format!("{error:?}")))
 }
 
-impl Client {
+impl TrackingClient {
     pub(super) fn new(addresses: BTreeMap<i32, String>) -> Self {
         Self { addresses, next_message: Cell::new(0), acknowledged: RefCell::default() }
     }
@@ -83,20 +83,25 @@ impl Client {
         request: &R,
         version: i16,
     ) -> Result<R::Response, String> {
-        let seen = self.metadata(via).await?;
+        let seen = self.read_metadata(via).await?;
         let address = seen.controller.and_then(|id| seen.brokers.get(&id));
         let address = address.ok_or_else(|| format!("broker {via} knows no controller"))?;
         KafkaConnection::open(address).await?.ask(request, version).await
     }
 
     /// The cluster as a broker shows it to its clients.
-    pub(crate) async fn metadata(&self, broker: i32) -> Result<MetadataSeen, String> {
-        metadata(self.address(broker)?).await
+    pub(crate) async fn read_metadata(&self, broker: i32) -> Result<ClusterMetadata, String> {
+        read_metadata(self.address(broker)?).await
     }
 
     /// A partition as a broker shows it.
-    pub(crate) async fn partition(&self, broker: i32, topic: &str, partition: i32) -> Result<PartitionSeen, String> {
-        let mut all = self.metadata(broker).await?.partitions.into_iter();
+    pub(crate) async fn read_partition(
+        &self,
+        broker: i32,
+        topic: &str,
+        partition: i32,
+    ) -> Result<PartitionMetadata, String> {
+        let mut all = self.read_metadata(broker).await?.partitions.into_iter();
         all.find(|it| it.topic == topic && it.partition == partition)
             .ok_or_else(|| format!("broker {broker} does not know {topic}-{partition}"))
     }
@@ -121,10 +126,10 @@ impl Client {
             .with_assignments(assignments.collect());
         let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(REQUEST_TIMEOUT_MS);
         let mut answer = Ok(());
-        let created = eventually(REACTION_MAX, async || {
+        let created = holds_within(REACTION_MAX, async || {
             let response = self.ask_controller(via, &request, CREATE_TOPICS_VERSION).await;
-            answer = response.and_then(|response| response.topics.iter().try_for_each(|it| accepted(it.error_code)));
-            self.partition(via, name, 0).await.is_ok_and(|it| it.leader.is_some())
+            answer = response.and_then(|response| response.topics.iter().try_for_each(|it| check_code(it.error_code)));
+            self.read_partition(via, name, 0).await.is_ok_and(|it| it.leader.is_some())
         });
         match created.await {
             true => Ok(()),
@@ -132,8 +137,8 @@ impl Client {
         }
     }
 
-    async fn leader(&self, via: i32, topic: &str, partition: i32) -> Result<i32, String> {
-        self.partition(via, topic, partition).await?.leader.ok_or_else(|| "there is no leader".to_owned())
+    async fn find_leader(&self, via: i32, topic: &str, partition: i32) -> Result<i32, String> {
+        self.read_partition(via, topic, partition).await?.leader.ok_or_else(|| "there is no leader".to_owned())
     }
 
     /// Writes one batch of messages with `acks=all` to the leader that broker `via` names. It tries once.
@@ -146,14 +151,14 @@ impl Client {
     }
 
     async fn produce(&self, via: i32, topic: &str, partition: i32, messages: BTreeSet<u64>) -> Result<(), String> {
-        let leader = self.leader(via, topic, partition).await?;
+        let leader = self.find_leader(via, topic, partition).await?;
         let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch(&messages)?));
         let data = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(vec![data]);
         let request =
             ProduceRequest::default().with_acks(-1).with_timeout_ms(REQUEST_TIMEOUT_MS).with_topic_data(vec![data]);
         let response = self.ask(leader, &request, PRODUCE_VERSION).await?;
         let answer = response.responses.first().and_then(|topic| topic.partition_responses.first());
-        accepted(answer.ok_or("the response has no partition")?.error_code)?;
+        check_code(answer.ok_or("the response has no partition")?.error_code)?;
         self.acknowledged.borrow_mut().entry((topic.to_owned(), partition)).or_default().extend(messages);
         Ok(())
     }
@@ -161,7 +166,7 @@ impl Client {
     /// As [`Self::try_write`], with retries as a producer makes them.
     pub(crate) async fn write(&self, via: i32, topic: &str, partition: i32, count: u64) -> Result<(), Failure> {
         let mut written = Ok(());
-        eventually(REACTION_MAX, async || {
+        holds_within(REACTION_MAX, async || {
             written = self.try_write(via, topic, partition, count).await;
             written.is_ok()
         })
@@ -194,10 +199,10 @@ impl Client {
         let wanted = FetchPartition::default().with_partition(partition).with_partition_max_bytes(FETCH_BYTES_MAX);
         let wanted = FetchTopic::default().with_topic(topic_name(topic)).with_partitions(vec![wanted]);
         let request = FetchRequest::default().with_max_bytes(FETCH_BYTES_MAX).with_topics(vec![wanted]);
-        let response = self.ask(self.leader(via, topic, partition).await?, &request, FETCH_VERSION).await?;
+        let response = self.ask(self.find_leader(via, topic, partition).await?, &request, FETCH_VERSION).await?;
         let answer = response.responses.first().and_then(|topic| topic.partitions.first());
         let answer = answer.ok_or("the response has no partition")?;
-        accepted(answer.error_code)?;
+        check_code(answer.error_code)?;
         messages_in(answer.records.clone().unwrap_or_default())
     }
 
@@ -217,7 +222,7 @@ impl Client {
     }
 
     /// Reads every partition that was written to. Returns a sentence for each that lacks acknowledged messages.
-    pub(super) async fn losses(&self, via: i32) -> Vec<String> {
+    pub(super) async fn find_losses(&self, via: i32) -> Vec<String> {
         let acknowledged = self.acknowledged.borrow().clone();
         let mut losses = Vec::new();
         for ((topic, partition), wanted) in acknowledged {

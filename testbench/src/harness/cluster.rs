@@ -9,16 +9,16 @@ use metadata_core::id::NodeId;
 use store_zk::testkit::ZooKeeperRelease;
 use tokio::time::timeout;
 
-use super::brokers::{Broker, kill_together};
-use super::client::{Client, topic_name};
-use super::controllers::{Controllers, FIRST_CONTROLLER};
-use super::operator::{CommandOutput, Operator, RunningCommand};
-use super::run::Run;
-use super::wait::{REACTION_MAX, STEP_MAX, eventually, until};
-use super::zookeeper::ZooKeeper;
-use crate::interop::broker_mode::in_migration_mode;
+use super::brokers::{TestBroker, kill_together};
+use super::client::{TrackingClient, topic_name};
+use super::controllers::{FIRST_CONTROLLER, TestControllers};
+use super::operator::{CommandOutput, RunningCommand, ScriptedOperator};
+use super::run::ScenarioRun;
+use super::wait::{REACTION_MAX, STEP_MAX, holds_within, wait_until};
+use super::zookeeper::TestZooKeeper;
+use crate::interop::broker_mode::set_migration_mode;
 use crate::interop::lab::{failed, raise_metadata_version};
-use crate::kafka::{KafkaServer, LOCAL_JMX, Properties, Release, ServerSpec};
+use crate::kafka::{KafkaServer, LOCAL_JMX, Properties, ServerSpec, TestedRelease};
 
 /// How long a new leader may take until consumers get all of its messages: its followers must fetch once.
 const READABLE_WITHIN: Duration = Duration::from_secs(15);
@@ -28,18 +28,18 @@ const REGISTRATION_TIMEOUT_MS: u32 = 10_000;
 
 /// What a cluster is made of.
 #[derive(Debug, Clone)]
-pub(crate) struct Setup {
+pub(crate) struct ClusterSetup {
     brokers: i32,
     controllers: i32,
     log_dirs: usize,
     has_jmx: bool,
-    release: Option<Release>,
+    release: Option<TestedRelease>,
     zookeeper: ZooKeeperRelease,
     broker_settings: Properties,
     controller_settings: Properties,
 }
 
-impl Setup {
+impl ClusterSetup {
     /// This many brokers, with ids from 0 and one log directory each, and one controller.
     pub(crate) fn brokers(brokers: i32) -> Self {
         let (broker_settings, controller_settings) = (Properties::new(), Properties::new());
@@ -72,7 +72,7 @@ impl Setup {
     }
 
     /// Brokers of this release, whichever the run has.
-    pub(crate) fn release(self, release: Release) -> Self {
+    pub(crate) fn release(self, release: TestedRelease) -> Self {
         Self { release: Some(release), ..self }
     }
 
@@ -98,30 +98,30 @@ impl Setup {
 }
 
 /// A cluster. Dropping it kills all its processes.
-pub(crate) struct Cluster<'a> {
-    pub(crate) run: &'a Run,
+pub(crate) struct TestCluster<'a> {
+    pub(crate) run: &'a ScenarioRun,
     /// The brokers; the index is the id.
-    pub(crate) brokers: Vec<Broker>,
-    pub(crate) controllers: Controllers,
-    pub(crate) zookeeper: ZooKeeper,
-    pub(crate) operator: Operator<'a>,
-    pub(crate) client: Client,
+    pub(crate) brokers: Vec<TestBroker>,
+    pub(crate) controllers: TestControllers,
+    pub(crate) zookeeper: TestZooKeeper,
+    pub(crate) operator: ScriptedOperator<'a>,
+    pub(crate) client: TrackingClient,
 }
 
-impl<'a> Cluster<'a> {
+impl<'a> TestCluster<'a> {
     /// Starts ZooKeeper and the brokers, in ZooKeeper mode. The controllers are not started yet.
-    pub(crate) async fn start(run: &'a Run, setup: Setup) -> Result<Self, Failure> {
+    pub(crate) async fn start(run: &'a ScenarioRun, setup: ClusterSetup) -> Result<Self, Failure> {
         let mut cluster = Self::prepare(run, setup).await?;
         cluster.start_brokers().await?;
         Ok(cluster)
     }
 
     /// Starts only ZooKeeper, so that single brokers can be changed before [`Self::start_brokers`].
-    pub(crate) async fn prepare(run: &'a Run, setup: Setup) -> Result<Self, Failure> {
-        let zookeeper = ZooKeeper { server: run.lab.zookeeper_with(setup.zookeeper, Vec::new()).await? };
+    pub(crate) async fn prepare(run: &'a ScenarioRun, setup: ClusterSetup) -> Result<Self, Failure> {
+        let zookeeper = TestZooKeeper { server: run.lab.start_zookeeper_with(setup.zookeeper, Vec::new()).await? };
         let mut brokers = Vec::new();
         for id in 0..setup.brokers {
-            let mut broker = Broker::new(
+            let mut broker = TestBroker::new(
                 run,
                 &zookeeper,
                 id,
@@ -133,9 +133,9 @@ impl<'a> Cluster<'a> {
             broker.java.extend(LOCAL_JMX.map(str::to_owned).into_iter().filter(|_| setup.has_jmx));
             brokers.push(broker);
         }
-        let controllers = Controllers::new(run, &zookeeper, setup.controllers, &setup.controller_settings).await?;
-        let operator = Operator::new(run, controllers.folder.clone());
-        let client = Client::new(brokers.iter().map(|broker| (broker.id, broker.address.clone())).collect());
+        let controllers = TestControllers::new(run, &zookeeper, setup.controllers, &setup.controller_settings).await?;
+        let operator = ScriptedOperator::new(run, controllers.folder.clone());
+        let client = TrackingClient::new(brokers.iter().map(|broker| (broker.id, broker.address.clone())).collect());
         Ok(Self { run, brokers, controllers, zookeeper, operator, client })
     }
 
@@ -143,7 +143,7 @@ impl<'a> Cluster<'a> {
     pub(crate) fn use_migration_settings(&mut self) {
         self.controllers.expect_migration_settings();
         let voters = self.controllers.voters.to_string();
-        self.brokers.iter_mut().for_each(|broker| in_migration_mode(&mut broker.settings, &voters));
+        self.brokers.iter_mut().for_each(|broker| set_migration_mode(&mut broker.settings, &voters));
     }
 
     /// Starts these brokers at the same time, and waits until every broker is in sync.
@@ -155,7 +155,7 @@ impl<'a> Cluster<'a> {
     /// Starts all brokers at the same time, and waits until they know each other.
     pub(crate) async fn start_brokers(&mut self) -> Result<(), Failure> {
         self.run.step("the brokers start in ZooKeeper mode");
-        self.brokers.iter_mut().try_for_each(Broker::launch)?;
+        self.brokers.iter_mut().try_for_each(TestBroker::launch)?;
         for broker in &mut self.brokers {
             broker.wait_until_started().await?;
         }
@@ -170,7 +170,7 @@ impl<'a> Cluster<'a> {
 
     /// Creates a topic with these replicas for each partition, and writes this many messages to each.
     pub(crate) async fn fill_topic(&self, name: &str, replicas: &[&[i32]], messages: u64) -> Result<(), Failure> {
-        let via = self.any_broker()?;
+        let via = self.pick_broker()?;
         self.client.create_topic(via, name, replicas).await?;
         for (partition, _) in (0..).zip(replicas) {
             self.client.write(via, name, partition, messages).await?;
@@ -187,36 +187,36 @@ impl<'a> Cluster<'a> {
     pub(crate) async fn start_controllers_with(&mut self, flags: &[&str]) -> Result<(), Failure> {
         self.run.step("the controllers start");
         self.controllers.launch(flags)?;
-        until("a controller leads", async || self.leading_controller().await.is_some()).await
+        wait_until("a controller leads", async || self.find_leading_controller().await.is_some()).await
     }
 
     /// Waits until the controllers have begun with new logs after a trial.
     pub(crate) async fn wait_until_controllers_wait_again(&self) -> Result<(), Failure> {
-        until("the controllers wait again", async || {
-            let status = self.operator.status().await;
+        wait_until("the controllers wait again", async || {
+            let status = self.operator.read_status().await;
             status["driver_state"] == "WAIT_FOR_BROKERS" && status["on_trial"] == false
         })
         .await
     }
 
     /// The controller that leads, according to `status`.
-    pub(crate) async fn leading_controller(&self) -> Option<NodeId> {
-        self.operator.status().await["quorum"]["leader"].as_i64()?.try_into().ok().map(NodeId)
+    pub(crate) async fn find_leading_controller(&self) -> Option<NodeId> {
+        self.operator.read_status().await["quorum"]["leader"].as_i64()?.try_into().ok().map(NodeId)
     }
 
     /// The object of `status --json` for one controller, or null.
-    pub(crate) async fn status_of(&self, id: i32) -> serde_json::Value {
-        Operator::new(self.run, self.controllers.folder.join(format!("controller-{id}"))).status().await
+    pub(crate) async fn read_status_of(&self, id: i32) -> serde_json::Value {
+        ScriptedOperator::new(self.run, self.controllers.folder.join(format!("controller-{id}"))).read_status().await
     }
 
     /// Whether `status` says that the controllers write every change to ZooKeeper.
-    pub(crate) async fn dual_writes(&self) -> bool {
-        self.operator.status().await["driver_state"] == "DUAL_WRITE"
+    pub(crate) async fn is_dual_writing(&self) -> bool {
+        self.operator.read_status().await["driver_state"] == "DUAL_WRITE"
     }
 
     /// Whether one of the brokers is the controller.
     pub(crate) async fn is_governed_by_broker(&self) -> bool {
-        self.zookeeper.controller().await.is_some_and(|id| id < FIRST_CONTROLLER)
+        self.zookeeper.read_controller().await.is_some_and(|id| id < FIRST_CONTROLLER)
     }
 
     /// Starts the controllers, runs `go`, and waits until the ISRs that it has shrunk are complete again.
@@ -232,8 +232,8 @@ impl<'a> Cluster<'a> {
         self.run.step("go, and the controller loses ZooKeeper at the moment of its claim");
         self.controllers.link.proxy.isolate_after_deletion("/controller");
         let go = self.operator.spawn(&["go"])?;
-        let is_claimed = async || self.zookeeper.controller().await.is_some_and(|id| id >= FIRST_CONTROLLER);
-        until("the role is claimed", is_claimed).await?;
+        let is_claimed = async || self.zookeeper.read_controller().await.is_some_and(|id| id >= FIRST_CONTROLLER);
+        wait_until("the role is claimed", is_claimed).await?;
         self.controllers.link.cut();
         Ok(go)
     }
@@ -241,7 +241,12 @@ impl<'a> Cluster<'a> {
     /// Hands the finalized cluster over to Kafka 4, and returns Kafka's controller.
     pub(crate) async fn hand_over(&self) -> Result<KafkaServer, Failure> {
         self.operator.require(&["hand-over", "--to", "4.4"]).await?;
-        let kafka = self.run.lab.kafka(Release::V4).await?.with_plugins(self.brokers[0].kraft_mode_release.plugins());
+        let kafka = self
+            .run
+            .lab
+            .install_kafka(TestedRelease::V4)
+            .await?
+            .with_plugins(self.brokers[0].kraft_mode_release.plugins());
         let file = self.controllers.folder.join(format!("controller-{FIRST_CONTROLLER}/kafka.properties"));
         let spec = ServerSpec::new(&kafka, "controller", &self.run.folder, Properties::new());
         KafkaServer::start(ServerSpec { file: Some(file), ..spec })
@@ -251,11 +256,13 @@ impl<'a> Cluster<'a> {
 
     /// Raises `metadata.version` to Kafka 4's.
     pub(crate) async fn raise_metadata_version(&self) -> Result<(), Failure> {
-        raise_metadata_version(&self.run.lab.kafka(Release::V4).await?, &self.brokers[0].address).await.map(drop)
+        raise_metadata_version(&self.run.lab.install_kafka(TestedRelease::V4).await?, &self.brokers[0].address)
+            .await
+            .map(drop)
     }
 
     /// Asks `next` whether this broker may be restarted, and has it write the broker's file for KRaft mode.
-    pub(crate) async fn next(&self, id: usize, flags: &[&str]) -> Result<CommandOutput, Failure> {
+    pub(crate) async fn run_next(&self, id: usize, flags: &[&str]) -> Result<CommandOutput, Failure> {
         let broker = &self.brokers[id];
         let [old, new] = [broker.zookeeper_mode_file(), broker.kraft_mode_file()].map(|it| it.display().to_string());
         // `next` overwrites no file.
@@ -265,12 +272,12 @@ impl<'a> Cluster<'a> {
         self.operator.run(&[&["next", "--broker-config", &old, "--write", &new], flags].concat()).await
     }
 
-    /// As [`Self::next`], repeated while it refuses, because the controllers need a moment to see a change.
-    pub(crate) async fn next_with_patience(&self, id: usize, flags: &[&str]) -> Result<CommandOutput, Failure> {
-        let mut next = self.next(id, flags).await;
-        eventually(REACTION_MAX, async || {
+    /// As [`Self::run_next`], repeated while it refuses, because the controllers need a moment to see a change.
+    pub(crate) async fn run_next_with_patience(&self, id: usize, flags: &[&str]) -> Result<CommandOutput, Failure> {
+        let mut next = self.run_next(id, flags).await;
+        holds_within(REACTION_MAX, async || {
             if next.as_ref().is_ok_and(CommandOutput::was_refused) {
-                next = self.next(id, flags).await;
+                next = self.run_next(id, flags).await;
             }
             !next.as_ref().is_ok_and(CommandOutput::was_refused)
         })
@@ -287,7 +294,7 @@ impl<'a> Cluster<'a> {
     /// As [`Self::move_to_kraft_mode`], without `wait`.
     pub(crate) async fn restart_in_kraft_mode(&mut self, id: usize, flags: &[&str]) -> Result<(), Failure> {
         self.run.step(format_args!("broker {id} is restarted in KRaft mode"));
-        let next = self.next_with_patience(id, flags).await?;
+        let next = self.run_next_with_patience(id, flags).await?;
         if !next.succeeded() {
             return Err(Failure::failed(format!("`next` does not allow to restart broker {id}")).why(next.to_string()));
         }
@@ -323,7 +330,7 @@ impl<'a> Cluster<'a> {
     pub(crate) async fn check_turned_away(&mut self, id: usize, reason: &str) -> Result<bool, Failure> {
         let broker = &mut self.brokers[id];
         let has_started = broker.wait_until_started().await.is_ok();
-        let (strays, is_named) = (broker.strays()?, self.controllers.has_logged(reason));
+        let (strays, is_named) = (broker.list_strays()?, self.controllers.has_logged(reason));
         let seen = format!("it {}; set aside: {strays:?}", if has_started { "runs" } else { "has given up" });
         let promise = "it is turned away, with a reason, and has set no replica aside";
         Ok(self.run.check(promise, !has_started && strays.is_empty() && is_named, seen))
@@ -333,9 +340,9 @@ impl<'a> Cluster<'a> {
     pub(crate) async fn elect_preferred_leader(&self, topic: &str, id: i32) -> Result<(), Failure> {
         let partition = TopicPartitions::default().with_topic(topic_name(topic)).with_partitions(vec![0]);
         let election = ElectLeadersRequest::default().with_topic_partitions(Some(vec![partition]));
-        until(&format!("broker {id} leads {topic} again"), async || {
+        wait_until(&format!("broker {id} leads {topic} again"), async || {
             self.client.ask(id, &election, 1).await.is_ok()
-                && self.client.partition(id, topic, 0).await.is_ok_and(|it| it.leader == Some(id))
+                && self.client.read_partition(id, topic, 0).await.is_ok_and(|it| it.leader == Some(id))
         })
         .await?;
         self.wait_until_in_sync().await
@@ -348,11 +355,11 @@ impl<'a> Cluster<'a> {
         // A follower only lags once there is something to fetch.
         self.client.write(0, topic, 0, 1).await?;
         let id = self.brokers[id].id;
-        let has_left = async || self.client.partition(0, topic, 0).await.is_ok_and(|it| !it.isr.contains(&id));
-        until(&format!("the ISR lacks broker {id}"), has_left).await
+        let has_left = async || self.client.read_partition(0, topic, 0).await.is_ok_and(|it| !it.isr.contains(&id));
+        wait_until(&format!("the ISR lacks broker {id}"), has_left).await
     }
 
-    fn any_broker(&self) -> Result<i32, Failure> {
+    fn pick_broker(&self) -> Result<i32, Failure> {
         let running = self.brokers.iter().find(|broker| broker.is_started());
         running.map(|broker| broker.id).ok_or_else(|| Failure::failed("no broker runs"))
     }
@@ -361,10 +368,10 @@ impl<'a> Cluster<'a> {
     ///
     /// # Errors
     /// The first thing that is not so.
-    async fn in_sync(&self) -> Result<(), String> {
+    async fn check_in_sync(&self) -> Result<(), String> {
         let mut first = None;
-        for Broker { id, .. } in &self.brokers {
-            let seen = self.client.metadata(*id).await?;
+        for TestBroker { id, .. } in &self.brokers {
+            let seen = self.client.read_metadata(*id).await?;
             if let Some(unknown) = self.brokers.iter().find(|other| !seen.brokers.contains_key(&other.id)) {
                 return Err(format!("broker {id} does not know broker {}", unknown.id));
             }
@@ -386,10 +393,10 @@ impl<'a> Cluster<'a> {
     ///
     /// # Errors
     /// The first thing that is still not so.
-    pub(crate) async fn in_sync_within(&self, within: Duration) -> Result<(), String> {
+    pub(crate) async fn wait_for_sync_within(&self, within: Duration) -> Result<(), String> {
         let mut state = Ok(());
-        eventually(within, async || {
-            state = self.in_sync().await;
+        holds_within(within, async || {
+            state = self.check_in_sync().await;
             state.is_ok()
         })
         .await;
@@ -398,19 +405,21 @@ impl<'a> Cluster<'a> {
 
     /// Waits until every broker runs, and every replica is in sync.
     pub(crate) async fn wait_until_in_sync(&self) -> Result<(), Failure> {
-        self.in_sync_within(STEP_MAX).await.map_err(|reason| Failure::failed("the brokers are not in sync").why(reason))
+        self.wait_for_sync_within(STEP_MAX)
+            .await
+            .map_err(|reason| Failure::failed("the brokers are not in sync").why(reason))
     }
 
     /// The HTTP status of `/health` at the leading controller, and the body.
-    pub(crate) async fn health(&self) -> Option<(u16, String)> {
-        timeout(REACTION_MAX, self.controllers.health(self.leading_controller().await?)).await.ok()?
+    pub(crate) async fn read_health(&self) -> Option<(u16, String)> {
+        timeout(REACTION_MAX, self.controllers.read_health(self.find_leading_controller().await?)).await.ok()?
     }
 
     /// Checks that `/health` becomes 200.
     pub(crate) async fn check_health(&self) {
         let mut health = None;
-        let is_healthy = eventually(REACTION_MAX, async || {
-            health = self.health().await;
+        let is_healthy = holds_within(REACTION_MAX, async || {
+            health = self.read_health().await;
             matches!(health, Some((200, _)))
         })
         .await;
@@ -425,13 +434,14 @@ impl<'a> Cluster<'a> {
     /// Checks that the cluster works: every replica gets in sync, every partition takes a write, and every message that
     /// was ever acknowledged can be read. All brokers must have been started.
     pub(crate) async fn check_works(&self) -> Result<(), Failure> {
-        let in_sync = self.in_sync_within(2 * REACTION_MAX).await;
+        let in_sync = self.wait_for_sync_within(2 * REACTION_MAX).await;
         self.run.check("every replica is in sync", in_sync.is_ok(), in_sync.err().as_deref().unwrap_or("all are"));
         // The write comes before the read, because a follower only truncates its log when it fetches.
-        let via = self.any_broker()?;
-        let mut partitions = self.client.metadata(via).await.map_err(Failure::failed)?.partitions;
+        let via = self.pick_broker()?;
+        let mut partitions = self.client.read_metadata(via).await.map_err(Failure::failed)?.partitions;
         // The controllers' own topics last only for seconds.
-        partitions.retain(|it| !it.topic.starts_with(broker_service::decide::prompt::PROOF_TOPIC_PREFIX));
+        partitions
+            .retain(|it| !it.topic.starts_with(broker_service::decide::trigger_alter_partition::PROOF_TOPIC_PREFIX));
         // Only brokers write to these.
         partitions.retain(|it| !["__consumer_offsets", "__transaction_state"].contains(&it.topic.as_str()));
         let writes = partitions.iter().map(|it| self.client.write(via, &it.topic, it.partition, 1));
@@ -440,8 +450,8 @@ impl<'a> Cluster<'a> {
         let seen = if refused.is_empty() { format!("all {} do", partitions.len()) } else { refused.join("; ") };
         self.run.check("every partition takes writes", refused.is_empty() && !partitions.is_empty(), seen);
         let mut losses = Vec::new();
-        let is_complete = eventually(READABLE_WITHIN, async || {
-            losses = self.client.losses(via).await;
+        let is_complete = holds_within(READABLE_WITHIN, async || {
+            losses = self.client.find_losses(via).await;
             losses.is_empty()
         })
         .await;

@@ -6,16 +6,16 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use controller::failure::Failure;
-use kafka_config::Voters;
+use kafka_config::QuorumVoters;
 use kafka_config::controller_config::keys;
 use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::run::Run;
-use super::zookeeper::{Link, ZooKeeper};
-use crate::interop::lab::port;
+use super::run::ScenarioRun;
+use super::zookeeper::{TestZooKeeper, ZooKeeperLink};
+use crate::interop::lab::reserve_port;
 use crate::kafka::Properties;
 use crate::local_quorum::{LocalQuorum, LocalQuorumSpec};
 
@@ -23,35 +23,40 @@ use crate::local_quorum::{LocalQuorum, LocalQuorumSpec};
 pub(crate) const FIRST_CONTROLLER: i32 = 3000;
 
 /// The controllers, running or not.
-pub(crate) struct Controllers {
+pub(crate) struct TestControllers {
     /// The folder with their data directories and logs: the `--data-dir` of the verbs.
     pub(crate) folder: PathBuf,
     /// Their way to ZooKeeper.
-    pub(crate) link: Link,
+    pub(crate) link: ZooKeeperLink,
     /// What their files have in common at their next start.
     pub(crate) settings: Properties,
     program: PathBuf,
     /// Their addresses for brokers in KRaft mode.
-    pub(crate) voters: Voters,
+    pub(crate) voters: QuorumVoters,
     /// Their addresses in place of the listener between brokers, with the host name `localhost`; `None` if the brokers have migration settings.
-    among_brokers: Option<Voters>,
+    among_brokers: Option<QuorumVoters>,
     fleet: Option<LocalQuorum>,
 }
 
-impl Controllers {
-    pub(super) async fn new(run: &Run, zookeeper: &ZooKeeper, count: i32, more: &Properties) -> Result<Self, Failure> {
+impl TestControllers {
+    pub(super) async fn new(
+        run: &ScenarioRun,
+        zookeeper: &TestZooKeeper,
+        count: i32,
+        more: &Properties,
+    ) -> Result<Self, Failure> {
         let addresses = |host: &str| {
-            let address = |id| Ok((NodeId(id), format!("{host}:{}", port()?)));
+            let address = |id| Ok((NodeId(id), format!("{host}:{}", reserve_port()?)));
             (FIRST_CONTROLLER..FIRST_CONTROLLER + count).map(address).collect::<Result<BTreeMap<_, _>, Failure>>()
         };
-        let link = zookeeper.link().await?;
+        let link = zookeeper.open_link().await?;
         Ok(Self {
             folder: run.folder.join("controllers"),
             settings: more.clone().with("zookeeper.connect", link.proxy.address()),
             link,
             program: run.program.clone(),
-            voters: Voters(addresses("127.0.0.1")?),
-            among_brokers: Some(Voters(addresses("localhost")?)),
+            voters: QuorumVoters(addresses("127.0.0.1")?),
+            among_brokers: Some(QuorumVoters(addresses("localhost")?)),
             fleet: None,
         })
     }
@@ -155,7 +160,7 @@ impl Controllers {
     }
 
     /// The HTTP status of `/health` at one of them, and the body.
-    pub(super) async fn health(&self, id: NodeId) -> Option<(u16, String)> {
+    pub(super) async fn read_health(&self, id: NodeId) -> Option<(u16, String)> {
         let address = self.metrics_address(id)?;
         let mut stream = TcpStream::connect(&address).await.ok()?;
         let request = format!("GET /health HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");

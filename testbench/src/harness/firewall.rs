@@ -4,18 +4,18 @@ use std::path::PathBuf;
 
 use controller::failure::Failure;
 
-use super::brokers::Broker;
-use super::run::Run;
+use super::brokers::TestBroker;
+use super::run::ScenarioRun;
 
 /// Blocks by name, which needs no privileges: only the controllers are called `localhost`, and the broker's Java gets a
 /// hosts file in which that name has an address where nothing listens.
-pub(crate) struct Firewall {
+pub(crate) struct NameFirewall {
     hosts_file: PathBuf,
 }
 
-impl Firewall {
+impl NameFirewall {
     /// Blocks this broker from its next start on.
-    pub(crate) fn block(run: &Run, broker: &mut Broker) -> Result<Self, Failure> {
+    pub(crate) fn block(run: &ScenarioRun, broker: &mut TestBroker) -> Result<Self, Failure> {
         let firewall = Self { hosts_file: run.folder.join(format!("broker-{}.hosts", broker.id)) };
         broker.java.push(format!("-Djdk.net.hosts.file={}", firewall.hosts_file.display()));
         broker.java.push("-Dsun.net.inetaddr.ttl=0".to_owned());

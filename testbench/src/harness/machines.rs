@@ -11,13 +11,13 @@ use controller::failure::Failure;
 use metadata_core::shell_command;
 use tokio::time::{Instant, sleep};
 
-use super::cluster::Cluster;
-use super::operator::{CommandOutput, Operator, RunningCommand};
-use super::run::Run;
+use super::cluster::TestCluster;
+use super::operator::{CommandOutput, RunningCommand, ScriptedOperator};
+use super::run::ScenarioRun;
 use crate::interop::ZkModeCluster;
-use crate::interop::lab::{failed, port};
-use crate::kafka::{Kafka, KafkaServer, Program, Properties, Release, ServerSpec};
-use crate::own::RUN_MAX;
+use crate::interop::lab::{failed, reserve_port};
+use crate::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease};
+use crate::subprocess::RUN_MAX;
 
 /// The controllers' machines.
 pub(crate) const HOSTS: [&str; 3] = ["127.0.0.2", "127.0.0.3", "127.0.0.4"];
@@ -36,13 +36,13 @@ const ERRORS_ONLY: &str = "log4j.rootLogger=ERROR, out\nlog4j.appender.out=org.a
 const POLL: Duration = Duration::from_millis(20);
 
 /// Brokers that commands stop and start. The index of each is its id.
-pub(crate) trait Brokers {
+pub(crate) trait BrokerControl {
     fn is_started(&self, id: usize) -> bool;
     async fn stop(&mut self, id: usize) -> Result<(), Failure>;
-    fn launch(&mut self, id: usize, kafka: &Kafka, file: &Path) -> Result<(), Failure>;
+    fn launch(&mut self, id: usize, kafka: &KafkaInstallation, file: &Path) -> Result<(), Failure>;
 }
 
-impl Brokers for Cluster<'_> {
+impl BrokerControl for TestCluster<'_> {
     fn is_started(&self, id: usize) -> bool {
         self.brokers[id].is_started()
     }
@@ -51,12 +51,12 @@ impl Brokers for Cluster<'_> {
         self.brokers[id].stop().await
     }
 
-    fn launch(&mut self, id: usize, kafka: &Kafka, file: &Path) -> Result<(), Failure> {
+    fn launch(&mut self, id: usize, kafka: &KafkaInstallation, file: &Path) -> Result<(), Failure> {
         self.brokers[id].launch_release(kafka, Some(file.to_owned()))
     }
 }
 
-impl Brokers for ZkModeCluster {
+impl BrokerControl for ZkModeCluster {
     fn is_started(&self, id: usize) -> bool {
         self.brokers[id].pid().is_some()
     }
@@ -65,7 +65,7 @@ impl Brokers for ZkModeCluster {
         self.brokers[id].stop().await.map_err(failed("a broker does not stop"))
     }
 
-    fn launch(&mut self, id: usize, kafka: &Kafka, file: &Path) -> Result<(), Failure> {
+    fn launch(&mut self, id: usize, kafka: &KafkaInstallation, file: &Path) -> Result<(), Failure> {
         let spec = ServerSpec { kafka: kafka.clone(), file: Some(file.to_owned()), ..self.brokers[id].spec().clone() };
         self.brokers[id] = KafkaServer::launch(spec).map_err(failed("a broker does not start"))?;
         Ok(())
@@ -73,36 +73,40 @@ impl Brokers for ZkModeCluster {
 }
 
 /// The servers that commands have started, beside the cluster's brokers.
-pub(crate) struct Machines<'a> {
-    run: &'a Run,
+pub(crate) struct LocalMachines<'a> {
+    run: &'a ScenarioRun,
     /// Types the verbs in the folder of `zk2kraft.toml`.
-    pub(crate) operator: Operator<'a>,
+    pub(crate) operator: ScriptedOperator<'a>,
     /// Whether each verb and what it prints are shown as it runs.
     pub(crate) is_shown: bool,
-    old: Kafka,
-    kafka: Kafka,
+    old: KafkaInstallation,
+    kafka: KafkaInstallation,
     ours: BTreeMap<usize, RunningCommand<'a>>,
     kafkas: BTreeMap<usize, KafkaServer>,
     /// How often each broker was started.
     pub(crate) broker_starts: BTreeMap<usize, usize>,
 }
 
-impl<'a> Machines<'a> {
+impl<'a> LocalMachines<'a> {
     /// Makes a folder like that of Kafka's archive, because Maven has its jars but not its scripts.
-    pub(crate) async fn new(run: &'a Run) -> Result<Self, Failure> {
-        Self::with_release(run, Release::V4).await
+    pub(crate) async fn new(run: &'a ScenarioRun) -> Result<Self, Failure> {
+        Self::with_release(run, TestedRelease::V4).await
     }
 
     /// The same with another release than Kafka 4.
-    pub(crate) async fn with_release(run: &'a Run, release: Release) -> Result<Self, Failure> {
-        Self::with_installations(run, run.lab.kafka(run.from).await?, run.lab.kafka(release).await?)
+    pub(crate) async fn with_release(run: &'a ScenarioRun, release: TestedRelease) -> Result<Self, Failure> {
+        Self::with_installations(run, run.lab.install_kafka(run.from).await?, run.lab.install_kafka(release).await?)
     }
 
     /// The same with what the brokers run before and afterwards.
-    pub(crate) fn with_installations(run: &'a Run, old: Kafka, kafka: Kafka) -> Result<Self, Failure> {
+    pub(crate) fn with_installations(
+        run: &'a ScenarioRun,
+        old: KafkaInstallation,
+        kafka: KafkaInstallation,
+    ) -> Result<Self, Failure> {
         let machines = Self {
             run,
-            operator: Operator::with_migration_file(run),
+            operator: ScriptedOperator::with_migration_file(run),
             is_shown: false,
             old,
             kafka,
@@ -119,10 +123,12 @@ impl<'a> Machines<'a> {
         }
         fs::write(release.join("log4j"), ERRORS_ONLY).map_err(unwritten())?;
         let logging = format!("-Dlog4j.configuration=file:{}", release.join("log4j").display());
-        for (name, program) in
-            [("server-start", Program::Server), ("storage", Program::Storage), ("features", Program::Features)]
-        {
-            let options = Vec::from_iter((program == Program::Server).then_some(logging.as_str()));
+        for (name, program) in [
+            ("server-start", KafkaProgram::Server),
+            ("storage", KafkaProgram::Storage),
+            ("features", KafkaProgram::Features),
+        ] {
+            let options = Vec::from_iter((program == KafkaProgram::Server).then_some(logging.as_str()));
             let arguments = machines.kafka.arguments(program, &options).map_err(Failure::failed)?;
             let arguments: String = arguments.iter().map(|it| shell_command!(" {}", it).to_string()).collect();
             let script = release.join(format!("bin/kafka-{name}.sh"));
@@ -141,10 +147,10 @@ impl<'a> Machines<'a> {
 
     /// Runs `init` for brokers with files like this one, which is broker 0's. Then moves the controllers' files and ports to where a test
     /// may have them.
-    pub(crate) async fn init(&mut self, brokers: &mut impl Brokers, file: &Path) -> Result<(), Failure> {
+    pub(crate) async fn init(&mut self, brokers: &mut impl BrokerControl, file: &Path) -> Result<(), Failure> {
         let words = self.init_command(file);
         self.require(brokers, &words.iter().map(String::as_str).chain(["--yes"]).collect::<Vec<_>>()).await?;
-        self.edit_file("first_port = 9090", &format!("first_port = {}", port()?))?;
+        self.edit_file("first_port = 9090", &format!("first_port = {}", reserve_port()?))?;
         for (usual, name) in [
             ("/etc/kafka-controller", "etc"),
             ("/var/lib/kafka-controller", "data"),
@@ -152,7 +158,7 @@ impl<'a> Machines<'a> {
         ] {
             self.edit_file(usual, &self.run.folder.join(name).display().to_string())?;
         }
-        self.edit_file("user = \"kafka\"", &format!("user = \"{}\"", self.run.shell("id -un")?.trim()))?;
+        self.edit_file("user = \"kafka\"", &format!("user = \"{}\"", self.run.run_shell("id -un")?.trim()))?;
         if self.old.release().needs_agent() {
             self.edit_file("/opt/zk2kraft-agent", &self.run.folder.join("agent").display().to_string())?;
         }
@@ -162,7 +168,7 @@ impl<'a> Machines<'a> {
 
     /// Chooses the way without the agent. `start_old_broker` starts Kafka 3.9 from now on.
     pub(crate) async fn use_interim_release(&mut self) -> Result<(), Failure> {
-        self.old = self.run.lab.kafka(Release::V3_9).await?;
+        self.old = self.run.lab.install_kafka(TestedRelease::V3_9).await?;
         let (folder, libs) = (self.run.folder.join("kafka-3.9"), self.old.folder().join("lib"));
         let script = shell_command!(
             "mkdir {} && cd {} && ln -s {} libs && ln -s {} bin",
@@ -171,7 +177,7 @@ impl<'a> Machines<'a> {
             libs,
             self.release().join("bin")
         );
-        self.run.shell(&script.to_string())?;
+        self.run.run_shell(&script.to_string())?;
         self.edit_file("\nrelease = ", &format!("\ninterim_release = \"{}\"\nrelease = ", folder.display())).map(drop)
     }
 
@@ -241,7 +247,7 @@ impl<'a> Machines<'a> {
 
     async fn obey(
         &mut self,
-        cluster: &mut impl Brokers,
+        cluster: &mut impl BrokerControl,
         command: &str,
         id: usize,
         arguments: &str,
@@ -276,7 +282,7 @@ impl<'a> Machines<'a> {
     /// no output.
     pub(crate) async fn run_until(
         &mut self,
-        cluster: &mut impl Brokers,
+        cluster: &mut impl BrokerControl,
         arguments: &[&str],
         fatal: Option<&str>,
     ) -> Result<Option<CommandOutput>, Failure> {
@@ -284,13 +290,13 @@ impl<'a> Machines<'a> {
         let (shell, is_shown) = (self.run.lab.shell(), self.is_shown);
         let show = |verb: &mut RunningCommand<'_>| {
             if is_shown {
-                verb.take_new_lines().iter().for_each(|line| shell.say(line));
+                verb.take_new_lines().iter().for_each(|line| shell.print_line(line));
             }
         };
         if is_shown {
             let words = arguments.iter().map(|it| if it.contains(' ') { format!(" '{it}'") } else { format!(" {it}") });
-            shell.say("");
-            shell.say(format_args!("$ zk2kraft{}", words.collect::<String>()));
+            shell.print_line("");
+            shell.print_line(format_args!("$ zk2kraft{}", words.collect::<String>()));
         }
         while !verb.has_ended() && Instant::now() < deadline {
             show(&mut verb);
@@ -312,7 +318,7 @@ impl<'a> Machines<'a> {
     /// The same, to its end.
     pub(crate) async fn run(
         &mut self,
-        cluster: &mut impl Brokers,
+        cluster: &mut impl BrokerControl,
         arguments: &[&str],
     ) -> Result<CommandOutput, Failure> {
         self.run_until(cluster, arguments, None).await?.ok_or_else(|| Failure::failed("a verb was killed"))
@@ -321,7 +327,7 @@ impl<'a> Machines<'a> {
     /// The same, for a verb without whose success the scenario can't go on.
     pub(crate) async fn require(
         &mut self,
-        cluster: &mut impl Brokers,
+        cluster: &mut impl BrokerControl,
         arguments: &[&str],
     ) -> Result<CommandOutput, Failure> {
         match self.run(cluster, arguments).await? {

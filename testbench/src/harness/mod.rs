@@ -1,8 +1,8 @@
 //! What the scenarios of `interop faults` and `interop hostile` and the histories of `twin` are made of: a small real cluster, an operator, clients, and a record of the checks.
 //!
-//! - [`Run`] is one run of one scenario: its folder, its transcript and its checks.
-//! - [`Cluster`] has a ZooKeeper, brokers, our controllers, an operator who types the verbs, and a client.
-//! - [`Roll`] is a running `roll`, and [`Firewall`] keeps a broker from the controllers.
+//! - [`ScenarioRun`] is one run of one scenario: its folder, its transcript and its checks.
+//! - [`TestCluster`] has a ZooKeeper, brokers, our controllers, an operator who types the verbs, and a client.
+//! - [`RunningRoll`] is a running `roll`, and [`NameFirewall`] keeps a broker from the controllers.
 //!
 //! Our program is only used as a process, through its command line, so that a scenario also runs with another build.
 
@@ -19,14 +19,14 @@ mod run;
 mod wait;
 mod zookeeper;
 
-pub(crate) use self::brokers::{Broker, SHORT_SESSION_MS};
-pub(crate) use self::client::{accepted, topic_name};
-pub(crate) use self::cluster::{Cluster, Setup};
+pub(crate) use self::brokers::{SHORT_SESSION_MS, TestBroker};
+pub(crate) use self::client::{check_code, topic_name};
+pub(crate) use self::cluster::{ClusterSetup, TestCluster};
 pub(crate) use self::controllers::FIRST_CONTROLLER;
-pub(crate) use self::firewall::Firewall;
-pub(crate) use self::machines::{HOSTS, Machines};
-pub(crate) use self::operator::{CommandOutput, Operator};
+pub(crate) use self::firewall::NameFirewall;
+pub(crate) use self::machines::{HOSTS, LocalMachines};
+pub(crate) use self::operator::{CommandOutput, ScriptedOperator};
 pub(crate) use self::plugins::{SWAPPING_BUILDER, build_plugins};
-pub(crate) use self::roll::Roll;
-pub(crate) use self::run::{Check, Run};
-pub(crate) use self::wait::{REACTION_MAX, eventually, until};
+pub(crate) use self::roll::RunningRoll;
+pub(crate) use self::run::{ScenarioCheck, ScenarioRun};
+pub(crate) use self::wait::{REACTION_MAX, holds_within, wait_until};

@@ -5,27 +5,27 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::process::Stdio;
 
-use controller::failure::{Exit, Failure};
+use controller::failure::{ExitStatus, Failure};
 use serde_json::Value;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-use super::run::Run;
-use crate::own::{RUN_MAX, output};
+use super::run::ScenarioRun;
+use crate::subprocess::{RUN_MAX, run_for_output};
 
 /// The most characters of a command's output that a check shows. The transcript has all of it.
 const SHOWN_MAX: usize = 300;
 
 /// Runs verbs with the controllers' `--data-dir`, and writes them and their output into the transcript.
-pub(crate) struct Operator<'a> {
-    run: &'a Run,
+pub(crate) struct ScriptedOperator<'a> {
+    run: &'a ScenarioRun,
     /// `None` if the verbs find the controllers in `zk2kraft.toml`.
     data_dir: Option<PathBuf>,
 }
 
 /// A command that has not been waited for. Dropping it kills it.
 pub(crate) struct RunningCommand<'a> {
-    run: &'a Run,
+    run: &'a ScenarioRun,
     typed: String,
     child: Child,
     output: PathBuf,
@@ -41,13 +41,13 @@ pub(crate) struct CommandOutput {
     pub(crate) text: String,
 }
 
-impl<'a> Operator<'a> {
-    pub(super) fn new(run: &'a Run, data_dir: PathBuf) -> Self {
+impl<'a> ScriptedOperator<'a> {
+    pub(super) fn new(run: &'a ScenarioRun, data_dir: PathBuf) -> Self {
         Self { run, data_dir: Some(data_dir) }
     }
 
     /// Types the verbs in the run's folder, without `--data-dir`.
-    pub(crate) fn with_migration_file(run: &'a Run) -> Self {
+    pub(crate) fn with_migration_file(run: &'a ScenarioRun) -> Self {
         Self { run, data_dir: None }
     }
 
@@ -90,8 +90,8 @@ impl<'a> Operator<'a> {
     }
 
     /// The object of `status --json`, or null. It is polled, so it is left out of the transcript.
-    pub(crate) async fn status(&self) -> Value {
-        output(self.command(&["status", "--json"])).await.map(|(_, object)| object).unwrap_or_default()
+    pub(crate) async fn read_status(&self) -> Value {
+        run_for_output(self.command(&["status", "--json"])).await.map(|(_, object)| object).unwrap_or_default()
     }
 }
 
@@ -127,7 +127,7 @@ impl RunningCommand<'_> {
         let text = std::fs::read_to_string(&*output).map_err(|error| Failure::failed("no output").because(&error))?;
         run.transcribe(format_args!("`{typed}` ended, {status}\n{text}"));
         let output = CommandOutput { code: status.code(), text };
-        match output.ended_with(Exit::Usage) {
+        match output.ended_with(ExitStatus::Usage) {
             true => Err(Failure::failed(format!("`{typed}` was not understood")).why(output.to_string())),
             false => Ok(output),
         }
@@ -140,7 +140,7 @@ impl CommandOutput {
         self.text.lines().rev().find_map(|line| serde_json::from_str(line).ok()).unwrap_or_default()
     }
 
-    fn ended_with(&self, exit: Exit) -> bool {
+    fn ended_with(&self, exit: ExitStatus) -> bool {
         self.code == Some(exit.code().into())
     }
 
@@ -151,7 +151,7 @@ impl CommandOutput {
 
     /// Whether the exit code is 3: the program has understood the command, and refuses it.
     pub(crate) fn was_refused(&self) -> bool {
-        self.ended_with(Exit::Blocked)
+        self.ended_with(ExitStatus::Blocked)
     }
 }
 

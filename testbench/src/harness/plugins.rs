@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use controller::failure::{Failure, blocking};
+use controller::failure::{Failure, run_blocking};
 use store_zk::testkit::{class_path, maven_jars};
 
-use super::run::Run;
-use crate::kafka::Release;
+use super::run::ScenarioRun;
+use crate::kafka::TestedRelease;
 use crate::kafka::compiler::{compile, compiler_artifact};
 
 const SOURCES: [(&str, &str); 2] = [
@@ -18,15 +18,16 @@ const SOURCES: [(&str, &str); 2] = [
 pub(crate) const SWAPPING_BUILDER: &str = "plugins.SwappingBuilder";
 
 /// Compiles both into a jar in the run's folder.
-pub(crate) async fn build_plugins(run: &Run) -> Result<PathBuf, Failure> {
-    let (kafka, folder, shell) = (run.lab.kafka(Release::V3_9).await?, run.folder.clone(), run.lab.shell().clone());
-    blocking("the plug-ins were not compiled", move || {
+pub(crate) async fn build_plugins(run: &ScenarioRun) -> Result<PathBuf, Failure> {
+    let (kafka, folder, shell) =
+        (run.lab.install_kafka(TestedRelease::V3_9).await?, run.folder.clone(), run.lab.shell().clone());
+    run_blocking("the plug-ins were not compiled", move || {
         let compiler =
             maven_jars("compiler", &[compiler_artifact()], &|line| shell.note(line)).map_err(Failure::failed)?;
         compile(kafka.java(), &format!("{}:{}", class_path(&compiler), kafka.class_path()), &SOURCES, &folder)
             .map_err(Failure::failed)
     })
     .await?;
-    run.shell("python3 -m zipfile -c plugins.jar classes/plugins")?;
+    run.run_shell("python3 -m zipfile -c plugins.jar classes/plugins")?;
     Ok(run.folder.join("plugins.jar"))
 }

@@ -4,21 +4,21 @@ use std::path::PathBuf;
 
 use controller::failure::Failure;
 
-use super::cluster::Cluster;
+use super::cluster::TestCluster;
 use super::operator::{CommandOutput, RunningCommand};
-use super::wait::{STEP_MAX, until};
+use super::wait::{STEP_MAX, wait_until};
 
 /// A running `roll`. Its restart command saves the broker's new file, creates `broker-ID.requested`, and ends when that
 /// is deleted.
-pub(crate) struct Roll<'a> {
+pub(crate) struct RunningRoll<'a> {
     command: RunningCommand<'a>,
     /// That file for each broker, by id.
     requests: Vec<PathBuf>,
 }
 
-impl<'a> Roll<'a> {
+impl<'a> RunningRoll<'a> {
     /// Starts `roll` with these additional flags.
-    pub(crate) fn start(cluster: &Cluster<'a>, flags: &[&str]) -> Result<Self, Failure> {
+    pub(crate) fn start(cluster: &TestCluster<'a>, flags: &[&str]) -> Result<Self, Failure> {
         let files = format!("{}/broker-{{broker}}", cluster.run.folder.display());
         let config = format!("cat {files}.properties");
         let restart = format!(
@@ -37,9 +37,9 @@ impl<'a> Roll<'a> {
     }
 
     /// Waits until it asks for a restart, and returns the broker; `None` if it ends instead.
-    pub(crate) async fn next_request(&mut self) -> Result<Option<usize>, Failure> {
+    pub(crate) async fn wait_for_request(&mut self) -> Result<Option<usize>, Failure> {
         let asks_or_ends = async || !self.requested().is_empty() || self.command.has_ended();
-        until("`roll` restarts a broker or ends", asks_or_ends).await?;
+        wait_until("`roll` restarts a broker or ends", asks_or_ends).await?;
         Ok(self.requested().first().copied())
     }
 
@@ -49,8 +49,8 @@ impl<'a> Roll<'a> {
     }
 
     /// Carries out every restart that it asks for, until it ends.
-    pub(crate) async fn finish(mut self, cluster: &mut Cluster<'_>) -> Result<CommandOutput, Failure> {
-        while let Some(id) = self.next_request().await? {
+    pub(crate) async fn finish(mut self, cluster: &mut TestCluster<'_>) -> Result<CommandOutput, Failure> {
+        while let Some(id) = self.wait_for_request().await? {
             cluster.run.step(format_args!("`roll` restarts broker {id} in KRaft mode"));
             if cluster.brokers[id].is_started() {
                 cluster.brokers[id].stop().await?;

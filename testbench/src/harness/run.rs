@@ -11,15 +11,15 @@ use std::time::Instant;
 use controller::failure::Failure;
 use serde::Serialize;
 
-use crate::interop::Lab;
-use crate::kafka::Release;
+use crate::interop::InteropLab;
+use crate::kafka::TestedRelease;
 
 /// The file with every step, every command and its output.
 const TRANSCRIPT: &str = "transcript.log";
 
 /// A promise that a scenario has checked.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct Check {
+pub(crate) struct ScenarioCheck {
     /// What must be true, for example "no acknowledged message is lost".
     pub(crate) promise: String,
     /// Whether it was.
@@ -29,8 +29,8 @@ pub(crate) struct Check {
 }
 
 /// The surroundings of a scenario, and what it has found so far.
-pub(crate) struct Run {
-    pub(crate) lab: Lab,
+pub(crate) struct ScenarioRun {
+    pub(crate) lab: InteropLab,
     /// The folder for the data and the logs of all processes.
     pub(crate) folder: PathBuf,
     /// The build of zk2kraft that is tested.
@@ -38,28 +38,28 @@ pub(crate) struct Run {
     /// Whether this is the sample for CI, in which brokers stay with Kafka 3.9.
     pub(crate) quick: bool,
     /// The release of brokers on ZooKeeper, unless the scenario chooses one.
-    pub(crate) from: Release,
+    pub(crate) from: TestedRelease,
     /// Whether steps are only written into the transcript.
     is_quiet: bool,
     began: Instant,
     /// How many verbs were typed. Each has a file for its output.
     pub(super) commands: Cell<u32>,
-    checks: RefCell<Vec<Check>>,
+    checks: RefCell<Vec<ScenarioCheck>>,
 }
 
-impl Run {
+impl ScenarioRun {
     /// Begins a run in a folder of this name.
     ///
     /// # Errors
     /// The folder can't be created.
-    pub(crate) fn new(lab: Lab, name: &str, program: &Path, quick: bool) -> Result<Self, Failure> {
-        let folder = lab.folder(name)?;
+    pub(crate) fn new(lab: InteropLab, name: &str, program: &Path, quick: bool) -> Result<Self, Failure> {
+        let folder = lab.create_folder(name)?;
         Ok(Self {
             lab,
             folder,
             program: program.to_owned(),
             quick,
-            from: Release::V3_9,
+            from: TestedRelease::V3_9,
             is_quiet: false,
             began: Instant::now(),
             commands: Cell::new(0),
@@ -68,7 +68,7 @@ impl Run {
     }
 
     /// The same with brokers of another release than 3.9.
-    pub(crate) fn starting_from(self, from: Release) -> Self {
+    pub(crate) fn starting_from(self, from: TestedRelease) -> Self {
         Self { from, ..self }
     }
 
@@ -89,12 +89,12 @@ impl Run {
     /// follows a broken promise shows the harm.
     pub(crate) fn check(&self, promise: &str, holds: bool, seen: impl Display) -> bool {
         self.step(format_args!("{}: {promise} ({seen})", if holds { "holds" } else { "BROKEN" }));
-        self.checks.borrow_mut().push(Check { promise: promise.to_owned(), holds, seen: seen.to_string() });
+        self.checks.borrow_mut().push(ScenarioCheck { promise: promise.to_owned(), holds, seen: seen.to_string() });
         holds
     }
 
     /// The checks so far.
-    pub(crate) fn checks(&self) -> Vec<Check> {
+    pub(crate) fn checks(&self) -> Vec<ScenarioCheck> {
         self.checks.borrow().clone()
     }
 
@@ -107,7 +107,7 @@ impl Run {
     ///
     /// # Errors
     /// It fails.
-    pub(crate) fn shell(&self, script: &str) -> Result<String, Failure> {
+    pub(crate) fn run_shell(&self, script: &str) -> Result<String, Failure> {
         let failed = || Failure::failed(format!("`{script}` has failed"));
         let output = Command::new("sh").args(["-c", script]).current_dir(&self.folder).output();
         match output.map_err(|error| failed().because(&error))? {

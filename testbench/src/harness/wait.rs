@@ -14,7 +14,7 @@ pub(super) const STEP_MAX: Duration = Duration::from_secs(180);
 pub(super) const POLL: Duration = Duration::from_millis(250);
 
 /// Whether the condition is met at some moment within this time. Use it for what a scenario checks.
-pub(crate) async fn eventually(within: Duration, mut is_met: impl AsyncFnMut() -> bool) -> bool {
+pub(crate) async fn holds_within(within: Duration, mut is_met: impl AsyncFnMut() -> bool) -> bool {
     let deadline = Instant::now() + within;
     while !is_met().await {
         if Instant::now() > deadline {
@@ -29,8 +29,8 @@ pub(crate) async fn eventually(within: Duration, mut is_met: impl AsyncFnMut() -
 ///
 /// # Errors
 /// It is not met within three minutes.
-pub(crate) async fn until(what: &str, is_met: impl AsyncFnMut() -> bool) -> Result<(), Failure> {
-    match eventually(STEP_MAX, is_met).await {
+pub(crate) async fn wait_until(what: &str, is_met: impl AsyncFnMut() -> bool) -> Result<(), Failure> {
+    match holds_within(STEP_MAX, is_met).await {
         true => Ok(()),
         false => Err(Failure::failed(format!("this did not happen within {} s: {what}", STEP_MAX.as_secs()))),
     }

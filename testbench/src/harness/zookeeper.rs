@@ -9,20 +9,20 @@ use store_zk::client::{ZkCode, ZkOp, ZkSession};
 use store_zk::testkit::proxy::FaultProxy;
 use store_zk::testkit::server::ZkServer;
 
-/// A real ZooKeeper. Brokers and controllers reach it through a [`Link`] each.
-pub(crate) struct ZooKeeper {
+/// A real ZooKeeper. Brokers and controllers reach it through a [`ZooKeeperLink`] each.
+pub(crate) struct TestZooKeeper {
     pub(crate) server: ZkServer,
 }
 
-impl ZooKeeper {
+impl TestZooKeeper {
     /// Opens a session for each request, so that none depends on an earlier fault.
-    async fn session(&self) -> Result<Arc<dyn ZkSession>, Failure> {
+    async fn open_session(&self) -> Result<Arc<dyn ZkSession>, Failure> {
         Ok(ZkClientConfig::from_connect_string(&self.server.address())?.connector()?.connect().await?)
     }
 
     /// The JSON in a znode; `None` if there is no such znode, and null if its data is not JSON.
     pub(crate) async fn get(&self, path: &str) -> Result<Option<Value>, Failure> {
-        match self.session().await?.get_data(path).await {
+        match self.open_session().await?.get_data(path).await {
             Ok(node) => Ok(Some(serde_json::from_slice(&node.data).unwrap_or_default())),
             Err(error) if error.code() == Some(ZkCode::NoNode) => Ok(None),
             Err(error) => Err(error.into()),
@@ -40,40 +40,40 @@ impl ZooKeeper {
     }
 
     /// The names of a znode's children.
-    pub(crate) async fn children(&self, path: &str) -> Result<Vec<String>, Failure> {
-        Ok(self.session().await?.get_children(path).await?.names)
+    pub(crate) async fn list_children(&self, path: &str) -> Result<Vec<String>, Failure> {
+        Ok(self.open_session().await?.get_children(path).await?.names)
     }
 
     /// Applies all operations or none.
     pub(crate) async fn write(&self, operations: Vec<ZkOp>) -> Result<(), Failure> {
-        Ok(self.session().await?.multi(operations).await.map(drop)?)
+        Ok(self.open_session().await?.multi(operations).await.map(drop)?)
     }
 
     /// `deleteall /controller`.
     pub(crate) async fn delete_controller(&self) -> Result<(), Failure> {
-        let children = self.children("/controller").await?;
+        let children = self.list_children("/controller").await?;
         let paths = children.iter().map(|child| format!("/controller/{child}")).chain(["/controller".to_owned()]);
         self.write(paths.map(|path| ZkOp::delete(path, None)).collect()).await
     }
 
     /// The id in `/controller`, if there is one.
-    pub(crate) async fn controller(&self) -> Option<i32> {
+    pub(crate) async fn read_controller(&self) -> Option<i32> {
         self.get("/controller").await.ok()??["brokerid"].as_i64()?.try_into().ok()
     }
 
     /// Opens another way to this ZooKeeper.
-    pub(super) async fn link(&self) -> Result<Link, Failure> {
+    pub(super) async fn open_link(&self) -> Result<ZooKeeperLink, Failure> {
         let proxy = FaultProxy::start(self.server.socket_address()).await;
-        Ok(Link { proxy: proxy.map_err(|error| Failure::failed("can't start a proxy").because(&error))? })
+        Ok(ZooKeeperLink { proxy: proxy.map_err(|error| Failure::failed("can't start a proxy").because(&error))? })
     }
 }
 
 /// The network between ZooKeeper and one broker, or all controllers.
-pub(crate) struct Link {
+pub(crate) struct ZooKeeperLink {
     pub(crate) proxy: FaultProxy,
 }
 
-impl Link {
+impl ZooKeeperLink {
     /// Closes all connections, and refuses new ones.
     pub(crate) fn cut(&self) {
         self.proxy.set_refusing(true);

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use controller::failure::Failure;
 
 use super::lab::failed;
-use crate::kafka::agree::{DumpSummary, differences, kafkas, ours};
-use crate::kafka::{Kafka, Release};
-use crate::own::{RUN_MAX, this_program};
+use crate::kafka::dump_comparison::{DumpSummary, differences, kafkas, ours};
+use crate::kafka::{KafkaInstallation, TestedRelease};
+use crate::subprocess::{RUN_MAX, this_program};
 
 /// The comparison of the two tools' output.
-pub(super) struct Agreement {
+pub(super) struct DumpAgreement {
     pub(super) file: PathBuf,
     pub(super) theirs: DumpSummary,
     /// Number of records whose type we only know by its number.
@@ -33,22 +33,22 @@ pub(super) fn log_files(data_dir: &Path, end: &str) -> Result<Vec<PathBuf>, Fail
 }
 
 /// Runs both tools on the files.
-pub(super) async fn agreement(kafka: &Kafka, files: &[PathBuf]) -> Result<Vec<Agreement>, Failure> {
+pub(super) async fn compare_dumps(kafka: &KafkaInstallation, files: &[PathBuf]) -> Result<Vec<DumpAgreement>, Failure> {
     let dumps = kafka.dump_files(files).await.map_err(failed("Kafka does not read a log"))?;
     let mut agreements = Vec::new();
     for (file, dump) in files.iter().zip(&dumps) {
         let release = kafka.release();
         let theirs = kafkas(release, dump).map_err(failed("can't parse Kafka's dump of a log"))?;
-        let ours = our_dump(release, file).await?;
+        let ours = run_our_dump(release, file).await?;
         let differences = differences(&theirs, &ours);
-        agreements.push(Agreement { file: file.clone(), theirs, unknown: ours.unknown, differences });
+        agreements.push(DumpAgreement { file: file.clone(), theirs, unknown: ours.unknown, differences });
     }
     Ok(agreements)
 }
 
 /// The summary of what `dump-log` prints for a file, with the same details as Kafka's tool of this release. Files with
 /// damage or unknown records are included: their lines show it.
-async fn our_dump(release: Release, file: &Path) -> Result<DumpSummary, Failure> {
+async fn run_our_dump(release: TestedRelease, file: &Path) -> Result<DumpSummary, Failure> {
     let size = fs::metadata(file)
         .map_err(|error| Failure::failed(format!("can't look at {}", file.display())).because(&error))?;
     let mut command = this_program("dump-log")?;

@@ -6,14 +6,16 @@ use std::path::{Path, PathBuf};
 
 use controller::failure::Failure;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use kafka_config::kraft_mode::Quorum;
-use kafka_config::{BrokerConfig, Voters};
+use kafka_config::kraft_mode::QuorumAddresses;
+use kafka_config::{BrokerConfig, QuorumVoters};
 use metadata_core::id::NodeId;
 
-use super::lab::{failed, port};
-use super::view::{ClusterAddress, View, login};
-use super::{Populated, ZkModeCluster, consume};
-use crate::kafka::{Kafka, KafkaServer, PartitionSeen, Program, Release, ServerSpec, partitions};
+use super::lab::{failed, reserve_port};
+use super::view::{ClusterAddress, ClusterListing, write_login};
+use super::{CreatedMetadata, ZkModeCluster, consume};
+use crate::kafka::{
+    KafkaInstallation, KafkaProgram, KafkaServer, PartitionMetadata, ServerSpec, TestedRelease, read_partitions,
+};
 
 /// Number of tools that run at the same time.
 const TOOLS_AT_ONCE: usize = 3;
@@ -26,7 +28,7 @@ const SETTLED_POLL: std::time::Duration = std::time::Duration::from_secs(2);
 #[derive(Debug, Clone)]
 pub struct BootSpec<'a> {
     /// The release to run.
-    pub kafka: &'a Kafka,
+    pub kafka: &'a KafkaInstallation,
     /// The folder for the servers' files.
     pub folder: &'a Path,
     /// The controller's directory that `export` wrote.
@@ -40,12 +42,12 @@ pub struct BootSpec<'a> {
 }
 
 /// A running KRaft cluster. Dropping it kills it.
-pub struct Booted {
+pub struct BootedCluster {
     /// The brokers, in the order of the configurations.
     pub brokers: Vec<KafkaServer>,
     /// The cluster's controller, unless the brokers have that role too.
     pub controller: Option<KafkaServer>,
-    kafka: Kafka,
+    kafka: KafkaInstallation,
     folder: PathBuf,
     bootstrap: String,
     sasl_bootstrap: String,
@@ -54,16 +56,16 @@ pub struct Booted {
     stood_still: Vec<String>,
 }
 
-impl Booted {
+impl BootedCluster {
     /// Starts a controller, then the brokers, with the configurations that `export` proposes. If there are several
     /// brokers, the last one is only started after a check of how the others work without it.
     ///
     /// # Errors
     /// One of them does not start. The reasons contain the end of its log.
     pub async fn start(spec: &BootSpec<'_>) -> Result<Self, Failure> {
-        let address = format!("localhost:{}", port()?);
-        let voters = Voters([(spec.node_id, address)].into());
-        let quorum = Quorum { node_id: spec.node_id, voters, data_dir: spec.controller_dir.to_owned() };
+        let address = format!("localhost:{}", reserve_port()?);
+        let voters = QuorumVoters([(spec.node_id, address)].into());
+        let quorum = QuorumAddresses { node_id: spec.node_id, voters, data_dir: spec.controller_dir.to_owned() };
         let mut configs = Vec::new();
         for file in &spec.configs {
             configs
@@ -88,13 +90,13 @@ impl Booted {
         let mut stood_still = Vec::new();
         if let Some((id, last)) = late {
             for broker in &mut brokers {
-                broker.started().await.map_err(failed("a broker does not start"))?;
+                broker.wait_until_started().await.map_err(failed("a broker does not start"))?;
             }
-            stood_still = without_leader(bootstrap.split(',').next().unwrap_or_default(), id).await?;
+            stood_still = find_leaderless(bootstrap.split(',').next().unwrap_or_default(), id).await?;
             brokers.push(KafkaServer::launch(last).map_err(failed("a broker does not start"))?);
         }
         for broker in &mut brokers {
-            broker.started().await.map_err(failed("a broker does not start"))?;
+            broker.wait_until_started().await.map_err(failed("a broker does not start"))?;
         }
         let (kafka, folder) = (spec.kafka.clone(), spec.folder.to_owned());
         Ok(Self {
@@ -110,13 +112,13 @@ impl Booted {
     }
 
     /// Waits for nodes with both roles, which have the addresses of the brokers of `old`.
-    pub(super) async fn of_nodes(
+    pub(super) async fn wait_for_nodes(
         mut brokers: Vec<KafkaServer>,
         old: &ZkModeCluster,
-        kafka: &Kafka,
+        kafka: &KafkaInstallation,
     ) -> Result<Self, Failure> {
         for node in &mut brokers {
-            node.started().await.map_err(failed("a node does not start"))?;
+            node.wait_until_started().await.map_err(failed("a node does not start"))?;
         }
         Ok(Self {
             brokers,
@@ -125,7 +127,7 @@ impl Booted {
             folder: old.folder().to_owned(),
             bootstrap: old.bootstrap(),
             sasl_bootstrap: old.sasl_bootstrap(),
-            is_old: old.kafka().release() == Release::V2_4,
+            is_old: old.kafka().release() == TestedRelease::V2_4,
             stood_still: Vec::new(),
         })
     }
@@ -140,28 +142,36 @@ impl Booted {
     ///
     /// # Errors
     /// One of Kafka's tools fails, which should not happen whatever the cluster contains.
-    pub async fn differences(&self, before: &View, made: &Populated) -> Result<Vec<String>, Failure> {
+    pub async fn find_differences(
+        &self,
+        before: &ClusterListing,
+        made: &CreatedMetadata,
+    ) -> Result<Vec<String>, Failure> {
         let mut differences = self.stood_still.clone();
-        differences.extend(self.settled(before, made).await?);
-        differences.extend(self.logins(made).await?);
-        differences.extend(self.messages(made).await?);
+        differences.extend(self.wait_until_settled(before, made).await?);
+        differences.extend(self.check_logins(made).await?);
+        differences.extend(self.check_messages(made).await?);
         Ok(differences)
     }
 
     /// Waits until followers are in sync again, which takes a moment.
-    async fn settled(&self, before: &View, made: &Populated) -> Result<Vec<String>, Failure> {
+    async fn wait_until_settled(
+        &self,
+        before: &ClusterListing,
+        made: &CreatedMetadata,
+    ) -> Result<Vec<String>, Failure> {
         let (user, password) = first_user(made)?;
         let asked = ClusterAddress {
             kafka: &self.kafka,
             bootstrap: self.bootstrap.clone(),
             sasl_bootstrap: self.sasl_bootstrap.clone(),
-            login: login(&self.folder, "after", &user, &password, false)?,
+            login: write_login(&self.folder, "after", &user, &password, false)?,
             owners: owners(made),
             is_old: self.is_old,
         };
         let deadline = tokio::time::Instant::now() + SETTLED_MAX;
         loop {
-            let differences = before.differences(&View::of(&asked).await?);
+            let differences = before.differences(&ClusterListing::capture(&asked).await?);
             if differences.is_empty() || tokio::time::Instant::now() > deadline {
                 return Ok(differences);
             }
@@ -170,30 +180,36 @@ impl Booted {
     }
 
     /// Checks that every user can still authenticate.
-    async fn logins(&self, made: &Populated) -> Result<Vec<String>, Failure> {
+    async fn check_logins(&self, made: &CreatedMetadata) -> Result<Vec<String>, Failure> {
         let users = made.users.iter().map(|user| (user.name.clone(), user.name.clone(), user.password.clone(), false));
         let tokens = made.tokens.iter().enumerate();
         let tokens =
             tokens.map(|(number, token)| (format!("token {number}"), token.id.clone(), token.hmac.clone(), true));
         let tries = users.chain(tokens).enumerate().map(|(number, (who, user, password, is_token))| async move {
-            let login = login(&self.folder, &format!("login-{number}"), &user, &password, is_token)?;
+            let login = write_login(&self.folder, &format!("login-{number}"), &user, &password, is_token)?;
             let login = login.display().to_string();
             let arguments = ["--bootstrap-server", &self.sasl_bootstrap, "--command-config", &login, "--list"];
-            let tried = self.kafka.run(Program::Topics, &arguments, "").await;
+            let tried = self.kafka.run(KafkaProgram::Topics, &arguments, "").await;
             Ok::<_, Failure>(tried.is_err().then(|| format!("{who} can no longer authenticate")))
         });
         let tried: Vec<Option<String>> = stream::iter(tries).buffer_unordered(TOOLS_AT_ONCE).try_collect().await?;
         Ok(tried.into_iter().flatten().collect())
     }
 
-    async fn messages(&self, made: &Populated) -> Result<Vec<String>, Failure> {
-        let of_topics = made.messages.iter().map(|(topic, sent)| self.messages_of(topic, sent, made.groups.get(topic)));
+    async fn check_messages(&self, made: &CreatedMetadata) -> Result<Vec<String>, Failure> {
+        let of_topics =
+            made.messages.iter().map(|(topic, sent)| self.check_messages_of(topic, sent, made.groups.get(topic)));
         let found: Vec<Vec<String>> = stream::iter(of_topics).buffer_unordered(TOOLS_AT_ONCE).try_collect().await?;
         Ok(found.into_iter().flatten().collect())
     }
 
     /// Checks that all messages are there, and that a group that had consumed them only gets new ones.
-    async fn messages_of(&self, topic: &str, sent: &[String], group: Option<&String>) -> Result<Vec<String>, Failure> {
+    async fn check_messages_of(
+        &self,
+        topic: &str,
+        sent: &[String],
+        group: Option<&String>,
+    ) -> Result<Vec<String>, Failure> {
         let mut differences = Vec::new();
         let mut sent = sent.to_vec();
         sent.sort();
@@ -219,7 +235,7 @@ impl Booted {
         let keyed = ["--property", "parse.key=true", "--property", "key.separator=|"];
         let lines: String = values.iter().map(|value| format!("{value}|{value}\n")).collect();
         let all: Vec<_> = arguments.into_iter().chain(keyed).collect();
-        let run = self.kafka.run(Program::ConsoleProducer, &all, &lines).await;
+        let run = self.kafka.run(KafkaProgram::ConsoleProducer, &all, &lines).await;
         run.map(drop).map_err(failed("can't produce a message"))
     }
 
@@ -237,12 +253,12 @@ impl Booted {
 
 /// Partitions without a leader although a broker other than the absent one has a replica, once all other brokers have
 /// started. All replicas were in sync when the cluster was stopped.
-async fn without_leader(address: &str, absent: NodeId) -> Result<Vec<String>, Failure> {
+async fn find_leaderless(address: &str, absent: NodeId) -> Result<Vec<String>, Failure> {
     let deadline = tokio::time::Instant::now() + SETTLED_MAX;
     loop {
         let seen =
-            partitions(address).await.map_err(|why| Failure::failed("a broker reports no partitions").why(why))?;
-        let stand_still = |it: &&PartitionSeen| it.leader.is_none() && it.replicas.iter().any(|id| *id != absent.0);
+            read_partitions(address).await.map_err(|why| Failure::failed("a broker reports no partitions").why(why))?;
+        let stand_still = |it: &&PartitionMetadata| it.leader.is_none() && it.replicas.iter().any(|id| *id != absent.0);
         let found: Vec<_> =
             seen.iter().filter(stand_still).map(|it| format!("without broker {absent}: {it}")).collect();
         if (found.is_empty() && !seen.is_empty()) || tokio::time::Instant::now() > deadline {
@@ -253,13 +269,13 @@ async fn without_leader(address: &str, absent: NodeId) -> Result<Vec<String>, Fa
 }
 
 /// The user that requests tokens.
-pub(super) fn first_user(made: &Populated) -> Result<(String, String), Failure> {
+pub(super) fn first_user(made: &CreatedMetadata) -> Result<(String, String), Failure> {
     let user =
         made.users.first().ok_or_else(|| Failure::failed("no user was created, so authentication can't be tested"))?;
     Ok((user.name.clone(), user.password.clone()))
 }
 
-pub(super) fn owners(made: &Populated) -> Vec<String> {
+pub(super) fn owners(made: &CreatedMetadata) -> Vec<String> {
     let owners: BTreeSet<_> = made.tokens.iter().map(|token| token.owner.clone()).collect();
     owners.into_iter().collect()
 }

@@ -8,7 +8,7 @@ pub(super) const SECURITY_PROTOCOLS: &str = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAI
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 
 /// ZooKeeper mode, with the migration flag and the controllers' addresses.
-pub(crate) fn in_migration_mode(properties: &mut Properties, voters: &str) {
+pub(crate) fn set_migration_mode(properties: &mut Properties, voters: &str) {
     properties.set("zookeeper.metadata.migration.enable", true);
     properties.set("controller.quorum.voters", voters);
     properties.set("controller.listener.names", "CONTROLLER");
@@ -22,14 +22,14 @@ pub(crate) fn in_migration_mode(properties: &mut Properties, voters: &str) {
 }
 
 /// Plain ZooKeeper mode again, after a rollback.
-pub(crate) fn out_of_migration_mode(properties: &mut Properties) {
+pub(crate) fn unset_migration_mode(properties: &mut Properties) {
     for key in ["zookeeper.metadata.migration.enable", "controller.quorum.voters", "controller.listener.names"] {
         properties.remove(key);
     }
 }
 
 /// KRaft mode, without ZooKeeper.
-pub(super) fn in_kraft_mode(properties: &mut Properties, id: i32) {
+pub(super) fn set_kraft_mode(properties: &mut Properties, id: i32) {
     for key in [
         "zookeeper.connect",
         "zookeeper.session.timeout.ms",

@@ -8,13 +8,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use controller::failure::Failure;
-use store_zk::backup::{Backup, Origin};
-use store_zk::znode::path::{Family, Place};
+use store_zk::backup::{BackupOrigin, ZkBackup};
+use store_zk::znode::path::{ZnodeFamily, ZnodeKind};
 
 use super::lab::failed;
 use super::populate::UNCLEAN_TOPIC;
-use super::{ClusterSpec, Lab, PASSWORD_ENCODER_SECRET, PopulateOptions, ZkModeCluster, leave_half_done, populate};
-use crate::kafka::Release;
+use super::{
+    ClusterSpec, InteropLab, PASSWORD_ENCODER_SECRET, PopulateOptions, ZkModeCluster, leave_half_done, populate,
+};
+use crate::kafka::TestedRelease;
 
 /// How often to read a tree until it no longer changes, and the pause between two reads.
 const READS_MAX: u32 = 60;
@@ -31,17 +33,17 @@ const CHROOT: &str = "/kafka";
 
 /// A cluster to capture.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Scene {
-    release: Release,
+struct CaptureScene {
+    release: TestedRelease,
     /// Whether brokers authenticate to ZooKeeper and protect their znodes.
     secure: bool,
     /// What happens after everything was created.
-    acts: &'static [Act],
+    acts: &'static [CaptureAction],
 }
 
 /// What happens to a cluster before it is captured, or captured again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Act {
+enum CaptureAction {
     Populated,
     /// A reassignment and a deletion are left unfinished.
     HalfDone,
@@ -52,49 +54,57 @@ enum Act {
 }
 
 /// All clusters to capture.
-const SCENES: [Scene; 3] = [
-    Scene { release: Release::V3_9, secure: false, acts: &[Act::Populated, Act::HalfDone, Act::Unclean] },
-    Scene { release: Release::V3_9, secure: true, acts: &[Act::Populated] },
-    Scene { release: Release::V2_4, secure: false, acts: &[Act::HalfDone, Act::Upgraded] },
+const SCENES: [CaptureScene; 3] = [
+    CaptureScene {
+        release: TestedRelease::V3_9,
+        secure: false,
+        acts: &[CaptureAction::Populated, CaptureAction::HalfDone, CaptureAction::Unclean],
+    },
+    CaptureScene { release: TestedRelease::V3_9, secure: true, acts: &[CaptureAction::Populated] },
+    CaptureScene {
+        release: TestedRelease::V2_4,
+        secure: false,
+        acts: &[CaptureAction::HalfDone, CaptureAction::Upgraded],
+    },
 ];
 
 /// A captured file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Captured {
+pub struct CapturedFile {
     /// The path of the file.
     pub file: PathBuf,
     /// Number of znodes in it, by kind of metadata.
-    pub families: BTreeMap<Family, u64>,
+    pub families: BTreeMap<ZnodeFamily, u64>,
     /// Its size, in bytes.
     pub bytes: u64,
 }
 
-impl Captured {
+impl CapturedFile {
     /// Number of znodes in it.
     pub fn znodes(&self) -> u64 {
         self.families.values().sum()
     }
 }
 
-impl Scene {
-    fn name(self, act: Act) -> String {
+impl CaptureScene {
+    fn name(self, act: CaptureAction) -> String {
         let release = self.release.version();
         let secure = if self.secure { "-secure" } else { "" };
         match act {
-            Act::Populated => format!("kafka-{release}{secure}"),
-            Act::HalfDone => format!("kafka-{release}{secure}-half-done"),
-            Act::Unclean => format!("kafka-{release}{secure}-unclean"),
-            Act::Upgraded => format!("kafka-{release}{secure}-upgraded-to-{}", Release::V3_9.version()),
+            CaptureAction::Populated => format!("kafka-{release}{secure}"),
+            CaptureAction::HalfDone => format!("kafka-{release}{secure}-half-done"),
+            CaptureAction::Unclean => format!("kafka-{release}{secure}-unclean"),
+            CaptureAction::Upgraded => format!("kafka-{release}{secure}-upgraded-to-{}", TestedRelease::V3_9.version()),
         }
     }
 
-    fn state(self, act: Act) -> &'static str {
+    fn state(self, act: CaptureAction) -> &'static str {
         match (act, self.secure) {
-            (Act::Populated, false) => "healthy",
-            (Act::Populated, true) => "healthy, with zookeeper.set.acl",
-            (Act::HalfDone, _) => "one broker of three stopped, a reassignment and a deletion under way",
-            (Act::Unclean, _) => "the broker that was stopped is back, and the others are stopped",
-            (Act::Upgraded, _) => "as it was under the old release, and then its brokers were upgraded",
+            (CaptureAction::Populated, false) => "healthy",
+            (CaptureAction::Populated, true) => "healthy, with zookeeper.set.acl",
+            (CaptureAction::HalfDone, _) => "one broker of three stopped, a reassignment and a deletion under way",
+            (CaptureAction::Unclean, _) => "the broker that was stopped is back, and the others are stopped",
+            (CaptureAction::Upgraded, _) => "as it was under the old release, and then its brokers were upgraded",
         }
     }
 }
@@ -103,7 +113,7 @@ impl Scene {
 ///
 /// # Errors
 /// A cluster does not start, one of Kafka's tools fails, or a file can't be written.
-pub async fn capture(lab: &Lab, releases: &[Release], out: &Path) -> Result<Vec<Captured>, Failure> {
+pub async fn capture(lab: &InteropLab, releases: &[TestedRelease], out: &Path) -> Result<Vec<CapturedFile>, Failure> {
     fs::create_dir_all(out)
         .map_err(|error| Failure::failed(format!("can't make {}", out.display())).because(&error))?;
     let mut captured = Vec::new();
@@ -113,8 +123,8 @@ pub async fn capture(lab: &Lab, releases: &[Release], out: &Path) -> Result<Vec<
     Ok(captured)
 }
 
-async fn play(lab: &Lab, scene: Scene, out: &Path) -> Result<Vec<Captured>, Failure> {
-    let kafka = lab.kafka(scene.release).await?;
+async fn play(lab: &InteropLab, scene: CaptureScene, out: &Path) -> Result<Vec<CapturedFile>, Failure> {
+    let kafka = lab.install_kafka(scene.release).await?;
     let mut spec = ClusterSpec::new(&kafka, BROKERS);
     CHROOT.clone_into(&mut spec.chroot);
     spec.secure = scene.secure;
@@ -125,20 +135,21 @@ async fn play(lab: &Lab, scene: Scene, out: &Path) -> Result<Vec<Captured>, Fail
     let mut captured = Vec::new();
     for &act in scene.acts {
         match act {
-            Act::Populated => {}
-            Act::HalfDone => drop(leave_half_done(lab, &mut cluster).await?),
-            Act::Unclean => elect_uncleanly(&mut cluster).await?,
-            Act::Upgraded => upgrade(lab, &mut cluster).await?,
+            CaptureAction::Populated => {}
+            CaptureAction::HalfDone => drop(leave_half_done(lab, &mut cluster).await?),
+            CaptureAction::Unclean => elect_uncleanly(&mut cluster).await?,
+            CaptureAction::Upgraded => upgrade(lab, &mut cluster).await?,
         }
-        let origin = Origin::new(scene.release.version(), scene.state(act), PASSWORD_ENCODER_SECRET);
-        captured.push(write(&still_tree(&cluster, &origin).await?, &out.join(format!("{}.jsonl", scene.name(act))))?);
+        let origin = BackupOrigin::new(scene.release.version(), scene.state(act), PASSWORD_ENCODER_SECRET);
+        captured
+            .push(write(&read_stable_tree(&cluster, &origin).await?, &out.join(format!("{}.jsonl", scene.name(act))))?);
     }
     Ok(captured)
 }
 
 /// Restarts the running brokers with the last release that can migrate, and waits until every topic has an id.
-async fn upgrade(lab: &Lab, cluster: &mut ZkModeCluster) -> Result<(), Failure> {
-    let kafka = lab.kafka(Release::V3_9).await?;
+async fn upgrade(lab: &InteropLab, cluster: &mut ZkModeCluster) -> Result<(), Failure> {
+    let kafka = lab.install_kafka(TestedRelease::V3_9).await?;
     lab.note(format_args!("upgrading its brokers to Kafka {}", kafka.release()));
     let running: Vec<usize> = (0..cluster.brokers.len())
         .filter(|&index| cluster.brokers.get(index).is_some_and(|broker| broker.pid().is_some()))
@@ -155,7 +166,7 @@ async fn upgrade(lab: &Lab, cluster: &mut ZkModeCluster) -> Result<(), Failure> 
             broker.restart().await.map_err(failed("a broker does not start after its upgrade"))?;
         }
     }
-    until_all(cluster, |place| matches!(place, Place::Topic(_)), "topic_id").await
+    wait_until_all_have(cluster, |place| matches!(place, ZnodeKind::Topic(_)), "topic_id").await
 }
 
 /// Stops the running brokers and starts the one that was stopped. A topic that allows it then gets a leader that was
@@ -166,15 +177,20 @@ async fn elect_uncleanly(cluster: &mut ZkModeCluster) -> Result<(), Failure> {
         broker.stop().await.map_err(failed("a broker does not stop"))?;
     }
     last.restart().await.map_err(failed("a broker does not start again"))?;
-    let unclean = |place: &Place<'_>| matches!(place, Place::PartitionState(topic, _) if *topic == UNCLEAN_TOPIC);
-    until_all(cluster, unclean, "leader_recovery_state").await
+    let unclean =
+        |place: &ZnodeKind<'_>| matches!(place, ZnodeKind::PartitionState(topic, _) if *topic == UNCLEAN_TOPIC);
+    wait_until_all_have(cluster, unclean, "leader_recovery_state").await
 }
 
 /// Waits until all znodes of a kind have this key.
-async fn until_all(cluster: &ZkModeCluster, kind: impl Fn(&Place<'_>) -> bool, key: &str) -> Result<(), Failure> {
+async fn wait_until_all_have(
+    cluster: &ZkModeCluster,
+    kind: impl Fn(&ZnodeKind<'_>) -> bool,
+    key: &str,
+) -> Result<(), Failure> {
     for _ in 0..POLLS_MAX {
-        let tree = still_tree(cluster, &Origin::default()).await?;
-        let mut found = tree.znodes.iter().filter(|(path, _)| kind(&Place::of(path)));
+        let tree = read_stable_tree(cluster, &BackupOrigin::default()).await?;
+        let mut found = tree.znodes.iter().filter(|(path, _)| kind(&ZnodeKind::of(path)));
         if found.all(|(_, znode)| String::from_utf8_lossy(&znode.data).contains(&format!("\"{key}\""))) {
             return Ok(());
         }
@@ -183,9 +199,9 @@ async fn until_all(cluster: &ZkModeCluster, kind: impl Fn(&Place<'_>) -> bool, k
 }
 
 /// Kafka's znodes in the cluster's ZooKeeper, once two consecutive reads are equal.
-async fn still_tree(cluster: &ZkModeCluster, origin: &Origin) -> Result<Backup, Failure> {
+async fn read_stable_tree(cluster: &ZkModeCluster, origin: &BackupOrigin) -> Result<ZkBackup, Failure> {
     let connector = cluster.zookeeper_client()?.connector()?;
-    let read = || Backup::read(connector.as_ref(), origin.clone());
+    let read = || ZkBackup::read(connector.as_ref(), origin.clone());
     let mut last = read().await?;
     for _ in 0..READS_MAX {
         tokio::time::sleep(READ_PAUSE).await;
@@ -198,22 +214,22 @@ async fn still_tree(cluster: &ZkModeCluster, origin: &Origin) -> Result<Backup, 
     Err(Failure::failed("the tree of znodes does not come to rest"))
 }
 
-fn write(tree: &Backup, file: &Path) -> Result<Captured, Failure> {
+fn write(tree: &ZkBackup, file: &Path) -> Result<CapturedFile, Failure> {
     let text = tree.to_text();
     fs::write(file, &text)
         .map_err(|error| Failure::failed(format!("can't write {}", file.display())).because(&error))?;
     let mut families = BTreeMap::new();
     for path in tree.znodes.keys() {
-        *families.entry(Place::of(path).family()).or_default() += 1;
+        *families.entry(ZnodeKind::of(path).family()).or_default() += 1;
     }
-    Ok(Captured { file: file.to_owned(), families, bytes: text.len() as u64 })
+    Ok(CapturedFile { file: file.to_owned(), families, bytes: text.len() as u64 })
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
 
-    use store_zk::backup::KeptZnode;
+    use store_zk::backup::BackupZnode;
     use store_zk::client::ZkAcl;
 
     use super::*;
@@ -240,15 +256,16 @@ mod tests {
     fn a_file_is_counted_by_family() {
         let folder = tempfile::tempdir().unwrap();
         let data = "{}".into();
-        let znode = KeptZnode { data, version: 0, cversion: 0, czxid: None, ephemeral: false, acl: ZkAcl::world_all() };
+        let znode =
+            BackupZnode { data, version: 0, cversion: 0, czxid: None, ephemeral: false, acl: ZkAcl::world_all() };
         let paths = ["/brokers/topics/a", "/brokers/topics/b", "/config/users/u", "/stranger"];
         let znodes = paths.iter().map(|path| ((*path).to_owned(), znode.clone())).collect();
-        let tree = Backup { origin: Origin::new("x", "y", "z"), znodes };
+        let tree = ZkBackup { origin: BackupOrigin::new("x", "y", "z"), znodes };
         let file = folder.path().join("x.jsonl");
         let captured = write(&tree, &file).unwrap();
         assert_eq!(captured.znodes(), 4);
-        assert_eq!(captured.families[&Place::of("/brokers/topics/a").family()], 2);
-        assert_eq!(captured.families[&Family::Unknown], 1);
-        assert_eq!(Backup::parse(&fs::read_to_string(&file).unwrap()).unwrap(), tree);
+        assert_eq!(captured.families[&ZnodeKind::of("/brokers/topics/a").family()], 2);
+        assert_eq!(captured.families[&ZnodeFamily::Unknown], 1);
+        assert_eq!(ZkBackup::parse(&fs::read_to_string(&file).unwrap()).unwrap(), tree);
     }
 }

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use controller::failure::Failure;
-use kafka_config::cluster_settings::{ACCEPT_PREFIX, Role, is_compared, role_of};
-use store_zk::client::config::{Credentials, Secret, ZkClientConfig};
+use kafka_config::cluster_settings::{ACCEPT_PREFIX, SettingOwner, is_compared, role_of};
+use store_zk::client::config::{Secret, ZkClientConfig, ZkCredentials};
 use store_zk::testkit::ZooKeeperRelease;
 use store_zk::testkit::server::ZkServer;
 
 use super::controllers_login::{ControllersLogin, SUPER_USERS};
-use super::lab::{Lab, failed, port};
-use crate::kafka::{Kafka, KafkaServer, LOCAL_JMX, Properties, Release, ServerSpec};
+use super::lab::{InteropLab, failed, reserve_port};
+use crate::kafka::{KafkaInstallation, KafkaServer, LOCAL_JMX, Properties, ServerSpec, TestedRelease};
 
 /// The secret that encrypts passwords in ZooKeeper. It protects nothing.
 pub const PASSWORD_ENCODER_SECRET: &str = "encoders-secret";
@@ -23,9 +23,9 @@ pub const TOKEN_SECRET: &str = "tokens-secret";
 #[derive(Debug, Clone)]
 pub struct ClusterSpec {
     /// The release of the tools, and of the brokers unless `brokers_of` is set.
-    pub kafka: Kafka,
+    pub kafka: KafkaInstallation,
     /// The release of the brokers, if its tools are not used here.
-    pub brokers_of: Option<Kafka>,
+    pub brokers_of: Option<KafkaInstallation>,
     /// The brokers' ids.
     pub brokers: Vec<i32>,
     /// The chroot in ZooKeeper: empty, or `/kafka`.
@@ -48,7 +48,7 @@ pub struct ClusterSpec {
 const ZOOKEEPER_USER: &str = "kafka";
 const ZOOKEEPER_PASSWORD: &str = "kafkas-secret";
 
-/// A running ZooKeeper-mode cluster. Dropping it kills its processes; its files are deleted with the [`Lab`].
+/// A running ZooKeeper-mode cluster. Dropping it kills its processes; its files are deleted with the [`InteropLab`].
 ///
 /// Each broker has a listener without authentication, whose clients are super users, and one with SCRAM
 /// (SASL_PLAINTEXT, both mechanisms), which delegation tokens need. ACLs are enabled.
@@ -59,11 +59,11 @@ pub struct ZkModeCluster {
     pub zookeeper: ZkServer,
     spec: ClusterSpec,
     folder: PathBuf,
-    ports: Vec<Ports>,
+    ports: Vec<BrokerPorts>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Ports {
+struct BrokerPorts {
     plain: u16,
     sasl: u16,
     between: u16,
@@ -71,7 +71,7 @@ struct Ports {
 
 impl ClusterSpec {
     /// A cluster of this many brokers, with ids from 0.
-    pub fn new(kafka: &Kafka, brokers: i32) -> Self {
+    pub fn new(kafka: &KafkaInstallation, brokers: i32) -> Self {
         let brokers = (0..brokers).collect();
         let (chroot, extra, login) = (String::new(), Properties::new(), ControllersLogin::default());
         Self {
@@ -88,7 +88,7 @@ impl ClusterSpec {
         }
     }
 
-    fn brokers_of(&self) -> &Kafka {
+    fn brokers_of(&self) -> &KafkaInstallation {
         self.brokers_of.as_ref().unwrap_or(&self.kafka)
     }
 }
@@ -96,8 +96,8 @@ impl ClusterSpec {
 /// The file with the brokers' credentials for ZooKeeper.
 const JAAS_FILE: &str = "zookeeper.jaas";
 
-fn zookeeper_user() -> Credentials {
-    Credentials { user: ZOOKEEPER_USER.to_owned(), password: Secret::new(ZOOKEEPER_PASSWORD.to_owned()) }
+fn zookeeper_user() -> ZkCredentials {
+    ZkCredentials { user: ZOOKEEPER_USER.to_owned(), password: Secret::new(ZOOKEEPER_PASSWORD.to_owned()) }
 }
 
 fn jaas() -> String {
@@ -110,10 +110,11 @@ impl ZkModeCluster {
     ///
     /// # Errors
     /// One of them does not start.
-    pub async fn start(lab: &Lab, name: &str, spec: ClusterSpec) -> Result<Self, Failure> {
-        let folder = lab.folder(name)?;
-        let zookeeper =
-            lab.zookeeper_with(spec.zookeeper, if spec.secure { vec![zookeeper_user()] } else { Vec::new() }).await?;
+    pub async fn start(lab: &InteropLab, name: &str, spec: ClusterSpec) -> Result<Self, Failure> {
+        let folder = lab.create_folder(name)?;
+        let zookeeper = lab
+            .start_zookeeper_with(spec.zookeeper, if spec.secure { vec![zookeeper_user()] } else { Vec::new() })
+            .await?;
         if spec.secure {
             std::fs::write(folder.join(JAAS_FILE), jaas())
                 .map_err(|error| Failure::failed(format!("can't write {JAAS_FILE}")).because(&error))?;
@@ -135,7 +136,7 @@ impl ZkModeCluster {
     /// # Errors
     /// It does not start.
     pub async fn start_broker(&mut self, id: i32) -> Result<(), Failure> {
-        let ports = Ports { plain: port()?, sasl: port()?, between: port()? };
+        let ports = BrokerPorts { plain: reserve_port()?, sasl: reserve_port()?, between: reserve_port()? };
         let properties = self.properties(id, ports);
         let mut spec = ServerSpec::new(self.spec.brokers_of(), format!("broker-{id}"), &self.folder, properties);
         spec.java.extend(LOCAL_JMX.map(str::to_owned).into_iter().filter(|_| self.spec.has_jmx));
@@ -157,9 +158,9 @@ impl ZkModeCluster {
         at.ok_or_else(|| Failure::failed(format!("there is no broker {id}")))
     }
 
-    fn properties(&self, id: i32, ports: Ports) -> Properties {
-        let Ports { plain, sasl, between } = ports;
-        let old = self.spec.kafka.release() == Release::V2_4;
+    fn properties(&self, id: i32, ports: BrokerPorts) -> Properties {
+        let BrokerPorts { plain, sasl, between } = ports;
+        let old = self.spec.kafka.release() == TestedRelease::V2_4;
         let token_key = if old { "delegation.token.master.key" } else { "delegation.token.secret.key" };
         let scram = "org.apache.kafka.common.security.scram.ScramLoginModule required;";
         let mut properties = Properties::new()
@@ -207,7 +208,7 @@ impl ZkModeCluster {
     /// [`Self::shared_settings`] for our controllers. They are the brokers' own, so those that brokers hide are accepted.
     pub fn controller_settings(&self) -> Properties {
         let shared = self.shared_settings();
-        let hidden = shared.iter().map(|(key, _)| key).filter(|key| role_of(key) == Some(Role::Hidden));
+        let hidden = shared.iter().map(|(key, _)| key).filter(|key| role_of(key) == Some(SettingOwner::Hidden));
         hidden.fold(shared.clone(), |settings, key| settings.with(&format!("{ACCEPT_PREFIX}{key}"), true))
     }
 
@@ -247,12 +248,12 @@ impl ZkModeCluster {
     }
 
     /// The release of the tools, and of the brokers unless another was set.
-    pub fn kafka(&self) -> &Kafka {
+    pub fn kafka(&self) -> &KafkaInstallation {
         &self.spec.kafka
     }
 
     /// The release of its brokers.
-    pub fn brokers_of(&self) -> &Kafka {
+    pub fn brokers_of(&self) -> &KafkaInstallation {
         self.spec.brokers_of()
     }
 

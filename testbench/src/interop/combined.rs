@@ -11,37 +11,47 @@ use kafka_protocol::messages::UnregisterBrokerRequest;
 use serde_json::Value;
 use store_kraft::log::BACKUP;
 
-use super::boot::Booted;
-use super::lab::{failed, port};
-use super::scenario::{Catalog, Scenario};
-use super::source::Source;
-use crate::harness::{Cluster, CommandOutput, Operator, Run, Setup};
-use crate::kafka::{Kafka, KafkaConnection, KafkaServer, Program, Properties, Release, ServerSpec};
+use super::boot::BootedCluster;
+use super::lab::{failed, reserve_port};
+use super::scenario::{FaultScenario, ScenarioCatalog};
+use super::source::SourceCluster;
+use crate::harness::{ClusterSetup, CommandOutput, ScenarioRun, ScriptedOperator, TestCluster};
+use crate::kafka::{
+    KafkaConnection, KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease,
+};
 
-pub(super) const COMBINED: Catalog = Catalog {
+pub(super) const COMBINED: ScenarioCatalog = ScenarioCatalog {
     name: "combined",
     scenarios: &[
-        Scenario { name: "one-of-3-9", labels: &[], run: |run| Box::pin(convert(run, Release::V3_9, 1, "confluent")) },
-        Scenario { name: "three-of-2-4", labels: &[], run: |run| Box::pin(convert(run, Release::V2_4, 3, "apache")) },
-        Scenario { name: "interrupted", labels: &[], run: |run| Box::pin(interrupt(run)) },
+        FaultScenario {
+            name: "one-of-3-9",
+            labels: &[],
+            run: |run| Box::pin(convert(run, TestedRelease::V3_9, 1, "confluent")),
+        },
+        FaultScenario {
+            name: "three-of-2-4",
+            labels: &[],
+            run: |run| Box::pin(convert(run, TestedRelease::V2_4, 3, "apache")),
+        },
+        FaultScenario { name: "interrupted", labels: &[], run: |run| Box::pin(interrupt(run)) },
     ],
     sample: &["interrupted"],
 };
 
-type Variables = BTreeMap<String, String>;
+type EnvironmentVariables = BTreeMap<String, String>;
 
 /// The containers of a cluster, by the brokers' ids from 0.
-struct Containers<'a> {
-    run: &'a Run,
-    variables: Vec<Variables>,
+struct ClusterContainers<'a> {
+    run: &'a ScenarioRun,
+    variables: Vec<EnvironmentVariables>,
     /// The addresses of their controllers.
     addresses: Vec<String>,
     export: Vec<String>,
 }
 
-impl<'a> Containers<'a> {
+impl<'a> ClusterContainers<'a> {
     /// `prefix` is that of the old image's variables, and `image` the new one.
-    fn new(run: &'a Run, settings: &[Properties], prefix: &str, image: &str) -> Result<Self, Failure> {
+    fn new(run: &'a ScenarioRun, settings: &[Properties], prefix: &str, image: &str) -> Result<Self, Failure> {
         let spell = |key: &str| {
             format!("{prefix}{}", key.replace('_', "__").replace('-', "___").replace('.', "_").to_uppercase())
         };
@@ -51,13 +61,14 @@ impl<'a> Containers<'a> {
             ["export", "--combined", "--env", image, "--zookeeper", zookeeper, "--json"].map(str::to_owned).into();
         let mut voters = Vec::new();
         for (id, settings) in settings.iter().enumerate() {
-            let variables: Variables = settings.iter().map(|(key, value)| (spell(key), value.to_owned())).collect();
+            let variables: EnvironmentVariables =
+                settings.iter().map(|(key, value)| (spell(key), value.to_owned())).collect();
             let (text, file): (String, _) =
                 (variables.iter().map(|(name, it)| format!("{name}={it}\n")).collect(), format!("{id}.env"));
             fs::write(run.folder.join(&file), text).map_err(Failure::unwritten(&run.folder))?;
             this.export.push(format!("--broker-env={id}={file}"));
             this.variables.push(variables);
-            this.addresses.push(format!("localhost:{}", port()?));
+            this.addresses.push(format!("localhost:{}", reserve_port()?));
             voters.push(format!("{id}@{}", this.addresses[id]));
         }
         this.export.push(format!("--quorum-voters={}", voters.join(",")));
@@ -66,7 +77,7 @@ impl<'a> Containers<'a> {
 
     async fn export(&self, more: &[&str]) -> Result<CommandOutput, Failure> {
         let words: Vec<_> = self.export.iter().map(String::as_str).chain(more.iter().copied()).collect();
-        Operator::with_migration_file(self.run).run(&words).await
+        ScriptedOperator::with_migration_file(self.run).run(&words).await
     }
 
     async fn require_export(&self, more: &[&str]) -> Result<Value, Failure> {
@@ -77,7 +88,7 @@ impl<'a> Containers<'a> {
     }
 
     /// Changes a container's variables as `export` has said, and returns the file that the image makes of them.
-    async fn configure(&self, id: usize, exported: &Value, kafka: &Kafka) -> Result<PathBuf, Failure> {
+    async fn configure(&self, id: usize, exported: &Value, kafka: &KafkaInstallation) -> Result<PathBuf, Failure> {
         let (old, changes) = (&self.variables[id], &exported["environments"][id.to_string()]);
         let mut new = old.clone();
         new.retain(|name, _| !changes["remove"].as_array().is_some_and(|all| all.iter().any(|it| it == name)));
@@ -87,13 +98,13 @@ impl<'a> Containers<'a> {
             new.insert(name.clone(), former.cloned().unwrap_or(value));
         }
         let folder = self.run.folder.join(format!("container-{id}"));
-        self.run.shell(&format!(
+        self.run.run_shell(&format!(
             "mkdir -p container-{id}/default container-{id}/mounted && cd container-{id}/default && touch server.properties && \
              echo '{{Configuration: {{Loggers: {{Root: {{}}}}}}}}' | tee log4j2.yaml >tools-log4j2.yaml"
         ))?;
         let mut wrapper = tokio::process::Command::new(kafka.java());
         wrapper
-            .args(kafka.arguments(Program::DockerWrapper, &[]).map_err(Failure::failed)?)
+            .args(kafka.arguments(KafkaProgram::DockerWrapper, &[]).map_err(Failure::failed)?)
             .envs(new)
             .current_dir(&folder);
         wrapper
@@ -112,20 +123,21 @@ impl<'a> Containers<'a> {
 }
 
 /// A cluster with every kind of metadata. It goes back once before it goes on.
-async fn convert(run: &Run, old: Release, brokers: i32, image: &str) -> Result<(), Failure> {
-    let (old, new) = (run.lab.kafka(old).await?, run.lab.kafka(Release::V4).await?);
+async fn convert(run: &ScenarioRun, old: TestedRelease, brokers: i32, image: &str) -> Result<(), Failure> {
+    let (old, new) = (run.lab.install_kafka(old).await?, run.lab.install_kafka(TestedRelease::V4).await?);
     let name = run.folder.join("cluster").display().to_string();
-    let mut source = Source::start(&run.lab, &name, &old, &new, brokers, 6).await?;
+    let mut source = SourceCluster::start(&run.lab, &name, &old, &new, brokers, 6).await?;
     let settings: Vec<_> = source.cluster.brokers.iter().map(|it| it.spec().properties.clone()).collect();
-    let mut containers = Containers::new(run, &settings, "KAFKA_", image)?;
+    let mut containers = ClusterContainers::new(run, &settings, "KAFKA_", image)?;
     let alive = containers.export(&[]).await?;
     run.check("a cluster that runs is refused", alive.was_refused(), "it is");
     containers.export.push(format!("--zookeeper-config={name}/broker-0.properties"));
 
     source.cluster.stop_brokers().await?;
     // Kafka deletes its lock file when it stops.
-    let list_files =
-        || source.files().map(|all| Vec::from_iter(all.into_iter().filter(|(path, _)| !path.ends_with(".lock"))));
+    let list_files = || {
+        source.digest_files().map(|all| Vec::from_iter(all.into_iter().filter(|(path, _)| !path.ends_with(".lock"))))
+    };
     let files = list_files()?;
     containers.require_export(&[]).await?;
     containers.require_export(&["--undo"]).await?;
@@ -139,8 +151,8 @@ async fn convert(run: &Run, old: Release, brokers: i32, image: &str) -> Result<(
         let file = Some(containers.configure(id, &exported, &new).await?);
         nodes.push(KafkaServer::launch(ServerSpec { file, ..spec }).map_err(failed("a node does not start"))?);
     }
-    let booted = Booted::of_nodes(nodes, &source.cluster, &new).await?;
-    let differences = booted.differences(&source.expected(&exported), &source.made).await?;
+    let booted = BootedCluster::wait_for_nodes(nodes, &source.cluster, &new).await?;
+    let differences = booted.find_differences(&source.expected(&exported), &source.made).await?;
     let (shown, messages): (usize, usize) =
         (source.before.counts().values().sum(), source.made.messages.values().map(Vec::len).sum());
     let seen = format!("{shown} things that tools show, {messages} messages {}", differences.join("; "));
@@ -149,7 +161,7 @@ async fn convert(run: &Run, old: Release, brokers: i32, image: &str) -> Result<(
         differences.is_empty(),
         seen.trim_end(),
     );
-    let strays = run.shell("find cluster -name '*-stray'")?;
+    let strays = run.run_shell("find cluster -name '*-stray'")?;
     let written = exported["without_topic_id"].as_array().map_or(0, Vec::len);
     run.check("no replica is set aside", strays.is_empty(), format_args!("{written} topic ids were written {strays}"));
     let stranger = async {
@@ -167,20 +179,20 @@ async fn convert(run: &Run, old: Release, brokers: i32, image: &str) -> Result<(
 }
 
 /// The two states that a kill can leave, from Bitnami's variables to Apache's.
-async fn interrupt(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+async fn interrupt(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("before", &[&[0, 1], &[1, 0]], 100).await?;
     // Only the broker that is left unconverted can lead it.
     cluster.fill_topic("alone", &[&[1]], 100).await?;
     let settings: Vec<_> = cluster.brokers.iter().map(|it| it.settings.clone()).collect();
-    let containers = Containers::new(run, &settings, "KAFKA_CFG_", "apache")?;
-    let export_until = async |cluster: &mut Cluster<'_>, converted: usize| {
+    let containers = ClusterContainers::new(run, &settings, "KAFKA_CFG_", "apache")?;
+    let export_until = async |cluster: &mut TestCluster<'_>, converted: usize| {
         for broker in &mut cluster.brokers {
             broker.stop().await?;
         }
         let exported = containers.require_export(&[]).await?;
         for id in converted..2 {
-            run.shell(&format!("cd broker-{id}-disk-0 && cp {BACKUP} meta.properties"))?;
+            run.run_shell(&format!("cd broker-{id}-disk-0 && cp {BACKUP} meta.properties"))?;
         }
         Ok::<_, Failure>(exported)
     };
@@ -191,7 +203,7 @@ async fn interrupt(run: &Run) -> Result<(), Failure> {
     cluster.check_works().await?;
 
     run.step("it is repeated, ends after the first meta.properties, and the new release starts");
-    let (exported, new) = (export_until(&mut cluster, 1).await?, run.lab.kafka(Release::V4).await?);
+    let (exported, new) = (export_until(&mut cluster, 1).await?, run.lab.install_kafka(TestedRelease::V4).await?);
     cluster.zookeeper.server.kill();
     for (id, broker) in cluster.brokers.iter_mut().enumerate() {
         broker.launch_release(&new, Some(containers.configure(id, &exported, &new).await?))?;

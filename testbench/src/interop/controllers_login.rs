@@ -1,5 +1,5 @@
 //! The security of the controllers' listener: all clients authenticate with SASL PLAIN, optionally over TLS. With TLS,
-//! brokers use the same security among themselves, or certificates, or an [`Issuer`], which clients then use too.
+//! brokers use the same security among themselves, or certificates, or an [`CredentialIssuer`], which clients then use too.
 //! Kerberos replaces PLAIN at the controllers' listener as well.
 
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use kafka_config::controller_config::keys;
 use kafka_config::jaas::PLAIN_MODULE;
 
 use super::broker_mode::SECURITY_PROTOCOLS;
-use super::issuer::{ADMIN as USER, GUEST, IMPOSTOR, Issuer};
+use super::issuer::{ADMIN as USER, CredentialIssuer, GUEST, IMPOSTOR};
 use crate::kafka::{ControllersSecurity, Properties, write_private};
 
 /// The super user's password. It protects nothing.
@@ -34,7 +34,7 @@ const GUESTS_PASSWORD: &str = "guests-secret";
 
 /// The identity of a client that sends a request to a controller.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Caller {
+pub(super) enum CallerIdentity {
     SuperUser,
     /// It is authenticated, and no ACL allows it anything.
     WithoutRights,
@@ -49,7 +49,7 @@ pub(super) struct ControllersLogin {
     certificates: Option<PathBuf>,
     /// Whether brokers authenticate to each other with mTLS, in place of passwords.
     by_certificate: bool,
-    issuer: Option<Arc<Issuer>>,
+    issuer: Option<Arc<CredentialIssuer>>,
 }
 
 impl ControllersLogin {
@@ -57,13 +57,13 @@ impl ControllersLogin {
     ///
     /// # Errors
     /// There is no `openssl`, or it fails.
-    pub(super) fn over_tls(folder: &Path) -> Result<Self, Failure> {
+    pub(super) fn set_up_tls(folder: &Path) -> Result<Self, Failure> {
         let key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
-        openssl(folder, &format!("req -x509 {key} -days 30 -subj /CN=authority -keyout ca.key -out ca.pem"))?;
-        openssl(folder, &format!("req {key} -subj /CN=localhost -keyout own.key -out own.csr"))?;
+        run_openssl(folder, &format!("req -x509 {key} -days 30 -subj /CN=authority -keyout ca.key -out ca.pem"))?;
+        run_openssl(folder, &format!("req {key} -subj /CN=localhost -keyout own.key -out own.csr"))?;
         let unwritten = |error| Failure::failed(format!("can't write into {}", folder.display())).because(&error);
         std::fs::write(folder.join("extensions"), "subjectAltName=DNS:localhost,IP:127.0.0.1\n").map_err(unwritten)?;
-        openssl(
+        run_openssl(
             folder,
             "x509 -req -in own.csr -CA ca.pem -CAkey ca.key -CAcreateserial -days 30 -extfile extensions -out own.crt",
         )?;
@@ -90,7 +90,7 @@ impl ControllersLogin {
     ///
     /// # Errors
     /// The settings of clients can't be written.
-    pub(super) fn with_issuer(self, issuer: Issuer) -> Result<Self, Failure> {
+    pub(super) fn with_issuer(self, issuer: CredentialIssuer) -> Result<Self, Failure> {
         let authorities = self.authorities().unwrap_or_default();
         for user in [USER, GUEST, IMPOSTOR] {
             let client = issuer
@@ -103,12 +103,12 @@ impl ControllersLogin {
         Ok(Self { issuer: Some(Arc::new(issuer)), ..self })
     }
 
-    pub(super) fn issuer(&self) -> Option<&Issuer> {
+    pub(super) fn issuer(&self) -> Option<&CredentialIssuer> {
         self.issuer.as_deref()
     }
 
-    fn kdc(&self) -> Option<&Issuer> {
-        self.issuer().filter(|issuer| matches!(issuer, Issuer::Kdc(_)))
+    fn kdc(&self) -> Option<&CredentialIssuer> {
+        self.issuer().filter(|issuer| matches!(issuer, CredentialIssuer::Kdc(_)))
     }
 
     fn client_file(&self, user: &str) -> PathBuf {
@@ -157,7 +157,7 @@ impl ControllersLogin {
             let known: Vec<_> = protocols.split(',').filter(|entry| !entry.starts_with("CONTROLLER:")).collect();
             properties.set(PROTOCOL_MAP, known.join(","));
         }
-        let mechanism = self.issuer().map_or(wire::PLAIN, Issuer::mechanism);
+        let mechanism = self.issuer().map_or(wire::PLAIN, CredentialIssuer::mechanism);
         properties.set("sasl.mechanism.inter.broker.protocol", mechanism);
         if let Some(issuer) = self.issuer() {
             let others = properties.get("sasl.enabled.mechanisms").unwrap_or_default();
@@ -184,7 +184,7 @@ impl ControllersLogin {
     /// The settings of a broker; also those of a controller, except for its certificate.
     pub(super) fn set_in(&self, properties: &mut Properties) {
         properties.set(PROTOCOL_MAP, self.protocols());
-        let mechanism = self.kdc().map_or(wire::PLAIN, Issuer::mechanism);
+        let mechanism = self.kdc().map_or(wire::PLAIN, CredentialIssuer::mechanism);
         properties.set("sasl.mechanism.controller.protocol", mechanism);
         properties.set("listener.name.controller.sasl.enabled.mechanisms", mechanism);
         match self.kdc() {
@@ -233,33 +233,33 @@ impl ControllersLogin {
     ///
     /// # Errors
     /// This program was built without TLS.
-    pub(super) fn security(&self, caller: Caller) -> Result<ControllersSecurity, Failure> {
+    pub(super) fn security(&self, caller: CallerIdentity) -> Result<ControllersSecurity, Failure> {
         if self.kdc().is_some() { self.by_issuer(caller) } else { self.by_password(caller) }
     }
 
     /// As [`Self::security`], for the listener between brokers; `None` if that has no SASL.
-    pub(super) fn among_brokers(&self, caller: Caller) -> Option<Result<ControllersSecurity, Failure>> {
+    pub(super) fn among_brokers(&self, caller: CallerIdentity) -> Option<Result<ControllersSecurity, Failure>> {
         let has_sasl = self.certificates.is_some() && !self.by_certificate;
         has_sasl.then(|| if self.issuer.is_some() { self.by_issuer(caller) } else { self.by_password(caller) })
     }
 
-    fn by_issuer(&self, caller: Caller) -> Result<ControllersSecurity, Failure> {
+    fn by_issuer(&self, caller: CallerIdentity) -> Result<ControllersSecurity, Failure> {
         let user = match caller {
-            Caller::SuperUser => USER,
-            Caller::WithoutRights => GUEST,
-            Caller::Impostor => IMPOSTOR,
-            Caller::NotLoggedIn => return self.by_password(caller),
+            CallerIdentity::SuperUser => USER,
+            CallerIdentity::WithoutRights => GUEST,
+            CallerIdentity::Impostor => IMPOSTOR,
+            CallerIdentity::NotLoggedIn => return self.by_password(caller),
         };
         let channel = broker_service::settings::channel_security(&self.client_file(user))?;
         Ok(ControllersSecurity { channel, protocol: kafka_config::SecurityProtocol { tls: true, sasl: true }.number() })
     }
 
-    fn by_password(&self, caller: Caller) -> Result<ControllersSecurity, Failure> {
+    fn by_password(&self, caller: CallerIdentity) -> Result<ControllersSecurity, Failure> {
         let user = match caller {
-            Caller::Impostor => Some((USER, GUESTS_PASSWORD)),
-            Caller::SuperUser => Some((USER, PASSWORD)),
-            Caller::WithoutRights => Some((GUEST, GUESTS_PASSWORD)),
-            Caller::NotLoggedIn => None,
+            CallerIdentity::Impostor => Some((USER, GUESTS_PASSWORD)),
+            CallerIdentity::SuperUser => Some((USER, PASSWORD)),
+            CallerIdentity::WithoutRights => Some((GUEST, GUESTS_PASSWORD)),
+            CallerIdentity::NotLoggedIn => None,
         };
         let mut channel = ChannelSecurity::default();
         if let Some((user, password)) = user {
@@ -282,7 +282,7 @@ fn users() -> String {
 }
 
 /// Runs `openssl`, and returns its output.
-pub(super) fn openssl(folder: &Path, line: &str) -> Result<Vec<u8>, Failure> {
+pub(super) fn run_openssl(folder: &Path, line: &str) -> Result<Vec<u8>, Failure> {
     let failed = || Failure::failed("no certificates can be made").next("install openssl");
     let output = Command::new("openssl").args(line.split(' ')).current_dir(folder).output();
     let output = output.map_err(|error| failed().because(&error))?;

@@ -1,40 +1,40 @@
 //! The findings of a part.
 
-use controller::failure::Fields;
+use controller::failure::FailureFields;
 use serde::Serialize;
 
 /// The findings of a part. The part passes if none of them is a problem.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Findings {
+pub struct PartFindings {
     lines: Vec<String>,
-    fields: Fields,
+    fields: FailureFields,
     broken: Vec<String>,
     not_run: Vec<String>,
 }
 
-impl Findings {
+impl PartFindings {
     /// No findings yet.
     pub fn new() -> Self {
         Self::default()
     }
 
     /// Adds a line for people.
-    pub fn say(&mut self, line: impl Into<String>) {
+    pub fn add_line(&mut self, line: impl Into<String>) {
         self.lines.push(line.into());
     }
 
     /// Adds a field for programs.
-    pub fn field(&mut self, key: &str, value: impl Serialize) {
+    pub fn add_field(&mut self, key: &str, value: impl Serialize) {
         self.fields.insert(key.to_owned(), serde_json::to_value(value).unwrap_or_default());
     }
 
     /// Adds a problem.
-    pub fn broken(&mut self, what: impl Into<String>) {
+    pub fn add_problem(&mut self, what: impl Into<String>) {
         self.broken.push(what.into());
     }
 
     /// Adds something that should have run and did not.
-    pub fn not_run(&mut self, what: impl Into<String>) {
+    pub fn add_not_run(&mut self, what: impl Into<String>) {
         self.not_run.push(what.into());
     }
 
@@ -49,7 +49,7 @@ impl Findings {
     }
 
     /// The fields for programs.
-    pub fn fields(&self) -> &Fields {
+    pub fn fields(&self) -> &FailureFields {
         &self.fields
     }
 

@@ -3,27 +3,27 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use controller::failure::{Failure, blocking};
+use controller::failure::{Failure, run_blocking};
 use local_process::free_port;
-use store_zk::client::config::Credentials;
+use store_zk::client::config::ZkCredentials;
 use store_zk::testkit::ZooKeeperRelease;
 use store_zk::testkit::server::{ServerOptions, ZkServer};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 use zk2kraft::cli::Shell;
 
-use crate::kafka::{Kafka, Program, Release};
+use crate::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
 use crate::zookeeper::start_zookeeper;
 
 /// The environment of one run. Its folder is deleted with it.
-pub struct Lab {
+pub struct InteropLab {
     shell: Shell,
     folder: TempDir,
     /// Java options for all of Kafka's programs.
     pub(super) java: Vec<String>,
 }
 
-impl Lab {
+impl InteropLab {
     /// Creates a temporary folder.
     ///
     /// # Errors
@@ -48,7 +48,7 @@ impl Lab {
     ///
     /// # Errors
     /// It can't be created, or exists already.
-    pub fn folder(&self, name: &str) -> Result<PathBuf, Failure> {
+    pub fn create_folder(&self, name: &str) -> Result<PathBuf, Failure> {
         let folder = self.folder.path().join(name);
         let made = std::fs::create_dir(&folder);
         made.map_err(|error| Failure::failed(format!("can't make {}", folder.display())).because(&error))?;
@@ -64,12 +64,13 @@ impl Lab {
     ///
     /// # Errors
     /// Java or Maven is missing, or the download fails, with what to do.
-    pub async fn kafka(&self, release: Release) -> Result<Kafka, Failure> {
+    pub async fn install_kafka(&self, release: TestedRelease) -> Result<KafkaInstallation, Failure> {
         let shell = self.shell.clone();
         let none = move |reason| Failure::failed(format!("there is no Kafka {release} to ask")).why(reason);
-        let kafka =
-            blocking("can't look for Kafka", move || Kafka::find(release, &|line| shell.note(line)).map_err(none))
-                .await?;
+        let kafka = run_blocking("can't look for Kafka", move || {
+            KafkaInstallation::find(release, &|line| shell.note(line)).map_err(none)
+        })
+        .await?;
         Ok(kafka.with_options(&self.java))
     }
 
@@ -77,20 +78,24 @@ impl Lab {
     ///
     /// # Errors
     /// As for [`Self::kafka`], or the agent refuses that release.
-    pub(crate) async fn kafka_beside(&self, old: Release, release: Release) -> Result<Kafka, Failure> {
-        let (kafka, folder) = (self.kafka(release).await?, self.agent_folder(release));
+    pub(crate) async fn install_kafka_beside(
+        &self,
+        old: TestedRelease,
+        release: TestedRelease,
+    ) -> Result<KafkaInstallation, Failure> {
+        let (kafka, folder) = (self.install_kafka(release).await?, self.agent_folder(release));
         if !old.needs_agent() {
             return Ok(kafka);
         }
         let (libs, jar) = (kafka.folder().join("lib"), folder.join("agent.jar"));
         if !jar.exists() {
-            blocking("the agent was not built", move || zk2kraft::agent::build(&libs, &folder)).await?;
+            run_blocking("the agent was not built", move || zk2kraft::agent::build(&libs, &folder)).await?;
         }
         Ok(kafka.with_agent(&jar))
     }
 
     /// Where that agent is built.
-    pub(crate) fn agent_folder(&self, release: Release) -> PathBuf {
+    pub(crate) fn agent_folder(&self, release: TestedRelease) -> PathBuf {
         self.path().join(format!("agent-{release}"))
     }
 
@@ -98,15 +103,19 @@ impl Lab {
     ///
     /// # Errors
     /// It can't be found or started.
-    pub async fn zookeeper(&self) -> Result<ZkServer, Failure> {
-        self.zookeeper_with(ZooKeeperRelease::default(), Vec::new()).await
+    pub async fn start_zookeeper(&self) -> Result<ZkServer, Failure> {
+        self.start_zookeeper_with(ZooKeeperRelease::default(), Vec::new()).await
     }
 
     /// A new, empty ZooKeeper of this release, to which these users can authenticate.
     ///
     /// # Errors
     /// It can't be found or started.
-    pub async fn zookeeper_with(&self, release: ZooKeeperRelease, sasl: Vec<Credentials>) -> Result<ZkServer, Failure> {
+    pub async fn start_zookeeper_with(
+        &self,
+        release: ZooKeeperRelease,
+        sasl: Vec<ZkCredentials>,
+    ) -> Result<ZkServer, Failure> {
         // Sessions of real brokers need up to 60 s to survive on a busy machine.
         let tick = std::time::Duration::from_secs(3);
         start_zookeeper(ServerOptions { release, tick, sasl, ..ServerOptions::default() }, &self.shell).await
@@ -117,7 +126,7 @@ impl Lab {
 ///
 /// # Errors
 /// There is none.
-pub(crate) fn port() -> Result<u16, Failure> {
+pub(crate) fn reserve_port() -> Result<u16, Failure> {
     free_port().map_err(|error| Failure::failed("there is no free port").because(&error))
 }
 
@@ -135,16 +144,16 @@ fn not_raised(reason: String) -> Failure {
 }
 
 /// For example `4.4`.
-fn release_line(kafka: &Kafka) -> &'static str {
+fn release_line(kafka: &KafkaInstallation) -> &'static str {
     let version = kafka.release().version();
     version.rsplit_once('.').map_or(version, |(line, _)| line)
 }
 
 /// Raises metadata.version to the newest of a release. Returns the new version.
-pub(crate) async fn raise_metadata_version(kafka: &Kafka, bootstrap: &str) -> Result<String, Failure> {
+pub(crate) async fn raise_metadata_version(kafka: &KafkaInstallation, bootstrap: &str) -> Result<String, Failure> {
     let upgrade = ["--bootstrap-server", bootstrap, "upgrade", "--release-version", release_line(kafka)];
     let deadline = Instant::now() + VOTERS_KNOWN_WITHIN;
-    while let Err(reason) = kafka.run(Program::Features, &upgrade, "").await {
+    while let Err(reason) = kafka.run(KafkaProgram::Features, &upgrade, "").await {
         if !reason.contains("not all of the voters support it") || Instant::now() > deadline {
             return Err(not_raised(reason));
         }
@@ -154,10 +163,12 @@ pub(crate) async fn raise_metadata_version(kafka: &Kafka, bootstrap: &str) -> Re
 }
 
 /// Returns metadata.version, which must be the newest of this release.
-pub(crate) async fn read_metadata_version(kafka: &Kafka, bootstrap: &str) -> Result<String, Failure> {
+pub(crate) async fn read_metadata_version(kafka: &KafkaInstallation, bootstrap: &str) -> Result<String, Failure> {
     let line = release_line(kafka);
-    let shown =
-        kafka.run(Program::Features, &["--bootstrap-server", bootstrap, "describe"], "").await.map_err(not_raised)?;
+    let shown = kafka
+        .run(KafkaProgram::Features, &["--bootstrap-server", bootstrap, "describe"], "")
+        .await
+        .map_err(not_raised)?;
     let level = shown.lines().find(|line| line.contains("metadata.version"));
     let level = level.and_then(|line| line.split("FinalizedVersionLevel: ").nth(1)?.split_whitespace().next());
     match level {

@@ -1,6 +1,6 @@
 //! Tests with Apache Kafka: real ZooKeeper, real brokers and controllers, on the loopback and in temporary folders.
 //!
-//! Each [`Part`] tests one question, in its own module. It returns [`Findings`], which decide whether it passes.
+//! Each [`InteropPart`] tests one question, in its own module. It returns [`PartFindings`], which decide whether it passes.
 //! [`ZkModeCluster`] is a cluster as Kafka ran before KRaft. Everything that is started here ends when its value is
 //! dropped.
 
@@ -31,18 +31,21 @@ mod scenario;
 mod source;
 mod view;
 
-pub use self::boot::{BootSpec, Booted};
-pub use self::capture::{Captured, capture};
+pub use self::boot::{BootSpec, BootedCluster};
+pub use self::capture::{CapturedFile, capture};
 pub use self::cluster::{ClusterSpec, PASSWORD_ENCODER_SECRET, TOKEN_SECRET, ZkModeCluster};
-pub(crate) use self::configurations::{Shape, shapes};
-pub use self::findings::Findings;
-pub use self::kafka_tests::{Judged, KafkaTestsOptions};
-pub use self::lab::Lab;
-pub use self::online::{Login, MessagesSeen, OnlineOptions, Phase, Tour, Whose, tour};
-pub use self::part::{Part, PartOptions, PartReport, Verdict};
+pub(crate) use self::configurations::{SampleConfiguration, load_configurations};
+pub use self::findings::PartFindings;
+pub use self::kafka_tests::{ControllerUnderTest, KafkaTestsOptions};
+pub use self::lab::InteropLab;
+pub use self::online::{
+    ControllerKind, LoginMechanism, MessageCounts, MigrationPhase, OnlineOptions, TourReport, run_tour,
+};
+pub use self::part::{InteropPart, PartOptions, PartReport, PartVerdict};
 pub use self::populate::{
-    AclEntry, Grant, HalfDone, MadeBrokerConfig, MadeQuota, MadeToken, MadeTopic, MadeUser, Pattern, PopulateOptions,
-    Populated, QuotaEntity, Resource, consume, leave_half_done, populate,
+    AclGrant, CreatedAcl, CreatedMetadata, GrantPattern, GrantResource, PendingOperations, PopulateOptions,
+    PopulatedBrokerConfig, PopulatedQuota, PopulatedToken, PopulatedTopic, PopulatedUser, QuotaSubject, consume,
+    leave_half_done, populate,
 };
 pub use self::scenario::ScenarioOptions;
-pub use self::view::{ClusterAddress, View, login};
+pub use self::view::{ClusterAddress, ClusterListing, write_login};

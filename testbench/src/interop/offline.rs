@@ -2,40 +2,46 @@
 
 use controller::failure::Failure;
 
-use super::boot::Booted;
+use super::boot::BootedCluster;
 use super::lab::raise_metadata_version;
-use super::source::Source;
-use super::{Findings, Lab, PartOptions};
-use crate::kafka::Release;
+use super::source::SourceCluster;
+use super::{InteropLab, PartFindings, PartOptions};
+use crate::kafka::TestedRelease;
 
 /// Number of partitions of the largest topic.
 const PARTITIONS: i32 = 12;
 
-pub(super) async fn run(lab: &Lab, options: PartOptions) -> Result<Findings, Failure> {
-    let mut findings = Findings::new();
-    let sources: &[Release] = if options.quick { &[Release::V3_9] } else { &[Release::V3_9, Release::V2_4] };
+pub(super) async fn run(lab: &InteropLab, options: PartOptions) -> Result<PartFindings, Failure> {
+    let mut findings = PartFindings::new();
+    let sources: &[TestedRelease] =
+        if options.quick { &[TestedRelease::V3_9] } else { &[TestedRelease::V3_9, TestedRelease::V2_4] };
     for source in sources {
-        straight_ahead(lab, *source, if options.quick { 2 } else { 3 }, &mut findings).await?;
+        export_and_boot(lab, *source, if options.quick { 2 } else { 3 }, &mut findings).await?;
     }
     Ok(findings)
 }
 
 /// A cluster of an old release is filled, stopped, exported, and served by the newest.
-async fn straight_ahead(lab: &Lab, old: Release, brokers: i32, findings: &mut Findings) -> Result<(), Failure> {
-    let (old, new) = (lab.kafka(old).await?, lab.kafka(Release::V4).await?);
+async fn export_and_boot(
+    lab: &InteropLab,
+    old: TestedRelease,
+    brokers: i32,
+    findings: &mut PartFindings,
+) -> Result<(), Failure> {
+    let (old, new) = (lab.install_kafka(old).await?, lab.install_kafka(TestedRelease::V4).await?);
     let name = format!("offline-{}", old.release());
-    let mut source = Source::start(lab, &name, &old, &new, brokers, PARTITIONS).await?;
+    let mut source = SourceCluster::start(lab, &name, &old, &new, brokers, PARTITIONS).await?;
     source.stop().await?;
     let exported = source.export(lab, findings).await?;
     lab.note(format_args!("booting Kafka {} on it", new.release()));
-    let mut booted = Booted::start(&source.boot(&new, &exported)).await?;
-    for difference in booted.differences(&source.expected(&exported.object), &source.made).await? {
-        findings.broken(format!("{}: {difference}", old.release()));
+    let mut booted = BootedCluster::start(&source.boot(&new, &exported)).await?;
+    for difference in booted.find_differences(&source.expected(&exported.object), &source.made).await? {
+        findings.add_problem(format!("{}: {difference}", old.release()));
     }
     let level = raise_metadata_version(&new, booted.bootstrap()).await?;
     booted.stop().await?;
     let shown = source.before.counts();
-    findings.say(format!(
+    findings.add_line(format!(
         "Kafka {} serves what Kafka {} made in ZooKeeper mode: {} records, and {} things that its tools show as before; metadata \
          version then raised to {level}",
         new.release(),
@@ -44,7 +50,7 @@ async fn straight_ahead(lab: &Lab, old: Release, brokers: i32, findings: &mut Fi
         shown.values().sum::<usize>(),
     ));
     let of = |field: &str| exported.object[field].clone();
-    findings.field(
+    findings.add_field(
         &format!("from_{}", old.release()),
         serde_json::json!({
             "export_seconds": of("seconds"),

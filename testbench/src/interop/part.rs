@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::ValueEnum;
-use controller::failure::{Failure, Fields};
+use controller::failure::{Failure, FailureFields};
 use serde::Serialize;
 use zk2kraft::wording::FailureText as _;
 
@@ -13,13 +13,13 @@ use super::faults::FAULTS;
 use super::hostile::ATTACKS;
 use super::kinds::KINDS;
 use super::{
-    Findings, KafkaTestsOptions, Lab, OnlineOptions, ScenarioOptions, configurations, differential, kafka_reads,
-    kafka_tests, offline, online, reads_kafka,
+    InteropLab, KafkaTestsOptions, OnlineOptions, PartFindings, ScenarioOptions, configurations, differential,
+    kafka_reads, kafka_tests, offline, online, reads_kafka,
 };
 
 /// A part of the tests with Kafka, in the order of a full run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Part {
+pub enum InteropPart {
     /// Clients of several languages and ages fare in each stage as `check` has predicted
     Clients,
     /// Stopped brokers become nodes with both roles, configured by the variables of a container
@@ -65,7 +65,7 @@ pub struct PartOptions {
 
 /// The result of a part.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Verdict {
+pub enum PartVerdict {
     /// Everything ran, without problems.
     Holds,
     /// There are problems.
@@ -78,15 +78,15 @@ pub enum Verdict {
 #[derive(Debug, Clone)]
 pub struct PartReport {
     /// The part that was run.
-    pub part: Part,
+    pub part: InteropPart,
     /// The result.
-    pub verdict: Verdict,
+    pub verdict: PartVerdict,
     /// How long it took, in seconds.
     pub seconds: f64,
     /// The findings as text, for people.
     pub lines: Vec<String>,
     /// The findings as fields, for programs.
-    pub fields: Fields,
+    pub fields: FailureFields,
 }
 
 #[derive(Serialize)]
@@ -96,10 +96,10 @@ struct PartObject<'a> {
     reasons: &'a [String],
     seconds: f64,
     #[serde(flatten)]
-    fields: &'a Fields,
+    fields: &'a FailureFields,
 }
 
-impl Part {
+impl InteropPart {
     /// The name on the command line and in reports.
     pub fn name(self) -> &'static str {
         match self {
@@ -134,7 +134,7 @@ impl Part {
     }
 
     /// Runs the part to its end.
-    pub async fn run(self, lab: &Lab, options: PartOptions) -> PartReport {
+    pub async fn run(self, lab: &InteropLab, options: PartOptions) -> PartReport {
         let started = std::time::Instant::now();
         let found = match self {
             Self::Clients => CLIENTS.run(lab, &options.scenarios, options.quick).await,
@@ -156,17 +156,17 @@ impl Part {
 
 impl PartReport {
     /// The report of a part that ended. If it failed on the way, it counts as not run.
-    fn new(part: Part, found: Result<Findings, Failure>, seconds: f64) -> Self {
+    fn new(part: InteropPart, found: Result<PartFindings, Failure>, seconds: f64) -> Self {
         let (lines, fields, verdict) = match found {
-            Err(failure) => (Vec::new(), Fields::new(), Verdict::NotRun(failure.lines())),
+            Err(failure) => (Vec::new(), FailureFields::new(), PartVerdict::NotRun(failure.lines())),
             Ok(findings) => {
                 let (broken, not_run) = (findings.what_is_broken(), findings.what_did_not_run());
                 let verdict = if !broken.is_empty() {
-                    Verdict::Broken(broken.iter().chain(not_run).cloned().collect())
+                    PartVerdict::Broken(broken.iter().chain(not_run).cloned().collect())
                 } else if !not_run.is_empty() {
-                    Verdict::NotRun(not_run.to_vec())
+                    PartVerdict::NotRun(not_run.to_vec())
                 } else {
-                    Verdict::Holds
+                    PartVerdict::Holds
                 };
                 (findings.lines().to_vec(), findings.fields().clone(), verdict)
             }
@@ -176,15 +176,15 @@ impl PartReport {
 
     /// Whether it ran and passed.
     pub fn holds(&self) -> bool {
-        self.verdict == Verdict::Holds
+        self.verdict == PartVerdict::Holds
     }
 
     /// The result in a word, with the reasons.
     pub fn result(&self) -> (&'static str, &[String]) {
         match &self.verdict {
-            Verdict::Holds => ("holds", &[]),
-            Verdict::Broken(reasons) => ("broken", reasons),
-            Verdict::NotRun(reasons) => ("not run", reasons),
+            PartVerdict::Holds => ("holds", &[]),
+            PartVerdict::Broken(reasons) => ("broken", reasons),
+            PartVerdict::NotRun(reasons) => ("not run", reasons),
         }
     }
 
@@ -203,24 +203,24 @@ mod tests {
 
     #[test]
     fn a_part_holds_only_if_all_of_it_ran_and_is_right() {
-        let report = |findings| PartReport::new(Part::Offline, Ok(findings), 1.0);
-        let mut findings = Findings::new();
-        findings.field("topics", 7);
+        let report = |findings| PartReport::new(InteropPart::Offline, Ok(findings), 1.0);
+        let mut findings = PartFindings::new();
+        findings.add_field("topics", 7);
         assert!(report(findings.clone()).holds());
-        findings.not_run("no Java");
-        assert_eq!(report(findings.clone()).verdict, Verdict::NotRun(vec!["no Java".to_owned()]));
-        findings.broken("a topic is missing");
+        findings.add_not_run("no Java");
+        assert_eq!(report(findings.clone()).verdict, PartVerdict::NotRun(vec!["no Java".to_owned()]));
+        findings.add_problem("a topic is missing");
         let both = vec!["a topic is missing".to_owned(), "no Java".to_owned()];
-        assert_eq!(report(findings).verdict, Verdict::Broken(both));
-        let failed = PartReport::new(Part::Offline, Err(Failure::failed("no Maven")), 1.0);
+        assert_eq!(report(findings).verdict, PartVerdict::Broken(both));
+        let failed = PartReport::new(InteropPart::Offline, Err(Failure::failed("no Maven")), 1.0);
         assert_eq!(failed.result().0, "not run");
     }
 
     #[test]
     fn a_part_as_an_object_has_its_name_result_and_fields() {
-        let mut findings = Findings::new();
-        findings.field("topics", 7);
-        let object = PartReport::new(Part::ReadsKafka, Ok(findings), 1.23).object();
+        let mut findings = PartFindings::new();
+        findings.add_field("topics", 7);
+        let object = PartReport::new(InteropPart::ReadsKafka, Ok(findings), 1.23).object();
         let expected = serde_json::json!(
             {"part": "reads-kafka", "result": "holds", "reasons": [], "seconds": 1.2, "topics": 7}
         );

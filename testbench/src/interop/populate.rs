@@ -5,8 +5,8 @@
 
 mod acls;
 mod calls;
+mod created_metadata;
 mod half_done;
-mod made;
 mod plan;
 
 use std::collections::BTreeMap;
@@ -14,18 +14,18 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
-use self::calls::{Call, Tools};
-pub use self::half_done::{HalfDone, leave_half_done};
-pub use self::made::{
-    AclEntry, Grant, MadeBrokerConfig, MadeQuota, MadeToken, MadeTopic, MadeUser, Pattern, Populated, QuotaEntity,
-    Resource,
+use self::calls::{ToolAddresses, ToolInvocation};
+pub use self::created_metadata::{
+    AclGrant, CreatedAcl, CreatedMetadata, GrantPattern, GrantResource, PopulatedBrokerConfig, PopulatedQuota,
+    PopulatedToken, PopulatedTopic, PopulatedUser, QuotaSubject,
 };
+pub use self::half_done::{PendingOperations, leave_half_done};
 pub(super) use self::plan::UNCLEAN_TOPIC;
 use controller::failure::Failure;
 
 use super::lab::failed;
-use super::{Lab, ZkModeCluster};
-use crate::kafka::{Kafka, Release};
+use super::{InteropLab, ZkModeCluster};
+use crate::kafka::{KafkaInstallation, TestedRelease};
 
 /// Number of tools that run at the same time. Most of their time is the start of Java.
 const TOOLS_AT_ONCE: usize = 3;
@@ -57,11 +57,15 @@ impl Default for PopulateOptions {
 ///
 /// # Errors
 /// A tool fails, or a consumer does not get the messages that were sent.
-pub async fn populate(lab: &Lab, cluster: &ZkModeCluster, options: &PopulateOptions) -> Result<Populated, Failure> {
+pub async fn populate(
+    lab: &InteropLab,
+    cluster: &ZkModeCluster,
+    options: &PopulateOptions,
+) -> Result<CreatedMetadata, Failure> {
     let kafka = cluster.kafka();
     lab.note(format_args!("making every kind of metadata with the tools of Kafka {}", kafka.release()));
     let mut made = plan::plan(kafka.release(), &broker_ids(cluster), options);
-    let tools = Tools::of(cluster);
+    let tools = ToolAddresses::of(cluster);
     run_all(kafka, tools.first(&made)).await?;
     run_all(kafka, tools.second(&made)).await?;
     consume_all(cluster, &made).await?;
@@ -74,7 +78,7 @@ pub async fn populate(lab: &Lab, cluster: &ZkModeCluster, options: &PopulateOpti
 /// # Errors
 /// The consumer fails, or does not get all messages within a minute.
 pub async fn consume(
-    kafka: &Kafka,
+    kafka: &KafkaInstallation,
     bootstrap: &str,
     topic: &str,
     group: &str,
@@ -97,18 +101,18 @@ fn broker_ids(cluster: &ZkModeCluster) -> Vec<i32> {
     ids.filter_map(|id| id.parse().ok()).collect()
 }
 
-async fn run(kafka: &Kafka, call: &Call) -> Result<String, Failure> {
+async fn run(kafka: &KafkaInstallation, call: &ToolInvocation) -> Result<String, Failure> {
     kafka.run(call.program, &call.arguments, &call.input).await.map_err(failed("one of Kafka's tools fails"))
 }
 
 /// Runs calls that do not depend on each other.
-async fn run_all(kafka: &Kafka, calls: Vec<Call>) -> Result<(), Failure> {
+async fn run_all(kafka: &KafkaInstallation, calls: Vec<ToolInvocation>) -> Result<(), Failure> {
     let runs = calls.into_iter().map(|call| async move { run(kafka, &call).await.map(drop) });
     stream::iter(runs).buffer_unordered(TOOLS_AT_ONCE).try_collect().await
 }
 
 /// Consumes the messages of each topic with a separate group, whose offsets are kept.
-async fn consume_all(cluster: &ZkModeCluster, made: &Populated) -> Result<(), Failure> {
+async fn consume_all(cluster: &ZkModeCluster, made: &CreatedMetadata) -> Result<(), Failure> {
     let bootstrap = cluster.bootstrap();
     for (topic, group) in &made.groups {
         let mut sent = made.messages.get(topic).cloned().unwrap_or_default();
@@ -120,22 +124,26 @@ async fn consume_all(cluster: &ZkModeCluster, made: &Populated) -> Result<(), Fa
     Ok(())
 }
 
-async fn make_tokens(cluster: &ZkModeCluster, tools: &Tools, made: &mut Populated) -> Result<(), Failure> {
+async fn make_tokens(
+    cluster: &ZkModeCluster,
+    tools: &ToolAddresses,
+    made: &mut CreatedMetadata,
+) -> Result<(), Failure> {
     let logins: BTreeMap<_, _> = made.users.iter().map(|user| (user.name.clone(), user.password.clone())).collect();
-    let login = |user: &str| -> Result<calls::Login, Failure> {
+    let login = |user: &str| -> Result<calls::ScramClientFile, Failure> {
         let password = logins.get(user).map(String::as_str).unwrap_or_default();
-        calls::Login::write(cluster.folder(), user, password)
+        calls::ScramClientFile::write(cluster.folder(), user, password)
             .map_err(|error| Failure::failed(format!("can't write the login of {user}")).because(&error))
     };
     for wanted in plan::tokens(cluster.kafka().release()) {
         let call = tools.create_token(&login(wanted.requester)?, &wanted);
-        let printed = logged_in(cluster.kafka(), &call).await?;
+        let printed = run_logged_in(cluster.kafka(), &call).await?;
         let token = wanted.made(&printed).ok_or_else(|| {
             // The output is not shown, because it contains the token's secret.
             Failure::failed("the tool of delegation tokens printed no token")
         })?;
         if wanted.renewed {
-            logged_in(cluster.kafka(), &tools.renew_token(&login(wanted.requester)?, &token)).await?;
+            run_logged_in(cluster.kafka(), &tools.renew_token(&login(wanted.requester)?, &token)).await?;
         }
         made.tokens.push(token);
     }
@@ -145,7 +153,7 @@ async fn make_tokens(cluster: &ZkModeCluster, tools: &Tools, made: &mut Populate
 /// Runs a tool for delegation tokens as a user that was created a moment ago. Brokers in migration mode forward the
 /// request over their plaintext listener, where tokens are refused, unless they are the active controller. So the tool
 /// must reach that broker.
-async fn logged_in(kafka: &Kafka, call: &Call) -> Result<String, Failure> {
+async fn run_logged_in(kafka: &KafkaInstallation, call: &ToolInvocation) -> Result<String, Failure> {
     let mut tried = 1;
     loop {
         match run(kafka, call).await {
@@ -157,6 +165,6 @@ async fn logged_in(kafka: &Kafka, call: &Call) -> Result<String, Failure> {
 }
 
 /// Whether a release's tools use ZooKeeper for users, client ids and topic configs.
-fn over_zookeeper(release: Release) -> bool {
-    release == Release::V2_4
+fn over_zookeeper(release: TestedRelease) -> bool {
+    release == TestedRelease::V2_4
 }

@@ -11,15 +11,15 @@ use sha2::{Digest as _, Sha256};
 use store_zk::client::config::ZkClientConfig;
 use store_zk::client::{ReadOutcome, ZkOp, ZkRead, ZkSession};
 use store_zk::testkit::ZooKeeperRelease;
-use store_zk::znode::path::{self, Place};
+use store_zk::znode::path::{self, ZnodeKind};
 use store_zk::znode::topic::TopicZnode;
 
 use super::boot::{BootSpec, first_user, owners};
 use super::lab::failed;
-use super::view::{ClusterAddress, View, login};
-use super::{ClusterSpec, Findings, Lab, PopulateOptions, Populated, ZkModeCluster, populate};
-use crate::kafka::{Kafka, Release};
-use crate::own::{finished, output, this_program};
+use super::view::{ClusterAddress, ClusterListing, write_login};
+use super::{ClusterSpec, CreatedMetadata, InteropLab, PartFindings, PopulateOptions, ZkModeCluster, populate};
+use crate::kafka::{KafkaInstallation, TestedRelease};
+use crate::subprocess::{run_for_output, run_to_success, this_program};
 
 /// The id of the controller that takes over.
 const NODE_ID: i32 = 3000;
@@ -28,33 +28,33 @@ const NODE_ID: i32 = 3000;
 const READS_PER_REQUEST: usize = 500;
 
 /// The result of an export.
-pub(super) struct Exported {
+pub(super) struct ExportResult {
     pub(super) dir: PathBuf,
     /// The JSON output of the verb.
     pub(super) object: Value,
 }
 
 /// A ZooKeeper-mode cluster with every kind of metadata, and its initial state.
-pub(super) struct Source {
+pub(super) struct SourceCluster {
     pub(super) cluster: ZkModeCluster,
-    pub(super) made: Populated,
-    pub(super) before: View,
+    pub(super) made: CreatedMetadata,
+    pub(super) before: ClusterListing,
     brokers: Vec<i32>,
 }
 
-impl Source {
+impl SourceCluster {
     /// Starts a cluster, fills it, and records its state with the tools of `judge`. Its first broker has two log
     /// directories.
     pub(super) async fn start(
-        lab: &Lab,
+        lab: &InteropLab,
         name: &str,
-        kafka: &Kafka,
-        judge: &Kafka,
+        kafka: &KafkaInstallation,
+        judge: &KafkaInstallation,
         brokers: i32,
         partitions: i32,
     ) -> Result<Self, Failure> {
         let mut spec = ClusterSpec::new(kafka, brokers);
-        if kafka.release() == Release::V2_4 {
+        if kafka.release() == TestedRelease::V2_4 {
             spec.zookeeper = ZooKeeperRelease::V3_5;
         }
         let mut cluster = ZkModeCluster::start(lab, name, spec).await?;
@@ -73,11 +73,11 @@ impl Source {
             kafka: judge,
             bootstrap: cluster.bootstrap(),
             sasl_bootstrap: cluster.sasl_bootstrap(),
-            login: login(cluster.folder(), "before", &user, &password, false)?,
+            login: write_login(cluster.folder(), "before", &user, &password, false)?,
             owners: owners(&made),
-            is_old: kafka.release() == Release::V2_4,
+            is_old: kafka.release() == TestedRelease::V2_4,
         };
-        let before = View::of(&asked).await?;
+        let before = ClusterListing::capture(&asked).await?;
         if let Some(kind) = before.empty() {
             return Err(Failure::failed(format!("Kafka's tools show no {kind}, so nothing could be compared")));
         }
@@ -90,7 +90,7 @@ impl Source {
         self.cluster.stop_brokers().await?;
         let client = ZkClientConfig::from_connect_string(&self.cluster.zookeeper_connect())?;
         let session = client.connector()?.connect().await?;
-        let written = all_in_sync(session.as_ref()).await;
+        let written = mark_all_in_sync(session.as_ref()).await;
         session.close().await?;
         written
     }
@@ -107,7 +107,7 @@ impl Source {
     }
 
     /// The command for the verb, with the arguments for this cluster.
-    pub(super) fn command(&self, dir: &Path, more: &[&str]) -> Result<tokio::process::Command, Failure> {
+    pub(super) fn build_command(&self, dir: &Path, more: &[&str]) -> Result<tokio::process::Command, Failure> {
         let mut command = this_program("export")?;
         let configs = self.configs();
         let first = configs.first().ok_or_else(|| Failure::failed("the cluster has no broker"))?;
@@ -116,29 +116,29 @@ impl Source {
         for config in &configs {
             command.arg("--broker-config").arg(config);
         }
-        // See `Booted::start`.
+        // See `BootedCluster::start`.
         if let [_, .., last] = self.brokers.as_slice() {
             command.args(["--absent-broker", &last.to_string()]);
         }
-        if self.cluster.kafka().release() == Release::V2_4 {
+        if self.cluster.kafka().release() == TestedRelease::V2_4 {
             command.arg("--make-topic-ids");
         }
         Ok(command)
     }
 
-    pub(super) fn boot<'a>(&'a self, kafka: &'a Kafka, exported: &'a Exported) -> BootSpec<'a> {
+    pub(super) fn boot<'a>(&'a self, kafka: &'a KafkaInstallation, exported: &'a ExportResult) -> BootSpec<'a> {
         BootSpec {
             kafka,
             folder: self.cluster.folder(),
             controller_dir: &exported.dir,
             node_id: NodeId(NODE_ID),
             configs: self.configs(),
-            is_old: self.cluster.kafka().release() == Release::V2_4,
+            is_old: self.cluster.kafka().release() == TestedRelease::V2_4,
         }
     }
 
     /// The expected state after the export: the initial one, without the configs that the export reports as removed.
-    pub(super) fn expected(&self, object: &Value) -> View {
+    pub(super) fn expected(&self, object: &Value) -> ClusterListing {
         let changes = object["config_changes"].as_array().cloned().unwrap_or_default();
         let changed: Vec<String> = changes
             .iter()
@@ -154,73 +154,82 @@ impl Source {
 
     /// Exports the cluster as an operator would: first a dry run, then the real one, with a check that nothing else was
     /// changed.
-    pub(super) async fn export(&self, lab: &Lab, findings: &mut Findings) -> Result<Exported, Failure> {
+    pub(super) async fn export(&self, lab: &InteropLab, findings: &mut PartFindings) -> Result<ExportResult, Failure> {
         let dir = self.cluster.folder().join("controller");
-        let (znodes, files) = (self.znodes().await?, self.files()?);
+        let (znodes, files) = (self.read_znodes().await?, self.digest_files()?);
         lab.note("export --dry-run");
-        let tried = finished("the dry run", self.command(&dir, &["--dry-run", "--convert-brokers"])?).await?;
-        if dir.exists() || self.files()? != files {
-            findings.broken("a dry run wrote something");
+        let tried =
+            run_to_success("the dry run", self.build_command(&dir, &["--dry-run", "--convert-brokers"])?).await?;
+        if dir.exists() || self.digest_files()? != files {
+            findings.add_problem("a dry run wrote something");
         }
         let aside = self.cluster.folder().join("aside");
         let lacks_topic_ids = tried["without_topic_id"].as_array().is_some_and(|it| !it.is_empty());
-        let (status, alone) = output(self.command(&aside, &[])?).await?;
+        let (status, alone) = run_for_output(self.build_command(&aside, &[])?).await?;
         if status.code() != Some(if lacks_topic_ids { 3 } else { 0 }) {
-            findings
-                .broken(format!("the export alone must be refused if replicas lack topic ids, and only then: {alone}"));
+            findings.add_problem(format!(
+                "the export alone must be refused if replicas lack topic ids, and only then: {alone}"
+            ));
         }
-        if self.files()? != files {
-            findings.broken("an export without the option to convert the brokers' directories changed them");
+        if self.digest_files()? != files {
+            findings.add_problem("an export without the option to convert the brokers' directories changed them");
         }
         lab.note("export");
-        let object = finished("the export", self.command(&dir, &["--convert-brokers"])?).await?;
+        let object = run_to_success("the export", self.build_command(&dir, &["--convert-brokers"])?).await?;
         for field in ["records", "by_type", "files"] {
             if tried[field] != object[field] {
-                findings
-                    .broken(format!("{field} of the dry run are {}, and {} were written", tried[field], object[field]));
+                findings.add_problem(format!(
+                    "{field} of the dry run are {}, and {} were written",
+                    tried[field], object[field]
+                ));
             }
         }
         for file in object["files"].as_array().into_iter().flatten().filter_map(Value::as_str) {
             if !Path::new(file).is_file() {
-                findings.broken(format!("{file} should have been written, but is missing"));
+                findings.add_problem(format!("{file} should have been written, but is missing"));
             }
         }
-        self.untouched(&files, &object, findings)?;
-        if self.znodes().await? != znodes {
-            findings.broken("the content of ZooKeeper has changed");
+        self.check_untouched(&files, &object, findings)?;
+        if self.read_znodes().await? != znodes {
+            findings.add_problem("the content of ZooKeeper has changed");
         }
-        let (status, again) = output(self.command(&dir, &["--convert-brokers"])?).await?;
+        let (status, again) = run_for_output(self.build_command(&dir, &["--convert-brokers"])?).await?;
         if status.code() != Some(3) || !again["error"].as_str().is_some_and(|error| error.contains("formatted already"))
         {
-            findings.broken(format!("a second export into the same directory was not refused: {again}"));
+            findings.add_problem(format!("a second export into the same directory was not refused: {again}"));
         }
-        Ok(Exported { dir, object })
+        Ok(ExportResult { dir, object })
     }
 
     /// Checks that every file that the export did not name is unchanged, and that each backup equals the old
     /// `meta.properties`.
-    fn untouched(&self, before: &Files, object: &Value, findings: &mut Findings) -> Result<(), Failure> {
+    fn check_untouched(
+        &self,
+        before: &FileContents,
+        object: &Value,
+        findings: &mut PartFindings,
+    ) -> Result<(), Failure> {
         let named: Vec<&str> = object["files"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-        let after = self.files()?;
+        let after = self.digest_files()?;
         for (path, hash) in before {
             let name = path.display().to_string();
             let is_lock = path.file_name().is_some_and(|name| name == ".lock");
             if after.get(path) != Some(hash) && !is_lock && !named.contains(&name.as_str()) {
-                findings.broken(format!("{name} was changed unexpectedly"));
+                findings.add_problem(format!("{name} was changed unexpectedly"));
             }
         }
         for dir in self.log_dirs() {
             let original = before.get(&dir.join("meta.properties"));
             if original.is_none() || after.get(&dir.join(store_kraft::log::BACKUP)) != original {
-                findings.broken(format!("{} has no true copy of meta.properties", dir.display()));
+                findings.add_problem(format!("{} has no true copy of meta.properties", dir.display()));
             }
         }
         Ok(())
     }
 
     /// A digest of each file in the log directories.
-    pub(super) fn files(&self) -> Result<Files, Failure> {
-        let mut files = Files::new();
+    pub(super) fn digest_files(&self) -> Result<FileContents, Failure> {
+        let mut files = FileContents::new();
         let mut folders = self.log_dirs();
         let unreadable = |error: std::io::Error| Failure::failed("can't read a log directory").because(&error);
         while let Some(folder) = folders.pop() {
@@ -238,20 +247,20 @@ impl Source {
     }
 
     /// The data and versions of all znodes.
-    async fn znodes(&self) -> Result<BTreeMap<String, (Vec<u8>, i64)>, Failure> {
+    async fn read_znodes(&self) -> Result<BTreeMap<String, (Vec<u8>, i64)>, Failure> {
         let client = ZkClientConfig::from_connect_string(&self.cluster.zookeeper_connect())?;
         let session = client.connector()?.connect().await?;
-        let tree = tree(session.as_ref()).await;
+        let tree = read_tree(session.as_ref()).await;
         session.close().await?;
         tree
     }
 }
 
 /// Marks every replica as in sync.
-async fn all_in_sync(session: &dyn ZkSession) -> Result<(), Failure> {
+async fn mark_all_in_sync(session: &dyn ZkSession) -> Result<(), Failure> {
     let unreadable = |what: String| Failure::failed("a znode of the cluster can't be understood").why(what);
-    for (path, (data, _)) in tree(session).await? {
-        let Place::Topic(topic) = Place::of(&path) else { continue };
+    for (path, (data, _)) in read_tree(session).await? {
+        let ZnodeKind::Topic(topic) = ZnodeKind::of(&path) else { continue };
         let found = TopicZnode::decode(&data).map_err(|error| unreadable(error.at(&path).to_string()))?;
         for (partition, assignment) in found.partitions {
             let state_path = path::partition_state(topic, partition);
@@ -265,9 +274,9 @@ async fn all_in_sync(session: &dyn ZkSession) -> Result<(), Failure> {
     Ok(())
 }
 
-type Files = BTreeMap<PathBuf, Vec<u8>>;
+type FileContents = BTreeMap<PathBuf, Vec<u8>>;
 
-async fn tree(session: &dyn ZkSession) -> Result<BTreeMap<String, (Vec<u8>, i64)>, Failure> {
+async fn read_tree(session: &dyn ZkSession) -> Result<BTreeMap<String, (Vec<u8>, i64)>, Failure> {
     let mut tree = BTreeMap::new();
     let mut paths = vec!["/".to_owned()];
     while !paths.is_empty() {

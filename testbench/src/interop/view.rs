@@ -8,7 +8,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use sha2::{Digest as _, Sha256};
 
 use super::lab::failed;
-use crate::kafka::{Kafka, Program, Properties};
+use crate::kafka::{KafkaInstallation, KafkaProgram, Properties};
 
 /// Number of tools that run at the same time.
 const TOOLS_AT_ONCE: usize = 3;
@@ -17,7 +17,7 @@ const TOOLS_AT_ONCE: usize = 3;
 #[derive(Debug, Clone)]
 pub struct ClusterAddress<'a> {
     /// The release of the tools.
-    pub kafka: &'a Kafka,
+    pub kafka: &'a KafkaInstallation,
     /// The address of the listener without authentication.
     pub bootstrap: String,
     /// The address of the listener with SCRAM.
@@ -33,14 +33,14 @@ pub struct ClusterAddress<'a> {
 
 /// The tools' output, by kind.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct View(BTreeMap<&'static str, BTreeSet<String>>);
+pub struct ClusterListing(BTreeMap<&'static str, BTreeSet<String>>);
 
 /// Writes the settings of a client that authenticates with SCRAM to a file in `folder`. For a delegation token, the
 /// user is the token's id and the password is its HMAC.
 ///
 /// # Errors
 /// The file can't be written.
-pub fn login(folder: &Path, name: &str, user: &str, password: &str, is_token: bool) -> Result<PathBuf, Failure> {
+pub fn write_login(folder: &Path, name: &str, user: &str, password: &str, is_token: bool) -> Result<PathBuf, Failure> {
     let token = if is_token { " tokenauth=\"true\"" } else { "" };
     let module = "org.apache.kafka.common.security.scram.ScramLoginModule required";
     let properties = Properties::new()
@@ -55,26 +55,26 @@ pub fn login(folder: &Path, name: &str, user: &str, password: &str, is_token: bo
 }
 
 /// Parses a kind of output.
-type Lines = fn(&str) -> BTreeSet<String>;
+type OutputParser = fn(&str) -> BTreeSet<String>;
 
-impl View {
+impl ClusterListing {
     /// Runs all tools against a cluster.
     ///
     /// # Errors
     /// One of the tools fails.
-    pub async fn of(asked: &ClusterAddress<'_>) -> Result<Self, Failure> {
-        let mut calls: Vec<(&'static str, Program, Vec<String>, Lines)> = Vec::new();
+    pub async fn capture(asked: &ClusterAddress<'_>) -> Result<Self, Failure> {
+        let mut calls: Vec<(&'static str, KafkaProgram, Vec<String>, OutputParser)> = Vec::new();
         let at = |arguments: &[&str]| -> Vec<String> {
             let all = ["--bootstrap-server", &asked.bootstrap].into_iter().chain(arguments.iter().copied());
             all.map(str::to_owned).collect()
         };
-        let of_topics: Lines = if asked.is_old { topics_without_ids } else { topics };
-        calls.push(("topics", Program::Topics, at(&["--describe"]), of_topics));
-        calls.push(("acls", Program::Acls, at(&["--list"]), acls));
-        let of_brokers: Lines = if asked.is_old { broker_configs_of_old } else { broker_configs };
-        let of_tokens: Lines = if asked.is_old { tokens_of_old } else { tokens_of };
-        let mut describe = |kind: &'static str, entity: &[&str], lines: Lines| {
-            calls.push((kind, Program::Configs, at(&[&["--describe"], entity].concat()), lines));
+        let of_topics: OutputParser = if asked.is_old { topics_without_ids } else { topics };
+        calls.push(("topics", KafkaProgram::Topics, at(&["--describe"]), of_topics));
+        calls.push(("acls", KafkaProgram::Acls, at(&["--list"]), acls));
+        let of_brokers: OutputParser = if asked.is_old { broker_configs_of_old } else { broker_configs };
+        let of_tokens: OutputParser = if asked.is_old { tokens_of_old } else { tokens_of };
+        let mut describe = |kind: &'static str, entity: &[&str], lines: OutputParser| {
+            calls.push((kind, KafkaProgram::Configs, at(&[&["--describe"], entity].concat()), lines));
         };
         // The configs of each running broker, and the defaults.
         describe("brokers", &["--entity-type", "brokers"], of_brokers);
@@ -89,7 +89,7 @@ impl View {
             .map(str::to_owned)
             .to_vec();
         tokens.extend(asked.owners.iter().flat_map(|owner| ["--owner-principal".to_owned(), owner.clone()]));
-        calls.push(("tokens", Program::DelegationTokens, tokens, of_tokens));
+        calls.push(("tokens", KafkaProgram::DelegationTokens, tokens, of_tokens));
         let runs = calls.into_iter().map(|(kind, program, arguments, lines)| async move {
             let printed =
                 asked.kafka.run(program, &arguments, "").await.map_err(failed("one of Kafka's tools fails"))?;
@@ -314,7 +314,7 @@ mod tests {
 
     #[test]
     fn what_is_lost_and_what_is_new_are_told_apart() {
-        let view = |lines: &[&str]| View([("users", set(lines))].into());
+        let view = |lines: &[&str]| ClusterListing([("users", set(lines))].into());
         let (mut before, after) = (view(&["a", "b", "old"]), view(&["b", "c"]));
         before.forget(|kind, line| kind == "users" && line == "old");
         assert_eq!(before.differences(&after), ["users: lost: a", "users: not there before: c"]);

@@ -12,7 +12,7 @@ pub(super) struct ClassArchive(PathBuf);
 /// Among all processes that start servers of a release, only one records the archive. The lock disappears with its
 /// owner.
 #[derive(Debug)]
-pub(super) struct Recording {
+pub(super) struct ArchiveRecording {
     part: PathBuf,
     archive: PathBuf,
     _lock: File,
@@ -37,17 +37,17 @@ impl ClassArchive {
 
     /// Makes a server that is about to start record its classes; `None` if the archive exists or another process
     /// records it.
-    pub(super) fn record(&self) -> Option<Recording> {
+    pub(super) fn record(&self) -> Option<ArchiveRecording> {
         let lock = File::create(self.0.with_extension("lock")).ok()?;
         // The previous owner of the lock may have written it.
         if lock.try_lock().is_err() || self.0.exists() {
             return None;
         }
-        Some(Recording { part: self.0.with_extension("part"), archive: self.0.clone(), _lock: lock })
+        Some(ArchiveRecording { part: self.0.with_extension("part"), archive: self.0.clone(), _lock: lock })
     }
 }
 
-impl Recording {
+impl ArchiveRecording {
     /// The option for Java.
     pub(super) fn option(&self) -> String {
         format!("-XX:ArchiveClassesAtExit={}", self.part.display())

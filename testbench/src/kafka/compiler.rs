@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use store_zk::testkit::Artifact;
+use store_zk::testkit::MavenArtifact;
 
 use super::tail;
 
@@ -11,8 +11,8 @@ use super::tail;
 const TAIL_LINES: usize = 8;
 
 /// The compiler's own jar, which must be among those that it compiles against.
-pub(crate) fn compiler_artifact() -> Artifact {
-    Artifact::new("org.eclipse.jdt", "ecj", "3.36.0")
+pub(crate) fn compiler_artifact() -> MavenArtifact {
+    MavenArtifact::new("org.eclipse.jdt", "ecj", "3.36.0")
 }
 
 /// Compiles `sources`, each a file's name and its text, against the class path `jars`. Returns the folder of the classes,

@@ -10,8 +10,8 @@ use store_zk::testkit::{class_path, find_java, maven_jars};
 use tokio::io::AsyncWriteExt as _;
 
 use super::KafkaDump;
-use super::classes::{ClassArchive, Recording};
-use super::release::{Program, Release};
+use super::classes::{ArchiveRecording, ClassArchive};
+use super::release::{KafkaProgram, TestedRelease};
 
 /// A tool that takes longer than this is considered hung.
 const TOOL_MAX: Duration = Duration::from_secs(180);
@@ -24,8 +24,8 @@ const TAIL_LINES: usize = 12;
 
 /// A release that is ready to run. It is cheap to clone.
 #[derive(Debug, Clone)]
-pub struct Kafka {
-    release: Release,
+pub struct KafkaInstallation {
+    release: TestedRelease,
     java: Arc<str>,
     class_path: Arc<str>,
     classes: ClassArchive,
@@ -37,7 +37,7 @@ pub struct Kafka {
     agent: Option<String>,
 }
 
-impl Kafka {
+impl KafkaInstallation {
     /// Finds the jars of a release, or downloads them with Maven, which is installed if it is missing and we are
     /// allowed to. `say` is called before each of these.
     ///
@@ -45,7 +45,7 @@ impl Kafka {
     ///
     /// # Errors
     /// Java or Maven is missing, or the download fails. The error contains what to install.
-    pub fn find(release: Release, say: &dyn Fn(&str)) -> Result<Self, String> {
+    pub fn find(release: TestedRelease, say: &dyn Fn(&str)) -> Result<Self, String> {
         let java = find_java().ok_or(
             "there is no Java in JAVA_HOME or on the PATH: install Java 17 (on Debian: apt-get install \
              openjdk-17-jre-headless)",
@@ -93,7 +93,7 @@ impl Kafka {
     }
 
     /// The release.
-    pub fn release(&self) -> Release {
+    pub fn release(&self) -> TestedRelease {
         self.release
     }
 
@@ -108,7 +108,7 @@ impl Kafka {
     }
 
     /// Has a server record its classes, unless it has plug-ins or the agent, without which the archive would not fit.
-    pub(super) fn record_classes(&self) -> Option<Recording> {
+    pub(super) fn record_classes(&self) -> Option<ArchiveRecording> {
         (self.plugins.is_empty() && self.agent.is_none()).then(|| self.classes.record()).flatten()
     }
 
@@ -117,13 +117,13 @@ impl Kafka {
     ///
     /// # Errors
     /// The release has no such program.
-    pub(crate) fn arguments(&self, program: Program, options: &[&str]) -> Result<Vec<String>, String> {
+    pub(crate) fn arguments(&self, program: KafkaProgram, options: &[&str]) -> Result<Vec<String>, String> {
         let class = self.release.main_class(program);
         let class = class.ok_or_else(|| format!("Kafka {} has no program {program:?}", self.release))?;
         let quick = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"];
         let mut arguments = self.classes.options();
         arguments.extend_from_slice(&self.options);
-        arguments.extend(self.agent.clone().filter(|_| program == Program::Server));
+        arguments.extend(self.agent.clone().filter(|_| program == KafkaProgram::Server));
         arguments.extend(quick.iter().chain(options).chain(&["-cp", &self.class_path, class]).map(|&it| it.to_owned()));
         Ok(arguments)
     }
@@ -133,7 +133,12 @@ impl Kafka {
     ///
     /// # Errors
     /// It can't be run, takes longer than three minutes, or fails. The message contains the end of its output.
-    pub async fn run<A: AsRef<OsStr>>(&self, program: Program, arguments: &[A], input: &str) -> Result<String, String> {
+    pub async fn run<A: AsRef<OsStr>>(
+        &self,
+        program: KafkaProgram,
+        arguments: &[A],
+        input: &str,
+    ) -> Result<String, String> {
         let failed = |reason: String| format!("{program:?} of Kafka {}: {reason}", self.release);
         let mut command = tokio::process::Command::new(&*self.java);
         command.args(self.arguments(program, &[TOOL_HEAP])?).args(arguments).kill_on_drop(true);
@@ -166,7 +171,7 @@ impl Kafka {
     pub async fn dump_files(&self, files: &[PathBuf]) -> Result<Vec<KafkaDump>, String> {
         let names: Vec<String> = files.iter().map(|file| file.display().to_string()).collect();
         let names = names.join(",");
-        let printed = self.run(Program::DumpLog, &["--cluster-metadata-decoder", "--files", &names], "").await?;
+        let printed = self.run(KafkaProgram::DumpLog, &["--cluster-metadata-decoder", "--files", &names], "").await?;
         let dumps = KafkaDump::parse_all(&printed).map_err(|reason| format!("Kafka's dump of {names}: {reason}"))?;
         if dumps.len() == files.len() {
             return Ok(dumps);

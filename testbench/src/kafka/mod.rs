@@ -1,21 +1,21 @@
 //! Apache Kafka itself, in real releases from Maven: it checks what we write, and writes what we read.
 //!
-//! - [`Release`] and [`Program`]: the releases, and the programs in each;
-//! - [`Kafka`] finds the jars of a release and runs its tools;
+//! - [`TestedRelease`] and [`KafkaProgram`]: the releases, and the programs in each;
+//! - [`KafkaInstallation`] finds the jars of a release and runs its tools;
 //! - [`KafkaServer`] is a running broker or controller;
 //! - [`KafkaDump`] is the parsed output of `DumpLogSegments`;
-//! - [`agree`] compares it with the output of our `dump-log` for the same file;
-//! - [`partitions`] asks a broker for the leader and the replicas of each partition, and [`quorum_leader`] asks
+//! - [`dump_comparison`] compares it with the output of our `dump-log` for the same file;
+//! - [`partitions`] asks a broker for the leader and the replicas of each partition, and [`find_quorum_leader`] asks
 //!   controllers for their leader;
 //! - `OffsetLedger` commits offsets, and finds out whether they are still there;
 //! - [`StandIn`] only registers with a controller in place of a broker; those in [`crate::stand_in`] also answer;
 //! - [`KafkaConnection`] sends requests to any server that speaks the protocol.
 
 pub(crate) mod acl;
-pub mod agree;
 mod classes;
 pub(crate) mod compiler;
 mod dump;
+pub mod dump_comparison;
 mod install;
 pub(crate) mod log_dir;
 mod offsets;
@@ -28,12 +28,12 @@ mod stand_in;
 mod wire;
 
 pub use self::dump::{FilePlace, KafkaBatch, KafkaDump, KafkaRecord, RecordText};
-pub use self::install::Kafka;
+pub use self::install::KafkaInstallation;
 pub(crate) use self::install::tail;
 pub(crate) use self::offsets::OffsetLedger;
-pub use self::partitions::{MetadataSeen, PartitionSeen, metadata, partitions};
-pub use self::quorum::{ControllersSecurity, quorum_leader};
-pub use self::release::{Program, Release};
+pub use self::partitions::{ClusterMetadata, PartitionMetadata, read_metadata, read_partitions};
+pub use self::quorum::{ControllersSecurity, find_quorum_leader};
+pub use self::release::{KafkaProgram, TestedRelease};
 pub use self::server::{KafkaServer, ServerSpec};
 pub use self::stand_in::StandIn;
 pub use self::wire::KafkaConnection;

@@ -8,7 +8,7 @@ use kafka_protocol::messages::{FindCoordinatorRequest, GroupId, OffsetCommitRequ
 use kafka_protocol::protocol::StrBytes;
 
 use super::KafkaConnection;
-use crate::harness::{accepted, topic_name};
+use crate::harness::{check_code, topic_name};
 
 /// The offsets of groups in one topic. Each commit has a higher offset than all before it.
 pub(crate) struct OffsetLedger {
@@ -30,7 +30,7 @@ impl OffsetLedger {
         let request = FindCoordinatorRequest::default().with_key(StrBytes::from_string(group.to_owned()));
         let ask = async |address: &String| {
             let found = KafkaConnection::open(address).await?.ask(&request, 2).await?;
-            accepted(found.error_code)?;
+            check_code(found.error_code)?;
             Ok((found.node_id.0, KafkaConnection::open(&format!("{}:{}", found.host.as_str(), found.port)).await?))
         };
         let mut answer = Err("there is no broker".to_owned());
@@ -54,7 +54,7 @@ impl OffsetLedger {
         let request = OffsetCommitRequest::default().with_group_id(group_id(group)).with_topics(vec![topic]);
         let (id, mut coordinator) = self.find_coordinator(group).await?;
         let response = coordinator.ask(&request, 7).await?;
-        accepted(
+        check_code(
             response
                 .topics
                 .iter()
@@ -77,10 +77,10 @@ impl OffsetLedger {
         let request = OffsetFetchRequest::default().with_group_id(group_id(group)).with_topics(Some(vec![topic]));
         let (id, mut coordinator) = self.find_coordinator(group).await?;
         let response = coordinator.ask(&request, 5).await?;
-        accepted(response.error_code)?;
+        check_code(response.error_code)?;
         let mut stored = BTreeMap::new();
         for it in response.topics.iter().flat_map(|it| &it.partitions) {
-            accepted(it.error_code)?;
+            check_code(it.error_code)?;
             stored.insert(it.partition_index, it.committed_offset);
         }
         let loss = |(partition, offset): (i32, i64)| {

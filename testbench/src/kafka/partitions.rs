@@ -14,18 +14,18 @@ const VERSION: i16 = 9;
 
 /// The cluster, as a broker knows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MetadataSeen {
+pub struct ClusterMetadata {
     /// The live brokers: `HOST:PORT` by id.
     pub brokers: BTreeMap<i32, String>,
     /// The id of the node to which clients send their requests for the controller.
     pub controller: Option<i32>,
     /// All partitions.
-    pub partitions: Vec<PartitionSeen>,
+    pub partitions: Vec<PartitionMetadata>,
 }
 
 /// A partition, as a broker knows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PartitionSeen {
+pub struct PartitionMetadata {
     /// The topic's name.
     pub topic: String,
     /// The partition's number.
@@ -38,7 +38,7 @@ pub struct PartitionSeen {
     pub isr: Vec<i32>,
 }
 
-impl fmt::Display for PartitionSeen {
+impl fmt::Display for PartitionMetadata {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { topic, partition, leader, replicas, isr } = self;
         let leader = leader.map_or_else(|| "no broker".to_owned(), |id| id.to_string());
@@ -54,21 +54,21 @@ fn ids(ids: &[BrokerId]) -> Vec<i32> {
 ///
 /// # Errors
 /// The broker does not answer, or its answer can't be read.
-pub async fn partitions(address: &str) -> Result<Vec<PartitionSeen>, String> {
-    Ok(metadata(address).await?.partitions)
+pub async fn read_partitions(address: &str) -> Result<Vec<PartitionMetadata>, String> {
+    Ok(read_metadata(address).await?.partitions)
 }
 
 /// The cluster, as the broker at this address knows it.
 ///
 /// # Errors
 /// The broker does not answer, or its answer can't be read.
-pub async fn metadata(address: &str) -> Result<MetadataSeen, String> {
+pub async fn read_metadata(address: &str) -> Result<ClusterMetadata, String> {
     let mut connection = KafkaConnection::open(address).await?;
     let request = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
     let answer = connection.ask(&request, VERSION).await?;
     let topics = answer.topics.iter().flat_map(|topic| {
         let name = topic.name.as_ref().map(|name| name.0.to_string()).unwrap_or_default();
-        topic.partitions.iter().map(move |it| PartitionSeen {
+        topic.partitions.iter().map(move |it| PartitionMetadata {
             topic: name.clone(),
             partition: it.partition_index,
             leader: Some(it.leader_id.0).filter(|id| *id >= 0 && it.error_code == 0),
@@ -76,7 +76,7 @@ pub async fn metadata(address: &str) -> Result<MetadataSeen, String> {
             isr: ids(&it.isr_nodes),
         })
     });
-    Ok(MetadataSeen {
+    Ok(ClusterMetadata {
         brokers: answer.brokers.iter().map(|it| (it.node_id.0, format!("{}:{}", it.host, it.port))).collect(),
         controller: Some(answer.controller_id.0).filter(|id| *id >= 0),
         partitions: topics.collect(),

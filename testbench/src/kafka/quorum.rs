@@ -9,7 +9,7 @@ use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData
 use kafka_protocol::messages::{DescribeQuorumRequest, TopicName};
 use kafka_protocol::protocol::{Decodable, HeaderVersion, Request, StrBytes};
 use metadata_core::id::NodeId;
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 use tokio::time::timeout;
 
 /// The version of our requests. Kafka 3.9 supports 0 to 2.
@@ -39,13 +39,13 @@ impl ControllersSecurity {
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        let endpoint = Endpoint { host: "localhost".into(), port, security_protocol: self.protocol };
+        let endpoint = ListenerEndpoint { host: "localhost".into(), port, security_protocol: self.protocol };
         ask_broker(&endpoint, &self.channel, NodeId::NONE, request, version).await
     }
 }
 
 /// The leader, as reported by the controller that leads; `None` if no controller at these loopback ports does.
-pub async fn quorum_leader(ports: &[u16], security: &ControllersSecurity) -> Option<i32> {
+pub async fn find_quorum_leader(ports: &[u16], security: &ControllersSecurity) -> Option<i32> {
     let mut asked: FuturesUnordered<_> =
         ports.iter().map(|port| timeout(ANSWER_WITHIN, ask(*port, security))).collect();
     while let Some(answer) = asked.next().await {

@@ -3,11 +3,11 @@
 use std::fmt;
 
 use clap::ValueEnum;
-use store_zk::testkit::Artifact;
+use store_zk::testkit::MavenArtifact;
 
 /// A release of Apache Kafka. All of them run on Java 17.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, ValueEnum)]
-pub enum Release {
+pub enum TestedRelease {
     /// The last release line whose tools use ZooKeeper for everything. Its topics have no ids yet.
     #[value(name = "2.4")]
     V2_4,
@@ -61,7 +61,7 @@ pub enum Release {
     V4,
 }
 
-impl serde::Serialize for Release {
+impl serde::Serialize for TestedRelease {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(self.version())
     }
@@ -69,7 +69,7 @@ impl serde::Serialize for Release {
 
 /// A program of Kafka. The names of main classes differ between releases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Program {
+pub enum KafkaProgram {
     /// A broker, a controller, or both.
     Server,
     /// `kafka-storage`
@@ -120,7 +120,7 @@ pub enum Program {
     Protocol,
 }
 
-impl Release {
+impl TestedRelease {
     /// The release lines that can migrate, oldest first.
     pub const WITH_MIGRATION: [Self; 5] = [Self::V3_5, Self::V3_6, Self::V3_7, Self::V3_8, Self::V3_9];
 
@@ -174,69 +174,73 @@ impl Release {
 
     /// The artifacts to download with Maven: the server, the tools, and a logger, without which Kafka logs nothing. The
     /// log tool of 3.9 needs kafka-shell to read snapshots.
-    pub(super) fn artifacts(self) -> Vec<Artifact> {
+    pub(super) fn artifacts(self) -> Vec<MavenArtifact> {
         let version = self.version();
-        let of_kafka = |name| Artifact::new("org.apache.kafka", name, version);
+        let of_kafka = |name| MavenArtifact::new("org.apache.kafka", name, version);
         let mut artifacts = vec![of_kafka("kafka_2.13"), of_kafka("kafka-tools")];
         if self == Self::V3_9 {
             artifacts.push(of_kafka("kafka-shell"));
         }
-        artifacts.push(Artifact::new("org.slf4j", "slf4j-reload4j", "1.7.36"));
+        artifacts.push(MavenArtifact::new("org.slf4j", "slf4j-reload4j", "1.7.36"));
         artifacts
     }
 
     /// The program's main class in this release, or `None` if it does not exist there.
-    pub const fn main_class(self, program: Program) -> Option<&'static str> {
-        use Release::*;
+    pub const fn main_class(self, program: KafkaProgram) -> Option<&'static str> {
+        use TestedRelease::*;
         Some(match (program, self) {
-            (Program::Server, _) => "kafka.Kafka",
-            (Program::Storage, V3_5 | V3_6 | V3_7 | V3_8 | V3_9 | V4) => "kafka.tools.StorageTool",
+            (KafkaProgram::Server, _) => "kafka.Kafka",
+            (KafkaProgram::Storage, V3_5 | V3_6 | V3_7 | V3_8 | V3_9 | V4) => "kafka.tools.StorageTool",
             (_, V2_8 | V3_0 | V3_1 | V3_2 | V3_3 | V3_4 | V3_5 | V3_6 | V3_7 | V3_8 | V4_0 | V4_1 | V4_2 | V4_3) => {
                 return None;
             }
             (
-                Program::Storage | Program::Features | Program::Quorum | Program::Cluster | Program::DockerWrapper,
+                KafkaProgram::Storage
+                | KafkaProgram::Features
+                | KafkaProgram::Quorum
+                | KafkaProgram::Cluster
+                | KafkaProgram::DockerWrapper,
                 V2_4,
             ) => return None,
-            (Program::DockerWrapper, V3_9 | V4) => "kafka.docker.KafkaDockerWrapper",
-            (Program::DumpLog, V2_4 | V3_9) => "kafka.tools.DumpLogSegments",
-            (Program::DumpLog, V4) => "org.apache.kafka.tools.DumpLogSegments",
-            (Program::Topics, V2_4) => "kafka.admin.TopicCommand",
-            (Program::Topics, V3_9 | V4) => "org.apache.kafka.tools.TopicCommand",
-            (Program::Configs, V2_4 | V3_9) => "kafka.admin.ConfigCommand",
-            (Program::Configs, V4) => "org.apache.kafka.tools.ConfigCommand",
-            (Program::Acls, V2_4 | V3_9) => "kafka.admin.AclCommand",
-            (Program::Acls, V4) => "org.apache.kafka.tools.AclCommand",
-            (Program::DelegationTokens, V2_4) => "kafka.admin.DelegationTokenCommand",
-            (Program::DelegationTokens, V3_9 | V4) => "org.apache.kafka.tools.DelegationTokenCommand",
-            (Program::Reassign, V2_4) => "kafka.admin.ReassignPartitionsCommand",
-            (Program::Reassign, V3_9 | V4) => "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
-            (Program::ConsoleProducer, V2_4 | V3_9) => "kafka.tools.ConsoleProducer",
-            (Program::ConsoleProducer, V4) => "org.apache.kafka.tools.ConsoleProducer",
-            (Program::ConsoleConsumer, V2_4) => "kafka.tools.ConsoleConsumer",
-            (Program::ConsoleConsumer, V3_9 | V4) => "org.apache.kafka.tools.consumer.ConsoleConsumer",
-            (Program::ProducerPerformance, _) => "org.apache.kafka.tools.ProducerPerformance",
-            (Program::VerifiableProducer, _) => "org.apache.kafka.tools.VerifiableProducer",
-            (Program::VerifiableConsumer, _) => "org.apache.kafka.tools.VerifiableConsumer",
-            (Program::TransactionalMessageCopier, _) => "org.apache.kafka.tools.TransactionalMessageCopier",
-            (Program::GetOffsets, V2_4) => "kafka.tools.GetOffsetShell",
-            (Program::GetOffsets, V3_9 | V4) => "org.apache.kafka.tools.GetOffsetShell",
-            (Program::ConsumerGroups, V2_4) => "kafka.admin.ConsumerGroupCommand",
-            (Program::ConsumerGroups, V3_9 | V4) => "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
-            (Program::LeaderElection, V2_4) => "kafka.admin.LeaderElectionCommand",
-            (Program::LeaderElection, V3_9 | V4) => "org.apache.kafka.tools.LeaderElectionCommand",
-            (Program::Features, V3_9 | V4) => "org.apache.kafka.tools.FeatureCommand",
-            (Program::Quorum, V3_9 | V4) => "org.apache.kafka.tools.MetadataQuorumCommand",
-            (Program::Cluster, V3_9 | V4) => "org.apache.kafka.tools.ClusterTool",
-            (Program::TopicConfigs, V2_4) => "kafka.log.LogConfig",
-            (Program::TopicConfigs, V3_9 | V4) => "org.apache.kafka.storage.internals.log.LogConfig",
-            (Program::Protocol, _) => "org.apache.kafka.common.protocol.Protocol",
-            (Program::BrokerConfigs, _) => "kafka.server.KafkaConfig",
+            (KafkaProgram::DockerWrapper, V3_9 | V4) => "kafka.docker.KafkaDockerWrapper",
+            (KafkaProgram::DumpLog, V2_4 | V3_9) => "kafka.tools.DumpLogSegments",
+            (KafkaProgram::DumpLog, V4) => "org.apache.kafka.tools.DumpLogSegments",
+            (KafkaProgram::Topics, V2_4) => "kafka.admin.TopicCommand",
+            (KafkaProgram::Topics, V3_9 | V4) => "org.apache.kafka.tools.TopicCommand",
+            (KafkaProgram::Configs, V2_4 | V3_9) => "kafka.admin.ConfigCommand",
+            (KafkaProgram::Configs, V4) => "org.apache.kafka.tools.ConfigCommand",
+            (KafkaProgram::Acls, V2_4 | V3_9) => "kafka.admin.AclCommand",
+            (KafkaProgram::Acls, V4) => "org.apache.kafka.tools.AclCommand",
+            (KafkaProgram::DelegationTokens, V2_4) => "kafka.admin.DelegationTokenCommand",
+            (KafkaProgram::DelegationTokens, V3_9 | V4) => "org.apache.kafka.tools.DelegationTokenCommand",
+            (KafkaProgram::Reassign, V2_4) => "kafka.admin.ReassignPartitionsCommand",
+            (KafkaProgram::Reassign, V3_9 | V4) => "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
+            (KafkaProgram::ConsoleProducer, V2_4 | V3_9) => "kafka.tools.ConsoleProducer",
+            (KafkaProgram::ConsoleProducer, V4) => "org.apache.kafka.tools.ConsoleProducer",
+            (KafkaProgram::ConsoleConsumer, V2_4) => "kafka.tools.ConsoleConsumer",
+            (KafkaProgram::ConsoleConsumer, V3_9 | V4) => "org.apache.kafka.tools.consumer.ConsoleConsumer",
+            (KafkaProgram::ProducerPerformance, _) => "org.apache.kafka.tools.ProducerPerformance",
+            (KafkaProgram::VerifiableProducer, _) => "org.apache.kafka.tools.VerifiableProducer",
+            (KafkaProgram::VerifiableConsumer, _) => "org.apache.kafka.tools.VerifiableConsumer",
+            (KafkaProgram::TransactionalMessageCopier, _) => "org.apache.kafka.tools.TransactionalMessageCopier",
+            (KafkaProgram::GetOffsets, V2_4) => "kafka.tools.GetOffsetShell",
+            (KafkaProgram::GetOffsets, V3_9 | V4) => "org.apache.kafka.tools.GetOffsetShell",
+            (KafkaProgram::ConsumerGroups, V2_4) => "kafka.admin.ConsumerGroupCommand",
+            (KafkaProgram::ConsumerGroups, V3_9 | V4) => "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
+            (KafkaProgram::LeaderElection, V2_4) => "kafka.admin.LeaderElectionCommand",
+            (KafkaProgram::LeaderElection, V3_9 | V4) => "org.apache.kafka.tools.LeaderElectionCommand",
+            (KafkaProgram::Features, V3_9 | V4) => "org.apache.kafka.tools.FeatureCommand",
+            (KafkaProgram::Quorum, V3_9 | V4) => "org.apache.kafka.tools.MetadataQuorumCommand",
+            (KafkaProgram::Cluster, V3_9 | V4) => "org.apache.kafka.tools.ClusterTool",
+            (KafkaProgram::TopicConfigs, V2_4) => "kafka.log.LogConfig",
+            (KafkaProgram::TopicConfigs, V3_9 | V4) => "org.apache.kafka.storage.internals.log.LogConfig",
+            (KafkaProgram::Protocol, _) => "org.apache.kafka.common.protocol.Protocol",
+            (KafkaProgram::BrokerConfigs, _) => "kafka.server.KafkaConfig",
         })
     }
 }
 
-impl fmt::Display for Release {
+impl fmt::Display for TestedRelease {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.version())
     }

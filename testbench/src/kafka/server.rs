@@ -6,12 +6,12 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use local_process::Process;
+use local_process::ChildProcess;
 use tokio::time::{Instant, sleep};
 
-use super::classes::Recording;
-use super::install::{Kafka, tail};
-use super::release::Program;
+use super::classes::ArchiveRecording;
+use super::install::{KafkaInstallation, tail};
+use super::release::KafkaProgram;
 use super::{Properties, write_private};
 
 /// How long a server may take to start, or to stop. Brokers that wait for their controller take longest.
@@ -32,7 +32,7 @@ const TAIL_LINES: usize = 25;
 #[derive(Debug, Clone)]
 pub struct ServerSpec {
     /// The release to run.
-    pub kafka: Kafka,
+    pub kafka: KafkaInstallation,
     /// The base name of its files, `NAME.properties` and `NAME.log`.
     pub name: String,
     /// The folder for these files. It must exist.
@@ -54,8 +54,8 @@ pub struct ServerSpec {
 /// A running server. Dropping it kills it (SIGKILL); its files stay.
 pub struct KafkaServer {
     spec: ServerSpec,
-    process: Option<Process>,
-    recording: Option<Recording>,
+    process: Option<ChildProcess>,
+    recording: Option<ArchiveRecording>,
     starts: u32,
     /// Where the log of the current run begins.
     log_start: u64,
@@ -63,7 +63,7 @@ pub struct KafkaServer {
 
 impl ServerSpec {
     /// A server with a small heap.
-    pub fn new(kafka: &Kafka, name: impl Into<String>, folder: &Path, properties: Properties) -> Self {
+    pub fn new(kafka: &KafkaInstallation, name: impl Into<String>, folder: &Path, properties: Properties) -> Self {
         let heap = "256m".to_owned();
         let (name, folder) = (name.into(), folder.to_owned());
         let (kafka, java, overrides, environment) = (kafka.clone(), Vec::new(), Vec::new(), Vec::new());
@@ -82,7 +82,7 @@ impl KafkaServer {
     /// It can't be run, ended, or did not start within two minutes. The message contains the end of its log.
     pub async fn start(spec: ServerSpec) -> Result<Self, String> {
         let mut server = Self::launch(spec)?;
-        server.started().await.map(|()| server)
+        server.wait_until_started().await.map(|()| server)
     }
 
     /// Starts a server without waiting for it.
@@ -113,13 +113,13 @@ impl KafkaServer {
         let heap = format!("-Xmx{}", spec.heap);
         let logging = format!("-Dlog4j.configuration=file:{}", logging.display());
         let recording = spec.kafka.record_classes();
-        let record = recording.as_ref().map(Recording::option);
+        let record = recording.as_ref().map(ArchiveRecording::option);
         let options = [&heap, &logging].into_iter().chain(&record).chain(&spec.java);
         let options: Vec<&str> = options.map(String::as_str).collect();
-        let mut arguments = spec.kafka.arguments(Program::Server, &options)?;
+        let mut arguments = spec.kafka.arguments(KafkaProgram::Server, &options)?;
         arguments.push(config.display().to_string());
         arguments.extend(spec.overrides.iter().flat_map(|setting| ["--override".to_owned(), setting.clone()]));
-        let process = Process::spawn(spec.kafka.java(), &arguments, |command| {
+        let process = ChildProcess::spawn(spec.kafka.java(), &arguments, |command| {
             command.envs(spec.environment.iter().map(|(name, value)| (name, value)));
             command.current_dir(&spec.folder).stdin(std::process::Stdio::null()).stdout(output).stderr(errors);
         });
@@ -133,7 +133,7 @@ impl KafkaServer {
     ///
     /// # Errors
     /// As for [`start`](Self::start).
-    pub async fn started(&mut self) -> Result<(), String> {
+    pub async fn wait_until_started(&mut self) -> Result<(), String> {
         self.wait_for(|log| STARTED.iter().any(|line| log.contains(line)), START_MAX, "say that it has started").await
     }
 
@@ -191,7 +191,7 @@ impl KafkaServer {
     }
 
     /// Sets the release for the next start.
-    pub fn upgrade(&mut self, kafka: &Kafka) {
+    pub fn upgrade(&mut self, kafka: &KafkaInstallation) {
         self.spec.kafka = kafka.clone();
     }
 
@@ -202,7 +202,7 @@ impl KafkaServer {
 
     /// The process id, while it runs.
     pub fn pid(&self) -> Option<u32> {
-        self.process.as_ref().map(Process::pid)
+        self.process.as_ref().map(ChildProcess::pid)
     }
 
     fn ended(&self) -> Option<String> {
@@ -259,7 +259,7 @@ impl KafkaServer {
     pub async fn restart(&mut self) -> Result<(), String> {
         self.kill();
         self.run()?;
-        self.started().await
+        self.wait_until_started().await
     }
 }
 

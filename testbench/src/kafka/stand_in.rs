@@ -46,11 +46,11 @@ impl StandIn {
         let mut connection = KafkaConnection::open(controller).await.map_err(failed)?;
         loop {
             let answer = connection.ask(&self.request(), VERSION).await.map_err(failed)?;
-            match judge(&answer) {
-                Verdict::Registered => return Ok(()),
-                Verdict::Later if Instant::now() < deadline => sleep(RETRY).await,
-                Verdict::Later => return Err(failed("it is not the active controller".to_owned())),
-                Verdict::Refused => return Err(failed(format!("error {}", answer.error_code))),
+            match classify_answer(&answer) {
+                RegistrationAnswer::Registered => return Ok(()),
+                RegistrationAnswer::Later if Instant::now() < deadline => sleep(RETRY).await,
+                RegistrationAnswer::Later => return Err(failed("it is not the active controller".to_owned())),
+                RegistrationAnswer::Refused => return Err(failed(format!("error {}", answer.error_code))),
             }
         }
     }
@@ -80,17 +80,17 @@ impl StandIn {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Verdict {
+enum RegistrationAnswer {
     Registered,
     Later,
     Refused,
 }
 
-fn judge(answer: &BrokerRegistrationResponse) -> Verdict {
+fn classify_answer(answer: &BrokerRegistrationResponse) -> RegistrationAnswer {
     match answer.error_code {
-        0 => Verdict::Registered,
-        NOT_CONTROLLER => Verdict::Later,
-        _ => Verdict::Refused,
+        0 => RegistrationAnswer::Registered,
+        NOT_CONTROLLER => RegistrationAnswer::Later,
+        _ => RegistrationAnswer::Refused,
     }
 }
 
@@ -122,11 +122,11 @@ mod tests {
 
     #[test]
     fn only_a_controller_that_is_not_active_yet_is_asked_again() {
-        let judged = |code| judge(&BrokerRegistrationResponse::default().with_error_code(code));
-        assert_eq!(judged(0), Verdict::Registered);
-        assert_eq!(judged(NOT_CONTROLLER), Verdict::Later);
+        let judged = |code| classify_answer(&BrokerRegistrationResponse::default().with_error_code(code));
+        assert_eq!(judged(0), RegistrationAnswer::Registered);
+        assert_eq!(judged(NOT_CONTROLLER), RegistrationAnswer::Later);
         for refusal in [35, 101, 102, 104, 119] {
-            assert_eq!(judged(refusal), Verdict::Refused);
+            assert_eq!(judged(refusal), RegistrationAnswer::Refused);
         }
     }
 }

@@ -4,8 +4,8 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use broker_service::network::{Network, Tcp};
-use broker_service::wire::Stream;
+use broker_service::network::{NetworkTransport, TcpTransport};
+use broker_service::wire::ConnectionStream;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use kafka_config::split_address;
 use kafka_protocol::messages::{RequestHeader, ResponseHeader};
@@ -24,9 +24,9 @@ const ANSWER_SIZE_MAX: usize = 16 << 20;
 const CLIENT_ID: &str = "xtask-interop";
 
 /// The listener at `host:port` on this machine, without TLS or a login.
-pub(crate) fn loopback_endpoint(address: &str) -> Result<metadata_core::image::Endpoint, String> {
+pub(crate) fn loopback_endpoint(address: &str) -> Result<metadata_core::image::ListenerEndpoint, String> {
     let (_, port) = split_address(address).ok_or("it is not host:port")?;
-    Ok(metadata_core::image::Endpoint { host: "localhost".to_owned(), port, security_protocol: 0 })
+    Ok(metadata_core::image::ListenerEndpoint { host: "localhost".to_owned(), port, security_protocol: 0 })
 }
 
 /// The loopback interface, with connections that come from this address, such as 127.0.0.9.
@@ -34,8 +34,8 @@ pub(crate) fn loopback_endpoint(address: &str) -> Result<metadata_core::image::E
 pub(crate) struct LoopbackFrom(pub(crate) Ipv4Addr);
 
 #[async_trait::async_trait]
-impl Network for LoopbackFrom {
-    async fn connect(&self, _: &str, port: u16) -> std::io::Result<Box<dyn Stream>> {
+impl NetworkTransport for LoopbackFrom {
+    async fn connect(&self, _: &str, port: u16) -> std::io::Result<Box<dyn ConnectionStream>> {
         let socket = TcpSocket::new_v4()?;
         socket.bind((self.0, 0).into())?;
         let stream = socket.connect((Ipv4Addr::LOCALHOST, port).into()).await?;
@@ -43,14 +43,14 @@ impl Network for LoopbackFrom {
         Ok(Box::new(stream))
     }
 
-    async fn listen(&self, address: &str) -> std::io::Result<Box<dyn broker_service::network::Listener>> {
-        Tcp.listen(address).await
+    async fn listen(&self, address: &str) -> std::io::Result<Box<dyn broker_service::network::NetworkListener>> {
+        TcpTransport.listen(address).await
     }
 }
 
 /// A connection to a broker or a controller.
 pub struct KafkaConnection {
-    stream: Box<dyn Stream>,
+    stream: Box<dyn ConnectionStream>,
     correlation_id: i32,
 }
 
@@ -60,7 +60,7 @@ impl KafkaConnection {
     /// # Errors
     /// There is no connection within half a minute.
     pub async fn open(address: &str) -> Result<Self, String> {
-        Self::open_in(&Tcp, address).await
+        Self::open_in(&TcpTransport, address).await
     }
 
     /// The same from another address of the loopback interface, to a server on this machine.
@@ -69,7 +69,7 @@ impl KafkaConnection {
     }
 
     /// The same in any network.
-    pub(crate) async fn open_in(network: &dyn Network, address: &str) -> Result<Self, String> {
+    pub(crate) async fn open_in(network: &dyn NetworkTransport, address: &str) -> Result<Self, String> {
         let failed = |reason: String| format!("no connection with {address}: {reason}");
         let (host, port) = split_address(address).ok_or_else(|| failed("it is not host:port".to_owned()))?;
         let connecting = network.connect(host, port);
@@ -81,7 +81,7 @@ impl KafkaConnection {
     }
 
     /// The stream, for bytes that no correct client sends.
-    pub(crate) fn into_stream(self) -> Box<dyn Stream> {
+    pub(crate) fn into_stream(self) -> Box<dyn ConnectionStream> {
         self.stream
     }
 

@@ -5,11 +5,11 @@ use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 
 use controller::failure::Failure;
-use local_process::Process;
+use local_process::ChildProcess;
 
 /// A controller that runs, or has ended by itself. Dropping it kills it.
 pub struct MemberProcess {
-    process: Process,
+    process: ChildProcess,
 }
 
 impl MemberProcess {
@@ -22,7 +22,7 @@ impl MemberProcess {
         let program = program.to_str().ok_or_else(|| {
             Failure::failed("can't start a controller process").why("the path of this program is not UTF-8")
         })?;
-        let process = Process::spawn(program, arguments, |command| {
+        let process = ChildProcess::spawn(program, arguments, |command| {
             // A process group of its own, because Ctrl-C is for the parent process, which stops it cleanly.
             std::os::unix::process::CommandExt::process_group(command, 0);
             command.stdin(Stdio::null()).stdout(output).stderr(errors);

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 use kafka_config::controller_config::keys;
-use kafka_config::{Properties, Voters};
+use kafka_config::{Properties, QuorumVoters};
 use local_process::free_port;
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep, timeout};
@@ -35,13 +35,13 @@ pub struct LocalQuorumSpec {
     /// The flags of `zk2kraft step controller`.
     pub flags: Vec<String>,
     /// Where each of them listens for brokers; `None` if they serve none.
-    pub brokers: Option<Voters>,
+    pub brokers: Option<QuorumVoters>,
 }
 
 /// Running controllers. Dropping it kills them.
 pub struct LocalQuorum {
     spec: LocalQuorumSpec,
-    voters: Voters,
+    voters: QuorumVoters,
     members: BTreeMap<NodeId, MemberProcess>,
 }
 
@@ -57,7 +57,7 @@ impl LocalQuorum {
             let port = free_port().map_err(|error| Failure::failed("there is no free port").because(&error))?;
             voters.insert(*id, format!("127.0.0.1:{port}"));
         }
-        let mut fleet = Self { spec, voters: Voters(voters), members: BTreeMap::new() };
+        let mut fleet = Self { spec, voters: QuorumVoters(voters), members: BTreeMap::new() };
         for id in fleet.spec.ids.clone() {
             fleet.start_member(id)?;
         }
@@ -65,7 +65,7 @@ impl LocalQuorum {
     }
 
     /// The controllers' ids and addresses.
-    pub fn voters(&self) -> &Voters {
+    pub fn voters(&self) -> &QuorumVoters {
         &self.voters
     }
 
@@ -141,7 +141,7 @@ impl LocalQuorum {
     }
 
     /// Asks all controllers for their status.
-    pub async fn look(&self) -> FleetView {
+    pub async fn poll_all(&self) -> FleetView {
         let mut members = BTreeMap::new();
         for id in &self.spec.ids {
             let dir = self.data_dir(*id);
@@ -166,7 +166,7 @@ impl LocalQuorum {
     ) -> Result<FleetView, Failure> {
         let deadline = Instant::now() + within;
         loop {
-            let view = self.look().await;
+            let view = self.poll_all().await;
             if fits(&view) {
                 return Ok(view);
             }

@@ -1,8 +1,8 @@
 //! Access control lists, literal and prefixed.
 
-use super::json::{Object, array, quote};
-use super::node::{Family, RecordCounts, SeedNode};
-use super::random::Random;
+use super::json::{JsonBuilder, array, quote};
+use super::node::{RecordCounts, SeedFamily, SeedNode};
+use super::random::SeededRandom;
 
 /// Directories that the authorizer creates under both roots.
 pub(super) const RESOURCE_TYPES: [&str; 6] =
@@ -11,25 +11,25 @@ pub(super) const LITERAL_ROOT: &str = "/kafka-acl";
 pub(super) const PREFIXED_ROOT: &str = "/kafka-acl-extended/prefixed";
 
 /// Principal, permission, operation, host.
-type Entry = (&'static str, &'static str, &'static str, &'static str);
+type SeedAclEntry = (&'static str, &'static str, &'static str, &'static str);
 
-struct Resource {
+struct SeedResource {
     prefixed: bool,
     kind: &'static str,
     name: &'static str,
-    entries: &'static [Entry],
+    entries: &'static [SeedAclEntry],
     why: Option<&'static str>,
 }
 
-const fn literal(kind: &'static str, name: &'static str, entries: &'static [Entry]) -> Resource {
-    Resource { prefixed: false, kind, name, entries, why: None }
+const fn literal(kind: &'static str, name: &'static str, entries: &'static [SeedAclEntry]) -> SeedResource {
+    SeedResource { prefixed: false, kind, name, entries, why: None }
 }
 
-const fn prefixed(kind: &'static str, name: &'static str, entries: &'static [Entry]) -> Resource {
-    Resource { prefixed: true, kind, name, entries, why: None }
+const fn prefixed(kind: &'static str, name: &'static str, entries: &'static [SeedAclEntry]) -> SeedResource {
+    SeedResource { prefixed: true, kind, name, entries, why: None }
 }
 
-const RESOURCES: &[Resource] = &[
+const RESOURCES: &[SeedResource] = &[
     literal("Topic", "*", &[("User:*", "Allow", "Describe", "*"), ("User:reporting", "Allow", "Read", "*")]),
     literal(
         "Topic",
@@ -74,12 +74,12 @@ const RESOURCES: &[Resource] = &[
     prefixed("User", "rep", &[("User:provisioning", "Deny", "CreateTokens", "*")]),
 ];
 
-const AWKWARD_RESOURCES: &[Resource] = &[
-    Resource {
+const AWKWARD_RESOURCES: &[SeedResource] = &[
+    SeedResource {
         why: Some("a group's name with spaces, quotes and other letters, unescaped in the path"),
         ..literal("Group", "Größe \"1\": 日本", &[("User:billing", "Allow", "Read", "*")])
     },
-    Resource {
+    SeedResource {
         why: Some("principals with colons, commas, a slash and quotes"),
         ..literal(
             "Topic",
@@ -91,7 +91,7 @@ const AWKWARD_RESOURCES: &[Resource] = &[
             ],
         )
     },
-    Resource {
+    SeedResource {
         why: Some("words that only match once in upper case, as Kafka matches them"),
         ..prefixed("Topic", "ledger", &[("User:mirror", "ALLOW", "read", "*"), ("User:mirror", "deny", "DELETE", "*")])
     },
@@ -100,28 +100,28 @@ const AWKWARD_RESOURCES: &[Resource] = &[
 /// The znodes of the resources. Their parents are created with all other parents.
 pub(super) fn nodes(seed: u64, awkward: bool) -> impl Iterator<Item = SeedNode> {
     RESOURCES.iter().chain(if awkward { AWKWARD_RESOURCES } else { &[] }).enumerate().map(move |(index, resource)| {
-        let mut random = Random::of(seed, "acl", index as u64);
+        let mut random = SeededRandom::of(seed, "acl", index as u64);
         let root = if resource.prefixed { PREFIXED_ROOT } else { LITERAL_ROOT };
         let path = format!("{root}/{}/{}", resource.kind, resource.name);
-        let mut entries: Vec<_> = resource.entries.iter().map(|entry| entry_json(*entry, &mut random)).collect();
+        let mut entries: Vec<_> = resource.entries.iter().map(|entry| write_entry_json(*entry, &mut random)).collect();
         random.shuffle(&mut entries);
-        let data = Object::default().number("version", 1).raw("acls", array(entries)).shuffled(&mut random);
+        let data = JsonBuilder::default().number("version", 1).raw("acls", array(entries)).render_shuffled(&mut random);
         let count = resource.entries.len();
         // Each change of a resource is another set-data.
-        SeedNode::new(Family::Acls, path, data)
+        SeedNode::new(SeedFamily::Acls, path, data)
             .at_version(i32::try_from(count).map_or(0, |count| count - 1))
             .making(RecordCounts { access_control_entry_record: count as u64, ..Default::default() })
             .awkward(resource.why)
     })
 }
 
-fn entry_json((principal, permission, operation, host): Entry, random: &mut Random) -> String {
-    Object::default()
+fn write_entry_json((principal, permission, operation, host): SeedAclEntry, random: &mut SeededRandom) -> String {
+    JsonBuilder::default()
         .raw("principal", quote(principal))
         .raw("permissionType", quote(permission))
         .raw("operation", quote(operation))
         .raw("host", quote(host))
-        .shuffled(random)
+        .render_shuffled(random)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Broker registrations. They are ephemeral, so they exist only while a session holds them.
 
-use super::json::{Object, array, quote};
-use super::random::Random;
+use super::json::{JsonBuilder, array, quote};
+use super::random::SeededRandom;
 
 /// A broker's registration.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,7 +32,7 @@ impl SeedBroker {
 /// Brokers 1 to `count`, inclusive. They can't be reached, because their hosts don't exist.
 pub(super) fn brokers(seed: u64, count: u32, awkward: bool, started_ms: i64) -> impl Iterator<Item = SeedBroker> {
     (1..=count).map(move |id| {
-        let mut random = Random::of(seed, "broker", u64::from(id));
+        let mut random = SeededRandom::of(seed, "broker", u64::from(id));
         // Out of every six brokers, the last three are old ones, which omit some keys, and the third has no plaintext
         // listener.
         let kind = if awkward { (id - 1) % 6 } else { 0 };
@@ -42,12 +42,12 @@ pub(super) fn brokers(seed: u64, count: u32, awkward: bool, started_ms: i64) -> 
             5 => 2,
             _ => 5,
         };
-        let registered_ms = started_ms + i64::from(random.below(60_000));
+        let registered_ms = started_ms + i64::from(random.draw_below(60_000));
         let host = format!("broker-{id}.kafka.example");
         let (internal, plain) = if kind == 2 { ("SASL_SSL", false) } else { ("PLAINTEXT", true) };
         let (client, protocol) = if version >= 4 { ("EXTERNAL", "SSL") } else { ("SSL", "SSL") };
         let endpoints = [format!("{internal}://{host}:9092"), format!("{client}://{host}:9093")];
-        let json = Object::default()
+        let json = JsonBuilder::default()
             .number("version", version)
             .raw("host", if plain { quote(&host) } else { "null".to_owned() })
             .number("port", if plain { 9092 } else { -1 })
@@ -61,8 +61,8 @@ pub(super) fn brokers(seed: u64, count: u32, awkward: bool, started_ms: i64) -> 
             _ => json,
         };
         let json = if version >= 4 {
-            let map = Object::default().text(internal, internal).text(client, protocol);
-            json.raw("listener_security_protocol_map", map.shuffled(&mut random))
+            let map = JsonBuilder::default().text(internal, internal).text(client, protocol);
+            json.raw("listener_security_protocol_map", map.render_shuffled(&mut random))
         } else {
             json
         };
@@ -70,7 +70,7 @@ pub(super) fn brokers(seed: u64, count: u32, awkward: bool, started_ms: i64) -> 
         SeedBroker {
             id: i32::try_from(id).unwrap_or(i32::MAX),
             path: format!("/brokers/ids/{id}"),
-            data: json.shuffled(&mut random).into_bytes(),
+            data: json.render_shuffled(&mut random).into_bytes(),
             registered_ms,
         }
     })

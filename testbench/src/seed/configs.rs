@@ -1,9 +1,9 @@
 //! Configs of brokers, and the format that all config znodes share.
 
-use super::json::Object;
+use super::json::JsonBuilder;
 use super::name;
-use super::node::{Family, RecordCounts, SeedNode};
-use super::random::Random;
+use super::node::{RecordCounts, SeedFamily, SeedNode};
+use super::random::SeededRandom;
 
 /// The secret that decrypts the encoded passwords of the seed. It protects nothing: set `password.encoder.secret` to
 /// it.
@@ -33,16 +33,16 @@ const ENCODED_JAAS_CONFIG: &str = "keyFactoryAlgorithm:PBKDF2WithHmacSHA512,\
     UkTyR3CMg4+52vEKwAxghKoAOiUyp5vVv03pLBIIvy7sgkJ7dPN2a0ringqRfmi5yWYw53S7y6q5ZuyY2bjQ==,passwordLength:111";
 
 /// The data of a config znode: `{"version":1,"config":{...}}`, where every value is a string.
-pub(super) fn entity(entries: &[(String, String)], random: &mut Random) -> String {
-    let config = entries.iter().fold(Object::default(), |config, (key, value)| config.text(key, value));
-    let config = config.shuffled(random);
-    Object::default().number("version", 1).raw("config", config).shuffled(random)
+pub(super) fn write_entity(entries: &[(String, String)], random: &mut SeededRandom) -> String {
+    let config = entries.iter().fold(JsonBuilder::default(), |config, (key, value)| config.text(key, value));
+    let config = config.render_shuffled(random);
+    JsonBuilder::default().number("version", 1).raw("config", config).render_shuffled(random)
 }
 
 /// Broker 1 (or the default), its configs, and what is unusual about them.
-type BrokerConfig = (Option<u32>, &'static [(&'static str, &'static str)], Option<&'static str>);
+type SeedBrokerConfig = (Option<u32>, &'static [(&'static str, &'static str)], Option<&'static str>);
 
-const BROKERS: &[BrokerConfig] = &[
+const BROKERS: &[SeedBrokerConfig] = &[
     (
         None,
         &[
@@ -71,12 +71,16 @@ const BROKERS: &[BrokerConfig] = &[
 pub(super) fn brokers(seed: u64, brokers: u32) -> impl Iterator<Item = SeedNode> {
     BROKERS.iter().enumerate().filter(move |(_, (id, ..))| id.is_none_or(|id| id <= brokers)).map(
         move |(index, (id, entries, why))| {
-            let mut random = Random::of(seed, "broker config", index as u64);
+            let mut random = SeededRandom::of(seed, "broker config", index as u64);
             let entries: Vec<_> = entries.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
             let name = id.map_or_else(|| name::DEFAULT.to_owned(), |id| id.to_string());
-            SeedNode::new(Family::BrokerConfigs, format!("/config/brokers/{name}"), entity(&entries, &mut random))
-                .making(RecordCounts::configs(entries.len()))
-                .awkward(*why)
+            SeedNode::new(
+                SeedFamily::BrokerConfigs,
+                format!("/config/brokers/{name}"),
+                write_entity(&entries, &mut random),
+            )
+            .making(RecordCounts::configs(entries.len()))
+            .awkward(*why)
         },
     )
 }

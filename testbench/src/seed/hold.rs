@@ -35,7 +35,7 @@ impl HeldBrokers {
     /// `/controller` if it is free and the cluster has had a controller.
     ///
     /// # Errors
-    /// [`Exit::Blocked`](controller::failure::Exit::Blocked) if a broker is registered already; otherwise ZooKeeper
+    /// [`ExitStatus::Blocked`](controller::failure::ExitStatus::Blocked) if a broker is registered already; otherwise ZooKeeper
     /// can't be reached or refuses. Earlier registrations of the same call end with the session.
     pub async fn register(
         connector: &dyn ZkConnector,
@@ -86,7 +86,7 @@ impl HeldBrokers {
     }
 
     async fn recover(&mut self, connector: &dyn ZkConnector) -> Result<(), Failure> {
-        self.session = next_session(self.session.as_ref(), connector).await?;
+        self.session = renew_session(self.session.as_ref(), connector).await?;
         // The ephemeral znodes of an expired session may exist a moment longer.
         let patience = self.session.session_timeout() * 2;
         for broker in &self.brokers {
@@ -112,7 +112,7 @@ impl HeldBrokers {
 }
 
 /// Resumes the old session over a new connection, or opens a new one if ZooKeeper has expired the old one.
-pub(crate) async fn next_session(
+pub(crate) async fn renew_session(
     before: &dyn ZkSession,
     connector: &dyn ZkConnector,
 ) -> Result<Arc<dyn ZkSession>, Failure> {
@@ -183,12 +183,12 @@ fn not_registered(broker: &SeedBroker, error: ZkError) -> Failure {
 
 #[cfg(test)]
 mod on_the_fake {
-    use controller::failure::Exit;
+    use controller::failure::ExitStatus;
     use store_zk::client::ZkAcl;
     use store_zk::fake::FakeZooKeeper;
 
     use super::*;
-    use crate::seed::{Blueprint, SeedOptions};
+    use crate::seed::{ClusterBlueprint, SeedOptions};
 
     fn zookeeper() -> FakeZooKeeper {
         let zookeeper = FakeZooKeeper::new();
@@ -198,7 +198,7 @@ mod on_the_fake {
     }
 
     fn brokers() -> Vec<SeedBroker> {
-        Blueprint::new(SeedOptions::default()).unwrap().brokers().collect()
+        ClusterBlueprint::new(SeedOptions::default()).unwrap().brokers().collect()
     }
 
     /// Paths and versions of the registrations, and the sessions that hold them.
@@ -223,7 +223,7 @@ mod on_the_fake {
         let zookeeper = zookeeper();
         let held = HeldBrokers::register(&zookeeper.connector(), brokers(), false).await.unwrap();
         let failure = HeldBrokers::register(&zookeeper.connector(), brokers(), false).await.err().unwrap();
-        assert_eq!((failure.exit(), failure.what()), (Exit::Blocked, "/brokers/ids/1 is there already"));
+        assert_eq!((failure.exit(), failure.what()), (ExitStatus::Blocked, "/brokers/ids/1 is there already"));
         assert_eq!(registered(&zookeeper).len(), 6);
         held.release().await;
     }

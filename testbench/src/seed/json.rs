@@ -1,13 +1,13 @@
 //! Writes JSON. Kafka writes its objects from hash maps, so the order of their keys has no meaning and varies; here the
 //! seed shuffles it.
 
-use super::random::Random;
+use super::random::SeededRandom;
 
 /// An object under construction.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Object(Vec<(String, String)>);
+pub(super) struct JsonBuilder(Vec<(String, String)>);
 
-impl Object {
+impl JsonBuilder {
     /// Adds a key whose value is already JSON.
     pub(super) fn raw(mut self, key: &str, json: impl Into<String>) -> Self {
         self.0.push((key.to_owned(), json.into()));
@@ -24,7 +24,7 @@ impl Object {
     }
 
     /// The object on one line, with its keys in an order that `random` determines.
-    pub(super) fn shuffled(mut self, random: &mut Random) -> String {
+    pub(super) fn render_shuffled(mut self, random: &mut SeededRandom) -> String {
         random.shuffle(&mut self.0);
         let mut json = String::from("{");
         for (i, (key, value)) in self.0.iter().enumerate() {
@@ -62,9 +62,9 @@ mod tests {
 
     #[test]
     fn objects_are_json_in_every_order() {
-        let object = || Object::default().number("a", 1).text("b", "\"x\"\n\\ü").raw("c", numbers(&[1, -1]));
+        let object = || JsonBuilder::default().number("a", 1).text("b", "\"x\"\n\\ü").raw("c", numbers(&[1, -1]));
         let orders: std::collections::BTreeSet<_> =
-            (0..50).map(|i| object().shuffled(&mut Random::of(1, "json", i))).collect();
+            (0..50).map(|i| object().render_shuffled(&mut SeededRandom::of(1, "json", i))).collect();
         assert_eq!(orders.len(), 6);
         let expected = serde_json::json!({"a": 1, "b": "\"x\"\n\\ü", "c": [1, -1]});
         for text in orders {
@@ -74,7 +74,7 @@ mod tests {
 
     #[test]
     fn nothing_at_all_is_json_too() {
-        assert_eq!(Object::default().shuffled(&mut Random::of(1, "json", 0)), "{}");
+        assert_eq!(JsonBuilder::default().render_shuffled(&mut SeededRandom::of(1, "json", 0)), "{}");
         assert_eq!(array([]), "[]");
     }
 }

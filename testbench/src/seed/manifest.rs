@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::node::{Family, RecordCounts, SeedNode};
+use super::node::{RecordCounts, SeedFamily, SeedNode};
 use super::options::SeedOptions;
 
 /// The manifest of one seeded cluster. It is independent of the importer, so the importer can be checked against it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Manifest {
+pub struct SeedManifest {
     /// The options; the same ones give the same znodes.
     pub options: SeedOptions,
     /// The id in `/cluster/id`.
@@ -31,23 +31,23 @@ pub struct Manifest {
     /// Number of set-datas after the znodes were created.
     pub rewrites: u64,
     /// Number of znodes by kind of metadata.
-    pub znodes_by_family: BTreeMap<Family, u64>,
+    pub znodes_by_family: BTreeMap<SeedFamily, u64>,
     /// Number of records of each type that a correct import creates, without those that only frame a migration.
     pub expected_records: RecordCounts,
     /// Znodes that are deliberately unusual, and why.
-    pub awkward: Vec<Awkward>,
+    pub awkward: Vec<UnusualZnode>,
 }
 
 /// A znode that is deliberately unusual.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Awkward {
+pub struct UnusualZnode {
     /// The znode's path.
     pub path: String,
     /// What is unusual about it.
     pub why: String,
 }
 
-impl Manifest {
+impl SeedManifest {
     pub(super) fn new(options: SeedOptions, cluster_id: String, controller_epoch: i32, brokers: Vec<i32>) -> Self {
         Self {
             options,
@@ -75,11 +75,11 @@ impl Manifest {
         self.expected_records += node.records;
         self.topics = self.expected_records.topic_record;
         self.partitions = self.expected_records.partition_record;
-        if node.family == Family::PendingDeletions {
+        if node.family == SeedFamily::PendingDeletions {
             self.pending_deletions.extend(node.path.rsplit('/').next().map(str::to_owned));
         }
         if let Some(why) = node.awkward {
-            self.awkward.push(Awkward { path: node.path.clone(), why: why.to_owned() });
+            self.awkward.push(UnusualZnode { path: node.path.clone(), why: why.to_owned() });
         }
     }
 }

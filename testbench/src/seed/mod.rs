@@ -1,10 +1,10 @@
 //! A realistic ZooKeeper-mode Kafka 3.9 cluster, generated only from options.
 //!
-//! [`Blueprint`] is pure: the same [`SeedOptions`] give the same znodes, byte for byte. [`write`](write()) writes them
+//! [`ClusterBlueprint`] is pure: the same [`SeedOptions`] give the same znodes, byte for byte. [`write`](write()) writes them
 //! to a ZooKeeper, and [`HeldBrokers`] holds the brokers' ephemeral znodes.
 //!
 //! **Independence:** nothing here uses the znode codecs of `store-zk`. All JSON and all names are written by separate
-//! code, so that a mistake in the codecs can't go unnoticed because both sides make it. The [`Manifest`] contains the
+//! code, so that a mistake in the codecs can't go unnoticed because both sides make it. The [`SeedManifest`] contains the
 //! expected result of a correct import, counted from what was generated.
 
 mod acls;
@@ -30,35 +30,35 @@ pub use self::brokers::SeedBroker;
 pub use self::configs::PASSWORD_ENCODER_SECRET;
 pub use self::hold::HeldBrokers;
 #[cfg(feature = "trials")]
-pub(crate) use self::hold::{controller, next_session, register};
-pub use self::manifest::{Awkward, Manifest};
-pub use self::node::{Family, RecordCounts, SeedNode};
+pub(crate) use self::hold::{controller, register, renew_session};
+pub use self::manifest::{SeedManifest, UnusualZnode};
+pub use self::node::{RecordCounts, SeedFamily, SeedNode};
 pub use self::options::{BadOptions, SeedOptions};
 #[cfg(feature = "trials")]
-pub(crate) use self::random::Random;
+pub(crate) use self::random::SeededRandom;
 pub use self::write::{ensure_chroot, write};
 
-use self::cluster::Cluster;
-use self::topics::Topics;
+use self::cluster::SeedCluster;
+use self::topics::TopicGenerator;
 
 /// Time between the brokers' start and the frozen state of the cluster, in milliseconds.
 const UPTIME_MS: i64 = 30 * 86_400_000;
 
 /// A fully determined cluster that has not been written anywhere yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Blueprint {
+pub struct ClusterBlueprint {
     options: SeedOptions,
-    cluster: Cluster,
+    cluster: SeedCluster,
 }
 
-impl Blueprint {
+impl ClusterBlueprint {
     /// Determines the cluster.
     ///
     /// # Errors
     /// No cluster can have these options.
     pub fn new(options: SeedOptions) -> Result<Self, BadOptions> {
         options.check()?;
-        let cluster = Cluster::of(options.seed);
+        let cluster = SeedCluster::of(options.seed);
         Ok(Self { options, cluster })
     }
 
@@ -78,9 +78,9 @@ impl Blueprint {
         self.fixed_nodes().chain(self.topics().ordinary())
     }
 
-    /// The number of [`Blueprint::nodes`], without generating all of them.
+    /// The number of [`ClusterBlueprint::nodes`], without generating all of them.
     pub fn node_count(&self) -> u64 {
-        self.fixed_nodes().count() as u64 + Topics::znodes_of_ordinary(&self.options)
+        self.fixed_nodes().count() as u64 + TopicGenerator::znodes_of_ordinary(&self.options)
     }
 
     /// The brokers' ephemeral znodes.
@@ -90,13 +90,13 @@ impl Blueprint {
     }
 
     /// A manifest with all counts at zero.
-    fn empty_manifest(&self) -> Manifest {
+    fn empty_manifest(&self) -> SeedManifest {
         let brokers = self.brokers().map(|broker| broker.id).collect();
-        Manifest::new(self.options.clone(), self.cluster.id.clone(), self.cluster.controller_epoch, brokers)
+        SeedManifest::new(self.options.clone(), self.cluster.id.clone(), self.cluster.controller_epoch, brokers)
     }
 
-    /// The manifest of all [`Blueprint::nodes`].
-    pub fn manifest(&self) -> Manifest {
+    /// The manifest of all [`ClusterBlueprint::nodes`].
+    pub fn manifest(&self) -> SeedManifest {
         let mut manifest = self.empty_manifest();
         for node in self.nodes() {
             manifest.count(&node);
@@ -116,7 +116,7 @@ impl Blueprint {
             .chain(self.topics().special())
     }
 
-    fn topics(&self) -> Topics<'_> {
-        Topics { options: &self.options, controller_epoch: self.cluster.controller_epoch }
+    fn topics(&self) -> TopicGenerator<'_> {
+        TopicGenerator { options: &self.options, controller_epoch: self.cluster.controller_epoch }
     }
 }

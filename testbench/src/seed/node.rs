@@ -16,7 +16,7 @@ pub struct SeedNode {
     /// is the partition epoch.
     pub version: i32,
     /// The kind of metadata in it.
-    pub family: Family,
+    pub family: SeedFamily,
     /// The records that a correct import creates from it.
     pub records: RecordCounts,
     /// Why it is unusual, if it deliberately is.
@@ -25,12 +25,12 @@ pub struct SeedNode {
 
 impl SeedNode {
     /// A parent without data.
-    pub(super) fn parent(family: Family, path: impl Into<String>) -> Self {
+    pub(super) fn parent(family: SeedFamily, path: impl Into<String>) -> Self {
         Self::new(family, path, Vec::new())
     }
 
     /// A znode that is created once and not changed again, and from which no record is created.
-    pub(super) fn new(family: Family, path: impl Into<String>, data: impl Into<Vec<u8>>) -> Self {
+    pub(super) fn new(family: SeedFamily, path: impl Into<String>, data: impl Into<Vec<u8>>) -> Self {
         let records = RecordCounts::default();
         Self { path: path.into(), data: data.into(), version: 0, family, records, awkward: None }
     }
@@ -54,7 +54,7 @@ impl SeedNode {
 /// Kinds of metadata, for the manifest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Family {
+pub enum SeedFamily {
     /// Paths that Kafka creates at startup.
     Parents,
     /// `/cluster/id`.

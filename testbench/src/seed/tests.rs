@@ -6,14 +6,14 @@ use serde_json::Value;
 
 use super::*;
 
-fn blueprint(change: impl FnOnce(&mut SeedOptions)) -> Blueprint {
+fn blueprint(change: impl FnOnce(&mut SeedOptions)) -> ClusterBlueprint {
     let mut options = SeedOptions { topics: 300, partitions_per_topic: 3, ..SeedOptions::default() };
     change(&mut options);
-    Blueprint::new(options).unwrap()
+    ClusterBlueprint::new(options).unwrap()
 }
 
 /// Clusters of various sizes, including the smallest.
-fn blueprints() -> Vec<Blueprint> {
+fn blueprints() -> Vec<ClusterBlueprint> {
     let sizes = [(6, 3), (1, 1), (2, 1), (3, 3), (40, 5)];
     let sized = sizes.map(|(brokers, replication_factor)| {
         blueprint(|o| (o.brokers, o.replication_factor, o.seed) = (brokers, replication_factor, u64::from(brokers)))
@@ -81,7 +81,7 @@ fn the_number_of_znodes_is_known_beforehand() {
 }
 
 /// Counts again what an import should create, only from paths and data.
-fn recount(blueprint: &Blueprint) -> (RecordCounts, BTreeSet<String>) {
+fn recount(blueprint: &ClusterBlueprint) -> (RecordCounts, BTreeSet<String>) {
     let nodes: BTreeMap<String, SeedNode> = blueprint.nodes().map(|node| (node.path.clone(), node)).collect();
     let pending: BTreeSet<String> =
         nodes.keys().filter_map(|path| path.strip_prefix("/admin/delete_topics/")).map(str::to_owned).collect();
@@ -134,14 +134,14 @@ fn the_manifest_agrees_with_a_count_of_what_was_made() {
         assert!(manifest.expected_records.total() > 0);
         let named = serde_json::to_value(manifest.expected_records).unwrap();
         assert_eq!(serde_json::to_value(manifest.expected_records.by_type()).unwrap(), named);
-        let again: Manifest = serde_json::from_str(&serde_json::to_string(&manifest).unwrap()).unwrap();
+        let again: SeedManifest = serde_json::from_str(&serde_json::to_string(&manifest).unwrap()).unwrap();
         assert_eq!(again, manifest);
     }
 }
 
 #[test]
 fn every_family_is_there_unless_it_is_awkward() {
-    let families = |blueprint: Blueprint| blueprint.manifest().znodes_by_family.len();
+    let families = |blueprint: ClusterBlueprint| blueprint.manifest().znodes_by_family.len();
     // Three families only exist in unusual clusters: pending deletions, notifications, consumers.
     assert_eq!((families(blueprint(|_| {})), families(blueprint(|o| o.awkward = false))), (17, 14));
 }
@@ -150,8 +150,8 @@ fn every_family_is_there_unless_it_is_awkward() {
 fn data_are_json_where_kafka_has_json() {
     for node in blueprint(|_| {}).nodes() {
         let is_text = match node.family {
-            Family::ControllerEpoch | Family::Consumers => true,
-            Family::Notifications => !node.path.contains("/config_change_") && !node.path.contains("-extended-"),
+            SeedFamily::ControllerEpoch | SeedFamily::Consumers => true,
+            SeedFamily::Notifications => !node.path.contains("/config_change_") && !node.path.contains("-extended-"),
             _ => node.data.is_empty(),
         };
         if is_text {
@@ -168,7 +168,7 @@ fn partition_states_are_such_as_a_controller_writes() {
         let controller_epoch = i64::from(blueprint.manifest().controller_epoch);
         let topics: BTreeMap<String, Value> = blueprint
             .nodes()
-            .filter(|node| node.family == Family::Topics && !node.data.is_empty())
+            .filter(|node| node.family == SeedFamily::Topics && !node.data.is_empty())
             .map(|node| (node.path.clone(), json(&node)))
             .collect();
         for node in blueprint.nodes().filter(|node| node.path.ends_with("/state")) {

@@ -1,15 +1,15 @@
 //! Delegation tokens, in the three versions of their JSON format.
 
-use super::json::{Object, array, quote};
+use super::json::{JsonBuilder, array, quote};
 use super::name::sanitised;
-use super::node::{Family, RecordCounts, SeedNode};
-use super::random::Random;
+use super::node::{RecordCounts, SeedFamily, SeedNode};
+use super::random::SeededRandom;
 
 const HOUR_MS: i64 = 3_600_000;
 /// Kafka's default lifetime of a token.
 const LIFETIME_MS: i64 = 7 * 24 * HOUR_MS;
 
-struct Token {
+struct SeedToken {
     version: i64,
     owner: &'static str,
     /// Written since version 3; before that, the owner was always the requester.
@@ -18,33 +18,33 @@ struct Token {
     why: Option<&'static str>,
 }
 
-const TOKENS: &[Token] = &[
-    Token {
+const TOKENS: &[SeedToken] = &[
+    SeedToken {
         version: 3,
         owner: "User:reporting",
         requester: Some("User:provisioning"),
         renewers: &["User:provisioning", "User:billing"],
         why: None,
     },
-    Token { version: 3, owner: "User:billing", requester: Some("User:billing"), renewers: &[], why: None },
+    SeedToken { version: 3, owner: "User:billing", requester: Some("User:billing"), renewers: &[], why: None },
 ];
 
-const AWKWARD_TOKENS: &[Token] = &[
-    Token {
+const AWKWARD_TOKENS: &[SeedToken] = &[
+    SeedToken {
         version: 1,
         owner: "User:checkout",
         requester: None,
         renewers: &["User:provisioning"],
         why: Some("version 1, without a requester"),
     },
-    Token {
+    SeedToken {
         version: 2,
         owner: "User:user/1@EXAMPLE.COM",
         requester: None,
         renewers: &[],
         why: Some("version 2, without a requester; the owner is encoded"),
     },
-    Token {
+    SeedToken {
         version: 3,
         owner: "User:CN=Größe 1,OU=日本,O=Example",
         requester: Some("User:a b+c*d~e%f"),
@@ -56,10 +56,10 @@ const AWKWARD_TOKENS: &[Token] = &[
 /// The znodes of the tokens. `now_ms` is the time of the cluster's frozen state.
 pub(super) fn nodes(seed: u64, awkward: bool, now_ms: i64) -> impl Iterator<Item = SeedNode> {
     TOKENS.iter().chain(if awkward { AWKWARD_TOKENS } else { &[] }).enumerate().map(move |(index, token)| {
-        let mut random = Random::of(seed, "delegation token", index as u64);
+        let mut random = SeededRandom::of(seed, "delegation token", index as u64);
         let id = random.uuid();
-        let issued = now_ms - HOUR_MS * i64::from(random.below(100));
-        let json = Object::default()
+        let issued = now_ms - HOUR_MS * i64::from(random.draw_below(100));
+        let json = JsonBuilder::default()
             .number("version", token.version)
             .raw("owner", principal(token.owner))
             .raw("renewers", array(token.renewers.iter().copied().map(principal)))
@@ -71,9 +71,13 @@ pub(super) fn nodes(seed: u64, awkward: bool, now_ms: i64) -> impl Iterator<Item
             Some(requester) => json.raw("tokenRequester", principal(requester)),
             None => json,
         };
-        SeedNode::new(Family::DelegationTokens, format!("/delegation_token/tokens/{id}"), json.shuffled(&mut random))
-            .making(RecordCounts { delegation_token_record: 1, ..Default::default() })
-            .awkward(token.why)
+        SeedNode::new(
+            SeedFamily::DelegationTokens,
+            format!("/delegation_token/tokens/{id}"),
+            json.render_shuffled(&mut random),
+        )
+        .making(RecordCounts { delegation_token_record: 1, ..Default::default() })
+        .awkward(token.why)
     })
 }
 

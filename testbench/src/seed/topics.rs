@@ -1,8 +1,8 @@
 //! Topics, their partitions and their configs.
 
-use super::json::{Object, numbers};
-use super::node::{Family, RecordCounts, SeedNode};
-use super::random::Random;
+use super::json::{JsonBuilder, numbers};
+use super::node::{RecordCounts, SeedFamily, SeedNode};
+use super::random::SeededRandom;
 use super::{configs, options::SeedOptions};
 
 /// Kafka's limit for a topic's name (`Topic.java`).
@@ -31,7 +31,7 @@ const OVERRIDES: [(&str, [&str; 3]); 8] = [
 
 /// What is unusual about a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Quirk {
+enum TopicQuirk {
     None,
     /// As written by Kafka 2.4 to 2.7, with the id that a newer controller added: version 2, without the maps of added
     /// and removed replicas.
@@ -54,16 +54,16 @@ enum Quirk {
 
 /// The data of one topic.
 #[derive(Debug, Clone)]
-struct Topic {
+struct SeedTopic {
     name: String,
     partitions: u32,
-    quirk: Quirk,
+    quirk: TopicQuirk,
     overrides: Vec<(String, String)>,
     why: Option<&'static str>,
 }
 
-impl Topic {
-    fn awkward(name: &str, quirk: Quirk, why: &'static str) -> Self {
+impl SeedTopic {
+    fn awkward(name: &str, quirk: TopicQuirk, why: &'static str) -> Self {
         Self { name: name.to_owned(), partitions: AWKWARD_PARTITIONS, quirk, overrides: Vec::new(), why: Some(why) }
     }
 
@@ -75,13 +75,13 @@ impl Topic {
 
 /// Generates topics for given options.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Topics<'a> {
+pub(super) struct TopicGenerator<'a> {
     pub(super) options: &'a SeedOptions,
     /// The current number in `/controller_epoch`; partition states contain this one or an earlier one.
     pub(super) controller_epoch: i32,
 }
 
-impl<'a> Topics<'a> {
+impl<'a> TopicGenerator<'a> {
     /// Number of znodes of an ordinary topic, including two for each partition.
     pub(super) fn znodes_of_ordinary(options: &SeedOptions) -> u64 {
         u64::from(options.topics) * (3 + 2 * u64::from(options.partitions_per_topic))
@@ -112,109 +112,148 @@ impl<'a> Topics<'a> {
         ]
         .map(|(name, overrides)| {
             let name = name.to_owned();
-            Topic { name, partitions: INTERNAL_PARTITIONS, quirk: Quirk::None, overrides: Vec::new(), why: None }
-                .with(overrides)
+            SeedTopic {
+                name,
+                partitions: INTERNAL_PARTITIONS,
+                quirk: TopicQuirk::None,
+                overrides: Vec::new(),
+                why: None,
+            }
+            .with(overrides)
         });
         let awkward = if self.options.awkward { self.awkward_topics() } else { Vec::new() };
         let left_over = self.options.awkward.then(|| self.config_without_topic());
         internal.into_iter().chain(awkward).flat_map(move |topic| self.nodes(topic)).chain(left_over)
     }
 
-    fn ordinary_topic(self, index: u32) -> Topic {
-        let mut random = Random::of(self.options.seed, "topic", u64::from(index));
+    fn ordinary_topic(self, index: u32) -> SeedTopic {
+        let mut random = SeededRandom::of(self.options.seed, "topic", u64::from(index));
         let separator = random.pick(SEPARATORS);
         let name = format!("{}{separator}{}{separator}{index:06}", random.pick(SUBJECTS), random.pick(KINDS));
-        let quirk = match random.below(100) {
-            0..4 if self.options.awkward => Quirk::OldJson,
-            4..6 if self.options.awkward => Quirk::UnknownKeys,
-            _ => Quirk::None,
+        let quirk = match random.draw_below(100) {
+            0..4 if self.options.awkward => TopicQuirk::OldJson,
+            4..6 if self.options.awkward => TopicQuirk::UnknownKeys,
+            _ => TopicQuirk::None,
         };
         let mut overrides = OVERRIDES;
         random.shuffle(&mut overrides);
-        let count = if random.percent(30) { 1 + random.below(4) as usize } else { 0 };
+        let count = if random.draw_chance(30) { 1 + random.draw_below(4) as usize } else { 0 };
         let overrides = overrides
             .iter()
             .take(count)
             .map(|(key, values)| ((*key).to_owned(), random.pick(*values).to_owned()))
             .collect();
-        Topic { name, partitions: self.options.partitions_per_topic, quirk, overrides, why: None }
+        SeedTopic { name, partitions: self.options.partitions_per_topic, quirk, overrides, why: None }
     }
 
-    fn awkward_topics(self) -> Vec<Topic> {
+    fn awkward_topics(self) -> Vec<SeedTopic> {
         let longest = format!("{:x<NAME_LENGTH_MAX$}", "the.longest_name-that-a-topic-may-have.");
         let mut topics = vec![
-            Topic::awkward("Every.kind_of-character.0-9", Quirk::None, "dots, underscores, dashes and capitals"),
-            Topic::awkward(&longest, Quirk::None, "a name of 249 characters"),
-            Topic::awkward("...", Quirk::None, "a name that looks like a path and is none"),
-            Topic::awkward("old-format", Quirk::OldJson, "version 2, without adding_replicas and removing_replicas"),
-            Topic::awkward("unknown-keys", Quirk::UnknownKeys, "keys that Kafka doesn't know, in topic and partitions"),
-            Topic::awkward("leaderless", Quirk::Leaderless, "leader -1, and the last in-sync replica is down"),
-            Topic::awkward("recovering", Quirk::Recovering, "leader_recovery_state 1 after an unclean election"),
-            Topic::awkward("often-changed", Quirk::OftenChanged, "partition epochs (znode versions) far above 0"),
-            Topic::awkward("just-created", Quirk::JustCreated, "no partition znodes yet: no controller has seen it"),
-            Topic::awkward("being-deleted", Quirk::BeingDeleted, "being deleted, and all of it is still there"),
-            Topic::awkward("strange-configs", Quirk::None, "config values with quotes, backslashes and other letters")
-                .with(&[
-                    ("follower.replication.throttled.replicas", "0:1,1:2"),
-                    ("leader.replication.throttled.replicas", "*"),
-                    ("retention.bytes", "9223372036854775807"),
-                    ("x.owner", "\"Größe\" \\ 日本, =:;\t{}"),
-                    ("x.empty", ""),
-                ]),
+            SeedTopic::awkward(
+                "Every.kind_of-character.0-9",
+                TopicQuirk::None,
+                "dots, underscores, dashes and capitals",
+            ),
+            SeedTopic::awkward(&longest, TopicQuirk::None, "a name of 249 characters"),
+            SeedTopic::awkward("...", TopicQuirk::None, "a name that looks like a path and is none"),
+            SeedTopic::awkward(
+                "old-format",
+                TopicQuirk::OldJson,
+                "version 2, without adding_replicas and removing_replicas",
+            ),
+            SeedTopic::awkward(
+                "unknown-keys",
+                TopicQuirk::UnknownKeys,
+                "keys that Kafka doesn't know, in topic and partitions",
+            ),
+            SeedTopic::awkward("leaderless", TopicQuirk::Leaderless, "leader -1, and the last in-sync replica is down"),
+            SeedTopic::awkward(
+                "recovering",
+                TopicQuirk::Recovering,
+                "leader_recovery_state 1 after an unclean election",
+            ),
+            SeedTopic::awkward(
+                "often-changed",
+                TopicQuirk::OftenChanged,
+                "partition epochs (znode versions) far above 0",
+            ),
+            SeedTopic::awkward(
+                "just-created",
+                TopicQuirk::JustCreated,
+                "no partition znodes yet: no controller has seen it",
+            ),
+            SeedTopic::awkward(
+                "being-deleted",
+                TopicQuirk::BeingDeleted,
+                "being deleted, and all of it is still there",
+            ),
+            SeedTopic::awkward(
+                "strange-configs",
+                TopicQuirk::None,
+                "config values with quotes, backslashes and other letters",
+            )
+            .with(&[
+                ("follower.replication.throttled.replicas", "0:1,1:2"),
+                ("leader.replication.throttled.replicas", "*"),
+                ("retention.bytes", "9223372036854775807"),
+                ("x.owner", "\"Größe\" \\ 日本, =:;\t{}"),
+                ("x.empty", ""),
+            ]),
         ];
         // A reassignment needs more than one broker.
         if self.options.brokers > 1 {
-            topics.push(Topic::awkward("reassigning", Quirk::Reassigning, "replicas being added and removed"));
+            topics.push(SeedTopic::awkward("reassigning", TopicQuirk::Reassigning, "replicas being added and removed"));
         }
         topics
     }
 
     fn config_without_topic(self) -> SeedNode {
-        let mut random = Random::of(self.options.seed, "config without topic", 0);
+        let mut random = SeededRandom::of(self.options.seed, "config without topic", 0);
         let overrides = [("retention.ms".to_owned(), "1000".to_owned())];
-        let data = configs::entity(&overrides, &mut random);
+        let data = configs::write_entity(&overrides, &mut random);
         let why = "overrides left behind by a deleted topic";
-        SeedNode::new(Family::TopicConfigs, "/config/topics/retired", data).awkward(Some(why))
+        SeedNode::new(SeedFamily::TopicConfigs, "/config/topics/retired", data).awkward(Some(why))
     }
 
-    fn nodes(self, topic: Topic) -> impl Iterator<Item = SeedNode> + use<'a> {
+    fn nodes(self, topic: SeedTopic) -> impl Iterator<Item = SeedNode> + use<'a> {
         let path = format!("/brokers/topics/{}", topic.name);
-        let deleted = topic.quirk == Quirk::BeingDeleted;
-        let mut random = Random::of(self.options.seed, &topic.name, u64::MAX);
-        let first_broker = random.below(self.options.brokers);
+        let deleted = topic.quirk == TopicQuirk::BeingDeleted;
+        let mut random = SeededRandom::of(self.options.seed, &topic.name, u64::MAX);
+        let first_broker = random.draw_below(self.options.brokers);
         let counted = |counts: RecordCounts| if deleted { RecordCounts::default() } else { counts };
 
         // A topic's znode also determines the records of its partitions, whose own znodes may be missing.
         let counts =
             RecordCounts { topic_record: 1, partition_record: u64::from(topic.partitions), ..Default::default() };
-        let node = SeedNode::new(Family::Topics, path.clone(), self.topic_json(&topic, first_broker, &mut random))
-            .making(counted(counts))
-            .awkward(topic.why);
-        let config_data = configs::entity(&topic.overrides, &mut random);
-        let config = SeedNode::new(Family::TopicConfigs, format!("/config/topics/{}", topic.name), config_data)
+        let node =
+            SeedNode::new(SeedFamily::Topics, path.clone(), self.write_topic_json(&topic, first_broker, &mut random))
+                .making(counted(counts))
+                .awkward(topic.why);
+        let config_data = configs::write_entity(&topic.overrides, &mut random);
+        let config = SeedNode::new(SeedFamily::TopicConfigs, format!("/config/topics/{}", topic.name), config_data)
             .making(counted(RecordCounts::configs(topic.overrides.len())));
-        let parent = SeedNode::parent(Family::Topics, format!("{path}/partitions"));
+        let parent = SeedNode::parent(SeedFamily::Topics, format!("{path}/partitions"));
         let pending = deleted.then(|| {
-            SeedNode::parent(Family::PendingDeletions, format!("/admin/delete_topics/{}", topic.name))
+            SeedNode::parent(SeedFamily::PendingDeletions, format!("/admin/delete_topics/{}", topic.name))
                 .awkward(Some("a topic that is being deleted: an import leaves it out"))
         });
 
-        let has_partitions = topic.quirk != Quirk::JustCreated;
+        let has_partitions = topic.quirk != TopicQuirk::JustCreated;
         let partitions = if has_partitions { topic.partitions } else { 0 };
         [node, config]
             .into_iter()
             .chain(has_partitions.then_some(parent))
             .chain((0..partitions).flat_map(move |partition| {
-                let parent = SeedNode::parent(Family::Partitions, format!("{path}/partitions/{partition}"));
+                let parent = SeedNode::parent(SeedFamily::Partitions, format!("{path}/partitions/{partition}"));
                 [parent, self.state(&topic, first_broker, partition)]
             }))
             .chain(pending)
     }
 
-    fn topic_json(self, topic: &Topic, first_broker: u32, random: &mut Random) -> String {
-        let mut replicas = Object::default();
-        let mut adding = Object::default();
-        let mut removing = Object::default();
+    fn write_topic_json(self, topic: &SeedTopic, first_broker: u32, random: &mut SeededRandom) -> String {
+        let mut replicas = JsonBuilder::default();
+        let mut adding = JsonBuilder::default();
+        let mut removing = JsonBuilder::default();
         for partition in 0..topic.partitions {
             let id = partition.to_string();
             let assignment = self.assignment(topic, first_broker, partition);
@@ -226,26 +265,27 @@ impl<'a> Topics<'a> {
                 removing = removing.raw(&id, numbers(&assignment.removing));
             }
         }
-        let json = Object::default().text("topic_id", &random.uuid()).raw("partitions", replicas.shuffled(random));
+        let json =
+            JsonBuilder::default().text("topic_id", &random.uuid()).raw("partitions", replicas.render_shuffled(random));
         let json = match topic.quirk {
-            Quirk::OldJson => json.number("version", 2),
+            TopicQuirk::OldJson => json.number("version", 2),
             _ => json
                 .number("version", 3)
-                .raw("adding_replicas", adding.shuffled(random))
-                .raw("removing_replicas", removing.shuffled(random)),
+                .raw("adding_replicas", adding.render_shuffled(random))
+                .raw("removing_replicas", removing.render_shuffled(random)),
         };
         let json = match topic.quirk {
-            Quirk::UnknownKeys => json.raw("provisioning", r#"{"ticket":null,"tags":["a",1,true]}"#),
+            TopicQuirk::UnknownKeys => json.raw("provisioning", r#"{"ticket":null,"tags":["a",1,true]}"#),
             _ => json,
         };
-        json.shuffled(random)
+        json.render_shuffled(random)
     }
 
-    fn assignment(self, topic: &Topic, first_broker: u32, partition: u32) -> Assignment {
+    fn assignment(self, topic: &SeedTopic, first_broker: u32, partition: u32) -> SeedAssignment {
         let SeedOptions { brokers, replication_factor, .. } = *self.options;
         let mut replicas = spread(first_broker, partition, replication_factor, brokers);
         let (mut adding, mut removing) = (Vec::new(), Vec::new());
-        if topic.quirk == Quirk::Reassigning {
+        if topic.quirk == TopicQuirk::Reassigning {
             // In turn: move a replica, add one, remove one, do nothing. If no broker is free for another replica,
             // remove one.
             let can_add = brokers > replication_factor;
@@ -259,22 +299,22 @@ impl<'a> Topics<'a> {
             // Kafka lists the target replicas first, then those to be removed.
             replicas = adding.iter().chain(&replicas).copied().collect();
         }
-        Assignment { replicas, adding, removing }
+        SeedAssignment { replicas, adding, removing }
     }
 
-    fn state(self, topic: &Topic, first_broker: u32, partition: u32) -> SeedNode {
-        let mut random = Random::of(self.options.seed, &topic.name, u64::from(partition));
-        let Assignment { mut replicas, adding, .. } = self.assignment(topic, first_broker, partition);
+    fn state(self, topic: &SeedTopic, first_broker: u32, partition: u32) -> SeedNode {
+        let mut random = SeededRandom::of(self.options.seed, &topic.name, u64::from(partition));
+        let SeedAssignment { mut replicas, adding, .. } = self.assignment(topic, first_broker, partition);
         // Replicas that are being added aren't in sync yet.
         replicas.retain(|broker| !adding.contains(broker));
-        let mut state = State::fresh(replicas);
-        let chance = random.below(1000);
+        let mut state = SeedPartitionState::fresh(replicas);
+        let chance = random.draw_below(1000);
         match topic.quirk {
-            Quirk::Leaderless => state.lose_leader(),
-            Quirk::Recovering => state.elect_uncleanly(),
-            Quirk::OftenChanged => {
-                state.version = 40 + at_most(&mut random, 30);
-                state.leader_epoch = state.version - at_most(&mut random, 10);
+            TopicQuirk::Leaderless => state.lose_leader(),
+            TopicQuirk::Recovering => state.elect_uncleanly(),
+            TopicQuirk::OftenChanged => {
+                state.version = 40 + draw_at_most(&mut random, 30);
+                state.leader_epoch = state.version - draw_at_most(&mut random, 10);
             }
             // As in a cluster that is some years old.
             _ => match chance {
@@ -285,18 +325,18 @@ impl<'a> Topics<'a> {
                 _ => {}
             },
         }
-        let controller_epoch = 1 + at_most(&mut random, self.controller_epoch - 1);
+        let controller_epoch = 1 + draw_at_most(&mut random, self.controller_epoch - 1);
         let json = state.json().number("controller_epoch", controller_epoch);
         let json = match topic.quirk {
-            Quirk::UnknownKeys => json.raw("last_moved_by", "null").number("moves", 3),
+            TopicQuirk::UnknownKeys => json.raw("last_moved_by", "null").number("moves", 3),
             _ => json,
         };
         let path = format!("/brokers/topics/{}/partitions/{partition}/state", topic.name);
-        SeedNode::new(Family::Partitions, path, json.shuffled(&mut random)).at_version(state.version)
+        SeedNode::new(SeedFamily::Partitions, path, json.render_shuffled(&mut random)).at_version(state.version)
     }
 }
 
-struct Assignment {
+struct SeedAssignment {
     replicas: Vec<i32>,
     adding: Vec<i32>,
     removing: Vec<i32>,
@@ -304,7 +344,7 @@ struct Assignment {
 
 /// A partition's state as a controller last wrote it. Each change increased the znode's version, so the leader epoch is
 /// never higher.
-struct State {
+struct SeedPartitionState {
     leader: i32,
     leader_epoch: i32,
     isr: Vec<i32>,
@@ -312,7 +352,7 @@ struct State {
     version: i32,
 }
 
-impl State {
+impl SeedPartitionState {
     /// The preferred replica leads, and all replicas are in sync.
     fn fresh(replicas: Vec<i32>) -> Self {
         let leader = replicas.first().copied().unwrap_or(-1);
@@ -333,25 +373,25 @@ impl State {
     }
 
     /// A follower has fallen behind, possibly after a change of the leader.
-    fn shrink_isr(&mut self, random: &mut Random) {
+    fn shrink_isr(&mut self, random: &mut SeededRandom) {
         if self.isr.len() > 1 {
             self.isr.pop();
         }
-        self.version = 1 + at_most(random, 2);
-        self.leader_epoch = at_most(random, self.version);
+        self.version = 1 + draw_at_most(random, 2);
+        self.leader_epoch = draw_at_most(random, self.version);
     }
 
     /// The leader has changed, and may have changed back.
-    fn move_leader(&mut self, random: &mut Random) {
+    fn move_leader(&mut self, random: &mut SeededRandom) {
         random.shuffle(&mut self.isr);
         self.leader = self.isr.first().copied().unwrap_or(-1);
         random.shuffle(&mut self.isr);
-        self.version = 1 + at_most(random, 3);
+        self.version = 1 + draw_at_most(random, 3);
         self.leader_epoch = self.version;
     }
 
-    fn json(&self) -> Object {
-        let json = Object::default()
+    fn json(&self) -> JsonBuilder {
+        let json = JsonBuilder::default()
             .number("version", 1)
             .number("leader", self.leader)
             .number("leader_epoch", self.leader_epoch)
@@ -362,9 +402,9 @@ impl State {
 }
 
 /// A random number from 0 to `most`, inclusive.
-fn at_most(random: &mut Random, most: i32) -> i32 {
+fn draw_at_most(random: &mut SeededRandom, most: i32) -> i32 {
     let bound = u32::try_from(most).map_or(0, |most| most + 1);
-    i32::try_from(random.below(bound)).unwrap_or_default()
+    i32::try_from(random.draw_below(bound)).unwrap_or_default()
 }
 
 /// The replicas of one partition, distributed as Kafka does it (`AdminUtils.java`): leaders rotate through the brokers,
@@ -407,13 +447,13 @@ mod tests {
     fn a_reassignment_adds_what_is_new_and_removes_what_was_there() {
         for (brokers, replication_factor) in [(6, 3), (3, 3), (2, 1), (4, 2)] {
             let options = SeedOptions { brokers, replication_factor, ..SeedOptions::default() };
-            let topics = Topics { options: &options, controller_epoch: 9 };
-            let topic = Topic::awkward("reassigning", Quirk::Reassigning, "");
-            let plain = Topic { quirk: Quirk::None, ..topic.clone() };
+            let topics = TopicGenerator { options: &options, controller_epoch: 9 };
+            let topic = SeedTopic::awkward("reassigning", TopicQuirk::Reassigning, "");
+            let plain = SeedTopic { quirk: TopicQuirk::None, ..topic.clone() };
             let mut moving = 0;
             for partition in 0..AWKWARD_PARTITIONS {
                 let origin = topics.assignment(&plain, 1, partition).replicas;
-                let Assignment { replicas, adding, removing } = topics.assignment(&topic, 1, partition);
+                let SeedAssignment { replicas, adding, removing } = topics.assignment(&topic, 1, partition);
                 assert!(adding.iter().all(|broker| !origin.contains(broker) && replicas.contains(broker)));
                 assert!(removing.iter().all(|broker| origin.contains(broker) && replicas.contains(broker)));
                 assert_eq!(replicas.len(), origin.len() + adding.len());

@@ -10,10 +10,10 @@ use store_zk::client::config::ZkClientConfig;
 use store_zk::client::{
     MULTI_FRAME_OVERHEAD, OpResult, UnknownCause, ZkAcl, ZkCode, ZkError, ZkFuture, ZkOp, ZkSession,
 };
-use zk2kraft::cli::{Interrupt, Progress};
+use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 
 use super::node::SeedNode;
-use super::{Blueprint, Manifest};
+use super::{ClusterBlueprint, SeedManifest};
 
 /// Number of ops in one multi. More would only increase the latency.
 const OPS_PER_MULTI: usize = 150;
@@ -62,20 +62,20 @@ pub async fn ensure_chroot(config: &ZkClientConfig, secure: bool) -> Result<(), 
 /// `secure` creates them with the ACLs of Kafka's `zookeeper.set.acl`, otherwise they are world-writable.
 ///
 /// # Errors
-/// [`Exit::Blocked`](controller::failure::Exit::Blocked) if the path already contains anything except ZooKeeper's own
+/// [`ExitStatus::Blocked`](controller::failure::ExitStatus::Blocked) if the path already contains anything except ZooKeeper's own
 /// `/zookeeper`: nothing is written in this case. Every other failure, including an interrupt, leaves a part of the
 /// seed behind, and reports this.
 pub async fn write(
     session: &dyn ZkSession,
-    blueprint: &Blueprint,
+    blueprint: &ClusterBlueprint,
     secure: bool,
-    progress: &Progress,
-    interrupt: &Interrupt,
-) -> Result<Manifest, Failure> {
+    progress: &ProgressDisplay,
+    interrupt: &InterruptSignal,
+) -> Result<SeedManifest, Failure> {
     refuse_unless_empty(session).await?;
     let mut manifest = blueprint.empty_manifest();
-    let mut pipeline = Pipeline::new(session, progress);
-    let written = interrupt.unless_requested(async {
+    let mut pipeline = MultiPipeline::new(session, progress);
+    let written = interrupt.run_unless_requested(async {
         for node in blueprint.nodes() {
             manifest.count(&node);
             pipeline.add(node, secure).await?;
@@ -108,7 +108,7 @@ async fn refuse_unless_empty(session: &dyn ZkSession) -> Result<(), Failure> {
 }
 
 /// Adds to a failure what was left in the path.
-fn left_behind(session: &dyn ZkSession, failure: Failure, interrupt: &Interrupt) -> Failure {
+fn left_behind(session: &dyn ZkSession, failure: Failure, interrupt: &InterruptSignal) -> Failure {
     // If Ctrl-C stopped our ZooKeeper together with this process, its loss is not the cause.
     let failure = if interrupt.is_requested() { Failure::failed("interrupted") } else { failure };
     failure
@@ -132,26 +132,26 @@ pub(super) async fn close(session: &dyn ZkSession) {
 
 /// Collects ops into multis and keeps several of them in flight, in order. A lost connection is resumed: the multis of
 /// a session are applied whole and in order, so those that were applied are the first of the window.
-struct Pipeline<'a> {
+struct MultiPipeline<'a> {
     first_session: &'a dyn ZkSession,
     resumed: Option<Arc<dyn ZkSession>>,
-    progress: &'a Progress,
+    progress: &'a ProgressDisplay,
     chroot_length: usize,
     ops: Vec<ZkOp>,
     bytes: usize,
     nodes: u64,
-    waiting: VecDeque<Waiting>,
+    waiting: VecDeque<PendingMulti>,
 }
 
 /// A multi that waits for its answer.
-struct Waiting {
+struct PendingMulti {
     ops: Vec<ZkOp>,
     answer: ZkFuture<Vec<OpResult>>,
     nodes: u64,
 }
 
-impl<'a> Pipeline<'a> {
-    fn new(session: &'a dyn ZkSession, progress: &'a Progress) -> Self {
+impl<'a> MultiPipeline<'a> {
+    fn new(session: &'a dyn ZkSession, progress: &'a ProgressDisplay) -> Self {
         Self {
             first_session: session,
             resumed: None,
@@ -199,7 +199,7 @@ impl<'a> Pipeline<'a> {
         }
         let ops = std::mem::replace(&mut self.ops, Vec::with_capacity(OPS_PER_MULTI));
         let answer = self.session().multi(ops.clone());
-        self.waiting.push_back(Waiting { ops, answer, nodes: std::mem::take(&mut self.nodes) });
+        self.waiting.push_back(PendingMulti { ops, answer, nodes: std::mem::take(&mut self.nodes) });
         self.bytes = MULTI_FRAME_OVERHEAD;
         Ok(())
     }
@@ -219,7 +219,7 @@ impl<'a> Pipeline<'a> {
             let Some(first) = self.waiting.front_mut() else { return Ok(()) };
             let mut result = (&mut first.answer).await.map(drop);
             if result.is_ok() {
-                self.first_is_applied();
+                self.note_first_applied();
                 return Ok(());
             }
             // A loss during the resumption counts too.
@@ -243,7 +243,7 @@ impl<'a> Pipeline<'a> {
             if !is_applied(session.as_ref(), first).await? {
                 break;
             }
-            self.first_is_applied();
+            self.note_first_applied();
         }
         for waiting in &mut self.waiting {
             waiting.answer = session.multi(waiting.ops.clone());
@@ -252,7 +252,7 @@ impl<'a> Pipeline<'a> {
         Ok(())
     }
 
-    fn first_is_applied(&mut self) {
+    fn note_first_applied(&mut self) {
         if let Some(first) = self.waiting.pop_front() {
             self.progress.advance(first.nodes);
         }
@@ -260,7 +260,7 @@ impl<'a> Pipeline<'a> {
 }
 
 /// Whether a multi was applied. Its first op is enough to decide this, because a multi is applied as a whole.
-async fn is_applied(session: &dyn ZkSession, waiting: &Waiting) -> Result<bool, ZkError> {
+async fn is_applied(session: &dyn ZkSession, waiting: &PendingMulti) -> Result<bool, ZkError> {
     let Some(op) = waiting.ops.first() else { return Ok(true) };
     let stat = session.exists(op.path()).await?;
     Ok(match (stat, op) {
@@ -303,27 +303,31 @@ mod tests {
 
 #[cfg(test)]
 mod on_the_fake {
-    use controller::failure::Exit;
+    use controller::failure::ExitStatus;
     use store_zk::client::ZkConnector;
-    use store_zk::fake::{FakeZooKeeper, Fault};
+    use store_zk::fake::{FakeZooKeeper, InjectedFault};
     use zk2kraft::wording::FailureText as _;
 
     use super::super::SeedOptions;
     use super::*;
 
-    fn blueprint() -> Blueprint {
-        Blueprint::new(SeedOptions { topics: 40, ..SeedOptions::default() }).unwrap()
+    fn blueprint() -> ClusterBlueprint {
+        ClusterBlueprint::new(SeedOptions { topics: 40, ..SeedOptions::default() }).unwrap()
     }
 
-    async fn seed(zookeeper: &FakeZooKeeper, chroot: &str, interrupt: &Interrupt) -> Result<Manifest, Failure> {
+    async fn seed(
+        zookeeper: &FakeZooKeeper,
+        chroot: &str,
+        interrupt: &InterruptSignal,
+    ) -> Result<SeedManifest, Failure> {
         let session = zookeeper.connector().with_chroot(chroot).connect().await.unwrap();
-        write(session.as_ref(), &blueprint(), false, &Progress::hidden(), interrupt).await
+        write(session.as_ref(), &blueprint(), false, &ProgressDisplay::hidden(), interrupt).await
     }
 
     #[tokio::test]
     async fn what_was_generated_is_what_is_there() {
         let zookeeper = FakeZooKeeper::new();
-        let manifest = seed(&zookeeper, "", &Interrupt::never()).await.unwrap();
+        let manifest = seed(&zookeeper, "", &InterruptSignal::never()).await.unwrap();
         assert_eq!(manifest, blueprint().manifest());
         let mut there = zookeeper.dump();
         for node in blueprint().nodes() {
@@ -343,7 +347,7 @@ mod on_the_fake {
     async fn multis_keep_their_limits() {
         let zookeeper = FakeZooKeeper::new();
         zookeeper.set_request_size_limit(BYTES_PER_MULTI);
-        seed(&zookeeper, "", &Interrupt::never()).await.unwrap();
+        seed(&zookeeper, "", &InterruptSignal::never()).await.unwrap();
         let sizes: Vec<_> = zookeeper.history().iter().map(|applied| applied.ops.len()).collect();
         assert!(sizes.len() > WINDOW && sizes.iter().all(|size| (1..=OPS_PER_MULTI).contains(size)), "{sizes:?}");
     }
@@ -359,8 +363,8 @@ mod on_the_fake {
             }
             zookeeper.foreign(vec![create(existing)]).unwrap();
             let before = zookeeper.dump();
-            let failure = seed(&zookeeper, chroot, &Interrupt::never()).await.unwrap_err();
-            assert_eq!(failure.exit(), Exit::Blocked);
+            let failure = seed(&zookeeper, chroot, &InterruptSignal::never()).await.unwrap_err();
+            assert_eq!(failure.exit(), ExitStatus::Blocked);
             let name = existing.strip_prefix(chroot).unwrap();
             assert!(failure.reasons().iter().any(|reason| reason.contains(name)), "{failure}");
             assert_eq!(zookeeper.dump(), before);
@@ -370,17 +374,17 @@ mod on_the_fake {
     #[tokio::test]
     async fn a_lost_connection_changes_nothing_about_the_result() {
         let undisturbed = FakeZooKeeper::new();
-        seed(&undisturbed, "", &Interrupt::never()).await.unwrap();
+        seed(&undisturbed, "", &InterruptSignal::never()).await.unwrap();
         let tree = |zookeeper: &FakeZooKeeper| -> Vec<_> {
             let nodes = zookeeper.dump().into_iter();
             nodes.map(|(path, node)| (path, node.data, node.stat.version)).collect()
         };
         let multis = undisturbed.multi_count() as u64;
         for skip in 0..multis {
-            for fault in [Fault::DropRequest, Fault::LoseReply] {
+            for fault in [InjectedFault::DropRequest, InjectedFault::LoseReply] {
                 let zookeeper = FakeZooKeeper::new();
                 zookeeper.fail_multi(skip, fault);
-                seed(&zookeeper, "", &Interrupt::never()).await.unwrap();
+                seed(&zookeeper, "", &InterruptSignal::never()).await.unwrap();
                 assert_eq!(tree(&zookeeper), tree(&undisturbed), "{fault:?} of multi {skip}");
             }
         }
@@ -390,9 +394,9 @@ mod on_the_fake {
     async fn a_connection_that_is_always_lost_ends_it() {
         let zookeeper = FakeZooKeeper::new();
         for multi in (0..).take(LOSSES_MAX + 1) {
-            zookeeper.fail_multi(multi, Fault::DropRequest);
+            zookeeper.fail_multi(multi, InjectedFault::DropRequest);
         }
-        let failure = seed(&zookeeper, "", &Interrupt::never()).await.unwrap_err();
+        let failure = seed(&zookeeper, "", &InterruptSignal::never()).await.unwrap_err();
         assert!(failure.to_string().contains("connection lost"), "{failure}");
     }
 
@@ -400,11 +404,11 @@ mod on_the_fake {
     async fn what_is_left_behind_half_done_is_said() {
         let zookeeper = FakeZooKeeper::new();
         zookeeper.set_request_size_limit(4000);
-        let failure = seed(&zookeeper, "", &Interrupt::never()).await.unwrap_err();
-        assert_eq!((failure.exit(), failure.what()), (Exit::Failed, "the seed is not complete"));
+        let failure = seed(&zookeeper, "", &InterruptSignal::never()).await.unwrap_err();
+        assert_eq!((failure.exit(), failure.what()), (ExitStatus::Failed, "the seed is not complete"));
         assert!(failure.lines().iter().any(|line| line.contains("can't be continued")), "{failure}");
 
-        let failure = seed(&FakeZooKeeper::new(), "", &Interrupt::already_requested()).await.unwrap_err();
+        let failure = seed(&FakeZooKeeper::new(), "", &InterruptSignal::already_requested()).await.unwrap_err();
         assert_eq!(failure.reasons(), ["interrupted"]);
     }
 }

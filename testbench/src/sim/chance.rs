@@ -6,23 +6,23 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use metadata_core::id::{BrokerEpoch, NodeId};
-use metadata_core::log::{Append, MetadataLog as _};
+use metadata_core::log::{AppendRequest, MetadataLog as _};
 use metadata_core::record::{MetadataRecord, RegisterBrokerRecord, VersionedRecord, ZkMigrationState};
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 use store_zk::client::{SessionId, ZkAcl, ZkOp};
 use store_zk::znode::path;
 use tokio::time::Instant;
 
-use super::mutant::Mutant;
-use super::net::{Link, SESSION_TIMEOUT};
-use super::quorum::Fate;
+use super::mutant::SimMutant;
+use super::net::{NodeLink, SESSION_TIMEOUT};
+use super::quorum::CallFate;
 use super::setting;
-use super::world::{Down, World};
-use crate::seed::Random;
+use super::world::{NodeOutage, SimWorld};
+use crate::seed::SeededRandom;
 
 /// A kind of event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Chance {
+enum EventChance {
     Crash,
     Elect,
     Renew,
@@ -74,7 +74,7 @@ pub(crate) const KINDS: [&str; 26] = [
 ];
 
 /// The probabilities of faults in a history.
-pub(super) struct Chances {
+pub(super) struct FaultProbabilities {
     pub(super) steps: u32,
     /// The longest step, in milliseconds.
     pub(super) step_ms: u32,
@@ -89,14 +89,14 @@ pub(super) struct Chances {
     /// The faults only begin after dual-write has begun.
     pub(super) late: bool,
     /// The probability of each fault in a step, out of 1000.
-    rates: BTreeMap<Chance, u32>,
+    rates: BTreeMap<EventChance, u32>,
     paused: BTreeMap<NodeId, Instant>,
     links: BTreeMap<NodeId, Instant>,
 }
 
-impl Chances {
-    pub(super) fn draw(random: &mut Random, apart: &mut Random) -> Self {
-        use Chance::{
+impl FaultProbabilities {
+    pub(super) fn draw(random: &mut SeededRandom, apart: &mut SeededRandom) -> Self {
+        use EventChance::{
             Broker, Burst, Change, Crash, Disconnect, DisconnectLosing, Elect, Expire, Foreign, Linger, LinkDown,
             Pause, Refuse, Register, Renew,
         };
@@ -117,20 +117,20 @@ impl Chances {
         ];
         let mut rates = BTreeMap::new();
         for (kind, rate) in kinds {
-            if random.percent(45) {
-                rates.insert(kind, rate * (1 + random.below(3)));
+            if random.draw_chance(45) {
+                rates.insert(kind, rate * (1 + random.draw_below(3)));
             }
         }
         // Drawn separately, so that older seeds still give the same histories.
-        for (kind, rate) in [(Chance::Panic, 5), (Chance::Snapshot, 80)] {
-            if apart.percent(40) {
+        for (kind, rate) in [(EventChance::Panic, 5), (EventChance::Snapshot, 80)] {
+            if apart.draw_chance(40) {
                 rates.insert(kind, rate);
             }
         }
-        rates.insert(Change, 100 + random.below(400));
-        rates.insert(Burst, random.below(60));
+        rates.insert(Change, 100 + random.draw_below(400));
+        rates.insert(Burst, random.draw_below(60));
         Self {
-            steps: 100 + random.below(600),
+            steps: 100 + random.draw_below(600),
             step_ms: random.pick([2, 5, 20, 20, 60]),
             served_percent: random.pick([40, 70, 90, 100]),
             late_percent: random.pick([3, 10, 30]),
@@ -138,7 +138,7 @@ impl Chances {
             log_lost_percent: random.pick([0, 0, 1, 4]),
             over: false,
             changes: true,
-            late: random.percent(65),
+            late: random.draw_chance(65),
             rates,
             paused: BTreeMap::new(),
             links: BTreeMap::new(),
@@ -146,23 +146,23 @@ impl Chances {
     }
 }
 
-impl Chances {
+impl FaultProbabilities {
     /// Excludes metadata that other clients write.
-    pub(super) fn without_strangers(&mut self) {
-        self.rates.remove(&Chance::Foreign);
+    pub(super) fn exclude_strangers(&mut self) {
+        self.rates.remove(&EventChance::Foreign);
     }
 }
 
-impl World {
+impl SimWorld {
     pub(super) async fn take_chances(&mut self) -> Result<(), String> {
-        self.what_is_due();
-        if self.quorum.leader().leader.is_none() && self.random.percent(20) {
+        self.end_due_faults();
+        if self.quorum.leader().leader.is_none() && self.random.draw_chance(20) {
             self.elect_one();
         }
         let rates: Vec<_> = self.chances.rates.iter().map(|(kind, rate)| (*kind, *rate)).collect();
         for (kind, rate) in rates {
-            if self.random.below(1000) < rate {
-                self.happen(kind).await?;
+            if self.random.draw_below(1000) < rate {
+                self.cause_event(kind).await?;
                 self.observe_log().await?;
             }
         }
@@ -174,7 +174,7 @@ impl World {
     }
 
     /// Ends the faults whose time is over.
-    fn what_is_due(&mut self) {
+    fn end_due_faults(&mut self) {
         let now = Instant::now();
         let over: Vec<NodeId> =
             self.chances.paused.iter().filter(|(_, until)| **until <= now).map(|(id, _)| *id).collect();
@@ -186,7 +186,7 @@ impl World {
             self.chances.links.iter().filter(|(_, until)| **until <= now).map(|(id, _)| *id).collect();
         for id in over {
             self.chances.links.remove(&id);
-            self.net.state().links.insert(id, Link::Up);
+            self.net.state().links.insert(id, NodeLink::Up);
         }
         let back: Vec<(NodeId, u32)> =
             self.down.iter().filter(|(_, down)| down.until <= now).map(|(id, down)| (*id, down.run)).collect();
@@ -208,10 +208,10 @@ impl World {
             due.map(|(id, _)| *id).collect()
         };
         for session in due {
-            if self.random.percent(20) {
+            if self.random.draw_chance(20) {
                 self.net.zookeeper.expire(SessionId(session));
                 self.net.state().sessions.remove(&session);
-                self.net.state().trace.event(format_args!("session {} is over", SessionId(session)));
+                self.net.state().trace.add_event(format_args!("session {} is over", SessionId(session)));
             }
         }
     }
@@ -219,30 +219,30 @@ impl World {
     pub(super) fn wake(&mut self, id: NodeId) {
         if let Some(node) = self.nodes.get(&id) {
             node.process.wake();
-            self.net.state().trace.event(format_args!("node {id} wakes up"));
+            self.net.state().trace.add_event(format_args!("node {id} wakes up"));
         }
     }
 
-    fn one_of<T: Copy>(&mut self, items: &[T]) -> Option<T> {
-        let at = self.random.below(u32::try_from(items.len()).unwrap_or(u32::MAX));
+    fn pick_one<T: Copy>(&mut self, items: &[T]) -> Option<T> {
+        let at = self.random.draw_below(u32::try_from(items.len()).unwrap_or(u32::MAX));
         items.get(usize::try_from(at).unwrap_or_default()).copied()
     }
 
-    fn any_node(&mut self) -> Option<NodeId> {
+    fn pick_node(&mut self) -> Option<NodeId> {
         let ids: Vec<NodeId> = self.nodes.keys().copied().collect();
-        self.one_of(&ids)
+        self.pick_one(&ids)
     }
 
     /// A random session whose client is connected.
-    fn any_session(&mut self) -> Option<SessionId> {
+    fn pick_session(&mut self) -> Option<SessionId> {
         let ids: Vec<i64> = {
             let state = self.net.state();
             state.sessions.iter().filter(|(_, it)| it.lost_at.is_none()).map(|(id, _)| *id).collect()
         };
-        self.one_of(&ids).map(SessionId)
+        self.pick_one(&ids).map(SessionId)
     }
 
-    fn lost(&self, session: SessionId, lingers: bool) {
+    fn lose_request(&self, session: SessionId, lingers: bool) {
         if let Some(owner) = self.net.state().sessions.get_mut(&session.0) {
             owner.lost_at = Some(Instant::now());
             owner.lingers |= lingers;
@@ -250,13 +250,13 @@ impl World {
     }
 
     fn pause_ms(&mut self, longest: u32) -> Duration {
-        Duration::from_millis(u64::from(10 + self.random.below(longest)))
+        Duration::from_millis(u64::from(10 + self.random.draw_below(longest)))
     }
 
     /// Starts a new epoch, with any controller that can lead.
     pub(super) fn elect_one(&mut self) {
         let awake: Vec<NodeId> = self.nodes.keys().copied().filter(|id| self.is_awake(*id)).collect();
-        if let Some(id) = self.one_of(&awake) {
+        if let Some(id) = self.pick_one(&awake) {
             self.elect(id);
         }
     }
@@ -268,21 +268,21 @@ impl World {
         self.net.state().trace.count(kind, format_args!("node {id} leads in epoch {}", leader.epoch));
     }
 
-    async fn happen(&mut self, kind: Chance) -> Result<(), String> {
+    async fn cause_event(&mut self, kind: EventChance) -> Result<(), String> {
         match kind {
-            Chance::Crash => {
-                if let Some(id) = self.any_node() {
+            EventChance::Crash => {
+                if let Some(id) = self.pick_node() {
                     self.crash(id).await?;
                 }
             }
-            Chance::Elect => self.elect_one(),
-            Chance::Renew => {
+            EventChance::Elect => self.elect_one(),
+            EventChance::Renew => {
                 if let Some(id) = self.quorum.leader().leader.filter(|id| self.is_awake(*id)) {
                     self.elect(id);
                 }
             }
-            Chance::Pause => {
-                if let Some(id) = self.any_node().filter(|id| self.is_awake(*id)) {
+            EventChance::Pause => {
+                if let Some(id) = self.pick_node().filter(|id| self.is_awake(*id)) {
                     let until = Instant::now() + self.pause_ms(2_500);
                     self.chances.paused.insert(id, until);
                     if let Some(node) = self.nodes.get(&id) {
@@ -291,20 +291,22 @@ impl World {
                     self.net.state().trace.count("pauses", format_args!("node {id}"));
                 }
             }
-            Chance::LinkDown | Chance::Refuse => self.link_fails(kind),
-            Chance::Disconnect | Chance::DisconnectLosing | Chance::Linger | Chance::Expire => self.session_fails(kind),
-            Chance::Change => self.change(1),
-            Chance::Burst => {
-                let count = 10 + self.random.below(50);
+            EventChance::LinkDown | EventChance::Refuse => self.fail_link(kind),
+            EventChance::Disconnect | EventChance::DisconnectLosing | EventChance::Linger | EventChance::Expire => {
+                self.fail_session(kind)
+            }
+            EventChance::Change => self.change(1),
+            EventChance::Burst => {
+                let count = 10 + self.random.draw_below(50);
                 self.net.state().trace.count("bursts of changes", count);
                 self.change(count);
             }
-            Chance::Register => self.register(),
-            Chance::Broker => self.broker_comes_or_goes().await?,
-            Chance::Foreign => self.foreign_write().await?,
-            Chance::Panic => self.panic().await?,
-            Chance::Snapshot => {
-                if let Some(id) = self.any_node().filter(|id| self.is_awake(*id) && self.quorum.receives_snapshot(*id))
+            EventChance::Register => self.register(),
+            EventChance::Broker => self.toggle_broker().await?,
+            EventChance::Foreign => self.write_as_stranger().await?,
+            EventChance::Panic => self.cause_panic().await?,
+            EventChance::Snapshot => {
+                if let Some(id) = self.pick_node().filter(|id| self.is_awake(*id) && self.quorum.receives_snapshot(*id))
                 {
                     self.net.state().trace.count("received snapshots", format_args!("node {id}"));
                 }
@@ -313,10 +315,13 @@ impl World {
         Ok(())
     }
 
-    fn link_fails(&mut self, kind: Chance) {
-        let Some(id) = self.any_node() else { return };
-        let (link, name) =
-            if kind == Chance::LinkDown { (Link::Down, "links down") } else { (Link::Refused, "refused credentials") };
+    fn fail_link(&mut self, kind: EventChance) {
+        let Some(id) = self.pick_node() else { return };
+        let (link, name) = if kind == EventChance::LinkDown {
+            (NodeLink::Down, "links down")
+        } else {
+            (NodeLink::Refused, "refused credentials")
+        };
         let until = Instant::now() + self.pause_ms(2_000);
         self.chances.links.insert(id, until);
         let sessions: Vec<i64> = {
@@ -326,29 +331,29 @@ impl World {
             state.sessions.iter().filter(|(_, it)| it.node == id && it.lost_at.is_none()).map(|(id, _)| *id).collect()
         };
         for session in sessions.into_iter().map(SessionId) {
-            if link == Link::Down {
+            if link == NodeLink::Down {
                 self.net.zookeeper.disconnect(session);
             } else {
                 self.net.zookeeper.refuse_credentials(session);
             }
-            self.lost(session, false);
+            self.lose_request(session, false);
         }
     }
 
-    fn session_fails(&mut self, kind: Chance) {
-        let Some(session) = self.any_session() else { return };
+    fn fail_session(&mut self, kind: EventChance) {
+        let Some(session) = self.pick_session() else { return };
         let held = self.net.zookeeper.held(session);
         let (name, lingers) = match kind {
-            Chance::Disconnect => {
+            EventChance::Disconnect => {
                 self.net.zookeeper.disconnect(session);
                 ("connections lost", false)
             }
-            Chance::DisconnectLosing => {
-                let received = self.random.below(u32::try_from(held).unwrap_or(u32::MAX));
+            EventChance::DisconnectLosing => {
+                let received = self.random.draw_below(u32::try_from(held).unwrap_or(u32::MAX));
                 self.net.zookeeper.disconnect_after(session, usize::try_from(received).unwrap_or_default());
                 ("requests lost with them", false)
             }
-            Chance::Linger => {
+            EventChance::Linger => {
                 self.net.zookeeper.linger(session);
                 ("lingering sessions", true)
             }
@@ -357,15 +362,15 @@ impl World {
                 ("expired sessions", false)
             }
         };
-        self.lost(session, lingers);
+        self.lose_request(session, lingers);
         self.net.state().trace.count(name, format_args!("session {session}, {held} requests under way"));
     }
 
     /// A task of a controller panics, so the process must be restarted. A mutant does not notice.
-    async fn panic(&mut self) -> Result<(), String> {
-        let Some(id) = self.any_node() else { return Ok(()) };
+    async fn cause_panic(&mut self) -> Result<(), String> {
+        let Some(id) = self.pick_node() else { return Ok(()) };
         self.net.state().trace.count("panics", format_args!("node {id}"));
-        if !self.net.is(Mutant::DeadTaskUnnoticed) {
+        if !self.net.is(SimMutant::DeadTaskUnnoticed) {
             return self.crash(id).await;
         }
         if let Some(node) = self.nodes.get(&id) {
@@ -384,17 +389,17 @@ impl World {
             state.sessions.iter().filter(|(_, it)| it.node == id && !it.lingers).map(|(id, _)| *id).collect()
         };
         for session in sessions.into_iter().map(SessionId) {
-            if self.random.percent(50) {
+            if self.random.draw_chance(50) {
                 let held = u32::try_from(self.net.zookeeper.held(session)).unwrap_or(u32::MAX);
-                let received = self.random.below(held.saturating_add(1));
+                let received = self.random.draw_below(held.saturating_add(1));
                 self.net.zookeeper.disconnect_after(session, usize::try_from(received).unwrap_or_default());
             }
             self.net.zookeeper.linger(session);
-            self.lost(session, true);
+            self.lose_request(session, true);
         }
         node.task.abort();
-        for _ in 0..self.random.below(3) {
-            self.quorum.serve(id, Fate::AnswerLost);
+        for _ in 0..self.random.draw_below(3) {
+            self.quorum.serve(id, CallFate::AnswerLost);
         }
         self.quorum.crash(id);
         if self.quorum.leader().leader == Some(id) {
@@ -402,7 +407,7 @@ impl World {
         }
         self.chances.paused.remove(&id);
         let until = Instant::now() + self.pause_ms(1_500);
-        self.down.insert(id, Down { run: node.run, until });
+        self.down.insert(id, NodeOutage { run: node.run, until });
         Ok(())
     }
 
@@ -416,7 +421,7 @@ impl World {
         let log = self.quorum.log();
         for _ in 0..count {
             let image = log.image();
-            let records = self.workload.next_change(&image);
+            let records = self.workload.draw_change(&image);
             let is_setting = |record: &VersionedRecord| {
                 let makes_a_topic = records.iter().any(|record| matches!(record.record, MetadataRecord::Topic(_)));
                 !makes_a_topic && setting::is_shared(&record.record)
@@ -427,7 +432,9 @@ impl World {
             }
             let expected = Some(image.position().end_offset);
             // A change that doesn't apply is dropped.
-            _ = log.append(Append { epoch: leader.epoch, expected, txn: Txn::None, records }).now_or_never();
+            _ = log
+                .append(AppendRequest { epoch: leader.epoch, expected, txn: TransactionPart::None, records })
+                .now_or_never();
             self.net.state().trace.tick("changes");
         }
         self.quorum.apply(id, true);
@@ -444,21 +451,26 @@ impl World {
         }
         let expected = image.position().end_offset;
         let record = RegisterBrokerRecord {
-            broker_id: NodeId(1 + i32::try_from(self.random.below(6)).unwrap_or_default()),
+            broker_id: NodeId(1 + i32::try_from(self.random.draw_below(6)).unwrap_or_default()),
             broker_epoch: BrokerEpoch(expected.0),
             is_migrating_zk_broker: true,
             ..RegisterBrokerRecord::default()
         };
         let records = vec![VersionedRecord::new(record, 2)];
-        let done = log.append(Append { epoch: leader.epoch, expected: Some(expected), txn: Txn::None, records });
+        let done = log.append(AppendRequest {
+            epoch: leader.epoch,
+            expected: Some(expected),
+            txn: TransactionPart::None,
+            records,
+        });
         if matches!(done.now_or_never(), Some(Ok(_))) {
             self.quorum.apply(id, true);
             self.net.state().trace.count("registrations before the copy", format_args!("at {expected}"));
         }
     }
 
-    async fn broker_comes_or_goes(&mut self) -> Result<(), String> {
-        let id = 1 + self.random.below(3);
+    async fn toggle_broker(&mut self) -> Result<(), String> {
+        let id = 1 + self.random.draw_below(3);
         let znode = format!("{}/{id}", path::BROKER_IDS);
         let op = if self.net.zookeeper.node(&znode).is_some() {
             ZkOp::delete(znode, None)
@@ -470,11 +482,11 @@ impl World {
         };
         self.net.state().trace.count("brokers come and go", id);
         // It is not metadata, so it doesn't disturb anything.
-        self.by_hand(vec![op]).await
+        self.apply_by_hand(vec![op]).await
     }
 
     /// Another client creates a znode that the chain is about to create.
-    async fn foreign_write(&mut self) -> Result<(), String> {
+    async fn write_as_stranger(&mut self) -> Result<(), String> {
         if self.log.state() != ZkMigrationState::Migration {
             return Ok(());
         }
@@ -486,17 +498,17 @@ impl World {
             .map(|(name, _)| path::topic_config(name))
             .filter(|znode| self.net.zookeeper.node(znode).is_none())
             .collect();
-        let at = self.random.below(u32::try_from(missing.len()).unwrap_or(u32::MAX));
+        let at = self.random.draw_below(u32::try_from(missing.len()).unwrap_or(u32::MAX));
         let Some(znode) = missing.get(usize::try_from(at).unwrap_or_default()) else { return Ok(()) };
         self.net.state().trace.count("foreign writes", znode);
         self.disturbed = true;
         self.foreign.insert(znode.clone());
         let data = r#"{"version":1,"config":{"retention.ms":"7"}}"#;
-        self.by_hand(vec![ZkOp::create(znode.clone(), data, ZkAcl::world_all())]).await
+        self.apply_by_hand(vec![ZkOp::create(znode.clone(), data, ZkAcl::world_all())]).await
     }
 
     /// Applies ops that none of our sessions sends, one by one.
-    pub(super) async fn by_hand(&mut self, ops: Vec<ZkOp>) -> Result<(), String> {
+    pub(super) async fn apply_by_hand(&mut self, ops: Vec<ZkOp>) -> Result<(), String> {
         for op in ops {
             // An op that is no longer possible is skipped.
             _ = self.net.zookeeper.foreign(vec![op]);

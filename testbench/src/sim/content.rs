@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use fencing::QuorumIdentity;
-use metadata_core::contract::Workload;
+use metadata_core::contract::ChangeWorkload;
 use metadata_core::id::{Position, TimestampMs, ZkControllerEpoch};
 use metadata_core::image::{MetadataDelta, MetadataImage};
 use store_zk::client::{CreateMode, ZkAcl, ZkError, ZkOp};
 use store_zk::fake::FakeZooKeeper;
-use store_zk::project::{self, EntityKind, ProjectionContext, Projector, Settings, ZnodeOp, plan_sync};
+use store_zk::project::{self, EntityKind, ImageProjector, ProjectionContext, SettingsAuthority, ZnodeOp, plan_sync};
 
 pub(super) const CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 
@@ -24,8 +24,8 @@ pub(super) fn zk_op(op: &ZnodeOp) -> ZkOp {
             data: data.clone().unwrap_or_default(),
             acl: ZkAcl::world_all(),
             mode: match mode {
-                project::CreateMode::Persistent => CreateMode::Persistent,
-                project::CreateMode::PersistentSequential => CreateMode::PersistentSequential,
+                project::ZnodeLifetime::Persistent => CreateMode::Persistent,
+                project::ZnodeLifetime::PersistentSequential => CreateMode::PersistentSequential,
             },
         },
         ZnodeOp::Set { path, data } => ZkOp::set_data(path.to_string(), data.clone().unwrap_or_default(), None),
@@ -36,7 +36,7 @@ pub(super) fn zk_op(op: &ZnodeOp) -> ZkOp {
 /// Creates a cluster with `changes` changes in an empty ZooKeeper, as its last ZooKeeper-mode controller left it.
 pub(super) fn make(zookeeper: &FakeZooKeeper, seed: u64, changes: usize) -> Result<(), ZkError> {
     let mut delta = MetadataDelta::new(&MetadataImage::empty());
-    for change in Workload::new(seed ^ 0x5eed).changes(delta.image(), changes) {
+    for change in ChangeWorkload::new(seed ^ 0x5eed).draw_changes(delta.image(), changes) {
         // The workload fits its image; changes that don't are skipped.
         _ = delta.replay_all(&change);
     }
@@ -46,9 +46,9 @@ pub(super) fn make(zookeeper: &FakeZooKeeper, seed: u64, changes: usize) -> Resu
         secret: None,
         secure: false,
         notify: false,
-        settings: Settings::FromTheLog,
+        settings: SettingsAuthority::FromTheLog,
     };
-    let projector = Projector::new(&image, &context);
+    let projector = ImageProjector::new(&image, &context);
     let create = |path: &str, data: String| ZkOp::create(path, data, ZkAcl::world_all());
     zookeeper.foreign(vec![
         create("/controller_epoch", "1".to_owned()),

@@ -5,15 +5,15 @@ use std::time::Duration;
 use fencing::SyncState;
 use metadata_core::error::ErrorKind;
 use metadata_core::record::ZkMigrationState;
-use migration::State;
-use migration::finalization::{Blocker, Finalization, FinalizeOptions};
+use migration::DriverState;
+use migration::finalization::{FinalizationBlocker, FinalizationOutcome, FinalizeOptions};
 use tokio::time::Instant;
 
-use super::invariants::Completion;
-use super::mistake::Mistake;
-use super::net::Link;
+use super::invariants::ComparisonCause;
+use super::mistake::OperatorMistake;
+use super::net::NodeLink;
 use super::truth::MarkerNode;
-use super::world::{World, announced};
+use super::world::{SimWorld, announced};
 
 /// Virtual time in which the migration must finish once the faults are over.
 const FINISHES_WITHIN: Duration = Duration::from_secs(60);
@@ -25,15 +25,15 @@ const FINALIZED_PERCENT: u32 = 40;
 const LEADERS_AFTER_THE_END: u32 = 3;
 const TICKS_OF_A_LEADER: u32 = 100;
 
-impl World {
+impl SimWorld {
     /// Lets the migration finish. Returns how it ended.
     pub(super) async fn finish(&mut self) -> Result<String, String> {
-        self.net.state().trace.event("no more faults");
+        self.net.state().trace.add_event("no more faults");
         self.heal();
         let deadline = Instant::now() + FINISHES_WITHIN;
         while Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(10)).await;
-            self.traffic().await?;
+            self.process_traffic().await?;
             self.look_at_beliefs();
             if self.broken.is_some() {
                 return Ok("broken".to_owned());
@@ -41,15 +41,15 @@ impl World {
             if let Some(end) = self.ended() {
                 self.net.state().trace.count(end, format_args!("{}", self.log.image.position()));
                 if end == "finished" && self.writers.is_some() {
-                    self.settings_are_explained().await?;
+                    self.check_settings_explained().await?;
                     if self.broken.is_none() {
-                        self.compare(self.log.image.position(), Completion::Sync).await?;
+                        self.compare(self.log.image.position(), ComparisonCause::Sync).await?;
                     }
                     return Ok(if self.broken.is_some() { "broken" } else { end }.to_owned());
                 }
                 if end == "finished" {
-                    self.compare(self.log.image.position(), Completion::Sync).await?;
-                    if self.broken.is_none() && self.random.percent(FINALIZED_PERCENT) {
+                    self.compare(self.log.image.position(), ComparisonCause::Sync).await?;
+                    if self.broken.is_none() && self.random.draw_chance(FINALIZED_PERCENT) {
                         return self.finalize().await;
                     }
                 }
@@ -57,19 +57,19 @@ impl World {
             }
         }
         let how = self.standstill();
-        self.breaks("MIG-11", &how);
+        self.report_violation("MIG-11", &how);
         Ok("broken".to_owned())
     }
 
     /// Also finalizes the migration once no controller has the flag, and then elects other leaders.
     async fn finalize(&mut self) -> Result<String, String> {
-        self.net.state().trace.event("every flag goes");
+        self.net.state().trace.add_event("every flag goes");
         self.flags.send_replace(announced(false));
         let deadline = Instant::now() + FINISHES_WITHIN;
         let mut why = String::new();
         while self.log.state() != ZkMigrationState::PostMigration {
             if Instant::now() >= deadline {
-                self.breaks("MIG-11", &format!("the migration is not finalized: {why}"));
+                self.report_violation("MIG-11", &format!("the migration is not finalized: {why}"));
                 return Ok("broken".to_owned());
             }
             let Some(node) = self.quorum.leader().leader.and_then(|leader| self.nodes.get(&leader)) else { continue };
@@ -78,17 +78,21 @@ impl World {
             let asked = tokio::spawn(async move { handle.finalize(despite_brokers).await });
             while !asked.is_finished() && Instant::now() < deadline && self.broken.is_none() {
                 tokio::time::sleep(Duration::from_millis(10)).await;
-                self.traffic().await?;
+                self.process_traffic().await?;
             }
             if self.broken.is_some() {
                 return Ok("broken".to_owned());
             }
             match asked.await.map_err(|error| error.to_string())? {
-                Ok(Finalization::Done(_)) => {}
-                Ok(Finalization::Possible { .. }) => return Err("a finalization was taken for a dry run".to_owned()),
-                Ok(Finalization::Refused(blockers)) => {
+                Ok(FinalizationOutcome::Done(_)) => {}
+                Ok(FinalizationOutcome::Possible { .. }) => {
+                    return Err("a finalization was taken for a dry run".to_owned());
+                }
+                Ok(FinalizationOutcome::Refused(blockers)) => {
                     let strangers = self.disturbed || !self.foreign.is_empty();
-                    if strangers && blockers.iter().all(|blocker| matches!(blocker, Blocker::Divergent { .. })) {
+                    if strangers
+                        && blockers.iter().all(|blocker| matches!(blocker, FinalizationBlocker::Divergent { .. }))
+                    {
                         return Ok("finished, but not finalized because of foreign writes".to_owned());
                     }
                     why = blockers.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
@@ -102,7 +106,7 @@ impl World {
             self.elect_one();
             for _ in 0..TICKS_OF_A_LEADER {
                 tokio::time::sleep(Duration::from_millis(50)).await;
-                self.traffic().await?;
+                self.process_traffic().await?;
             }
         }
         Ok(if self.broken.is_some() { "broken" } else { "finalized" }.to_owned())
@@ -114,7 +118,7 @@ impl World {
         {
             let mut state = self.net.state();
             state.slow = false;
-            state.links.values_mut().for_each(|link| *link = Link::Up);
+            state.links.values_mut().for_each(|link| *link = NodeLink::Up);
         }
         let down: Vec<_> = self.down.iter().map(|(id, down)| (*id, down.run)).collect();
         for (id, run) in down {
@@ -134,20 +138,20 @@ impl World {
         let leader = self.quorum.leader().leader?;
         let status = self.nodes.get(&leader)?.handle.watch().borrow().clone();
         if self.log.state() == ZkMigrationState::Migration && self.decisive.is_governed_elsewhere(&self.voters) {
-            return (status.state == State::ZkGoverned).then_some("ZK_GOVERNED, as it must be");
+            return (status.state == DriverState::ZkGoverned).then_some("ZK_GOVERNED, as it must be");
         }
         let mistake = self.mistake.map(|(_, mistake)| mistake);
         if self.decisive.marker == MarkerNode::Unreadable {
-            let named = status.state == State::Blocked && status.blocked_by == Some(ErrorKind::Invalid);
+            let named = status.state == DriverState::Blocked && status.blocked_by == Some(ErrorKind::Invalid);
             return named.then_some("BLOCKED over an unreadable marker");
         }
-        if mistake == Some(Mistake::OldCopy) {
-            if status.state == State::Blocked && status.blocked_by == Some(ErrorKind::Corrupt) {
+        if mistake == Some(OperatorMistake::OldCopy) {
+            if status.state == DriverState::Blocked && status.blocked_by == Some(ErrorKind::Corrupt) {
                 return Some("BLOCKED over an old copy");
             }
             // The check whether ZooKeeper can be copied comes before the claim is judged, and a partial sync can't be
             // copied.
-            if status.state == State::Blocked && self.log.state() == ZkMigrationState::PreMigration {
+            if status.state == DriverState::Blocked && self.log.state() == ZkMigrationState::PreMigration {
                 return Some("BLOCKED over an old copy, for what it finds in ZooKeeper");
             }
             // Another voter made a claim in an epoch that this log has not reached: this one stays deposed until then.
@@ -159,7 +163,7 @@ impl World {
             let step = marker.chain.as_ref().is_some_and(|it| it.sync == SyncState::Done && it.batch_end.is_none());
             step && marker.position == self.log.image.position()
         });
-        let done = status.state == State::DualWrite && status.lag_records() == Some(0) && whole;
+        let done = status.state == DriverState::DualWrite && status.lag_records() == Some(0) && whole;
         done.then_some("finished")
     }
 

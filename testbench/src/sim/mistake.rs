@@ -5,11 +5,11 @@ use store_zk::client::{ZkAcl, ZkOp};
 use store_zk::znode::path;
 use tokio::time::Instant;
 
-use super::world::{Down, VOTERS, World};
-use crate::seed::Random;
+use super::world::{NodeOutage, SimWorld, VOTERS};
+use crate::seed::SeededRandom;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mistake {
+pub(super) enum OperatorMistake {
     /// `/migration` is deleted.
     MarkerDeleted,
     /// `/controller` is deleted with its child, and no broker takes the role.
@@ -26,7 +26,7 @@ pub(super) enum Mistake {
     OldCopy,
 }
 
-impl Mistake {
+impl OperatorMistake {
     /// The mistake's name in the report.
     fn name(self) -> &'static str {
         match self {
@@ -41,7 +41,7 @@ impl Mistake {
     }
 
     /// Draws a mistake and its time, for a third of the histories.
-    pub(super) fn draw(random: &mut Random, steps: u32) -> Option<(u32, Self)> {
+    pub(super) fn draw(random: &mut SeededRandom, steps: u32) -> Option<(u32, Self)> {
         let mistake = random.pick([
             Self::MarkerDeleted,
             Self::ControllerDeleted,
@@ -51,12 +51,12 @@ impl Mistake {
             Self::MarkerEmptied,
             Self::OldCopy,
         ]);
-        let step = random.below(steps);
-        random.percent(35).then_some((step, mistake))
+        let step = random.draw_below(steps);
+        random.draw_chance(35).then_some((step, mistake))
     }
 }
 
-impl World {
+impl SimWorld {
     pub(super) async fn make_mistake(&mut self, step: u32) -> Result<(), String> {
         let Some((_, mistake)) = self.mistake.filter(|(at, _)| *at == step) else { return Ok(()) };
         let copied = self.log.state() == ZkMigrationState::Migration;
@@ -70,29 +70,29 @@ impl World {
             ZkOp::set_data(path::CONTROLLER_EPOCH, epoch.to_string(), None)
         };
         match mistake {
-            Mistake::MarkerDeleted => self.by_hand(vec![marker()]).await,
-            Mistake::ControllerDeleted => self.by_hand(vec![guard(), controller()]).await,
-            Mistake::BothDeleted => self.by_hand(vec![guard(), controller(), marker()]).await,
-            Mistake::BrokerElected => {
+            OperatorMistake::MarkerDeleted => self.apply_by_hand(vec![marker()]).await,
+            OperatorMistake::ControllerDeleted => self.apply_by_hand(vec![guard(), controller()]).await,
+            OperatorMistake::BothDeleted => self.apply_by_hand(vec![guard(), controller(), marker()]).await,
+            OperatorMistake::BrokerElected => {
                 let broker = r#"{"version":2,"brokerid":1,"timestamp":"0","kraftControllerEpoch":-1}"#;
                 // A real broker's election is a single multi, but that makes no difference to us.
                 let ops =
                     vec![raised(), guard(), controller(), ZkOp::create(path::CONTROLLER, broker, ZkAcl::world_all())];
-                self.by_hand(ops).await
+                self.apply_by_hand(ops).await
             }
-            Mistake::EpochRaised => {
+            OperatorMistake::EpochRaised => {
                 let ops = vec![raised()];
-                self.by_hand(ops).await
+                self.apply_by_hand(ops).await
             }
-            Mistake::MarkerEmptied => self.by_hand(vec![ZkOp::set_data(path::MIGRATION, "", None)]).await,
-            Mistake::OldCopy => self.restore_old_copy().await,
+            OperatorMistake::MarkerEmptied => self.apply_by_hand(vec![ZkOp::set_data(path::MIGRATION, "", None)]).await,
+            OperatorMistake::OldCopy => self.restore_old_copy().await,
         }
     }
 
     async fn restore_old_copy(&mut self) -> Result<(), String> {
         let marker = self.decisive.marker().map(|marker| marker.position.end_offset.0).filter(|end| *end > 1);
         let Some(written) = marker else { return Ok(()) };
-        let end = self.random.below(u32::try_from(written).unwrap_or(u32::MAX));
+        let end = self.random.draw_below(u32::try_from(written).unwrap_or(u32::MAX));
         for id in VOTERS {
             self.crash(id).await?;
         }
@@ -106,11 +106,11 @@ impl World {
             extent: metadata_core::log::MetadataLog::extent(&log),
             image: metadata_core::log::MetadataLog::image(&log),
         };
-        self.net.state().trace.event(format_args!("the log ends at {}", self.log.image.position()));
+        self.net.state().trace.add_event(format_args!("the log ends at {}", self.log.image.position()));
         // An old copy that has grown to the same length under the same epochs can't be distinguished from the newest.
         self.chances.changes = false;
         let now = Instant::now();
-        self.down.values_mut().for_each(|down: &mut Down| down.until = now);
+        self.down.values_mut().for_each(|down: &mut NodeOutage| down.until = now);
         Ok(())
     }
 }

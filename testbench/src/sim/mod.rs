@@ -8,11 +8,11 @@
 //! - `world` has the nodes and advances the time; `traffic` carries out requests one by one, in any order between
 //!   sessions; `brokers` get producer ids, register and are restarted; `chance` draws the faults; `mistake` has the
 //!   operator's mistakes; `finish` is the end.
-//! - `writers`: brokers and clients that change the same settings, in histories of [`Play::TwoWriters`]; `setting`: the
+//! - `writers`: brokers and clients that change the same settings, in histories of [`HistoryKind::TwoWriters`]; `setting`: the
 //!   settings.
 //! - `session`, `quorum`, `store`: the ports. Each call may be late, lost, or the last one of its process.
 //! - `truth`: the real state; `invariants`: what must never happen.
-//! - `messages`: histories of [`Play::Messages`], with their own world and rules.
+//! - `messages`: histories of [`HistoryKind::Messages`], with their own world and rules.
 //! - `mutant`, `tamper`: known bugs, injected on purpose. A simulator that does not find them proves nothing.
 
 mod brokers;
@@ -40,13 +40,13 @@ mod writers;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use mutant::Mutant;
-pub(crate) use setting::Setting;
-pub(crate) use trace::Coverage;
+pub(crate) use mutant::SimMutant;
+pub(crate) use setting::SimSetting;
+pub(crate) use trace::EventCoverage;
 
 /// The kind of a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Play {
+pub(crate) enum HistoryKind {
     /// Once everything is copied, only the log.
     OneWriter,
     /// Brokers without migration settings also keep changing settings and creating topics.
@@ -65,25 +65,25 @@ pub(crate) fn kinds(with_messages: bool) -> Vec<&'static str> {
 
 /// The result of a history.
 #[derive(Debug, Clone)]
-pub(crate) struct History {
+pub(crate) struct HistoryResult {
     pub(crate) seed: u64,
-    pub(crate) play: Play,
+    pub(crate) play: HistoryKind,
     /// A hash that changes if anything in the history does.
     pub(crate) digest: u64,
     pub(crate) events: u64,
     /// The duration in virtual time, in milliseconds.
     pub(crate) virtual_ms: u128,
-    pub(crate) coverage: Coverage,
+    pub(crate) coverage: EventCoverage,
     /// How it ended, in a word.
     pub(crate) end: String,
     /// The violated invariant, if any.
-    pub(crate) broken: Option<Broken>,
+    pub(crate) broken: Option<InvariantViolation>,
     pub(crate) last: Vec<String>,
 }
 
 /// A violated invariant, and how it was violated.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Broken {
+pub(crate) struct InvariantViolation {
     pub(crate) id: &'static str,
     pub(crate) never: &'static str,
     pub(crate) how: String,
@@ -93,21 +93,21 @@ pub(crate) struct Broken {
 ///
 /// # Errors
 /// The runtime or the initial cluster can't be created.
-pub(crate) fn run(seed: u64, play: Play, mutant: Option<Mutant>) -> Result<History, String> {
+pub(crate) fn run(seed: u64, play: HistoryKind, mutant: Option<SimMutant>) -> Result<HistoryResult, String> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
         .build()
         .map_err(|error| format!("no runtime for a history: {error}"))?;
     match play {
-        Play::Messages => runtime.block_on(messages::run(seed)),
-        _ => runtime.block_on(async { world::World::new(seed, play, mutant).await?.history().await }),
+        HistoryKind::Messages => runtime.block_on(messages::run(seed)),
+        _ => runtime.block_on(async { world::SimWorld::new(seed, play, mutant).await?.run_history().await }),
     }
 }
 
 /// Every invariant: its id and what it forbids.
 pub(crate) fn rules() -> Vec<(&'static str, &'static str)> {
-    let of_metadata = invariants::all(store_zk::project::Settings::FromTheLog);
+    let of_metadata = invariants::all(store_zk::project::SettingsAuthority::FromTheLog);
     let of_metadata = of_metadata.iter().map(|rule| (rule.id(), rule.never()));
-    of_metadata.chain(messages::Rule::ALL.map(messages::Rule::describe)).collect()
+    of_metadata.chain(messages::MessageRule::ALL.map(messages::MessageRule::describe)).collect()
 }

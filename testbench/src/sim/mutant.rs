@@ -3,10 +3,10 @@
 
 use std::fmt;
 
-use super::Play;
+use super::HistoryKind;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Mutant {
+pub(crate) enum SimMutant {
     BumpInsteadOfReclaim,
     LostAnswerTakenForSuccess,
     BlindRetry,
@@ -38,7 +38,7 @@ pub(crate) enum Mutant {
 }
 
 /// The description of a bug.
-pub(crate) struct Story {
+pub(crate) struct MutantDescription {
     pub(crate) name: &'static str,
     /// The first history that showed it. Other changes to the simulator may move the bug to another seed.
     seed: u64,
@@ -48,7 +48,7 @@ pub(crate) struct Story {
     pub(crate) caught_by: &'static [&'static str],
 }
 
-impl Mutant {
+impl SimMutant {
     /// The number of histories to try for each bug, at most. Far fewer are usually needed.
     pub(crate) const SEEDS_MAX: u64 = 600;
 
@@ -88,15 +88,15 @@ impl Mutant {
     }
 
     /// The kind of histories that show it.
-    pub(crate) fn play(self) -> Play {
+    pub(crate) fn play(self) -> HistoryKind {
         match self {
             Self::LogCountsAtClaim
             | Self::SyncSetsSettings
             | Self::AnsweredByTheLogAlone
             | Self::ZnodeWrittenWhole
             | Self::OnlyNewsIsLookedAt
-            | Self::TopicsComeAndGoAtOnce => Play::TwoWriters,
-            _ => Play::OneWriter,
+            | Self::TopicsComeAndGoAtOnce => HistoryKind::TwoWriters,
+            _ => HistoryKind::OneWriter,
         }
     }
 
@@ -105,8 +105,8 @@ impl Mutant {
         std::iter::once(self.story().seed).chain(1..Self::SEEDS_MAX)
     }
 
-    pub(crate) fn story(self) -> Story {
-        let told = |name, seed, story, caught_by| Story { name, seed, story, caught_by };
+    pub(crate) fn story(self) -> MutantDescription {
+        let told = |name, seed, story, caught_by| MutantDescription { name, seed, story, caught_by };
         match self {
             Self::BumpInsteadOfReclaim => told(
                 "bump-instead-of-reclaim",
@@ -278,7 +278,7 @@ impl Mutant {
     }
 }
 
-impl fmt::Display for Mutant {
+impl fmt::Display for SimMutant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.story().name)
     }

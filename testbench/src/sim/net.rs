@@ -12,9 +12,9 @@ use store_zk::fake::FakeZooKeeper;
 use store_zk::znode::path;
 use tokio::time::Instant;
 
-use super::mutant::Mutant;
-use super::trace::Trace;
-use crate::seed::Random;
+use super::mutant::SimMutant;
+use super::trace::HistoryTrace;
+use crate::seed::SeededRandom;
 
 /// How long a session survives without a connection.
 pub(super) const SESSION_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -23,11 +23,11 @@ pub(super) const SESSION_TIMEOUT: Duration = Duration::from_millis(1_500);
 pub(super) const CLAIMED_NODES: [&str; 3] = [path::CONTROLLER_EPOCH, path::CONTROLLER, path::MIGRATION];
 
 /// The state of these three znodes at one moment.
-pub(super) type Moment = [Option<NodeData>; 3];
+pub(super) type ClaimSnapshot = [Option<NodeData>; 3];
 
 /// A node's connection to ZooKeeper.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) enum Link {
+pub(super) enum NodeLink {
     #[default]
     Up,
     /// ZooKeeper does not answer.
@@ -38,7 +38,7 @@ pub(super) enum Link {
 
 /// A session, as the server sees it.
 #[derive(Debug, Clone)]
-pub(super) struct Owner {
+pub(super) struct SessionOwner {
     pub(super) node: NodeId,
     /// When the session lost its connection, if it has none.
     pub(super) lost_at: Option<Instant>,
@@ -47,32 +47,32 @@ pub(super) struct Owner {
 }
 
 /// The state that all nodes share.
-pub(super) struct Net {
+pub(super) struct SimNetwork {
     pub(super) zookeeper: FakeZooKeeper,
-    pub(super) mutant: Option<Mutant>,
-    state: Mutex<State>,
+    pub(super) mutant: Option<SimMutant>,
+    state: Mutex<NetworkState>,
 }
 
-pub(super) struct State {
-    pub(super) random: Random,
-    pub(super) trace: Trace,
-    pub(super) sessions: BTreeMap<i64, Owner>,
-    pub(super) links: BTreeMap<NodeId, Link>,
+pub(super) struct NetworkState {
+    pub(super) random: SeededRandom,
+    pub(super) trace: HistoryTrace,
+    pub(super) sessions: BTreeMap<i64, SessionOwner>,
+    pub(super) links: BTreeMap<NodeId, NodeLink>,
     /// Followers lag, and connecting takes long.
     pub(super) slow: bool,
     /// All past states of the three znodes.
-    pub(super) past: Vec<Moment>,
+    pub(super) past: Vec<ClaimSnapshot>,
     /// Violations that a decorator detected: the invariant's id and a description.
     pub(super) broken: Vec<(&'static str, String)>,
     /// Positions in the log, for mutants that use more than they should know.
     pub(super) positions: Vec<Position>,
 }
 
-impl Net {
-    pub(super) fn new(zookeeper: FakeZooKeeper, mutant: Option<Mutant>, random: Random) -> Self {
-        let state = State {
+impl SimNetwork {
+    pub(super) fn new(zookeeper: FakeZooKeeper, mutant: Option<SimMutant>, random: SeededRandom) -> Self {
+        let state = NetworkState {
             random,
-            trace: Trace::new(),
+            trace: HistoryTrace::new(),
             sessions: BTreeMap::new(),
             links: BTreeMap::new(),
             slow: false,
@@ -83,31 +83,31 @@ impl Net {
         Self { zookeeper, mutant, state: Mutex::new(state) }
     }
 
-    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+    pub(super) fn state(&self) -> MutexGuard<'_, NetworkState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn is(&self, mutant: Mutant) -> bool {
+    pub(super) fn is(&self, mutant: SimMutant) -> bool {
         self.mutant == Some(mutant)
     }
 
     /// Registers a new session of a node. Its requests are carried out when the simulation decides.
-    pub(super) fn opened(&self, session: SessionId, node: NodeId) {
+    pub(super) fn note_opened(&self, session: SessionId, node: NodeId) {
         self.zookeeper.hold(session);
         let mut state = self.state();
-        state.sessions.insert(session.0, Owner { node, lost_at: None, lingers: false });
-        state.trace.event(format_args!("node {node}: session {session}"));
+        state.sessions.insert(session.0, SessionOwner { node, lost_at: None, lingers: false });
+        state.trace.add_event(format_args!("node {node}: session {session}"));
     }
 
-    pub(super) fn resumed(&self, session: SessionId) {
+    pub(super) fn note_resumed(&self, session: SessionId) {
         let mut state = self.state();
         if let Some(owner) = state.sessions.get_mut(&session.0) {
             owner.lost_at = None;
         }
-        state.trace.event(format_args!("session {session} has another connection"));
+        state.trace.add_event(format_args!("session {session} has another connection"));
     }
 
-    pub(super) fn link(&self, node: NodeId) -> Link {
+    pub(super) fn link(&self, node: NodeId) -> NodeLink {
         self.state().links.get(&node).copied().unwrap_or_default()
     }
 
@@ -115,11 +115,11 @@ impl Net {
     pub(super) fn connecting(&self) -> Duration {
         let mut state = self.state();
         let longest = if state.slow { 40 } else { 3 };
-        Duration::from_millis(u64::from(1 + state.random.below(longest)))
+        Duration::from_millis(u64::from(1 + state.random.draw_below(longest)))
     }
 
     /// The current state of the three znodes.
-    pub(super) fn now(&self) -> Moment {
+    pub(super) fn now(&self) -> ClaimSnapshot {
         CLAIMED_NODES.map(|path| self.zookeeper.node(path).map(|node| NodeData { data: node.data, stat: node.stat }))
     }
 
@@ -133,14 +133,14 @@ impl Net {
     }
 
     /// The past state that a follower shows if it has seen at least number `seen`; `None` for the current state.
-    pub(super) fn stale(&self, seen: usize) -> Option<Moment> {
+    pub(super) fn stale(&self, seen: usize) -> Option<ClaimSnapshot> {
         let mut state = self.state();
         let newest = state.past.len().checked_sub(1)?;
-        if !state.slow || seen >= newest || !state.random.percent(50) {
+        if !state.slow || seen >= newest || !state.random.draw_chance(50) {
             return None;
         }
         let span = u32::try_from(newest - seen).unwrap_or(u32::MAX);
-        let at = seen + usize::try_from(state.random.below(span)).unwrap_or_default();
+        let at = seen + usize::try_from(state.random.draw_below(span)).unwrap_or_default();
         let moment = state.past.get(at).cloned();
         state.trace.count("stale read", format_args!("moment {at} of {newest}"));
         moment
@@ -162,6 +162,6 @@ pub(super) fn image_at(
     position: Position,
 ) -> Option<metadata_core::image::MetadataImage> {
     use futures::FutureExt as _;
-    let image = log.image_at_most(position.end_offset).now_or_never()?.ok()??;
+    let image = log.read_image_at_most(position.end_offset).now_or_never()?.ok()??;
     (image.position() == position).then_some(image)
 }

@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use tokio::sync::Notify;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Life {
+enum ProcessState {
     Running,
     Paused,
     Dead,
@@ -13,23 +13,23 @@ enum Life {
 
 /// One run of a controller. All of its calls go through here.
 #[derive(Debug)]
-pub(super) struct Process {
-    life: Mutex<Life>,
+pub(super) struct SimProcess {
+    life: Mutex<ProcessState>,
     changed: Notify,
 }
 
-impl Process {
+impl SimProcess {
     pub(super) fn new() -> Self {
-        Self { life: Mutex::new(Life::Running), changed: Notify::new() }
+        Self { life: Mutex::new(ProcessState::Running), changed: Notify::new() }
     }
 
-    fn life(&self) -> Life {
+    fn life(&self) -> ProcessState {
         *self.life.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn set(&self, to: Life) {
+    fn set(&self, to: ProcessState) {
         let mut life = self.life.lock().unwrap_or_else(PoisonError::into_inner);
-        if *life != Life::Dead {
+        if *life != ProcessState::Dead {
             *life = to;
         }
         drop(life);
@@ -38,28 +38,28 @@ impl Process {
 
     /// Suspends the process: it gets no answers or news, and does not notice that time passes.
     pub(super) fn pause(&self) {
-        self.set(Life::Paused);
+        self.set(ProcessState::Paused);
     }
 
     pub(super) fn wake(&self) {
-        self.set(Life::Running);
+        self.set(ProcessState::Running);
     }
 
     /// Kills the process: none of its calls has an effect or returns anymore.
     pub(super) fn kill(&self) {
-        self.set(Life::Dead);
+        self.set(ProcessState::Dead);
     }
 
     pub(super) fn is_dead(&self) -> bool {
-        self.life() == Life::Dead
+        self.life() == ProcessState::Dead
     }
 
     pub(super) fn is_paused(&self) -> bool {
-        self.life() == Life::Paused
+        self.life() == ProcessState::Paused
     }
 
     /// The result of `work`; `None` if the process is killed first.
-    pub(super) async fn unless_killed<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+    pub(super) async fn run_unless_killed<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let mut work = std::pin::pin!(work);
         loop {
             let changed = self.changed.notified();
@@ -78,7 +78,7 @@ impl Process {
     pub(super) async fn turn(&self) {
         loop {
             let changed = self.changed.notified();
-            if self.life() == Life::Running {
+            if self.life() == ProcessState::Running {
                 return;
             }
             changed.await;

@@ -10,18 +10,18 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, Position, TimestampMs};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::LogExtent;
-use metadata_core::log::{Append, LeaderAndEpoch, LogBatch, MetadataLog};
-use metadata_core::store::Receipt;
+use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog};
+use metadata_core::store::WriteReceipt;
 use store_kraft::{QuorumSeal, StandingOrder};
 use tokio::sync::{Notify, oneshot};
 
-use super::mutant::Mutant;
-use super::process::Process;
-use crate::seed::Random;
+use super::mutant::SimMutant;
+use super::process::SimProcess;
+use crate::seed::SeededRandom;
 
 /// The fate of a call on the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum CallFate {
     /// It is carried out and answered.
     Answered,
     /// It is carried out, but the answer is lost.
@@ -39,11 +39,11 @@ pub(super) struct QuorumAgreement {
 
 enum LogRequest {
     Agree(Box<dyn FnOnce(&mut QuorumAgreement) + Send>, oneshot::Sender<Result<()>>),
-    Append(Box<Append>, oneshot::Sender<Result<Position>>),
+    Append(Box<AppendRequest>, oneshot::Sender<Result<Position>>),
     End(oneshot::Sender<Result<Position>>),
 }
 
-struct Member {
+struct MemberKnowledge {
     /// The leader, as far as the member knows.
     view: LeaderAndEpoch,
     /// The metadata that it has applied.
@@ -55,19 +55,19 @@ struct Member {
     news: Arc<Notify>,
 }
 
-struct State {
+struct SimQuorumState {
     log: MemLog,
     leader: LeaderAndEpoch,
     agreed: QuorumAgreement,
-    members: BTreeMap<NodeId, Member>,
-    random: Random,
+    members: BTreeMap<NodeId, MemberKnowledge>,
+    random: SeededRandom,
     /// The probability that an older image is gone, in percent.
     images_gone: u32,
 }
 
 /// The quorum. Clones share the same state.
 #[derive(Clone)]
-pub(super) struct Quorum(Arc<Mutex<State>>);
+pub(super) struct SimQuorum(Arc<Mutex<SimQuorumState>>);
 
 fn without_leader(epoch: KRaftLeaderEpoch) -> LeaderAndEpoch {
     LeaderAndEpoch { leader: None, epoch, active: false }
@@ -79,11 +79,11 @@ fn unavailable(what: &str) -> Error {
 
 /// The image of the newest batch that ends at or before `end`.
 fn image_at_most(log: &MemLog, end: Offset) -> MetadataImage {
-    log.image_at_most(end).now_or_never().and_then(Result::ok).flatten().unwrap_or_default()
+    log.read_image_at_most(end).now_or_never().and_then(Result::ok).flatten().unwrap_or_default()
 }
 
-impl State {
-    fn tell(&mut self, id: NodeId) {
+impl SimQuorumState {
+    fn publish(&mut self, id: NodeId) {
         let leader = self.leader;
         let end = self.log.image();
         let Some(member) = self.members.get_mut(&id) else { return };
@@ -99,9 +99,9 @@ impl State {
     }
 }
 
-impl Quorum {
-    pub(super) fn new(voters: &[NodeId], log: MemLog, random: Random) -> Self {
-        let member = || Member {
+impl SimQuorum {
+    pub(super) fn new(voters: &[NodeId], log: MemLog, random: SeededRandom) -> Self {
+        let member = || MemberKnowledge {
             view: without_leader(KRaftLeaderEpoch(0)),
             image: MetadataImage::empty(),
             start: Offset(0),
@@ -111,10 +111,10 @@ impl Quorum {
         };
         let members = voters.iter().map(|id| (*id, member())).collect();
         let (leader, agreed) = (without_leader(KRaftLeaderEpoch(0)), QuorumAgreement::default());
-        Self(Arc::new(Mutex::new(State { log, leader, agreed, members, random, images_gone: 0 })))
+        Self(Arc::new(Mutex::new(SimQuorumState { log, leader, agreed, members, random, images_gone: 0 })))
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, SimQuorumState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -177,8 +177,8 @@ impl Quorum {
     }
 
     /// A member learns of the current leader. If it is the leader itself, it has applied the start of its epoch.
-    pub(super) fn tell(&self, id: NodeId) {
-        self.state().tell(id);
+    pub(super) fn inform_member(&self, id: NodeId) {
+        self.state().publish(id);
     }
 
     /// Whether a member knows the current leader.
@@ -199,7 +199,7 @@ impl Quorum {
     pub(super) fn apply(&self, id: NodeId, all: bool) {
         let mut state = self.state();
         if state.members.get(&id).is_some_and(|member| member.agreed != state.agreed) {
-            state.tell(id);
+            state.publish(id);
         }
         let end = state.log.image().position().end_offset;
         let Some(from) = state.members.get(&id).map(|member| member.image.position().end_offset) else { return };
@@ -207,7 +207,7 @@ impl Quorum {
             return;
         }
         let ahead = u32::try_from(end.0 - from.0).unwrap_or(u32::MAX);
-        let to = if all { end } else { from.plus(i64::from(1 + state.random.below(ahead))) };
+        let to = if all { end } else { from.plus(i64::from(1 + state.random.draw_below(ahead))) };
         let image = image_at_most(&state.log, to);
         if let Some(member) = state.members.get_mut(&id) {
             if image.position().end_offset > member.image.position().end_offset {
@@ -216,7 +216,7 @@ impl Quorum {
             member.news.notify_waiters();
             // Records of a newer leader also reveal that leader.
             if member.image.position().epoch > member.view.epoch {
-                state.tell(id);
+                state.publish(id);
             }
         }
     }
@@ -225,7 +225,7 @@ impl Quorum {
     pub(super) fn crash(&self, id: NodeId) {
         let mut state = self.state();
         let epoch = state.leader.epoch;
-        let back = i64::from(state.random.below(30));
+        let back = i64::from(state.random.draw_below(30));
         let log = state.log.clone();
         let Some(member) = state.members.get_mut(&id) else { return };
         member.asked.clear();
@@ -249,7 +249,7 @@ impl Quorum {
     }
 
     /// Carries out a member's oldest call.
-    pub(super) fn serve(&self, id: NodeId, fate: Fate) {
+    pub(super) fn serve(&self, id: NodeId, fate: CallFate) {
         let mut state = self.state();
         let leads = state.leader.leader == Some(id);
         let log = state.log.clone();
@@ -257,7 +257,7 @@ impl Quorum {
         match member.asked.pop_front() {
             Some(LogRequest::Agree(change, answer)) if leads => {
                 change(&mut state.agreed);
-                state.tell(id);
+                state.publish(id);
                 _ = answer.send(Ok(()));
             }
             Some(LogRequest::Agree(_, answer)) => {
@@ -265,7 +265,7 @@ impl Quorum {
             }
             Some(LogRequest::Append(append, answer)) => {
                 let lost = || Err(Error::unknown(ErrorKind::Unavailable, "the quorum did not answer"));
-                if fate == Fate::Dropped {
+                if fate == CallFate::Dropped {
                     _ = answer.send(lost());
                     return;
                 }
@@ -275,10 +275,10 @@ impl Quorum {
                     member.news.notify_waiters();
                 }
                 // The caller may be gone.
-                _ = answer.send(if fate == Fate::Answered { result } else { lost() });
+                _ = answer.send(if fate == CallFate::Answered { result } else { lost() });
             }
             Some(LogRequest::End(answer)) => {
-                let confirmed = leads && member.view.active && fate == Fate::Answered;
+                let confirmed = leads && member.view.active && fate == CallFate::Answered;
                 if confirmed {
                     member.image = log.image();
                     member.news.notify_waiters();
@@ -297,26 +297,26 @@ impl Quorum {
 
 /// One run of one member, as its controller sees it.
 pub(super) struct SimLog {
-    pub(super) quorum: Quorum,
+    pub(super) quorum: SimQuorum,
     pub(super) id: NodeId,
-    pub(super) process: Arc<Process>,
-    pub(super) mutant: Option<Mutant>,
+    pub(super) process: Arc<SimProcess>,
+    pub(super) mutant: Option<SimMutant>,
 }
 
 impl SimLog {
-    fn member<T>(&self, look: impl FnOnce(&mut Member) -> T) -> Option<T> {
+    fn with_member<T>(&self, look: impl FnOnce(&mut MemberKnowledge) -> T) -> Option<T> {
         self.quorum.state().members.get_mut(&self.id).map(look)
     }
 
     /// Waits for changes until `look` returns something.
-    async fn until<T>(&self, mut look: impl FnMut(&Member) -> Option<T>) -> T {
+    async fn wait_until<T>(&self, mut look: impl FnMut(&MemberKnowledge) -> Option<T>) -> T {
         loop {
-            let Some(news) = self.member(|member| Arc::clone(&member.news)) else {
+            let Some(news) = self.with_member(|member| Arc::clone(&member.news)) else {
                 return std::future::pending().await;
             };
             let changed = news.notified();
             self.process.turn().await;
-            if let Some(found) = self.member(|member| look(member)).flatten() {
+            if let Some(found) = self.with_member(|member| look(member)).flatten() {
                 return found;
             }
             changed.await;
@@ -325,23 +325,26 @@ impl SimLog {
 
     /// The leader, as far as this member knows.
     pub(super) fn view(&self) -> LeaderAndEpoch {
-        self.member(|member| member.view).unwrap_or(without_leader(KRaftLeaderEpoch(0)))
+        self.with_member(|member| member.view).unwrap_or(without_leader(KRaftLeaderEpoch(0)))
     }
 
     pub(super) fn agreed(&self) -> QuorumAgreement {
-        self.member(|member| member.agreed.clone()).unwrap_or_default()
+        self.with_member(|member| member.agreed.clone()).unwrap_or_default()
     }
 
     /// Waits until this member knows of an agreement that `is_wanted`.
-    pub(super) async fn until_agreed(&self, is_wanted: impl Fn(&QuorumAgreement) -> bool) -> QuorumAgreement {
-        self.until(|member| is_wanted(&member.agreed).then(|| member.agreed.clone())).await
+    pub(super) async fn wait_until_agreed(&self, is_wanted: impl Fn(&QuorumAgreement) -> bool) -> QuorumAgreement {
+        self.wait_until(|member| is_wanted(&member.agreed).then(|| member.agreed.clone())).await
     }
 
     /// Changes the agreement, which only the leader can.
-    pub(super) async fn agree(&self, change: impl FnOnce(&mut QuorumAgreement) + Send + 'static) -> Result<()> {
+    pub(super) async fn change_agreement(
+        &self,
+        change: impl FnOnce(&mut QuorumAgreement) + Send + 'static,
+    ) -> Result<()> {
         self.process.turn().await;
         let (answer, answered) = oneshot::channel();
-        self.member(|member| member.asked.push_back(LogRequest::Agree(Box::new(change), answer)));
+        self.with_member(|member| member.asked.push_back(LogRequest::Agree(Box::new(change), answer)));
         let answer = answered.await;
         self.process.turn().await;
         answer.unwrap_or_else(|_| Err(Error::unknown(ErrorKind::Unavailable, "the quorum did not answer")))
@@ -365,18 +368,18 @@ fn glued(batches: Vec<LogBatch>) -> Vec<LogBatch> {
 
 #[async_trait]
 impl MetadataLog for SimLog {
-    async fn leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
-        Ok(self.until(|member| Some(member.view).filter(|view| Some(*view) != known)).await)
+    async fn wait_for_leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
+        Ok(self.wait_until(|member| Some(member.view).filter(|view| Some(*view) != known)).await)
     }
 
-    fn append(&self, append: Append) -> Receipt {
+    fn append(&self, append: AppendRequest) -> WriteReceipt {
         if self.process.is_dead() {
-            return Receipt::new(std::future::pending());
+            return WriteReceipt::new(std::future::pending());
         }
         let (answer, answered) = oneshot::channel();
-        self.member(|member| member.asked.push_back(LogRequest::Append(Box::new(append), answer)));
+        self.with_member(|member| member.asked.push_back(LogRequest::Append(Box::new(append), answer)));
         let process = Arc::clone(&self.process);
-        Receipt::new(async move {
+        WriteReceipt::new(async move {
             let answer = answered.await;
             process.turn().await;
             answer.unwrap_or_else(|_| Err(Error::unknown(ErrorKind::Unavailable, "the quorum did not answer")))
@@ -386,7 +389,7 @@ impl MetadataLog for SimLog {
     async fn end(&self) -> Result<Position> {
         self.process.turn().await;
         let (answer, answered) = oneshot::channel();
-        self.member(|member| member.asked.push_back(LogRequest::End(answer)));
+        self.with_member(|member| member.asked.push_back(LogRequest::End(answer)));
         let answer = answered.await;
         self.process.turn().await;
         answer.unwrap_or_else(|_| Err(unavailable("the quorum did not answer")))
@@ -402,33 +405,33 @@ impl MetadataLog for SimLog {
         extent
     }
 
-    async fn committed(&self, end_offset: Offset) -> Result<Offset> {
-        let applied = |member: &Member| member.image.position().end_offset;
-        Ok(self.until(|member| Some(applied(member)).filter(|end| *end > end_offset)).await)
+    async fn wait_for_commit(&self, end_offset: Offset) -> Result<Offset> {
+        let applied = |member: &MemberKnowledge| member.image.position().end_offset;
+        Ok(self.wait_until(|member| Some(applied(member)).filter(|end| *end > end_offset)).await)
     }
 
     async fn read(&self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>> {
         self.process.turn().await;
         let log = self.quorum.log();
         let applied = self.image().position().end_offset;
-        let start = self.member(|member| member.start).unwrap_or_default();
+        let start = self.with_member(|member| member.start).unwrap_or_default();
         if from < start {
             let message = format!("offset {from} came in a snapshot, and the log begins at {start}");
             return Err(Error::not_applied(ErrorKind::Conflict, message));
         }
         let mut batches = log.read(from, records_max).await?;
-        if self.mutant == Some(Mutant::EntriesOfAnotherPlace) && start > Offset(0) && batches.len() > 1 {
+        if self.mutant == Some(SimMutant::EntriesOfAnotherPlace) && start > Offset(0) && batches.len() > 1 {
             // Its offsets are relative to the old start of the log.
             batches.remove(0);
         }
         let batches = batches.into_iter().take_while(|batch| batch.end_offset <= applied).collect();
-        Ok(if self.mutant == Some(Mutant::TopicsComeAndGoAtOnce) { glued(batches) } else { batches })
+        Ok(if self.mutant == Some(SimMutant::TopicsComeAndGoAtOnce) { glued(batches) } else { batches })
     }
 
-    async fn image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
+    async fn read_image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
         self.process.turn().await;
         let mut state = self.quorum.state();
-        if self.mutant == Some(Mutant::ImageAheadOfMarker) {
+        if self.mutant == Some(SimMutant::ImageAheadOfMarker) {
             // Current content with an old position.
             let position = image_at_most(&state.log, end_offset).position();
             let now = state.members.get(&self.id).map(|member| member.image.clone()).unwrap_or_default();
@@ -436,15 +439,15 @@ impl MetadataLog for SimLog {
         }
         let gone = state.images_gone;
         let start = state.members.get(&self.id).map(|member| member.start).unwrap_or_default();
-        if state.random.percent(gone) || end_offset < start {
+        if state.random.draw_chance(gone) || end_offset < start {
             return Ok(None);
         }
-        let back = if state.random.percent(50) { i64::from(state.random.below(60)) } else { 0 };
+        let back = if state.random.draw_chance(50) { i64::from(state.random.draw_below(60)) } else { 0 };
         Ok(Some(image_at_most(&state.log, Offset(end_offset.0.saturating_sub(back)).max(start))))
     }
 
     fn image(&self) -> MetadataImage {
-        self.member(|member| member.image.clone()).unwrap_or_default()
+        self.with_member(|member| member.image.clone()).unwrap_or_default()
     }
 
     /// Nothing is purged. That an image is missing anyway is what the simulator tests here.

@@ -1,12 +1,12 @@
 //! Seeds that have failed before. Each run begins with them.
 
-use super::Play;
+use super::HistoryKind;
 
 /// A seed, and what it revealed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Kept {
+pub(crate) struct RegressionSeed {
     pub(crate) seed: u64,
-    pub(crate) play: Play,
+    pub(crate) play: HistoryKind,
     pub(crate) why: &'static str,
 }
 
@@ -15,19 +15,20 @@ pub(crate) struct Kept {
 ///
 /// # Errors
 /// A line is neither empty, nor a comment, nor a seed with its reason.
-pub(crate) fn kept() -> Result<Vec<Kept>, String> {
+pub(crate) fn kept() -> Result<Vec<RegressionSeed>, String> {
     parse(include_str!("seeds.txt"))
 }
 
-fn parse(text: &'static str) -> Result<Vec<Kept>, String> {
+fn parse(text: &'static str) -> Result<Vec<RegressionSeed>, String> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     lines
         .map(|line| {
             let (seed, why) = line.split_once(' ').ok_or_else(|| format!("seeds.txt: \"{line}\" has no reason"))?;
             let seed = seed.parse().map_err(|error| format!("seeds.txt: \"{seed}\": {error}"))?;
-            let (play, why) =
-                why.strip_prefix("--messages").map_or((Play::OneWriter, why), |why| (Play::Messages, why));
-            Ok(Kept { seed, play, why: why.trim() })
+            let (play, why) = why
+                .strip_prefix("--messages")
+                .map_or((HistoryKind::OneWriter, why), |why| (HistoryKind::Messages, why));
+            Ok(RegressionSeed { seed, play, why: why.trim() })
         })
         .collect()
 }
@@ -40,9 +41,12 @@ mod tests {
     fn each_line_has_a_seed_and_a_reason() {
         assert_eq!(
             parse("# a\n\n7 late multis\n"),
-            Ok(vec![Kept { seed: 7, play: Play::OneWriter, why: "late multis" }])
+            Ok(vec![RegressionSeed { seed: 7, play: HistoryKind::OneWriter, why: "late multis" }])
         );
-        assert_eq!(parse("8 --messages a"), Ok(vec![Kept { seed: 8, play: Play::Messages, why: "a" }]));
+        assert_eq!(
+            parse("8 --messages a"),
+            Ok(vec![RegressionSeed { seed: 8, play: HistoryKind::Messages, why: "a" }])
+        );
         assert!(parse("7").is_err_and(|error| error.contains("no reason")));
         assert!(parse("x y").is_err());
         assert!(kept().is_ok());

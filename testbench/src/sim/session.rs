@@ -8,20 +8,20 @@ use std::time::Duration;
 use async_trait::async_trait;
 use metadata_core::id::NodeId;
 use store_zk::client::{
-    Children, ConnectError, NodeData, OpResult, ReadOutcome, SessionId, SessionState, Stat, UnknownCause, WatchFuture,
+    ChildList, ConnectError, NodeData, OpResult, ReadOutcome, SessionId, SessionState, Stat, UnknownCause, WatchFuture,
     ZkAcl, ZkConnector, ZkError, ZkFuture, ZkOp, ZkRead, ZkSession,
 };
 use store_zk::znode::path;
 use tokio::sync::watch;
 
-use super::net::{CLAIMED_NODES, Link, Net, SESSION_TIMEOUT};
-use super::process::Process;
-use super::tamper::Tamper;
+use super::net::{CLAIMED_NODES, NodeLink, SESSION_TIMEOUT, SimNetwork};
+use super::process::SimProcess;
+use super::tamper::SessionTamperer;
 
 /// Opens sessions for one run of one node.
 pub(super) struct SimConnector {
-    pub(super) net: Arc<Net>,
-    pub(super) process: Arc<Process>,
+    pub(super) net: Arc<SimNetwork>,
+    pub(super) process: Arc<SimProcess>,
     pub(super) node: NodeId,
 }
 
@@ -32,15 +32,15 @@ impl ZkConnector for SimConnector {
         tokio::time::sleep(self.net.connecting()).await;
         self.process.turn().await;
         match self.net.link(self.node) {
-            Link::Up => {}
-            Link::Down => {
+            NodeLink::Up => {}
+            NodeLink::Down => {
                 return Err(ConnectError::Unreachable {
                     servers: self.describe(),
                     tried: Duration::ZERO,
                     reason: "the network is down".to_owned(),
                 });
             }
-            Link::Refused => {
+            NodeLink::Refused => {
                 return Err(ConnectError::AuthFailed {
                     servers: self.describe(),
                     reason: "the credentials are refused".to_owned(),
@@ -48,9 +48,9 @@ impl ZkConnector for SimConnector {
             }
         }
         let session = self.net.zookeeper.connector().connect().await?;
-        self.net.opened(session.session_id(), self.node);
+        self.net.note_opened(session.session_id(), self.node);
         let (net, process) = (Arc::clone(&self.net), Arc::clone(&self.process));
-        Ok(SimSession::over(session, net, process, self.node, Tamper::default()))
+        Ok(SimSession::over(session, net, process, self.node, SessionTamperer::default()))
     }
 
     fn describe(&self) -> String {
@@ -61,23 +61,23 @@ impl ZkConnector for SimConnector {
 /// One session over one connection.
 pub(super) struct SimSession {
     pub(super) inner: Arc<dyn ZkSession>,
-    pub(super) net: Arc<Net>,
-    pub(super) process: Arc<Process>,
+    pub(super) net: Arc<SimNetwork>,
+    pub(super) process: Arc<SimProcess>,
     pub(super) node: NodeId,
     /// No request that makes a follower catch up has been sent yet.
     fresh: AtomicBool,
     /// The newest moment that this session may have seen.
     seen: Arc<AtomicUsize>,
-    pub(super) tamper: Tamper,
+    pub(super) tamper: SessionTamperer,
 }
 
 impl SimSession {
     fn over(
         inner: Arc<dyn ZkSession>,
-        net: Arc<Net>,
-        process: Arc<Process>,
+        net: Arc<SimNetwork>,
+        process: Arc<SimProcess>,
         node: NodeId,
-        tamper: Tamper,
+        tamper: SessionTamperer,
     ) -> Arc<dyn ZkSession> {
         let seen = Arc::new(AtomicUsize::new(net.seen()));
         Arc::new(Self { inner, net, process, node, fresh: AtomicBool::new(true), seen, tamper })
@@ -161,7 +161,7 @@ impl ZkSession for SimSession {
                     .map(|node| node.map_or(ReadOutcome::Failed(store_zk::client::ZkCode::NoNode), ReadOutcome::Data))
                     .collect();
             }
-            shift.decisive(&net, &mut outcomes);
+            shift.tamper_with_claim_reads(&net, &mut outcomes);
             Ok(places.into_iter().map(|node| outcomes[node].clone()).collect())
         })
     }
@@ -178,12 +178,12 @@ impl ZkSession for SimSession {
             if fresh && let Some([_, _, Some(marker)]) = net.stale(seen) {
                 found = marker;
             }
-            shift.marker_read(&mut found);
+            shift.tamper_with_marker_read(&mut found);
             Ok(found)
         })
     }
 
-    fn get_children(&self, path: &str) -> ZkFuture<Children> {
+    fn get_children(&self, path: &str) -> ZkFuture<ChildList> {
         self.request(|session| session.get_children(path))
     }
 
@@ -207,7 +207,7 @@ impl ZkSession for SimSession {
         self.watching(|session| session.watch_data(path))
     }
 
-    fn watch_children(&self, path: &str) -> ZkFuture<(Children, WatchFuture)> {
+    fn watch_children(&self, path: &str) -> ZkFuture<(ChildList, WatchFuture)> {
         self.watching(|session| session.watch_children(path))
     }
 
@@ -222,11 +222,11 @@ impl ZkSession for SimSession {
             process.turn().await;
             tokio::time::sleep(net.connecting()).await;
             process.turn().await;
-            if net.link(node) != Link::Up {
+            if net.link(node) != NodeLink::Up {
                 return Err(ZkError::unknown(UnknownCause::ConnectionLost, "the network is down"));
             }
             let inner = inner.resume().await?;
-            net.resumed(inner.session_id());
+            net.note_resumed(inner.session_id());
             let session = Self { inner, net, process, node, fresh: AtomicBool::new(true), seen, tamper };
             Ok(Arc::new(session) as Arc<dyn ZkSession>)
         })

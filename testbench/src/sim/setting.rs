@@ -11,9 +11,9 @@ use metadata_core::record::{
 };
 use metadata_core::uuid::Uuid;
 use store_zk::client::{ZkAcl, ZkOp};
-use store_zk::znode::acl::{AclEntry, AclZnode, PatternType, ResourceType};
+use store_zk::znode::acl::{AclZnode, PatternType, ResourceAclEntry, ResourceType};
 use store_zk::znode::config::ConfigZnode;
-use store_zk::znode::notification::Notification;
+use store_zk::znode::notification::ChangeNotification;
 use store_zk::znode::{path, scram};
 
 /// A setting that each znode always has, so that no znode is ever deleted and created again: brokers would lose each
@@ -22,7 +22,7 @@ const ALWAYS_THERE: &str = "log.cleaner.threads";
 
 /// A setting. Two settings of the same kind share a znode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Setting {
+pub(crate) enum SimSetting {
     /// A config of a broker.
     Config(u8),
     /// A quota of a user.
@@ -37,7 +37,7 @@ const BROKER: i32 = 77;
 const USER: &str = "eve";
 const TOPIC: &str = "settled";
 
-impl Setting {
+impl SimSetting {
     pub(crate) const ALL: [Self; 7] = [
         Self::Config(0),
         Self::Config(1),
@@ -67,11 +67,11 @@ impl Setting {
     }
 
     /// The notification that a broker writes after a change.
-    pub(crate) fn announcement(self) -> Notification {
+    pub(crate) fn announcement(self) -> ChangeNotification {
         match self {
-            Self::Config(_) => Notification::config(&format!("brokers/{BROKER}")),
-            Self::Quota(_) | Self::Credential => Notification::config(&format!("users/{USER}")),
-            Self::Right(_) => Notification::acl(PatternType::Literal, ResourceType::Topic, TOPIC),
+            Self::Config(_) => ChangeNotification::config(&format!("brokers/{BROKER}")),
+            Self::Quota(_) | Self::Credential => ChangeNotification::config(&format!("users/{USER}")),
+            Self::Right(_) => ChangeNotification::acl(PatternType::Literal, ResourceType::Topic, TOPIC),
         }
     }
 
@@ -109,7 +109,8 @@ impl Setting {
     pub(crate) fn set_in(self, data: &[u8], value: Option<u32>) -> Bytes {
         if let Self::Right(_) = self {
             let mut entries = AclZnode::decode(Some(data)).unwrap_or_default().entries;
-            let entry = AclEntry { principal: self.principal(), host: "*".into(), operation: 3, permission_type: 3 };
+            let entry =
+                ResourceAclEntry { principal: self.principal(), host: "*".into(), operation: 3, permission_type: 3 };
             if value.is_some() {
                 entries.insert(entry)
             } else {
@@ -136,7 +137,8 @@ impl Setting {
     /// The znode's data before the migration.
     pub(crate) fn first_data(self) -> Bytes {
         if let Self::Right(_) = self {
-            let entry = AclEntry { principal: "User:root".into(), host: "*".into(), operation: 3, permission_type: 3 };
+            let entry =
+                ResourceAclEntry { principal: "User:root".into(), host: "*".into(), operation: 3, permission_type: 3 };
             return AclZnode::new([entry]).encode();
         }
         let name = if let Self::Config(_) = self { ALWAYS_THERE } else { "request_percentage" };
@@ -281,7 +283,7 @@ mod tests {
 
     #[test]
     fn both_sides_say_what_was_set() {
-        for setting in Setting::ALL {
+        for setting in SimSetting::ALL {
             let mut data = setting.first_data();
             let mut image = MetadataDelta::new(&MetadataImage::empty());
             for (fresh, value) in (0..).zip([None, Some(1), None, Some(1)]) {

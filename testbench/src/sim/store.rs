@@ -7,33 +7,33 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::ProducerId;
 use metadata_core::id::{NodeId, Position};
 use metadata_core::image::MetadataImage;
-use metadata_core::leadership::{Expected, KraftLeadership};
+use metadata_core::leadership::{ExpectedContent, KraftLeadership};
 use metadata_core::producer_ids::ReservedRange;
 use metadata_core::record::{MetadataRecord, VersionedRecord};
 use metadata_core::store::{
-    Capability, Claimed, EmptyConfigs, MetadataBatch, MetadataStore, Receipt, RecordSink, SharedSettings, StoreWriter,
-    Survey, SyncReport,
+    ClaimGrant, ClaimSurvey, EmptyConfigs, MetadataBatch, MetadataStore, RecordSink, SharedSettings, StoreCapability,
+    StoreWriter, SyncReport, WriteReceipt,
 };
-use migration::{State, Status};
+use migration::{DriverState, MigrationStatus};
 use store_zk::ZkStore;
 use store_zk::client::ZkOp;
 use tokio::sync::watch;
 
-use super::mutant::Mutant;
-use super::net::Net;
-use super::setting::Setting;
+use super::mutant::SimMutant;
+use super::net::SimNetwork;
+use super::setting::SimSetting;
 
 /// The data that the decorator of one controller needs.
-pub(super) struct Watched {
+pub(super) struct StoreProbe {
     pub(super) node: NodeId,
-    pub(super) net: Arc<Net>,
+    pub(super) net: Arc<SimNetwork>,
     /// The controller's status, once it exists.
-    pub(super) status: OnceLock<watch::Receiver<Status>>,
+    pub(super) status: OnceLock<watch::Receiver<MigrationStatus>>,
 }
 
-impl Watched {
+impl StoreProbe {
     /// Reports a violation if the driver's state does not allow this call.
-    fn allowed_in(&self, what: &str, allowed: State) {
+    fn check_allowed_in(&self, what: &str, allowed: DriverState) {
         if let Some(state) = self.status.get().map(|status| status.borrow().state).filter(|state| *state != allowed) {
             self.net.report("MIG-2", format!("node {} handed over {what} in state {state}", self.node));
         }
@@ -43,12 +43,12 @@ impl Watched {
 /// The store of one controller.
 pub(super) struct SimStore {
     pub(super) inner: Arc<ZkStore>,
-    pub(super) watched: Arc<Watched>,
+    pub(super) watched: Arc<StoreProbe>,
 }
 
 #[async_trait]
 impl MetadataStore for SimStore {
-    fn capability(&self) -> Capability {
+    fn capability(&self) -> StoreCapability {
         self.inner.capability()
     }
 
@@ -56,60 +56,60 @@ impl MetadataStore for SimStore {
         self.inner.load(sink).await
     }
 
-    async fn position(&self) -> Result<Position> {
-        self.inner.position().await
+    async fn read_position(&self) -> Result<Position> {
+        self.inner.read_position().await
     }
 
-    async fn survey(&self, leadership: &KraftLeadership, expected: &Expected) -> Result<Survey> {
+    async fn survey(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimSurvey> {
         let survey = self.inner.survey(leadership, expected).await;
         if let Err(error) = &survey {
-            self.watched.net.state().trace.event(format_args!("node {} may not claim: {error}", self.watched.node));
+            self.watched.net.state().trace.add_event(format_args!("node {} may not claim: {error}", self.watched.node));
         }
         survey
     }
 
-    async fn claim(&self, leadership: &KraftLeadership, expected: &Expected) -> Result<Claimed> {
+    async fn claim(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimGrant> {
         let claimed = self.inner.claim(leadership, expected).await;
         let mut state = self.watched.net.state();
         match &claimed {
             Ok(claimed) => {
                 state.trace.tick(match claimed.next {
-                    metadata_core::leadership::AfterClaim::Copy => "claims to copy",
-                    metadata_core::leadership::AfterClaim::Resume if claimed.batch_end.is_some() => {
+                    metadata_core::leadership::ClaimFollowUp::Copy => "claims to copy",
+                    metadata_core::leadership::ClaimFollowUp::Resume if claimed.batch_end.is_some() => {
                         "resumes within a batch"
                     }
-                    metadata_core::leadership::AfterClaim::Resume => "resumes",
-                    metadata_core::leadership::AfterClaim::FullSync => "claims to sync",
+                    metadata_core::leadership::ClaimFollowUp::Resume => "resumes",
+                    metadata_core::leadership::ClaimFollowUp::FullSync => "claims to sync",
                 });
-                state.trace.event(format_args!("node {} claimed: {:?}", self.watched.node, claimed.next));
+                state.trace.add_event(format_args!("node {} claimed: {:?}", self.watched.node, claimed.next));
             }
-            Err(error) => state.trace.event(format_args!("node {}: no claim, {error}", self.watched.node)),
+            Err(error) => state.trace.add_event(format_args!("node {}: no claim, {error}", self.watched.node)),
         }
         drop(state);
         claimed
     }
 
-    async fn writer(&self, claimed: Claimed) -> Result<Box<dyn StoreWriter>> {
-        let inner = self.inner.writer(claimed).await?;
+    async fn open_writer(&self, claimed: ClaimGrant) -> Result<Box<dyn StoreWriter>> {
+        let inner = self.inner.open_writer(claimed).await?;
         Ok(Box::new(SimWriter { inner, watched: Arc::clone(&self.watched), has_looked: false }))
     }
 }
 
 struct SimWriter {
     inner: Box<dyn StoreWriter>,
-    watched: Arc<Watched>,
+    watched: Arc<StoreProbe>,
     /// Whether it has read the settings that others write.
     has_looked: bool,
 }
 
 impl SimWriter {
-    fn is(&self, mutant: Mutant) -> bool {
+    fn is(&self, mutant: SimMutant) -> bool {
         self.watched.net.is(mutant)
     }
 
     /// Overwrites all settings with those of the image. Only mutants do this.
     fn overwrite(&self, image: &MetadataImage) {
-        for setting in Setting::ALL {
+        for setting in SimSetting::ALL {
             let Some(node) = self.watched.net.zookeeper.node(&setting.znode()) else { continue };
             let data = setting.set_in(&node.data, setting.in_image(image));
             if data != node.data {
@@ -127,28 +127,28 @@ impl SimWriter {
 
 #[async_trait]
 impl SharedSettings for SimWriter {
-    async fn noticed(&mut self) {
+    async fn wait_for_foreign_write(&mut self) {
         match self.inner.shared_settings() {
-            Some(settings) => settings.noticed().await,
+            Some(settings) => settings.wait_for_foreign_write().await,
             None => std::future::pending().await,
         }
     }
 
-    async fn lacking(&mut self, image: &MetadataImage, everything: bool) -> Result<Vec<VersionedRecord>> {
+    async fn read_missing_records(&mut self, image: &MetadataImage, everything: bool) -> Result<Vec<VersionedRecord>> {
         let is_first = !std::mem::replace(&mut self.has_looked, true);
-        if is_first && self.is(Mutant::LogCountsAtClaim) {
+        if is_first && self.is(SimMutant::LogCountsAtClaim) {
             self.overwrite(image);
         }
-        let only_news = self.is(Mutant::OnlyNewsIsLookedAt);
-        let lacking = self.settings()?.lacking(image, everything && !only_news).await?;
+        let only_news = self.is(SimMutant::OnlyNewsIsLookedAt);
+        let lacking = self.settings()?.read_missing_records(image, everything && !only_news).await?;
         Ok(if is_first && only_news { Vec::new() } else { lacking })
     }
 
     async fn change(&mut self, before: &MetadataImage, after: &MetadataImage) -> Result<Vec<VersionedRecord>> {
-        if self.is(Mutant::ZnodeWrittenWhole) {
+        if self.is(SimMutant::ZnodeWrittenWhole) {
             self.overwrite(after);
         }
-        if self.is(Mutant::AnsweredByTheLogAlone) || self.is(Mutant::ZnodeWrittenWhole) {
+        if self.is(SimMutant::AnsweredByTheLogAlone) || self.is(SimMutant::ZnodeWrittenWhole) {
             return Ok(Vec::new());
         }
         self.settings()?.change(before, after).await
@@ -165,12 +165,12 @@ impl SharedSettings for SimWriter {
 
 #[async_trait]
 impl StoreWriter for SimWriter {
-    async fn ready(&mut self) -> Result<()> {
-        self.inner.ready().await
+    async fn wait_until_ready(&mut self) -> Result<()> {
+        self.inner.wait_until_ready().await
     }
 
-    fn submit(&mut self, batch: MetadataBatch) -> Receipt {
-        self.watched.allowed_in("a batch", State::DualWrite);
+    fn submit(&mut self, batch: MetadataBatch) -> WriteReceipt {
+        self.watched.check_allowed_in("a batch", DriverState::DualWrite);
         self.inner.submit(batch)
     }
 
@@ -179,14 +179,14 @@ impl StoreWriter for SimWriter {
     }
 
     async fn full_sync(&mut self, image: &MetadataImage) -> Result<SyncReport> {
-        self.watched.allowed_in("a full sync", State::SyncKRaftToZk);
+        self.watched.check_allowed_in("a full sync", DriverState::SyncKRaftToZk);
         let mut report = self.inner.full_sync(image).await;
         if let Ok(report) = &mut report
-            && self.watched.net.is(Mutant::ProducerIdsOfOthersIgnored)
+            && self.watched.net.is(SimMutant::ProducerIdsOfOthersIgnored)
         {
             report.ahead.retain(|record| !matches!(record.record, MetadataRecord::ProducerIds(_)));
         }
-        if report.is_ok() && self.is(Mutant::SyncSetsSettings) {
+        if report.is_ok() && self.is(SimMutant::SyncSetsSettings) {
             self.overwrite(image);
         }
         if report.is_ok() {

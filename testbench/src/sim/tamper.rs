@@ -7,25 +7,25 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use metadata_core::id::{KRaftLeaderEpoch, ZkVersion};
 use store_zk::client::{NodeData, OpResult, ReadOutcome, UnknownCause, ZkCode, ZkError, ZkFuture, ZkOp, ZkSession};
 use store_zk::znode::controller::ControllerZnode;
-use store_zk::znode::marker::{Marker, SyncState};
+use store_zk::znode::marker::{MigrationMarker, SyncState};
 use store_zk::znode::path;
 
-use super::mutant::Mutant;
-use super::net::Net;
+use super::mutant::SimMutant;
+use super::net::SimNetwork;
 
 /// The number of ops before those of the plan, in a multi of the chain.
 const OPS_BEFORE: usize = 3;
 
 /// The purpose of one of our multis.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum MultiKind {
     Claim,
     Chain,
     Barrier,
     Other,
 }
 
-impl Kind {
+impl MultiKind {
     pub(super) fn of(ops: &[ZkOp]) -> Self {
         match ops {
             [ZkOp::SetData { path, .. }, ..] if path == path::CONTROLLER_EPOCH => Self::Claim,
@@ -42,20 +42,20 @@ impl Kind {
 
 /// The tampering with one session. Clones share the same session.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Tamper {
+pub(super) struct SessionTamperer {
     /// A mere increment of the epoch was accepted, so the session believes in a claim that it never made.
     bumped: Arc<AtomicBool>,
 }
 
 /// Edits the chain state in a marker.
-fn edit(data: &mut bytes::Bytes, change: impl FnOnce(&mut Marker)) {
-    if let Ok(mut marker) = Marker::decode(Some(data)) {
+fn edit(data: &mut bytes::Bytes, change: impl FnOnce(&mut MigrationMarker)) {
+    if let Ok(mut marker) = MigrationMarker::decode(Some(data)) {
         change(&mut marker);
         *data = marker.encode();
     }
 }
 
-fn shift(marker: &mut Marker, by: i32) {
+fn shift(marker: &mut MigrationMarker, by: i32) {
     if let Some(chain) = &mut marker.chain {
         chain.epoch_zk_version = ZkVersion(chain.epoch_zk_version.0 + by);
     }
@@ -77,23 +77,28 @@ fn is_lost(error: &ZkError) -> bool {
     error.cause() == Some(UnknownCause::ConnectionLost)
 }
 
-impl Tamper {
-    pub(super) fn forgets_sync(&self, net: &Net) -> bool {
-        net.is(Mutant::StaleMarkerAtClaim)
+impl SessionTamperer {
+    pub(super) fn forgets_sync(&self, net: &SimNetwork) -> bool {
+        net.is(SimMutant::StaleMarkerAtClaim)
     }
 
-    pub(super) fn multi(&self, net: &Arc<Net>, session: &dyn ZkSession, mut ops: Vec<ZkOp>) -> ZkFuture<Vec<OpResult>> {
-        let kind = Kind::of(&ops);
+    pub(super) fn multi(
+        &self,
+        net: &Arc<SimNetwork>,
+        session: &dyn ZkSession,
+        mut ops: Vec<ZkOp>,
+    ) -> ZkFuture<Vec<OpResult>> {
+        let kind = MultiKind::of(&ops);
         let Some(mutant) = net.mutant else { return session.multi(ops) };
         match (mutant, kind) {
-            (Mutant::BumpInsteadOfReclaim, _) => self.bump(session, ops, kind),
-            (Mutant::LostAnswerTakenForSuccess, Kind::Chain) => {
+            (SimMutant::BumpInsteadOfReclaim, _) => self.bump(session, ops, kind),
+            (SimMutant::LostAnswerTakenForSuccess, MultiKind::Chain) => {
                 let (count, answer) = (ops.len(), session.multi(ops));
                 Box::pin(async move {
                     answer.await.or_else(|error| if is_lost(&error) { Ok(made_up(count)) } else { Err(error) })
                 })
             }
-            (Mutant::BlindRetry, Kind::Chain) => {
+            (SimMutant::BlindRetry, MultiKind::Chain) => {
                 marker_sets(&mut ops).for_each(|(_, version)| *version = None);
                 let (again, answer) = (session.resume(), session.multi(ops.clone()));
                 Box::pin(async move {
@@ -103,7 +108,7 @@ impl Tamper {
                     }
                 })
             }
-            (Mutant::ClaimUnconditional, Kind::Claim) => {
+            (SimMutant::ClaimUnconditional, MultiKind::Claim) => {
                 ops.retain(|op| !matches!(op, ZkOp::Check { .. }));
                 for op in &mut ops {
                     if let ZkOp::SetData { version, .. } | ZkOp::Delete { version, .. } = op {
@@ -112,19 +117,19 @@ impl Tamper {
                 }
                 session.multi(ops)
             }
-            (Mutant::NoEpochCheck, Kind::Chain) => {
+            (SimMutant::NoEpochCheck, MultiKind::Chain) => {
                 if let Some(first) = ops.first_mut() {
                     *first = ZkOp::check("/cluster/id", ZkVersion(0));
                 }
                 session.multi(ops)
             }
-            (Mutant::MarkerApart, Kind::Chain) => marker_apart(session, ops),
-            (Mutant::StaleMarkerAtClaim, Kind::Claim) => {
+            (SimMutant::MarkerApart, MultiKind::Chain) => marker_apart(session, ops),
+            (SimMutant::StaleMarkerAtClaim, MultiKind::Claim) => {
                 marker_sets(&mut ops).for_each(|(_, version)| *version = None);
                 session.multi(ops)
             }
-            (Mutant::EpochRefreshedWhenFenced, Kind::Chain) => refreshed(session, ops),
-            (Mutant::PollStops, Kind::Chain) => {
+            (SimMutant::EpochRefreshedWhenFenced, MultiKind::Chain) => refreshed(session, ops),
+            (SimMutant::PollStops, MultiKind::Chain) => {
                 let answer = session.multi(ops);
                 Box::pin(async move {
                     match answer.await {
@@ -133,7 +138,7 @@ impl Tamper {
                     }
                 })
             }
-            (Mutant::MarkerFirst, Kind::Chain) => {
+            (SimMutant::MarkerFirst, MultiKind::Chain) => {
                 let positions = net.state().positions.clone();
                 for (data, _) in marker_sets(&mut ops) {
                     edit(data, |marker| {
@@ -149,9 +154,9 @@ impl Tamper {
         }
     }
 
-    fn bump(&self, session: &dyn ZkSession, mut ops: Vec<ZkOp>, kind: Kind) -> ZkFuture<Vec<OpResult>> {
+    fn bump(&self, session: &dyn ZkSession, mut ops: Vec<ZkOp>, kind: MultiKind) -> ZkFuture<Vec<OpResult>> {
         let again = matches!(ops.as_slice(), [_, ZkOp::Check { path, .. }, ..] if path == path::CONTROLLER);
-        if kind == Kind::Claim && again {
+        if kind == MultiKind::Claim && again {
             if let Some(ZkOp::SetData { version: Some(version), .. }) = ops.first() {
                 ops[0] = ZkOp::check(path::CONTROLLER_EPOCH, *version);
             }
@@ -179,17 +184,17 @@ impl Tamper {
     }
 
     /// A marker that is read separately, to find out how much of a window is applied.
-    pub(super) fn marker_read(&self, found: &mut NodeData) {
+    pub(super) fn tamper_with_marker_read(&self, found: &mut NodeData) {
         if self.bumped.load(Ordering::Relaxed) {
             edit(&mut found.data, |marker| shift(marker, 1));
         }
     }
 
     /// The reads that decide a claim.
-    pub(super) fn decisive(&self, net: &Net, outcomes: &mut [ReadOutcome]) {
+    pub(super) fn tamper_with_claim_reads(&self, net: &SimNetwork, outcomes: &mut [ReadOutcome]) {
         let Some(mutant) = net.mutant else { return };
         let [epoch, controller, marker] = outcomes else { return };
-        if let (Mutant::OwnClaimNotRecognised, ReadOutcome::Data(node)) = (mutant, &mut *controller)
+        if let (SimMutant::OwnClaimNotRecognised, ReadOutcome::Data(node)) = (mutant, &mut *controller)
             && let Ok(mut found) = ControllerZnode::decode(&node.data)
         {
             found.kraft_epoch = found.kraft_epoch.map(|epoch| KRaftLeaderEpoch(epoch.0 + 1));
@@ -201,12 +206,12 @@ impl Tamper {
             let written = marker.position.last().is_some();
             let Some(chain) = &mut marker.chain else { return };
             match mutant {
-                Mutant::ResumeOneOpLate if chain.batch_end.is_some() => chain.next_op += 1,
-                Mutant::ResumeOneOpEarly if chain.batch_end.is_some() => {
+                SimMutant::ResumeOneOpLate if chain.batch_end.is_some() => chain.next_op += 1,
+                SimMutant::ResumeOneOpEarly if chain.batch_end.is_some() => {
                     chain.next_op = chain.next_op.saturating_sub(1);
                 }
-                Mutant::InterruptedSyncTakenForDone if written => chain.sync = SyncState::Done,
-                Mutant::GovernedIgnored => chain.epoch_zk_version = at,
+                SimMutant::InterruptedSyncTakenForDone if written => chain.sync = SyncState::Done,
+                SimMutant::GovernedIgnored => chain.epoch_zk_version = at,
                 _ => {}
             }
         });

@@ -11,7 +11,7 @@ const SEEDS: u64 = 20;
 #[test]
 fn the_same_seed_is_the_same_history() {
     let seeds = [1, 2, 3, 7, 11, 19, 23, 42, 101, 999];
-    for (seed, play) in seeds.into_iter().zip([Play::OneWriter, Play::TwoWriters].into_iter().cycle()) {
+    for (seed, play) in seeds.into_iter().zip([HistoryKind::OneWriter, HistoryKind::TwoWriters].into_iter().cycle()) {
         let (one, other) = (run(seed, play, None).unwrap(), run(seed, play, None).unwrap());
         assert!(one.events > 10, "seed {seed} has {} events", one.events);
         assert_eq!(
@@ -25,14 +25,14 @@ fn the_same_seed_is_the_same_history() {
 #[test]
 fn seeds_differ() {
     let digests: std::collections::BTreeSet<u64> =
-        (1..=10).map(|seed| run(seed, Play::OneWriter, None).unwrap().digest).collect();
+        (1..=10).map(|seed| run(seed, HistoryKind::OneWriter, None).unwrap().digest).collect();
     assert_eq!(digests.len(), 10);
 }
 
 #[test]
 fn no_rule_is_broken() {
     let kept = seeds::kept().unwrap().into_iter().map(|kept| (kept.seed, kept.play));
-    let fresh = (1..=SEEDS).flat_map(|seed| [(seed, Play::OneWriter), (seed, Play::TwoWriters)]);
+    let fresh = (1..=SEEDS).flat_map(|seed| [(seed, HistoryKind::OneWriter), (seed, HistoryKind::TwoWriters)]);
     for (seed, play) in kept.chain(fresh) {
         let history = run(seed, play, None).unwrap();
         assert_eq!(history.broken, None, "seed {seed}, {play:?}: {:#?}", history.last);
@@ -58,7 +58,7 @@ fn the_patch_that_takes_mends_out_still_applies() {
 fn every_mutant_is_found_by_a_rule_that_is_to_find_it() {
     let next = AtomicUsize::new(0);
     let work = || {
-        while let Some(mutant) = Mutant::ALL.get(next.fetch_add(1, Ordering::Relaxed)).copied() {
+        while let Some(mutant) = SimMutant::ALL.get(next.fetch_add(1, Ordering::Relaxed)).copied() {
             let histories = mutant.seeds().map(|seed| run(seed, mutant.play(), Some(mutant)).unwrap());
             let found = histories.filter_map(|history| history.broken).next();
             let broken = found.unwrap_or_else(|| panic!("{mutant} was not found"));

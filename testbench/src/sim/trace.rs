@@ -3,29 +3,29 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Display;
 
-use super::{Broken, History, Play};
+use super::{HistoryKind, HistoryResult, InvariantViolation};
 
 /// Events that are kept for the report of a failure.
 const EVENTS_KEPT: usize = 60;
 
 /// The history as it happens.
 #[derive(Debug)]
-pub(super) struct Trace {
+pub(super) struct HistoryTrace {
     began: tokio::time::Instant,
     last: VecDeque<String>,
     /// How many of them there may be.
     kept: usize,
     digest: u64,
     events: u64,
-    counts: Coverage,
+    counts: EventCoverage,
 }
 
 /// The number of events, by kind.
-pub(crate) type Coverage = BTreeMap<&'static str, u64>;
+pub(crate) type EventCoverage = BTreeMap<&'static str, u64>;
 
-impl Trace {
+impl HistoryTrace {
     pub(super) fn new() -> Self {
-        let (last, counts) = (VecDeque::new(), Coverage::new());
+        let (last, counts) = (VecDeque::new(), EventCoverage::new());
         Self {
             began: tokio::time::Instant::now(),
             last,
@@ -46,7 +46,7 @@ impl Trace {
         self.began.elapsed().as_millis()
     }
 
-    pub(super) fn event(&mut self, what: impl Display) {
+    pub(super) fn add_event(&mut self, what: impl Display) {
         let line = format!("{:>7} ms  {what}", self.millis());
         self.digest =
             line.bytes().fold(self.digest, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3));
@@ -60,7 +60,7 @@ impl Trace {
     /// Records and counts an event.
     pub(super) fn count(&mut self, kind: &'static str, what: impl Display) {
         self.tick(kind);
-        self.event(format_args!("{kind}: {what}"));
+        self.add_event(format_args!("{kind}: {what}"));
     }
 
     /// Counts an event without recording it.
@@ -69,9 +69,15 @@ impl Trace {
     }
 
     /// The result of a history that has come to this `end`.
-    pub(super) fn history(&self, seed: u64, play: Play, end: String, broken: Option<Broken>) -> History {
+    pub(super) fn history(
+        &self,
+        seed: u64,
+        play: HistoryKind,
+        end: String,
+        broken: Option<InvariantViolation>,
+    ) -> HistoryResult {
         let (coverage, last) = (self.counts.clone(), self.last.iter().cloned().collect());
-        History {
+        HistoryResult {
             seed,
             play,
             digest: self.digest,

@@ -3,28 +3,28 @@
 use futures::FutureExt as _;
 use metadata_core::id::NodeId;
 use metadata_core::log::MetadataLog as _;
-use metadata_core::projection::{Difference, Projection as _};
+use metadata_core::projection::{EntityDifference, StoreProjection as _};
 use metadata_core::record::ZkMigrationState;
 use store_zk::client::{SessionId, ZkOp};
-use store_zk::fake::Applied;
+use store_zk::fake::AppliedMulti;
 use store_zk::znode::marker::SyncState;
-use store_zk::znode::path::{self, Place};
+use store_zk::znode::path::{self, ZnodeKind};
 
-use super::invariants::{BeliefStep, Completion, Invariant, WholeStep};
+use super::invariants::{BeliefStep, ComparisonCause, SimInvariant, WholeStep};
 use super::net::image_at;
-use super::quorum::Fate;
-use super::tamper::Kind;
-use super::truth::{AppendStep, Decisive, LogTruth, MultiStep};
-use super::world::World;
-use super::{Broken, writers};
+use super::quorum::CallFate;
+use super::tamper::MultiKind;
+use super::truth::{AppendStep, ClaimTruth, LogTruth, MultiStep};
+use super::world::SimWorld;
+use super::{InvariantViolation, writers};
 
 /// Number of differences to report, and to look at.
 const DIFFERENCES_TOLD: usize = 3;
 const DIFFERENCES_LISTED: usize = 100;
 
-impl World {
+impl SimWorld {
     /// Lets ZooKeeper and the quorum process pending requests.
-    pub(super) async fn traffic(&mut self) -> Result<(), String> {
+    pub(super) async fn process_traffic(&mut self) -> Result<(), String> {
         let mut sessions = self.net.zookeeper.sessions();
         self.random.shuffle(&mut sessions);
         for session in sessions {
@@ -35,9 +35,9 @@ impl World {
             let lingers = self.net.state().sessions.get(&session.0).is_some_and(|owner| owner.lingers);
             let count = match (self.chances.over, lingers) {
                 (true, _) => held,
-                (false, true) if self.random.percent(self.chances.late_percent) => 1 + self.random.below(held),
-                (false, false) if self.random.percent(self.chances.served_percent) => {
-                    1 + self.random.below(held.min(6))
+                (false, true) if self.random.draw_chance(self.chances.late_percent) => 1 + self.random.draw_below(held),
+                (false, false) if self.random.draw_chance(self.chances.served_percent) => {
+                    1 + self.random.draw_below(held.min(6))
                 }
                 _ => 0,
             };
@@ -59,7 +59,11 @@ impl World {
             let over = self.chances.over;
             let mut count = u32::try_from(self.quorum.asked(id)).unwrap_or(u32::MAX);
             if !over {
-                count = if self.random.percent(self.chances.served_percent) { self.random.below(count + 1) } else { 0 };
+                count = if self.random.draw_chance(self.chances.served_percent) {
+                    self.random.draw_below(count + 1)
+                } else {
+                    0
+                };
             }
             for _ in 0..count {
                 self.serve_one(id).await?;
@@ -67,50 +71,50 @@ impl World {
                     return Ok(());
                 }
             }
-            if self.is_awake(id) && (over || self.random.percent(60)) {
-                self.quorum.apply(id, over || self.random.percent(50));
+            if self.is_awake(id) && (over || self.random.draw_chance(60)) {
+                self.quorum.apply(id, over || self.random.draw_chance(50));
             }
-            let learns = over || self.random.percent(self.chances.news_percent);
+            let learns = over || self.random.draw_chance(self.chances.news_percent);
             if learns && self.is_awake(id) && !self.quorum.knows(id) {
-                self.quorum.tell(id);
-                self.net.state().trace.event(format_args!("node {id} learns of the leader"));
+                self.quorum.inform_member(id);
+                self.net.state().trace.add_event(format_args!("node {id} learns of the leader"));
             }
         }
         Ok(())
     }
 
     pub(super) async fn serve_one(&mut self, id: NodeId) -> Result<(), String> {
-        let fate = match self.random.below(100) {
-            _ if self.chances.over => Fate::Answered,
-            roll if roll < self.chances.log_lost_percent => Fate::AnswerLost,
-            roll if roll < 2 * self.chances.log_lost_percent => Fate::Dropped,
-            _ => Fate::Answered,
+        let fate = match self.random.draw_below(100) {
+            _ if self.chances.over => CallFate::Answered,
+            roll if roll < self.chances.log_lost_percent => CallFate::AnswerLost,
+            roll if roll < 2 * self.chances.log_lost_percent => CallFate::Dropped,
+            _ => CallFate::Answered,
         };
-        if fate != Fate::Answered && self.quorum.appends_next(id) {
-            let kind = if fate == Fate::AnswerLost { "lost answers of the log" } else { "dropped appends" };
+        if fate != CallFate::Answered && self.quorum.appends_next(id) {
+            let kind = if fate == CallFate::AnswerLost { "lost answers of the log" } else { "dropped appends" };
             self.net.state().trace.count(kind, format_args!("node {id}"));
         }
         self.quorum.serve(id, fate);
         self.observe_log().await
     }
 
-    fn judge(&mut self, check: impl Fn(&mut dyn Invariant) -> super::invariants::Broken) {
+    fn check_invariants(&mut self, check: impl Fn(&mut dyn SimInvariant) -> super::invariants::InvariantResult) {
         for rule in &mut self.rules {
             if let Err(how) = check(&mut **rule)
                 && self.broken.is_none()
             {
-                self.broken = Some(Broken { id: rule.id(), never: rule.never(), how: how.clone() });
-                self.net.state().trace.event(format_args!("BROKEN {}: {how}", rule.id()));
+                self.broken = Some(InvariantViolation { id: rule.id(), never: rule.never(), how: how.clone() });
+                self.net.state().trace.add_event(format_args!("BROKEN {}: {how}", rule.id()));
             }
         }
     }
 
     /// Reports a violation that only the invariant's own code could detect.
-    pub(super) fn breaks(&mut self, id: &'static str, how: &str) {
+    pub(super) fn report_violation(&mut self, id: &'static str, how: &str) {
         let never = self.rules.iter().find(|rule| rule.id() == id).map_or("", |rule| rule.never());
         if self.broken.is_none() {
-            self.broken = Some(Broken { id, never, how: how.to_owned() });
-            self.net.state().trace.event(format_args!("BROKEN {id}: {how}"));
+            self.broken = Some(InvariantViolation { id, never, how: how.to_owned() });
+            self.net.state().trace.add_event(format_args!("BROKEN {id}: {how}"));
         }
     }
 
@@ -123,14 +127,14 @@ impl World {
         Ok(())
     }
 
-    async fn observe_multi(&mut self, applied: &Applied) -> Result<(), String> {
-        let after = Decisive::from(&self.net.now());
+    async fn observe_multi(&mut self, applied: &AppliedMulti) -> Result<(), String> {
+        let after = ClaimTruth::from(&self.net.now());
         let before = std::mem::replace(&mut self.decisive, after.clone());
         let owner = applied.session.and_then(|session| self.net.state().sessions.get(&session.0).cloned());
-        let kind = Kind::of(&applied.ops);
+        let kind = MultiKind::of(&applied.ops);
         let by = owner.as_ref().zip(applied.session).map(|(owner, session)| (owner.node, session));
-        self.tell(by, kind, applied, &after);
-        if owner.is_some_and(|owner| owner.lingers) && kind != Kind::Barrier {
+        self.trace_multi(by, kind, applied, &after);
+        if owner.is_some_and(|owner| owner.lingers) && kind != MultiKind::Barrier {
             let late = if applied.outcome.is_ok() { "late multis applied" } else { "late multis refused" };
             self.net.state().trace.tick(late);
         }
@@ -140,23 +144,29 @@ impl World {
         self.net.remember();
         let (log, voters, truth) = (self.quorum.log(), self.voters.clone(), self.log.clone());
         let image_at = |end| {
-            let image = log.image_at_most(end).now_or_never()?.ok()??;
+            let image = log.read_image_at_most(end).now_or_never()?.ok()??;
             (image.position().end_offset == end).then_some(image)
         };
         let (ops, image_at) = (&applied.ops, &image_at);
         let step = MultiStep { by, kind, ops, before: &before, after: &after, log: &truth, voters: &voters, image_at };
-        self.judge(|rule| rule.multi(&step));
+        self.check_invariants(|rule| rule.check_multi(&step));
         if let Some(marker) = after.marker() {
             self.furthest = self.furthest.max(marker.position);
         }
-        if by.is_some() && kind == Kind::Chain {
+        if by.is_some() && kind == MultiKind::Chain {
             self.compare_if_whole(&before, &after).await?;
         }
         Ok(())
     }
 
     /// Adds a multi to the trace.
-    fn tell(&self, by: Option<(NodeId, SessionId)>, kind: Kind, applied: &Applied, after: &Decisive) {
+    fn trace_multi(
+        &self,
+        by: Option<(NodeId, SessionId)>,
+        kind: MultiKind,
+        applied: &AppliedMulti,
+        after: &ClaimTruth,
+    ) {
         let who = by.map_or_else(|| "another client".to_owned(), |(node, session)| format!("node {node} by {session}"));
         let outcome = match &applied.outcome {
             Ok(_) => "applied".to_owned(),
@@ -175,12 +185,12 @@ impl World {
         );
         let first = applied.ops.iter().find(|op| !matches!(op, ZkOp::Check { .. })).map_or("", ZkOp::path);
         let (ops, state) = (applied.ops.len(), &self.net);
-        state.state().trace.event(format_args!("{who}: {kind:?} of {ops} ops ({first}) {outcome}; {marker}"));
+        state.state().trace.add_event(format_args!("{who}: {kind:?} of {ops} ops ({first}) {outcome}; {marker}"));
     }
 
     /// Compares the tree if the marker indicates that it equals the image at its position.
-    async fn compare_if_whole(&mut self, before: &Decisive, after: &Decisive) -> Result<(), String> {
-        let whole = |decisive: &Decisive| {
+    async fn compare_if_whole(&mut self, before: &ClaimTruth, after: &ClaimTruth) -> Result<(), String> {
+        let whole = |decisive: &ClaimTruth| {
             let marker = decisive.marker()?;
             let chain = marker.chain.as_ref()?;
             (chain.sync == SyncState::Done && chain.batch_end.is_none()).then_some(marker.position)
@@ -190,33 +200,37 @@ impl World {
             return Ok(());
         }
         let was_running = before.marker().and_then(|marker| marker.chain.as_ref()).map(|chain| chain.sync);
-        let by =
-            if was_running.is_some_and(|sync| sync != SyncState::Done) { Completion::Sync } else { Completion::Batch };
-        if by == Completion::Sync {
+        let by = if was_running.is_some_and(|sync| sync != SyncState::Done) {
+            ComparisonCause::Sync
+        } else {
+            ComparisonCause::Batch
+        };
+        if by == ComparisonCause::Sync {
             self.disturbed = false;
-        } else if self.disturbed || !self.random.percent(40) {
+        } else if self.disturbed || !self.random.draw_chance(40) {
             return Ok(());
         }
         self.compare(position, by).await
     }
 
     /// Compares the tree with the image at a position.
-    pub(super) async fn compare(&mut self, at: metadata_core::id::Position, by: Completion) -> Result<(), String> {
+    pub(super) async fn compare(&mut self, at: metadata_core::id::Position, by: ComparisonCause) -> Result<(), String> {
         // Another invariant covers positions that the log does not have.
         let Some(image) = image_at(&self.quorum.log(), at) else { return Ok(()) };
         let comparison = self.oracle.compare(&image, DIFFERENCES_LISTED).await;
         let comparison = comparison.map_err(|error| format!("ZooKeeper can't be compared: {error}"))?;
         self.net.state().trace.tick("comparisons");
         // Only a sync repairs znodes that other clients created and that no batch concerns.
-        let strange = |it: &Difference| {
+        let strange = |it: &EntityDifference| {
             // ZooKeeper decides these settings while there are two writers; the result is checked at the end.
-            let is_undecided =
-                self.writers.is_some() && (Place::of(&it.entity).is_setting() || writers::is_brokers_topic(&it.entity));
+            let is_undecided = self.writers.is_some()
+                && (ZnodeKind::of(&it.entity).is_setting() || writers::is_brokers_topic(&it.entity));
             // Ids that were given out during the copy are only picked up by the sync.
-            let given_meanwhile = by == Completion::Copy && it.entity == path::PRODUCER_IDS;
+            let given_meanwhile = by == ComparisonCause::Copy && it.entity == path::PRODUCER_IDS;
             is_undecided || given_meanwhile || (it.oracle.is_none() && self.foreign.contains(&it.entity))
         };
-        let differences: Vec<Difference> = comparison.differences.iter().filter(|it| !strange(it)).cloned().collect();
+        let differences: Vec<EntityDifference> =
+            comparison.differences.iter().filter(|it| !strange(it)).cloned().collect();
         let tolerated = comparison.differences.len() - differences.len();
         let divergent = comparison.total().divergent - u64::try_from(tolerated).unwrap_or_default();
         let step = WholeStep {
@@ -225,7 +239,7 @@ impl World {
             divergent,
             differences: differences.get(..DIFFERENCES_TOLD.min(differences.len())).unwrap_or_default(),
         };
-        self.judge(|rule| rule.whole(&step));
+        self.check_invariants(|rule| rule.check_tree(&step));
         Ok(())
     }
 
@@ -235,14 +249,14 @@ impl World {
         let batches = log.read(self.log_end(), usize::MAX).await.map_err(|error| format!("the log: {error}"))?;
         for batch in batches {
             // During a transaction, the image is still the one before it.
-            let image = log.image_at_most(batch.end_offset).await.map_err(|error| format!("the log: {error}"))?;
+            let image = log.read_image_at_most(batch.end_offset).await.map_err(|error| format!("the log: {error}"))?;
             let image = image.unwrap_or_default().at(batch.end(), batch.timestamp);
             let after = LogTruth { extent: log.extent(), image };
             let before = std::mem::replace(&mut self.log, after.clone());
             {
                 let mut state = self.net.state();
                 state.positions.push(batch.end());
-                state.trace.event(format_args!(
+                state.trace.add_event(format_args!(
                     "the log ends at {}, {} records, {}",
                     batch.end(),
                     batch.records.len(),
@@ -250,7 +264,7 @@ impl World {
                 ));
             }
             let step = AppendStep { batch: &batch, before: &before, after: &after };
-            self.judge(|rule| rule.append(&step));
+            self.check_invariants(|rule| rule.append(&step));
             let copied = after.state() == ZkMigrationState::Migration && before.state() != after.state();
             if copied {
                 self.net.state().trace.tick("copies");
@@ -258,7 +272,7 @@ impl World {
             // A controller that took the role between the copy's last barrier and its end may have written: this is
             // ZK_GOVERNED.
             if copied && !self.decisive.is_governed_elsewhere(&self.voters) {
-                self.compare(batch.end(), Completion::Copy).await?;
+                self.compare(batch.end(), ComparisonCause::Copy).await?;
             }
         }
         Ok(())
@@ -268,7 +282,7 @@ impl World {
     pub(super) fn look_at_beliefs(&mut self) {
         let reported = std::mem::take(&mut self.net.state().broken);
         for (id, how) in reported {
-            self.breaks(id, &how);
+            self.report_violation(id, &how);
         }
         let furthest = self.furthest;
         let beliefs: Vec<_> = self
@@ -278,7 +292,7 @@ impl World {
             .collect();
         for (node, zookeeper_at) in beliefs {
             let step = BeliefStep { node, zookeeper_at, furthest };
-            self.judge(|rule| rule.belief(&step));
+            self.check_invariants(|rule| rule.check_belief(&step));
         }
     }
 }

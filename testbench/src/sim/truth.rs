@@ -9,22 +9,22 @@ use metadata_core::log::LogBatch;
 use metadata_core::record::ZkMigrationState;
 use store_zk::client::{SessionId, ZkOp};
 use store_zk::znode::controller::{ControllerZnode, decode_epoch};
-use store_zk::znode::marker::Marker;
+use store_zk::znode::marker::MigrationMarker;
 
-use super::net::Moment;
-use super::tamper::Kind;
+use super::net::ClaimSnapshot;
+use super::tamper::MultiKind;
 
 /// `/migration`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum MarkerNode {
     Absent,
     Unreadable,
-    There(Marker),
+    There(MigrationMarker),
 }
 
 /// The znodes that decide which controller may write.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Decisive {
+pub(super) struct ClaimTruth {
     /// Data and version of `/controller_epoch`.
     pub(super) epoch: Option<(i32, ZkVersion)>,
     /// The node in `/controller`, and its KRaft epoch.
@@ -32,8 +32,8 @@ pub(super) struct Decisive {
     pub(super) marker: MarkerNode,
 }
 
-impl From<&Moment> for Decisive {
-    fn from([epoch, controller, marker]: &Moment) -> Self {
+impl From<&ClaimSnapshot> for ClaimTruth {
+    fn from([epoch, controller, marker]: &ClaimSnapshot) -> Self {
         Self {
             epoch: epoch.as_ref().and_then(|node| Some((decode_epoch(&node.data).ok()?.0, node.stat.version))),
             controller: controller.as_ref().and_then(|node| {
@@ -42,14 +42,16 @@ impl From<&Moment> for Decisive {
             }),
             marker: match marker {
                 None => MarkerNode::Absent,
-                Some(node) => Marker::decode(Some(&node.data)).map_or(MarkerNode::Unreadable, MarkerNode::There),
+                Some(node) => {
+                    MigrationMarker::decode(Some(&node.data)).map_or(MarkerNode::Unreadable, MarkerNode::There)
+                }
             },
         }
     }
 }
 
-impl Decisive {
-    pub(super) fn marker(&self) -> Option<&Marker> {
+impl ClaimTruth {
+    pub(super) fn marker(&self) -> Option<&MigrationMarker> {
         match &self.marker {
             MarkerNode::There(marker) => Some(marker),
             MarkerNode::Absent | MarkerNode::Unreadable => None,
@@ -90,10 +92,10 @@ impl LogTruth {
 pub(super) struct MultiStep<'a> {
     /// The sender; `None` for an operator or a broker.
     pub(super) by: Option<(NodeId, SessionId)>,
-    pub(super) kind: Kind,
+    pub(super) kind: MultiKind,
     pub(super) ops: &'a [ZkOp],
-    pub(super) before: &'a Decisive,
-    pub(super) after: &'a Decisive,
+    pub(super) before: &'a ClaimTruth,
+    pub(super) after: &'a ClaimTruth,
     pub(super) log: &'a LogTruth,
     pub(super) voters: &'a BTreeSet<NodeId>,
     /// The image at a batch boundary of the log (exclusive end), if it is one.

@@ -5,33 +5,33 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use metadata_core::contract::{LogMutant, MemLog, Workload};
-use metadata_core::controllers::{Announcer, ControllerAnnouncement, Controllers};
+use metadata_core::contract::{ChangeWorkload, LogMutant, MemLog};
+use metadata_core::controllers::{ControllerAnnouncement, ControllerWatch, PeerAnnouncer};
 use metadata_core::id::{NodeId, Offset, Position, TimestampMs};
 use metadata_core::log::MetadataLog;
 use metadata_core::metadata_version::MetadataVersionRange;
-use migration::{Migration, MigrationHandle, MigrationOptions, Ports, RetryPolicy, State};
+use migration::{DriverState, Migration, MigrationHandle, MigrationOptions, MigrationPorts, RetryPolicy};
 use store_zk::fake::FakeZooKeeper;
 use store_zk::{ZkBrokerIds, ZkStore, ZkStoreOptions};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::brokers::Brokers;
-use super::chance::Chances;
-use super::invariants::{self, Invariant};
-use super::mistake::Mistake;
-use super::mutant::Mutant;
-use super::net::Net;
-use super::process::Process;
-use super::quorum::{Quorum, SimLog};
+use super::brokers::BrokerActivity;
+use super::chance::FaultProbabilities;
+use super::invariants::{self, SimInvariant};
+use super::mistake::OperatorMistake;
+use super::mutant::SimMutant;
+use super::net::SimNetwork;
+use super::process::SimProcess;
+use super::quorum::{SimLog, SimQuorum};
 use super::session::SimConnector;
-use super::setting::Setting;
-use super::store::{SimStore, Watched};
-use super::truth::{Decisive, LogTruth};
-use super::writers::{Desk, Writers};
-use super::{Broken, History, Play, content};
-use crate::seed::Random;
+use super::setting::SimSetting;
+use super::store::{SimStore, StoreProbe};
+use super::truth::{ClaimTruth, LogTruth};
+use super::writers::{ClientPort, SettingWriters};
+use super::{HistoryKind, HistoryResult, InvariantViolation, content};
+use crate::seed::SeededRandom;
 
 pub(super) const VOTERS: [NodeId; 3] = [NodeId(3000), NodeId(3001), NodeId(3002)];
 
@@ -42,53 +42,53 @@ const SMALL_REQUESTS: usize = 8 << 10;
 const SETTLING_STEPS: u32 = 500;
 
 /// One controller, and its current run, if any.
-pub(super) struct Node {
+pub(super) struct SimNode {
     pub(super) run: u32,
-    pub(super) process: Arc<Process>,
+    pub(super) process: Arc<SimProcess>,
     pub(super) handle: MigrationHandle,
     pub(super) task: JoinHandle<metadata_core::error::Result<()>>,
     /// Where clients request changes of settings.
-    pub(super) desk: Option<Desk>,
+    pub(super) desk: Option<ClientPort>,
 }
 
 /// A controller that is down, and until when.
-pub(super) struct Down {
+pub(super) struct NodeOutage {
     pub(super) run: u32,
     pub(super) until: Instant,
 }
 
-pub(super) type Announcements = BTreeMap<NodeId, Option<ControllerAnnouncement>>;
+pub(super) type VoterFlags = BTreeMap<NodeId, Option<ControllerAnnouncement>>;
 
-pub(super) struct World {
+pub(super) struct SimWorld {
     pub(super) seed: u64,
     /// The announcements of all controllers.
-    pub(super) flags: watch::Sender<Announcements>,
-    pub(super) random: Random,
-    pub(super) net: Arc<Net>,
-    pub(super) quorum: Quorum,
+    pub(super) flags: watch::Sender<VoterFlags>,
+    pub(super) random: SeededRandom,
+    pub(super) net: Arc<SimNetwork>,
+    pub(super) quorum: SimQuorum,
     pub(super) voters: BTreeSet<NodeId>,
-    pub(super) nodes: BTreeMap<NodeId, Node>,
-    pub(super) down: BTreeMap<NodeId, Down>,
-    pub(super) rules: Vec<Box<dyn Invariant>>,
-    pub(super) broken: Option<Broken>,
+    pub(super) nodes: BTreeMap<NodeId, SimNode>,
+    pub(super) down: BTreeMap<NodeId, NodeOutage>,
+    pub(super) rules: Vec<Box<dyn SimInvariant>>,
+    pub(super) broken: Option<InvariantViolation>,
     /// Reads ZooKeeper without delays or faults.
     pub(super) oracle: ZkStore,
-    pub(super) decisive: Decisive,
+    pub(super) decisive: ClaimTruth,
     pub(super) log: LogTruth,
     pub(super) seen_multis: usize,
     /// The highest position that the marker ever had.
     pub(super) furthest: Position,
-    pub(super) chances: Chances,
-    pub(super) workload: Workload,
-    pub(super) brokers: Brokers,
-    pub(super) mistake: Option<(u32, Mistake)>,
+    pub(super) chances: FaultProbabilities,
+    pub(super) workload: ChangeWorkload,
+    pub(super) brokers: BrokerActivity,
+    pub(super) mistake: Option<(u32, OperatorMistake)>,
     /// Another client wrote metadata, and it is not yet certain that this was repaired.
     pub(super) disturbed: bool,
     /// Znodes that other clients created.
     pub(super) foreign: BTreeSet<String>,
-    pub(super) play: Play,
+    pub(super) play: HistoryKind,
     /// The writers of settings, in histories with two.
-    pub(super) writers: Option<Writers>,
+    pub(super) writers: Option<SettingWriters>,
     request_size_max: Option<usize>,
 }
 
@@ -108,7 +108,7 @@ fn virtual_time() -> TimestampMs {
 }
 
 /// The same announcement for every controller, with or without the flag.
-pub(super) fn announced(migration_enabled: bool) -> Announcements {
+pub(super) fn announced(migration_enabled: bool) -> VoterFlags {
     let announcement = ControllerAnnouncement {
         migration_enabled,
         metadata_versions: MetadataVersionRange::production(),
@@ -120,10 +120,10 @@ pub(super) fn announced(migration_enabled: bool) -> Announcements {
 }
 
 /// Passes the announcements on to a controller.
-pub(super) struct AnnouncedControllers(watch::Receiver<Announcements>, Option<Arc<dyn Announcer>>);
+pub(super) struct AnnouncedControllers(watch::Receiver<VoterFlags>, Option<Arc<dyn PeerAnnouncer>>);
 
 impl AnnouncedControllers {
-    pub(super) fn of(flags: &watch::Sender<Announcements>, own: Option<Arc<dyn Announcer>>) -> Self {
+    pub(super) fn of(flags: &watch::Sender<VoterFlags>, own: Option<Arc<dyn PeerAnnouncer>>) -> Self {
         let mut receiver = flags.subscribe();
         receiver.mark_changed();
         Self(receiver, own)
@@ -131,22 +131,22 @@ impl AnnouncedControllers {
 }
 
 #[async_trait]
-impl Controllers for AnnouncedControllers {
-    async fn next(&mut self) -> metadata_core::error::Result<Announcements> {
+impl ControllerWatch for AnnouncedControllers {
+    async fn next_announcements(&mut self) -> metadata_core::error::Result<VoterFlags> {
         if self.0.changed().await.is_err() {
             std::future::pending::<()>().await;
         }
         Ok(self.0.borrow_and_update().clone())
     }
 
-    fn announcer(&self) -> Option<Arc<dyn Announcer>> {
+    fn announcer(&self) -> Option<Arc<dyn PeerAnnouncer>> {
         self.1.clone()
     }
 }
 
-fn options(play: Play, request_size_max: Option<usize>) -> ZkStoreOptions {
+fn options(play: HistoryKind, request_size_max: Option<usize>) -> ZkStoreOptions {
     let mut options = ZkStoreOptions::new(content::quorum(), VOTERS.into());
-    options.brokers_write = play == Play::TwoWriters;
+    options.brokers_write = play == HistoryKind::TwoWriters;
     options.deletions_share_max = 1.0;
     options.now = virtual_time;
     if let Some(limit) = request_size_max {
@@ -155,43 +155,43 @@ fn options(play: Play, request_size_max: Option<usize>) -> ZkStoreOptions {
     options
 }
 
-impl World {
-    pub(super) async fn new(seed: u64, play: Play, mutant: Option<Mutant>) -> Result<Self, String> {
-        let mut random = Random::of(seed, "sim world", 0);
+impl SimWorld {
+    pub(super) async fn new(seed: u64, play: HistoryKind, mutant: Option<SimMutant>) -> Result<Self, String> {
+        let mut random = SeededRandom::of(seed, "sim world", 0);
         let zookeeper = FakeZooKeeper::new();
-        content::make(&zookeeper, seed, 3 + usize::try_from(random.below(12)).unwrap_or_default())
+        content::make(&zookeeper, seed, 3 + usize::try_from(random.draw_below(12)).unwrap_or_default())
             .map_err(|error| format!("the cluster before the migration can't be made: {error}"))?;
-        let writers = (play == Play::TwoWriters).then(|| Writers::draw(seed));
+        let writers = (play == HistoryKind::TwoWriters).then(|| SettingWriters::draw(seed));
         if writers.is_some() {
-            let made = zookeeper.foreign(Setting::first_znodes());
+            let made = zookeeper.foreign(SimSetting::first_znodes());
             made.map_err(|error| format!("the settings before the migration can't be made: {error}"))?;
         }
         let log = match mutant {
-            Some(Mutant::CopyShownEarly) => MemLog::broken(LogMutant::TransactionShownEarly),
+            Some(SimMutant::CopyShownEarly) => MemLog::broken(LogMutant::TransactionShownEarly),
             _ => MemLog::new(),
         };
-        let net = Arc::new(Net::new(zookeeper.clone(), mutant, Random::of(seed, "sim net", 0)));
+        let net = Arc::new(SimNetwork::new(zookeeper.clone(), mutant, SeededRandom::of(seed, "sim net", 0)));
         net.remember();
-        net.state().slow = random.percent(60);
-        let quorum = Quorum::new(&VOTERS, log.clone(), Random::of(seed, "sim quorum", 0));
+        net.state().slow = random.draw_chance(60);
+        let quorum = SimQuorum::new(&VOTERS, log.clone(), SeededRandom::of(seed, "sim quorum", 0));
         quorum.set_images_gone(random.pick([0, 0, 20, 60]));
         let oracle = ZkStore::new(Arc::new(zookeeper.connector()), options(play, None));
-        let request_size_max = random.percent(50).then_some(SMALL_REQUESTS);
-        let mut chances = Chances::draw(&mut random, &mut Random::of(seed, "sim chances", 0));
-        let mut mistake = Mistake::draw(&mut random, chances.steps);
+        let request_size_max = random.draw_chance(50).then_some(SMALL_REQUESTS);
+        let mut chances = FaultProbabilities::draw(&mut random, &mut SeededRandom::of(seed, "sim chances", 0));
+        let mut mistake = OperatorMistake::draw(&mut random, chances.steps);
         if writers.is_some() {
             // Manual changes by other clients would make the final values inexplicable.
-            chances.without_strangers();
+            chances.exclude_strangers();
             mistake = None;
         }
         let mut world = Self {
             seed,
             flags: watch::Sender::new(announced(true)),
-            decisive: Decisive::from(&net.now()),
+            decisive: ClaimTruth::from(&net.now()),
             log: LogTruth { extent: log.extent(), image: log.image() },
             seen_multis: zookeeper.multi_count(),
             furthest: Position::START,
-            workload: Workload::new(seed),
+            workload: ChangeWorkload::new(seed),
             voters: VOTERS.into(),
             nodes: BTreeMap::new(),
             down: BTreeMap::new(),
@@ -206,7 +206,7 @@ impl World {
             quorum,
             oracle,
             chances,
-            brokers: Brokers::draw(seed),
+            brokers: BrokerActivity::draw(seed),
             mistake,
             request_size_max,
         };
@@ -218,17 +218,17 @@ impl World {
 
     /// Starts a node, with the state that its log has.
     pub(super) fn start(&mut self, id: NodeId, run: u32) {
-        let process = Arc::new(Process::new());
+        let process = Arc::new(SimProcess::new());
         let connector = || SimConnector { net: Arc::clone(&self.net), process: Arc::clone(&process), node: id };
         let store = Arc::new(ZkStore::new(Arc::new(connector()), options(self.play, self.request_size_max)));
-        let watched = Arc::new(Watched { node: id, net: Arc::clone(&self.net), status: OnceLock::new() });
+        let watched = Arc::new(StoreProbe { node: id, net: Arc::clone(&self.net), status: OnceLock::new() });
         let log: Arc<dyn MetadataLog> = Arc::new(SimLog {
             quorum: self.quorum.clone(),
             id,
             process: Arc::clone(&process),
             mutant: self.net.mutant,
         });
-        let ports = Ports {
+        let ports = MigrationPorts {
             log: Arc::clone(&log),
             zookeeper: Arc::new(SimStore { inner: Arc::clone(&store), watched: Arc::clone(&watched) }),
             projection: Arc::<ZkStore>::clone(&store),
@@ -247,12 +247,12 @@ impl World {
         // It is only set here.
         _ = watched.status.set(handle.watch());
         let task = tokio::spawn(migration.run());
-        let desk = self.writers.is_some().then(|| Desk::open(log, handle.clone()));
-        self.net.state().trace.event(format_args!("node {id} starts, run {run}"));
-        self.nodes.insert(id, Node { run, process, handle, task, desk });
+        let desk = self.writers.is_some().then(|| ClientPort::open(log, handle.clone()));
+        self.net.state().trace.add_event(format_args!("node {id} starts, run {run}"));
+        self.nodes.insert(id, SimNode { run, process, handle, task, desk });
     }
 
-    pub(super) async fn history(mut self) -> Result<History, String> {
+    pub(super) async fn run_history(mut self) -> Result<HistoryResult, String> {
         if self.chances.late {
             self.settle_in().await?;
         }
@@ -260,13 +260,14 @@ impl World {
             if self.broken.is_some() {
                 break;
             }
-            tokio::time::sleep(Duration::from_millis(u64::from(1 + self.random.below(self.chances.step_ms)))).await;
+            tokio::time::sleep(Duration::from_millis(u64::from(1 + self.random.draw_below(self.chances.step_ms))))
+                .await;
             self.make_mistake(step).await?;
             self.take_chances().await?;
-            self.brokers_go_on().await?;
-            self.writers_go_on().await?;
-            self.traffic().await?;
-            self.rounds().await?;
+            self.step_brokers().await?;
+            self.step_writers().await?;
+            self.process_traffic().await?;
+            self.draw_rounds().await?;
             self.look_at_beliefs();
         }
         let end = if self.broken.is_some() { "broken".to_owned() } else { self.finish().await? };
@@ -274,14 +275,14 @@ impl World {
     }
 
     /// A change of settings takes several consecutive requests, which all fit into a step.
-    async fn rounds(&mut self) -> Result<(), String> {
-        let rounds = self.writers.as_mut().map_or(0, Writers::rounds);
+    async fn draw_rounds(&mut self) -> Result<(), String> {
+        let rounds = self.writers.as_mut().map_or(0, SettingWriters::draw_rounds);
         for _ in 0..rounds {
             if self.broken.is_some() {
                 break;
             }
             tokio::time::sleep(Duration::from_millis(1)).await;
-            self.traffic().await?;
+            self.process_traffic().await?;
         }
         Ok(())
     }
@@ -293,15 +294,15 @@ impl World {
         for _ in 0..SETTLING_STEPS {
             tokio::time::sleep(Duration::from_millis(5)).await;
             self.observe_log().await?;
-            self.traffic().await?;
+            self.process_traffic().await?;
             self.look_at_beliefs();
-            let writes = |node: &Node| node.handle.watch().borrow().state == State::DualWrite;
+            let writes = |node: &SimNode| node.handle.watch().borrow().state == DriverState::DualWrite;
             if self.broken.is_some() || self.nodes.values().any(writes) {
                 break;
             }
         }
         self.chances.over = false;
-        self.net.state().trace.event("the faults begin");
+        self.net.state().trace.add_event("the faults begin");
         Ok(())
     }
 

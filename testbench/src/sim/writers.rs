@@ -9,15 +9,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_service::KafkaError;
-use broker_service::decide::Decided;
-use broker_service::write::{MetadataWriter, Turns};
+use broker_service::decide::ControllerResult;
+use broker_service::write::{MetadataWriter, WriteLocks};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use metadata_core::id::{NodeId, TopicId, ZkVersion};
 use metadata_core::image::MetadataImage;
-use metadata_core::log::{Append, MetadataLog};
+use metadata_core::log::{AppendRequest, MetadataLog};
 use metadata_core::record::{RemoveTopicRecord, VersionedRecord, ZkMigrationState};
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 use metadata_core::uuid::Uuid;
 use migration::MigrationHandle;
 use migration::gate::{DivergenceBudget, Gate, WriteClass};
@@ -27,10 +27,10 @@ use store_zk::znode::topic::TopicZnode;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::setting::Setting;
-use super::world::World;
-use crate::order::{End, Origin, Write, origin};
-use crate::seed::Random;
+use super::setting::SimSetting;
+use super::world::SimWorld;
+use crate::seed::SeededRandom;
+use crate::write_order::{SettingWrite, ValueOrigin, WriteEnd, origin};
 
 /// The kinds that a run of any length must have covered, in addition to those of every history.
 pub(crate) const KINDS: [&str; 7] = [
@@ -56,7 +56,7 @@ pub(super) fn is_brokers_topic(znode: &str) -> bool {
 const ANSWERED_WITHIN: Duration = Duration::from_secs(120);
 
 /// The stage of a broker's change.
-enum Stage {
+enum ChangeStage {
     /// It has read the znode, and the version of `/controller` if the broker is recent enough to check it.
     Read { data: Bytes, version: ZkVersion, controller: Option<ZkVersion> },
     /// It has written it.
@@ -64,30 +64,30 @@ enum Stage {
 }
 
 struct BrokersChange {
-    setting: Setting,
+    setting: SimSetting,
     number: usize,
-    stage: Stage,
+    stage: ChangeStage,
     due: Instant,
 }
 
 struct ClientsChange {
-    setting: Setting,
+    setting: SimSetting,
     number: usize,
-    asked: Option<Asked>,
+    asked: Option<PendingCall>,
 }
 
 /// The controller run that got the request, and its answer.
-struct Asked {
+struct PendingCall {
     id: NodeId,
     run: u32,
     answer: JoinHandle<Result<(), KafkaError>>,
 }
 
 /// The writers, and all their writes.
-pub(super) struct Writers {
-    random: Random,
+pub(super) struct SettingWriters {
+    random: SeededRandom,
     moment: u64,
-    writes: BTreeMap<Setting, Vec<Write>>,
+    writes: BTreeMap<SimSetting, Vec<SettingWrite>>,
     brokers: Vec<BrokersChange>,
     clients: Vec<ClientsChange>,
     /// Ids of topics that clients have deleted.
@@ -100,12 +100,12 @@ pub(super) struct Writers {
     rounds: u32,
 }
 
-impl Writers {
+impl SettingWriters {
     pub(super) fn draw(seed: u64) -> Self {
-        let mut random = Random::of(seed, "sim writers", 0);
+        let mut random = SeededRandom::of(seed, "sim writers", 0);
         Self {
             moment: 0,
-            writes: Setting::ALL.map(|setting| (setting, vec![Write::FIRST])).into(),
+            writes: SimSetting::ALL.map(|setting| (setting, vec![SettingWrite::FIRST])).into(),
             brokers: Vec::new(),
             clients: Vec::new(),
             deleted: BTreeSet::new(),
@@ -117,162 +117,162 @@ impl Writers {
     }
 
     /// The number of consecutive requests that are answered in this step.
-    pub(super) fn rounds(&mut self) -> u32 {
-        self.random.below(self.rounds + 1)
+    pub(super) fn draw_rounds(&mut self) -> u32 {
+        self.random.draw_below(self.rounds + 1)
     }
 
-    fn now(&mut self) -> u64 {
+    fn tick(&mut self) -> u64 {
         self.moment += 1;
         self.moment
     }
 
-    fn begin(&mut self, setting: Setting) -> usize {
+    fn begin(&mut self, setting: SimSetting) -> usize {
         let value = match setting {
-            Setting::Right(_) => self.random.percent(50).then_some(1),
-            _ => self.random.percent(85).then(|| 10 + u32::try_from(self.moment).unwrap_or_default()),
+            SimSetting::Right(_) => self.random.draw_chance(50).then_some(1),
+            _ => self.random.draw_chance(85).then(|| 10 + u32::try_from(self.moment).unwrap_or_default()),
         };
-        let write = Write::begun(value, self.now());
+        let write = SettingWrite::begun(value, self.tick());
         let writes = self.writes.entry(setting).or_default();
         writes.push(write);
         writes.len() - 1
     }
 
     /// Records that a write ended now.
-    fn ended(&mut self, setting: Setting, number: usize, how: impl FnOnce(u64) -> End) {
-        let now = self.now();
+    fn note_ended(&mut self, setting: SimSetting, number: usize, how: impl FnOnce(u64) -> WriteEnd) {
+        let now = self.tick();
         if let Some(write) = self.writes.get_mut(&setting).and_then(|writes| writes.get_mut(number)) {
             write.end = how(now);
         }
     }
 
-    fn value(&self, setting: Setting, number: usize) -> Option<u32> {
+    fn value(&self, setting: SimSetting, number: usize) -> Option<u32> {
         self.writes.get(&setting).and_then(|writes| writes.get(number)).and_then(|write| write.value)
     }
 }
 
 /// A controller's port for clients, and the input of its gate.
-pub(super) struct Desk {
+pub(super) struct ClientPort {
     writer: MetadataWriter,
     feeding: JoinHandle<()>,
 }
 
-impl Desk {
+impl ClientPort {
     pub(super) fn open(log: Arc<dyn MetadataLog>, migration: MigrationHandle) -> Self {
         let gate = Gate::over(&log.image(), DivergenceBudget::default());
-        let writer = MetadataWriter::new(Arc::clone(&log), gate.clone(), Turns::default());
+        let writer = MetadataWriter::new(Arc::clone(&log), gate.clone(), WriteLocks::default());
         let status = migration.watch();
         let feeding = tokio::spawn(async move { drop(gate.follow(status, log).await) });
         Self { writer: writer.sharing_settings(migration, true), feeding }
     }
 }
 
-impl Drop for Desk {
+impl Drop for ClientPort {
     fn drop(&mut self) {
         self.feeding.abort();
     }
 }
 
-impl World {
+impl SimWorld {
     /// Lets brokers and clients take a step.
-    pub(super) async fn writers_go_on(&mut self) -> Result<(), String> {
+    pub(super) async fn step_writers(&mut self) -> Result<(), String> {
         let Some(mut writers) = self.writers.take() else { return Ok(()) };
-        if !self.chances.over && writers.random.percent(writers.busy_percent) {
-            let at = writers.random.below(u32::try_from(Setting::ALL.len()).unwrap_or_default());
+        if !self.chances.over && writers.random.draw_chance(writers.busy_percent) {
+            let at = writers.random.draw_below(u32::try_from(SimSetting::ALL.len()).unwrap_or_default());
             let setting =
-                Setting::ALL.get(usize::try_from(at).unwrap_or_default()).copied().unwrap_or(Setting::Config(0));
-            let by_broker = setting.is_shared() && writers.random.percent(60);
+                SimSetting::ALL.get(usize::try_from(at).unwrap_or_default()).copied().unwrap_or(SimSetting::Config(0));
+            let by_broker = setting.is_shared() && writers.random.draw_chance(60);
             if by_broker {
                 let number = writers.begin(setting);
-                self.broker_reads(&mut writers, setting, number);
+                self.read_as_broker(&mut writers, setting, number);
             } else if self.log.state() == ZkMigrationState::Migration {
                 let number = writers.begin(setting);
                 writers.clients.push(ClientsChange { setting, number, asked: None });
             }
         }
-        if !self.chances.over && writers.random.percent(4) {
-            self.topic_comes_or_goes(&mut writers);
+        if !self.chances.over && writers.random.draw_chance(4) {
+            self.toggle_topic(&mut writers);
         }
         let now = Instant::now();
         for change in std::mem::take(&mut writers.brokers) {
-            if change.due <= now { self.broker_goes_on(&mut writers, change) } else { writers.brokers.push(change) }
+            if change.due <= now { self.step_broker(&mut writers, change) } else { writers.brokers.push(change) }
         }
-        self.clients_go_on(&mut writers).await;
+        self.step_clients(&mut writers).await;
         self.writers = Some(writers);
         self.observe().await?;
         self.observe_log().await
     }
 
-    fn broker_reads(&mut self, writers: &mut Writers, setting: Setting, number: usize) {
+    fn read_as_broker(&mut self, writers: &mut SettingWriters, setting: SimSetting, number: usize) {
         let Some(node) = self.net.zookeeper.node(&setting.znode()) else {
-            return writers.ended(setting, number, |_| End::Refused);
+            return writers.note_ended(setting, number, |_| WriteEnd::Refused);
         };
         // Brokers check the controller from 3.7 on, but not for access control entries.
-        let looks = !matches!(setting, Setting::Right(_)) && writers.random.percent(50);
+        let looks = !matches!(setting, SimSetting::Right(_)) && writers.random.draw_chance(50);
         let controller = looks.then(|| self.net.zookeeper.node(path::CONTROLLER)).flatten();
         let controller = controller.map(|node| node.stat.version);
-        let stage = Stage::Read { data: node.data, version: node.stat.version, controller };
-        let due = Instant::now() + Duration::from_millis(u64::from(writers.random.below(writers.slow_ms + 1)));
+        let stage = ChangeStage::Read { data: node.data, version: node.stat.version, controller };
+        let due = Instant::now() + Duration::from_millis(u64::from(writers.random.draw_below(writers.slow_ms + 1)));
         writers.brokers.push(BrokersChange { setting, number, stage, due });
     }
 
-    fn broker_goes_on(&mut self, writers: &mut Writers, change: BrokersChange) {
+    fn step_broker(&mut self, writers: &mut SettingWriters, change: BrokersChange) {
         let BrokersChange { setting, number, stage, .. } = change;
-        let Stage::Read { data, version, controller } = stage else {
+        let ChangeStage::Read { data, version, controller } = stage else {
             let announced = setting.announcement();
             let (path, data, acl) = (announced.prefix.to_owned(), announced.data, ZkAcl::world_all());
             // A broker that dies in between notifies no other broker, and its client gets no answer.
-            if writers.random.percent(5) {
+            if writers.random.draw_chance(5) {
                 self.net.state().trace.tick("brokers that announced nothing");
-                writers.ended(setting, number, End::Unanswered);
+                writers.note_ended(setting, number, WriteEnd::Unanswered);
                 return;
             }
             let create = ZkOp::Create { path, data, acl, mode: CreateMode::PersistentSequential };
             if self.net.zookeeper.foreign(vec![create]).is_ok() {
-                writers.ended(setting, number, End::Answered);
+                writers.note_ended(setting, number, WriteEnd::Answered);
             }
             return;
         };
         let value = writers.value(setting, number);
         let written = setting.set_in(&data, value);
         let before = self.net.zookeeper.node(&setting.znode()).map(|node| node.data).unwrap_or_default();
-        let at = matches!(setting, Setting::Right(_)).then_some(version);
+        let at = matches!(setting, SimSetting::Right(_)).then_some(version);
         let mut ops: Vec<ZkOp> = controller.map(|version| ZkOp::check(path::CONTROLLER, version)).into_iter().collect();
         ops.push(ZkOp::set_data(setting.znode(), written.clone(), at));
         match self.net.zookeeper.foreign(ops) {
             Ok(_) => {
                 self.net.state().trace.count("settings changed by brokers", format_args!("{setting:?} to {value:?}"));
                 for other in setting.beside().filter(|other| other.in_znode(&before) != other.in_znode(&written)) {
-                    let (value, now) = (other.in_znode(&written), writers.now());
-                    writers.writes.entry(other).or_default().push(Write::undone(value, now));
-                    self.net.state().trace.event(format_args!("and {other:?} is {value:?} again"));
+                    let (value, now) = (other.in_znode(&written), writers.tick());
+                    writers.writes.entry(other).or_default().push(SettingWrite::undone(value, now));
+                    self.net.state().trace.add_event(format_args!("and {other:?} is {value:?} again"));
                 }
                 let due = Instant::now();
-                writers.brokers.push(BrokersChange { setting, number, stage: Stage::Written, due });
+                writers.brokers.push(BrokersChange { setting, number, stage: ChangeStage::Written, due });
             }
             // The znode has changed, so the broker reads it again.
-            Err(_) if at.is_some() => self.broker_reads(writers, setting, number),
+            Err(_) if at.is_some() => self.read_as_broker(writers, setting, number),
             // The client is told that there is another active controller.
             Err(_) => {
                 self.net.state().trace.tick("brokers refused by /controller");
-                writers.ended(setting, number, |_| End::Refused);
+                writers.note_ended(setting, number, |_| WriteEnd::Refused);
             }
         }
     }
 
-    async fn clients_go_on(&mut self, writers: &mut Writers) {
+    async fn step_clients(&mut self, writers: &mut SettingWriters) {
         for mut change in std::mem::take(&mut writers.clients) {
             let runs = |id: &NodeId, run: u32| self.nodes.get(id).is_some_and(|node| node.run == run);
-            if let Some(Asked { id, run, answer }) = change.asked.take() {
+            if let Some(PendingCall { id, run, answer }) = change.asked.take() {
                 if !runs(&id, run) {
                     answer.abort();
                 } else if !answer.is_finished() {
-                    change.asked = Some(Asked { id, run, answer });
+                    change.asked = Some(PendingCall { id, run, answer });
                 } else if let Ok(Ok(())) = answer.await {
                     self.net.state().trace.count(
                         "settings changed by clients",
                         format_args!("{:?} to {:?}", change.setting, writers.value(change.setting, change.number)),
                     );
-                    writers.ended(change.setting, change.number, End::Answered);
+                    writers.note_ended(change.setting, change.number, WriteEnd::Answered);
                     continue;
                 }
             }
@@ -282,7 +282,7 @@ impl World {
         if writers.clients.iter().all(|change| change.asked.is_none())
             && let Some(next) = writers.clients.first().map(|change| (change.setting, change.number))
         {
-            let asked = self.asked(writers, next.0, next.1);
+            let asked = self.ask_leader(writers, next.0, next.1);
             if let Some(first) = writers.clients.first_mut() {
                 first.asked = asked;
             }
@@ -290,24 +290,24 @@ impl World {
     }
 
     /// Sends a change to the leading controller, if there is one.
-    fn asked(&self, writers: &mut Writers, setting: Setting, number: usize) -> Option<Asked> {
+    fn ask_leader(&self, writers: &mut SettingWriters, setting: SimSetting, number: usize) -> Option<PendingCall> {
         let leader = self.quorum.leader().leader?;
         let node = self.nodes.get(&leader)?;
         let writer = node.desk.as_ref()?.writer.clone();
-        let (value, fresh) = (writers.value(setting, number), writers.random.next());
+        let (value, fresh) = (writers.value(setting, number), writers.random.next_u64());
         let decide = move |image: &MetadataImage| {
             let records = setting.record(image, value, fresh).into_iter().collect();
-            Ok(Decided { records, answer: () })
+            Ok(ControllerResult { records, answer: () })
         };
         let answer = tokio::spawn(async move { writer.write(WriteClass::Settings, decide).await });
-        Some(Asked { id: leader, run: node.run, answer })
+        Some(PendingCall { id: leader, run: node.run, answer })
     }
 
     /// A broker creates a topic on a client's request, or a client deletes one.
-    fn topic_comes_or_goes(&mut self, writers: &mut Writers) {
-        let name = format!("{TOPIC}{}", writers.random.below(TOPICS));
+    fn toggle_topic(&mut self, writers: &mut SettingWriters) {
+        let name = format!("{TOPIC}{}", writers.random.draw_below(TOPICS));
         if self.net.zookeeper.node(&path::topic(&name)).is_none() {
-            let id = TopicId(Uuid::from_u64_pair(0x7091c, writers.random.next()));
+            let id = TopicId(Uuid::from_u64_pair(0x7091c, writers.random.next_u64()));
             let data = format!(r#"{{"version":3,"topic_id":"{id}","partitions":{{"0":[1]}}}}"#);
             let config = ZkOp::create(path::topic_config(&name), r#"{"version":1,"config":{}}"#, ZkAcl::world_all());
             // The config may exist already.
@@ -325,7 +325,7 @@ impl World {
         let (Some(id), Some(topic_id)) = (leader.leader.filter(leads), image.topics().id(&name)) else { return };
         let records = vec![VersionedRecord::new(RemoveTopicRecord { topic_id, ..Default::default() }, 0)];
         let expected = Some(image.position().end_offset);
-        let done = log.append(Append { epoch: leader.epoch, expected, txn: Txn::None, records });
+        let done = log.append(AppendRequest { epoch: leader.epoch, expected, txn: TransactionPart::None, records });
         if matches!(done.now_or_never(), Some(Ok(_))) {
             self.quorum.apply(id, true);
             writers.deleted.insert(topic_id);
@@ -334,23 +334,23 @@ impl World {
     }
 
     /// Checks the final value of each setting once no change is on its way.
-    pub(super) async fn settings_are_explained(&mut self) -> Result<(), String> {
+    pub(super) async fn check_settings_explained(&mut self) -> Result<(), String> {
         if self.writers.is_none() {
             return Ok(());
         }
         let deadline = Instant::now() + ANSWERED_WITHIN;
         while self.writers.as_ref().is_some_and(|it| !it.brokers.is_empty() || !it.clients.is_empty()) {
             if Instant::now() > deadline {
-                self.breaks("MIG-15", "a client was not answered although the faults are over");
+                self.report_violation("MIG-15", "a client was not answered although the faults are over");
                 return Ok(());
             }
-            self.writers_go_on().await?;
+            self.step_writers().await?;
             tokio::time::sleep(Duration::from_millis(5)).await;
-            self.traffic().await?;
+            self.process_traffic().await?;
         }
         // The leader must read everything before the state is final.
-        if !self.stands_still(deadline).await? {
-            self.breaks("MIG-15", "dual-write does not settle although the faults are over");
+        if !self.try_pause(deadline).await? {
+            self.report_violation("MIG-15", "dual-write does not settle although the faults are over");
             return Ok(());
         }
         let Some(writers) = self.writers.take() else { return Ok(()) };
@@ -358,12 +358,15 @@ impl World {
             let data = self.net.zookeeper.node(&setting.znode()).map(|node| node.data).unwrap_or_default();
             let (there, in_log) = (setting.in_znode(&data), setting.in_image(&self.log.image));
             if there != in_log {
-                self.breaks("MIG-15", &format!("{setting:?} is {there:?} in ZooKeeper, and {in_log:?} in the log"));
+                self.report_violation(
+                    "MIG-15",
+                    &format!("{setting:?} is {there:?} in ZooKeeper, and {in_log:?} in the log"),
+                );
             }
             match origin(writes, there) {
-                Origin::LastWrite => {}
-                Origin::Undone => self.net.state().trace.tick("settings undone by brokers"),
-                Origin::Nowhere => self.breaks(
+                ValueOrigin::LastWrite => {}
+                ValueOrigin::Undone => self.net.state().trace.tick("settings undone by brokers"),
+                ValueOrigin::Nowhere => self.report_violation(
                     "MIG-15",
                     &format!("{setting:?} is {there:?}, and acknowledged writes came after that: {writes:?}"),
                 ),
@@ -374,21 +377,21 @@ impl World {
             let there = there.and_then(|node| TopicZnode::decode(&node.data).ok()?.topic_id);
             let ids = [there, self.log.image.topics().id(&name)];
             if let Some(id) = ids.into_iter().flatten().find(|id| writers.deleted.contains(id)) {
-                self.breaks("MIG-15", &format!("topic {name} was deleted, and is back under its id {id}"));
+                self.report_violation("MIG-15", &format!("topic {name} was deleted, and is back under its id {id}"));
             }
         }
         Ok(())
     }
 
     /// Makes the leader read everything. Returns whether it did.
-    async fn stands_still(&mut self, deadline: Instant) -> Result<bool, String> {
+    async fn try_pause(&mut self, deadline: Instant) -> Result<bool, String> {
         while Instant::now() < deadline {
             let leader = self.quorum.leader().leader.and_then(|leader| self.nodes.get(&leader));
             let Some(handle) = leader.map(|node| node.handle.clone()) else { return Ok(false) };
             let held = tokio::spawn(async move { handle.hold().await.is_ok() });
             while !held.is_finished() && Instant::now() < deadline {
                 tokio::time::sleep(Duration::from_millis(5)).await;
-                self.traffic().await?;
+                self.process_traffic().await?;
             }
             if held.is_finished() && held.await.unwrap_or(false) {
                 return Ok(true);

@@ -11,12 +11,12 @@ use kafka_protocol::protocol::StrBytes;
 use metadata_core::id::NodeId;
 use metadata_core::image::{MetadataImage, PartitionRegistration, TopicPartition};
 
-use super::metadata::{Partition, Topics};
-use super::{Broker, StandIns};
+use super::metadata::{CachedPartition, CachedTopics};
+use super::{StandInBroker, StandIns};
 
 /// How the running brokers differ from the log. Everything is in order if all counts are 0.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Unaware {
+pub struct MetadataLag {
     /// Partitions without a leader although one of their in-sync replicas is running.
     pub leaderless: usize,
     /// Partitions whose leader in the log is a broker that is down.
@@ -33,7 +33,7 @@ pub struct Unaware {
     pub behind: usize,
 }
 
-impl Unaware {
+impl MetadataLag {
     /// Whether every broker has everything that concerns it.
     pub fn is_none(&self) -> bool {
         *self == Self::default()
@@ -52,7 +52,7 @@ impl Unaware {
     }
 }
 
-impl fmt::Display for Unaware {
+impl fmt::Display for MetadataLag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { leaderless, led_by_dead, replicas, told_wrong, told_otherwise, listed_wrong, behind } = self;
         write!(
@@ -65,7 +65,7 @@ impl fmt::Display for Unaware {
 }
 
 /// Whether a broker's metadata of a partition equals that in the log.
-fn is_as_told(told: &Partition, now: &PartitionRegistration) -> bool {
+fn is_as_told(told: &CachedPartition, now: &PartitionRegistration) -> bool {
     let same = |told: &[BrokerId], now: &[NodeId]| told.iter().map(|id| id.0).eq(now.iter().map(|id| id.0));
     (told.leader.0, told.leader_epoch) == (now.leader.unwrap_or(NodeId::NONE).0, now.leader_epoch.0)
         && told.partition_epoch == now.partition_epoch.0
@@ -75,7 +75,7 @@ fn is_as_told(told: &Partition, now: &PartitionRegistration) -> bool {
 
 /// Whether the metadata of two brokers differs. The cost is proportional to what they don't share, up to the first
 /// difference.
-fn know_otherwise(one: &Topics, other: &Topics) -> bool {
+fn know_otherwise(one: &CachedTopics, other: &CachedTopics) -> bool {
     one.diff(other).any(|item| match item {
         DiffItem::Update { old: (_, old), new: (_, new) } => old != new,
         DiffItem::Add(..) | DiffItem::Remove(..) => true,
@@ -85,20 +85,26 @@ fn know_otherwise(one: &Topics, other: &Topics) -> bool {
 /// The last comparison. [`StandIns::unaware`] only checks what has changed since then, and what was wrong, because a
 /// million partitions take seconds, and callers that wait for brokers check repeatedly.
 #[derive(Default)]
-pub(super) struct Compared {
+pub(super) struct LastComparison {
     image: Option<MetadataImage>,
     alive: Vec<i32>,
     /// The topics of the first ZooKeeper-mode broker.
-    told: Topics,
+    told: CachedTopics,
     /// Partitions for which something was wrong.
     wrong: BTreeSet<TopicPartition>,
 }
 
-impl Compared {
+impl LastComparison {
     /// Checks the partitions, and counts the differences.
-    fn look(&mut self, brokers: &StandIns, image: &MetadataImage, alive: &[i32], told: Option<&Topics>) -> Unaware {
-        let mut unaware = Unaware::default();
-        for place in self.due(image, alive, told.unwrap_or(&Topics::new())) {
+    fn check_partitions(
+        &mut self,
+        brokers: &StandIns,
+        image: &MetadataImage,
+        alive: &[i32],
+        told: Option<&CachedTopics>,
+    ) -> MetadataLag {
+        let mut unaware = MetadataLag::default();
+        for place in self.list_due(image, alive, told.unwrap_or(&CachedTopics::new())) {
             let found = brokers.unaware_of(place, image, alive, told);
             if !found.is_none() {
                 self.wrong.insert(place);
@@ -109,7 +115,7 @@ impl Compared {
     }
 
     /// The partitions that must be checked now.
-    fn due(&mut self, image: &MetadataImage, alive: &[i32], told: &Topics) -> BTreeSet<TopicPartition> {
+    fn list_due(&mut self, image: &MetadataImage, alive: &[i32], told: &CachedTopics) -> BTreeSet<TopicPartition> {
         let before = self.image.replace(image.clone());
         let before_told = std::mem::replace(&mut self.told, told.clone());
         let before_alive: BTreeSet<i32> = std::mem::replace(&mut self.alive, alive.to_owned()).into_iter().collect();
@@ -141,17 +147,17 @@ impl Compared {
 impl StandIns {
     /// Compares the brokers' metadata with the controllers' log, as far as the log has been read. This takes seconds
     /// for a million partitions.
-    pub fn unaware_of_any(&self) -> Unaware {
-        *self.compared.lock().unwrap_or_else(PoisonError::into_inner) = Compared::default();
+    pub fn unaware_of_any(&self) -> MetadataLag {
+        *self.compared.lock().unwrap_or_else(PoisonError::into_inner) = LastComparison::default();
         self.unaware()
     }
 
     /// The same, but skips partitions that were right in the last comparison, if neither the log nor the brokers'
     /// metadata has changed them since. Only [`Self::unaware_of_any`] notices a broker that has forgotten one of them.
-    pub fn unaware(&self) -> Unaware {
+    pub fn unaware(&self) -> MetadataLag {
         let (image, alive) = (self.image(), self.alive());
-        let mut unaware = Unaware::default();
-        let mut told: Option<Topics> = None;
+        let mut unaware = MetadataLag::default();
+        let mut told: Option<CachedTopics> = None;
         for broker in alive.iter().filter_map(|id| self.of(*id)) {
             let memory = broker.memory();
             if memory.in_kraft_mode {
@@ -169,41 +175,47 @@ impl StandIns {
             }
         }
         let mut compared = self.compared.lock().unwrap_or_else(PoisonError::into_inner);
-        unaware.and(compared.look(self, &image, &alive, told.as_ref()))
+        unaware.and(compared.check_partitions(self, &image, &alive, told.as_ref()))
     }
 
     /// The same, but only for leaders and for brokers with a replica: what other brokers report to their clients is not
     /// checked.
-    pub fn unled(&self) -> Unaware {
+    pub fn unled(&self) -> MetadataLag {
         let (image, alive) = (self.image(), self.alive());
         let mut compared = self.leaders_compared.lock().unwrap_or_else(PoisonError::into_inner);
-        compared.look(self, &image, &alive, None)
+        compared.check_partitions(self, &image, &alive, None)
     }
 
     /// What is wrong with one partition. `told` is what a ZooKeeper-mode broker reports to its clients.
-    fn unaware_of(&self, at: TopicPartition, image: &MetadataImage, alive: &[i32], told: Option<&Topics>) -> Unaware {
+    fn unaware_of(
+        &self,
+        at: TopicPartition,
+        image: &MetadataImage,
+        alive: &[i32],
+        told: Option<&CachedTopics>,
+    ) -> MetadataLag {
         let (name, now) = (image.topics().name(at.topic_id), image.topics().partition(at.topic_id, at.partition));
-        let (Some(name), Some(now)) = (name, now) else { return Unaware::default() };
+        let (Some(name), Some(now)) = (name, now) else { return MetadataLag::default() };
         let place = (TopicName(StrBytes::from_string(name.to_string())), at.partition.0);
         let runs = |id: &NodeId| alive.binary_search(&id.0).is_ok();
         let leader = BrokerId(now.leader.unwrap_or(NodeId::NONE).0);
-        let knows = |broker: &Arc<Broker>| broker.knows_leader(&place, leader, now.leader_epoch.0);
+        let knows = |broker: &Arc<StandInBroker>| broker.knows_leader(&place, leader, now.leader_epoch.0);
         let replicas = now.replicas.iter().filter(|id| runs(id)).filter_map(|id| self.of(id.0));
-        let is_told = |told: &Topics| {
+        let is_told = |told: &CachedTopics| {
             let partition = told.get(&place.0).and_then(|topic| topic.partitions.get(&place.1));
             partition.is_some_and(|told| is_as_told(told, now))
         };
-        Unaware {
+        MetadataLag {
             leaderless: usize::from(now.leader.is_none() && now.isr.iter().any(runs)),
             led_by_dead: usize::from(now.leader.as_ref().is_some_and(|leader| !runs(leader))),
             replicas: replicas.filter(|broker| !knows(broker)).count(),
             told_wrong: usize::from(told.is_some_and(|told| !is_told(told))),
-            ..Unaware::default()
+            ..MetadataLag::default()
         }
     }
 }
 
-impl Broker {
+impl StandInBroker {
     /// A KRaft-mode broker reads the log itself.
     fn knows_leader(&self, place: &(TopicName, i32), leader: BrokerId, epoch: i32) -> bool {
         let memory = self.memory();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 
 use broker_service::KafkaError;
-use broker_service::network::Network;
+use broker_service::network::NetworkTransport;
 use kafka_protocol::protocol::Request;
 
 use crate::kafka::KafkaConnection;
@@ -15,16 +15,16 @@ const NONE: i32 = -1;
 
 /// The controllers' addresses, and the last known leader.
 #[derive(Debug)]
-pub(crate) struct Controllers {
+pub(crate) struct ControllerAddresses {
     pub(crate) cluster_id: String,
     addresses: BTreeMap<i32, String>,
-    network: Arc<dyn Network>,
+    network: Arc<dyn NetworkTransport>,
     leader: AtomicI32,
 }
 
-impl Controllers {
+impl ControllerAddresses {
     /// `addresses` has the `host:port` of each controller, by id.
-    pub(crate) fn new(cluster_id: &str, addresses: BTreeMap<i32, String>, network: Arc<dyn Network>) -> Self {
+    pub(crate) fn new(cluster_id: &str, addresses: BTreeMap<i32, String>, network: Arc<dyn NetworkTransport>) -> Self {
         Self { cluster_id: cluster_id.to_owned(), addresses, network, leader: AtomicI32::new(NONE) }
     }
 
@@ -33,7 +33,7 @@ impl Controllers {
     }
 
     /// A controller has reported the leader, or that it does not know it.
-    pub(crate) fn heard(&self, leader: i32) {
+    pub(crate) fn note_leader(&self, leader: i32) {
         if self.addresses.contains_key(&leader) {
             self.leader.store(leader, Ordering::Relaxed);
         }
@@ -72,7 +72,7 @@ impl Controllers {
                 return Err(format!("error {code} from controller {id}"));
             }
         }
-        self.heard(id);
+        self.note_leader(id);
         *last = None;
         Ok(answer)
     }
@@ -80,19 +80,19 @@ impl Controllers {
 
 #[cfg(test)]
 mod tests {
-    use broker_service::network::Tcp;
+    use broker_service::network::TcpTransport;
 
     use super::*;
 
     #[test]
     fn the_leader_is_asked_and_then_one_after_the_other() {
         let addresses = [3000, 3001, 3002].map(|id| (id, format!("h:{id}")));
-        let controllers = Controllers::new("c", addresses.into(), Arc::new(Tcp));
+        let controllers = ControllerAddresses::new("c", addresses.into(), Arc::new(TcpTransport));
         let asked = |last| controllers.whom_to_ask(last).map(|(id, _)| id);
         assert_eq!([None, Some(3000), Some(3002)].map(asked), [3000, 3001, 3000].map(Some));
-        controllers.heard(3001);
-        controllers.heard(NONE);
+        controllers.note_leader(3001);
+        controllers.note_leader(NONE);
         assert_eq!([None, Some(3000), Some(3001)].map(asked), [3001, 3001, 3002].map(Some));
-        assert_eq!(Controllers::new("c", BTreeMap::new(), Arc::new(Tcp)).whom_to_ask(None), None);
+        assert_eq!(ControllerAddresses::new("c", BTreeMap::new(), Arc::new(TcpTransport)).whom_to_ask(None), None);
     }
 }

@@ -6,16 +6,16 @@ use kafka_protocol::messages::ApiKey;
 
 /// A kind of request that a broker handles wrongly, either one that it receives or one that it should send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Fault {
+pub struct FaultTrigger {
     /// The kind of request.
     pub request: ApiKey,
     /// What the broker does wrong.
-    pub how: How,
+    pub how: FaultBehaviour,
 }
 
 /// What a broker does with a request instead.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum How {
+pub enum FaultBehaviour {
     /// It does not answer, or never sends the request.
     Ignored,
     /// It does what it should, but only after this time.

@@ -11,15 +11,15 @@ use metadata_core::image::{ImageLoader, MetadataImage, PartitionRegistration, To
 use metadata_core::record::VersionedRecord;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::controllers::Controllers;
-use super::observer::{Observer, Read, batches};
+use super::controllers::ControllerAddresses;
+use super::observer::{FetchedData, LogObserver, batches};
 
 /// Pause after a controller did not answer.
 const AGAIN: Duration = Duration::from_millis(100);
 
 /// The image, and an index of what would take long to search for repeatedly.
 #[derive(Debug)]
-pub(super) struct Viewed {
+pub(super) struct IndexedImage {
     loader: ImageLoader,
     pub(super) image: MetadataImage,
     /// Everything that was committed at this time has been read.
@@ -28,7 +28,7 @@ pub(super) struct Viewed {
     short: BTreeMap<NodeId, BTreeSet<TopicPartition>>,
 }
 
-impl Default for Viewed {
+impl Default for IndexedImage {
     fn default() -> Self {
         let image = MetadataImage::empty();
         Self { loader: ImageLoader::new(image.clone()), image, complete_at: None, short: BTreeMap::new() }
@@ -40,7 +40,7 @@ fn leader_of_short(now: &PartitionRegistration) -> Option<NodeId> {
     now.leader.filter(|_| now.isr.len() < now.replicas.len())
 }
 
-impl Viewed {
+impl IndexedImage {
     fn replay(&mut self, bytes: &[u8]) -> Result<(), String> {
         for batch in batches(bytes) {
             let header = batch.header();
@@ -83,10 +83,10 @@ impl Viewed {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct LogView(Mutex<Viewed>);
+pub(crate) struct LogView(Mutex<IndexedImage>);
 
 impl LogView {
-    pub(super) fn now(&self) -> MutexGuard<'_, Viewed> {
+    pub(super) fn now(&self) -> MutexGuard<'_, IndexedImage> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -97,21 +97,21 @@ impl LogView {
     }
 
     /// Reads the log forever, as broker `id`. It gives a controller up that does not answer `within` this time.
-    pub(crate) async fn follow(&self, id: BrokerId, controllers: Arc<Controllers>, within: Duration) {
-        let mut observer = Observer::new(id, controllers);
+    pub(crate) async fn follow(&self, id: BrokerId, controllers: Arc<ControllerAddresses>, within: Duration) {
+        let mut observer = LogObserver::new(id, controllers);
         loop {
             let asked = Instant::now();
-            let read = timeout(within, observer.next()).await.unwrap_or_else(|late| Err(late.to_string()));
+            let read = timeout(within, observer.fetch()).await.unwrap_or_else(|late| Err(late.to_string()));
             let replayed = match read {
-                Ok(Read::Batches(read)) => self.now().replay(&read),
-                Ok(Read::Snapshot(read)) => {
-                    let mut anew = Viewed::default();
+                Ok(FetchedData::Batches(read)) => self.now().replay(&read),
+                Ok(FetchedData::Snapshot(read)) => {
+                    let mut anew = IndexedImage::default();
                     let replayed = anew.replay(&read);
                     *self.now() = anew;
                     replayed
                 }
-                Ok(Read::Anew) => {
-                    *self.now() = Viewed::default();
+                Ok(FetchedData::Anew) => {
+                    *self.now() = IndexedImage::default();
                     Ok(())
                 }
                 Err(reason) => {

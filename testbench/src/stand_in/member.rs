@@ -20,11 +20,11 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use uuid::Uuid;
 
-use super::controllers::Controllers;
-use super::log_view::{LogView, Viewed};
-use super::observer::Observer;
-use super::replicas::of_topic;
-use super::{Broker, LISTENER};
+use super::controllers::ControllerAddresses;
+use super::log_view::{IndexedImage, LogView};
+use super::observer::LogObserver;
+use super::replicas::push_to_topic;
+use super::{LISTENER, StandInBroker};
 
 /// `broker.heartbeat.interval.ms`. While a broker is fenced, it does not wait that long.
 const HEARTBEAT_EVERY: Duration = Duration::from_secs(2);
@@ -44,9 +44,9 @@ const AGAIN: Duration = Duration::from_millis(100);
 
 /// A broker, and what it needs to be a member of the cluster.
 #[derive(Clone)]
-pub(super) struct Member {
-    pub(super) broker: Arc<Broker>,
-    pub(super) controllers: Arc<Controllers>,
+pub(super) struct QuorumClient {
+    pub(super) broker: Arc<StandInBroker>,
+    pub(super) controllers: Arc<ControllerAddresses>,
     pub(super) log: Arc<LogView>,
     /// The number of this run of a broker; each run has its own id.
     pub(super) run: u64,
@@ -57,7 +57,7 @@ pub(super) struct Member {
 /// What a broker reports as its offset before it has reached the end of the log for the first time.
 pub(super) const NOTHING: i64 = -1;
 
-fn heartbeat(broker: &Broker, epoch: i64, migrates: bool) -> BrokerHeartbeatRequest {
+fn heartbeat(broker: &StandInBroker, epoch: i64, migrates: bool) -> BrokerHeartbeatRequest {
     let read = broker.read.load(Ordering::Relaxed);
     BrokerHeartbeatRequest::default()
         .with_broker_id(broker.id)
@@ -70,7 +70,7 @@ fn heartbeat(broker: &Broker, epoch: i64, migrates: bool) -> BrokerHeartbeatRequ
 ///
 /// # Errors
 /// It is not granted within five minutes, with the reason.
-pub(super) async fn shut_down(broker: &Broker, controllers: &Controllers) -> Result<(), String> {
+pub(super) async fn shut_down(broker: &StandInBroker, controllers: &ControllerAddresses) -> Result<(), String> {
     let epoch = broker.memory().epoch;
     let (mut last, mut why) = (None, "it still leads partitions".to_owned());
     for _ in 0..SHUT_DOWN_WITHIN.as_millis() / AGAIN.as_millis() {
@@ -119,7 +119,7 @@ pub(crate) fn registration(
         .with_is_migrating_zk_broker(migrates)
 }
 
-impl Member {
+impl QuorumClient {
     /// Registers, and in KRaft mode returns once the broker is unfenced. Its continuous work runs in `tasks`.
     pub(super) async fn start(self, tasks: &mut JoinSet<()>) {
         self.broker.read.store(NOTHING, Ordering::Relaxed);
@@ -131,10 +131,10 @@ impl Member {
             tasks.spawn(self.keep_beating(epoch));
             return;
         }
-        while !self.beats(epoch).await {
+        while !self.send_heartbeat(epoch).await {
             sleep(HEARTBEAT_AT_FIRST).await;
         }
-        self.broker.world.follows(self.broker.id, epoch);
+        self.broker.world.note_following(self.broker.id, epoch);
         tasks.spawn(self.clone().keep_beating(epoch));
         tasks.spawn(self.clone().assign_directories(epoch));
         tasks.spawn(self.ask_for_isrs(epoch));
@@ -159,40 +159,40 @@ impl Member {
         loop {
             match self.controllers.ask(&mut last, &request, 4, |answer| answer.error_code).await {
                 Ok(answer) => return answer.broker_epoch,
-                Err(reason) => self.in_vain("was not registered", &reason).await,
+                Err(reason) => self.note_failure("was not registered", &reason).await,
             }
         }
     }
 
-    async fn in_vain(&self, what: &str, reason: &str) {
+    async fn note_failure(&self, what: &str, reason: &str) {
         tracing::debug!(broker = self.broker.id.0, reason, "a stand-in {what}");
         sleep(AGAIN).await;
     }
 
     async fn read_log(self) {
-        let mut observer = Observer::new(self.broker.id, Arc::clone(&self.controllers));
+        let mut observer = LogObserver::new(self.broker.id, Arc::clone(&self.controllers));
         loop {
-            if let Err(reason) = observer.next().await {
-                self.in_vain("does not get the log", &reason).await;
+            if let Err(reason) = observer.fetch().await {
+                self.note_failure("does not get the log", &reason).await;
                 continue;
             }
             if observer.is_caught_up() || self.broker.read.load(Ordering::Relaxed) != NOTHING {
                 let before = self.broker.read.swap(observer.offset - 1, Ordering::Relaxed);
                 if before != observer.offset - 1 {
-                    self.broker.world.was_told();
+                    self.broker.world.note_update();
                 }
             }
         }
     }
 
     /// Sends a heartbeat. Returns whether the broker is unfenced.
-    async fn beats(&self, epoch: i64) -> bool {
+    async fn send_heartbeat(&self, epoch: i64) -> bool {
         let request = heartbeat(&self.broker, epoch, self.migrates);
         let mut last = None;
         for _ in 0..3 {
             match self.controllers.ask(&mut last, &request, 1, |answer| answer.error_code).await {
                 Ok(answer) => return !answer.is_fenced,
-                Err(reason) => self.in_vain("got no answer to a heartbeat", &reason).await,
+                Err(reason) => self.note_failure("got no answer to a heartbeat", &reason).await,
             }
         }
         false
@@ -201,10 +201,10 @@ impl Member {
     async fn keep_beating(self, epoch: i64) {
         loop {
             sleep(HEARTBEAT_EVERY).await;
-            match self.beats(epoch).await {
+            match self.send_heartbeat(epoch).await {
                 _ if self.migrates => {}
-                true => self.broker.world.follows(self.broker.id, epoch),
-                false => self.broker.world.leaves(self.broker.id),
+                true => self.broker.world.note_following(self.broker.id, epoch),
+                false => self.broker.world.note_leaving(self.broker.id),
             }
         }
     }
@@ -235,7 +235,7 @@ impl Member {
                 .with_broker_epoch(epoch)
                 .with_directories(vec![directory]);
             while let Err(reason) = self.controllers.ask(&mut last, &request, 0, |answer| answer.error_code).await {
-                self.in_vain("did not report where its replicas are", &reason).await;
+                self.note_failure("did not report where its replicas are", &reason).await;
             }
         }
     }
@@ -254,13 +254,13 @@ impl Member {
                 .with_topics(wanted);
             // A refused request is sent again, with the state of the log at that time.
             if let Err(reason) = self.controllers.ask(&mut last, &request, 3, |answer| answer.error_code).await {
-                self.in_vain("got no ISR", &reason).await;
+                self.note_failure("got no ISR", &reason).await;
             }
         }
     }
 
     /// The ISRs that lack a replica which keeps up.
-    fn wanted(&self, log: &Viewed) -> Vec<alter_partition_request::TopicData> {
+    fn wanted(&self, log: &IndexedImage) -> Vec<alter_partition_request::TopicData> {
         let following = self.broker.world.following();
         let mut topics = Vec::new();
         for (place, now) in log.short_of(NodeId(self.broker.id.0)) {
@@ -276,7 +276,7 @@ impl Member {
                     .with_leader_epoch(now.leader_epoch.0)
                     .with_partition_epoch(now.partition_epoch.0)
                     .with_new_isr_with_epochs(isr);
-                of_topic(&mut topics, uuid(place.topic_id.0), partition);
+                push_to_topic(&mut topics, uuid(place.topic_id.0), partition);
             }
         }
         topics

@@ -9,12 +9,12 @@ use kafka_protocol::messages::{
     LeaderAndIsrResponse, ProducerId, StopReplicaRequest, StopReplicaResponse, UpdateMetadataResponse,
 };
 
-use super::controllers::Controllers;
-use super::fault::{Fault, How};
-use super::metadata::{Address, MetadataCache, Topics};
+use super::controllers::ControllerAddresses;
+use super::fault::{FaultBehaviour, FaultTrigger};
+use super::metadata::{BrokerAddress, CachedTopics, MetadataCache};
 use super::producer_ids::ProducerIds;
-use super::replicas::Replicas;
-use super::told::Told;
+use super::replicas::LocalReplicas;
+use super::update_cache::DecodedUpdate;
 
 /// `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`.
 const PRODUCER_ID_BLOCK: i64 = 1_000;
@@ -23,12 +23,12 @@ const PRODUCER_ID_BLOCK: i64 = 1_000;
 const PRODUCER_IDS_LEFT: i64 = 200;
 
 #[derive(Debug, Clone)]
-pub(super) struct Memory {
+pub(super) struct BrokerMemory {
     pub(super) own: BrokerId,
     /// The transaction that created its znode.
     pub(super) epoch: i64,
     /// The controllers, if the broker has migration settings.
-    pub(super) controllers: Option<Arc<Controllers>>,
+    pub(super) controllers: Option<Arc<ControllerAddresses>>,
     /// The highest epoch that a controller has used towards it.
     controller_epoch: i32,
     /// Whether `/controller` names it.
@@ -36,16 +36,16 @@ pub(super) struct Memory {
     /// Whether it was restarted in KRaft mode: then it reads the log, and controllers send it nothing.
     pub(super) in_kraft_mode: bool,
     pub(super) metadata: MetadataCache,
-    pub(super) replicas: Replicas,
+    pub(super) replicas: LocalReplicas,
     pub(super) producer_ids: ProducerIds,
     /// The last used controller address for each kind of request. The broker uses it again until the answer is that
     /// this is not the controller, or there is none (`NodeToControllerRequestThread`).
     remembered: BTreeMap<i16, String>,
-    pub(super) fault: Option<Fault>,
+    pub(super) fault: Option<FaultTrigger>,
 }
 
-impl Memory {
-    pub(super) fn new(own: BrokerId, metadata: MetadataCache, topics: &Topics) -> Self {
+impl BrokerMemory {
+    pub(super) fn new(own: BrokerId, metadata: MetadataCache, topics: &CachedTopics) -> Self {
         let start = i64::from(own.0) * PRODUCER_ID_BLOCK;
         Self {
             own,
@@ -55,7 +55,7 @@ impl Memory {
             is_controller: false,
             in_kraft_mode: false,
             metadata,
-            replicas: Replicas::new(own, topics),
+            replicas: LocalReplicas::new(own, topics),
             producer_ids: ProducerIds::nearly_used_up(start..start + PRODUCER_ID_BLOCK, PRODUCER_IDS_LEFT),
             remembered: BTreeMap::new(),
             fault: None,
@@ -63,12 +63,12 @@ impl Memory {
     }
 
     /// How the broker mishandles a request.
-    pub(super) fn fault_in(&self, request: ApiKey) -> Option<How> {
+    pub(super) fn fault_in(&self, request: ApiKey) -> Option<FaultBehaviour> {
         self.fault.filter(|fault| fault.request == request).map(|fault| fault.how)
     }
 
     /// The same for a request that it receives. Requests that brokers send to controllers are answered correctly.
-    pub(super) fn fault_in_answering(&self, request: ApiKey) -> Option<How> {
+    pub(super) fn fault_in_answering(&self, request: ApiKey) -> Option<FaultBehaviour> {
         let is_sent = matches!(request, ApiKey::AlterPartition | ApiKey::AllocateProducerIds);
         if is_sent { None } else { self.fault_in(request) }
     }
@@ -102,7 +102,7 @@ impl Memory {
     }
 
     /// One of the brokers was elected, and informs all others.
-    pub(super) fn govern(&mut self, controller: BrokerId, epoch: i32, live: BTreeMap<BrokerId, Address>) {
+    pub(super) fn govern(&mut self, controller: BrokerId, epoch: i32, live: BTreeMap<BrokerId, BrokerAddress>) {
         if epoch >= self.controller_epoch {
             self.controller_epoch = epoch;
             self.metadata.govern(controller, live);
@@ -111,7 +111,7 @@ impl Memory {
 
     /// The error code if a controller's request is for another run of this broker, or from a deposed controller; 0 if
     /// it is valid. A broker epoch of -1 means that the controller does not know it.
-    fn stale(&mut self, controller_epoch: i32, broker_epoch: i64) -> i16 {
+    fn check_stale(&mut self, controller_epoch: i32, broker_epoch: i64) -> i16 {
         if broker_epoch != -1 && broker_epoch < self.epoch {
             return KafkaError::StaleBrokerEpoch.code();
         }
@@ -123,23 +123,23 @@ impl Memory {
     }
 
     /// `broker_epoch` is the epoch in the request to this broker.
-    pub(super) fn update_metadata(&mut self, broker_epoch: i64, told: &Told) -> UpdateMetadataResponse {
-        let code = self.stale(told.request().controller_epoch, broker_epoch);
+    pub(super) fn update_metadata(&mut self, broker_epoch: i64, told: &DecodedUpdate) -> UpdateMetadataResponse {
+        let code = self.check_stale(told.request().controller_epoch, broker_epoch);
         if code == 0 {
             self.metadata.update(told);
         }
         UpdateMetadataResponse::default().with_error_code(code)
     }
 
-    pub(super) fn leader_and_isr(&mut self, request: &LeaderAndIsrRequest) -> LeaderAndIsrResponse {
-        match self.stale(request.controller_epoch, request.broker_epoch) {
+    pub(super) fn handle_leader_and_isr(&mut self, request: &LeaderAndIsrRequest) -> LeaderAndIsrResponse {
+        match self.check_stale(request.controller_epoch, request.broker_epoch) {
             0 => self.replicas.lead_and_follow(request),
             code => LeaderAndIsrResponse::default().with_error_code(code),
         }
     }
 
     pub(super) fn stop_replica(&mut self, request: &StopReplicaRequest) -> StopReplicaResponse {
-        match self.stale(request.controller_epoch, request.broker_epoch) {
+        match self.check_stale(request.controller_epoch, request.broker_epoch) {
             0 => self.replicas.stop(request),
             code => StopReplicaResponse::default().with_error_code(code),
         }
@@ -178,13 +178,13 @@ impl Memory {
 mod tests {
     use kafka_protocol::messages::UpdateMetadataRequest;
 
-    use super::super::told::tests::told;
+    use super::super::update_cache::tests::told;
     use super::*;
 
     #[test]
     fn neither_a_deposed_controller_nor_one_that_means_an_earlier_run_is_obeyed() {
-        let (own, none) = (BrokerId(1), Topics::new());
-        let mut memory = Memory::new(own, MetadataCache::new("c", "PLAINTEXT", Topics::new()), &none);
+        let (own, none) = (BrokerId(1), CachedTopics::new());
+        let mut memory = BrokerMemory::new(own, MetadataCache::new("c", "PLAINTEXT", CachedTopics::new()), &none);
         memory.epoch = 50;
         memory.govern(own, 7, BTreeMap::new());
         let request = |controller, epoch| {

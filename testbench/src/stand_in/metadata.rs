@@ -13,7 +13,7 @@ use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse, Topi
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use super::told::Told;
+use super::update_cache::DecodedUpdate;
 
 /// `LeaderAndIsr.LeaderDuringDelete`: the partition is deleted.
 const DELETED: BrokerId = BrokerId(-2);
@@ -23,7 +23,7 @@ pub(super) const FULL: i8 = 2;
 
 /// The leader and the replicas of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Partition {
+pub(super) struct CachedPartition {
     /// The leader's id; -1 if there is no leader.
     pub(super) leader: BrokerId,
     pub(super) leader_epoch: i32,
@@ -35,18 +35,18 @@ pub(super) struct Partition {
 
 /// A topic and its partitions by number.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Topic {
+pub(super) struct CachedTopic {
     pub(super) id: Uuid,
-    pub(super) partitions: BTreeMap<i32, Partition>,
+    pub(super) partitions: BTreeMap<i32, CachedPartition>,
 }
 
 /// Topics by name. Brokers with the same metadata share it, because there may be a hundred of them, with a million
 /// partitions each.
-pub(super) type Topics = OrdMap<TopicName, Arc<Topic>>;
+pub(super) type CachedTopics = OrdMap<TopicName, Arc<CachedTopic>>;
 
 /// The address where a broker listens for the others.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Address {
+pub(super) struct BrokerAddress {
     pub(super) host: StrBytes,
     pub(super) port: i32,
 }
@@ -57,20 +57,20 @@ pub(super) struct MetadataCache {
     listener: StrBytes,
     /// The controller's id; -1 if it is unknown.
     controller: BrokerId,
-    live: BTreeMap<BrokerId, Address>,
-    pub(super) topics: Topics,
+    live: BTreeMap<BrokerId, BrokerAddress>,
+    pub(super) topics: CachedTopics,
 }
 
 impl MetadataCache {
     /// The metadata of a broker that uses this listener to reach others, and has received these topics.
-    pub(super) fn new(cluster_id: &str, listener: &str, topics: Topics) -> Self {
+    pub(super) fn new(cluster_id: &str, listener: &str, topics: CachedTopics) -> Self {
         let text = |text: &str| StrBytes::from_string(text.to_owned());
         let (cluster_id, listener) = (text(cluster_id), text(listener));
         Self { cluster_id, listener, controller: BrokerId(-1), live: BTreeMap::new(), topics }
     }
 
     /// Sets another controller, and its list of live brokers.
-    pub(super) fn govern(&mut self, controller: BrokerId, live: BTreeMap<BrokerId, Address>) {
+    pub(super) fn govern(&mut self, controller: BrokerId, live: BTreeMap<BrokerId, BrokerAddress>) {
         (self.controller, self.live) = (controller, live);
     }
 
@@ -90,11 +90,11 @@ impl MetadataCache {
     }
 
     /// Applies the controller's request.
-    pub(super) fn update(&mut self, told: &Told) {
+    pub(super) fn update(&mut self, told: &DecodedUpdate) {
         let request = told.request();
         let live = request.live_brokers.iter().filter_map(|broker| {
             let at = broker.endpoints.iter().find(|endpoint| endpoint.listener == self.listener)?;
-            Some((broker.id, Address { host: at.host.clone(), port: at.port }))
+            Some((broker.id, BrokerAddress { host: at.host.clone(), port: at.port }))
         });
         self.govern(request.controller_id, live.collect());
         self.topics = told.after(&self.topics);
@@ -127,14 +127,14 @@ impl MetadataCache {
 
 /// The topics after a broker has applied this request. Topics that it does not contain are kept, even if the request is
 /// a full one: only with a KRaft controller does it replace everything (`ZkMetadataCache.updateMetadata`).
-pub(super) fn updated(mut topics: Topics, request: &UpdateMetadataRequest) -> Topics {
+pub(super) fn updated(mut topics: CachedTopics, request: &UpdateMetadataRequest) -> CachedTopics {
     if request.is_k_raft_controller && request._type == FULL {
-        topics = Topics::new();
+        topics = CachedTopics::new();
     }
     for told in &request.topic_states {
         let news = told.partition_states.iter().map(|told| (told.partition_index, partition(told)));
         let before = topics.get(&told.topic_name);
-        let is_news = |(number, now): &(i32, Option<Partition>)| {
+        let is_news = |(number, now): &(i32, Option<CachedPartition>)| {
             before.and_then(|topic| topic.partitions.get(number)) != now.as_ref()
         };
         // Metadata that has not changed stays shared.
@@ -142,7 +142,7 @@ pub(super) fn updated(mut topics: Topics, request: &UpdateMetadataRequest) -> To
         if news.is_empty() && before.is_some_and(|topic| topic.id == told.topic_id) {
             continue;
         }
-        let mut topic = before.map(|topic| Topic::clone(topic)).unwrap_or_default();
+        let mut topic = before.map(|topic| CachedTopic::clone(topic)).unwrap_or_default();
         topic.id = told.topic_id;
         for (number, now) in news {
             match now {
@@ -159,8 +159,8 @@ pub(super) fn updated(mut topics: Topics, request: &UpdateMetadataRequest) -> To
 }
 
 /// The partition; `None` if it was deleted.
-fn partition(told: &UpdateMetadataPartitionState) -> Option<Partition> {
-    (told.leader != DELETED).then(|| Partition {
+fn partition(told: &UpdateMetadataPartitionState) -> Option<CachedPartition> {
+    (told.leader != DELETED).then(|| CachedPartition {
         leader: told.leader,
         leader_epoch: told.leader_epoch,
         partition_epoch: told.zk_version,
@@ -169,7 +169,7 @@ fn partition(told: &UpdateMetadataPartitionState) -> Option<Partition> {
     })
 }
 
-fn described(name: &TopicName, topic: &Topic) -> MetadataResponseTopic {
+fn described(name: &TopicName, topic: &CachedTopic) -> MetadataResponseTopic {
     let partitions = topic.partitions.iter().map(|(number, partition)| {
         MetadataResponsePartition::default()
             .with_partition_index(*number)
@@ -190,7 +190,7 @@ mod tests {
         UpdateMetadataBroker, UpdateMetadataEndpoint, UpdateMetadataPartitionState, UpdateMetadataTopicState,
     };
 
-    use super::super::told::tests::told as sent;
+    use super::super::update_cache::tests::told as sent;
     use super::*;
 
     fn text(text: &str) -> StrBytes {
@@ -222,7 +222,7 @@ mod tests {
 
     #[test]
     fn the_controller_is_found_among_the_live_brokers_at_the_listener_between_brokers() {
-        let mut cache = MetadataCache::new("c", "IN", Topics::new());
+        let mut cache = MetadataCache::new("c", "IN", CachedTopics::new());
         assert_eq!((cache.controller(), cache.controller_address()), (BrokerId(-1), None));
         cache.update(&sent(&told("orders", 1)));
         assert_eq!((cache.controller(), cache.controller_address()), (BrokerId(3000), Some("c:2".to_owned())));
@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn a_topic_stays_known_until_it_is_named_as_deleted() {
-        let mut cache = MetadataCache::new("c", "IN", Topics::new());
+        let mut cache = MetadataCache::new("c", "IN", CachedTopics::new());
         cache.update(&sent(&told("orders", 1)));
         cache.update(&sent(&told("payments", 1)));
         assert_eq!(names(&cache), ["orders", "payments"]);
@@ -242,7 +242,7 @@ mod tests {
 
     #[test]
     fn brokers_that_are_told_the_same_share_what_they_know_and_a_metadata_quorum_replaces_it() {
-        let mut caches = [(); 2].map(|()| MetadataCache::new("c", "IN", Topics::new()));
+        let mut caches = [(); 2].map(|()| MetadataCache::new("c", "IN", CachedTopics::new()));
         let (orders, payments) = (sent(&told("orders", 1)), sent(&told("payments", 1)));
         caches.iter_mut().for_each(|cache| cache.update(&orders));
         caches.iter_mut().for_each(|cache| cache.update(&payments));
@@ -259,7 +259,7 @@ mod tests {
     #[test]
     fn a_full_request_has_brokers_share_again_what_each_knew_for_itself() {
         let mut caches = [1, 2].map(|leader| {
-            let mut cache = MetadataCache::new("c", "IN", Topics::new());
+            let mut cache = MetadataCache::new("c", "IN", CachedTopics::new());
             cache.update(&sent(&told("orders", leader)));
             cache
         });

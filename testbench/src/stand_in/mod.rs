@@ -4,7 +4,7 @@
 //! [`StandIns`] are brokers without migration settings, in this process. Each has a ZooKeeper session with its znode,
 //! and a listener where it answers requests of controllers and clients. It leads and follows partitions as its
 //! controller demands, requests ISR changes and producer ids, and takes part in elections of a controller. So their
-//! behaviour shows whether a takeover works, and a broker with a [`Fault`] misbehaves. They can shut down, die, and be
+//! behaviour shows whether a takeover works, and a broker with a [`FaultTrigger`] misbehaves. They can shut down, die, and be
 //! restarted in KRaft mode.
 //!
 //! Their state is pure: `memory`, which consists of `metadata` (what clients see), `replicas` and `producer_ids`. The
@@ -15,8 +15,8 @@
 //! Limitation: a broker that is elected changes no metadata. It announces itself to the others as the controller, and
 //! answers their requests with an error that makes them try again.
 
-mod ask;
 mod awareness;
+mod controller_requests;
 mod controllers;
 mod fault;
 mod frame;
@@ -31,7 +31,7 @@ mod serve;
 mod settings;
 #[cfg(test)]
 mod tests;
-mod told;
+mod update_cache;
 mod world;
 mod zookeeper;
 
@@ -40,7 +40,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use broker_service::network::Tcp;
+use broker_service::network::TcpTransport;
 use controller::failure::Failure;
 use kafka_protocol::messages::{ApiKey, BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;
@@ -51,21 +51,21 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use self::awareness::Compared;
-pub use self::awareness::Unaware;
-pub(crate) use self::controllers::Controllers;
-pub use self::fault::{Fault, How};
+use self::awareness::LastComparison;
+pub use self::awareness::MetadataLag;
+pub(crate) use self::controllers::ControllerAddresses;
+pub use self::fault::{FaultBehaviour, FaultTrigger};
 pub(crate) use self::frame::RequestFrame;
 pub(crate) use self::log_view::LogView;
-use self::member::Member;
+use self::member::QuorumClient;
 pub(crate) use self::member::registration;
-use self::memory::Memory;
-use self::metadata::{Address, MetadataCache, Partition, Topic, Topics};
+use self::memory::BrokerMemory;
+use self::metadata::{BrokerAddress, CachedPartition, CachedTopic, CachedTopics, MetadataCache};
 pub(crate) use self::producer_ids::ProducerIds;
-pub(crate) use self::replicas::of_topic;
+pub(crate) use self::replicas::push_to_topic;
 pub(crate) use self::settings::{api_versions, describe};
-use self::world::{NO_EPOCH, World};
-use self::zookeeper::{Membership, cluster_id, topics};
+use self::world::{NO_EPOCH, StandInWorld};
+use self::zookeeper::{ZkMembership, read_cluster_id, read_topics};
 use crate::seed::SeedBroker;
 
 /// The name of the inter-broker listener, which is the only one.
@@ -80,17 +80,17 @@ const FORGOTTEN_PER_TOPIC: u32 = 1_000;
 /// Pause between two checks whether a broker was elected.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
-struct Broker {
+struct StandInBroker {
     id: BrokerId,
-    address: Address,
-    memory: Mutex<Memory>,
+    address: BrokerAddress,
+    memory: Mutex<BrokerMemory>,
     /// The last offset of the metadata log that it has read.
     read: AtomicI64,
-    world: Arc<World>,
+    world: Arc<StandInWorld>,
 }
 
-impl Broker {
-    fn memory(&self) -> MutexGuard<'_, Memory> {
+impl StandInBroker {
+    fn memory(&self) -> MutexGuard<'_, BrokerMemory> {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -102,8 +102,8 @@ impl Broker {
 }
 
 /// The state that all brokers with the quorum's controllers share.
-struct Quorum {
-    controllers: Arc<Controllers>,
+struct SharedQuorumState {
+    controllers: Arc<ControllerAddresses>,
     log: Arc<LogView>,
     _following: JoinSet<()>,
 }
@@ -111,13 +111,13 @@ struct Quorum {
 /// Running brokers. They end when this is dropped.
 pub struct StandIns {
     cluster_id: String,
-    all: Arc<[Arc<Broker>]>,
+    all: Arc<[Arc<StandInBroker>]>,
     /// The tasks of each running broker. A broker that is down has no entry.
     running: Mutex<BTreeMap<i32, JoinSet<()>>>,
-    quorum: OnceLock<Quorum>,
-    compared: Mutex<Compared>,
+    quorum: OnceLock<SharedQuorumState>,
+    compared: Mutex<LastComparison>,
     /// The last comparison of leaders only.
-    leaders_compared: Mutex<Compared>,
+    leaders_compared: Mutex<LastComparison>,
     runs: AtomicU64,
 }
 
@@ -131,18 +131,18 @@ impl StandIns {
     /// free.
     pub async fn start(connector: Arc<dyn ZkConnector>, count: i32, forgotten: u32) -> Result<Self, Failure> {
         let session = connector.connect().await?;
-        let cluster_id = cluster_id(session.as_ref()).await?;
-        let topics = topics(session.as_ref()).await?;
+        let cluster_id = read_cluster_id(session.as_ref()).await?;
+        let topics = read_topics(session.as_ref()).await?;
         let mut known = topics.clone();
         known.extend((0..forgotten.div_ceil(FORGOTTEN_PER_TOPIC)).map(forgotten_topic));
-        let world = Arc::<World>::default();
+        let world = Arc::<StandInWorld>::default();
         let broker = |id| {
             // Reserved, so that a restarted broker finds its port free.
             let port = take_port().map_err(|error| Failure::failed("there is no free port").because(&error))?;
-            let address = Address { host: StrBytes::from_static_str("127.0.0.1"), port: port.0.into() };
+            let address = BrokerAddress { host: StrBytes::from_static_str("127.0.0.1"), port: port.0.into() };
             let metadata = MetadataCache::new(&cluster_id, LISTENER, known.clone());
-            let memory = Mutex::new(Memory::new(id, metadata, &topics));
-            Ok(Arc::new(Broker { id, address, memory, read: AtomicI64::default(), world: Arc::clone(&world) }))
+            let memory = Mutex::new(BrokerMemory::new(id, metadata, &topics));
+            Ok(Arc::new(StandInBroker { id, address, memory, read: AtomicI64::default(), world: Arc::clone(&world) }))
         };
         let all = (1..=count).map(BrokerId).map(broker).collect::<Result<Arc<[_]>, Failure>>()?;
         let started = Self {
@@ -158,13 +158,13 @@ impl StandIns {
             let running = started.run_in_zookeeper_mode(broker, &connector).await?;
             started.running().insert(broker.id.0, running);
         }
-        started.have_elected().await;
+        started.wait_for_election().await;
         Ok(started)
     }
 
     async fn run_in_zookeeper_mode(
         &self,
-        broker: &Arc<Broker>,
+        broker: &Arc<StandInBroker>,
         connector: &Arc<dyn ZkConnector>,
     ) -> Result<JoinSet<()>, Failure> {
         let mut running = JoinSet::new();
@@ -173,16 +173,16 @@ impl StandIns {
         let (connector, session) = (Arc::clone(connector), connector.connect().await?);
         let (all, registration) =
             (Arc::clone(&self.all), SeedBroker::listening(broker.id.0, &broker.address.host, port, STARTED_MS));
-        let own = Membership { broker: Arc::clone(broker), all, registration, connector, session };
+        let own = ZkMembership { broker: Arc::clone(broker), all, registration, connector, session };
         own.register().await?;
-        broker.world.follows(broker.id, NO_EPOCH);
+        broker.world.note_following(broker.id, NO_EPOCH);
         running.spawn(async move {
             let id = own.broker.id.0;
             let failure = own.keep().await;
             tracing::error!(broker = id, %failure, "a stand-in is no longer registered");
         });
-        running.spawn(ask::for_isrs(Arc::clone(broker)));
-        running.spawn(ask::for_producer_ids(Arc::clone(broker)));
+        running.spawn(controller_requests::request_isr_changes(Arc::clone(broker)));
+        running.spawn(controller_requests::request_producer_ids(Arc::clone(broker)));
         Ok(running)
     }
 
@@ -191,22 +191,22 @@ impl StandIns {
     }
 
     /// Waits until all know a controller, and makes them remember it as one that they have sent requests to.
-    async fn have_elected(&self) {
+    async fn wait_for_election(&self) {
         while !self.all.iter().all(|broker| broker.memory().remember_the_controller()) {
             sleep(LOOK_EVERY).await;
         }
     }
 
-    fn of(&self, id: i32) -> Option<&Arc<Broker>> {
+    fn of(&self, id: i32) -> Option<&Arc<StandInBroker>> {
         self.all.iter().find(|broker| broker.id.0 == id)
     }
 
-    fn named(&self, id: i32) -> Result<&Arc<Broker>, Failure> {
+    fn find_broker(&self, id: i32) -> Result<&Arc<StandInBroker>, Failure> {
         self.of(id).ok_or_else(|| Failure::usage(format!("there is no stand-in {id}")))
     }
 
     /// Sets or removes the fault of a broker.
-    pub fn set_fault(&self, id: i32, fault: Option<Fault>) {
+    pub fn set_fault(&self, id: i32, fault: Option<FaultTrigger>) {
         if let Some(broker) = self.of(id) {
             broker.memory().fault = fault;
         }
@@ -253,15 +253,15 @@ impl StandIns {
 
     /// Starts to read the log of these controllers, given with their `host:port` for KRaft-mode brokers. A second call
     /// changes nothing.
-    pub fn know_controllers(&self, addresses: BTreeMap<i32, String>) {
+    pub fn connect_to_controllers(&self, addresses: BTreeMap<i32, String>) {
         self.quorum.get_or_init(|| {
-            let controllers = Arc::new(Controllers::new(&self.cluster_id, addresses, Arc::new(Tcp)));
+            let controllers = Arc::new(ControllerAddresses::new(&self.cluster_id, addresses, Arc::new(TcpTransport)));
             let log = Arc::<LogView>::default();
             let mut following = JoinSet::new();
             let (view, of) = (Arc::clone(&log), Arc::clone(&controllers));
             // It is not a broker, and controllers don't count it as one.
             following.spawn(async move { view.follow(BrokerId(-1), of, Duration::MAX).await });
-            Quorum { controllers, log, _following: following }
+            SharedQuorumState { controllers, log, _following: following }
         });
     }
 
@@ -271,7 +271,7 @@ impl StandIns {
     }
 
     /// Waits until [`Self::image`] has everything that was committed when this was called.
-    pub async fn have_read_the_log(&self) {
+    pub async fn wait_until_log_read(&self) {
         let called = Instant::now();
         let Some(quorum) = self.quorum.get() else { return };
         while quorum.log.now().complete_at.is_none_or(|at| at < called) {
@@ -284,11 +284,11 @@ impl StandIns {
     /// # Errors
     /// The controller does not permit it, and the broker keeps running; or there is no such broker.
     pub async fn shut_down(&self, id: i32) -> Result<(), Failure> {
-        let broker = self.named(id)?;
+        let broker = self.find_broker(id)?;
         let controllers = broker.memory().controllers.clone();
         let asked = match controllers {
             Some(controllers) => member::shut_down(broker, &controllers).await,
-            None => ask::to_shut_down(broker).await,
+            None => controller_requests::to_shut_down(broker).await,
         };
         asked.map_err(|reason| Failure::failed(format!("broker {id} may not shut down")).why(reason))?;
         self.die(id).await;
@@ -300,7 +300,7 @@ impl StandIns {
     pub async fn die(&self, id: i32) {
         let running = self.running().remove(&id);
         if let (Some(mut running), Some(broker)) = (running, self.of(id)) {
-            broker.world.leaves(broker.id);
+            broker.world.note_leaving(broker.id);
             running.shutdown().await;
         }
     }
@@ -310,24 +310,24 @@ impl StandIns {
     /// # Errors
     /// There is no such broker, it runs, its port is taken, or the controllers are not known.
     pub async fn start_in_kraft_mode(&self, id: i32) -> Result<(), Failure> {
-        let broker = self.named(id)?;
+        let broker = self.find_broker(id)?;
         if self.running().contains_key(&id) {
             return Err(Failure::usage(format!("broker {id} runs already")));
         }
-        let metadata = MetadataCache::new(&self.cluster_id, LISTENER, Topics::new());
-        let mut memory = Memory::new(broker.id, metadata, &Topics::new());
+        let metadata = MetadataCache::new(&self.cluster_id, LISTENER, CachedTopics::new());
+        let mut memory = BrokerMemory::new(broker.id, metadata, &CachedTopics::new());
         memory.in_kraft_mode = true;
         *broker.memory() = memory;
         let mut running = JoinSet::new();
         running.spawn(serve::serve(Arc::clone(broker), broker.listen().await?));
-        self.member(broker, false)?.start(&mut running).await;
+        self.join_quorum(broker, false)?.start(&mut running).await;
         self.running().insert(id, running);
         Ok(())
     }
 
-    fn member(&self, broker: &Arc<Broker>, migrates: bool) -> Result<Member, Failure> {
+    fn join_quorum(&self, broker: &Arc<StandInBroker>, migrates: bool) -> Result<QuorumClient, Failure> {
         let quorum = self.quorum.get().ok_or_else(|| Failure::usage("the brokers know no controllers"))?;
-        Ok(Member {
+        Ok(QuorumClient {
             broker: Arc::clone(broker),
             controllers: Arc::clone(&quorum.controllers),
             log: Arc::clone(&quorum.log),
@@ -341,9 +341,9 @@ impl StandIns {
     ///
     /// # Errors
     /// The controllers are not known.
-    pub async fn have_migration_settings(&self) -> Result<(), Failure> {
+    pub async fn enable_migration_settings(&self) -> Result<(), Failure> {
         for broker in self.all.iter() {
-            let member = self.member(broker, true)?;
+            let member = self.join_quorum(broker, true)?;
             broker.memory().controllers = Some(Arc::clone(&member.controllers));
             let mut tasks = JoinSet::new();
             member.start(&mut tasks).await;
@@ -367,8 +367,8 @@ impl StandIns {
 }
 
 /// A topic whose deletion the brokers never learned of. No running broker has a replica of it.
-fn forgotten_topic(number: u32) -> (TopicName, Arc<Topic>) {
-    let none = Partition {
+fn forgotten_topic(number: u32) -> (TopicName, Arc<CachedTopic>) {
+    let none = CachedPartition {
         leader: BrokerId(-1),
         leader_epoch: 0,
         partition_epoch: 0,
@@ -377,5 +377,5 @@ fn forgotten_topic(number: u32) -> (TopicName, Arc<Topic>) {
     };
     let partitions: BTreeMap<_, _> = (0..).zip((0..FORGOTTEN_PER_TOPIC).map(|_| none.clone())).collect();
     let id = uuid::Uuid::from_u64_pair(0x666f_7267_6f74_7465, u64::from(number));
-    (TopicName(StrBytes::from_string(format!("forgotten-{number}"))), Arc::new(Topic { id, partitions }))
+    (TopicName(StrBytes::from_string(format!("forgotten-{number}"))), Arc::new(CachedTopic { id, partitions }))
 }

@@ -9,10 +9,10 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::fetch_snapshot_request::{PartitionSnapshot, SnapshotId, TopicSnapshot};
 use kafka_protocol::messages::{BrokerId, FetchRequest, FetchSnapshotRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
-use store_kraft::batch::{Batch, BatchHeader};
+use store_kraft::batch::{BatchHeader, RecordBatch};
 use uuid::Uuid;
 
-use super::controllers::Controllers;
+use super::controllers::ControllerAddresses;
 use crate::kafka::KafkaConnection;
 
 /// `Topic.CLUSTER_METADATA_TOPIC_NAME`.
@@ -26,7 +26,7 @@ const FETCH_SNAPSHOT_VERSION: i16 = 0;
 const WAIT_MS: i32 = 500;
 const BYTES_MAX: i32 = 8 << 20;
 
-pub(super) enum Read {
+pub(super) enum FetchedData {
     /// Batches that follow the previous ones; there may be none yet.
     Batches(Bytes),
     /// A whole snapshot, which replaces everything before it.
@@ -36,10 +36,10 @@ pub(super) enum Read {
 }
 
 /// A reader's position in the log.
-pub(super) struct Observer {
+pub(super) struct LogObserver {
     /// The id of the broker that reads.
     id: BrokerId,
-    controllers: Arc<Controllers>,
+    controllers: Arc<ControllerAddresses>,
     connection: Option<(i32, KafkaConnection)>,
     /// The last controller that could not help.
     last: Option<i32>,
@@ -50,9 +50,9 @@ pub(super) struct Observer {
     pub(super) high_watermark: i64,
 }
 
-impl Observer {
+impl LogObserver {
     /// Reads from the start.
-    pub(super) fn new(id: BrokerId, controllers: Arc<Controllers>) -> Self {
+    pub(super) fn new(id: BrokerId, controllers: Arc<ControllerAddresses>) -> Self {
         let connection = None;
         Self { id, controllers, connection, last: None, leader_epoch: 0, offset: 0, last_epoch: 0, high_watermark: -1 }
     }
@@ -66,7 +66,7 @@ impl Observer {
     ///
     /// # Errors
     /// There is no answer, or that controller does not lead: the next call tries another one.
-    pub(super) async fn next(&mut self) -> Result<Read, String> {
+    pub(super) async fn fetch(&mut self) -> Result<FetchedData, String> {
         let (id, mut connection) = match self.connection.take() {
             Some(open) => open,
             None => {
@@ -80,12 +80,12 @@ impl Observer {
         let data = data.ok_or_else(|| format!("error {} to a Fetch of the log", answer.error_code))?;
         let leader = data.current_leader.leader_id.0;
         self.leader_epoch = self.leader_epoch.max(data.current_leader.leader_epoch);
-        self.controllers.heard(leader);
+        self.controllers.note_leader(leader);
         if data.error_code != 0 {
             self.last = Some(id).filter(|id| *id != leader);
             return Err(format!("error {} to a Fetch of the log", data.error_code));
         }
-        self.controllers.heard(id);
+        self.controllers.note_leader(id);
         self.last = None;
         let read = self.take(data, &mut connection).await?;
         self.connection = Some((id, connection));
@@ -109,26 +109,26 @@ impl Observer {
         StrBytes::from_string(self.controllers.cluster_id.clone())
     }
 
-    async fn take(&mut self, data: &PartitionData, connection: &mut KafkaConnection) -> Result<Read, String> {
+    async fn take(&mut self, data: &PartitionData, connection: &mut KafkaConnection) -> Result<FetchedData, String> {
         if data.diverging_epoch.end_offset >= 0 {
             (self.offset, self.last_epoch) = (0, 0);
-            return Ok(Read::Anew);
+            return Ok(FetchedData::Anew);
         }
         self.high_watermark = data.high_watermark;
         if data.snapshot_id.end_offset >= 0 {
             let id = (data.snapshot_id.end_offset, data.snapshot_id.epoch);
-            let read = self.snapshot(id, connection).await?;
+            let read = self.fetch_snapshot(id, connection).await?;
             (self.offset, self.last_epoch) = id;
-            return Ok(Read::Snapshot(read));
+            return Ok(FetchedData::Snapshot(read));
         }
         let batches = data.records.clone().unwrap_or_default();
         if let Some(last) = headers(&batches).last() {
             (self.offset, self.last_epoch) = (last.end_offset().0, last.epoch.0);
         }
-        Ok(Read::Batches(batches))
+        Ok(FetchedData::Batches(batches))
     }
 
-    async fn snapshot(&mut self, id: (i64, i32), connection: &mut KafkaConnection) -> Result<Vec<u8>, String> {
+    async fn fetch_snapshot(&mut self, id: (i64, i32), connection: &mut KafkaConnection) -> Result<Vec<u8>, String> {
         let mut read = Vec::new();
         loop {
             let position = i64::try_from(read.len()).map_err(|error| error.to_string())?;
@@ -155,9 +155,9 @@ impl Observer {
 }
 
 /// The complete batches in these bytes. The last one may be truncated.
-pub(super) fn batches(mut bytes: &[u8]) -> impl Iterator<Item = Batch<'_>> {
+pub(super) fn batches(mut bytes: &[u8]) -> impl Iterator<Item = RecordBatch<'_>> {
     std::iter::from_fn(move || {
-        let batch = Batch::parse(bytes).ok()?;
+        let batch = RecordBatch::parse(bytes).ok()?;
         bytes = bytes.get(batch.bytes().len()..)?;
         Some(batch)
     })

@@ -12,47 +12,47 @@ use kafka_protocol::messages::{
 };
 use uuid::Uuid;
 
-use super::metadata::{Partition, Topics};
+use super::metadata::{CachedPartition, CachedTopics};
 
 /// `LeaderAndIsr.EpochDuringDelete`: the replica is deleted, whatever its epoch is.
 const EPOCH_DURING_DELETE: i32 = -2;
 
 /// A topic and the number of a partition.
-type Place = (TopicName, i32);
+type ReplicaKey = (TopicName, i32);
 
 #[derive(Debug, Clone)]
-struct Replica {
+struct LocalReplica {
     topic_id: Uuid,
-    now: Partition,
+    now: CachedPartition,
     /// Followers that did not keep up with the leader when the stand-ins were started, and don't until
-    /// [`Replicas::keep_up`].
+    /// [`LocalReplicas::keep_up`].
     behind: Vec<BrokerId>,
 }
 
 /// The replicas on one broker, by topic and partition.
 #[derive(Debug, Clone)]
-pub(super) struct Replicas {
+pub(super) struct LocalReplicas {
     own: BrokerId,
-    all: HashMap<Place, Replica>,
+    all: HashMap<ReplicaKey, LocalReplica>,
     /// Partitions that this broker leads, and whose ISR lacks a replica that might keep up, with those replicas.
-    short: BTreeMap<Place, Vec<BrokerId>>,
+    short: BTreeMap<ReplicaKey, Vec<BrokerId>>,
 }
 
-impl Replicas {
+impl LocalReplicas {
     /// The replicas of `topics` on this broker.
-    pub(super) fn new(own: BrokerId, topics: &Topics) -> Self {
+    pub(super) fn new(own: BrokerId, topics: &CachedTopics) -> Self {
         let mut replicas = Self { own, all: HashMap::new(), short: BTreeMap::new() };
         for (name, topic) in topics {
             for (number, now) in topic.partitions.iter().filter(|(_, now)| now.replicas.contains(&own)) {
                 let behind = now.replicas.iter().filter(|id| !now.isr.contains(id)).copied().collect();
-                replicas.take((name.clone(), *number), Replica { topic_id: topic.id, now: now.clone(), behind });
+                replicas.take((name.clone(), *number), LocalReplica { topic_id: topic.id, now: now.clone(), behind });
             }
         }
         replicas
     }
 
-    fn take(&mut self, place: Place, replica: Replica) {
-        let Partition { leader, isr, replicas, .. } = &replica.now;
+    fn take(&mut self, place: ReplicaKey, replica: LocalReplica) {
+        let CachedPartition { leader, isr, replicas, .. } = &replica.now;
         let may_join = |id: &BrokerId| !isr.contains(id) && !replica.behind.contains(id);
         match *leader == self.own && replicas.iter().any(may_join) {
             true => self.short.insert(place.clone(), replicas.iter().copied().filter(may_join).collect()),
@@ -69,7 +69,7 @@ impl Replicas {
             let errors = topic.partition_states.iter().map(|told| {
                 let place = (topic.topic_name.clone(), told.partition_index);
                 let known = self.all.get(&place);
-                let is_over = |known: &Replica| match request.is_k_raft_controller {
+                let is_over = |known: &LocalReplica| match request.is_k_raft_controller {
                     true => known.now.leader_epoch > told.leader_epoch,
                     false => known.now.leader_epoch >= told.leader_epoch,
                 };
@@ -80,14 +80,14 @@ impl Replicas {
                 };
                 if error.is_none() {
                     let behind = known.map(|known| known.behind.clone()).unwrap_or_default();
-                    let now = Partition {
+                    let now = CachedPartition {
                         leader: told.leader,
                         leader_epoch: told.leader_epoch,
                         partition_epoch: told.partition_epoch,
                         isr: told.isr.clone(),
                         replicas: told.replicas.clone(),
                     };
-                    self.take(place, Replica { topic_id: topic.topic_id, now, behind });
+                    self.take(place, LocalReplica { topic_id: topic.topic_id, now, behind });
                 }
                 let code = error.map_or(0, KafkaError::code);
                 LeaderAndIsrPartitionError::default().with_partition_index(told.partition_index).with_error_code(code)
@@ -139,23 +139,23 @@ impl Replicas {
             if joining.is_empty() {
                 continue;
             }
-            let Some(Replica { topic_id, now, .. }) = self.all.get(place) else { continue };
+            let Some(LocalReplica { topic_id, now, .. }) = self.all.get(place) else { continue };
             let isr = now.isr.iter().chain(joining).map(|id| BrokerState::default().with_broker_id(*id));
             let partition = PartitionData::default()
                 .with_partition_index(place.1)
                 .with_leader_epoch(now.leader_epoch)
                 .with_partition_epoch(now.partition_epoch)
                 .with_new_isr_with_epochs(isr.collect());
-            of_topic(&mut topics, *topic_id, partition);
+            push_to_topic(&mut topics, *topic_id, partition);
         }
         topics
     }
 
     /// Applies the ISRs that the controller has decided. A refused change is requested again, with the state at that
     /// time.
-    pub(super) fn altered(&mut self, answer: &AlterPartitionResponse) {
-        let place = |place: &Place| Some(((self.all.get(place)?.topic_id, place.1), place.clone()));
-        let asked: HashMap<(Uuid, i32), Place> = self.short.keys().filter_map(place).collect();
+    pub(super) fn apply_altered(&mut self, answer: &AlterPartitionResponse) {
+        let place = |place: &ReplicaKey| Some(((self.all.get(place)?.topic_id, place.1), place.clone()));
+        let asked: HashMap<(Uuid, i32), ReplicaKey> = self.short.keys().filter_map(place).collect();
         for topic in &answer.topics {
             for decided in topic.partitions.iter().filter(|partition| partition.error_code == 0) {
                 let Some(place) = asked.get(&(topic.topic_id, decided.partition_index)) else { continue };
@@ -171,13 +171,13 @@ impl Replicas {
     }
 
     /// The leader of a partition, and its epoch, as far as this broker knows.
-    pub(super) fn leader(&self, place: &Place) -> Option<(BrokerId, i32)> {
+    pub(super) fn leader(&self, place: &ReplicaKey) -> Option<(BrokerId, i32)> {
         self.all.get(place).map(|replica| (replica.now.leader, replica.now.leader_epoch))
     }
 }
 
 /// Adds a partition to the last topic, or begins a new topic.
-pub(crate) fn of_topic(topics: &mut Vec<TopicData>, id: Uuid, partition: PartitionData) {
+pub(crate) fn push_to_topic(topics: &mut Vec<TopicData>, id: Uuid, partition: PartitionData) {
     match topics.last_mut().filter(|topic| topic.topic_id == id) {
         Some(topic) => topic.partitions.push(partition),
         None => topics.push(TopicData::default().with_topic_id(id).with_partitions(vec![partition])),
@@ -193,7 +193,7 @@ mod tests {
     use kafka_protocol::messages::stop_replica_request::{StopReplicaPartitionState, StopReplicaTopicState};
     use kafka_protocol::protocol::StrBytes;
 
-    use super::super::metadata::Topic;
+    use super::super::metadata::CachedTopic;
     use super::*;
 
     const ID: Uuid = Uuid::from_u128(7);
@@ -207,20 +207,20 @@ mod tests {
     }
 
     /// Broker 1 leads partition 0 of `orders`, with replicas on 1, 2 and 3, in leader epoch 4 and partition epoch 9.
-    fn replicas(isr: &[i32]) -> Replicas {
-        let partition = Partition {
+    fn replicas(isr: &[i32]) -> LocalReplicas {
+        let partition = CachedPartition {
             leader: BrokerId(1),
             leader_epoch: 4,
             partition_epoch: 9,
             isr: ids(isr),
             replicas: ids(&[1, 2, 3]),
         };
-        let topic = Topic { id: ID, partitions: BTreeMap::from([(0, partition)]) };
-        Replicas::new(BrokerId(1), &Topics::unit(name(), Arc::new(topic)))
+        let topic = CachedTopic { id: ID, partitions: BTreeMap::from([(0, partition)]) };
+        LocalReplicas::new(BrokerId(1), &CachedTopics::unit(name(), Arc::new(topic)))
     }
 
     /// The error code in the answer to a request with this leader epoch and ISR.
-    fn told(replicas: &mut Replicas, id: Uuid, leader_epoch: i32, isr: &[i32]) -> i16 {
+    fn told(replicas: &mut LocalReplicas, id: Uuid, leader_epoch: i32, isr: &[i32]) -> i16 {
         let partition = LeaderAndIsrPartitionState::default()
             .with_leader(BrokerId(1))
             .with_leader_epoch(leader_epoch)
@@ -236,7 +236,7 @@ mod tests {
     }
 
     /// The ISR that the broker requests.
-    fn wanted(replicas: &Replicas) -> Option<Vec<i32>> {
+    fn wanted(replicas: &LocalReplicas) -> Option<Vec<i32>> {
         let wanted = replicas.wanted(|_| true);
         let partition = wanted.first()?.partitions.first()?;
         Some(partition.new_isr_with_epochs.iter().map(|state| state.broker_id.0).collect())
@@ -260,9 +260,9 @@ mod tests {
                 alter_partition_response::TopicData::default().with_topic_id(ID).with_partitions(vec![partition]);
             AlterPartitionResponse::default().with_topics(vec![topic])
         };
-        replicas.altered(&decided(KafkaError::InvalidUpdateVersion.code()));
+        replicas.apply_altered(&decided(KafkaError::InvalidUpdateVersion.code()));
         assert_eq!(wanted(&replicas), Some(vec![1, 2, 3]), "it asks again");
-        replicas.altered(&decided(0));
+        replicas.apply_altered(&decided(0));
         assert_eq!(wanted(&replicas), None);
     }
 

@@ -17,17 +17,17 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::fault::How;
+use super::fault::FaultBehaviour;
 use super::frame::RequestFrame;
-use super::memory::Memory;
+use super::memory::BrokerMemory;
 use super::settings::{api_versions, describe};
-use super::{Broker, told};
+use super::{StandInBroker, update_cache};
 
 /// Requests of at least this many bytes are read one after the other, and outside the runtime's threads.
 const LARGE: usize = 1 << 20;
 
 /// Accepts connections until it is dropped, which also closes them.
-pub(super) async fn serve(broker: Arc<Broker>, listener: TcpListener) {
+pub(super) async fn serve(broker: Arc<StandInBroker>, listener: TcpListener) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
@@ -45,7 +45,7 @@ pub(super) async fn serve(broker: Arc<Broker>, listener: TcpListener) {
 }
 
 /// Answers requests one after the other.
-async fn converse(broker: &Arc<Broker>, mut stream: TcpStream) -> io::Result<()> {
+async fn converse(broker: &Arc<StandInBroker>, mut stream: TcpStream) -> io::Result<()> {
     loop {
         let length = usize::try_from(stream.read_i32().await?).map_err(io::Error::other)?;
         let is_large = length > LARGE;
@@ -58,12 +58,12 @@ async fn converse(broker: &Arc<Broker>, mut stream: TcpStream) -> io::Result<()>
         let asked = RequestFrame::read(frame.into()).map_err(io::Error::other)?;
         let how = broker.memory().fault_in_answering(asked.api);
         match how {
-            Some(How::Ignored) => {
+            Some(FaultBehaviour::Ignored) => {
                 // All later requests on this connection are blocked.
                 tokio::io::copy(&mut stream, &mut tokio::io::sink()).await?;
                 return Ok(());
             }
-            Some(How::Late(by)) => sleep(by).await,
+            Some(FaultBehaviour::Late(by)) => sleep(by).await,
             _ => {}
         }
         let tells = [ApiKey::UpdateMetadata, ApiKey::LeaderAndIsr, ApiKey::StopReplica].contains(&asked.api);
@@ -76,7 +76,7 @@ async fn converse(broker: &Arc<Broker>, mut stream: TcpStream) -> io::Result<()>
         };
         drop(turn);
         if tells {
-            broker.world.was_told();
+            broker.world.note_update();
         }
         stream.write_all(&answer.map_err(io::Error::other)?).await?;
     }
@@ -84,7 +84,7 @@ async fn converse(broker: &Arc<Broker>, mut stream: TcpStream) -> io::Result<()>
 
 impl RequestFrame {
     /// The frame with the answer.
-    fn answer_for(self, broker: &Broker) -> Result<Bytes, String> {
+    fn answer_for(self, broker: &StandInBroker) -> Result<Bytes, String> {
         if self.api == ApiKey::UpdateMetadata {
             return self.update_metadata(broker);
         }
@@ -114,11 +114,13 @@ impl RequestFrame {
                 let refusal = InitProducerIdResponse::default().with_error_code(error);
                 self.reply(memory, refusal, |memory, _: &InitProducerIdRequest| memory.init_producer_id())
             }
-            ApiKey::LeaderAndIsr => {
-                self.reply(memory, LeaderAndIsrResponse::default().with_error_code(error), Memory::leader_and_isr)
-            }
+            ApiKey::LeaderAndIsr => self.reply(
+                memory,
+                LeaderAndIsrResponse::default().with_error_code(error),
+                BrokerMemory::handle_leader_and_isr,
+            ),
             ApiKey::StopReplica => {
-                self.reply(memory, StopReplicaResponse::default().with_error_code(error), Memory::stop_replica)
+                self.reply(memory, StopReplicaResponse::default().with_error_code(error), BrokerMemory::stop_replica)
             }
             ApiKey::AlterPartition => {
                 let refusal = AlterPartitionResponse::default().with_error_code(error);
@@ -133,9 +135,9 @@ impl RequestFrame {
     }
 
     /// All brokers get the same content, which takes long to decode.
-    fn update_metadata(self, broker: &Broker) -> Result<Bytes, String> {
-        if self.version != told::VERSION {
-            return Err(format!("a stand-in only supports UpdateMetadata in version {}", told::VERSION));
+    fn update_metadata(self, broker: &StandInBroker) -> Result<Bytes, String> {
+        if self.version != update_cache::VERSION {
+            return Err(format!("a stand-in only supports UpdateMetadata in version {}", update_cache::VERSION));
         }
         let (epoch, told) = broker.world.hearsay.read(self.body.clone())?;
         let refusal = UpdateMetadataResponse::default().with_error_code(KafkaError::UnknownServerError.code());
@@ -144,9 +146,9 @@ impl RequestFrame {
 
     fn reply<R: Request>(
         self,
-        memory: &mut Memory,
+        memory: &mut BrokerMemory,
         refusal: R::Response,
-        answer: impl FnOnce(&mut Memory, &R) -> R::Response,
+        answer: impl FnOnce(&mut BrokerMemory, &R) -> R::Response,
     ) -> Result<Bytes, String> {
         let api = self.api;
         self.answer(|request: R| respond(api, memory, refusal, |memory| answer(memory, &request)))
@@ -154,11 +156,11 @@ impl RequestFrame {
 }
 
 /// The response of a broker that may have a fault.
-fn respond<A>(api: ApiKey, memory: &mut Memory, refusal: A, answer: impl FnOnce(&mut Memory) -> A) -> A {
+fn respond<A>(api: ApiKey, memory: &mut BrokerMemory, refusal: A, answer: impl FnOnce(&mut BrokerMemory) -> A) -> A {
     match memory.fault_in_answering(api) {
-        Some(How::Refused) => refusal,
+        Some(FaultBehaviour::Refused) => refusal,
         // Its changes are discarded with the copy.
-        Some(How::Feigned) => answer(&mut memory.clone()),
+        Some(FaultBehaviour::Feigned) => answer(&mut memory.clone()),
         _ => answer(memory),
     }
 }

@@ -8,18 +8,18 @@ mod on_the_fake {
     use store_zk::client::{ZkAcl, ZkConnector as _, ZkOp};
     use store_zk::fake::FakeZooKeeper;
     use tokio::time::{sleep, timeout};
-    use zk2kraft::cli::{Interrupt, Progress};
+    use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 
-    use super::super::{Fault, How, StandIns};
+    use super::super::{FaultBehaviour, FaultTrigger, StandIns};
     use crate::kafka::KafkaConnection;
-    use crate::seed::{self, Blueprint, SeedOptions};
+    use crate::seed::{self, ClusterBlueprint, SeedOptions};
 
     async fn three() -> (FakeZooKeeper, StandIns) {
         let zookeeper = FakeZooKeeper::new();
         let options = SeedOptions { topics: 2, brokers: 3, awkward: false, ..SeedOptions::default() };
         let session = zookeeper.connector().connect().await.unwrap();
-        let (hidden, never) = (Progress::hidden(), Interrupt::never());
-        seed::write(session.as_ref(), &Blueprint::new(options).unwrap(), false, &hidden, &never).await.unwrap();
+        let (hidden, never) = (ProgressDisplay::hidden(), InterruptSignal::never());
+        seed::write(session.as_ref(), &ClusterBlueprint::new(options).unwrap(), false, &hidden, &never).await.unwrap();
         let brokers = StandIns::start(Arc::new(zookeeper.connector()), 3, 1).await.unwrap();
         (zookeeper, brokers)
     }
@@ -72,16 +72,18 @@ mod on_the_fake {
             .with_controller_epoch(epoch + 1)
             .with_broker_epoch(-1);
         for (how, code, then) in [
-            (Some(How::Ignored), None, before),
-            (Some(How::Refused), Some(-1), before),
-            (Some(How::Feigned), Some(0), before),
-            (Some(How::Late(Duration::from_millis(1))), Some(0), 3000),
+            (Some(FaultBehaviour::Ignored), None, before),
+            (Some(FaultBehaviour::Refused), Some(-1), before),
+            (Some(FaultBehaviour::Feigned), Some(0), before),
+            (Some(FaultBehaviour::Late(Duration::from_millis(1))), Some(0), 3000),
             (None, Some(0), 3000),
         ] {
-            brokers.set_fault(2, how.map(|how| Fault { request: ApiKey::UpdateMetadata, how }));
+            brokers.set_fault(2, how.map(|how| FaultTrigger { request: ApiKey::UpdateMetadata, how }));
             let mut connection = KafkaConnection::open(&at).await.unwrap();
             let answer = match how {
-                Some(How::Ignored) => timeout(Duration::from_millis(50), connection.ask(&tell, 8)).await.ok(),
+                Some(FaultBehaviour::Ignored) => {
+                    timeout(Duration::from_millis(50), connection.ask(&tell, 8)).await.ok()
+                }
                 _ => Some(connection.ask(&tell, 8).await),
             };
             assert_eq!(answer.map(|answer| answer.unwrap().error_code), code, "{how:?}");

@@ -7,7 +7,7 @@ use std::time::Instant;
 use kafka_protocol::messages::BrokerId;
 use tokio::sync::Semaphore;
 
-use super::told::Hearsay;
+use super::update_cache::UpdateCache;
 
 /// Number of large requests that are read at the same time. A million partitions take 50 MB, and a hundred brokers
 /// receive them at once.
@@ -17,17 +17,17 @@ const LARGE_AT_ONCE: usize = 4;
 pub(super) const NO_EPOCH: i64 = -1;
 
 #[derive(Debug)]
-pub(super) struct World {
-    pub(super) hearsay: Hearsay,
+pub(super) struct StandInWorld {
+    pub(super) hearsay: UpdateCache,
     pub(super) large: Semaphore,
     following: Mutex<Arc<BTreeMap<BrokerId, i64>>>,
     last_told: Mutex<Option<Instant>>,
 }
 
-impl Default for World {
+impl Default for StandInWorld {
     fn default() -> Self {
         Self {
-            hearsay: Hearsay::default(),
+            hearsay: UpdateCache::default(),
             large: Semaphore::new(LARGE_AT_ONCE),
             following: Mutex::default(),
             last_told: Mutex::default(),
@@ -35,7 +35,7 @@ impl Default for World {
     }
 }
 
-impl World {
+impl StandInWorld {
     fn lock(&self) -> MutexGuard<'_, Arc<BTreeMap<BrokerId, i64>>> {
         self.following.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -46,7 +46,7 @@ impl World {
     }
 
     /// A broker has taken in metadata from a controller, or from the log.
-    pub(super) fn was_told(&self) {
+    pub(super) fn note_update(&self) {
         *self.last_told.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     }
 
@@ -55,12 +55,12 @@ impl World {
     }
 
     /// A broker starts to fetch.
-    pub(super) fn follows(&self, id: BrokerId, epoch: i64) {
+    pub(super) fn note_following(&self, id: BrokerId, epoch: i64) {
         Arc::make_mut(&mut self.lock()).insert(id, epoch);
     }
 
     /// A broker stops fetching.
-    pub(super) fn leaves(&self, id: BrokerId) {
+    pub(super) fn note_leaving(&self, id: BrokerId) {
         Arc::make_mut(&mut self.lock()).remove(&id);
     }
 }

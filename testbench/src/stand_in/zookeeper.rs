@@ -15,9 +15,9 @@ use store_zk::client::{
 };
 use store_zk::znode::path::PREFERRED_ELECTION;
 
-use super::Broker;
-use super::metadata::{Partition, Topic, Topics};
-use crate::seed::{SeedBroker, controller, next_session, register};
+use super::StandInBroker;
+use super::metadata::{CachedPartition, CachedTopic, CachedTopics};
+use crate::seed::{SeedBroker, controller, register, renew_session};
 
 const CONTROLLER: &str = "/controller";
 const CONTROLLER_EPOCH: &str = "/controller_epoch";
@@ -27,16 +27,16 @@ const READS_AT_ONCE: usize = 500;
 const REQUESTS_AT_ONCE: usize = 8;
 
 /// A broker's membership of the cluster in ZooKeeper.
-pub(super) struct Membership {
-    pub(super) broker: Arc<Broker>,
+pub(super) struct ZkMembership {
+    pub(super) broker: Arc<StandInBroker>,
     /// All brokers, including this one: the elected one informs the others.
-    pub(super) all: Arc<[Arc<Broker>]>,
+    pub(super) all: Arc<[Arc<StandInBroker>]>,
     pub(super) registration: SeedBroker,
     pub(super) connector: Arc<dyn ZkConnector>,
     pub(super) session: Arc<dyn ZkSession>,
 }
 
-impl Membership {
+impl ZkMembership {
     /// Creates the broker's znode, and stores its epoch.
     pub(super) async fn register(&self) -> Result<(), ZkError> {
         // The ephemeral znodes of an expired session may exist a moment longer.
@@ -57,7 +57,7 @@ impl Membership {
         loop {
             let Err(lost) = self.take_part().await;
             tracing::debug!(broker = self.broker.id.0, %lost, "a stand-in has lost its session");
-            self.session = match next_session(self.session.as_ref(), self.connector.as_ref()).await {
+            self.session = match renew_session(self.session.as_ref(), self.connector.as_ref()).await {
                 Ok(session) => session,
                 Err(failure) => return failure,
             };
@@ -129,13 +129,13 @@ fn json(node: &NodeData) -> Value {
     serde_json::from_slice(&node.data).unwrap_or_default()
 }
 
-pub(super) async fn cluster_id(session: &dyn ZkSession) -> Result<String, Failure> {
+pub(super) async fn read_cluster_id(session: &dyn ZkSession) -> Result<String, Failure> {
     let id = json(&session.get_data("/cluster/id").await?)["id"].as_str().map(str::to_owned);
     id.ok_or_else(|| Failure::blocked("/cluster/id has no id").next("seed a cluster first"))
 }
 
 /// All topics, as brokers that have run for long know them. Partitions without a state are left out.
-pub(super) async fn topics(session: &dyn ZkSession) -> Result<Topics, Failure> {
+pub(super) async fn read_topics(session: &dyn ZkSession) -> Result<CachedTopics, Failure> {
     let names = session.get_children("/brokers/topics").await?.names;
     let nodes = read(session, names.iter().map(|name| format!("/brokers/topics/{name}"))).await?;
     let topics = names.into_iter().zip(nodes).filter_map(|(name, node)| Some((name, json(&node?))));
@@ -147,7 +147,7 @@ pub(super) async fn topics(session: &dyn ZkSession) -> Result<Topics, Failure> {
     let replicas: Vec<(&String, i32, &Value)> = replicas.collect();
     let states = replicas.iter().map(|(name, number, _)| format!("/brokers/topics/{name}/partitions/{number}/state"));
     let states = read(session, states).await?;
-    let mut partitions: BTreeMap<&str, BTreeMap<i32, Partition>> = BTreeMap::new();
+    let mut partitions: BTreeMap<&str, BTreeMap<i32, CachedPartition>> = BTreeMap::new();
     for ((name, number, replicas), state) in replicas.iter().zip(states) {
         if let Some(partition) = state.and_then(|state| partition(&state, replicas)) {
             partitions.entry(name.as_str()).or_default().insert(*number, partition);
@@ -157,7 +157,7 @@ pub(super) async fn topics(session: &dyn ZkSession) -> Result<Topics, Failure> {
         let id: Option<Uuid> = node["topic_id"].as_str().and_then(|id| id.parse().ok());
         let id = uuid::Uuid::from_bytes(*id.unwrap_or(Uuid::ZERO).as_bytes());
         let partitions = partitions.remove(name.as_str()).unwrap_or_default();
-        (TopicName(StrBytes::from_string(name.clone())), Arc::new(Topic { id, partitions }))
+        (TopicName(StrBytes::from_string(name.clone())), Arc::new(CachedTopic { id, partitions }))
     };
     Ok(topics.iter().map(topic).collect())
 }
@@ -176,11 +176,11 @@ async fn read(session: &dyn ZkSession, paths: impl Iterator<Item = String>) -> R
     Ok(read.into_iter().flatten().map(data).collect())
 }
 
-fn partition(node: &NodeData, replicas: &Value) -> Option<Partition> {
+fn partition(node: &NodeData, replicas: &Value) -> Option<CachedPartition> {
     let number = |value: &Value| value.as_i64().and_then(|number| i32::try_from(number).ok());
     let ids = |value: &Value| value.as_array()?.iter().map(|id| number(id).map(BrokerId)).collect::<Option<Vec<_>>>();
     let state = json(node);
-    Some(Partition {
+    Some(CachedPartition {
         leader: BrokerId(number(&state["leader"])?),
         leader_epoch: number(&state["leader_epoch"])?,
         partition_epoch: node.stat.version.0,

@@ -20,7 +20,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use metadata_core::id::NodeId;
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 use tokio::time::Instant;
 
 use super::request::PASSWORD;
@@ -42,13 +42,13 @@ pub(super) const THROTTLED_CLIENT: &str = "4242";
 pub(super) const THROTTLED_TOPICS: [&str; 2] = ["throttled-1", "throttled-2"];
 
 /// The addresses of one server.
-pub(super) struct Listeners {
+pub(super) struct ServerListeners {
     pub(super) without_login: String,
     pub(super) with_scram: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy)]
-enum Probe {
+enum AccessProbe {
     CreateTopic,
     ChangeBrokerConfig,
     ListReassignments,
@@ -57,7 +57,7 @@ enum Probe {
     DeleteRecords,
 }
 
-impl Probe {
+impl AccessProbe {
     const ALL: [Self; 6] = [
         Self::CreateTopic,
         Self::ChangeBrokerConfig,
@@ -103,7 +103,7 @@ impl Probe {
 
 /// The requests that get past the authorization at a server, each with its sender. A closed connection counts as a refusal, and
 /// so does `NOT_CONTROLLER`, after which a client asks another server.
-pub(super) async fn find_granted(server: &Listeners) -> BTreeSet<String> {
+pub(super) async fn find_granted(server: &ServerListeners) -> BTreeSet<String> {
     use ResponseError::{ClusterAuthorizationFailed, NotController, TopicAuthorizationFailed};
     let refusals = [ClusterAuthorizationFailed, TopicAuthorizationFailed, NotController].map(|it| it.code());
     let users = server.with_scram.iter().flat_map(|address| [(Some("alice"), address), (Some("bob"), address)]);
@@ -111,7 +111,7 @@ pub(super) async fn find_granted(server: &Listeners) -> BTreeSet<String> {
     for (user, address) in users.chain([(None, &server.without_login)]) {
         for source in [Ipv4Addr::LOCALHOST, BANNED_HOST, DENIED_HOST] {
             let mut open = None;
-            for probe in Probe::ALL {
+            for probe in AccessProbe::ALL {
                 let connection = match open.take() {
                     Some(connection) => Ok(connection),
                     None => connect(source, address, user, NodeId::NONE).await,
@@ -135,7 +135,7 @@ pub(super) struct IdleLogin {
 }
 
 impl IdleLogin {
-    pub(super) async fn open(server: &Listeners) -> Option<Self> {
+    pub(super) async fn open(server: &ServerListeners) -> Option<Self> {
         let connection = connect(Ipv4Addr::LOCALHOST, server.with_scram.as_ref()?, Some("admin"), NodeId::NONE).await;
         Some(Self { connection: connection.ok()?, since: Instant::now() })
     }
@@ -146,12 +146,12 @@ impl IdleLogin {
 
     /// Whether a request for a controller still gets a response.
     pub(super) async fn is_answered(&mut self) -> bool {
-        Probe::ListReassignments.send(&mut self.connection).await.is_ok()
+        AccessProbe::ListReassignments.send(&mut self.connection).await.is_ok()
     }
 }
 
 /// Creates [`THROTTLED_TOPICS`] one after the other, and returns the error codes; `None` if the server is not the controller.
-pub(super) async fn exceed_quota(server: &Listeners) -> Option<Vec<i16>> {
+pub(super) async fn exceed_quota(server: &ServerListeners) -> Option<Vec<i16>> {
     let client_id = NodeId(THROTTLED_CLIENT.parse().ok()?);
     let mut codes = Vec::new();
     for name in THROTTLED_TOPICS {
@@ -179,8 +179,10 @@ async fn connect(
         security =
             security.with_sasl(SaslCredentials { mechanism, user: user.into(), password: Secret::new(PASSWORD) });
     }
-    let endpoint =
-        Endpoint { security_protocol: if user.is_some() { 2 } else { 0 }, ..crate::kafka::loopback_endpoint(address)? };
+    let endpoint = ListenerEndpoint {
+        security_protocol: if user.is_some() { 2 } else { 0 },
+        ..crate::kafka::loopback_endpoint(address)?
+    };
     BrokerConnection::open(&endpoint, &security, client_id).await
 }
 

@@ -3,8 +3,8 @@
 //! A fault hits coordinators and the controller by chance, so during one a client of either cluster may have to repeat a
 //! request. Without a fault even that is a difference.
 
-use super::difference::Difference;
-use super::request::Request;
+use super::difference::AnswerDifference;
+use super::request::TwinRequest;
 
 const REFERENCE: usize = 0;
 const MIGRATED: usize = 1;
@@ -26,7 +26,7 @@ pub(super) struct AnswerPair {
 
 /// Where a request has changed its subject.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Effect {
+pub(super) enum RequestEffect {
     InBoth,
     InNeither,
     /// In only one cluster, or that is unknown.
@@ -45,7 +45,7 @@ impl AnswerPair {
     }
 
     /// The cluster that is to get the request again. A controller goes on with a request that has timed out.
-    pub(super) fn side_to_repeat(&self, request: &Request) -> Option<usize> {
+    pub(super) fn side_to_repeat(&self, request: &TwinRequest) -> Option<usize> {
         let is_unlucky = |side: &usize| match [self.last[*side].as_str(), &self.last[1 - side]] {
             ["NOT_CONTROLLER", other] => other != "NOT_CONTROLLER",
             [own, other] => is_transient(own) && !is_transient(other),
@@ -76,12 +76,12 @@ impl AnswerPair {
     pub(super) fn differences(
         &self,
         asker: &str,
-        request: &Request,
+        request: &TwinRequest,
         has_fault: bool,
         is_taken_over: bool,
-    ) -> Vec<Difference> {
+    ) -> Vec<AnswerDifference> {
         let between = |about, answers: &[String; 2]| {
-            Difference::between(
+            AnswerDifference::between(
                 asker,
                 &format!("{}: {about}", request.subject()),
                 answers.each_ref().map(String::as_str),
@@ -95,13 +95,13 @@ impl AnswerPair {
         first.into_iter().chain(between("answer", &self.last).filter(|_| !(has_fault && is_bad_luck))).collect()
     }
 
-    pub(super) fn effect(&self, request: &Request) -> Effect {
+    pub(super) fn effect(&self, request: &TwinRequest) -> RequestEffect {
         let is_unknown =
             |answer: &String| answer == CONNECTION_DROPPED || answer == TIMED_OUT && request.changes_partitions();
         match self.last.each_ref().map(|answer| answer.starts_with("OK")) {
-            [true, true] => Effect::InBoth,
-            [false, false] if !self.last.iter().any(is_unknown) => Effect::InNeither,
-            _ => Effect::Unequal,
+            [true, true] => RequestEffect::InBoth,
+            [false, false] if !self.last.iter().any(is_unknown) => RequestEffect::InNeither,
+            _ => RequestEffect::Unequal,
         }
     }
 }
@@ -112,28 +112,28 @@ mod tests {
 
     #[test]
     fn only_a_fault_excuses_a_transient_error_and_never_one_that_lasts_with_our_controllers() {
-        let (creation, other) = (Request::creation("t", Vec::new()), Request::CreateToken {});
+        let (creation, other) = (TwinRequest::creation("t", Vec::new()), TwinRequest::CreateToken {});
         // The request, the first answers, the answer to every repetition, whether there is a fault; and what follows.
         for (request, first, again, has_fault, questions, effect) in [
-            (&other, ["OK", "OK"], "", false, &[][..], Effect::InBoth),
-            (&other, ["INVALID_REQUEST", "OK"], "", true, &["answer"], Effect::Unequal),
-            (&other, ["OK", TIMED_OUT], "OK", true, &[], Effect::InBoth),
-            (&other, ["OK", TIMED_OUT], "OK", false, &["first answer"], Effect::InBoth),
-            (&other, ["OK", TIMED_OUT], TIMED_OUT, true, &["answer"], Effect::Unequal),
-            (&other, [TIMED_OUT, "OK"], TIMED_OUT, true, &[], Effect::Unequal),
-            (&other, [TIMED_OUT, TIMED_OUT], "", false, &[], Effect::InNeither),
-            (&creation, [TIMED_OUT, TIMED_OUT], "", true, &[], Effect::Unequal),
-            (&creation, ["INVALID_REQUEST", CONNECTION_DROPPED], "", true, &["answer"], Effect::Unequal),
-            (&creation, [TIMED_OUT, "OK"], "", true, &["answer"], Effect::Unequal),
-            (&creation, ["OK", "NOT_CONTROLLER"], "OK", false, &["first answer"], Effect::InBoth),
-            (&creation, [TIMED_OUT, "NOT_CONTROLLER"], TIMED_OUT, true, &[], Effect::Unequal),
+            (&other, ["OK", "OK"], "", false, &[][..], RequestEffect::InBoth),
+            (&other, ["INVALID_REQUEST", "OK"], "", true, &["answer"], RequestEffect::Unequal),
+            (&other, ["OK", TIMED_OUT], "OK", true, &[], RequestEffect::InBoth),
+            (&other, ["OK", TIMED_OUT], "OK", false, &["first answer"], RequestEffect::InBoth),
+            (&other, ["OK", TIMED_OUT], TIMED_OUT, true, &["answer"], RequestEffect::Unequal),
+            (&other, [TIMED_OUT, "OK"], TIMED_OUT, true, &[], RequestEffect::Unequal),
+            (&other, [TIMED_OUT, TIMED_OUT], "", false, &[], RequestEffect::InNeither),
+            (&creation, [TIMED_OUT, TIMED_OUT], "", true, &[], RequestEffect::Unequal),
+            (&creation, ["INVALID_REQUEST", CONNECTION_DROPPED], "", true, &["answer"], RequestEffect::Unequal),
+            (&creation, [TIMED_OUT, "OK"], "", true, &["answer"], RequestEffect::Unequal),
+            (&creation, ["OK", "NOT_CONTROLLER"], "OK", false, &["first answer"], RequestEffect::InBoth),
+            (&creation, [TIMED_OUT, "NOT_CONTROLLER"], TIMED_OUT, true, &[], RequestEffect::Unequal),
         ] {
             let mut answers = AnswerPair::new(first.map(str::to_owned));
             while let Some(side) = answers.side_to_repeat(request) {
                 answers.note_repetition(side, again.to_owned());
             }
             let differences = answers.differences("Java", request, has_fault, true);
-            assert_eq!(differences.iter().map(Difference::about).collect::<Vec<_>>(), questions, "{answers:?}");
+            assert_eq!(differences.iter().map(AnswerDifference::about).collect::<Vec<_>>(), questions, "{answers:?}");
             assert_eq!(answers.effect(request), effect, "{answers:?}");
         }
     }

@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use super::clients::Answers;
+use super::clients::AnswerMap;
 use crate::kafka::KafkaConnection;
 use crate::kafka::acl::{TOPIC, describe_all};
 
@@ -46,8 +46,8 @@ pub(super) async fn read_settings(
 }
 
 /// The quotas of users and clients that a broker in ZooKeeper mode enforces, according to its log (`ClientQuotaManager`).
-pub(super) fn quotas_in_effect(log: &str) -> Answers {
-    let mut quotas = Answers::new();
+pub(super) fn quotas_in_effect(log: &str) -> AnswerMap {
+    let mut quotas = AnswerMap::new();
     for line in log.lines().filter_map(|line| Some(line.rsplit_once(" (kafka.server.")?.0)) {
         if let Some((quota, value)) = line.split_once(" Changing ").and_then(|(_, it)| it.rsplit_once(" to ")) {
             quotas.insert(format!("quota: {quota}"), value.to_owned());

@@ -6,19 +6,19 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use controller::failure::{Failure, blocking};
+use controller::failure::{Failure, run_blocking};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use store_zk::testkit::{Artifact, class_path, find_java, maven_jars};
+use store_zk::testkit::{MavenArtifact, class_path, find_java, maven_jars};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-use super::request::{Client, PASSWORD, Request, User};
-use crate::interop::Lab;
+use super::request::{ClientLibrary, PASSWORD, RequestUser, TwinRequest};
+use crate::interop::InteropLab;
 use crate::interop::lab::failed;
-use crate::kafka::Release;
+use crate::kafka::TestedRelease;
 use crate::kafka::compiler::{compile, compiler_artifact};
 use crate::kafka::packages::{LIBRDKAFKA, install_python_package};
 
@@ -37,11 +37,11 @@ const TIMEOUT_MS: u32 = 8_000;
 const CALL_MAX: Duration = Duration::from_secs(180);
 
 /// Answers by question. A question begins with its subject, as in `topic orders: leader of partition 0`.
-pub(super) type Answers = BTreeMap<String, String>;
+pub(super) type AnswerMap = BTreeMap<String, String>;
 
 /// What to ask about, beyond what is asked of every cluster.
 #[derive(Debug, Clone, Serialize)]
-pub(super) struct Survey {
+pub(super) struct SurveyScope {
     /// The topics whose replicas, leaders and ISRs must be the same in both clusters.
     pub(super) assigned: BTreeSet<String>,
     /// The topics whose messages must be.
@@ -50,27 +50,27 @@ pub(super) struct Survey {
     pub(super) brokers: Vec<i32>,
 }
 
-pub(super) struct Clients {
+pub(super) struct TwinClients {
     java: ClientProcess,
     librdkafka: ClientProcess,
 }
 
-impl Clients {
+impl TwinClients {
     /// Downloads what is missing, and starts both.
-    pub(super) async fn start(lab: &Lab) -> Result<Self, Failure> {
-        let (folder, shell) = (lab.folder("clients")?, lab.shell().clone());
+    pub(super) async fn start(lab: &InteropLab) -> Result<Self, Failure> {
+        let (folder, shell) = (lab.create_folder("clients")?, lab.shell().clone());
         let prepare = move || commands(&folder, &|line| shell.note(line)).map_err(failed("the twin has no clients"));
-        let [java, librdkafka] = blocking("can't prepare the clients", prepare).await?;
+        let [java, librdkafka] = run_blocking("can't prepare the clients", prepare).await?;
         Ok(Self { java: ClientProcess::spawn(java)?, librdkafka: ClientProcess::spawn(librdkafka)? })
     }
 
     /// Returns `OK`, which a detail may follow, or the name of an error.
     pub(super) async fn send(
         &self,
-        client: Client,
+        client: ClientLibrary,
         bootstrap: &str,
-        user: User,
-        request: &Request,
+        user: RequestUser,
+        request: &TwinRequest,
     ) -> Result<String, Failure> {
         let mut answers = self.call(client, bootstrap, user, json!({ "request": request })).await?;
         let answer = answers.remove("answer").unwrap_or_default();
@@ -84,15 +84,21 @@ impl Clients {
 
     pub(super) async fn survey(
         &self,
-        client: Client,
+        client: ClientLibrary,
         bootstrap: &str,
-        user: User,
-        survey: &Survey,
-    ) -> Result<Answers, Failure> {
+        user: RequestUser,
+        survey: &SurveyScope,
+    ) -> Result<AnswerMap, Failure> {
         self.call(client, bootstrap, user, json!({ "survey": survey })).await
     }
 
-    async fn call(&self, client: Client, bootstrap: &str, user: User, mut call: Value) -> Result<Answers, Failure> {
+    async fn call(
+        &self,
+        client: ClientLibrary,
+        bootstrap: &str,
+        user: RequestUser,
+        mut call: Value,
+    ) -> Result<AnswerMap, Failure> {
         let fields = [
             ("bootstrap", json!(bootstrap)),
             ("user", json!(user.name())),
@@ -100,7 +106,7 @@ impl Clients {
             ("timeout_ms", json!(TIMEOUT_MS)),
         ];
         fields.into_iter().for_each(|(field, value)| call[field] = value);
-        let process = if client == Client::Java { &self.java } else { &self.librdkafka };
+        let process = if client == ClientLibrary::Java { &self.java } else { &self.librdkafka };
         let answered = timeout(CALL_MAX, process.call(call)).await.unwrap_or_else(|_| Err("it hangs".to_owned()));
         answered.map_err(|reason| Failure::failed(format!("the client {client:?} does not answer")).why(reason))
     }
@@ -110,9 +116,9 @@ impl Clients {
 fn commands(folder: &Path, say: &dyn Fn(&str)) -> Result<[Command; 2], String> {
     let java = find_java().ok_or("there is no Java in JAVA_HOME or on the PATH: install Java 17")?;
     let artifacts = [
-        Artifact::new("org.apache.kafka", "kafka-clients", Release::V3_9.version()),
-        Artifact::new("com.fasterxml.jackson.core", "jackson-databind", "2.16.2"),
-        Artifact::new("org.slf4j", "slf4j-nop", "1.7.36"),
+        MavenArtifact::new("org.apache.kafka", "kafka-clients", TestedRelease::V3_9.version()),
+        MavenArtifact::new("com.fasterxml.jackson.core", "jackson-databind", "2.16.2"),
+        MavenArtifact::new("org.slf4j", "slf4j-nop", "1.7.36"),
         compiler_artifact(),
     ];
     let jars = maven_jars("twin-clients", &artifacts, say)?;
@@ -132,14 +138,14 @@ struct ClientProcess {
     replies: Mutex<Lines<BufReader<ChildStdout>>>,
     last_id: Cell<u64>,
     /// Replies that were read while another call was waited for.
-    unclaimed: RefCell<BTreeMap<u64, Answers>>,
+    unclaimed: RefCell<BTreeMap<u64, AnswerMap>>,
     has_arrived: tokio::sync::Notify,
 }
 
 #[derive(Deserialize)]
-struct Reply {
+struct ClientReply {
     id: u64,
-    answers: Answers,
+    answers: AnswerMap,
 }
 
 impl ClientProcess {
@@ -158,7 +164,7 @@ impl ClientProcess {
         })
     }
 
-    async fn call(&self, mut call: Value) -> Result<Answers, String> {
+    async fn call(&self, mut call: Value) -> Result<AnswerMap, String> {
         let id = self.last_id.get() + 1;
         self.last_id.set(id);
         call["id"] = json!(id);
@@ -172,7 +178,7 @@ impl ClientProcess {
                 () = has_arrived => {}
                 line = async { self.replies.lock().await.next_line().await } => {
                     let line = line.map_err(|error| error.to_string())?.ok_or("it has ended")?;
-                    let reply: Reply = serde_json::from_str(&line).map_err(|error| format!("{error}: {line}"))?;
+                    let reply: ClientReply = serde_json::from_str(&line).map_err(|error| format!("{error}: {line}"))?;
                     self.unclaimed.borrow_mut().insert(reply.id, reply.answers);
                     self.has_arrived.notify_waiters();
                 }

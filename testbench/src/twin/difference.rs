@@ -5,13 +5,13 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::clients::Answers;
+use super::clients::AnswerMap;
 
 /// In place of the answer of a cluster that does not have the thing.
 pub(super) const ABSENT: &str = "nothing";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(super) struct Difference {
+pub(super) struct AnswerDifference {
     /// Who has asked: a client, or the operator.
     pub(super) asker: String,
     /// It begins with its subject, as in `topic orders: leader of partition 0`.
@@ -20,7 +20,7 @@ pub(super) struct Difference {
     pub(super) migrated: String,
 }
 
-impl Difference {
+impl AnswerDifference {
     /// `None` if the answers, of which the reference's comes first, are the same.
     pub(super) fn between(asker: &str, question: &str, [reference, migrated]: [&str; 2]) -> Option<Self> {
         (reference != migrated).then(|| Self {
@@ -31,8 +31,8 @@ impl Difference {
         })
     }
 
-    pub(super) fn all_between(asker: &str, answers: [&Answers; 2]) -> Vec<Self> {
-        let questions: BTreeSet<&String> = answers.into_iter().flat_map(Answers::keys).collect();
+    pub(super) fn all_between(asker: &str, answers: [&AnswerMap; 2]) -> Vec<Self> {
+        let questions: BTreeSet<&String> = answers.into_iter().flat_map(AnswerMap::keys).collect();
         let to = |question: &String| answers.map(|it| it.get(question).map_or(ABSENT, String::as_str));
         questions.into_iter().filter_map(|question| Self::between(asker, question, to(question))).collect()
     }
@@ -61,7 +61,7 @@ fn name_in_topics(key: &str) -> &str {
     if key == "message.max.bytes" { "max.message.bytes" } else { key.strip_prefix("log.").unwrap_or(key) }
 }
 
-impl fmt::Display for Difference {
+impl fmt::Display for AnswerDifference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { asker, question, reference, migrated } = self;
         write!(f, "{asker} asks for \"{question}\": {reference} on ZooKeeper, {migrated} in the migrated cluster")
@@ -78,7 +78,7 @@ mod tests {
             |pairs: [(&str, &str); 3]| pairs.map(|(question, answer)| (question.to_owned(), answer.to_owned())).into();
         let reference = answers([("a: same", "1"), ("b: other", "1"), ("c: lost", "1")]);
         let migrated = answers([("a: same", "1"), ("b: other", "2"), ("d: new", "2")]);
-        let found = Difference::all_between("Java", [&reference, &migrated]);
+        let found = AnswerDifference::all_between("Java", [&reference, &migrated]);
         let found: Vec<_> = found.iter().map(|it| (it.subject(), &*it.reference, &*it.migrated)).collect();
         assert_eq!(found, [("b", "1", "2"), ("c", "1", ABSENT), ("d", ABSENT, "2")]);
     }
@@ -92,7 +92,7 @@ mod tests {
             ("retention.ms", "2 from DYNAMIC_TOPIC_CONFIG", "log.retention.ms", false),
         ] {
             let question = format!("topic t: config {config}");
-            let difference = Difference::between("Java", &question, ["1 from DEFAULT_CONFIG", migrated]).unwrap();
+            let difference = AnswerDifference::between("Java", &question, ["1 from DEFAULT_CONFIG", migrated]).unwrap();
             assert_eq!(difference.is_inherited_from(&[diverged.to_owned()].into()), follows, "{migrated}, {diverged}");
         }
     }

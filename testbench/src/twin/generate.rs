@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::history::{BROKERS, Fault, History, Incident, Stage, Step};
-use super::request::{Assignment, Client, PASSWORD, Request, User};
-use super::settings::BrokerSettings;
-use crate::interop::Shape;
-use crate::kafka::Release;
-use crate::seed::Random;
+use super::history::{BROKERS, BrokerFault, HistoryStep, TwinHistory, TwinIncident, TwinStage};
+use super::request::{ClientLibrary, PASSWORD, RequestUser, RequestedReplicas, TwinRequest};
+use super::settings::TwinSettings;
+use crate::interop::SampleConfiguration;
+use crate::kafka::TestedRelease;
+use crate::seed::SeededRandom;
 
 /// Configs of topics, of which the last three are invalid.
 const TOPIC_CONFIGS: [(&str, &str); 13] = [
@@ -40,17 +40,17 @@ const BROKER_CONFIGS: [(&str, &str); 8] = [
 ];
 
 /// The brokers' configs that a request may change. A replacement deletes those that it does not name.
-pub(super) fn broker_configs_changed_by(request: &Request) -> Vec<&'static str> {
+pub(super) fn broker_configs_changed_by(request: &TwinRequest) -> Vec<&'static str> {
     match request {
-        Request::AlterConfig { resource: "BROKER", operation: "REPLACE", .. } => {
+        TwinRequest::AlterConfig { resource: "BROKER", operation: "REPLACE", .. } => {
             BROKER_CONFIGS.map(|(key, _)| key).into()
         }
-        Request::AlterConfig { resource: "BROKER", key, .. } => vec![key],
+        TwinRequest::AlterConfig { resource: "BROKER", key, .. } => vec![key],
         _ => Vec::new(),
     }
 }
 
-/// Bounds for [`Generator::request`]. The requests that change partitions come first, because a fault affects them most.
+/// Bounds for [`HistoryGenerator::request`]. The requests that change partitions come first, because a fault affects them most.
 const OF_PARTITIONS: u32 = 35;
 const ALL_KINDS: u32 = 100;
 
@@ -61,18 +61,23 @@ const MIN_IN_SYNC: &str = "min.insync.replicas";
 const GROUPS: [&str; 2] = ["billing", "audit"];
 const TRANSACTIONAL_IDS: [&str; 2] = ["payments", "refunds"];
 
-pub(super) fn generate_history(seed: u64, shapes: &[Shape], quick: bool, from: Release) -> History {
-    let mut settings = BrokerSettings::draw(seed, shapes);
+pub(super) fn generate_history(
+    seed: u64,
+    shapes: &[SampleConfiguration],
+    quick: bool,
+    from: TestedRelease,
+) -> TwinHistory {
+    let mut settings = TwinSettings::draw(seed, shapes);
     settings.uses_migration_settings &= !from.needs_agent();
     if from.needs_agent() {
         settings.lines.remove(MIN_IN_SYNC);
     }
-    if from == Release::V2_8 {
+    if from == TestedRelease::V2_8 {
         // It does not know the formats in the files of later releases.
         settings.lines.remove("log.message.format.version");
     }
-    let mut generator = Generator {
-        random: Random::of(seed, "steps", 0),
+    let mut generator = HistoryGenerator {
+        random: SeededRandom::of(seed, "steps", 0),
         settings: &settings,
         from,
         steps: Vec::new(),
@@ -82,14 +87,14 @@ pub(super) fn generate_history(seed: u64, shapes: &[Shape], quick: bool, from: R
         numbers: 0,
     };
     generator.fill(quick);
-    History { seed, steps: (1..).zip(generator.steps).collect(), settings, is_whole: true }
+    TwinHistory { seed, steps: (1..).zip(generator.steps).collect(), settings, is_whole: true }
 }
 
-struct Generator<'a> {
-    random: Random,
-    settings: &'a BrokerSettings,
-    from: Release,
-    steps: Vec<Step>,
+struct HistoryGenerator<'a> {
+    random: SeededRandom,
+    settings: &'a TwinSettings,
+    from: TestedRelease,
+    steps: Vec<HistoryStep>,
     /// The topics that were created with their replicas, each with its numbers of partitions and of replicas.
     assigned: BTreeMap<String, (u32, usize)>,
     /// The topics whose replicas a controller has placed.
@@ -99,7 +104,7 @@ struct Generator<'a> {
     numbers: u64,
 }
 
-impl Generator<'_> {
+impl HistoryGenerator<'_> {
     fn pick_config<const N: usize>(
         &mut self,
         configs: [(&'static str, &'static str); N],
@@ -113,19 +118,19 @@ impl Generator<'_> {
     fn fill(&mut self, quick: bool) {
         for _ in 0..2 {
             let topic = self.new_name("assigned");
-            let assignment = self.assignment(3, 2);
-            self.push_request(User::Anonymous, Request::creation(&topic, assignment));
+            let assignment = self.draw_assignment(3, 2);
+            self.push_request(RequestUser::Anonymous, TwinRequest::creation(&topic, assignment));
             let produce = self.produce(topic);
-            self.push_request(User::Anonymous, produce);
+            self.push_request(RequestUser::Anonymous, produce);
         }
-        let last = if quick { Stage::Finalized } else { Stage::Upgraded };
-        let rolls_back = !quick && self.random.percent(20);
-        let mut rollback_at = rolls_back.then(|| Stage::DualWrite(self.random.pick([0, 0, 1, BROKERS])));
-        let mut stage = Stage::ZooKeeper;
+        let last = if quick { TwinStage::Finalized } else { TwinStage::Upgraded };
+        let rolls_back = !quick && self.random.draw_chance(20);
+        let mut rollback_at = rolls_back.then(|| TwinStage::DualWrite(self.random.pick([0, 0, 1, BROKERS])));
+        let mut stage = TwinStage::ZooKeeper;
         loop {
             // Most of it happens while our controllers govern.
-            let is_ours = (Stage::TAKEN_OVER..=Stage::Finalized).contains(&stage);
-            let count = self.random.below(if is_ours && !quick { 7 } else { 3 }) + 1;
+            let is_ours = (TwinStage::TAKEN_OVER..=TwinStage::Finalized).contains(&stage);
+            let count = self.random.draw_below(if is_ours && !quick { 7 } else { 3 }) + 1;
             (0..count).for_each(|_| self.push_activity(ALL_KINDS));
             let fault_percent = if quick {
                 15
@@ -134,80 +139,90 @@ impl Generator<'_> {
             } else {
                 20
             };
-            if self.random.percent(fault_percent) {
+            if self.random.draw_chance(fault_percent) {
                 self.push_fault();
             }
             if stage == last {
-                return self.steps.push(Step::Heal);
+                return self.steps.push(HistoryStep::Heal);
             } else if rollback_at.take_if(|at| *at == stage).is_some() {
-                self.steps.push(Step::RollBack { without_controller: self.random.percent(40) });
-                stage = Stage::ZooKeeper;
+                self.steps.push(HistoryStep::RollBack { without_controller: self.random.draw_chance(40) });
+                stage = TwinStage::ZooKeeper;
                 continue;
-            } else if stage == Stage::Prepared && !quick && self.random.percent(15) {
-                self.steps.push(Step::Trial);
+            } else if stage == TwinStage::Prepared && !quick && self.random.draw_chance(15) {
+                self.steps.push(HistoryStep::Trial);
             }
-            self.steps.push(Step::Advance);
+            self.steps.push(HistoryStep::Advance);
             stage = stage.next();
         }
     }
 
     fn push_fault(&mut self) {
-        let broker = self.broker();
-        if self.random.percent(40) {
-            return self.steps.push(Step::Incident(self.random.pick([
-                Incident::PowerCut(broker),
-                Incident::UnseenPowerCut(broker),
-                Incident::NewController,
-                Incident::ForcedElection,
-                Incident::ExpiredSessions,
-                Incident::ControllersCutOff(broker),
+        let broker = self.draw_broker();
+        if self.random.draw_chance(40) {
+            return self.steps.push(HistoryStep::Incident(self.random.pick([
+                TwinIncident::PowerCut(broker),
+                TwinIncident::UnseenPowerCut(broker),
+                TwinIncident::NewController,
+                TwinIncident::ForcedElection,
+                TwinIncident::ExpiredSessions,
+                TwinIncident::ControllersCutOff(broker),
             ])));
         }
         let fault = self.random.pick([
-            Fault::Stopped,
-            Fault::Killed,
-            Fault::Emptied,
-            Fault::Paused,
-            Fault::CutOffFromZooKeeper,
-            Fault::CutOffOneWay,
-            Fault::FailedDisk,
+            BrokerFault::Stopped,
+            BrokerFault::Killed,
+            BrokerFault::Emptied,
+            BrokerFault::Paused,
+            BrokerFault::CutOffFromZooKeeper,
+            BrokerFault::CutOffOneWay,
+            BrokerFault::FailedDisk,
         ]);
-        self.steps.push(Step::Begin(broker, fault));
-        for _ in 0..self.random.below(4) + 2 {
+        self.steps.push(HistoryStep::Begin(broker, fault));
+        for _ in 0..self.random.draw_below(4) + 2 {
             let kinds = self.random.pick([OF_PARTITIONS, ALL_KINDS]);
             self.push_activity(kinds);
         }
-        if self.random.percent(75) {
-            self.steps.push(Step::Heal);
+        if self.random.draw_chance(75) {
+            self.steps.push(HistoryStep::Heal);
         }
     }
 
     fn push_activity(&mut self, kinds: u32) {
-        if self.random.percent(6) {
+        if self.random.draw_chance(6) {
             let request = self.request_of_old_tool();
             self.expect_success(&request);
-            return self.steps.push(Step::OldTool(request));
+            return self.steps.push(HistoryStep::OldTool(request));
         }
         let user = match self.settings.is_secured {
-            true => self.random.pick([User::Anonymous, User::Admin, User::Admin, User::Alice, User::Alice, User::Bob]),
-            false => User::Anonymous,
+            true => self.random.pick([
+                RequestUser::Anonymous,
+                RequestUser::Admin,
+                RequestUser::Admin,
+                RequestUser::Alice,
+                RequestUser::Alice,
+                RequestUser::Bob,
+            ]),
+            false => RequestUser::Anonymous,
         };
         let request = self.request(kinds);
         self.push_request(user, request);
     }
 
-    fn push_request(&mut self, user: User, request: Request) {
-        if user != User::Bob {
+    fn push_request(&mut self, user: RequestUser, request: TwinRequest) {
+        if user != RequestUser::Bob {
             self.expect_success(&request);
         }
-        let client =
-            if request.is_only_in_java() || self.random.percent(50) { Client::Java } else { Client::Librdkafka };
-        self.steps.push(Step::Request(client, user, request));
+        let client = if request.is_only_in_java() || self.random.draw_chance(50) {
+            ClientLibrary::Java
+        } else {
+            ClientLibrary::Librdkafka
+        };
+        self.steps.push(HistoryStep::Request(client, user, request));
     }
 
-    fn expect_success(&mut self, request: &Request) {
+    fn expect_success(&mut self, request: &TwinRequest) {
         match request {
-            Request::CreateTopic { topic, assignment, validate_only: false, configs, .. } => {
+            TwinRequest::CreateTopic { topic, assignment, validate_only: false, configs, .. } => {
                 let is_valid = configs.iter().all(|(key, value)| !TOPIC_CONFIGS[10..].contains(&(key, value)));
                 match u32::try_from(assignment.len()) {
                     _ if !is_valid => {}
@@ -217,12 +232,12 @@ impl Generator<'_> {
                     _ => self.placed.push(topic.clone()),
                 }
             }
-            Request::DeleteTopic { topic } if self.settings.deletes_topics() => {
+            TwinRequest::DeleteTopic { topic } if self.settings.deletes_topics() => {
                 self.assigned.remove(topic);
                 self.placed.retain(|it| it != topic);
                 self.deleted.push(topic.clone());
             }
-            Request::AddPartitions { topic, total, .. } => {
+            TwinRequest::AddPartitions { topic, total, .. } => {
                 self.assigned.entry(topic.clone()).and_modify(|(partitions, _)| *partitions = *total.max(partitions));
             }
             _ => {}
@@ -230,104 +245,118 @@ impl Generator<'_> {
     }
 
     /// Draws one of the first `kinds` of a hundred.
-    fn request(&mut self, kinds: u32) -> Request {
-        let (topic, partitions) = self.assigned_topic();
-        let partition = self.random.below(partitions).cast_signed();
-        match self.random.below(kinds) {
+    fn request(&mut self, kinds: u32) -> TwinRequest {
+        let (topic, partitions) = self.draw_assigned_topic();
+        let partition = self.random.draw_below(partitions).cast_signed();
+        match self.random.draw_below(kinds) {
             _ if self.assigned.len() < 2 => self.create_topic(),
             0..14 => self.create_topic(),
-            14..19 => Request::DeleteTopic { topic: self.any_topic() },
+            14..19 => TwinRequest::DeleteTopic { topic: self.draw_topic() },
             19..24 => self.add_partitions(topic, partitions),
             24..31 => {
-                let count = if self.random.percent(10) { 0 } else { self.random.below(3) + 1 };
-                Request::Reassign { topic, partition, replicas: self.replicas(count) }
+                let count = if self.random.draw_chance(10) { 0 } else { self.random.draw_below(3) + 1 };
+                TwinRequest::Reassign { topic, partition, replicas: self.draw_replicas(count) }
             }
-            31..35 => Request::ElectLeader { topic, partition, unclean: self.random.percent(40) },
-            35..37 => Request::DeleteRecords { topic, partition, before: self.random.pick([-1, 1, 1000]) },
+            31..35 => TwinRequest::ElectLeader { topic, partition, unclean: self.random.draw_chance(40) },
+            35..37 => TwinRequest::DeleteRecords { topic, partition, before: self.random.pick([-1, 1, 1000]) },
             37..47 => self.alter_topic_config(),
             47..52 => self.alter_broker_config(),
             52..57 => self.alter_acl(topic),
             57..61 => self.alter_quota(),
-            61..65 => Request::AlterPassword {
+            61..65 => TwinRequest::AlterPassword {
                 user: self.random.pick(["alice", "bob", "carol", "carol"]),
                 mechanism: self.random.pick(["SCRAM_SHA_256", "SCRAM_SHA_512"]),
                 iterations: self.random.pick([4096, 4096, 8192, 100]),
                 password: self.random.pick([Some(PASSWORD), Some(PASSWORD), Some("another"), None]),
             },
-            65..67 => Request::CreateToken {},
-            67..69 => Request::AlterTokens { expire: self.random.percent(50) },
+            65..67 => TwinRequest::CreateToken {},
+            67..69 => TwinRequest::AlterTokens { expire: self.random.draw_chance(50) },
             69..73 if self.settings.creates_topics() => {
                 let topic = self.new_name("automatic");
                 self.placed.push(topic.clone());
                 self.produce(topic)
             }
             69..90 => {
-                let topic = self.any_topic();
+                let topic = self.draw_topic();
                 self.produce(topic)
             }
-            90 => Request::FenceProducer { transactional_id: self.random.pick(TRANSACTIONAL_IDS) },
-            91..96 => Request::Consume { group: self.random.pick(GROUPS), topic },
+            90 => TwinRequest::FenceProducer { transactional_id: self.random.pick(TRANSACTIONAL_IDS) },
+            91..96 => TwinRequest::Consume { group: self.random.pick(GROUPS), topic },
             96..99 => {
                 let (group, offset) = (self.random.pick(GROUPS), self.random.pick([Some(0), Some(0), None]));
-                Request::AlterOffset { group, topic, partition, offset }
+                TwinRequest::AlterOffset { group, topic, partition, offset }
             }
-            _ => Request::DeleteGroup { group: self.random.pick(GROUPS) },
+            _ => TwinRequest::DeleteGroup { group: self.random.pick(GROUPS) },
         }
     }
 
-    fn request_of_old_tool(&mut self) -> Request {
-        let (topic, _) = self.assigned_topic();
-        match self.random.below(4) {
-            0 => Request::creation(&self.new_name("assigned"), self.assignment(2, 2)),
-            1 => Request::DeleteTopic { topic },
-            2 => Request::Reassign { topic, partition: 0, replicas: self.replicas(2) },
+    fn request_of_old_tool(&mut self) -> TwinRequest {
+        let (topic, _) = self.draw_assigned_topic();
+        match self.random.draw_below(4) {
+            0 => TwinRequest::creation(&self.new_name("assigned"), self.draw_assignment(2, 2)),
+            1 => TwinRequest::DeleteTopic { topic },
+            2 => TwinRequest::Reassign { topic, partition: 0, replicas: self.draw_replicas(2) },
             _ => {
                 let (key, value) =
                     self.random.pick([("retention.ms", Some("7200000")), ("segment.ms", Some("3600000"))]);
-                Request::AlterConfig { resource: "TOPIC", name: topic, operation: "REPLACE", key, value }
+                TwinRequest::AlterConfig { resource: "TOPIC", name: topic, operation: "REPLACE", key, value }
             }
         }
     }
 
-    fn create_topic(&mut self) -> Request {
+    fn create_topic(&mut self) -> TwinRequest {
         let configs = (0..self.random.pick([0, 0, 1, 2])).map(|_| self.pick_config(TOPIC_CONFIGS)).collect();
-        let validate_only = self.random.percent(10);
-        if self.random.percent(35) {
+        let validate_only = self.random.draw_chance(10);
+        if self.random.draw_chance(35) {
             let partitions = self.random.pick([None, None, Some(1), Some(3)]);
             let replication_factor = self.random.pick([None, None, None, Some(2), Some(3), Some(4)]);
             let (topic, assignment) = (self.new_name("placed"), Vec::new());
-            return Request::CreateTopic { topic, assignment, partitions, replication_factor, configs, validate_only };
+            return TwinRequest::CreateTopic {
+                topic,
+                assignment,
+                partitions,
+                replication_factor,
+                configs,
+                validate_only,
+            };
         }
-        let topic = match self.random.below(10) {
-            0 => self.assigned_topic().0,
+        let topic = match self.random.draw_below(10) {
+            0 => self.draw_assigned_topic().0,
             1..4 => self.deleted.pop().unwrap_or_else(|| self.new_name("assigned")),
             _ => self.new_name("assigned"),
         };
-        let (partitions, factor) = (self.random.below(3) + 1, self.random.pick([1, 2, 2, 3, 3]));
-        let assignment = self.assignment(partitions, factor);
-        Request::CreateTopic { topic, assignment, partitions: None, replication_factor: None, configs, validate_only }
+        let (partitions, factor) = (self.random.draw_below(3) + 1, self.random.pick([1, 2, 2, 3, 3]));
+        let assignment = self.draw_assignment(partitions, factor);
+        TwinRequest::CreateTopic {
+            topic,
+            assignment,
+            partitions: None,
+            replication_factor: None,
+            configs,
+            validate_only,
+        }
     }
 
-    fn add_partitions(&mut self, topic: String, partitions: u32) -> Request {
-        match self.random.below(10) {
-            0 => Request::AddPartitions { topic, total: partitions, assignment: Vec::new() },
+    fn add_partitions(&mut self, topic: String, partitions: u32) -> TwinRequest {
+        match self.random.draw_below(10) {
+            0 => TwinRequest::AddPartitions { topic, total: partitions, assignment: Vec::new() },
             1..4 => match self.placed.last() {
-                Some(topic) => Request::AddPartitions { topic: topic.clone(), total: 4, assignment: Vec::new() },
-                None => Request::AddPartitions { topic: "missing".to_owned(), total: 2, assignment: Vec::new() },
+                Some(topic) => TwinRequest::AddPartitions { topic: topic.clone(), total: 4, assignment: Vec::new() },
+                None => TwinRequest::AddPartitions { topic: "missing".to_owned(), total: 2, assignment: Vec::new() },
             },
             _ => {
                 let factor = self.assigned.get(&topic).map_or(1, |(_, factor)| *factor);
-                let replicas = self.replicas(3).into_iter().take(factor).collect();
-                Request::AddPartitions { topic, total: partitions + 1, assignment: vec![replicas] }
+                let replicas = self.draw_replicas(3).into_iter().take(factor).collect();
+                TwinRequest::AddPartitions { topic, total: partitions + 1, assignment: vec![replicas] }
             }
         }
     }
 
-    fn alter_topic_config(&mut self) -> Request {
+    fn alter_topic_config(&mut self) -> TwinRequest {
         let (key, value) = self.pick_config(TOPIC_CONFIGS);
         let operation = self.random.pick(["SET", "SET", "SET", "DELETE", "REPLACE", "APPEND", "SUBTRACT"]);
-        let name = if self.random.percent(5) { "missing".to_owned() } else { self.any_topic() };
-        Request::AlterConfig {
+        let name = if self.random.draw_chance(5) { "missing".to_owned() } else { self.draw_topic() };
+        TwinRequest::AlterConfig {
             resource: "TOPIC",
             name,
             operation,
@@ -336,14 +365,14 @@ impl Generator<'_> {
         }
     }
 
-    fn alter_broker_config(&mut self) -> Request {
+    fn alter_broker_config(&mut self) -> TwinRequest {
         let (key, value) = self.pick_config(BROKER_CONFIGS);
         let operation = self.random.pick(["SET", "SET", "SET", "DELETE", "REPLACE"]);
         // A controller acts on the value of the broker that it runs in, and each cluster elects another one.
         let is_default =
-            key.starts_with("unclean") || self.random.percent(if key.ends_with("password") { 10 } else { 60 });
-        let name = if is_default { String::new() } else { self.broker().to_string() };
-        Request::AlterConfig {
+            key.starts_with("unclean") || self.random.draw_chance(if key.ends_with("password") { 10 } else { 60 });
+        let name = if is_default { String::new() } else { self.draw_broker().to_string() };
+        TwinRequest::AlterConfig {
             resource: "BROKER",
             name,
             operation,
@@ -352,15 +381,15 @@ impl Generator<'_> {
         }
     }
 
-    fn alter_acl(&mut self, topic: String) -> Request {
-        let (resource, name, pattern) = match self.random.below(5) {
+    fn alter_acl(&mut self, topic: String) -> TwinRequest {
+        let (resource, name, pattern) = match self.random.draw_below(5) {
             0 | 1 => ("TOPIC", topic, "LITERAL"),
             2 => ("TOPIC", "assigned".to_owned(), "PREFIXED"),
             3 => ("TOPIC", "*".to_owned(), "LITERAL"),
             _ => ("CLUSTER", "kafka-cluster".to_owned(), "LITERAL"),
         };
-        Request::AlterAcl {
-            remove: self.random.percent(25),
+        TwinRequest::AlterAcl {
+            remove: self.random.draw_chance(25),
             resource,
             name,
             pattern,
@@ -379,7 +408,7 @@ impl Generator<'_> {
         }
     }
 
-    fn alter_quota(&mut self) -> Request {
+    fn alter_quota(&mut self) -> TwinRequest {
         let (entity, name) = self.random.pick([
             ("user", Some("alice")),
             ("user", Some("CN=ann, OU=ops")),
@@ -393,15 +422,15 @@ impl Generator<'_> {
         // A negative quota may be set in only one of the clusters, so it must not apply to the history's own clients.
         let unusual = if matches!(name, None | Some("alice")) { "4000000" } else { "-1" };
         let value = self.random.pick([Some("5000000"), Some("5000000"), Some(unusual), None]);
-        Request::AlterQuota { entity, name, key, value }
+        TwinRequest::AlterQuota { entity, name, key, value }
     }
 
-    fn produce(&mut self, topic: String) -> Request {
+    fn produce(&mut self, topic: String) -> TwinRequest {
         let partition =
-            self.random.below(self.assigned.get(&topic).map_or(1, |(partitions, _)| *partitions)).cast_signed();
-        let messages = (0..=self.random.below(3)).map(|_| self.new_number()).collect();
-        let transactional_id = self.random.percent(30).then(|| self.random.pick(TRANSACTIONAL_IDS));
-        Request::Produce { topic, partition, messages, transactional_id, abort: self.random.percent(25) }
+            self.random.draw_below(self.assigned.get(&topic).map_or(1, |(partitions, _)| *partitions)).cast_signed();
+        let messages = (0..=self.random.draw_below(3)).map(|_| self.new_number()).collect();
+        let transactional_id = self.random.draw_chance(30).then(|| self.random.pick(TRANSACTIONAL_IDS));
+        TwinRequest::Produce { topic, partition, messages, transactional_id, abort: self.random.draw_chance(25) }
     }
 
     fn new_number(&mut self) -> u64 {
@@ -413,32 +442,32 @@ impl Generator<'_> {
         format!("{kind}-{}", self.new_number())
     }
 
-    fn broker(&mut self) -> i32 {
-        self.random.below(BROKERS.cast_unsigned()).cast_signed()
+    fn draw_broker(&mut self) -> i32 {
+        self.random.draw_below(BROKERS.cast_unsigned()).cast_signed()
     }
 
-    fn replicas(&mut self, count: u32) -> Vec<i32> {
+    fn draw_replicas(&mut self, count: u32) -> Vec<i32> {
         let mut brokers: Vec<_> = (0..BROKERS).collect();
         self.random.shuffle(&mut brokers);
         brokers.into_iter().take(count as usize).collect()
     }
 
-    fn assignment(&mut self, partitions: u32, factor: u32) -> Assignment {
-        (0..partitions).map(|_| self.replicas(factor)).collect()
+    fn draw_assignment(&mut self, partitions: u32, factor: u32) -> RequestedReplicas {
+        (0..partitions).map(|_| self.draw_replicas(factor)).collect()
     }
 
-    fn assigned_topic(&mut self) -> (String, u32) {
+    fn draw_assigned_topic(&mut self) -> (String, u32) {
         let mut topics: Vec<_> =
             self.assigned.iter().map(|(topic, (partitions, _))| (topic.clone(), *partitions)).collect();
         self.random.shuffle(&mut topics);
         topics.pop().unwrap_or_else(|| ("missing".to_owned(), 1))
     }
 
-    fn any_topic(&mut self) -> String {
+    fn draw_topic(&mut self) -> String {
         self.random.shuffle(&mut self.placed);
         match self.placed.last() {
-            Some(topic) if self.random.percent(20) => topic.clone(),
-            _ => self.assigned_topic().0,
+            Some(topic) if self.random.draw_chance(20) => topic.clone(),
+            _ => self.draw_assigned_topic().0,
         }
     }
 }
@@ -448,35 +477,35 @@ mod on_files {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::interop::shapes;
+    use crate::interop::load_configurations;
 
     #[test]
     fn a_seed_determines_its_history() {
-        let shapes = shapes().unwrap();
+        let shapes = load_configurations().unwrap();
         assert_eq!(
-            generate_history(1, &shapes, false, Release::V3_9),
-            generate_history(1, &shapes, false, Release::V3_9)
+            generate_history(1, &shapes, false, TestedRelease::V3_9),
+            generate_history(1, &shapes, false, TestedRelease::V3_9)
         );
         assert_ne!(
-            generate_history(1, &shapes, false, Release::V3_9).steps,
-            generate_history(2, &shapes, false, Release::V3_9).steps
+            generate_history(1, &shapes, false, TestedRelease::V3_9).steps,
+            generate_history(2, &shapes, false, TestedRelease::V3_9).steps
         );
     }
 
     #[test]
     fn fifty_histories_have_every_kind_of_step_and_each_reaches_kafka_4() {
-        let (shapes, mut kinds) = (shapes().unwrap(), BTreeSet::new());
+        let (shapes, mut kinds) = (load_configurations().unwrap(), BTreeSet::new());
         for seed in 1..=50 {
-            let mut stage = Stage::ZooKeeper;
-            for (_, step) in generate_history(seed, &shapes, false, Release::V3_9).steps {
+            let mut stage = TwinStage::ZooKeeper;
+            for (_, step) in generate_history(seed, &shapes, false, TestedRelease::V3_9).steps {
                 kinds.insert(step.kind());
                 stage = match step {
-                    Step::Advance => stage.next(),
-                    Step::RollBack { .. } => Stage::ZooKeeper,
+                    HistoryStep::Advance => stage.next(),
+                    HistoryStep::RollBack { .. } => TwinStage::ZooKeeper,
                     _ => stage,
                 };
             }
-            assert_eq!(stage, Stage::Upgraded, "seed {seed}");
+            assert_eq!(stage, TwinStage::Upgraded, "seed {seed}");
         }
         let count = |group| kinds.iter().filter(|(of, _)| *of == group).count();
         assert_eq!(["requests", "old tools", "faults", "operator"].map(count), [17, 4, 13, 4], "{kinds:?}");

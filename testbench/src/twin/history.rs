@@ -2,23 +2,23 @@
 
 use std::fmt;
 
-use super::request::{Client, Request, User};
-use super::settings::BrokerSettings;
+use super::request::{ClientLibrary, RequestUser, TwinRequest};
+use super::settings::TwinSettings;
 
 /// The number of brokers in each cluster, with ids from 0.
 pub(super) const BROKERS: i32 = 3;
 
 /// Everything that a seed determines.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct History {
+pub(super) struct TwinHistory {
     pub(super) seed: u64,
-    pub(super) settings: BrokerSettings,
+    pub(super) settings: TwinSettings,
     /// Each with its number in the whole history, from 1.
-    pub(super) steps: Vec<(usize, Step)>,
+    pub(super) steps: Vec<(usize, HistoryStep)>,
     pub(super) is_whole: bool,
 }
 
-impl History {
+impl TwinHistory {
     /// The same with only the steps of these numbers.
     pub(super) fn only(&self, numbers: &[usize]) -> Self {
         let steps = self.steps.iter().filter(|(number, _)| numbers.contains(number)).cloned().collect();
@@ -28,7 +28,7 @@ impl History {
 
 /// How far the migrated cluster has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Stage {
+pub(super) enum TwinStage {
     ZooKeeper,
     /// The controllers run, and wait for `go`, or for the brokers to get migration settings.
     Prepared,
@@ -41,7 +41,7 @@ pub(super) enum Stage {
     Upgraded,
 }
 
-impl Stage {
+impl TwinStage {
     pub(super) const TAKEN_OVER: Self = Self::DualWrite(0);
     pub(super) const FIRST_RESTART: Self = Self::DualWrite(1);
 
@@ -63,15 +63,15 @@ impl Stage {
 
 /// One thing that happens. A step that makes no sense at its stage is counted as skipped.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Step {
-    Request(Client, User, Request),
+pub(super) enum HistoryStep {
+    Request(ClientLibrary, RequestUser, TwinRequest),
     /// A tool writes a request into ZooKeeper, as Kafka's scripts did with `--zookeeper`.
-    OldTool(Request),
-    /// A broker has a fault until [`Step::Heal`], or until the next one begins.
-    Begin(i32, Fault),
+    OldTool(TwinRequest),
+    /// A broker has a fault until [`HistoryStep::Heal`], or until the next one begins.
+    Begin(i32, BrokerFault),
     Heal,
     /// Something that is over at the end of its step.
-    Incident(Incident),
+    Incident(TwinIncident),
     /// The migrated cluster goes on to its next stage. A fault lasts through that, unless the program refuses.
     Advance,
     /// `go --trial`.
@@ -84,7 +84,7 @@ pub(super) enum Step {
 
 /// What can be wrong with a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fault {
+pub(super) enum BrokerFault {
     Stopped,
     Killed,
     /// Killed, and back without its replicas.
@@ -99,7 +99,7 @@ pub(super) enum Fault {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Incident {
+pub(super) enum TwinIncident {
     /// This broker loses power and the end of its logs, and starts again.
     PowerCut(i32),
     /// The same while the migrated cluster has no controller.
@@ -114,17 +114,17 @@ pub(super) enum Incident {
     ControllersCutOff(i32),
 }
 
-impl Step {
+impl HistoryStep {
     /// Whether later steps would happen at another stage without it.
     pub(super) fn changes_stage(&self) -> bool {
         matches!(self, Self::Advance | Self::RollBack { .. })
     }
 
     /// The stage of the migrated cluster after this step.
-    pub(super) fn stage_after(&self, before: Stage) -> Stage {
+    pub(super) fn stage_after(&self, before: TwinStage) -> TwinStage {
         match (self, before) {
             (Self::Advance, _) => before.next(),
-            (Self::RollBack { .. }, Stage::DualWrite(_)) => Stage::ZooKeeper,
+            (Self::RollBack { .. }, TwinStage::DualWrite(_)) => TwinStage::ZooKeeper,
             _ => before,
         }
     }

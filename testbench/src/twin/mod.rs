@@ -2,7 +2,7 @@
 //!
 //! Two real clusters start from the same files. The *reference* stays on ZooKeeper, and the *migrated* one goes through
 //! every stage up to Kafka 4. Both get the same requests and faults, and after each step two clients ask both the same
-//! questions. Every difference fails the history, unless [`explained`] has it.
+//! questions. Every difference fails the history, unless [`announced_differences`] has it.
 //!
 //! - [`history`] and [`request`] say what can happen; [`generate`] and [`settings`] draw it from a seed;
 //! - [`pair`] does it to two [`side`]s, with [`faults`], [`stages`] and [`clients`]; [`answers`], [`difference`], [`broker_view`] and
@@ -10,11 +10,11 @@
 //! - [`shrink`] finds the steps that matter, and [`report`] adds up.
 
 mod access;
+mod announced_differences;
 mod answers;
 mod broker_view;
 mod clients;
 mod difference;
-mod explained;
 mod faults;
 mod generate;
 mod history;
@@ -32,14 +32,14 @@ use controller::failure::Failure;
 use futures::{StreamExt as _, stream};
 use zk2kraft::cli::Shell;
 
-use self::clients::Clients;
-pub(crate) use self::explained::differences_as_markdown;
-use self::history::{History, Stage};
-use self::pair::{Pair, Stop};
-use self::report::{FailedHistory, Tally, TwinReport};
-use crate::harness::Run;
-use crate::interop::{Lab, shapes};
-use crate::kafka::Release;
+pub(crate) use self::announced_differences::differences_as_markdown;
+use self::clients::TwinClients;
+use self::history::{TwinHistory, TwinStage};
+use self::pair::{ClusterPair, StopCause};
+use self::report::{EventTally, FailedHistory, TwinReport};
+use crate::harness::ScenarioRun;
+use crate::interop::{InteropLab, load_configurations};
+use crate::kafka::TestedRelease;
 
 /// The options of `cargo xtask twin`.
 pub(crate) struct TwinOptions {
@@ -52,7 +52,7 @@ pub(crate) struct TwinOptions {
     pub(crate) replays_max: usize,
     pub(crate) quick: bool,
     /// The release of the brokers on ZooKeeper.
-    pub(crate) from: Release,
+    pub(crate) from: TestedRelease,
     pub(crate) program: PathBuf,
 }
 
@@ -61,15 +61,15 @@ pub(crate) struct TwinOptions {
 /// # Errors
 /// A step does not exist, or a client or a release of Kafka can't be had. What goes wrong within a history is in the report.
 pub(crate) async fn run(options: &TwinOptions, shell: &Shell) -> Result<TwinReport, Failure> {
-    let shapes = shapes()?;
+    let shapes = load_configurations()?;
     let generate = |seed| generate::generate_history(seed, &shapes, options.quick, options.from);
     let count = generate(options.first_seed).steps.len();
     if let Some(unknown) = options.steps.iter().flatten().find(|number| !(1..=count).contains(*number)) {
         return Err(Failure::usage(format!("this history has no step {unknown}, only 1 to {count}"))
             .next("see its steps with --list in place of --steps"));
     }
-    let lab = Lab::new(shell)?;
-    let twin = Twin { options, shell, clients: Clients::start(&lab).await? };
+    let lab = InteropLab::new(shell)?;
+    let twin = TwinRun { options, shell, clients: TwinClients::start(&lab).await? };
     let history = |seed| match &options.steps {
         Some(numbers) => generate(seed).only(numbers),
         None => generate(seed),
@@ -101,8 +101,8 @@ pub(crate) async fn run(options: &TwinOptions, shell: &Shell) -> Result<TwinRepo
 ///
 /// # Errors
 /// `testbench/configurations` can't be read.
-pub(crate) fn describe_history(seed: u64, quick: bool, from: Release) -> Result<Vec<String>, Failure> {
-    let History { settings, steps, .. } = generate::generate_history(seed, &shapes()?, quick, from);
+pub(crate) fn describe_history(seed: u64, quick: bool, from: TestedRelease) -> Result<Vec<String>, Failure> {
+    let TwinHistory { settings, steps, .. } = generate::generate_history(seed, &load_configurations()?, quick, from);
     let lines = settings.lines.iter().map(|(key, value)| format!("{key}={value}"));
     let head = format!(
         "configuration: {}; access control: {}; racks: {}; migration settings: {}; banned host: {}; ACL with a host: {}; \
@@ -118,7 +118,7 @@ pub(crate) fn describe_history(seed: u64, quick: bool, from: Release) -> Result<
         settings.has_builder,
         settings.zookeeper.version()
     );
-    let mut stage = Stage::ZooKeeper;
+    let mut stage = TwinStage::ZooKeeper;
     let steps = steps.iter().map(|(number, step)| {
         let line = format!("{number:3} {:12} {step:?}", format!("{stage:?}"));
         stage = step.stage_after(stage);
@@ -127,27 +127,29 @@ pub(crate) fn describe_history(seed: u64, quick: bool, from: Release) -> Result<
     Ok([head].into_iter().chain(lines).chain(steps).collect())
 }
 
-struct Twin<'a> {
+struct TwinRun<'a> {
     options: &'a TwinOptions,
     shell: &'a Shell,
-    clients: Clients,
+    clients: TwinClients,
 }
 
-impl Twin<'_> {
-    async fn play(&self, history: &History) -> Result<(Tally, Option<FailedHistory>), Failure> {
+impl TwinRun<'_> {
+    async fn play(&self, history: &TwinHistory) -> Result<(EventTally, Option<FailedHistory>), Failure> {
         let TwinOptions { program, quick, from, .. } = self.options;
         let start = |name| {
-            Ok::<_, Failure>(Run::new(Lab::new(self.shell)?, name, program, *quick)?.starting_from(*from).quiet())
+            Ok::<_, Failure>(
+                ScenarioRun::new(InteropLab::new(self.shell)?, name, program, *quick)?.starting_from(*from).quiet(),
+            )
         };
         let runs = [start("reference")?, start("migrated")?];
-        let (mut tally, mut step) = (Tally::default(), 0);
+        let (mut tally, mut step) = (EventTally::default(), 0);
         let played = async {
-            let mut pair = Pair::start(&runs, &history.settings, &self.clients, &mut tally).await?;
+            let mut pair = ClusterPair::start(&runs, &history.settings, &self.clients, &mut tally).await?;
             for (number, next) in &history.steps {
                 step = *number;
                 pair.take_step(*number, next).await?;
             }
-            Ok::<_, Stop>(())
+            Ok::<_, StopCause>(())
         };
         let stop = played.await.err();
         let (seed, seconds) = (history.seed, runs[0].seconds());
@@ -155,7 +157,7 @@ impl Twin<'_> {
             self.shell.note(format_args!("seed {seed}: {} steps hold, in {seconds:.0} s", history.steps.len()));
             return Ok((tally, None));
         };
-        let keep = |(run, name): (&Run, &str)| run.keep_folder(&format!("twin-{seed}-{name}")).ok();
+        let keep = |(run, name): (&ScenarioRun, &str)| run.keep_folder(&format!("twin-{seed}-{name}")).ok();
         let logs = runs.iter().zip(["reference", "migrated"]).filter_map(keep).collect();
         let failure = FailedHistory::new(history, step, stop, logs, replay_command(history, self.options));
         failure.lines().iter().for_each(|line| self.shell.note(line));
@@ -163,9 +165,10 @@ impl Twin<'_> {
     }
 }
 
-fn replay_command(history: &History, options: &TwinOptions) -> String {
+fn replay_command(history: &TwinHistory, options: &TwinOptions) -> String {
     let numbers: Vec<_> = history.steps.iter().map(|(number, _)| number.to_string()).collect();
     let steps = if history.is_whole { String::new() } else { format!(" --steps {}", numbers.join(",")) };
-    let from = if options.from == Release::V3_9 { String::new() } else { format!(" --from {}", options.from.line()) };
+    let from =
+        if options.from == TestedRelease::V3_9 { String::new() } else { format!(" --from {}", options.from.line()) };
     format!("cargo xtask twin{from} --seed {}{steps}{}", history.seed, if options.quick { " --quick" } else { "" })
 }

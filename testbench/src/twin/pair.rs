@@ -13,19 +13,19 @@ use store_zk::client::ZkOp;
 use tokio::time::{Instant, sleep};
 
 use super::access::{IdleLogin, THROTTLED_CLIENT, THROTTLED_TOPICS, denial_of_a_host, exceed_quota, find_granted};
-use super::answers::{AnswerPair, Effect};
+use super::announced_differences::{DifferenceContext, explain};
+use super::answers::{AnswerPair, RequestEffect};
 use super::broker_view::quotas_in_effect;
-use super::clients::{Clients, Survey};
-use super::difference::Difference;
-use super::explained::{Circumstances, explain};
+use super::clients::{SurveyScope, TwinClients};
+use super::difference::AnswerDifference;
 use super::generate::broker_configs_changed_by;
-use super::history::{BROKERS, Fault, Incident, Stage, Step};
-use super::report::Tally;
-use super::request::{Client, PASSWORD, Request, User};
-use super::settings::BrokerSettings;
-use super::side::Side;
-use crate::harness::{REACTION_MAX, Run, accepted, eventually};
-use crate::kafka::PartitionSeen;
+use super::history::{BROKERS, BrokerFault, HistoryStep, TwinIncident, TwinStage};
+use super::report::EventTally;
+use super::request::{ClientLibrary, PASSWORD, RequestUser, TwinRequest};
+use super::settings::TwinSettings;
+use super::side::TwinCluster;
+use crate::harness::{REACTION_MAX, ScenarioRun, check_code, holds_within};
+use crate::kafka::PartitionMetadata;
 
 /// How long the answers may differ, because one cluster is slower.
 const AGREE_WITHIN: Duration = Duration::from_secs(20);
@@ -35,25 +35,25 @@ const ASK_AGAIN_AFTER: Duration = Duration::from_millis(300);
 const FIRST_OWN_MESSAGE: u64 = 1_000_000;
 
 /// Why a history ends early.
-pub(super) enum Stop {
-    Differences(Vec<Difference>),
+pub(super) enum StopCause {
+    Differences(Vec<AnswerDifference>),
     Failure(Failure),
 }
 
-impl From<Failure> for Stop {
+impl From<Failure> for StopCause {
     fn from(failure: Failure) -> Self {
         Self::Failure(failure)
     }
 }
 
-pub(super) struct Pair<'a> {
-    reference: Side<'a>,
-    migrated: Side<'a>,
-    tally: &'a mut Tally,
+pub(super) struct ClusterPair<'a> {
+    reference: TwinCluster<'a>,
+    migrated: TwinCluster<'a>,
+    tally: &'a mut EventTally,
     is_secured: bool,
     assigned: BTreeSet<String>,
     /// The reference's partitions after the last step.
-    partitions: Vec<PartitionSeen>,
+    partitions: Vec<PartitionMetadata>,
     /// Subjects that an explained difference has changed in only one cluster. They are left alone from then on.
     diverged: BTreeSet<String>,
     /// The brokers' configs that such a difference may have changed, which topics inherit.
@@ -66,16 +66,17 @@ pub(super) struct Pair<'a> {
     has_exceeded_quota: bool,
 }
 
-impl<'a> Pair<'a> {
+impl<'a> ClusterPair<'a> {
     /// Starts both clusters, and gives them users and the topic for offsets.
     pub(super) async fn start(
-        [reference, migrated]: &'a [Run; 2],
-        settings: &BrokerSettings,
-        clients: &'a Clients,
-        tally: &'a mut Tally,
-    ) -> Result<Self, Stop> {
+        [reference, migrated]: &'a [ScenarioRun; 2],
+        settings: &TwinSettings,
+        clients: &'a TwinClients,
+        tally: &'a mut EventTally,
+    ) -> Result<Self, StopCause> {
         let (reference, migrated) =
-            try_join(Side::start(reference, settings, clients), Side::start(migrated, settings, clients)).await?;
+            try_join(TwinCluster::start(reference, settings, clients), TwinCluster::start(migrated, settings, clients))
+                .await?;
         let mut pair = Self {
             reference,
             migrated,
@@ -99,15 +100,18 @@ impl<'a> Pair<'a> {
         if settings.is_secured && settings.denies_a_host {
             for side in [&pair.reference, &pair.migrated] {
                 let response = side.cluster.client.ask(0, &denial_of_a_host(), 1).await.map_err(Failure::failed)?;
-                response.results.iter().try_for_each(|it| accepted(it.error_code)).map_err(Failure::failed)?;
+                response.results.iter().try_for_each(|it| check_code(it.error_code)).map_err(Failure::failed)?;
             }
         }
         pair.compare().await.map(|()| pair)
     }
 
-    pub(super) async fn take_step(&mut self, number: usize, step: &Step) -> Result<(), Stop> {
+    pub(super) async fn take_step(&mut self, number: usize, step: &HistoryStep) -> Result<(), StopCause> {
         self.note(format_args!("step {number} at {:?}: {step:?}", self.migrated.stage));
-        if matches!(step, Step::Begin(..) | Step::Incident(_) | Step::Trial | Step::RollBack { .. }) {
+        if matches!(
+            step,
+            HistoryStep::Begin(..) | HistoryStep::Incident(_) | HistoryStep::Trial | HistoryStep::RollBack { .. }
+        ) {
             self.heal().await?;
         }
         let (group, kind) = step.kind();
@@ -118,21 +122,21 @@ impl<'a> Pair<'a> {
         }
         self.tally.add(group, kind, 1);
         match step {
-            Step::Request(client, user, request) => {
+            HistoryStep::Request(client, user, request) => {
                 self.send(*client, *user, request).await?;
                 match self.compare().await {
-                    Err(Stop::Differences(differences)) => self.judge(differences, Some(request))?,
+                    Err(StopCause::Differences(differences)) => self.check_differences(differences, Some(request))?,
                     other => return other,
                 }
                 self.give_up(request);
             }
-            Step::OldTool(request) => self.write_as_old_tool(request).await?,
-            Step::Begin(broker, fault) => self.begin_fault(*broker, *fault).await?,
-            Step::Heal => return self.heal().await,
-            Step::Incident(incident) => self.cause(*incident).await?,
-            Step::Advance => self.advance().await?,
-            Step::Trial => self.migrated.try_takeover().await?,
-            Step::RollBack { without_controller } => {
+            HistoryStep::OldTool(request) => self.write_as_old_tool(request).await?,
+            HistoryStep::Begin(broker, fault) => self.begin_fault(*broker, *fault).await?,
+            HistoryStep::Heal => return self.heal().await,
+            HistoryStep::Incident(incident) => self.cause_incident(*incident).await?,
+            HistoryStep::Advance => self.advance().await?,
+            HistoryStep::Trial => self.migrated.try_takeover().await?,
+            HistoryStep::RollBack { without_controller } => {
                 self.migrated.roll_back(*without_controller).await?;
                 self.elect_preferred_leaders().await?;
             }
@@ -148,54 +152,58 @@ impl<'a> Pair<'a> {
         self.partitions.iter().any(|it| it.topic == name)
     }
 
-    fn assigned_partitions(&self) -> Vec<PartitionSeen> {
+    fn assigned_partitions(&self) -> Vec<PartitionMetadata> {
         self.partitions.iter().filter(|it| self.assigned.contains(&it.topic)).cloned().collect()
     }
 
     /// Whether a step can be taken now, and must have the same result in both clusters.
-    fn applies(&self, step: &Step) -> bool {
+    fn applies(&self, step: &HistoryStep) -> bool {
         let (stage, has_fault) = (self.migrated.stage, self.reference.fault.is_some());
         match step {
-            Step::Request(_, _, request) | Step::OldTool(request) if self.diverged.contains(&request.subject()) => {
+            HistoryStep::Request(_, _, request) | HistoryStep::OldTool(request)
+                if self.diverged.contains(&request.subject()) =>
+            {
                 false
             }
-            Step::Request(_, _, Request::AlterConfig { resource: "BROKER", name, .. }) => {
+            HistoryStep::Request(_, _, TwinRequest::AlterConfig { resource: "BROKER", name, .. }) => {
                 name.parse().map_or(true, |id| self.reference.present_brokers().contains(&id))
             }
-            Step::Request(_, _, request)
+            HistoryStep::Request(_, _, request)
                 if has_fault && request.transactional_id().is_some() && !self.has_topic("__transaction_state") =>
             {
                 false
             }
-            Step::Request(_, _, request) => match request.topic().filter(|topic| !self.assigned.contains(*topic)) {
-                Some(topic) if request.depends_on_placement() => !self.has_topic(topic),
-                Some(topic) if request.uses_messages() => {
-                    !(has_fault || self.reference.has_lost_replicas && self.has_topic(topic))
+            HistoryStep::Request(_, _, request) => {
+                match request.topic().filter(|topic| !self.assigned.contains(*topic)) {
+                    Some(topic) if request.depends_on_placement() => !self.has_topic(topic),
+                    Some(topic) if request.uses_messages() => {
+                        !(has_fault || self.reference.has_lost_replicas && self.has_topic(topic))
+                    }
+                    _ => true,
                 }
-                _ => true,
-            },
-            Step::OldTool(request) => {
+            }
+            HistoryStep::OldTool(request) => {
                 let exists = request.topic().is_some_and(|topic| self.assigned.contains(topic));
                 // With migration settings no broker writes topics or configs, so nothing looks for them in ZooKeeper.
                 let is_unwatched = self.migrated.uses_migration_settings
-                    && stage >= Stage::TAKEN_OVER
-                    && matches!(request, Request::CreateTopic { .. } | Request::AlterConfig { .. });
+                    && stage >= TwinStage::TAKEN_OVER
+                    && matches!(request, TwinRequest::CreateTopic { .. } | TwinRequest::AlterConfig { .. });
                 !is_unwatched
-                    && stage < Stage::Finalized
+                    && stage < TwinStage::Finalized
                     && !has_fault
-                    && exists != matches!(request, Request::CreateTopic { .. })
+                    && exists != matches!(request, TwinRequest::CreateTopic { .. })
             }
-            Step::Incident(Incident::ForcedElection) => stage <= Stage::FIRST_RESTART,
-            Step::Incident(Incident::ExpiredSessions) => stage < Stage::DualWrite(BROKERS),
-            Step::Incident(Incident::ControllersCutOff(_)) => matches!(stage, Stage::DualWrite(_)),
-            Step::Heal => has_fault,
-            Step::Trial => stage == Stage::Prepared && !self.migrated.uses_migration_settings,
-            Step::RollBack { .. } => matches!(stage, Stage::DualWrite(_)),
-            Step::Begin(..) | Step::Incident(_) | Step::Advance => true,
+            HistoryStep::Incident(TwinIncident::ForcedElection) => stage <= TwinStage::FIRST_RESTART,
+            HistoryStep::Incident(TwinIncident::ExpiredSessions) => stage < TwinStage::DualWrite(BROKERS),
+            HistoryStep::Incident(TwinIncident::ControllersCutOff(_)) => matches!(stage, TwinStage::DualWrite(_)),
+            HistoryStep::Heal => has_fault,
+            HistoryStep::Trial => stage == TwinStage::Prepared && !self.migrated.uses_migration_settings,
+            HistoryStep::RollBack { .. } => matches!(stage, TwinStage::DualWrite(_)),
+            HistoryStep::Begin(..) | HistoryStep::Incident(_) | HistoryStep::Advance => true,
         }
     }
 
-    async fn send(&mut self, client: Client, user: User, request: &Request) -> Result<(), Stop> {
+    async fn send(&mut self, client: ClientLibrary, user: RequestUser, request: &TwinRequest) -> Result<(), StopCause> {
         let sides = [&self.reference, &self.migrated];
         let send =
             async |side: usize| Ok::<_, Failure>(request.normalize(sides[side].send(client, user, request).await?));
@@ -205,18 +213,21 @@ impl<'a> Pair<'a> {
         }
         self.note(format_args!("{answers:?}"));
         self.tally.add("answers", answers.reference_code(), 1);
-        let (has_fault, is_ours) = (self.reference.fault.is_some(), self.migrated.stage >= Stage::TAKEN_OVER);
-        self.judge(answers.differences(&format!("{client:?}"), request, has_fault, is_ours), Some(request))?;
+        let (has_fault, is_ours) = (self.reference.fault.is_some(), self.migrated.stage >= TwinStage::TAKEN_OVER);
+        self.check_differences(
+            answers.differences(&format!("{client:?}"), request, has_fault, is_ours),
+            Some(request),
+        )?;
         match answers.effect(request) {
             // Kafka's controller never tells a broker that comes back without a restart of a deletion that it has missed.
-            Effect::InBoth
-                if matches!(request, Request::DeleteTopic { .. }) && self.reference.has_unreachable_broker() =>
+            RequestEffect::InBoth
+                if matches!(request, TwinRequest::DeleteTopic { .. }) && self.reference.has_unreachable_broker() =>
             {
                 self.give_up(request);
             }
-            Effect::InBoth => self.note_success(request),
-            Effect::InNeither => {}
-            Effect::Unequal => self.give_up(request),
+            RequestEffect::InBoth => self.note_success(request),
+            RequestEffect::InNeither => {}
+            RequestEffect::Unequal => self.give_up(request),
         }
         if let Some(id) = request.transactional_id().filter(|_| answers.had_transient_error()) {
             self.diverged.insert(format!("transaction {id}"));
@@ -225,19 +236,19 @@ impl<'a> Pair<'a> {
     }
 
     /// Leaves the subject of a request alone from now on.
-    fn give_up(&mut self, request: &Request) {
+    fn give_up(&mut self, request: &TwinRequest) {
         self.tally.add("compared", "subjects given up", 1);
         self.diverged.insert(request.subject());
         self.diverged_configs.extend(broker_configs_changed_by(request).into_iter().map(str::to_owned));
         self.assigned.remove(request.topic().unwrap_or_default());
     }
 
-    fn note_success(&mut self, request: &Request) {
+    fn note_success(&mut self, request: &TwinRequest) {
         match request {
-            Request::CreateTopic { topic, assignment, validate_only: false, .. } if !assignment.is_empty() => {
+            TwinRequest::CreateTopic { topic, assignment, validate_only: false, .. } if !assignment.is_empty() => {
                 self.assigned.insert(topic.clone());
             }
-            Request::AddPartitions { topic, assignment, .. } if assignment.is_empty() => {
+            TwinRequest::AddPartitions { topic, assignment, .. } if assignment.is_empty() => {
                 self.assigned.remove(topic);
             }
             _ => {}
@@ -245,20 +256,24 @@ impl<'a> Pair<'a> {
     }
 
     /// Counts the differences that are explained, and stops if there are others.
-    fn judge(&mut self, differences: Vec<Difference>, request: Option<&Request>) -> Result<(), Stop> {
+    fn check_differences(
+        &mut self,
+        differences: Vec<AnswerDifference>,
+        request: Option<&TwinRequest>,
+    ) -> Result<(), StopCause> {
         let (explained, unexplained) = self.sort_out(differences, request);
         explained.into_iter().for_each(|name| self.tally.add("explained differences", name, 1));
-        if unexplained.is_empty() { Ok(()) } else { Err(Stop::Differences(unexplained)) }
+        if unexplained.is_empty() { Ok(()) } else { Err(StopCause::Differences(unexplained)) }
     }
 
     /// The names of the explanations that apply, and the differences that have none.
     fn sort_out(
         &self,
-        mut differences: Vec<Difference>,
-        request: Option<&Request>,
-    ) -> (BTreeSet<&'static str>, Vec<Difference>) {
+        mut differences: Vec<AnswerDifference>,
+        request: Option<&TwinRequest>,
+    ) -> (BTreeSet<&'static str>, Vec<AnswerDifference>) {
         let fault = self.reference.fault.as_ref().map(|it| it.kind);
-        let circumstances = Circumstances {
+        let circumstances = DifferenceContext {
             stage: self.migrated.stage,
             fault,
             request,
@@ -273,27 +288,29 @@ impl<'a> Pair<'a> {
     }
 
     /// Our controllers must name a request that they don't carry out. The operator then sends it through a broker.
-    async fn write_as_old_tool(&mut self, request: &Request) -> Result<(), Stop> {
+    async fn write_as_old_tool(&mut self, request: &TwinRequest) -> Result<(), StopCause> {
         let (_, ignored) =
             try_join(self.reference.write_as_old_tool(request), self.migrated.write_as_old_tool(request)).await?;
         self.note_success(request);
-        let Some(znode) = ignored.filter(|_| self.migrated.stage >= Stage::TAKEN_OVER) else { return Ok(()) };
+        let Some(znode) = ignored.filter(|_| self.migrated.stage >= TwinStage::TAKEN_OVER) else { return Ok(()) };
         let cluster = &self.migrated.cluster;
-        let is_named = async || cluster.operator.status().await["ignored_requests"].to_string().contains(&znode);
-        let result = if eventually(REACTION_MAX, is_named).await { "named by status" } else { "not named by status" };
+        let is_named = async || cluster.operator.read_status().await["ignored_requests"].to_string().contains(&znode);
+        let result = if holds_within(REACTION_MAX, is_named).await { "named by status" } else { "not named by status" };
         cluster.zookeeper.write(vec![ZkOp::delete(znode, None)]).await?;
-        self.migrated.send(Client::Java, User::Anonymous, request).await?;
-        let difference = Difference::between("an old tool", "ZooKeeper: request", ["carried out", result]);
-        self.judge(difference.into_iter().collect(), Some(request))
+        self.migrated.send(ClientLibrary::Java, RequestUser::Anonymous, request).await?;
+        let difference = AnswerDifference::between("an old tool", "ZooKeeper: request", ["carried out", result]);
+        self.check_differences(difference.into_iter().collect(), Some(request))
     }
 
-    async fn begin_fault(&mut self, broker: i32, fault: Fault) -> Result<(), Failure> {
+    async fn begin_fault(&mut self, broker: i32, fault: BrokerFault) -> Result<(), Failure> {
         let fault = match fault {
-            Fault::CutOffFromZooKeeper | Fault::CutOffOneWay if !self.migrated.lives_by_zookeeper(broker) => {
-                Fault::Paused
+            BrokerFault::CutOffFromZooKeeper | BrokerFault::CutOffOneWay
+                if !self.migrated.lives_by_zookeeper(broker) =>
+            {
+                BrokerFault::Paused
             }
             // Kafka ends a broker with migration settings when one of its disks fails.
-            Fault::FailedDisk if self.migrated.has_migration_settings(broker) => Fault::Killed,
+            BrokerFault::FailedDisk if self.migrated.has_migration_settings(broker) => BrokerFault::Killed,
             other => other,
         };
         let assigned = self.assigned_partitions();
@@ -303,7 +320,7 @@ impl<'a> Pair<'a> {
             .map(drop)
     }
 
-    async fn heal(&mut self) -> Result<(), Stop> {
+    async fn heal(&mut self) -> Result<(), StopCause> {
         if self.reference.fault.is_none() {
             return Ok(());
         }
@@ -312,27 +329,30 @@ impl<'a> Pair<'a> {
         self.compare().await
     }
 
-    async fn cause(&mut self, incident: Incident) -> Result<(), Stop> {
+    async fn cause_incident(&mut self, incident: TwinIncident) -> Result<(), StopCause> {
         let (stage, assigned) = (self.migrated.stage, self.assigned_partitions());
         match incident {
-            Incident::PowerCut(broker) | Incident::UnseenPowerCut(broker) => {
+            TwinIncident::PowerCut(broker) | TwinIncident::UnseenPowerCut(broker) => {
                 let synced =
                     (self.reference.note_synced(broker, &assigned)?, self.migrated.note_synced(broker, &assigned)?);
                 self.write_to(&assigned).await?;
-                let is_unseen = incident == Incident::UnseenPowerCut(broker);
+                let is_unseen = incident == TwinIncident::UnseenPowerCut(broker);
                 let reference = self.reference.cut_power(broker, &assigned, synced.0, is_unseen);
                 try_join(reference, self.migrated.cut_power(broker, &assigned, synced.1, is_unseen)).await?;
             }
-            Incident::NewController => {
+            TwinIncident::NewController => {
                 let deleted = try_join(self.reference.replace_controller(), self.migrated.replace_controller()).await?;
                 let answers =
                     <[bool; 2]>::from(deleted).map(|is_deleted| if is_deleted { "deleted" } else { "refused" });
-                let difference = Difference::between("the operator", "ZooKeeper: delete /controller", answers);
-                self.judge(difference.filter(|_| stage < Stage::Finalized).into_iter().collect(), None)?;
+                let difference = AnswerDifference::between("the operator", "ZooKeeper: delete /controller", answers);
+                self.check_differences(
+                    difference.filter(|_| stage < TwinStage::Finalized).into_iter().collect(),
+                    None,
+                )?;
             }
-            Incident::ForcedElection => {
+            TwinIncident::ForcedElection => {
                 try_join(self.reference.force_election(), self.migrated.force_election()).await?;
-                if stage >= Stage::TAKEN_OVER {
+                if stage >= TwinStage::TAKEN_OVER {
                     // The new controller takes a broker in KRaft mode for dead, so two replicas must be left.
                     self.write_to(&assigned.into_iter().filter(|it| it.replicas.len() == 3).collect::<Vec<_>>())
                         .await?;
@@ -340,12 +360,12 @@ impl<'a> Pair<'a> {
                     self.elect_preferred_leaders().await?;
                 }
             }
-            Incident::ExpiredSessions => {
+            TwinIncident::ExpiredSessions => {
                 let first = (0..BROKERS).find(|id| !stage.runs_in_kraft_mode(*id)).unwrap_or(BROKERS);
                 try_join(self.reference.expire_sessions(first), self.migrated.expire_sessions(first)).await?;
                 self.elect_preferred_leaders().await?;
             }
-            Incident::ControllersCutOff(broker) => {
+            TwinIncident::ControllersCutOff(broker) => {
                 let reference = self.reference.restart_while_controllers_are_cut_off(broker);
                 try_join(reference, self.migrated.restart_while_controllers_are_cut_off(broker)).await?;
             }
@@ -354,18 +374,18 @@ impl<'a> Pair<'a> {
     }
 
     /// Writes a message to each of these partitions.
-    async fn write_to(&mut self, partitions: &[PartitionSeen]) -> Result<(), Stop> {
-        for PartitionSeen { topic, partition, .. } in partitions {
+    async fn write_to(&mut self, partitions: &[PartitionMetadata]) -> Result<(), StopCause> {
+        for PartitionMetadata { topic, partition, .. } in partitions {
             self.next_own_message += 1;
             let (topic, partition, messages) = (topic.clone(), *partition, vec![self.next_own_message]);
-            let request = Request::Produce { topic, partition, messages, transactional_id: None, abort: false };
-            self.send(Client::Java, User::Anonymous, &request).await?;
+            let request = TwinRequest::Produce { topic, partition, messages, transactional_id: None, abort: false };
+            self.send(ClientLibrary::Java, RequestUser::Anonymous, &request).await?;
         }
         Ok(())
     }
 
     /// Follows the advice of `finalize` in both clusters, if the brokers don't have the same `min.insync.replicas`.
-    async fn make_brokers_agree(&mut self) -> Result<(), Stop> {
+    async fn make_brokers_agree(&mut self) -> Result<(), StopCause> {
         let dry_run = self.migrated.cluster.operator.run(&["finalize", "--dry-run"]).await?;
         if !dry_run.text.contains("give all brokers the same value") {
             return Ok(());
@@ -374,15 +394,15 @@ impl<'a> Pair<'a> {
         self.tally.add("operator", "settings made equal", 1);
         for id in 0..BROKERS {
             let (name, key) = (id.to_string(), "min.insync.replicas");
-            let request = Request::AlterConfig { resource: "BROKER", name, operation: "DELETE", key, value: None };
+            let request = TwinRequest::AlterConfig { resource: "BROKER", name, operation: "DELETE", key, value: None };
             self.reference.require(&request).await?;
             self.migrated.require(&request).await?;
         }
         self.compare().await
     }
 
-    async fn advance(&mut self) -> Result<(), Stop> {
-        if self.migrated.stage == Stage::DualWrite(BROKERS) {
+    async fn advance(&mut self) -> Result<(), StopCause> {
+        if self.migrated.stage == TwinStage::DualWrite(BROKERS) {
             self.make_brokers_agree().await?;
         }
         if !self.migrated.advance().await? {
@@ -391,7 +411,7 @@ impl<'a> Pair<'a> {
             self.migrated.advance().await?;
         }
         let moved = match self.migrated.stage {
-            Stage::DualWrite(moved) if moved > 0 || self.migrated.uses_migration_settings => moved,
+            TwinStage::DualWrite(moved) if moved > 0 || self.migrated.uses_migration_settings => moved,
             _ => return Ok(()),
         };
         if self.reference.fault.is_none() {
@@ -403,41 +423,44 @@ impl<'a> Pair<'a> {
     }
 
     /// Gives both clusters the same leaders again, after something that has moved them in only one, or by chance.
-    async fn elect_preferred_leaders(&mut self) -> Result<(), Stop> {
+    async fn elect_preferred_leaders(&mut self) -> Result<(), StopCause> {
         for (side, partitions) in [&self.reference, &self.migrated].into_iter().zip(self.settle().await?) {
             for it in partitions
                 .into_iter()
                 .filter(|it| self.assigned.contains(&it.topic) && it.leader.as_ref() != it.replicas.first())
             {
-                side.require(&Request::ElectLeader { topic: it.topic, partition: it.partition, unclean: false })
+                side.require(&TwinRequest::ElectLeader { topic: it.topic, partition: it.partition, unclean: false })
                     .await?;
             }
         }
         Ok(())
     }
 
-    async fn settle(&self) -> Result<[Vec<PartitionSeen>; 2], Stop> {
+    async fn settle(&self) -> Result<[Vec<PartitionMetadata>; 2], StopCause> {
         match join(self.reference.settle(&self.diverged), self.migrated.settle(&self.diverged)).await {
             (Ok(reference), Ok(migrated)) => Ok([reference, migrated]),
             (Err(reason), _) => {
                 Err(Failure::failed("the cluster on ZooKeeper does not come to rest").why(reason).into())
             }
-            (_, Err(reason)) => Err(Stop::Differences(
-                Difference::between("the twin", "cluster: state", ["at rest", &reason]).into_iter().collect(),
+            (_, Err(reason)) => Err(StopCause::Differences(
+                AnswerDifference::between("the twin", "cluster: state", ["at rest", &reason]).into_iter().collect(),
             )),
         }
     }
 
     /// Asks both clusters everything, until they agree.
-    async fn compare(&mut self) -> Result<(), Stop> {
+    async fn compare(&mut self) -> Result<(), StopCause> {
         let mut deadline = None;
         loop {
             [self.partitions, _] = self.settle().await?;
             let deadline = *deadline.get_or_insert_with(|| Instant::now() + AGREE_WITHIN);
             // One is asked at the listener for clients, the other at the listener between brokers.
-            let user = if self.is_secured { User::Admin } else { User::Anonymous };
-            let (java, librdkafka) =
-                try_join(self.survey(Client::Java, user), self.survey(Client::Librdkafka, User::Anonymous)).await?;
+            let user = if self.is_secured { RequestUser::Admin } else { RequestUser::Anonymous };
+            let (java, librdkafka) = try_join(
+                self.survey(ClientLibrary::Java, user),
+                self.survey(ClientLibrary::Librdkafka, RequestUser::Anonymous),
+            )
+            .await?;
             let (granted, beyond_brokers) = self.compare_access().await;
             let differences =
                 [java.1, librdkafka.1, beyond_brokers, self.compare_quotas_in_effect(), self.verify().await?].concat();
@@ -446,7 +469,7 @@ impl<'a> Pair<'a> {
                 self.tally.add("compared", "requests granted by a controller", granted);
                 let existing: BTreeSet<_> = self.partitions.iter().map(|it| &it.topic).collect();
                 self.assigned.retain(|topic| existing.contains(topic));
-                self.judge(differences, None)?;
+                self.check_differences(differences, None)?;
                 self.check_expiry().await?;
                 return self.compare_quota().await;
             }
@@ -455,13 +478,16 @@ impl<'a> Pair<'a> {
     }
 
     /// A broker closes the connection at the first request after the end of a session, so the controller must too.
-    async fn check_expiry(&mut self) -> Result<(), Stop> {
+    async fn check_expiry(&mut self) -> Result<(), StopCause> {
         if let Some(mut login) = self.idle_login.take_if(|it| it.is_overdue()) {
             self.tally.add("compared", "expired logins", 1);
             let answer = if login.is_answered().await { "granted" } else { "refused" };
-            let difference =
-                Difference::between("a client of the controller", "access: an expired login", ["refused", answer]);
-            self.judge(difference.into_iter().collect(), None)?;
+            let difference = AnswerDifference::between(
+                "a client of the controller",
+                "access: an expired login",
+                ["refused", answer],
+            );
+            self.check_differences(difference.into_iter().collect(), None)?;
         }
         let is_due = self.limits_sessions && self.idle_login.is_none();
         if let Some(controller) = self.migrated.listeners_of_controller().filter(|_| is_due) {
@@ -471,9 +497,9 @@ impl<'a> Pair<'a> {
     }
 
     /// Once in a history, because a controller remembers how much of a quota is used.
-    async fn compare_quota(&mut self) -> Result<(), Stop> {
+    async fn compare_quota(&mut self) -> Result<(), StopCause> {
         let is_comparable = self.reference.fault.is_none() && !self.diverged.contains("quota");
-        let is_due = is_comparable && !self.has_exceeded_quota && self.migrated.stage >= Stage::TAKEN_OVER;
+        let is_due = is_comparable && !self.has_exceeded_quota && self.migrated.stage >= TwinStage::TAKEN_OVER;
         let Some(controller) = self.migrated.listeners_of_controller().filter(|_| is_due) else { return Ok(()) };
         self.has_exceeded_quota = true;
         self.diverged.extend(THROTTLED_TOPICS.map(|name| format!("topic {name}")));
@@ -488,13 +514,16 @@ impl<'a> Pair<'a> {
         }
         let answers = [reference, exceed_quota(&controller).await].map(|codes| format!("{codes:?}"));
         self.tally.add("error codes above the quota", &answers[0], 1);
-        let difference =
-            Difference::between("a client of the controller", "access: above the quota", [&answers[0], &answers[1]]);
-        self.judge(difference.into_iter().collect(), None)
+        let difference = AnswerDifference::between(
+            "a client of the controller",
+            "access: above the quota",
+            [&answers[0], &answers[1]],
+        );
+        self.check_differences(difference.into_iter().collect(), None)
     }
 
     /// Returns the number of requests that our controller grants, and those of them that the reference's brokers refuse.
-    async fn compare_access(&self) -> (u64, Vec<Difference>) {
+    async fn compare_access(&self) -> (u64, Vec<AnswerDifference>) {
         let has_same_rights = ["acl", "user alice", "user bob"].iter().all(|subject| !self.diverged.contains(*subject));
         let Some(controller) = self.migrated.listeners_of_controller().filter(|_| has_same_rights) else {
             return (0, Vec::new());
@@ -508,41 +537,47 @@ impl<'a> Pair<'a> {
             }
         }
         let difference = |request: &String| {
-            Difference::between("a client of the controller", &format!("access: {request}"), ["refused", "granted"])
+            AnswerDifference::between(
+                "a client of the controller",
+                &format!("access: {request}"),
+                ["refused", "granted"],
+            )
         };
         (granted, beyond_brokers.iter().filter_map(difference).collect())
     }
 
     /// A broker in ZooKeeper mode answers clients from ZooKeeper, so only its log shows whether a quota has reached it.
-    fn compare_quotas_in_effect(&self) -> Vec<Difference> {
+    fn compare_quotas_in_effect(&self) -> Vec<AnswerDifference> {
         let brokers = self.reference.present_brokers().into_iter();
         let differences = brokers.filter(|id| !self.migrated.stage.runs_in_kraft_mode(*id)).flat_map(|id| {
             let [reference, migrated] = [&self.reference, &self.migrated]
                 .map(|side| quotas_in_effect(&side.cluster.brokers[id.cast_unsigned() as usize].log()));
-            Difference::all_between(&format!("the log of broker {id}"), [&reference, &migrated])
+            AnswerDifference::all_between(&format!("the log of broker {id}"), [&reference, &migrated])
         });
         differences.collect()
     }
 
     /// During dual-write ZooKeeper must have what the log has, or a rollback would lose it.
-    async fn verify(&self) -> Result<Vec<Difference>, Failure> {
-        if !matches!(self.migrated.stage, Stage::DualWrite(_)) {
+    async fn verify(&self) -> Result<Vec<AnswerDifference>, Failure> {
+        if !matches!(self.migrated.stage, TwinStage::DualWrite(_)) {
             return Ok(Vec::new());
         }
         let verify = self.migrated.cluster.operator.run(&["verify"]).await?;
         let result = if verify.succeeded() { "complete".to_owned() } else { verify.to_string() };
-        Ok(Difference::between("`verify`", "ZooKeeper: content", ["complete", &result]).into_iter().collect())
+        Ok(AnswerDifference::between("`verify`", "ZooKeeper: content", ["complete", &result]).into_iter().collect())
     }
 
     /// Returns the number of the reference's answers, and the differences.
-    async fn survey(&self, client: Client, user: User) -> Result<(u64, Vec<Difference>), Failure> {
+    async fn survey(&self, client: ClientLibrary, user: RequestUser) -> Result<(u64, Vec<AnswerDifference>), Failure> {
         let are_all_readable = self.reference.fault.is_none() && !self.reference.has_lost_replicas;
         let topics = self.partitions.iter().map(|it| &it.topic).filter(|topic| !topic.starts_with("__"));
         let readable = topics.filter(|topic| are_all_readable || self.assigned.contains(*topic)).cloned().collect();
-        let survey = Survey { assigned: self.assigned.clone(), readable, brokers: self.reference.present_brokers() };
-        let ask = async |side: &Side<'_>| side.clients.survey(client, &side.bootstrap(user), user, &survey).await;
+        let survey =
+            SurveyScope { assigned: self.assigned.clone(), readable, brokers: self.reference.present_brokers() };
+        let ask =
+            async |side: &TwinCluster<'_>| side.clients.survey(client, &side.bootstrap(user), user, &survey).await;
         let (reference, migrated) = try_join(ask(&self.reference), ask(&self.migrated)).await?;
-        let mut differences = Difference::all_between(&format!("{client:?}"), [&reference, &migrated]);
+        let mut differences = AnswerDifference::all_between(&format!("{client:?}"), [&reference, &migrated]);
         // A topic shows what it inherits from the broker that happens to answer.
         let is_inherited = |answer: &String| answer.ends_with(" from DYNAMIC_BROKER_CONFIG");
         differences
@@ -552,12 +587,12 @@ impl<'a> Pair<'a> {
 }
 
 /// What both clusters get before a history begins.
-fn first_requests(is_secured: bool) -> Vec<Request> {
+fn first_requests(is_secured: bool) -> Vec<TwinRequest> {
     // It makes the brokers create the topic for offsets, which they can't do while one of them is down.
     let mut requests = vec![
-        Request::creation("first", vec![vec![0, 1, 2]]),
-        Request::AlterOffset { group: "first", topic: "first".to_owned(), partition: 0, offset: Some(0) },
-        Request::AlterQuota {
+        TwinRequest::creation("first", vec![vec![0, 1, 2]]),
+        TwinRequest::AlterOffset { group: "first", topic: "first".to_owned(), partition: 0, offset: Some(0) },
+        TwinRequest::AlterQuota {
             entity: "client-id",
             name: Some(THROTTLED_CLIENT),
             key: "controller_mutation_rate",
@@ -565,7 +600,7 @@ fn first_requests(is_secured: bool) -> Vec<Request> {
         },
     ];
     if is_secured {
-        let password = |user| Request::AlterPassword {
+        let password = |user| TwinRequest::AlterPassword {
             user,
             mechanism: "SCRAM_SHA_256",
             iterations: 4096,
@@ -573,7 +608,7 @@ fn first_requests(is_secured: bool) -> Vec<Request> {
         };
         requests.extend(["admin", "alice", "bob"].map(password));
         let everything = [("TOPIC", "*"), ("GROUP", "*"), ("TRANSACTIONAL_ID", "*")];
-        requests.extend(everything.map(|(resource, name)| Request::AlterAcl {
+        requests.extend(everything.map(|(resource, name)| TwinRequest::AlterAcl {
             remove: false,
             resource,
             name: name.to_owned(),

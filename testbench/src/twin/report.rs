@@ -5,18 +5,18 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use super::difference::Difference;
-use super::history::History;
-use super::pair::Stop;
+use super::difference::AnswerDifference;
+use super::history::TwinHistory;
+use super::pair::StopCause;
 
 /// The most differences of a history that are printed; the JSON object has all.
 const SHOWN_MAX: usize = 8;
 
 /// How often each thing happened, by group and name.
 #[derive(Debug, Default, Serialize)]
-pub(super) struct Tally(BTreeMap<&'static str, BTreeMap<String, u64>>);
+pub(super) struct EventTally(BTreeMap<&'static str, BTreeMap<String, u64>>);
 
-impl Tally {
+impl EventTally {
     pub(super) fn add(&mut self, group: &'static str, name: impl Into<String>, count: u64) {
         *self.0.entry(group).or_default().entry(name.into()).or_default() += count;
     }
@@ -26,7 +26,7 @@ impl Tally {
 pub(crate) struct TwinReport {
     first_seed: u64,
     pub(crate) histories: usize,
-    counts: Tally,
+    counts: EventTally,
     pub(crate) failures: Vec<FailedHistory>,
 }
 
@@ -39,7 +39,7 @@ pub(crate) struct FailedHistory {
     /// The number of its last step; 0 for the start.
     pub(super) step: usize,
     action: String,
-    pub(super) differences: Vec<Difference>,
+    pub(super) differences: Vec<AnswerDifference>,
     /// Why it could not go on, if it has no differences.
     stopped_by: Vec<String>,
     logs: Vec<PathBuf>,
@@ -48,10 +48,10 @@ pub(crate) struct FailedHistory {
 
 impl TwinReport {
     pub(super) fn new(first_seed: u64) -> Self {
-        Self { first_seed, histories: 0, counts: Tally::default(), failures: Vec::new() }
+        Self { first_seed, histories: 0, counts: EventTally::default(), failures: Vec::new() }
     }
 
-    pub(super) fn add(&mut self, tally: Tally, failure: Option<FailedHistory>) {
+    pub(super) fn add(&mut self, tally: EventTally, failure: Option<FailedHistory>) {
         self.histories += 1;
         self.failures.extend(failure);
         for (group, counts) in tally.0 {
@@ -71,12 +71,12 @@ impl TwinReport {
 }
 
 impl FailedHistory {
-    pub(super) fn new(history: &History, step: usize, stop: Stop, logs: Vec<PathBuf>, replay: String) -> Self {
+    pub(super) fn new(history: &TwinHistory, step: usize, stop: StopCause, logs: Vec<PathBuf>, replay: String) -> Self {
         let action = history.steps.iter().find(|(number, _)| *number == step);
         let action = action.map_or_else(|| "the start".to_owned(), |(_, action)| format!("{action:?}"));
         let (differences, stopped_by) = match stop {
-            Stop::Differences(differences) => (differences, Vec::new()),
-            Stop::Failure(failure) => {
+            StopCause::Differences(differences) => (differences, Vec::new()),
+            StopCause::Failure(failure) => {
                 (Vec::new(), [failure.what().to_owned()].into_iter().chain(failure.reasons().to_vec()).collect())
             }
         };

@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Client {
+pub(super) enum ClientLibrary {
     Java,
     Librdkafka,
 }
 
-/// Who sends a request. A cluster without access control has only [`User::Anonymous`].
+/// Who sends a request. A cluster without access control has only [`RequestUser::Anonymous`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum User {
+pub(super) enum RequestUser {
     /// A super user, at the listener between brokers.
     Anonymous,
     /// A super user, at the listener for clients, like the following ones.
@@ -27,7 +27,7 @@ pub(super) enum User {
 /// The password with which every user logs in, whether or not a request has changed it.
 pub(super) const PASSWORD: &str = "not-a-secret";
 
-impl User {
+impl RequestUser {
     /// The name for SCRAM.
     pub(super) fn name(self) -> Option<&'static str> {
         match self {
@@ -40,14 +40,14 @@ impl User {
 }
 
 /// The replicas of each partition; empty to let the controller place them.
-pub(super) type Assignment = Vec<Vec<i32>>;
+pub(super) type RequestedReplicas = Vec<Vec<i32>>;
 
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
-pub(super) enum Request {
+pub(super) enum TwinRequest {
     CreateTopic {
         topic: String,
-        assignment: Assignment,
+        assignment: RequestedReplicas,
         partitions: Option<u32>,
         replication_factor: Option<u32>,
         configs: BTreeMap<&'static str, &'static str>,
@@ -59,7 +59,7 @@ pub(super) enum Request {
     AddPartitions {
         topic: String,
         total: u32,
-        assignment: Assignment,
+        assignment: RequestedReplicas,
     },
     /// Without replicas it cancels a reassignment.
     Reassign {
@@ -148,9 +148,9 @@ pub(super) enum Request {
     },
 }
 
-impl Request {
+impl TwinRequest {
     /// The creation of a topic with these replicas.
-    pub(super) fn creation(topic: &str, assignment: Assignment) -> Self {
+    pub(super) fn creation(topic: &str, assignment: RequestedReplicas) -> Self {
         let (topic, configs) = (topic.to_owned(), BTreeMap::new());
         Self::CreateTopic {
             topic,

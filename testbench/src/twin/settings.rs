@@ -2,9 +2,9 @@
 
 use store_zk::testkit::ZooKeeperRelease;
 
-use crate::interop::Shape;
+use crate::interop::SampleConfiguration;
 use crate::kafka::Properties;
-use crate::seed::Random;
+use crate::seed::SeededRandom;
 
 /// How the settings begin that are taken from a configuration. The others name addresses, files and classes.
 const TAKEN: [&str; 14] = [
@@ -54,7 +54,7 @@ const FIXED: [(&str, &str); 11] = [
 ];
 
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct BrokerSettings {
+pub(super) struct TwinSettings {
     /// The name of the configuration.
     pub(super) source: String,
     pub(super) lines: Properties,
@@ -76,29 +76,29 @@ pub(super) struct BrokerSettings {
     pub(super) zookeeper: ZooKeeperRelease,
 }
 
-impl BrokerSettings {
-    pub(super) fn draw(seed: u64, shapes: &[Shape]) -> Self {
-        let mut random = Random::of(seed, "settings", 0);
+impl TwinSettings {
+    pub(super) fn draw(seed: u64, shapes: &[SampleConfiguration]) -> Self {
+        let mut random = SeededRandom::of(seed, "settings", 0);
         let mut files: Vec<_> = shapes.iter().filter_map(|shape| Some((&shape.name, taken_from(shape)?))).collect();
         random.shuffle(&mut files);
         let (source, mut lines) = files.pop().map(|(name, lines)| (name.clone(), lines)).unwrap_or_default();
         let drawn =
-            DRAWN.into_iter().filter(|(.., percent)| random.percent(*percent)).map(|(key, value, _)| (key, value));
+            DRAWN.into_iter().filter(|(.., percent)| random.draw_chance(*percent)).map(|(key, value, _)| (key, value));
         drawn.chain(FIXED).for_each(|(key, value)| lines.set(key, value));
-        let [is_secured, has_racks, uses_migration_settings] = [60, 30, 30].map(|percent| random.percent(percent));
+        let [is_secured, has_racks, uses_migration_settings] = [60, 30, 30].map(|percent| random.draw_chance(percent));
         let mut releases = ZooKeeperRelease::ALL;
-        Random::of(seed, "zookeeper", 0).shuffle(&mut releases);
+        SeededRandom::of(seed, "zookeeper", 0).shuffle(&mut releases);
         Self {
             source,
             lines,
             is_secured,
             has_racks,
             uses_migration_settings,
-            bans_a_host: random.percent(50),
-            denies_a_host: random.percent(40),
-            limits_sessions: random.percent(50),
-            has_control_plane: random.percent(40) && !uses_migration_settings,
-            has_builder: random.percent(40) && is_secured && !uses_migration_settings,
+            bans_a_host: random.draw_chance(50),
+            denies_a_host: random.draw_chance(40),
+            limits_sessions: random.draw_chance(50),
+            has_control_plane: random.draw_chance(40) && !uses_migration_settings,
+            has_builder: random.draw_chance(40) && is_secured && !uses_migration_settings,
             zookeeper: releases[0],
         }
     }
@@ -113,7 +113,7 @@ impl BrokerSettings {
 }
 
 /// `None` if the configuration has no such settings.
-fn taken_from(shape: &Shape) -> Option<Properties> {
+fn taken_from(shape: &SampleConfiguration) -> Option<Properties> {
     let all = shape.settings()?;
     let taken = all.iter().filter(|(key, _)| TAKEN.iter().any(|start| key.starts_with(start)));
     let lines = taken.fold(Properties::new(), |lines, (key, value)| lines.with(key, value));

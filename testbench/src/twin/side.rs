@@ -6,18 +6,19 @@ use controller::failure::Failure;
 use kafka_config::address_limits::{BROKERS_PREFIX, PER_IP_OVERRIDES};
 use kafka_config::controller_config::keys;
 
-use super::access::{BANNED_HOST, Listeners, SESSION};
+use super::access::{BANNED_HOST, SESSION, ServerListeners};
 use super::broker_view::read_settings;
-use super::clients::Clients;
+use super::clients::TwinClients;
 use super::faults::ActiveFault;
-use super::history::{BROKERS, Stage};
-use super::request::{Client, PASSWORD, Request, User};
-use super::settings::BrokerSettings;
+use super::history::{BROKERS, TwinStage};
+use super::request::{ClientLibrary, PASSWORD, RequestUser, TwinRequest};
+use super::settings::TwinSettings;
 use crate::harness::{
-    Broker, Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, SWAPPING_BUILDER, Setup, build_plugins, eventually,
+    ClusterSetup, FIRST_CONTROLLER, REACTION_MAX, SWAPPING_BUILDER, ScenarioRun, TestBroker, TestCluster,
+    build_plugins, holds_within,
 };
-use crate::interop::lab::port;
-use crate::kafka::{KafkaServer, PartitionSeen};
+use crate::interop::lab::reserve_port;
+use crate::kafka::{KafkaServer, PartitionMetadata};
 
 /// The lines of a cluster with access control. Brokers hide most of them, so the controllers' file has them from the start.
 const SECURED: [(&str, &str); 4] = [
@@ -35,11 +36,11 @@ const SCRAM: (&str, &str) = (
     "org.apache.kafka.common.security.scram.ScramLoginModule required;",
 );
 
-pub(super) struct Side<'a> {
-    pub(super) cluster: Cluster<'a>,
-    pub(super) clients: &'a Clients,
-    /// Always [`Stage::ZooKeeper`] for the reference.
-    pub(super) stage: Stage,
+pub(super) struct TwinCluster<'a> {
+    pub(super) cluster: TestCluster<'a>,
+    pub(super) clients: &'a TwinClients,
+    /// Always [`TwinStage::ZooKeeper`] for the reference.
+    pub(super) stage: TwinStage,
     pub(super) fault: Option<ActiveFault>,
     /// Whether a fault has destroyed replicas, which differ between the clusters unless they were assigned.
     pub(super) has_lost_replicas: bool,
@@ -51,9 +52,13 @@ pub(super) struct Side<'a> {
     controller_client_address: Option<String>,
 }
 
-impl<'a> Side<'a> {
-    pub(super) async fn start(run: &'a Run, settings: &BrokerSettings, clients: &'a Clients) -> Result<Self, Failure> {
-        let setup = Setup::brokers(BROKERS).log_dirs(2).controller_setting("broker.session.timeout.ms", "6000");
+impl<'a> TwinCluster<'a> {
+    pub(super) async fn start(
+        run: &'a ScenarioRun,
+        settings: &TwinSettings,
+        clients: &'a TwinClients,
+    ) -> Result<Self, Failure> {
+        let setup = ClusterSetup::brokers(BROKERS).log_dirs(2).controller_setting("broker.session.timeout.ms", "6000");
         let setup = setup.setting("password.encoder.secret", PASSWORD).zookeeper(settings.zookeeper);
         let mut setup = settings.lines.iter().fold(setup, |setup, (key, value)| setup.broker_setting(key, value));
         if settings.is_secured {
@@ -77,7 +82,7 @@ impl<'a> Side<'a> {
             setup = setup.setting("principal.builder.class", SWAPPING_BUILDER);
             setup = NAMED_USERS.iter().fold(setup, |setup, (key, value)| setup.controller_setting(key, value));
         }
-        let mut cluster = Cluster::prepare(run, setup).await?;
+        let mut cluster = TestCluster::prepare(run, setup).await?;
         if settings.has_builder {
             let jars = [build_plugins(run).await?];
             cluster.brokers.iter_mut().for_each(|broker| broker.install_plugins(&jars));
@@ -88,13 +93,13 @@ impl<'a> Side<'a> {
                 broker.settings.set("broker.rack", format!("rack-{}", broker.id));
             }
             if settings.is_secured {
-                let address = format!("127.0.0.1:{}", port()?);
+                let address = format!("127.0.0.1:{}", reserve_port()?);
                 broker.settings.set("listeners", format!("PLAINTEXT://{},CLIENT://{address}", broker.address));
                 client_addresses.push(address);
             }
             if settings.has_control_plane {
                 let others = broker.settings.get("listeners").unwrap_or_default();
-                broker.settings.set("listeners", format!("{others},CONTROL://127.0.0.1:{}", port()?));
+                broker.settings.set("listeners", format!("{others},CONTROL://127.0.0.1:{}", reserve_port()?));
                 broker.settings.set("control.plane.listener.name", "CONTROL");
             }
         }
@@ -104,7 +109,7 @@ impl<'a> Side<'a> {
             cluster.controllers.settings.set(&keys::relay("PLAINTEXT"), format!("{FIRST_CONTROLLER}@{between}"));
         }
         if settings.has_control_plane {
-            let address = format!("{FIRST_CONTROLLER}@localhost:{}", port()?);
+            let address = format!("{FIRST_CONTROLLER}@localhost:{}", reserve_port()?);
             cluster.controllers.settings.set(&keys::relay("CONTROL"), address);
         }
         let file = cluster.brokers[0].zookeeper_mode_file().display().to_string();
@@ -114,11 +119,11 @@ impl<'a> Side<'a> {
         if uses_migration_settings {
             cluster.controllers.expect_migration_settings();
         } else if settings.is_secured {
-            let address = controller_client_address.insert(format!("localhost:{}", port()?));
+            let address = controller_client_address.insert(format!("localhost:{}", reserve_port()?));
             cluster.controllers.settings.set(&keys::relay("CLIENT"), format!("{FIRST_CONTROLLER}@{address}"));
         }
         cluster.start_brokers().await?;
-        let stage = Stage::ZooKeeper;
+        let stage = TwinStage::ZooKeeper;
         Ok(Self {
             cluster,
             clients,
@@ -132,7 +137,7 @@ impl<'a> Side<'a> {
         })
     }
 
-    pub(super) fn broker(&mut self, id: i32) -> &mut Broker {
+    pub(super) fn broker(&mut self, id: i32) -> &mut TestBroker {
         &mut self.cluster.brokers[id.cast_unsigned() as usize]
     }
 
@@ -151,7 +156,7 @@ impl<'a> Side<'a> {
     }
 
     pub(super) fn has_migration_settings(&self, id: i32) -> bool {
-        self.uses_migration_settings && self.stage >= Stage::TAKEN_OVER && !self.stage.runs_in_kraft_mode(id)
+        self.uses_migration_settings && self.stage >= TwinStage::TAKEN_OVER && !self.stage.runs_in_kraft_mode(id)
     }
 
     /// Whether a controller takes this broker for dead when its session with ZooKeeper ends, and not when its heartbeats do.
@@ -164,36 +169,41 @@ impl<'a> Side<'a> {
         (0..BROKERS).filter(|id| self.fault.as_ref().is_none_or(|fault| !fault.hides(*id))).collect()
     }
 
-    pub(super) fn bootstrap(&self, user: User) -> String {
+    pub(super) fn bootstrap(&self, user: RequestUser) -> String {
         let address = |id: i32| match (user, id.cast_unsigned() as usize) {
-            (User::Anonymous, index) => self.cluster.brokers[index].address.clone(),
+            (RequestUser::Anonymous, index) => self.cluster.brokers[index].address.clone(),
             (_, index) => self.client_addresses[index].clone(),
         };
         self.present_brokers().into_iter().map(address).collect::<Vec<_>>().join(",")
     }
 
-    pub(super) fn listeners_of_broker(&self, id: i32) -> Listeners {
+    pub(super) fn listeners_of_broker(&self, id: i32) -> ServerListeners {
         let index = id.cast_unsigned() as usize;
         let with_scram = self.client_addresses.get(index).cloned();
-        Listeners { without_login: self.cluster.brokers[index].address.clone(), with_scram }
+        ServerListeners { without_login: self.cluster.brokers[index].address.clone(), with_scram }
     }
 
     /// Where our controller stands in for a broker; `None` if it does not.
-    pub(super) fn listeners_of_controller(&self) -> Option<Listeners> {
+    pub(super) fn listeners_of_controller(&self) -> Option<ServerListeners> {
         let without_login = self.cluster.controllers.first_address_among_brokers().ok()?;
-        let is_running = (Stage::Prepared..=Stage::Finalized).contains(&self.stage);
-        is_running.then(|| Listeners { without_login, with_scram: self.controller_client_address.clone() })
+        let is_running = (TwinStage::Prepared..=TwinStage::Finalized).contains(&self.stage);
+        is_running.then(|| ServerListeners { without_login, with_scram: self.controller_client_address.clone() })
     }
 
-    pub(super) async fn send(&self, client: Client, user: User, request: &Request) -> Result<String, Failure> {
+    pub(super) async fn send(
+        &self,
+        client: ClientLibrary,
+        user: RequestUser,
+        request: &TwinRequest,
+    ) -> Result<String, Failure> {
         self.clients.send(client, &self.bootstrap(user), user, request).await
     }
 
     /// Sends a request of the twin's own, and repeats it until it succeeds or was not needed.
-    pub(super) async fn require(&self, request: &Request) -> Result<(), Failure> {
+    pub(super) async fn require(&self, request: &TwinRequest) -> Result<(), Failure> {
         let mut answer = Ok(String::new());
-        let has_succeeded = eventually(REACTION_MAX, async || {
-            answer = self.send(Client::Java, User::Anonymous, request).await;
+        let has_succeeded = holds_within(REACTION_MAX, async || {
+            answer = self.send(ClientLibrary::Java, RequestUser::Anonymous, request).await;
             // An attempt that has timed out may have been carried out.
             let is_done = ["ELECTION_NOT_NEEDED", "TOPIC_ALREADY_EXISTS"];
             answer.as_ref().is_ok_and(|it| it.starts_with("OK") || is_done.contains(&it.as_str()))
@@ -209,20 +219,20 @@ impl<'a> Side<'a> {
     ///
     /// # Errors
     /// What still has not happened.
-    pub(super) async fn settle(&self, ignored: &BTreeSet<String>) -> Result<Vec<PartitionSeen>, String> {
+    pub(super) async fn settle(&self, ignored: &BTreeSet<String>) -> Result<Vec<PartitionMetadata>, String> {
         let mut settled = Ok(Vec::new());
-        eventually(REACTION_MAX, async || {
-            settled = self.settled_partitions(ignored).await;
+        holds_within(REACTION_MAX, async || {
+            settled = self.wait_for_settled_partitions(ignored).await;
             settled.is_ok()
         })
         .await;
         settled
     }
 
-    async fn settled_partitions(&self, ignored: &BTreeSet<String>) -> Result<Vec<PartitionSeen>, String> {
+    async fn wait_for_settled_partitions(&self, ignored: &BTreeSet<String>) -> Result<Vec<PartitionMetadata>, String> {
         let (present, mut agreed, mut agreed_settings) = (self.present_brokers(), None, None);
         for id in &present {
-            let mut seen = self.cluster.client.metadata(*id).await?;
+            let mut seen = self.cluster.client.read_metadata(*id).await?;
             if !seen.brokers.keys().filter(|id| **id < FIRST_CONTROLLER).eq(&present) || seen.controller.is_none() {
                 return Err(format!(
                     "broker {id} knows the brokers {:?}, and the controller {:?}",
@@ -251,7 +261,7 @@ impl<'a> Side<'a> {
     }
 
     /// Whether exactly the replicas that work are in sync, or the partition has no leader for a reason.
-    fn is_settled(&self, partition: &PartitionSeen) -> bool {
+    fn is_settled(&self, partition: &PartitionMetadata) -> bool {
         let works = |id: &i32| self.fault.as_ref().is_none_or(|fault| !fault.affects(*id, partition));
         match partition.leader {
             Some(_) => partition.replicas.iter().all(|id| works(id) == partition.isr.contains(id)),

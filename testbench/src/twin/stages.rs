@@ -2,43 +2,45 @@
 
 use controller::failure::Failure;
 
-use super::history::{BROKERS, Stage};
-use super::side::Side;
-use crate::harness::until;
-use crate::interop::broker_mode::out_of_migration_mode;
+use super::history::{BROKERS, TwinStage};
+use super::side::TwinCluster;
+use crate::harness::wait_until;
+use crate::interop::broker_mode::unset_migration_mode;
 use crate::interop::lab::failed;
 
-impl Side<'_> {
+impl TwinCluster<'_> {
     /// Goes on to the next stage. Returns `false` if the program refuses while a broker has a fault.
     pub(super) async fn advance(&mut self) -> Result<bool, Failure> {
         let faulty = self.fault.as_ref().map(|fault| fault.broker);
         match self.stage {
-            Stage::ZooKeeper => self.prepare_controllers().await?,
-            Stage::Prepared if self.uses_migration_settings && faulty.is_some() => return Ok(false),
-            Stage::Prepared if self.uses_migration_settings => {
+            TwinStage::ZooKeeper => self.prepare_controllers().await?,
+            TwinStage::Prepared if self.uses_migration_settings && faulty.is_some() => return Ok(false),
+            TwinStage::Prepared if self.uses_migration_settings => {
                 self.cluster.use_migration_settings();
                 self.restart_brokers().await?;
                 self.wait_for_dual_write().await?;
             }
-            Stage::Prepared if faulty.is_some() && !self.permits(&["go", "--dry-run"]).await? => return Ok(false),
-            Stage::Prepared => drop(self.cluster.operator.require(&["go"]).await?),
-            Stage::DualWrite(id) if self.stage.next() != Stage::Finalized => {
+            TwinStage::Prepared if faulty.is_some() && !self.is_permitted(&["go", "--dry-run"]).await? => {
+                return Ok(false);
+            }
+            TwinStage::Prepared => drop(self.cluster.operator.require(&["go"]).await?),
+            TwinStage::DualWrite(id) if self.stage.next() != TwinStage::Finalized => {
                 let (index, flags) = (id.cast_unsigned() as usize, ["--despite-partitions"]);
-                if faulty.is_some() && (faulty == Some(id) || !self.cluster.next(index, &[]).await?.succeeded()) {
+                if faulty.is_some() && (faulty == Some(id) || !self.cluster.run_next(index, &[]).await?.succeeded()) {
                     return Ok(false);
                 }
                 // Topics with a single replica can't be written during the restart.
                 self.cluster.restart_in_kraft_mode(index, &flags[..usize::from(faulty.is_none())]).await?;
                 self.wait_for_broker(index).await?;
             }
-            Stage::DualWrite(_) if faulty.is_some() && !self.permits(&["finalize", "--dry-run"]).await? => {
+            TwinStage::DualWrite(_) if faulty.is_some() && !self.is_permitted(&["finalize", "--dry-run"]).await? => {
                 return Ok(false);
             }
-            Stage::DualWrite(_) => drop(self.cluster.operator.require(&["finalize", "--yes"]).await?),
-            Stage::Finalized | Stage::HandedOver if faulty.is_some() => return Ok(false),
-            Stage::Finalized => self.kafka_controller = Some(self.cluster.hand_over().await?),
-            Stage::HandedOver => self.cluster.raise_metadata_version().await?,
-            Stage::Upgraded => {}
+            TwinStage::DualWrite(_) => drop(self.cluster.operator.require(&["finalize", "--yes"]).await?),
+            TwinStage::Finalized | TwinStage::HandedOver if faulty.is_some() => return Ok(false),
+            TwinStage::Finalized => self.kafka_controller = Some(self.cluster.hand_over().await?),
+            TwinStage::HandedOver => self.cluster.raise_metadata_version().await?,
+            TwinStage::Upgraded => {}
         }
         self.stage = self.stage.next();
         Ok(true)
@@ -55,7 +57,7 @@ impl Side<'_> {
         self.cluster.wait_for_broker(id).await
     }
 
-    async fn permits(&self, dry_run: &[&str]) -> Result<bool, Failure> {
+    async fn is_permitted(&self, dry_run: &[&str]) -> Result<bool, Failure> {
         Ok(self.cluster.operator.run(dry_run).await?.succeeded())
     }
 
@@ -83,13 +85,13 @@ impl Side<'_> {
         }
         self.cluster.start_controllers_with(flags).await?;
         match self.stage {
-            Stage::DualWrite(_) => self.wait_for_dual_write().await,
+            TwinStage::DualWrite(_) => self.wait_for_dual_write().await,
             _ => Ok(()),
         }
     }
 
     async fn wait_for_dual_write(&self) -> Result<(), Failure> {
-        until("dual-write runs", async || self.cluster.dual_writes().await).await
+        wait_until("dual-write runs", async || self.cluster.is_dual_writing().await).await
     }
 
     /// A rolling restart in ZooKeeper mode.
@@ -115,23 +117,25 @@ impl Side<'_> {
     }
 
     async fn wait_until_controllers_have_ended(&self) -> Result<(), Failure> {
-        until("the controllers have ended", async || !self.cluster.controllers.exit_codes().is_empty()).await
+        wait_until("the controllers have ended", async || !self.cluster.controllers.exit_codes().is_empty()).await
     }
 
     /// Follows docs/cli/rollback.md.
     pub(super) async fn roll_back(&mut self, without_controller: bool) -> Result<(), Failure> {
-        while let Stage::DualWrite(moved @ 1..) = self.stage {
+        while let TwinStage::DualWrite(moved @ 1..) = self.stage {
             self.restart_in_zookeeper_mode(moved - 1).await?;
-            self.stage = Stage::DualWrite(moved - 1);
+            self.stage = TwinStage::DualWrite(moved - 1);
         }
         if !(without_controller && self.roll_back_without_controller().await?) {
             // It is refused until ZooKeeper has the ISRs that the last broker has joined.
             let operator = &self.cluster.operator;
-            until("`rollback` is permitted", async || operator.run(&["rollback"]).await.is_ok_and(|it| it.succeeded()))
-                .await?;
+            wait_until("`rollback` is permitted", async || {
+                operator.run(&["rollback"]).await.is_ok_and(|it| it.succeeded())
+            })
+            .await?;
             self.wait_until_controllers_have_ended().await?;
         }
-        self.stage = Stage::ZooKeeper;
+        self.stage = TwinStage::ZooKeeper;
         self.wait_until_a_broker_is_controller().await?;
         if self.uses_migration_settings {
             let has_new_controller = |log: String| {
@@ -139,9 +143,9 @@ impl Side<'_> {
                 (0..BROKERS).any(|id| sender.starts_with(&format!("{id} ")))
             };
             let all_have = async || self.cluster.brokers.iter().all(|broker| has_new_controller(broker.log()));
-            until("every broker has metadata from its new controller", all_have).await?;
+            wait_until("every broker has metadata from its new controller", all_have).await?;
             self.cluster.wait_until_in_sync().await?;
-            self.cluster.brokers.iter_mut().for_each(|broker| out_of_migration_mode(&mut broker.settings));
+            self.cluster.brokers.iter_mut().for_each(|broker| unset_migration_mode(&mut broker.settings));
             self.restart_brokers().await?;
             let sealed = &self.cluster.controllers.folder;
             std::fs::remove_dir_all(sealed).map_err(Failure::unwritten(sealed))?;

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use controller::failure::Failure;
 use serde_json::Value;
-use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult};
+use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
 use crate::bench::append::{self, AppendArgs, AppendReport};
 use crate::bench::failover::{self, FailoverArgs, FailoverReport};
@@ -12,14 +12,14 @@ use crate::bench::settings::report::SettingsReport;
 use crate::bench::settings::{self, SettingsArgs};
 
 #[derive(clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct BenchArgs {
     /// What to measure; by default everything, with default settings
     #[command(subcommand)]
-    what: Option<What>,
+    what: Option<BenchKind>,
 }
 
 #[derive(Subcommand)]
-enum What {
+enum BenchKind {
     /// Append batches to a quorum of one and of three voters, compared with the bare disk
     Append(AppendArgs),
     /// From the leader's death to the next dual-write, in a large cluster compared with a small one
@@ -30,7 +30,7 @@ enum What {
     Settings(SettingsArgs),
 }
 
-impl What {
+impl BenchKind {
     fn all() -> Vec<Self> {
         let (append, failover) = (AppendArgs::default(), FailoverArgs::default());
         vec![
@@ -44,31 +44,31 @@ impl What {
 
 /// The measurements; null for those that were not made.
 #[derive(Default)]
-struct Measured {
+struct BenchReport {
     append: Option<AppendReport>,
     failover: Option<FailoverReport>,
     reads: Option<ReadsReport>,
     settings: Option<SettingsReport>,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let interrupt = Interrupt::listen()?;
-    let mut measured = Measured::default();
-    for what in args.what.map_or_else(What::all, |what| vec![what]) {
-        let done = interrupt.unless_requested(measured.measure(what, &interrupt, shell)).await;
+pub(crate) async fn run(args: BenchArgs, shell: &Shell) -> VerbResult {
+    let interrupt = InterruptSignal::listen()?;
+    let mut measured = BenchReport::default();
+    for what in args.what.map_or_else(BenchKind::all, |what| vec![what]) {
+        let done = interrupt.run_unless_requested(measured.measure(what, &interrupt, shell)).await;
         // Report earlier measurements even if this one fails.
         done.map_err(|failure| measured.fields().into_iter().fold(failure, |it, (key, value)| it.field(key, value)))?;
     }
     measured.conclude(shell)
 }
 
-impl Measured {
-    async fn measure(&mut self, what: What, interrupt: &Interrupt, shell: &Shell) -> Result<(), Failure> {
+impl BenchReport {
+    async fn measure(&mut self, what: BenchKind, interrupt: &InterruptSignal, shell: &Shell) -> Result<(), Failure> {
         match what {
-            What::Append(args) => self.append = Some(append::run(args, shell).await?),
-            What::Failover(args) => self.failover = Some(failover::run(&args, interrupt, shell).await?),
-            What::Reads(args) => self.reads = Some(reads::run(args, interrupt, shell).await?),
-            What::Settings(args) => self.settings = Some(settings::run(args, shell).await?),
+            BenchKind::Append(args) => self.append = Some(append::run(args, shell).await?),
+            BenchKind::Failover(args) => self.failover = Some(failover::run(&args, interrupt, shell).await?),
+            BenchKind::Reads(args) => self.reads = Some(reads::run(args, interrupt, shell).await?),
+            BenchKind::Settings(args) => self.settings = Some(settings::run(args, shell).await?),
         }
         Ok(())
     }
@@ -95,11 +95,11 @@ impl Measured {
         let mut complaints = self.failover.as_ref().map(FailoverReport::complaints).unwrap_or_default();
         complaints.extend(self.settings.iter().flat_map(SettingsReport::complaints));
         if complaints.is_empty() {
-            let outcome = lines.into_iter().fold(Outcome::done(), Outcome::say);
+            let outcome = lines.into_iter().fold(VerbOutcome::done(), VerbOutcome::add_line);
             return Ok(self.fields().into_iter().fold(outcome, |it, (key, value)| it.field(key, value)));
         }
         for line in lines {
-            shell.say(line);
+            shell.print_line(line);
         }
         let failure = Failure::failed("something takes longer than it should")
             .whys(complaints)
@@ -112,7 +112,7 @@ impl Measured {
 mod tests {
     use std::collections::BTreeSet;
 
-    use controller::failure::Exit;
+    use controller::failure::ExitStatus;
     use serde_json::Value;
     use zk2kraft::wording::FailureText as _;
 
@@ -138,7 +138,7 @@ mod tests {
         let shell = Shell::new("test", false);
         let (append, failover) = (Some(an_append()), Some(a_failover(50, 60, false)));
         let reads = Some(ReadsReport::of(ReadsArgs::default(), &[vec![2.0], vec![3.0], vec![5.0]]));
-        let measured = Measured { append, failover, reads, settings: Some(a_settings(50.0, 60.0)) };
+        let measured = BenchReport { append, failover, reads, settings: Some(a_settings(50.0, 60.0)) };
         let outcome = measured.conclude(&shell).unwrap();
         assert!(outcome.text().iter().any(|line| line.contains("bench append --batches")));
         assert!(outcome.text().iter().any(|line| line.contains("3.4.14") && line.contains("2.50")));
@@ -151,9 +151,9 @@ mod tests {
     #[test]
     fn a_takeover_that_grows_fails_with_all_figures() {
         let shell = Shell::new("test", true);
-        let measured = Measured { failover: Some(a_failover(50, 600, false)), ..Measured::default() };
+        let measured = BenchReport { failover: Some(a_failover(50, 600, false)), ..BenchReport::default() };
         let failure = measured.conclude(&shell).unwrap_err();
-        assert_eq!(failure.exit(), Exit::Failed);
+        assert_eq!(failure.exit(), ExitStatus::Failed);
         let fields = failure.to_object();
         assert_eq!((&fields["append"], &fields["failover"]["growth"]), (&Value::Null, &12.0.into()));
     }

@@ -3,27 +3,27 @@
 use std::fs;
 
 use controller::failure::Failure;
-use zk2kraft::cli::{Outcome, VerbResult};
+use zk2kraft::cli::{VerbOutcome, VerbResult};
 
 use crate::fragment::fragments;
 use crate::repository_root;
 
 #[derive(clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct BlessArgs {
     /// Write nothing; fail if a file is out of date
     #[arg(long)]
     check: bool,
 }
 
-pub(crate) fn run(args: &Args) -> VerbResult {
+pub(crate) fn run(args: &BlessArgs) -> VerbResult {
     let root = repository_root();
-    let mut outcome = Outcome::done();
+    let mut outcome = VerbOutcome::done();
     let mut written = Vec::new();
     for fragment in fragments() {
         let (present, fresh) = fragment.present_and_fresh(&root).map_err(Failure::failed)?;
         let name = format!("{} in {}", fragment.name, fragment.document);
         if present == fresh {
-            outcome = outcome.say(format!("{name} is up to date"));
+            outcome = outcome.add_line(format!("{name} is up to date"));
             continue;
         }
         if args.check {
@@ -32,7 +32,7 @@ pub(crate) fn run(args: &Args) -> VerbResult {
         let file = root.join(&fragment.document);
         fs::write(&file, fresh)
             .map_err(|error| Failure::failed(format!("{} can't be written", file.display())).because(&error))?;
-        outcome = outcome.say(format!("{name} written"));
+        outcome = outcome.add_line(format!("{name} written"));
         written.push(name);
     }
     Ok(outcome.field("written", written))

@@ -8,15 +8,15 @@ use std::path::{Path, PathBuf};
 use broker_service::decide::scram::{ITERATIONS_MAX, ITERATIONS_MIN};
 use clap::{Args as ClapArgs, Subcommand};
 use controller::change::{
-    Acl, Change, Mechanism, Operation, PatternType, Permission, QuotaOwner, Resource, ResourceType, SaltedPassword,
-    Secret,
+    AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType, ConfigTarget, CredentialMechanism,
+    MetadataChange, QuotaOwner, SaltedPassword, Secret,
 };
-use controller::control::{ChangesMade, Request, ask};
+use controller::control::{ChangeReport, ControlRequest, ask};
 use controller::failure::Failure;
-use controller::{fresh_bytes, not_running};
+use controller::{generate_bytes, not_running};
 use serde::de::DeserializeOwned;
-use zk2kraft::cli::{Interrupt, Outcome, Shell, ShownProgress, VerbResult};
-use zk2kraft::fleet::leader_dir;
+use zk2kraft::cli::{InterruptSignal, Shell, ShownProgress, VerbOutcome, VerbResult};
+use zk2kraft::fleet::find_leader_dir;
 
 /// The largest accepted password or config file, in bytes.
 const FILE_BYTES_MAX: u64 = 512 << 10;
@@ -24,32 +24,32 @@ const FILE_BYTES_MAX: u64 = 512 << 10;
 const SALT_BYTES: usize = 24;
 
 #[derive(ClapArgs)]
-pub(crate) struct Args {
+pub(crate) struct ChangeArgs {
     /// The directory of the running controller
     #[arg(long, global = true, value_name = "DIR")]
     data_dir: Option<PathBuf>,
 
     #[command(subcommand)]
-    what: What,
+    what: ChangeSubject,
 }
 
 #[derive(Subcommand)]
-enum What {
+enum ChangeSubject {
     /// Create, delete, grow or move topics
     #[command(subcommand)]
-    Topic(Topic),
+    Topic(TopicCommand),
     /// Set or delete configs
     #[command(subcommand)]
-    Config(Config),
+    Config(ConfigCommand),
     /// Set or delete client quotas
     #[command(subcommand)]
-    Quota(Quota),
+    Quota(QuotaCommand),
     /// Add or remove access control entries
     #[command(subcommand)]
     Acl(AclChange),
     /// Set or delete SCRAM credentials
     #[command(subcommand)]
-    Scram(Scram),
+    Scram(ScramCommand),
     /// Make random changes of every kind, many at a time, and report how many were made per second
     Random {
         /// The number of changes
@@ -62,7 +62,7 @@ enum What {
 }
 
 #[derive(Subcommand)]
-enum Topic {
+enum TopicCommand {
     /// Create a topic
     Create {
         /// The topic's name
@@ -110,30 +110,30 @@ enum Topic {
 }
 
 #[derive(Subcommand)]
-enum Config {
+enum ConfigCommand {
     /// Configs of a topic
     Topic {
         /// The topic's name
         name: String,
         #[command(subcommand)]
-        what: ConfigChange,
+        what: ConfigOperation,
     },
     /// Dynamic configs of one broker
     Broker {
         /// The broker's id
         id: i32,
         #[command(subcommand)]
-        what: ConfigChange,
+        what: ConfigOperation,
     },
     /// Dynamic default configs of all brokers
     Default {
         #[command(subcommand)]
-        what: ConfigChange,
+        what: ConfigOperation,
     },
 }
 
 #[derive(Subcommand)]
-enum ConfigChange {
+enum ConfigOperation {
     /// Set configs
     Set {
         /// The configs to set. Other users of the machine can see the command line: put passwords in a file
@@ -152,7 +152,7 @@ enum ConfigChange {
 }
 
 #[derive(Subcommand)]
-enum Quota {
+enum QuotaCommand {
     /// Set quotas
     Set {
         #[command(flatten)]
@@ -218,11 +218,11 @@ struct AclArgs {
     #[arg(long, value_name = "TYPE:NAME")]
     principal: String,
     /// The operation to allow or deny
-    #[arg(long, value_parser = named::<Operation>)]
-    operation: Operation,
+    #[arg(long, value_parser = named::<AclOperation>)]
+    operation: AclOperation,
     /// The resource; * as name means all of the type
     #[arg(long, value_name = "TYPE:NAME", value_parser = resource)]
-    resource: (ResourceType, String),
+    resource: (AclResourceType, String),
     /// Match all resources whose names begin with this name
     #[arg(long)]
     prefixed: bool,
@@ -235,29 +235,29 @@ struct AclArgs {
 }
 
 impl AclArgs {
-    fn acl(self) -> Acl {
+    fn acl(self) -> AclBinding {
         let (resource_type, resource_name) = self.resource;
-        Acl {
+        AclBinding {
             resource_type,
             resource_name,
-            pattern_type: if self.prefixed { PatternType::Prefixed } else { PatternType::Literal },
+            pattern_type: if self.prefixed { AclPatternType::Prefixed } else { AclPatternType::Literal },
             principal: self.principal,
             host: self.host,
             operation: self.operation,
-            permission: if self.deny { Permission::Deny } else { Permission::Allow },
+            permission: if self.deny { AclPermission::Deny } else { AclPermission::Allow },
         }
     }
 }
 
 #[derive(Subcommand)]
-enum Scram {
+enum ScramCommand {
     /// Set a user's credential from a password. Only the salted password leaves this process, as with Kafka's own tools
     Set {
         /// The user
         user: String,
         /// The SCRAM mechanism
-        #[arg(long, default_value = "SCRAM-SHA-512", value_parser = named::<Mechanism>)]
-        mechanism: Mechanism,
+        #[arg(long, default_value = "SCRAM-SHA-512", value_parser = named::<CredentialMechanism>)]
+        mechanism: CredentialMechanism,
         /// Iterations of the key derivation
         #[arg(long, default_value_t = ITERATIONS_MIN.unsigned_abs(), value_name = "N",
               value_parser = clap::value_parser!(u32).range(i64::from(ITERATIONS_MIN)..=i64::from(ITERATIONS_MAX)))]
@@ -271,14 +271,14 @@ enum Scram {
         /// The user
         user: String,
         /// The SCRAM mechanism
-        #[arg(long, default_value = "SCRAM-SHA-512", value_parser = named::<Mechanism>)]
-        mechanism: Mechanism,
+        #[arg(long, default_value = "SCRAM-SHA-512", value_parser = named::<CredentialMechanism>)]
+        mechanism: CredentialMechanism,
     },
 }
 
 /// The `KEY=VALUE` pairs. They are parsed here and not by clap, because clap prints what it refuses, and a malformed
 /// pair may be a password. The error only contains the number of the pair.
-fn pairs(typed: Vec<String>, form: &str) -> Result<Vec<(String, String)>, Failure> {
+fn parse_pairs(typed: Vec<String>, form: &str) -> Result<Vec<(String, String)>, Failure> {
     let pair = |(number, text): (usize, String)| match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
         _ => Err(Failure::usage(format!("setting number {} is not written as {form}", number + 1))
@@ -295,23 +295,23 @@ fn named<T: DeserializeOwned>(name: &str) -> Result<T, String> {
 }
 
 /// Parses `TYPE:NAME`.
-fn resource(text: &str) -> Result<(ResourceType, String), String> {
+fn resource(text: &str) -> Result<(AclResourceType, String), String> {
     let (kind, name) = text.split_once(':').ok_or("write it as TYPE:NAME, for example topic:orders")?;
     let kind = named(kind)?;
     Ok((kind, name.to_owned()))
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+pub(crate) async fn run(args: ChangeArgs, shell: &Shell) -> VerbResult {
     let data_dir = args.data_dir.ok_or_else(|| {
         Failure::usage("no controller was given").next("add --data-dir DIR, the directory of a running controller")
     })?;
-    let data_dir = leader_dir(&data_dir).await?;
+    let data_dir = find_leader_dir(&data_dir).await?;
     let request = args.what.request()?;
-    let interrupt = Interrupt::listen()?;
+    let interrupt = InterruptSignal::listen()?;
     let mut told = ShownProgress::new(shell, "change", "changes");
     let made = tokio::select! {
-        made = ask::<ChangesMade>(&data_dir, &request, |progress| told.hear(&progress)) => made?,
-        () = interrupt.requested() => return Err(interrupted(&request, told.done())),
+        made = ask::<ChangeReport>(&data_dir, &request, |progress| told.update(&progress)) => made?,
+        () = interrupt.wait_until_requested() => return Err(interrupted(&request, told.done())),
     };
     drop(told);
     Ok(report(&made.ok_or_else(|| not_running(&data_dir))?))
@@ -319,10 +319,10 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
 
 /// The message if the command is interrupted before the controller has answered. `done` is how many changes were
 /// confirmed.
-fn interrupted(request: &Request, done: u64) -> Failure {
+fn interrupted(request: &ControlRequest, done: u64) -> Failure {
     let failure = Failure::failed("interrupted");
     match request {
-        Request::Random { count, seed } => failure
+        ControlRequest::Random { count, seed } => failure
             .why(format!(
                 "the controller has confirmed {done} of {count} changes; those on their way may still be made"
             ))
@@ -337,11 +337,11 @@ fn interrupted(request: &Request, done: u64) -> Failure {
     }
 }
 
-fn report(made: &ChangesMade) -> Outcome {
+fn report(made: &ChangeReport) -> VerbOutcome {
     let rate = if made.append_seconds > 0.0 { made.changes as f64 / made.append_seconds } else { 0.0 };
     let outcome = match &made.summary {
-        Some(summary) => Outcome::done().say(format!("{summary} (offset {})", made.last_offset)),
-        None => Outcome::done().say(format!(
+        Some(summary) => VerbOutcome::done().add_line(format!("{summary} (offset {})", made.last_offset)),
+        None => VerbOutcome::done().add_line(format!(
             "made {} changes, {} records, {:.1} s: {rate:.0} changes/s; the last record is at offset {}",
             made.changes, made.records, made.append_seconds, made.last_offset
         )),
@@ -350,61 +350,63 @@ fn report(made: &ChangesMade) -> Outcome {
     outcome.field("changes_per_second", rate)
 }
 
-impl What {
-    fn request(self) -> Result<Request, Failure> {
+impl ChangeSubject {
+    fn request(self) -> Result<ControlRequest, Failure> {
         let change = match self {
             Self::Topic(topic) => topic.change()?,
             Self::Config(config) => config.change()?,
             Self::Quota(quota) => quota.change()?,
-            Self::Acl(AclChange::Add(acl)) => Change::AddAcl(acl.acl()),
-            Self::Acl(AclChange::Remove(acl)) => Change::RemoveAcl(acl.acl()),
+            Self::Acl(AclChange::Add(acl)) => MetadataChange::AddAcl(acl.acl()),
+            Self::Acl(AclChange::Remove(acl)) => MetadataChange::RemoveAcl(acl.acl()),
             Self::Scram(scram) => scram.change()?,
-            Self::Random { count, seed } => return Ok(Request::Random { count, seed }),
+            Self::Random { count, seed } => return Ok(ControlRequest::Random { count, seed }),
         };
-        Ok(Request::Change { change })
+        Ok(ControlRequest::Change { change })
     }
 }
 
-impl Topic {
-    fn change(self) -> Result<Change, Failure> {
+impl TopicCommand {
+    fn change(self) -> Result<MetadataChange, Failure> {
         Ok(match self {
-            Self::Create { name, partitions, replication_factor, config } => Change::CreateTopic {
+            Self::Create { name, partitions, replication_factor, config } => MetadataChange::CreateTopic {
                 name,
                 partitions: partitions.unwrap_or(-1),
                 replication_factor: replication_factor.unwrap_or(-1),
-                configs: secrets(config)?,
+                configs: parse_secrets(config)?,
             },
-            Self::Delete { name } => Change::DeleteTopic { name },
-            Self::AddPartitions { name, total } => Change::AddPartitions { name, total },
-            Self::Reassign { name, partition, replicas } => Change::Reassign { name, partition, replicas },
-            Self::Elect { name, partition } => Change::ElectPreferredLeader { name, partition },
+            Self::Delete { name } => MetadataChange::DeleteTopic { name },
+            Self::AddPartitions { name, total } => MetadataChange::AddPartitions { name, total },
+            Self::Reassign { name, partition, replicas } => MetadataChange::Reassign { name, partition, replicas },
+            Self::Elect { name, partition } => MetadataChange::ElectPreferredLeader { name, partition },
         })
     }
 }
 
-impl Config {
-    fn change(self) -> Result<Change, Failure> {
+impl ConfigCommand {
+    fn change(self) -> Result<MetadataChange, Failure> {
         let (resource, what) = match self {
-            Self::Topic { name, what } => (Resource::Topic(name), what),
-            Self::Broker { id, what } => (Resource::Broker(id), what),
-            Self::Default { what } => (Resource::AllBrokers, what),
+            Self::Topic { name, what } => (ConfigTarget::Topic(name), what),
+            Self::Broker { id, what } => (ConfigTarget::Broker(id), what),
+            Self::Default { what } => (ConfigTarget::AllBrokers, what),
         };
         Ok(match what {
-            ConfigChange::Set { values, from_file } => {
+            ConfigOperation::Set { values, from_file } => {
                 let mut all = match from_file {
-                    Some(file) => properties(&file)?,
+                    Some(file) => parse_properties(&file)?,
                     None => BTreeMap::new(),
                 };
-                all.extend(secrets(values)?);
-                Change::SetConfigs { resource, values: all }
+                all.extend(parse_secrets(values)?);
+                MetadataChange::SetConfigs { resource, values: all }
             }
-            ConfigChange::Delete { keys } => Change::DeleteConfigs { resource, keys: keys.into_iter().collect() },
+            ConfigOperation::Delete { keys } => {
+                MetadataChange::DeleteConfigs { resource, keys: keys.into_iter().collect() }
+            }
         })
     }
 }
 
-impl Quota {
-    fn change(self) -> Result<Change, Failure> {
+impl QuotaCommand {
+    fn change(self) -> Result<MetadataChange, Failure> {
         Ok(match self {
             Self::Set { owner, values } => {
                 let number = |(key, value): (String, String)| match value.parse::<f64>() {
@@ -412,18 +414,18 @@ impl Quota {
                     Err(_) => Err(Failure::usage(format!("the value of {key} is not a number"))
                         .next(format!("write {key}=NUMBER"))),
                 };
-                let values = pairs(values, "KEY=NUMBER")?.into_iter().map(number).collect::<Result<_, _>>()?;
-                Change::SetQuotas { owner: owner.owner(), values }
+                let values = parse_pairs(values, "KEY=NUMBER")?.into_iter().map(number).collect::<Result<_, _>>()?;
+                MetadataChange::SetQuotas { owner: owner.owner(), values }
             }
             Self::Delete { owner, keys } => {
-                Change::DeleteQuotas { owner: owner.owner(), keys: keys.into_iter().collect::<BTreeSet<_>>() }
+                MetadataChange::DeleteQuotas { owner: owner.owner(), keys: keys.into_iter().collect::<BTreeSet<_>>() }
             }
         })
     }
 }
 
-impl Scram {
-    fn change(self) -> Result<Change, Failure> {
+impl ScramCommand {
+    fn change(self) -> Result<MetadataChange, Failure> {
         Ok(match self {
             Self::Set { user, mechanism, iterations, password_file } => {
                 let text = read(&password_file)?;
@@ -434,20 +436,20 @@ impl Scram {
                         .next("write the password into it, on one line"));
                 }
                 let mut salt = vec![0; SALT_BYTES];
-                fresh_bytes(&mut salt)?;
+                generate_bytes(&mut salt)?;
                 let password = SaltedPassword::derive(mechanism, password, salt, iterations);
-                Change::SetScram { user, mechanism, password }
+                MetadataChange::SetScram { user, mechanism, password }
             }
-            Self::Delete { user, mechanism } => Change::DeleteScram { user, mechanism },
+            Self::Delete { user, mechanism } => MetadataChange::DeleteScram { user, mechanism },
         })
     }
 }
 
-fn secrets(typed: Vec<String>) -> Result<BTreeMap<String, Secret>, Failure> {
-    Ok(pairs(typed, "KEY=VALUE")?.into_iter().map(|(key, value)| (key, Secret::new(value))).collect())
+fn parse_secrets(typed: Vec<String>) -> Result<BTreeMap<String, Secret>, Failure> {
+    Ok(parse_pairs(typed, "KEY=VALUE")?.into_iter().map(|(key, value)| (key, Secret::new(value))).collect())
 }
 
-fn properties(file: &Path) -> Result<BTreeMap<String, Secret>, Failure> {
+fn parse_properties(file: &Path) -> Result<BTreeMap<String, Secret>, Failure> {
     let text = read(file)?;
     let properties = kafka_config::Properties::parse(&text).map_err(|error| {
         Failure::failed(format!("{} can't be read as properties", name_of(file)))
@@ -488,16 +490,16 @@ mod tests {
     #[derive(clap::Parser)]
     struct Command {
         #[command(flatten)]
-        args: Args,
+        args: ChangeArgs,
     }
 
-    fn parse(line: &str) -> Result<Args, clap::Error> {
+    fn parse(line: &str) -> Result<ChangeArgs, clap::Error> {
         Command::try_parse_from(std::iter::once("change").chain(line.split(' '))).map(|command| command.args)
     }
 
-    fn change(line: &str) -> Change {
+    fn change(line: &str) -> MetadataChange {
         match parse(line).unwrap().what.request().unwrap() {
-            Request::Change { change } => change,
+            ControlRequest::Change { change } => change,
             other => panic!("{other:?}"),
         }
     }
@@ -510,51 +512,62 @@ mod tests {
     fn every_kind_of_change_can_be_typed() {
         let values = || map([("a", Secret::new("1=2")), ("b", Secret::new(""))]);
         let alice = QuotaOwner { user: Some(Some("alice".into())), client_id: Some(None), ip: None };
-        let acl = Acl {
-            resource_type: ResourceType::TransactionalId,
+        let acl = AclBinding {
+            resource_type: AclResourceType::TransactionalId,
             resource_name: "a:b".into(),
-            pattern_type: PatternType::Prefixed,
+            pattern_type: AclPatternType::Prefixed,
             principal: "User:alice".into(),
             host: "*".into(),
-            operation: Operation::DescribeConfigs,
-            permission: Permission::Deny,
+            operation: AclOperation::DescribeConfigs,
+            permission: AclPermission::Deny,
         };
         let entry =
             "--principal User:alice --operation describe-configs --resource transactional-id:a:b --prefixed --deny";
         for (line, expected) in [
             (
                 "topic create t --partitions 3 --replication-factor 2 --config a=1=2 --config b=",
-                Change::CreateTopic { name: "t".into(), partitions: 3, replication_factor: 2, configs: values() },
+                MetadataChange::CreateTopic {
+                    name: "t".into(),
+                    partitions: 3,
+                    replication_factor: 2,
+                    configs: values(),
+                },
             ),
-            ("topic delete t", Change::DeleteTopic { name: "t".into() }),
-            ("topic add-partitions t --total 7", Change::AddPartitions { name: "t".into(), total: 7 }),
+            ("topic delete t", MetadataChange::DeleteTopic { name: "t".into() }),
+            ("topic add-partitions t --total 7", MetadataChange::AddPartitions { name: "t".into(), total: 7 }),
             (
                 "topic reassign t 2 --replicas 3,1",
-                Change::Reassign { name: "t".into(), partition: 2, replicas: vec![3, 1] },
+                MetadataChange::Reassign { name: "t".into(), partition: 2, replicas: vec![3, 1] },
             ),
-            ("topic elect t 2", Change::ElectPreferredLeader { name: "t".into(), partition: 2 }),
+            ("topic elect t 2", MetadataChange::ElectPreferredLeader { name: "t".into(), partition: 2 }),
             (
                 "config topic t set a=1=2 b=",
-                Change::SetConfigs { resource: Resource::Topic("t".into()), values: values() },
+                MetadataChange::SetConfigs { resource: ConfigTarget::Topic("t".into()), values: values() },
             ),
-            ("config broker 3 set a=1=2 b=", Change::SetConfigs { resource: Resource::Broker(3), values: values() }),
+            (
+                "config broker 3 set a=1=2 b=",
+                MetadataChange::SetConfigs { resource: ConfigTarget::Broker(3), values: values() },
+            ),
             (
                 "config default delete a b",
-                Change::DeleteConfigs { resource: Resource::AllBrokers, keys: ["a".to_owned(), "b".to_owned()].into() },
+                MetadataChange::DeleteConfigs {
+                    resource: ConfigTarget::AllBrokers,
+                    keys: ["a".to_owned(), "b".to_owned()].into(),
+                },
             ),
             (
                 "quota set --user alice --client-id-default request_percentage=12.5",
-                Change::SetQuotas { owner: alice.clone(), values: map([("request_percentage", 12.5)]) },
+                MetadataChange::SetQuotas { owner: alice.clone(), values: map([("request_percentage", 12.5)]) },
             ),
             (
                 "quota delete --user alice --client-id-default x",
-                Change::DeleteQuotas { owner: alice, keys: ["x".to_owned()].into() },
+                MetadataChange::DeleteQuotas { owner: alice, keys: ["x".to_owned()].into() },
             ),
-            (&format!("acl add {entry}"), Change::AddAcl(acl.clone())),
-            (&format!("acl remove {entry}"), Change::RemoveAcl(acl)),
+            (&format!("acl add {entry}"), MetadataChange::AddAcl(acl.clone())),
+            (&format!("acl remove {entry}"), MetadataChange::RemoveAcl(acl)),
             (
                 "scram delete alice --mechanism scram-sha-256",
-                Change::DeleteScram { user: "alice".into(), mechanism: Mechanism::Sha256 },
+                MetadataChange::DeleteScram { user: "alice".into(), mechanism: CredentialMechanism::Sha256 },
             ),
         ] {
             assert_eq!(change(line), expected, "{line}");
@@ -564,7 +577,7 @@ mod tests {
     #[test]
     fn random_changes_have_a_seed() {
         let random = parse("random --count 7 --seed 9").unwrap().what.request().unwrap();
-        assert_eq!(random, Request::Random { count: 7, seed: 9 });
+        assert_eq!(random, ControlRequest::Random { count: 7, seed: 9 });
     }
 
     #[test]
@@ -589,16 +602,16 @@ mod tests {
             "quota set --user a k=much",
         ] {
             let failure = parse(line).unwrap().what.request().unwrap_err();
-            assert_eq!(failure.exit(), controller::failure::Exit::Usage, "{line}");
+            assert_eq!(failure.exit(), controller::failure::ExitStatus::Usage, "{line}");
         }
     }
 
     #[test]
     fn who_interrupts_random_changes_learns_how_many_are_left() {
-        let lines = interrupted(&Request::Random { count: 100, seed: 7 }, 60).lines().join("\n");
+        let lines = interrupted(&ControlRequest::Random { count: 100, seed: 7 }, 60).lines().join("\n");
         assert!(lines.contains("60 of 100 changes") && lines.contains("--count 40 --seed 7"), "{lines}");
         let one = change("topic delete t");
-        assert!(interrupted(&Request::Change { change: one }, 0).lines().join("\n").contains("may or may not"));
+        assert!(interrupted(&ControlRequest::Change { change: one }, 0).lines().join("\n").contains("may or may not"));
     }
 
     #[test]
@@ -607,7 +620,7 @@ mod tests {
         let file = folder.path().join("f");
         fs::write(&file, "ssl.key.password=hunter2\n# comment\nother = x\n").unwrap();
         let set = change(&format!("config default set a=1 --from-file {}", file.display()));
-        let Change::SetConfigs { values, .. } = &set else { panic!() };
+        let MetadataChange::SetConfigs { values, .. } = &set else { panic!() };
         assert_eq!(values["ssl.key.password"].expose(), "hunter2");
         assert_eq!(values.len(), 3);
         assert!(!format!("{set:?}").contains("hunter2"));
@@ -615,8 +628,11 @@ mod tests {
         fs::write(&file, "pencil\n").unwrap();
         let set =
             |file: &Path| parse(&format!("scram set alice --password-file {}", file.display())).unwrap().what.request();
-        let Request::Change { change: Change::SetScram { password, .. } } = set(&file).unwrap() else { panic!() };
-        let Request::Change { change: Change::SetScram { password: again, .. } } = set(&file).unwrap() else {
+        let ControlRequest::Change { change: MetadataChange::SetScram { password, .. } } = set(&file).unwrap() else {
+            panic!()
+        };
+        let ControlRequest::Change { change: MetadataChange::SetScram { password: again, .. } } = set(&file).unwrap()
+        else {
             panic!()
         };
         assert_ne!(password, again, "each has a salt of its own");

@@ -13,14 +13,17 @@ use controller::failure::Failure;
 use kafka_config::Properties;
 use serde_json::Value;
 use tokio::process::{Child, Command};
-use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeperArgs};
+use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs};
 
-use crate::own::{Counts, controller_command, counted, end, finished, output, this_program, wait_for_dual_write};
-use crate::seed::{Random, SeedOptions};
-use crate::zookeeper::named_or_started;
+use crate::seed::{SeedOptions, SeededRandom};
+use crate::subprocess::{
+    ComparisonCounts, controller_command, counted, end, run_for_output, run_to_success, this_program,
+    wait_for_dual_write,
+};
+use crate::zookeeper::open_or_start;
 
 #[derive(clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct ChaosArgs {
     #[command(flatten)]
     zookeeper: ZooKeeperArgs,
 
@@ -53,7 +56,7 @@ pub(crate) struct Args {
     list: bool,
 }
 
-impl Args {
+impl ChaosArgs {
     /// The clusters that `seed` generates for these flags.
     fn cluster(&self) -> SeedOptions {
         SeedOptions {
@@ -70,7 +73,7 @@ const CHANGES: &str = "1000000";
 
 /// The results of the dual-write rounds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Changed {
+struct DualWriteResults {
     /// Rounds in which the kill came after some changes had been made and while others were on their way.
     rounds: u32,
     /// Records of changes that were in the log after the kills.
@@ -78,45 +81,52 @@ struct Changed {
 }
 
 /// A cluster with its own path in the ZooKeeper and its own data directory.
-struct Cluster {
+struct ChaosCluster {
     config: PathBuf,
     data_dir: PathBuf,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let interrupt = Interrupt::listen()?;
+pub(crate) async fn run(args: ChaosArgs, shell: &Shell) -> VerbResult {
+    let interrupt = InterruptSignal::listen()?;
     if args.list {
         return Ok(at::list());
     }
-    let (zookeeper, _server) = interrupt.unless_requested(named_or_started(&args.zookeeper, shell)).await?;
+    let (zookeeper, _server) = interrupt.run_unless_requested(open_or_start(&args.zookeeper, shell)).await?;
     let folder = tempfile::tempdir().map_err(|error| Failure::failed("can't make a folder").because(&error))?;
     let servers = zookeeper.connector.describe();
-    let mut random = Random::of(args.seed, "chaos", 0);
+    let mut random = SeededRandom::of(args.seed, "chaos", 0);
     if let Some(moment) = &args.at {
-        return interrupt.unless_requested(at::run(&args, moment, &servers, folder.path(), shell)).await;
+        return interrupt.run_unless_requested(at::run(&args, moment, &servers, folder.path(), shell)).await;
     }
     if args.two_writers {
-        return interrupt.unless_requested(two_writers::run(&args, &servers, folder.path(), shell)).await;
+        return interrupt.run_unless_requested(two_writers::run(&args, &servers, folder.path(), shell)).await;
     }
-    interrupt.unless_requested(rounds(&args, &servers, folder.path(), &mut random, shell)).await
+    interrupt.run_unless_requested(run_rounds(&args, &servers, folder.path(), &mut random, shell)).await
 }
 
-async fn rounds(args: &Args, servers: &str, folder: &Path, random: &mut Random, shell: &Shell) -> VerbResult {
-    let undisturbed = Cluster::seeded(args, servers, folder, "undisturbed").await?;
+async fn run_rounds(
+    args: &ChaosArgs,
+    servers: &str,
+    folder: &Path,
+    random: &mut SeededRandom,
+    shell: &Shell,
+) -> VerbResult {
+    let undisturbed = ChaosCluster::seed(args, servers, folder, "undisturbed").await?;
     let began = Instant::now();
     undisturbed.migrate_until_dual_write().await?;
     let copy_time = began.elapsed();
     let mut counts = undisturbed.verify().await?;
     let compared = counts.compared;
-    shell.say(format!("undisturbed: {:.1} s to dual write, {compared} znodes compared", copy_time.as_secs_f64()));
+    shell
+        .print_line(format!("undisturbed: {:.1} s to dual write, {compared} znodes compared", copy_time.as_secs_f64()));
 
     let mut interrupted = 0;
     let progress = shell.progress("kills in the copy", "kills", args.kills.into());
     for round in 0..args.kills {
         let label = |failure: Failure| failure.while_doing(format!("copy round {round}"));
-        let cluster = Cluster::seeded(args, servers, folder, &format!("copy-{round}")).await?;
-        let after = copy_time.mul_f64(f64::from(random.below(1000)) / 1000.0);
-        interrupted += u32::from(cluster.killed_migration(after).await?);
+        let cluster = ChaosCluster::seed(args, servers, folder, &format!("copy-{round}")).await?;
+        let after = copy_time.mul_f64(f64::from(random.draw_below(1000)) / 1000.0);
+        interrupted += u32::from(cluster.start_and_kill(after).await?);
         cluster.migrate_until_dual_write().await.map_err(label)?;
         let now = cluster.verify().await.map_err(label)?;
         if now.compared != compared {
@@ -127,9 +137,9 @@ async fn rounds(args: &Args, servers: &str, folder: &Path, random: &mut Random, 
         progress.advance(1);
     }
     drop(progress);
-    shell.say(format!("copy: {} kills, {interrupted} of them before dual write, all completed", args.kills));
+    shell.print_line(format!("copy: {} kills, {interrupted} of them before dual write, all completed", args.kills));
 
-    let mut changed = Changed::default();
+    let mut changed = DualWriteResults::default();
     let progress = shell.progress("kills in dual write", "kills", args.kills.into());
     for round in 0..args.kills {
         let label = |failure: Failure| failure.while_doing(format!("dual-write round {round}"));
@@ -141,7 +151,7 @@ async fn rounds(args: &Args, servers: &str, folder: &Path, random: &mut Random, 
         changed.records += made;
         undisturbed.migrate_until_dual_write().await.map_err(label)?;
         let now = undisturbed.verify().await.map_err(label)?;
-        counts = Counts { compared: now.compared, divergent: counts.divergent + now.divergent };
+        counts = ComparisonCounts { compared: now.compared, divergent: counts.divergent + now.divergent };
         progress.advance(1);
     }
     drop(progress);
@@ -149,7 +159,7 @@ async fn rounds(args: &Args, servers: &str, folder: &Path, random: &mut Random, 
 }
 
 /// Fails if no kill interrupted anything, because such a run proves nothing.
-fn conclude(kills: u32, interrupted: u32, changed: Changed, counts: Counts) -> VerbResult {
+fn conclude(kills: u32, interrupted: u32, changed: DualWriteResults, counts: ComparisonCounts) -> VerbResult {
     let fields: [(&str, Value); 7] = [
         ("kills_in_copy", kills.into()),
         ("kills_before_dual_write", interrupted.into()),
@@ -165,7 +175,7 @@ fn conclude(kills: u32, interrupted: u32, changed: Changed, counts: Counts) -> V
             .next("run it again with more --kills, more --topics or another --seed");
         return Err(fields.into_iter().fold(failure, |failure, (key, value)| failure.field(key, value)));
     }
-    let outcome = Outcome::done().say(format!(
+    let outcome = VerbOutcome::done().add_line(format!(
         "dual write: {kills} kills, {} of them while changes were made ({} records), all completed; divergent {} of {} \
          znodes",
         changed.rounds, changed.records, counts.divergent, counts.compared
@@ -173,18 +183,18 @@ fn conclude(kills: u32, interrupted: u32, changed: Changed, counts: Counts) -> V
     Ok(fields.into_iter().fold(outcome, |outcome, (key, value)| outcome.field(key, value)))
 }
 
-fn started(mut migration: Command) -> Result<Child, Failure> {
+fn spawn(mut migration: Command) -> Result<Child, Failure> {
     migration.spawn().map_err(|error| Failure::failed("can't start the controller").because(&error))
 }
 
-impl Cluster {
-    async fn seeded(args: &Args, servers: &str, folder: &Path, name: &str) -> Result<Self, Failure> {
-        Self::seeded_with(args, servers, folder, name, &[]).await
+impl ChaosCluster {
+    async fn seed(args: &ChaosArgs, servers: &str, folder: &Path, name: &str) -> Result<Self, Failure> {
+        Self::seed_with(args, servers, folder, name, &[]).await
     }
 
     /// Seeds a cluster, with additional flags for `seed`.
-    async fn seeded_with(
-        args: &Args,
+    async fn seed_with(
+        args: &ChaosArgs,
         servers: &str,
         folder: &Path,
         name: &str,
@@ -202,36 +212,36 @@ impl Cluster {
             command.args([flag, number.as_str()]);
         }
         command.args(more);
-        finished("seed", command).await?;
+        run_to_success("seed", command).await?;
         Ok(Self { config, data_dir: folder.join(name) })
     }
 
-    fn command(&self, verb: &str, arguments: &[&str]) -> Result<Command, Failure> {
+    fn build_command(&self, verb: &str, arguments: &[&str]) -> Result<Command, Failure> {
         let mut command = this_program(verb)?;
         command.args(arguments).arg("--data-dir").arg(&self.data_dir);
         Ok(command)
     }
 
     /// A controller that serves no brokers.
-    fn controller(&self, flags: &[&str]) -> Result<Command, Failure> {
+    fn build_controller_command(&self, flags: &[&str]) -> Result<Command, Failure> {
         let mut command = controller_command(&self.config, &Properties::new(), &self.data_dir)?;
         command.arg("--unserved-brokers").args(flags);
         Ok(command)
     }
 
     /// The same without output, because a full pipe would block it.
-    fn migration(&self, flags: &[&str]) -> Result<Command, Failure> {
-        let mut command = self.controller(flags)?;
+    fn build_silent_command(&self, flags: &[&str]) -> Result<Command, Failure> {
+        let mut command = self.build_controller_command(flags)?;
         command.stdout(Stdio::null()).stderr(Stdio::null());
         Ok(command)
     }
 
     fn start_migration(&self, arguments: &[&str]) -> Result<Child, Failure> {
-        started(self.migration(arguments)?)
+        spawn(self.build_silent_command(arguments)?)
     }
 
     /// Starts a migration and kills it after a while. Returns whether it was killed before it reached dual-write.
-    async fn killed_migration(&self, after: Duration) -> Result<bool, Failure> {
+    async fn start_and_kill(&self, after: Duration) -> Result<bool, Failure> {
         let mut child = self.start_migration(&["--until", "dual-write"])?;
         let killed = tokio::time::timeout(after, child.wait()).await.is_err();
         end(&mut child).await;
@@ -239,23 +249,23 @@ impl Cluster {
     }
 
     async fn migrate_until_dual_write(&self) -> Result<(), Failure> {
-        finished("the controller", self.controller(&["--until", "dual-write"])?).await.map(drop)
+        run_to_success("the controller", self.build_controller_command(&["--until", "dual-write"])?).await.map(drop)
     }
 
     /// Makes changes through a running controller and kills the controller meanwhile. Returns how many records the
     /// changes had added to the log by then; 0 if no change was on its way.
-    async fn change_and_kill(&self, controller: &mut Child, random: &mut Random) -> Result<i64, Failure> {
+    async fn change_and_kill(&self, controller: &mut Child, random: &mut SeededRandom) -> Result<i64, Failure> {
         wait_for_dual_write(&self.data_dir, controller).await?;
         let before = self.log_end().await?;
-        let seed = random.below(u32::MAX).to_string();
-        let changing = self.command("change", &["random", "--count", CHANGES, "--seed", &seed])?;
-        let after = Duration::from_millis(200 + u64::from(random.below(500)));
+        let seed = random.draw_below(u32::MAX).to_string();
+        let changing = self.build_command("change", &["random", "--count", CHANGES, "--seed", &seed])?;
+        let after = Duration::from_millis(200 + u64::from(random.draw_below(500)));
         let (_, changed) = tokio::join!(
             async {
                 tokio::time::sleep(after).await;
                 end(controller).await;
             },
-            output(changing)
+            run_for_output(changing)
         );
         // The changes fail when the controller dies. If they succeeded, they were finished before the kill.
         let (status, _) = changed?;
@@ -265,16 +275,16 @@ impl Cluster {
 
     /// End of the log (exclusive), as reported by the running controller or read from the directory.
     async fn log_end(&self) -> Result<i64, Failure> {
-        let object = finished("status", self.command("status", &[])?).await?;
+        let object = run_to_success("status", self.build_command("status", &[])?).await?;
         let offset = object.get("log_end_offset").and_then(Value::as_i64);
         offset.ok_or_else(|| Failure::failed("status doesn't show where the log ends").why(object.to_string()))
     }
 
     /// Compares everything. Any divergence is a failure.
-    async fn verify(&self) -> Result<Counts, Failure> {
-        let mut command = self.command("verify", &[])?;
+    async fn verify(&self) -> Result<ComparisonCounts, Failure> {
+        let mut command = self.build_command("verify", &[])?;
         command.arg("--zookeeper-config").arg(&self.config);
-        let object = finished("verify", command).await?;
+        let object = run_to_success("verify", command).await?;
         counted(&object)
             .filter(|counts| counts.compared > 0 && counts.divergent == 0)
             .ok_or_else(|| Failure::divergent("verify found differences").why(object.to_string()))
@@ -283,16 +293,16 @@ impl Cluster {
 
 #[cfg(test)]
 mod tests {
-    use controller::failure::Exit;
+    use controller::failure::ExitStatus;
 
     use super::*;
 
     #[test]
     fn kills_that_hit_nothing_are_no_success() {
-        let counts = Counts { compared: 9, divergent: 0 };
-        let changed = |rounds| Changed { rounds, records: 7 };
-        assert_eq!(conclude(5, 0, changed(5), counts).unwrap_err().exit(), Exit::Failed);
-        assert_eq!(conclude(5, 5, changed(0), counts).unwrap_err().exit(), Exit::Failed);
+        let counts = ComparisonCounts { compared: 9, divergent: 0 };
+        let changed = |rounds| DualWriteResults { rounds, records: 7 };
+        assert_eq!(conclude(5, 0, changed(5), counts).unwrap_err().exit(), ExitStatus::Failed);
+        assert_eq!(conclude(5, 5, changed(0), counts).unwrap_err().exit(), ExitStatus::Failed);
         let fields = conclude(5, 1, changed(2), counts).unwrap().into_fields().unwrap();
         assert_eq!((&fields["kills_under_changes"], &fields["records_in_dual_write"]), (&2.into(), &7.into()));
         assert_eq!((&fields["compared_znodes"], &fields["divergent_znodes"]), (&9.into(), &0.into()));

@@ -12,22 +12,22 @@ use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use store_zk::client::config::{PasswordEncoderSettings, ZkSettings};
-use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs};
-use zk2kraft::follow::{Followed, Until, follow, manifest};
+use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, ZooKeeperTarget};
+use zk2kraft::follow::{FollowEnd, FollowGoal, follow, manifest};
 use zk2kraft::wording::describe_comparison;
 
-use self::story::{StoryReport, tell};
+use self::story::{StoryReport, run_story};
 use super::seed::write_seed;
 #[cfg(feature = "trials")]
-use crate::interop::tour;
-use crate::seed::{Blueprint, HeldBrokers, Manifest, PASSWORD_ENCODER_SECRET, SeedOptions};
-use crate::zookeeper::{for_large_work, named_or_started};
+use crate::interop::run_tour;
+use crate::seed::{ClusterBlueprint, HeldBrokers, PASSWORD_ENCODER_SECRET, SeedManifest, SeedOptions};
+use crate::zookeeper::{for_large_work, open_or_start};
 
 /// The controller's id, well above those of the brokers.
 const NODE_ID: NodeId = NodeId(3000);
 
 #[derive(clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct DemoArgs {
     #[command(flatten)]
     zookeeper: ZooKeeperArgs,
 
@@ -66,20 +66,20 @@ pub(crate) struct Args {
     repeat: u32,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+pub(crate) async fn run(args: DemoArgs, shell: &Shell) -> VerbResult {
     #[cfg(feature = "trials")]
     if args.to_kafka {
-        return all_the_way(shell).await;
+        return run_whole_migration(shell).await;
     }
     if let Some(count) = args.controllers {
         return quorum::run(&args, count, shell).await;
     }
     let options =
         SeedOptions { topics: args.topics, partitions_per_topic: args.partitions_per_topic, ..SeedOptions::default() };
-    let blueprint = Blueprint::new(options).map_err(|error| Failure::usage(error.to_string()))?;
-    let interrupt = Interrupt::listen()?;
-    let opening = named_or_started(&args.zookeeper, shell);
-    let (zookeeper, _server) = interrupt.unless_requested(opening).await?;
+    let blueprint = ClusterBlueprint::new(options).map_err(|error| Failure::usage(error.to_string()))?;
+    let interrupt = InterruptSignal::listen()?;
+    let opening = open_or_start(&args.zookeeper, shell);
+    let (zookeeper, _server) = interrupt.run_unless_requested(opening).await?;
     let mut zookeeper = for_large_work(zookeeper)?;
     // The seed's passwords are encrypted with the seed's own secret.
     zookeeper.settings.password_encoder = Some(password_encoder()?);
@@ -87,8 +87,8 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let manifest = seed(&blueprint, &zookeeper, &interrupt, shell).await?;
     let brokers = blueprint.brokers().collect();
     let holding = HeldBrokers::register(zookeeper.connector.as_ref(), brokers, zookeeper.settings.secure_acls);
-    let mut held = interrupt.unless_requested(holding).await?;
-    shell.say(format_args!(
+    let mut held = interrupt.run_unless_requested(holding).await?;
+    shell.print_line(format_args!(
         "brokers 1 to {} are registered, 1 as controller: the demo holds their znodes itself, without broker processes",
         manifest.brokers.len()
     ));
@@ -105,9 +105,9 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
 
 /// Takes a live ZooKeeper-mode cluster to Apache Kafka's own controllers.
 #[cfg(feature = "trials")]
-async fn all_the_way(shell: &Shell) -> VerbResult {
-    let interrupt = Interrupt::listen()?;
-    let tour = interrupt.unless_requested(tour(shell)).await?;
+async fn run_whole_migration(shell: &Shell) -> VerbResult {
+    let interrupt = InterruptSignal::listen()?;
+    let tour = interrupt.run_unless_requested(run_tour(shell)).await?;
     let fields = zk2kraft::cli::fields_of(&tour);
     let table = tour.lines();
     if !tour.holds() {
@@ -116,8 +116,8 @@ async fn all_the_way(shell: &Shell) -> VerbResult {
         let failure = failure.next("this is a bug: please report it with the output");
         return Err(failure.fields(fields));
     }
-    let outcome = table.into_iter().fold(Outcome::done().say(""), Outcome::say);
-    let outcome = outcome.say("").say(format!(
+    let outcome = table.into_iter().fold(VerbOutcome::done().add_line(""), VerbOutcome::add_line);
+    let outcome = outcome.add_line("").add_line(format!(
         "  the cluster runs on Apache Kafka's own controllers, at metadata.version {}; nothing was lost, and no partition paused for longer than {:.1} s",
         tour.metadata_version,
         tour.messages.longest_pause_ms as f64 / 1000.0
@@ -134,13 +134,13 @@ fn password_encoder() -> Result<PasswordEncoderSettings, Failure> {
 }
 
 async fn seed(
-    blueprint: &Blueprint,
-    zookeeper: &ZooKeeper,
-    interrupt: &Interrupt,
+    blueprint: &ClusterBlueprint,
+    zookeeper: &ZooKeeperTarget,
+    interrupt: &InterruptSignal,
     shell: &Shell,
-) -> Result<Manifest, Failure> {
+) -> Result<SeedManifest, Failure> {
     let manifest = write_seed(blueprint, zookeeper, interrupt, shell).await?;
-    shell.say(format_args!(
+    shell.print_line(format_args!(
         "seeded {}: {} topics with {} partitions, {} znodes, as a Kafka 3.9 cluster in ZooKeeper mode has them",
         zookeeper.connector.describe(),
         manifest.topics,
@@ -151,12 +151,12 @@ async fn seed(
 }
 
 /// The controller's directory, which is removed at the end unless --keep is given.
-enum Folder {
+enum DemoFolder {
     Temporary(tempfile::TempDir),
     Kept(PathBuf),
 }
 
-impl Folder {
+impl DemoFolder {
     fn new(keep: bool) -> Result<Self, Failure> {
         let made = tempfile::Builder::new().prefix("xtask-demo-").tempdir().map_err(|error| {
             Failure::failed("can't create a temporary folder").because(&error).next("check the space and TMPDIR")
@@ -177,17 +177,17 @@ impl Folder {
 }
 
 async fn migrate_and_check(
-    args: &Args,
-    zookeeper: &ZooKeeper,
-    seeded: &Manifest,
-    interrupt: &Interrupt,
+    args: &DemoArgs,
+    zookeeper: &ZooKeeperTarget,
+    seeded: &SeedManifest,
+    interrupt: &InterruptSignal,
     shell: &Shell,
 ) -> VerbResult {
-    let folder = Folder::new(args.keep)?;
-    let seen = interrupt.unless_requested(look_first(zookeeper.connector.as_ref())).await?;
+    let folder = DemoFolder::new(args.keep)?;
+    let seen = interrupt.run_unless_requested(look_first(zookeeper.connector.as_ref())).await?;
     let version = MetadataVersion::LATEST_PRODUCTION;
-    let data_dir = DataDir::prepared(folder.data_dir(), NODE_ID, seen.cluster_id, version).await?;
-    shell.say(
+    let data_dir = DataDir::prepare_async(folder.data_dir(), NODE_ID, seen.cluster_id, version).await?;
+    shell.print_line(
         "migrating with --unserved-brokers: correct here, because these brokers have no processes; on a real cluster they \
          would be left without a controller",
     );
@@ -197,31 +197,31 @@ async fn migrate_and_check(
         ..ControllerOptions::new(Arc::clone(&zookeeper.connector), zookeeper.settings.clone())
     };
     let controller = Controller::start(options, data_dir).await?;
-    let told = story(args, &controller, zookeeper, seeded, seen.topics, interrupt, shell).await;
+    let told = run_demo(args, &controller, zookeeper, seeded, seen.topics, interrupt, shell).await;
     let stopped = controller.stop().await;
     let outcome = conclude(told?, seeded, args.keep.then(|| folder.data_dir()), shell)?;
     stopped?;
     Ok(outcome)
 }
 
-async fn story(
-    args: &Args,
+async fn run_demo(
+    args: &DemoArgs,
     controller: &Controller,
-    zookeeper: &ZooKeeper,
-    seeded: &Manifest,
+    zookeeper: &ZooKeeperTarget,
+    seeded: &SeedManifest,
     topics: u64,
-    interrupt: &Interrupt,
+    interrupt: &InterruptSignal,
     shell: &Shell,
 ) -> Result<StoryReport, Failure> {
-    if follow(controller, Until::DualWrite, topics, interrupt, shell).await? == Followed::Interrupted {
+    if follow(controller, FollowGoal::DualWrite, topics, interrupt, shell).await? == FollowEnd::Interrupted {
         return Err(interrupted());
     }
-    for line in manifest(&controller.status().await) {
-        shell.say(line);
+    for line in manifest(&controller.read_status().await) {
+        shell.print_line(line);
     }
     tokio::select! {
-        told = tell(controller, zookeeper.connector.as_ref(), seeded, args.changes, shell) => told,
-        () = interrupt.requested() => Err(interrupted()),
+        told = run_story(controller, zookeeper.connector.as_ref(), seeded, args.changes, shell) => told,
+        () = interrupt.wait_until_requested() => Err(interrupted()),
     }
 }
 
@@ -230,7 +230,7 @@ fn interrupted() -> Failure {
 }
 
 /// The summary, for people and for programs.
-fn conclude(told: StoryReport, seeded: &Manifest, kept: Option<PathBuf>, shell: &Shell) -> VerbResult {
+fn conclude(told: StoryReport, seeded: &SeedManifest, kept: Option<PathBuf>, shell: &Shell) -> VerbResult {
     let copy = told.status.copy.clone().unwrap_or_default();
     let records = seeded.expected_records.total();
     let fields = [
@@ -247,7 +247,7 @@ fn conclude(told: StoryReport, seeded: &Manifest, kept: Option<PathBuf>, shell: 
         ("divergent_znodes", told.verified.total.divergent.into()),
         ("families", serde_json::to_value(&told.verified.families).unwrap_or_default()),
         ("migration_state", told.status.migration_state.to_string().into()),
-        ("driver_state", told.status.driver_state.map_or(controller::NOT_RUNNING, migration::State::name).into()),
+        ("driver_state", told.status.driver_state.map_or(controller::NOT_RUNNING, migration::DriverState::name).into()),
         ("peak_resident_bytes", controller::peak_resident_bytes().into()),
         ("data_dir", kept.as_ref().map(|dir| dir.display().to_string()).into()),
         ("differences", serde_json::to_value(&told.verified.differences).unwrap_or_default()),
@@ -255,7 +255,7 @@ fn conclude(told: StoryReport, seeded: &Manifest, kept: Option<PathBuf>, shell: 
     let divergent = told.verified.total.divergent;
     if divergent > 0 || !told.miscounted.is_empty() {
         for line in describe_comparison(&told.verified) {
-            shell.say(line);
+            shell.print_line(line);
         }
         let mut failure = Failure::divergent("the two sides differ").whys(told.miscounted.clone());
         if divergent > 0 {
@@ -268,28 +268,28 @@ fn conclude(told: StoryReport, seeded: &Manifest, kept: Option<PathBuf>, shell: 
             .fold(failure, |failure, (key, value): (_, serde_json::Value)| failure.field(key, value)));
     }
     let total = told.verified.total;
-    let mut outcome = Outcome::done()
-        .say("")
-        .say(format!("  {} topics, {} partitions moved from ZooKeeper to KRaft", seeded.topics, seeded.partitions))
-        .say(format!(
+    let mut outcome = VerbOutcome::done()
+        .add_line("")
+        .add_line(format!("  {} topics, {} partitions moved from ZooKeeper to KRaft", seeded.topics, seeded.partitions))
+        .add_line(format!(
             "  {records} records and the migration state in one transaction, {:.1} s; every count matches the seed",
             copy.seconds
         ))
-        .say(format!(
+        .add_line(format!(
             "  {} changes after that, each in both places, {:.0} per second",
             told.changes, told.changes_per_second
         ))
-        .say(format!(
+        .add_line(format!(
             "  {} znodes compared: divergent 0 ({} masked, {} ignored)",
             total.compared, total.masked, total.ignored
         ))
-        .say(format!(
+        .add_line(format!(
             "  log state {}, driver state {}: nothing was lost",
             told.status.migration_state,
-            told.status.driver_state.map_or(controller::NOT_RUNNING, migration::State::name)
+            told.status.driver_state.map_or(controller::NOT_RUNNING, migration::DriverState::name)
         ));
     if let Some(dir) = &kept {
-        outcome = outcome.say(format!("  the log is in {0}: try `cargo xtask tool dump-log {0}`", dir.display()));
+        outcome = outcome.add_line(format!("  the log is in {0}: try `cargo xtask tool dump-log {0}`", dir.display()));
     }
     Ok(fields.into_iter().fold(outcome, |outcome, (key, value): (_, serde_json::Value)| outcome.field(key, value)))
 }

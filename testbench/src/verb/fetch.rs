@@ -3,19 +3,19 @@
 use clap::ValueEnum;
 use controller::failure::Failure;
 use store_zk::testkit::{ZooKeeperRelease, find_zookeeper};
-use zk2kraft::cli::{Outcome, Shell, VerbResult};
+use zk2kraft::cli::{Shell, VerbOutcome, VerbResult};
 
-use crate::kafka::{Kafka, Release};
+use crate::kafka::{KafkaInstallation, TestedRelease};
 
 #[derive(clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct FetchArgs {
     /// What to fetch
     #[arg(required = true)]
-    what: Vec<What>,
+    what: Vec<FetchTarget>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum What {
+enum FetchTarget {
     /// The releases of ZooKeeper that are tested
     Zookeeper,
     /// The jars of Apache Kafka 3.9
@@ -24,18 +24,18 @@ enum What {
     Kafka4,
 }
 
-pub(crate) fn run(args: &Args, shell: &Shell) -> VerbResult {
+pub(crate) fn run(args: &FetchArgs, shell: &Shell) -> VerbResult {
     let say = |line: &str| shell.note(line);
     for what in &args.what {
         let (found, missing) = match what {
-            What::Zookeeper => (
+            FetchTarget::Zookeeper => (
                 ZooKeeperRelease::ALL.into_iter().try_for_each(|it| find_zookeeper(it, &say).map(drop)),
                 "no ZooKeeper was found",
             ),
-            What::Kafka => (Kafka::find(Release::V3_9, &say).map(drop), "no Kafka was found"),
-            What::Kafka4 => (Kafka::find(Release::V4, &say).map(drop), "no Kafka was found"),
+            FetchTarget::Kafka => (KafkaInstallation::find(TestedRelease::V3_9, &say).map(drop), "no Kafka was found"),
+            FetchTarget::Kafka4 => (KafkaInstallation::find(TestedRelease::V4, &say).map(drop), "no Kafka was found"),
         };
         found.map_err(|reason| Failure::failed(missing).why(reason.to_string()))?;
     }
-    Ok(Outcome::done())
+    Ok(VerbOutcome::done())
 }

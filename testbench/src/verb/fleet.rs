@@ -1,7 +1,7 @@
 //! `cargo xtask fleet`: migrates a hundred brokers with a million partitions.
 
 use controller::failure::Failure;
-use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult};
+use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
 use crate::fleet;
 pub(crate) use crate::fleet::FleetArgs as Args;
@@ -9,8 +9,8 @@ use crate::fleet::curve::{draw, table};
 use crate::fleet::report::lines;
 
 pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let interrupt = Interrupt::listen()?;
-    let fleets = interrupt.unless_requested(fleet::run(&args, &interrupt, shell)).await?;
+    let interrupt = InterruptSignal::listen()?;
+    let fleets = interrupt.run_unless_requested(fleet::run(&args, &interrupt, shell)).await?;
     if let Some(picture) = &args.picture {
         draw(&fleets, picture).map_err(|reason| {
             Failure::failed(format!("can't write {}", picture.display()))
@@ -19,6 +19,6 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         })?;
     }
     let table = if args.sizes.is_empty() { Vec::new() } else { table(&fleets) };
-    let outcome = lines(&fleets).into_iter().chain(table).fold(Outcome::done(), Outcome::say);
+    let outcome = lines(&fleets).into_iter().chain(table).fold(VerbOutcome::done(), VerbOutcome::add_line);
     Ok(outcome.field("fleets", serde_json::to_value(&fleets).unwrap_or_default()))
 }

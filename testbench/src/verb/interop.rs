@@ -8,20 +8,20 @@ use clap::Subcommand;
 use controller::failure::Failure;
 use serde::Serialize;
 use store_zk::testkit::ZooKeeperRelease;
-use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, columns};
+use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, columns};
 
 use crate::interop::{
-    Captured, Judged, KafkaTestsOptions, Lab, Login, OnlineOptions, Part, PartOptions, PartReport, Phase,
-    ScenarioOptions, Whose, capture,
+    CapturedFile, ControllerKind, ControllerUnderTest, InteropLab, InteropPart, KafkaTestsOptions, LoginMechanism,
+    MigrationPhase, OnlineOptions, PartOptions, PartReport, ScenarioOptions, capture,
 };
-use crate::kafka::Release;
+use crate::kafka::TestedRelease;
 use crate::repository_root;
 
 #[derive(clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct InteropArgs {
     /// The part to run; by default all parts, one after another
     #[command(subcommand)]
-    part: Option<Command>,
+    part: Option<InteropCommand>,
 
     /// Only small clusters and Kafka 3.9: samples of `configurations`, `differential`, `faults`, `hostile`, `kafka-reads` and
     /// `kafka-tests`, as in CI
@@ -40,12 +40,12 @@ struct ScenarioArgs {
     program: Option<PathBuf>,
 
     /// The release of brokers on ZooKeeper, 2.8 to 3.4 or 3.9. Scenarios with migration settings need 3.9 [default: 3.9]
-    #[arg(long, value_name = "RELEASE", value_parser = Release::parse_origin)]
-    from: Option<Release>,
+    #[arg(long, value_name = "RELEASE", value_parser = TestedRelease::parse_origin)]
+    from: Option<TestedRelease>,
 }
 
 #[derive(Subcommand)]
-enum Command {
+enum InteropCommand {
     /// Save znode trees that real ZooKeeper-mode clusters have made, for the tests of store-zk
     Capture(CaptureArgs),
     /// Have old and new clients use a cluster on its way to Kafka 4, and compare with what `check` has predicted
@@ -91,7 +91,7 @@ struct KafkaTestsArgs {
 
     /// The controllers to test with; may be repeated, to run one after another
     #[arg(long, value_name = "WHOSE", default_value = "ours")]
-    controllers: Vec<Judged>,
+    controllers: Vec<ControllerUnderTest>,
 
     /// Run the tests whose brokers are in ZooKeeper mode: our controller takes them over when they have started
     #[arg(long, conflicts_with_all = ["tls", "kill_leaders", "pause_leaders"])]
@@ -118,7 +118,7 @@ struct KafkaTestsArgs {
 struct OnlineArgs {
     /// The controllers that take over; may be repeated, to run one after another
     #[arg(long, value_name = "WHOSE", default_value = "ours")]
-    controllers: Vec<Whose>,
+    controllers: Vec<ControllerKind>,
 
     /// Kill the leading controller in every phase that has controllers
     #[arg(long)]
@@ -134,20 +134,20 @@ struct OnlineArgs {
 
     /// Roll back to ZooKeeper from this phase, and take over again. With a protocol before 3.5 that second migration goes to its end
     #[arg(long, value_name = "PHASE", value_parser = with_a_way_back)]
-    rollback_at: Option<Phase>,
+    rollback_at: Option<MigrationPhase>,
 
     /// The release of Apache Kafka whose controllers replace ours at the end
     #[arg(long, value_name = "RELEASE", default_value = "4", value_parser = takes_over)]
-    to: Release,
+    to: TestedRelease,
 
     /// The release of the brokers, 2.8 to 3.9. From 3.5 on it is that of Kafka's own controllers too, and with ours it needs --one-restart, which
     /// upgrades earlier brokers to 3.9, if not to Kafka 4. Before 3.5 ours restart each broker once, into the release of --to
-    #[arg(long, value_name = "RELEASE", default_value = "3.9", value_parser = Release::parse_origin)]
-    from: Release,
+    #[arg(long, value_name = "RELEASE", default_value = "3.9", value_parser = TestedRelease::parse_origin)]
+    from: TestedRelease,
 
     /// Their inter.broker.protocol.version, if it is older than their release
-    #[arg(long, value_name = "RELEASE", value_parser = Release::parse_origin)]
-    protocol: Option<Release>,
+    #[arg(long, value_name = "RELEASE", value_parser = TestedRelease::parse_origin)]
+    protocol: Option<TestedRelease>,
 
     /// The release of ZooKeeper: 3.4, 3.5, 3.6, 3.8 or 3.9
     #[arg(long, value_name = "RELEASE", default_value = "3.8")]
@@ -176,7 +176,7 @@ struct OnlineArgs {
 
     /// As --tls, but brokers authenticate to each other in this way, without passwords
     #[arg(long, value_name = "HOW")]
-    login: Option<Login>,
+    login: Option<LoginMechanism>,
 
     /// Make only the changes of metadata that depend on the clients' login, for a shorter run
     #[arg(long, conflicts_with = "rollback_at")]
@@ -191,15 +191,18 @@ struct OnlineArgs {
     repeat: u32,
 }
 
-fn takes_over(text: &str) -> Result<Release, String> {
-    let release = <Release as clap::ValueEnum>::from_str(text, false).ok().filter(|release| *release != Release::V2_4);
+fn takes_over(text: &str) -> Result<TestedRelease, String> {
+    let release = <TestedRelease as clap::ValueEnum>::from_str(text, false)
+        .ok()
+        .filter(|release| *release != TestedRelease::V2_4);
     release.ok_or_else(|| "only 3.9, 4.0 to 4.3, and 4 can take over".to_owned())
 }
 
-fn with_a_way_back(text: &str) -> Result<Phase, String> {
-    let phase = <Phase as clap::ValueEnum>::from_str(text, false).ok().filter(|phase| phase.has_a_way_back());
+fn with_a_way_back(text: &str) -> Result<MigrationPhase, String> {
+    let phase = <MigrationPhase as clap::ValueEnum>::from_str(text, false).ok().filter(|phase| phase.has_a_way_back());
     phase.ok_or_else(|| {
-        let names: Vec<_> = Phase::ALL.into_iter().filter(|phase| phase.has_a_way_back()).map(Phase::name).collect();
+        let names: Vec<_> =
+            MigrationPhase::ALL.into_iter().filter(|phase| phase.has_a_way_back()).map(MigrationPhase::name).collect();
         format!("a rollback is possible from {}", names.join(", "))
     })
 }
@@ -208,7 +211,7 @@ fn with_a_way_back(text: &str) -> Result<Phase, String> {
 struct CaptureArgs {
     /// Only clusters of this release; may be repeated
     #[arg(long, value_name = "RELEASE")]
-    kafka: Vec<Release>,
+    kafka: Vec<TestedRelease>,
 
     /// Folder for the files; existing ones are replaced [default: store-zk/testdata/captured]
     #[arg(long, value_name = "DIR")]
@@ -216,36 +219,42 @@ struct CaptureArgs {
 }
 
 /// With one restart, through migration mode, and as Kafka's documentation describes it.
-const COMPARED: [Whose; 3] = [Whose::Ours, Whose::Ours, Whose::Kafkas];
+const COMPARED: [ControllerKind; 3] = [ControllerKind::Ours, ControllerKind::Ours, ControllerKind::Kafkas];
 
-const QUICK: [Part; 6] =
-    [Part::Configurations, Part::Differential, Part::Faults, Part::Hostile, Part::KafkaReads, Part::KafkaTests];
+const QUICK: [InteropPart; 6] = [
+    InteropPart::Configurations,
+    InteropPart::Differential,
+    InteropPart::Faults,
+    InteropPart::Hostile,
+    InteropPart::KafkaReads,
+    InteropPart::KafkaTests,
+];
 
-const ALL: [Part; 11] = [
-    Part::Clients,
-    Part::Combined,
-    Part::Configurations,
-    Part::Differential,
-    Part::Faults,
-    Part::Hostile,
-    Part::KafkaReads,
-    Part::Kinds,
-    Part::Offline,
-    Part::Online,
-    Part::ReadsKafka,
+const ALL: [InteropPart; 11] = [
+    InteropPart::Clients,
+    InteropPart::Combined,
+    InteropPart::Configurations,
+    InteropPart::Differential,
+    InteropPart::Faults,
+    InteropPart::Hostile,
+    InteropPart::KafkaReads,
+    InteropPart::Kinds,
+    InteropPart::Offline,
+    InteropPart::Online,
+    InteropPart::ReadsKafka,
 ];
 
 impl OnlineArgs {
     /// Checks that the chosen path is possible for brokers of an earlier release.
     fn check(&self) -> Result<(), Failure> {
-        let only_kafkas = self.controllers.iter().all(|whose| *whose == Whose::Kafkas);
+        let only_kafkas = self.controllers.iter().all(|whose| *whose == ControllerKind::Kafkas);
         match (self.from, self.one_restart) {
             (from, _) if from.needs_agent() => Ok(()),
-            (from, one_restart) if self.compare && !(from == Release::V3_9 && one_restart) => {
+            (from, one_restart) if self.compare && !(from == TestedRelease::V3_9 && one_restart) => {
                 Err(Failure::usage("--compare needs --one-restart with brokers of 3.9, or brokers before 3.5"))
             }
-            (Release::V3_9, _) | (_, true) => Ok(()),
-            (Release::V3_5, false) if only_kafkas => {
+            (TestedRelease::V3_9, _) | (_, true) => Ok(()),
+            (TestedRelease::V3_5, false) if only_kafkas => {
                 Err(Failure::usage("controllers of Kafka 3.5 don't report when they dual-write: choose 3.6 or later"))
             }
             (_, false) if only_kafkas => Ok(()),
@@ -284,9 +293,9 @@ impl OnlineArgs {
             from,
             protocol: protocol.unwrap_or(from),
             zookeeper,
-            straight_to_4: straight_to_4 && whose == Whose::Ours,
+            straight_to_4: straight_to_4 && whose == ControllerKind::Ours,
             one_restart: if from.needs_agent() {
-                whose == Whose::Ours
+                whose == ControllerKind::Ours
             } else {
                 one_restart && !(self.compare && number > 0)
             },
@@ -300,62 +309,62 @@ impl OnlineArgs {
     }
 }
 
-impl Args {
-    fn parts(&self) -> Vec<Part> {
+impl InteropArgs {
+    fn parts(&self) -> Vec<InteropPart> {
         match &self.part {
-            Some(Command::Clients(_)) => vec![Part::Clients],
-            Some(Command::Configurations { .. }) => vec![Part::Configurations],
-            Some(Command::Combined(_)) => vec![Part::Combined],
-            Some(Command::Kinds(_)) => vec![Part::Kinds],
-            Some(Command::Differential) => vec![Part::Differential],
-            Some(Command::Faults(_)) => vec![Part::Faults],
-            Some(Command::Hostile(_)) => vec![Part::Hostile],
-            Some(Command::KafkaReads) => vec![Part::KafkaReads],
-            Some(Command::KafkaTests(_)) => vec![Part::KafkaTests],
-            Some(Command::Offline) => vec![Part::Offline],
-            Some(Command::Online(_)) => vec![Part::Online],
-            Some(Command::ReadsKafka { .. }) => vec![Part::ReadsKafka],
+            Some(InteropCommand::Clients(_)) => vec![InteropPart::Clients],
+            Some(InteropCommand::Configurations { .. }) => vec![InteropPart::Configurations],
+            Some(InteropCommand::Combined(_)) => vec![InteropPart::Combined],
+            Some(InteropCommand::Kinds(_)) => vec![InteropPart::Kinds],
+            Some(InteropCommand::Differential) => vec![InteropPart::Differential],
+            Some(InteropCommand::Faults(_)) => vec![InteropPart::Faults],
+            Some(InteropCommand::Hostile(_)) => vec![InteropPart::Hostile],
+            Some(InteropCommand::KafkaReads) => vec![InteropPart::KafkaReads],
+            Some(InteropCommand::KafkaTests(_)) => vec![InteropPart::KafkaTests],
+            Some(InteropCommand::Offline) => vec![InteropPart::Offline],
+            Some(InteropCommand::Online(_)) => vec![InteropPart::Online],
+            Some(InteropCommand::ReadsKafka { .. }) => vec![InteropPart::ReadsKafka],
             // This part doesn't run Kafka's own tools.
-            Some(Command::Capture(_)) => Vec::new(),
+            Some(InteropCommand::Capture(_)) => Vec::new(),
             None if self.quick => QUICK.to_vec(),
             None => ALL.to_vec(),
         }
     }
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let interrupt = Interrupt::listen()?;
-    if let Some(Command::Capture(args)) = &args.part {
-        return interrupt.unless_requested(capture_trees(args, shell)).await;
+pub(crate) async fn run(args: InteropArgs, shell: &Shell) -> VerbResult {
+    let interrupt = InterruptSignal::listen()?;
+    if let Some(InteropCommand::Capture(args)) = &args.part {
+        return interrupt.run_unless_requested(capture_trees(args, shell)).await;
     }
     let keep = match &args.part {
-        Some(Command::ReadsKafka { keep }) => keep.clone(),
+        Some(InteropCommand::ReadsKafka { keep }) => keep.clone(),
         _ => None,
     };
     let configurations = match &args.part {
-        Some(Command::Configurations { names }) => names.clone(),
+        Some(InteropCommand::Configurations { names }) => names.clone(),
         _ => Vec::new(),
     };
     let scenarios = match &args.part {
         Some(
-            Command::Clients(chosen)
-            | Command::Combined(chosen)
-            | Command::Kinds(chosen)
-            | Command::Faults(chosen)
-            | Command::Hostile(chosen),
+            InteropCommand::Clients(chosen)
+            | InteropCommand::Combined(chosen)
+            | InteropCommand::Kinds(chosen)
+            | InteropCommand::Faults(chosen)
+            | InteropCommand::Hostile(chosen),
         ) => ScenarioOptions { names: chosen.names.clone(), program: chosen.program.clone(), from: chosen.from },
         _ => ScenarioOptions::default(),
     };
     args.parts().into_iter().try_for_each(|part| part.check(&scenarios))?;
     let online = match &args.part {
-        Some(Command::Online(online)) => {
+        Some(InteropCommand::Online(online)) => {
             online.check()?;
             online.runs().collect()
         }
         _ => vec![OnlineOptions::default()],
     };
     let kafka_tests = match &args.part {
-        Some(Command::KafkaTests(args)) => KafkaTestsOptions {
+        Some(InteropCommand::KafkaTests(args)) => KafkaTestsOptions {
             classes: args.classes.clone(),
             judged: args.controllers.clone(),
             zookeeper_mode: args.zookeeper_mode,
@@ -379,11 +388,11 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         shell.note(format_args!("{}:", part.name()));
         let run = async {
             // Each part has its own place, so that none can depend on what another left behind.
-            let lab = Lab::new(shell)?;
+            let lab = InteropLab::new(shell)?;
             Ok(part.run(&lab, options.clone()).await)
         };
-        let report = interrupt.unless_requested(run).await?;
-        report.lines.iter().for_each(|line| shell.say(line));
+        let report = interrupt.run_unless_requested(run).await?;
+        report.lines.iter().for_each(|line| shell.print_line(line));
         reports.push(report);
     }
     conclude(&reports)
@@ -397,8 +406,8 @@ struct CapturedObject {
     families: BTreeMap<String, u64>,
 }
 
-impl From<&Captured> for CapturedObject {
-    fn from(captured: &Captured) -> Self {
+impl From<&CapturedFile> for CapturedObject {
+    fn from(captured: &CapturedFile) -> Self {
         Self {
             file: captured.file.display().to_string(),
             bytes: captured.bytes,
@@ -409,29 +418,30 @@ impl From<&Captured> for CapturedObject {
 }
 
 async fn capture_trees(args: &CaptureArgs, shell: &Shell) -> VerbResult {
-    if args.kafka.contains(&Release::V4) {
-        return Err(Failure::usage(format!("Kafka {} has no ZooKeeper mode", Release::V4))
+    if args.kafka.contains(&TestedRelease::V4) {
+        return Err(Failure::usage(format!("Kafka {} has no ZooKeeper mode", TestedRelease::V4))
             .next("choose an earlier release, for example --kafka 3.9"));
     }
-    let releases = if args.kafka.is_empty() { vec![Release::V3_9, Release::V2_4] } else { args.kafka.clone() };
+    let releases =
+        if args.kafka.is_empty() { vec![TestedRelease::V3_9, TestedRelease::V2_4] } else { args.kafka.clone() };
     let out = args.out.clone().unwrap_or_else(|| repository_root().join("store-zk/testdata/captured"));
-    let captured = capture(&Lab::new(shell)?, &releases, &out).await?;
+    let captured = capture(&InteropLab::new(shell)?, &releases, &out).await?;
     let objects: Vec<_> = captured.iter().map(CapturedObject::from).collect();
     let head = ["file", "znodes", "KiB"].map(str::to_owned);
     let rows = captured
         .iter()
         .map(|it| [it.file.display().to_string(), it.znodes().to_string(), format!("{:.0}", it.bytes as f64 / 1024.0)]);
     let table = columns(&std::iter::once(head).chain(rows).collect::<Vec<_>>(), 1);
-    let outcome = Outcome::done().field("captured", objects);
-    Ok(table.into_iter().fold(outcome, Outcome::say))
+    let outcome = VerbOutcome::done().field("captured", objects);
+    Ok(table.into_iter().fold(outcome, VerbOutcome::add_line))
 }
 
 fn conclude(reports: &[PartReport]) -> VerbResult {
     let objects: Vec<_> = reports.iter().map(PartReport::object).collect();
     let table = table(reports);
     if reports.iter().all(PartReport::holds) {
-        let outcome = Outcome::done().field("parts", objects);
-        return Ok(table.into_iter().fold(outcome, Outcome::say));
+        let outcome = VerbOutcome::done().field("parts", objects);
+        return Ok(table.into_iter().fold(outcome, VerbOutcome::add_line));
     }
     let failing: Vec<_> = reports.iter().filter(|report| !report.holds()).map(|report| report.part.name()).collect();
     Err(Failure::failed(format!("these parts failed: {}", failing.join(", "))).whys(table).field("parts", objects))

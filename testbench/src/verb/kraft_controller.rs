@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use controller::control::ControlServer;
 use controller::failure::Failure;
-use controller::{Controller, ControllerOptions, DataDir, fresh_uuid};
+use controller::{Controller, ControllerOptions, DataDir, generate_uuid};
 use kafka_config::controller_config::{ControllerConfig, keys};
 use kafka_config::{Properties, SecurityProtocol};
 use metadata_core::metadata_version::MetadataVersion;
-use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, unusable_file};
+use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, unusable_file};
 
 /// The settings that the file need not have. Its ZooKeeper is never connected to: a log that begins with the migration flag off
 /// was created in KRaft mode.
@@ -22,7 +22,7 @@ const DEFAULTS: &str =
 const POLL: Duration = Duration::from_millis(10);
 
 #[derive(clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct KraftControllerArgs {
     /// The controller's file, as for `zk2kraft step controller`, but without ZooKeeper [default: node 3000 at 127.0.0.1:9093, in a
     /// temporary folder]
     #[arg(value_name = "FILE")]
@@ -37,8 +37,8 @@ pub(crate) struct Args {
     metadata_version: MetadataVersion,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let interrupt = Interrupt::listen()?;
+pub(crate) async fn run(args: KraftControllerArgs, shell: &Shell) -> VerbResult {
+    let interrupt = InterruptSignal::listen()?;
     let temporary =
         tempfile::tempdir().map_err(|error| Failure::failed("can't create a temporary folder").because(&error))?;
     let defaults = Properties::parse(DEFAULTS)?.with(keys::LOG_DIRS, temporary.path().join("controller").display());
@@ -50,7 +50,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
     let cluster_id = match (&args.cluster_id, DataDir::read(path)?) {
         (Some(named), _) => named.clone(),
         (None, Some(found)) => found.cluster_id,
-        (None, None) => fresh_uuid()?.to_string(),
+        (None, None) => generate_uuid()?.to_string(),
     };
     let mut options = ControllerOptions::from_config(&config).map_err(unusable)?;
     (options.metadata_version, options.successor) = (args.metadata_version, None);
@@ -60,16 +60,16 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         shell.note(format_args!("note: {note}"));
     }
     let protocol = options.brokers.as_ref().and_then(|it| it.facts.file.protocol_of(&config.quorum.listener_name));
-    let data_dir = DataDir::prepared(path.clone(), own, cluster_id, args.metadata_version).await?;
+    let data_dir = DataDir::prepare_async(path.clone(), own, cluster_id, args.metadata_version).await?;
     let controller = Arc::new(Controller::start(options, data_dir.clone()).await?);
-    let reached = Reached {
+    let reached = ControllerEndpoints {
         voters: config.quorum.voters.unwrap_or_default().to_string(),
         protocol: protocol.unwrap_or(SecurityProtocol::PLAINTEXT).name(),
         is_temporary: path.starts_with(temporary.path()),
     };
     let result = tokio::select! {
         result = serve(&controller, &data_dir, &reached, shell) => result,
-        () = interrupt.requested() => Ok(Outcome::printed()),
+        () = interrupt.wait_until_requested() => Ok(VerbOutcome::printed()),
     };
     let stopped = controller.stop().await;
     let outcome = result?;
@@ -78,7 +78,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
 }
 
 /// How brokers reach the controllers.
-struct Reached {
+struct ControllerEndpoints {
     voters: String,
     /// Kafka's name of the security protocol.
     protocol: &'static str,
@@ -87,37 +87,47 @@ struct Reached {
 }
 
 /// Serves until the controller ends by itself.
-async fn serve(controller: &Arc<Controller>, data_dir: &DataDir, reached: &Reached, shell: &Shell) -> VerbResult {
-    while controller.status().await.metadata_version.is_none() {
+async fn serve(
+    controller: &Arc<Controller>,
+    data_dir: &DataDir,
+    reached: &ControllerEndpoints,
+    shell: &Shell,
+) -> VerbResult {
+    while controller.read_status().await.metadata_version.is_none() {
         tokio::time::sleep(POLL).await;
     }
     let _server = ControlServer::start(&data_dir.path, Arc::<Controller>::clone(controller))?;
     announce(data_dir, reached, shell);
-    Err(controller.ended().await)
+    Err(controller.wait_until_ended().await)
 }
 
-fn announce(data_dir: &DataDir, Reached { voters, protocol, is_temporary }: &Reached, shell: &Shell) {
+fn announce(
+    data_dir: &DataDir,
+    ControllerEndpoints { voters, protocol, is_temporary }: &ControllerEndpoints,
+    shell: &Shell,
+) {
     let DataDir { path, cluster_id, .. } = data_dir;
-    shell.say(format_args!("the controller is ready; Ctrl-C stops it. A broker needs this in its configuration"));
-    shell.say("");
-    shell.say("  process.roles=broker");
-    shell.say("  controller.listener.names=CONTROLLER");
-    shell.say(format_args!("  controller.quorum.voters={voters}"));
+    shell
+        .print_line(format_args!("the controller is ready; Ctrl-C stops it. A broker needs this in its configuration"));
+    shell.print_line("");
+    shell.print_line("  process.roles=broker");
+    shell.print_line("  controller.listener.names=CONTROLLER");
+    shell.print_line(format_args!("  controller.quorum.voters={voters}"));
     if *protocol != "PLAINTEXT" {
-        shell.say(format_args!("  listener.security.protocol.map=..., CONTROLLER:{protocol}"));
+        shell.print_line(format_args!("  listener.security.protocol.map=..., CONTROLLER:{protocol}"));
     }
-    shell.say("");
-    shell.say(format_args!(
+    shell.print_line("");
+    shell.print_line(format_args!(
         "and a directory formatted for cluster {cluster_id}: kafka-storage.sh format -t {cluster_id} -c FILE"
     ));
     if *is_temporary {
         shell.note("its log is deleted when it stops; set log.dirs in its file to keep it");
     }
-    let ready = Outcome::done()
+    let ready = VerbOutcome::done()
         .field("cluster_id", cluster_id)
         .field("controller_quorum_voters", voters)
         .field("data_dir", Path::display(path).to_string());
     if let Some(fields) = ready.into_fields() {
-        shell.object(true, fields);
+        shell.print_object(true, fields);
     }
 }

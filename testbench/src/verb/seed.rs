@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 
 use controller::failure::Failure;
 use store_zk::client::ZkConnector;
-use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs};
+use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, ZooKeeperTarget};
 
 use crate::repository_root;
-use crate::seed::{self, Blueprint, HeldBrokers, Manifest, PASSWORD_ENCODER_SECRET, SeedOptions};
-use crate::zookeeper::{for_large_work, named_or_started};
+use crate::seed::{self, ClusterBlueprint, HeldBrokers, PASSWORD_ENCODER_SECRET, SeedManifest, SeedOptions};
+use crate::zookeeper::{for_large_work, open_or_start};
 
 #[derive(clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct SeedArgs {
     #[command(flatten)]
     zookeeper: ZooKeeperArgs,
 
@@ -55,7 +55,7 @@ pub(crate) struct Args {
     hold_brokers: bool,
 }
 
-impl Args {
+impl SeedArgs {
     fn options(&self) -> SeedOptions {
         SeedOptions {
             topics: self.topics,
@@ -68,12 +68,12 @@ impl Args {
     }
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+pub(crate) async fn run(args: SeedArgs, shell: &Shell) -> VerbResult {
     let options = args.options();
-    let blueprint = Blueprint::new(options).map_err(|error| Failure::usage(error.to_string()))?;
-    let interrupt = Interrupt::listen()?;
-    let opening = named_or_started(&args.zookeeper, shell);
-    let (zookeeper, server) = interrupt.unless_requested(opening).await?;
+    let blueprint = ClusterBlueprint::new(options).map_err(|error| Failure::usage(error.to_string()))?;
+    let interrupt = InterruptSignal::listen()?;
+    let opening = open_or_start(&args.zookeeper, shell);
+    let (zookeeper, server) = interrupt.run_unless_requested(opening).await?;
     let zookeeper = for_large_work(zookeeper)?;
     let place = zookeeper.connector.describe();
 
@@ -84,14 +84,14 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         write_file(file, properties(&place).as_bytes())?;
     }
 
-    let mut outcome = report(&manifest, &place).say(format!("manifest: {}", manifest_file.display()));
+    let mut outcome = report(&manifest, &place).add_line(format!("manifest: {}", manifest_file.display()));
     if let Some(file) = &args.zookeeper_config_out {
         outcome = outcome
-            .say(format!("configuration: {} (use it as --zookeeper-config)", file.display()))
+            .add_line(format!("configuration: {} (use it as --zookeeper-config)", file.display()))
             .field("zookeeper_config_file", file);
     }
     let outcome = outcome
-        .say(format!("reading the brokers' passwords needs password.encoder.secret={PASSWORD_ENCODER_SECRET}"))
+        .add_line(format!("reading the brokers' passwords needs password.encoder.secret={PASSWORD_ENCODER_SECRET}"))
         .field("zookeeper", &place)
         .field("manifest_file", &manifest_file)
         .field("manifest", &manifest)
@@ -105,26 +105,26 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         let brokers = blueprint.brokers().collect();
         let connector = zookeeper.connector.as_ref();
         let holding = HeldBrokers::register(connector, brokers, zookeeper.settings.secure_acls);
-        Some(interrupt.unless_requested(holding).await?)
+        Some(interrupt.run_unless_requested(holding).await?)
     } else {
         None
     };
-    stay(outcome, held, zookeeper.connector.as_ref(), &interrupt, shell).await
+    wait_for_interrupt(outcome, held, zookeeper.connector.as_ref(), &interrupt, shell).await
 }
 
 /// Writes a blueprint to the empty path of a ZooKeeper, and shows the progress.
 pub(crate) async fn write_seed(
-    blueprint: &Blueprint,
-    zookeeper: &ZooKeeper,
-    interrupt: &Interrupt,
+    blueprint: &ClusterBlueprint,
+    zookeeper: &ZooKeeperTarget,
+    interrupt: &InterruptSignal,
     shell: &Shell,
-) -> Result<Manifest, Failure> {
+) -> Result<SeedManifest, Failure> {
     let settings = &zookeeper.settings;
     let opening = async {
         seed::ensure_chroot(&settings.client, settings.secure_acls).await?;
         Ok(zookeeper.connector.connect().await?)
     };
-    let session = interrupt.unless_requested(opening).await?;
+    let session = interrupt.run_unless_requested(opening).await?;
     let progress = shell.progress("seed", "znodes", blueprint.node_count());
     let manifest = seed::write(session.as_ref(), blueprint, settings.secure_acls, &progress, interrupt).await?;
     if let Err(error) = session.close().await {
@@ -134,26 +134,26 @@ pub(crate) async fn write_seed(
 }
 
 /// Prints that the cluster is complete, and waits for Ctrl-C.
-async fn stay(
-    outcome: Outcome,
+async fn wait_for_interrupt(
+    outcome: VerbOutcome,
     held: Option<HeldBrokers>,
     connector: &dyn ZkConnector,
-    interrupt: &Interrupt,
+    interrupt: &InterruptSignal,
     shell: &Shell,
 ) -> VerbResult {
     for line in outcome.text() {
-        shell.say(line);
+        shell.print_line(line);
     }
     match &held {
         Some(_) => shell.note("holding the brokers' znodes; Ctrl-C releases them"),
         None => shell.note("ZooKeeper runs until Ctrl-C"),
     }
     if let Some(fields) = outcome.into_fields() {
-        shell.object(true, fields);
+        shell.print_object(true, fields);
     }
     if let Some(mut held) = held {
         tokio::select! {
-            () = interrupt.requested() => {}
+            () = interrupt.wait_until_requested() => {}
             failure = held.keep(connector) => {
                 // Ctrl-C in a terminal also stops a ZooKeeper that we started.
                 if !interrupt.is_requested() {
@@ -163,16 +163,20 @@ async fn stay(
         }
         held.release().await;
     } else {
-        interrupt.requested().await;
+        interrupt.wait_until_requested().await;
     }
-    Ok(Outcome::printed())
+    Ok(VerbOutcome::printed())
 }
 
-fn report(manifest: &Manifest, place: &str) -> Outcome {
-    let Manifest { topics, partitions, znodes, bytes, brokers, cluster_id, .. } = manifest;
-    Outcome::done()
-        .say(format!("seeded {place} with cluster {cluster_id}: {topics} topics, {partitions} partitions"))
-        .say(format!("{znodes} znodes, {bytes} bytes, brokers {} to {}", brokers.first().unwrap_or(&0), brokers.len()))
+fn report(manifest: &SeedManifest, place: &str) -> VerbOutcome {
+    let SeedManifest { topics, partitions, znodes, bytes, brokers, cluster_id, .. } = manifest;
+    VerbOutcome::done()
+        .add_line(format!("seeded {place} with cluster {cluster_id}: {topics} topics, {partitions} partitions"))
+        .add_line(format!(
+            "{znodes} znodes, {bytes} bytes, brokers {} to {}",
+            brokers.first().unwrap_or(&0),
+            brokers.len()
+        ))
 }
 
 /// A path below the target folder, named after the options that determine its content.
@@ -183,7 +187,7 @@ fn default_manifest(options: &SeedOptions) -> PathBuf {
     repository_root().join("target/seed").join(name)
 }
 
-fn write_manifest(file: &Path, manifest: &Manifest) -> Result<(), Failure> {
+fn write_manifest(file: &Path, manifest: &SeedManifest) -> Result<(), Failure> {
     let mut json = serde_json::to_vec_pretty(manifest)
         .map_err(|error| Failure::failed("the manifest can't be written as JSON").because(&error))?;
     json.push(b'\n');

@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use controller::failure::Failure;
 use serde_json::{Value, json};
-use zk2kraft::cli::{Outcome, Shell, VerbResult};
+use zk2kraft::cli::{Shell, VerbOutcome, VerbResult};
 
-use crate::sim::{self, Coverage, History, Mutant, Play};
+use crate::sim::{self, EventCoverage, HistoryKind, HistoryResult, SimMutant};
 
 #[derive(clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct SimArgs {
     /// Run only this history
     #[arg(long, value_name = "N", conflicts_with = "seconds")]
     seed: Option<u64>,
@@ -41,41 +41,41 @@ pub(crate) struct Args {
     list_mutants: bool,
 }
 
-pub(crate) fn run(args: &Args, shell: &Shell) -> VerbResult {
+pub(crate) fn run(args: &SimArgs, shell: &Shell) -> VerbResult {
     if args.list_mutants {
         return Ok(list_mutants());
     }
-    let mutant = args.mutant.as_deref().map(mutant_named).transpose()?;
+    let mutant = args.mutant.as_deref().map(find_mutant).transpose()?;
     match (args.seed, mutant) {
         (Some(seed), mutant) => {
             let play = match (args.messages, args.two_writers) {
-                (true, _) => Play::Messages,
-                (_, true) => Play::TwoWriters,
-                _ => Play::OneWriter,
+                (true, _) => HistoryKind::Messages,
+                (_, true) => HistoryKind::TwoWriters,
+                _ => HistoryKind::OneWriter,
             };
-            one(seed, mutant.map_or(play, Mutant::play), mutant)
+            one(seed, mutant.map_or(play, SimMutant::play), mutant)
         }
         (None, Some(mutant)) => find(mutant, shell),
         (None, None) => many(Duration::from_secs(args.seconds), args.from, args.messages, shell),
     }
 }
 
-fn mutant_named(name: &str) -> Result<Mutant, Failure> {
-    Mutant::named(name).ok_or_else(|| {
+fn find_mutant(name: &str) -> Result<SimMutant, Failure> {
+    SimMutant::named(name).ok_or_else(|| {
         Failure::usage(format!("there is no mutant {name}")).next("see `cargo xtask sim --list-mutants`")
     })
 }
 
-fn list_mutants() -> Outcome {
-    let mut outcome = Outcome::done();
+fn list_mutants() -> VerbOutcome {
+    let mut outcome = VerbOutcome::done();
     let mut listed = Vec::new();
-    for mutant in Mutant::ALL {
+    for mutant in SimMutant::ALL {
         let story = mutant.story();
-        outcome = outcome.say(format!("{}: {} [{}]", story.name, story.story, story.caught_by.join(", ")));
+        outcome = outcome.add_line(format!("{}: {} [{}]", story.name, story.story, story.caught_by.join(", ")));
         listed.push(json!({"mutant": story.name, "story": story.story, "caught_by": story.caught_by}));
     }
     for (id, never) in sim::rules() {
-        outcome = outcome.say(format!("{id} must never happen: {never}"));
+        outcome = outcome.add_line(format!("{id} must never happen: {never}"));
     }
     outcome.field("mutants", listed)
 }
@@ -85,17 +85,17 @@ fn not_run(reason: String) -> Failure {
 }
 
 /// The command that repeats a history.
-fn replay(history: &History, mutant: Option<Mutant>) -> String {
+fn replay(history: &HistoryResult, mutant: Option<SimMutant>) -> String {
     let mutant = mutant.map_or_else(String::new, |mutant| format!(" --mutant {mutant}"));
     let play = match history.play {
-        Play::TwoWriters if mutant.is_empty() => " --two-writers",
-        Play::Messages => " --messages",
+        HistoryKind::TwoWriters if mutant.is_empty() => " --two-writers",
+        HistoryKind::Messages => " --messages",
         _ => "",
     };
     format!("cargo xtask sim --seed {}{play}{mutant}", history.seed)
 }
 
-fn broken(history: &History, mutant: Option<Mutant>) -> Option<Failure> {
+fn report_violation(history: &HistoryResult, mutant: Option<SimMutant>) -> Option<Failure> {
     let broken = history.broken.as_ref()?;
     let failure = Failure::damaged(format!("{} was violated in the history of seed {}", broken.id, history.seed))
         .why(format!("this must never happen: {}", broken.never))
@@ -110,17 +110,17 @@ fn broken(history: &History, mutant: Option<Mutant>) -> Option<Failure> {
     Some(failure)
 }
 
-fn one(seed: u64, play: Play, mutant: Option<Mutant>) -> VerbResult {
+fn one(seed: u64, play: HistoryKind, mutant: Option<SimMutant>) -> VerbResult {
     let history = sim::run(seed, play, mutant).map_err(not_run)?;
-    if let Some(failure) = broken(&history, mutant) {
+    if let Some(failure) = report_violation(&history, mutant) {
         return Err(failure);
     }
-    let mut outcome = Outcome::done().say(format!(
+    let mut outcome = VerbOutcome::done().add_line(format!(
         "seed {seed}: {} after {} ms of virtual time and {} events; digest {:016x}",
         history.end, history.virtual_ms, history.events, history.digest
     ));
     for (kind, count) in &history.coverage {
-        outcome = outcome.say(format!("{count:>8} {kind}"));
+        outcome = outcome.add_line(format!("{count:>8} {kind}"));
     }
     Ok(outcome
         .field("seed", seed)
@@ -138,20 +138,23 @@ fn quietly<T>(histories: impl FnOnce() -> T) -> T {
 }
 
 /// Tries seeds until one finds the bug.
-fn find(mutant: Mutant, shell: &Shell) -> VerbResult {
-    let progress = shell.progress("histories", "histories", Mutant::SEEDS_MAX);
+fn find(mutant: SimMutant, shell: &Shell) -> VerbResult {
+    let progress = shell.progress("histories", "histories", SimMutant::SEEDS_MAX);
     let found = quietly(|| first_broken(mutant, || progress.advance(1))).map_err(not_run)?;
     drop(progress);
     let Some((history, broken)) = found.and_then(|history| history.broken.clone().map(|broken| (history, broken)))
     else {
         return Err(Failure::failed(format!("{mutant} was not found"))
-            .why(format!("{} histories ran without a violation", Mutant::SEEDS_MAX))
+            .why(format!("{} histories ran without a violation", SimMutant::SEEDS_MAX))
             .next("the simulator's invariants or faults have a gap: please report this")
             .field("mutant", mutant.story().name));
     };
-    Ok(Outcome::done()
-        .say(format!("{mutant} was found by {} in the history of seed {}: {}", broken.id, history.seed, broken.how))
-        .say(format!("see it with `{}`", replay(&history, Some(mutant))))
+    Ok(VerbOutcome::done()
+        .add_line(format!(
+            "{mutant} was found by {} in the history of seed {}: {}",
+            broken.id, history.seed, broken.how
+        ))
+        .add_line(format!("see it with `{}`", replay(&history, Some(mutant))))
         .field("mutant", mutant.story().name)
         .field("seed", history.seed)
         .field("invariant", broken.id)
@@ -160,7 +163,7 @@ fn find(mutant: Mutant, shell: &Shell) -> VerbResult {
 }
 
 /// The first of its seeds whose history breaks an invariant.
-fn first_broken(mutant: Mutant, ran: impl Fn()) -> Result<Option<History>, String> {
+fn first_broken(mutant: SimMutant, ran: impl Fn()) -> Result<Option<HistoryResult>, String> {
     for seed in mutant.seeds() {
         let history = sim::run(seed, mutant.play(), Some(mutant))?;
         ran();
@@ -173,16 +176,16 @@ fn first_broken(mutant: Mutant, ran: impl Fn()) -> Result<Option<History>, Strin
 
 /// The totals of all histories of a run.
 #[derive(Default)]
-struct Account {
+struct SimTotals {
     seconds: u64,
     histories: u64,
-    coverage: Coverage,
-    broken: Option<History>,
+    coverage: EventCoverage,
+    broken: Option<HistoryResult>,
     error: Option<String>,
 }
 
-impl Account {
-    fn take(&mut self, history: Result<History, String>) {
+impl SimTotals {
+    fn take(&mut self, history: Result<HistoryResult, String>) {
         match history {
             Ok(history) => {
                 self.histories += 1;
@@ -205,12 +208,12 @@ impl Account {
 /// Runs the kept seeds, then new ones.
 fn many(time: Duration, from: Option<u32>, only_messages: bool, shell: &Shell) -> VerbResult {
     let mut kept = sim::seeds::kept().map_err(not_run)?;
-    kept.retain(|kept| (kept.play == Play::Messages) == only_messages);
+    kept.retain(|kept| (kept.play == HistoryKind::Messages) == only_messages);
     let mut bytes = [0; 4];
     getrandom::fill(&mut bytes).map_err(|error| not_run(format!("no random seed: {error}")))?;
     let first_fresh = u64::from(from.unwrap_or_else(|| u32::from_le_bytes(bytes)));
     shell.note(format!("{} kept seeds, then new ones from {first_fresh} on", kept.len()));
-    let account = Mutex::new(Account::default());
+    let account = Mutex::new(SimTotals::default());
     let began = Instant::now();
     let next = AtomicU64::new(0);
     let stop = AtomicBool::new(false);
@@ -225,9 +228,9 @@ fn many(time: Duration, from: Option<u32>, only_messages: bool, shell: &Shell) -
             let fresh = || first_fresh + number - u64::try_from(kept.len()).unwrap_or_default();
             // The other kept seeds were all found with one writer.
             let play = match number % 2 {
-                _ if only_messages => Play::Messages,
-                1 if old.is_none() => Play::TwoWriters,
-                _ => Play::OneWriter,
+                _ if only_messages => HistoryKind::Messages,
+                1 if old.is_none() => HistoryKind::TwoWriters,
+                _ => HistoryKind::OneWriter,
             };
             let history = quietly(|| sim::run(old.map_or_else(fresh, |kept| kept.seed), play, None));
             let mut account = account.lock().unwrap_or_else(PoisonError::into_inner);
@@ -248,7 +251,7 @@ fn many(time: Duration, from: Option<u32>, only_messages: bool, shell: &Shell) -
     conclude(account, sim::kinds(only_messages), kept.len(), first_fresh, began.elapsed())
 }
 
-fn conclude(account: Account, kinds: Vec<&str>, kept: usize, first_fresh: u64, took: Duration) -> VerbResult {
+fn conclude(account: SimTotals, kinds: Vec<&str>, kept: usize, first_fresh: u64, took: Duration) -> VerbResult {
     if let Some(error) = account.error {
         return Err(not_run(error));
     }
@@ -262,18 +265,18 @@ fn conclude(account: Account, kinds: Vec<&str>, kept: usize, first_fresh: u64, t
         ("coverage", json!(account.coverage)),
         ("never_happened", json!(missing)),
     ];
-    if let Some(failure) = account.broken.as_ref().and_then(|history| broken(history, None)) {
+    if let Some(failure) = account.broken.as_ref().and_then(|history| report_violation(history, None)) {
         return Err(fields.into_iter().fold(failure, |failure, (key, value)| failure.field(key, value)));
     }
-    let mut outcome = Outcome::done().say(format!(
+    let mut outcome = VerbOutcome::done().add_line(format!(
         "{} histories, {kept} of them from kept seeds, the new ones from seed {first_fresh} on: no violations ({rate:.1} per second)",
         account.histories
     ));
     for (kind, count) in &account.coverage {
-        outcome = outcome.say(format!("{count:>9} {kind}"));
+        outcome = outcome.add_line(format!("{count:>9} {kind}"));
     }
     if !missing.is_empty() {
-        outcome = outcome.say(format!("not covered in this run: {}", missing.join(", ")));
+        outcome = outcome.add_line(format!("not covered in this run: {}", missing.join(", ")));
     }
     Ok(fields.into_iter().fold(outcome, |outcome, (key, value)| outcome.field(key, value)))
 }

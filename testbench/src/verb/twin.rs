@@ -4,13 +4,13 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 use controller::failure::Failure;
-use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, fields_of};
+use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, fields_of};
 
-use crate::kafka::Release;
+use crate::kafka::TestedRelease;
 use crate::twin::{self, TwinOptions};
 
 #[derive(clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct TwinArgs {
     /// The seed of the first history; by default a random one
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
@@ -30,8 +30,8 @@ pub(crate) struct Args {
     #[arg(long)]
     quick: bool,
     /// The release of the brokers on ZooKeeper: 2.8 to 3.4, or 3.9
-    #[arg(long, value_name = "RELEASE", default_value = "3.9", value_parser = Release::parse_origin)]
-    from: Release,
+    #[arg(long, value_name = "RELEASE", default_value = "3.9", value_parser = TestedRelease::parse_origin)]
+    from: TestedRelease,
     /// Print the brokers' settings and the numbered steps of the history, and run nothing
     #[arg(long, requires = "seed", conflicts_with_all = ["histories", "steps"])]
     list: bool,
@@ -40,13 +40,13 @@ pub(crate) struct Args {
     program: Option<PathBuf>,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let Args { seed, histories, jobs, steps, shrink, quick, from, list, program } = args;
+pub(crate) async fn run(args: TwinArgs, shell: &Shell) -> VerbResult {
+    let TwinArgs { seed, histories, jobs, steps, shrink, quick, from, list, program } = args;
     if let Some(seed) = seed.filter(|_| list) {
         let lines = twin::describe_history(seed, quick, from)?;
-        return Ok(lines.iter().fold(Outcome::done(), Outcome::say).field("lines", lines));
+        return Ok(lines.iter().fold(VerbOutcome::done(), VerbOutcome::add_line).field("lines", lines));
     }
-    let program = crate::own::tested_program(program.as_deref())?;
+    let program = crate::subprocess::find_tested_program(program.as_deref())?;
     let random = || getrandom::u32().map_err(|error| Failure::failed("there is no random seed").why(error.to_string()));
     let options = TwinOptions {
         first_seed: seed.map_or_else(|| random().map(u64::from), Ok)?,
@@ -58,9 +58,13 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         from,
         program,
     };
-    let report = Interrupt::listen()?.unless_requested(twin::run(&options, shell)).await?;
+    let report = InterruptSignal::listen()?.run_unless_requested(twin::run(&options, shell)).await?;
     if report.failures.is_empty() {
-        return Ok(report.summary().into_iter().fold(Outcome::done(), Outcome::say).fields(fields_of(&report)));
+        return Ok(report
+            .summary()
+            .into_iter()
+            .fold(VerbOutcome::done(), VerbOutcome::add_line)
+            .fields(fields_of(&report)));
     }
     let failure = Failure::failed(format!("{} of {} histories have failed", report.failures.len(), report.histories));
     Err(failure.whys(report.summary()).fields(fields_of(&report)))

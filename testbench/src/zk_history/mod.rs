@@ -4,14 +4,14 @@
 //! mark. A server writes each transaction before it answers, with the session that requested it, including refused
 //! ones.
 
-mod judge;
+mod checker;
 
 use std::fs;
 use std::path::Path;
 
 use controller::failure::Failure;
 
-pub use self::judge::{Claimed, Judgement};
+pub use self::checker::{HistoryVerdict, RoleClaim};
 
 const MAGIC: &[u8] = b"ZKLG";
 const HEADER_BYTES: usize = 16;
@@ -34,7 +34,7 @@ const NOT_TRIED: i32 = -2;
 
 /// A change that a transaction makes, or would have made.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Change {
+pub enum ZnodeChange {
     /// A node is created.
     Create {
         /// The node's path, including the chroot.
@@ -70,7 +70,7 @@ pub enum Change {
     },
 }
 
-impl Change {
+impl ZnodeChange {
     /// The path of the node.
     pub fn path(&self) -> &str {
         match self {
@@ -90,20 +90,20 @@ impl Change {
 
 /// A transaction: a request to which ZooKeeper has given a place in its order.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Transaction {
+pub struct ZkTransaction {
     /// The transaction id, which increases in order.
     pub zxid: i64,
     /// The session that sent the request.
     pub session: i64,
     /// The changes; or the code of the first op that failed, in which case nothing was changed.
-    pub result: Result<Vec<Change>, i32>,
+    pub result: Result<Vec<ZnodeChange>, i32>,
 }
 
 /// All data transactions of a standalone server, in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ZkHistory {
     /// The transactions, sorted by zxid. The start and end of sessions are not included.
-    pub transactions: Vec<Transaction>,
+    pub transactions: Vec<ZkTransaction>,
 }
 
 impl ZkHistory {
@@ -138,55 +138,55 @@ impl ZkHistory {
 }
 
 /// The transactions in a file, up to the zeros at its end.
-fn transactions_of(file: &[u8]) -> Result<Vec<Transaction>, String> {
+fn transactions_of(file: &[u8]) -> Result<Vec<ZkTransaction>, String> {
     if !file.starts_with(MAGIC) {
         return Err("it does not begin with ZKLG".to_owned());
     }
-    let mut rest = Jute(file.get(HEADER_BYTES..).unwrap_or_default());
+    let mut rest = JuteReader(file.get(HEADER_BYTES..).unwrap_or_default());
     let mut transactions = Vec::new();
     // A killed server may leave a partial entry at the end, followed by zeros that were there before.
     while rest.0.len() > 12 {
-        rest.long()?;
-        let length = rest.int()?;
+        rest.read_long()?;
+        let length = rest.read_int()?;
         if length <= 0 {
             break;
         }
         let Ok(entry) = rest.take(length) else { break };
-        match rest.byte() {
+        match rest.read_byte() {
             Ok(END_MARK) => {}
             _ => break,
         }
-        transactions.extend(transaction(Jute(entry))?);
+        transactions.extend(transaction(JuteReader(entry))?);
     }
     Ok(transactions)
 }
 
-fn transaction(mut entry: Jute<'_>) -> Result<Option<Transaction>, String> {
-    let session = entry.long()?;
-    entry.int()?; // the client's own number of the request
-    let zxid = entry.long()?;
-    entry.long()?; // the time
-    let kind = entry.int()?;
+fn transaction(mut entry: JuteReader<'_>) -> Result<Option<ZkTransaction>, String> {
+    let session = entry.read_long()?;
+    entry.read_int()?; // the client's own number of the request
+    let zxid = entry.read_long()?;
+    entry.read_long()?; // the time
+    let kind = entry.read_int()?;
     let result = match kind {
-        op::MULTI => multi(&mut entry)?,
-        op::ERROR => Err(entry.int()?),
+        op::MULTI => read_multi(&mut entry)?,
+        op::ERROR => Err(entry.read_int()?),
         _ => match change(kind, &mut entry)? {
             Some(change) => Ok(vec![change]),
             None => return Ok(None),
         },
     };
-    Ok(Some(Transaction { zxid, session, result }))
+    Ok(Some(ZkTransaction { zxid, session, result }))
 }
 
-fn multi(entry: &mut Jute<'_>) -> Result<Result<Vec<Change>, i32>, String> {
-    let count = entry.int()?;
+fn read_multi(entry: &mut JuteReader<'_>) -> Result<Result<Vec<ZnodeChange>, i32>, String> {
+    let count = entry.read_int()?;
     let mut changes = Vec::new();
     let mut failed = None;
     for _ in 0..count {
-        let kind = entry.int()?;
-        let mut body = Jute(entry.buffer()?);
+        let kind = entry.read_int()?;
+        let mut body = JuteReader(entry.read_buffer()?);
         if kind == op::ERROR {
-            let code = body.int()?;
+            let code = body.read_int()?;
             // The first code that gives the reason; those of other ops don't.
             failed = match failed {
                 None | Some(NOT_TRIED | 0) => Some(code),
@@ -200,21 +200,23 @@ fn multi(entry: &mut Jute<'_>) -> Result<Result<Vec<Change>, i32>, String> {
 }
 
 /// The change; `None` if the op changes no data.
-fn change(kind: i32, body: &mut Jute<'_>) -> Result<Option<Change>, String> {
+fn change(kind: i32, body: &mut JuteReader<'_>) -> Result<Option<ZnodeChange>, String> {
     Ok(Some(match kind {
-        op::CREATE | op::CREATE2 => Change::Create { path: body.text()?, data: body.buffer()?.to_vec() },
-        op::DELETE => Change::Delete { path: body.text()? },
-        op::SET_DATA => Change::Set { path: body.text()?, data: body.buffer()?.to_vec(), version: body.int()? },
-        op::SET_ACL => Change::Acl { path: body.text()? },
-        op::CHECK => Change::Check { path: body.text()?, version: body.int()? },
+        op::CREATE | op::CREATE2 => ZnodeChange::Create { path: body.read_text()?, data: body.read_buffer()?.to_vec() },
+        op::DELETE => ZnodeChange::Delete { path: body.read_text()? },
+        op::SET_DATA => {
+            ZnodeChange::Set { path: body.read_text()?, data: body.read_buffer()?.to_vec(), version: body.read_int()? }
+        }
+        op::SET_ACL => ZnodeChange::Acl { path: body.read_text()? },
+        op::CHECK => ZnodeChange::Check { path: body.read_text()?, version: body.read_int()? },
         _ => return Ok(None),
     }))
 }
 
 /// Decodes ZooKeeper's encoding from the start of the bytes.
-struct Jute<'a>(&'a [u8]);
+struct JuteReader<'a>(&'a [u8]);
 
-impl<'a> Jute<'a> {
+impl<'a> JuteReader<'a> {
     fn take(&mut self, length: i32) -> Result<&'a [u8], String> {
         // A length of -1 means that there is no value.
         let length = usize::try_from(length.max(0)).map_err(|error| error.to_string())?;
@@ -223,31 +225,31 @@ impl<'a> Jute<'a> {
         Ok(taken)
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], String> {
+    fn read_array<const N: usize>(&mut self) -> Result<[u8; N], String> {
         let (taken, rest) = self.0.split_first_chunk().ok_or("it ends in the middle of a transaction")?;
         self.0 = rest;
         Ok(*taken)
     }
 
-    fn byte(&mut self) -> Result<u8, String> {
-        self.array().map(|[byte]| byte)
+    fn read_byte(&mut self) -> Result<u8, String> {
+        self.read_array().map(|[byte]| byte)
     }
 
-    fn int(&mut self) -> Result<i32, String> {
-        self.array().map(i32::from_be_bytes)
+    fn read_int(&mut self) -> Result<i32, String> {
+        self.read_array().map(i32::from_be_bytes)
     }
 
-    fn long(&mut self) -> Result<i64, String> {
-        self.array().map(i64::from_be_bytes)
+    fn read_long(&mut self) -> Result<i64, String> {
+        self.read_array().map(i64::from_be_bytes)
     }
 
-    fn buffer(&mut self) -> Result<&'a [u8], String> {
-        let length = self.int()?;
+    fn read_buffer(&mut self) -> Result<&'a [u8], String> {
+        let length = self.read_int()?;
         self.take(length)
     }
 
-    fn text(&mut self) -> Result<String, String> {
-        let bytes = self.buffer()?;
+    fn read_text(&mut self) -> Result<String, String> {
+        let bytes = self.read_buffer()?;
         String::from_utf8(bytes.to_vec()).map_err(|_| "a path is not UTF-8".to_owned())
     }
 }
@@ -283,11 +285,11 @@ mod tests {
         let multi = [2i32.to_be_bytes().to_vec(), sub(op::CHECK, &check), sub(op::SET_DATA, &set)].concat();
         let file =
             file(&[entry(1, 10, -10, &[0; 4]), entry(1, 11, op::SET_DATA, &set), entry(2, 12, op::MULTI, &multi)]);
-        let set = || Change::Set { path: "/a".into(), data: b"x".to_vec(), version: 3 };
-        let check = Change::Check { path: "/e".into(), version: 5 };
+        let set = || ZnodeChange::Set { path: "/a".into(), data: b"x".to_vec(), version: 3 };
+        let check = ZnodeChange::Check { path: "/e".into(), version: 5 };
         let expected = vec![
-            Transaction { zxid: 11, session: 1, result: Ok(vec![set()]) },
-            Transaction { zxid: 12, session: 2, result: Ok(vec![check, set()]) },
+            ZkTransaction { zxid: 11, session: 1, result: Ok(vec![set()]) },
+            ZkTransaction { zxid: 12, session: 2, result: Ok(vec![check, set()]) },
         ];
         assert_eq!(transactions_of(&file), Ok(expected), "and a session that opens is not a change");
     }
@@ -303,7 +305,7 @@ mod tests {
         ] {
             let body = [i32::try_from(subs.len()).unwrap().to_be_bytes().to_vec(), subs.concat()].concat();
             let found = transactions_of(&file(&[entry(1, 2, op::MULTI, &body)])).unwrap();
-            assert_eq!(found, [Transaction { zxid: 2, session: 1, result: Err(code) }]);
+            assert_eq!(found, [ZkTransaction { zxid: 2, session: 1, result: Err(code) }]);
         }
     }
 

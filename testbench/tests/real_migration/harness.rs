@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use kafka_config::Properties;
 use serde_json::Value;
-use store_zk::client::config::{Credentials, Secret, ZkClientConfig};
+use store_zk::client::config::{Secret, ZkClientConfig, ZkCredentials};
 use store_zk::client::{ZkConnector, ZkSession};
 use store_zk::testkit::server::{ServerOptions, ZkServer};
-use store_zk::testkit::{shared_server, unique_path};
+use store_zk::testkit::{start_shared_server, unique_path};
 use tempfile::TempDir;
 use testbench::local_quorum::write_controller_file;
-use testbench::seed::{self, Blueprint, HeldBrokers, Manifest, PASSWORD_ENCODER_SECRET, SeedOptions};
+use testbench::seed::{self, ClusterBlueprint, HeldBrokers, PASSWORD_ENCODER_SECRET, SeedManifest, SeedOptions};
 use tokio::time::{Instant, sleep};
-use zk2kraft::cli::{Interrupt, Progress};
+use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
 
 /// How long a test waits for any event.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -25,15 +25,15 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const UNSERVED: &[&str] = &["--unserved-brokers"];
 
 /// Credentials that a secured cluster is seeded with.
-pub(crate) fn owner() -> Credentials {
-    Credentials { user: "kafka".into(), password: Secret::new("kafkas-own") }
+pub(crate) fn owner() -> ZkCredentials {
+    ZkCredentials { user: "kafka".into(), password: Secret::new("kafkas-own") }
 }
 
 /// A cluster in its own path of the shared ZooKeeper, and a folder for its files.
 pub(crate) struct Cluster {
     pub(crate) place: String,
-    pub(crate) manifest: Manifest,
-    pub(crate) blueprint: Blueprint,
+    pub(crate) manifest: SeedManifest,
+    pub(crate) blueprint: ClusterBlueprint,
     folder: TempDir,
     client: ZkClientConfig,
 }
@@ -59,7 +59,7 @@ impl From<Output> for Ended {
 
 /// An unused path in the shared ZooKeeper, which does not exist yet.
 pub(crate) async fn place() -> String {
-    format!("{}{}", shared_server().await.unwrap().address(), unique_path())
+    format!("{}{}", start_shared_server().await.unwrap().address(), unique_path())
 }
 
 /// Runs `cargo xtask` to its end, outside the async runtime.
@@ -90,7 +90,7 @@ impl Cluster {
     }
 
     /// With credentials the znodes get the ACLs of `zookeeper.set.acl`.
-    pub(crate) async fn seeded_as(number: u64, owner: Option<Credentials>) -> Self {
+    pub(crate) async fn seeded_as(number: u64, owner: Option<ZkCredentials>) -> Self {
         Self::seeded_at(place().await, number, owner).await
     }
 
@@ -100,18 +100,18 @@ impl Cluster {
         (Self::seeded_at(server.address(), number, None).await, server)
     }
 
-    async fn seeded_at(place: String, number: u64, owner: Option<Credentials>) -> Self {
+    async fn seeded_at(place: String, number: u64, owner: Option<ZkCredentials>) -> Self {
         let options = SeedOptions { topics: 20, partitions_per_topic: 3, seed: number, ..SeedOptions::default() };
         Self::seeded_with(place, options, owner).await
     }
 
-    pub(crate) async fn seeded_with(place: String, options: SeedOptions, owner: Option<Credentials>) -> Self {
-        let blueprint = Blueprint::new(options).unwrap();
+    pub(crate) async fn seeded_with(place: String, options: SeedOptions, owner: Option<ZkCredentials>) -> Self {
+        let blueprint = ClusterBlueprint::new(options).unwrap();
         let secure = owner.is_some();
         let client = ZkClientConfig { digest: owner, ..ZkClientConfig::from_connect_string(&place).unwrap() };
         seed::ensure_chroot(&client, secure).await.unwrap();
         let session = client.connector().unwrap().connect().await.unwrap();
-        let (hidden, never) = (Progress::hidden(), Interrupt::never());
+        let (hidden, never) = (ProgressDisplay::hidden(), InterruptSignal::never());
         let manifest = seed::write(session.as_ref(), &blueprint, secure, &hidden, &never).await.unwrap();
         let cluster = Self { place, manifest, blueprint, folder: tempfile::tempdir().unwrap(), client };
         let properties =

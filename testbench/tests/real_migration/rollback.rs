@@ -4,11 +4,11 @@ use std::fs;
 
 use controller::{DataDir, ROLLBACK_FILE, zk_store};
 use metadata_core::id::{KRaftLeaderEpoch, NodeId};
-use metadata_core::leadership::{Expected, KraftLeadership};
-use metadata_core::log::{Append, MetadataLog as _};
+use metadata_core::leadership::{ExpectedContent, KraftLeadership};
+use metadata_core::log::{AppendRequest, MetadataLog as _};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{FeatureLevelRecord, VersionedRecord, ZkMigrationState};
-use metadata_core::store::{MetadataStore as _, Txn};
+use metadata_core::store::{MetadataStore as _, TransactionPart};
 use serde_json::Value;
 use store_kraft::{KraftLog, KraftLogOptions};
 use store_zk::client::{CreateMode, ZkAcl, ZkOp};
@@ -71,9 +71,9 @@ async fn migrates_anew(cluster: &Cluster, name: &str) {
 }
 
 async fn append(log: &KraftLog, records: Vec<VersionedRecord>) {
-    let epoch = log.leadership(None).await.unwrap().epoch;
+    let epoch = log.wait_for_leadership(None).await.unwrap().epoch;
     let expected = Some(log.end().await.unwrap().end_offset);
-    log.append(Append { epoch, expected, txn: Txn::None, records }).await.unwrap();
+    log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }).await.unwrap();
 }
 
 /// Prepares a formatted directory whose log is in PRE_MIGRATION, and the claim of its controller.
@@ -81,7 +81,7 @@ async fn claimed_and_nothing_copied(cluster: &Cluster) {
     let path = cluster.file("data");
     let found = DataDir::prepare(&path, NodeId(3000), &cluster.manifest.cluster_id, VERSION).unwrap();
     let log = KraftLog::open(KraftLogOptions::new(&path, NodeId(3000), &found.cluster_id)).await.unwrap();
-    let epoch = log.leadership(None).await.unwrap().epoch;
+    let epoch = log.wait_for_leadership(None).await.unwrap().epoch;
     let level = FeatureLevelRecord {
         name: MetadataVersion::FEATURE_NAME.to_owned(),
         feature_level: VERSION.level(),
@@ -91,10 +91,10 @@ async fn claimed_and_nothing_copied(cluster: &Cluster) {
         vec![VersionedRecord::new(level, 0), VersionedRecord::new(ZkMigrationState::PreMigration.to_record(), 0)];
     append(&log, records).await;
     let args = ZooKeeperArgs::in_file(cluster.file("kafka.properties"));
-    let settings = args.settings().unwrap().unwrap();
+    let settings = args.read_settings().unwrap().unwrap();
     let store = zk_store(cluster.connector().await, &settings, found.quorum(), VERSION, None);
     let leadership = KraftLeadership { id: NodeId(3000), epoch };
-    store.claim(&leadership, &Expected::Nothing).await.unwrap();
+    store.claim(&leadership, &ExpectedContent::Nothing).await.unwrap();
     assert!(epoch > KRaftLeaderEpoch(0));
     log.shutdown().await.unwrap();
 }

@@ -4,13 +4,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use controller::control::{ChangesMade, Request, ask};
+use controller::control::{ChangeReport, ControlRequest, ask};
 use controller::{RollbackReport, StatusReport, VerifyReport};
 use metadata_core::id::NodeId;
 use store_zk::testkit::server::ZkServer;
 use testbench::local_quorum::{LocalQuorum, LocalQuorumSpec};
 use testbench::seed::PASSWORD_ENCODER_SECRET;
-use zk2kraft::fleet::{FleetView, leader_dir, logs_agree, members_in};
+use zk2kraft::fleet::{FleetView, compare_logs, find_leader_dir, members_in};
 
 use super::trio::{IDS, PATIENCE, judged, seeded, topic_named};
 
@@ -34,12 +34,12 @@ fn started_as(program: PathBuf, folder: &Path, zookeeper: &str) -> LocalQuorum {
     .unwrap()
 }
 
-async fn asked<T: serde::de::DeserializeOwned>(data_dir: &Path, request: &Request) -> T {
+async fn asked<T: serde::de::DeserializeOwned>(data_dir: &Path, request: &ControlRequest) -> T {
     ask(data_dir, request, |_| {}).await.unwrap().unwrap()
 }
 
 async fn make(fleet: &LocalQuorum, id: NodeId, topic: &str) {
-    let made: ChangesMade = asked(&fleet.data_dir(id), &Request::Change { change: topic_named(topic) }).await;
+    let made: ChangeReport = asked(&fleet.data_dir(id), &ControlRequest::Change { change: topic_named(topic) }).await;
     assert_eq!(made.changes, 1);
 }
 
@@ -51,10 +51,10 @@ async fn dual_writer(fleet: &LocalQuorum, but: Option<NodeId>) -> NodeId {
 /// Compares every znode, stops all controllers, and compares their logs byte by byte.
 async fn ends_well(mut fleet: LocalQuorum, leader: NodeId, folder: &Path, server: &ZkServer) {
     let verified: VerifyReport =
-        asked(&fleet.data_dir(leader), &Request::Verify { differences_max: 10, show_secrets: false }).await;
+        asked(&fleet.data_dir(leader), &ControlRequest::Verify { differences_max: 10, show_secrets: false }).await;
     assert_eq!(verified.total.divergent, 0, "{verified:#?}");
     fleet.stop().await;
-    assert!(logs_agree(&members_in(&folder.join("controllers"))).unwrap().batches > 0);
+    assert!(compare_logs(&members_in(&folder.join("controllers"))).unwrap().batches > 0);
     judged(server);
 }
 
@@ -74,7 +74,7 @@ async fn a_leader_that_sleeps_is_replaced_and_wakes_up_as_a_follower() {
         let follows = |view: &FleetView| {
             view.answering().any(|(id, status)| {
                 id == old
-                    && status.driver_state == Some(migration::State::Inactive)
+                    && status.driver_state == Some(migration::DriverState::Inactive)
                     && status.quorum.as_ref().is_some_and(|it| it.leader == Some(new.0))
             })
         };
@@ -93,7 +93,7 @@ async fn all_are_killed_at_once_and_go_on_where_they_were() {
     let mut fleet = started(folder.path(), &server.address());
     let leader = dual_writer(&fleet, None).await;
     make(&fleet, leader, "before").await;
-    let before: StatusReport = asked(&fleet.data_dir(leader), &Request::Status).await;
+    let before: StatusReport = asked(&fleet.data_dir(leader), &ControlRequest::Status).await;
     for id in IDS {
         fleet.kill(id);
     }
@@ -101,15 +101,15 @@ async fn all_are_killed_at_once_and_go_on_where_they_were() {
         fleet.start_member(id).unwrap();
     }
     let leader = dual_writer(&fleet, None).await;
-    let after: StatusReport = asked(&fleet.data_dir(leader), &Request::Status).await;
+    let after: StatusReport = asked(&fleet.data_dir(leader), &ControlRequest::Status).await;
     assert!(after.log_end_offset >= before.log_end_offset && after.sync.is_none(), "{after:#?}");
     assert_eq!(after.topics, before.topics);
     // Verbs find the leader through the folder.
-    assert_eq!(leader_dir(&folder.path().join("controllers")).await.unwrap(), fleet.data_dir(leader));
+    assert_eq!(find_leader_dir(&folder.path().join("controllers")).await.unwrap(), fleet.data_dir(leader));
     fleet.stop().await;
-    let stopped = fleet.look().await;
+    let stopped = fleet.poll_all().await;
     assert_eq!(stopped.answering().count(), 0);
-    tokio::time::timeout(Duration::from_secs(5), leader_dir(&folder.path().join("controllers")))
+    tokio::time::timeout(Duration::from_secs(5), find_leader_dir(&folder.path().join("controllers")))
         .await
         .unwrap()
         .unwrap();
@@ -152,7 +152,7 @@ async fn a_leader_that_dies_while_it_copies_and_stays_dead_keeps_nobody_waiting(
         fleet.start_member(id).unwrap();
     }
     let leader = dual_writer(&fleet, Some(dead)).await;
-    let status: StatusReport = asked(&fleet.data_dir(leader), &Request::Status).await;
+    let status: StatusReport = asked(&fleet.data_dir(leader), &ControlRequest::Status).await;
     assert_eq!(status.decision.as_deref(), Some("DUAL_WRITE_DISAGREED"), "{status:#?}");
     assert!(
         status.warnings.iter().any(|it| it.contains(&format!("controller {dead} has not announced itself"))),
@@ -175,7 +175,7 @@ async fn a_rollback_whose_leader_died_is_finished_by_the_next_one() {
     std::fs::write(folder.path().join("fate"), "rollback-give-back:before").unwrap();
     let mut fleet = started_as(mortal(folder.path()), folder.path(), &server.address());
     let leader = dual_writer(&fleet, None).await;
-    let order = Request::Rollback { dry_run: false, election_seconds: 0, despite_brokers: false };
+    let order = ControlRequest::Rollback { dry_run: false, election_seconds: 0, despite_brokers: false };
     ask::<RollbackReport>(&fleet.data_dir(leader), &order, |_| {}).await.unwrap_err();
     std::fs::remove_file(folder.path().join("fate")).unwrap();
     IDS.into_iter().for_each(|id| fleet.kill(id));
@@ -188,7 +188,7 @@ async fn a_rollback_whose_leader_died_is_finished_by_the_next_one() {
         assert!(session.exists(path).await.unwrap().is_none(), "{path}");
     }
     for id in IDS {
-        let seal = controller::Seal::read(&fleet.data_dir(id)).unwrap().unwrap();
+        let seal = controller::RollbackSeal::read(&fleet.data_dir(id)).unwrap().unwrap();
         assert!(seal.is_done() && seal.voters == IDS.map(|id| id.0), "{id}: {seal:?}");
     }
 }
@@ -210,7 +210,7 @@ async fn a_leader_that_died_in_a_rollback_learns_from_zookeeper_that_it_is_done(
     std::fs::write(folder.path().join("fate"), "rollback-give-back:after").unwrap();
     let mut fleet = started_as(mortal(folder.path()), folder.path(), &server.address());
     let leader = dual_writer(&fleet, None).await;
-    let order = Request::Rollback { dry_run: false, election_seconds: 0, despite_brokers: false };
+    let order = ControlRequest::Rollback { dry_run: false, election_seconds: 0, despite_brokers: false };
     ask::<RollbackReport>(&fleet.data_dir(leader), &order, |_| {}).await.unwrap_err();
     std::fs::remove_file(folder.path().join("fate")).unwrap();
     until_ended(&fleet, &IDS).await;

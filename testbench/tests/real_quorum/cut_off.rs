@@ -19,14 +19,14 @@ async fn leader_cut_off(number: u64, from: From) {
     trio.leader_among(&[new]).await;
 
     // It knows that it is no longer the leader.
-    trio.until(old, "it no longer acts", |status| status.driver_state == Some(migration::State::Inactive)).await;
+    trio.until(old, "it no longer acts", |status| status.driver_state == Some(migration::DriverState::Inactive)).await;
     trio.make(old, "by-the-old-one").await.unwrap_err();
 
     trio.repair(old, from);
     let leader = trio.leader().await;
     trio.make(leader, "afterwards").await.unwrap();
     trio.settles().await;
-    let topics = trio.of(trio.leader().await).status().await.topics;
+    let topics = trio.of(trio.leader().await).read_status().await.topics;
     trio.until(old, "it follows", |status| status.topics == topics).await;
     trio.end().await;
 }
@@ -90,14 +90,14 @@ async fn a_follower_that_is_cut_off_keeps_nobody_waiting_and_catches_up() {
 async fn when_nobody_reaches_zookeeper_nobody_resigns_and_it_gets_everything_afterwards() {
     let trio = Trio::dual_writing(407).await;
     let leader = trio.leader().await;
-    let epoch = trio.of(leader).status().await.quorum.unwrap().epoch;
+    let epoch = trio.of(leader).read_status().await.quorum.unwrap().epoch;
     for id in IDS {
         trio.cut(id, From::ZooKeeper);
     }
-    trio.until(leader, "it has noticed", |status| status.driver_state != Some(migration::State::DualWrite)).await;
+    trio.until(leader, "it has noticed", |status| status.driver_state != Some(migration::DriverState::DualWrite)).await;
     // Longer than a leader waits for ZooKeeper.
     trio.until(leader, "it has waited", |status| status.waiting_ms > Some(8_000)).await;
-    let quorum = trio.of(leader).status().await.quorum.unwrap();
+    let quorum = trio.of(leader).read_status().await.quorum.unwrap();
     assert_eq!((quorum.leader, quorum.epoch), (Some(leader.0), epoch), "another would be no better");
     for id in IDS {
         trio.repair(id, From::ZooKeeper);
@@ -112,7 +112,7 @@ async fn without_a_majority_nothing_is_written_and_the_reason_is_told() {
     let mut trio = Trio::dual_writing(408).await;
     let leader = trio.leader().await;
     trio.make(leader, "before").await.unwrap();
-    let end = trio.of(leader).status().await.log_end_offset;
+    let end = trio.of(leader).read_status().await.log_end_offset;
     for id in others(leader) {
         trio.stop(id).await;
     }
@@ -125,7 +125,7 @@ async fn without_a_majority_nothing_is_written_and_the_reason_is_told() {
     let back = async {
         // The change waits by now, or soon will.
         tokio::task::yield_now().await;
-        assert!(trio.of(leader).status().await.log_end_offset == end, "nothing was written");
+        assert!(trio.of(leader).read_status().await.log_end_offset == end, "nothing was written");
     };
     let (made, ()) = tokio::join!(waiting, back);
     let error = made.unwrap_err();

@@ -1,8 +1,8 @@
 //! The log is handed over to Apache Kafka's controllers, and taken back.
 
-use controller::failure::Exit;
-use controller::hand_over::{HandedOver, KafkaRelease, Successor};
-use controller::{Ending, HandOverOptions};
+use controller::failure::ExitStatus;
+use controller::hand_over::{HandOverRecord, KafkaRelease, SuccessorConfig};
+use controller::{HandOverOptions, ShutdownReason};
 use kafka_config::Properties;
 use kafka_config::controller_config::{ControllerConfig, keys};
 use metadata_core::id::NodeId;
@@ -20,7 +20,7 @@ async fn start(trio: &mut Trio, id: NodeId) {
         .with(keys::LISTENERS, "CONTROLLER://localhost:9093")
         .with(keys::VOTERS, voters)
         .with(keys::PEER_VOTERS, voters);
-    options.successor = Some(Successor::of(&ControllerConfig::of(file).unwrap()).unwrap());
+    options.successor = Some(SuccessorConfig::of(&ControllerConfig::of(file).unwrap()).unwrap());
     trio.start_with(id, options).await;
 }
 
@@ -32,7 +32,7 @@ async fn finalized(number: u64) -> (Trio, NodeId) {
     }
     let leader = trio.leader().await;
     let early = trio.of(leader).hand_over(KafkaRelease::V3_9, HandOverOptions::default()).await.unwrap_err();
-    assert_eq!(early.exit(), Exit::Blocked);
+    assert_eq!(early.exit(), ExitStatus::Blocked);
     assert!(format!("{early:#}").contains("finalize the migration first"), "{early}");
     trio.of(leader).finalize(true).await.unwrap();
     trio.make(leader, "before").await.unwrap();
@@ -57,13 +57,13 @@ async fn every_controller_has_all_of_the_log_when_it_is_handed_over_and_can_take
     all_end(&trio, &IDS).await;
     let mut trio = trio.stopped().await;
     for id in IDS {
-        let given = HandedOver::give(&trio.data_dir(id)).unwrap();
+        let given = HandOverRecord::give(&trio.data_dir(id)).unwrap();
         assert!(given.end_offset >= done.end_offset, "{id}: {given:?}");
         let refused = trio.refused(id).await;
         assert!(refused.to_string().contains("no zk2kraft controller may start"), "{refused}");
     }
     for id in &IDS[..2] {
-        HandedOver::take_back(&trio.data_dir(*id)).unwrap();
+        HandOverRecord::take_back(&trio.data_dir(*id)).unwrap();
         start(&mut trio, *id).await;
     }
     // A majority is enough to continue.
@@ -91,8 +91,12 @@ async fn acts_again(trio: &Trio, ids: &[NodeId]) -> NodeId {
 
 async fn all_end(trio: &Trio, ids: &[NodeId]) {
     for id in ids {
-        let ending = tokio::time::timeout(PATIENCE, trio.of(*id).over()).await;
-        assert_eq!(ending.unwrap_or_else(|_| panic!("{id} keeps running")).unwrap(), Ending::HandedOver, "{id}");
+        let ending = tokio::time::timeout(PATIENCE, trio.of(*id).wait_until_over()).await;
+        assert_eq!(
+            ending.unwrap_or_else(|_| panic!("{id} keeps running")).unwrap(),
+            ShutdownReason::HandedOver,
+            "{id}"
+        );
     }
 }
 
@@ -111,24 +115,24 @@ async fn a_controller_out_of_reach_is_left_behind_and_is_one_of_them_again_once_
     trio.repair(away, From::Peers);
     let mut trio = trio.stopped().await;
     for id in &there {
-        HandedOver::give(&trio.data_dir(*id)).unwrap();
+        HandOverRecord::give(&trio.data_dir(*id)).unwrap();
     }
     for id in IDS {
-        assert_eq!(HandedOver::take_back(&trio.data_dir(id)).unwrap(), id != away);
+        assert_eq!(HandOverRecord::take_back(&trio.data_dir(id)).unwrap(), id != away);
     }
     for id in IDS {
         start(&mut trio, id).await;
     }
     let leader = acts_again(&trio, &IDS).await;
-    let end = trio.of(leader).status().await.log_end_offset;
+    let end = trio.of(leader).read_status().await.log_end_offset;
     trio.until(away, "it has what it lacked", |status| status.log_end_offset >= end).await;
     // It still has its note, and knows from the start that the hand-over was undone.
     let follower = IDS.into_iter().find(|id| *id != leader).unwrap();
     trio.stop(follower).await;
-    HandedOver::take_back(&trio.data_dir(follower)).unwrap();
+    HandOverRecord::take_back(&trio.data_dir(follower)).unwrap();
     start(&mut trio, follower).await;
     trio.make(leader, "after-its-restart").await.unwrap();
-    let end = trio.of(leader).status().await.log_end_offset;
+    let end = trio.of(leader).read_status().await.log_end_offset;
     trio.until(follower, "it is back", |status| status.log_end_offset >= end).await;
     let again = trio.of(leader).hand_over(KafkaRelease::V3_9, HandOverOptions::default()).await.unwrap();
     assert!(again.left_behind.is_empty(), "{again:?}");

@@ -22,7 +22,7 @@ async fn the_migration_begins_when_all_voters_have_the_flag_and_the_same_zookeep
     let waits = async {
         loop {
             for id in IDS {
-                let status = trio.of(id).status().await;
+                let status = trio.of(id).read_status().await;
                 if status.decision.as_deref() == Some("WAIT_FOR_CONTROLLERS") && status.reason.is_some() {
                     return (id, status);
                 }
@@ -34,7 +34,7 @@ async fn the_migration_begins_when_all_voters_have_the_flag_and_the_same_zookeep
     let reason = status.reason.unwrap();
     assert!(IDS.iter().any(|other| *other != id && reason.contains(&other.to_string())), "{reason}");
     for id in IDS {
-        let status = trio.of(id).status().await;
+        let status = trio.of(id).read_status().await;
         assert!(
             matches!(status.migration_state, ZkMigrationState::None | ZkMigrationState::PreMigration),
             "nothing is copied"
@@ -71,13 +71,13 @@ async fn after_a_rollback_no_controller_of_the_quorum_claims_again() {
     trio.make(leader, "before").await.unwrap();
     let follower = IDS.into_iter().find(|id| *id != leader).unwrap();
     let order = RollbackOrder { dry_run: false, election_max: Duration::from_secs(1), despite_brokers: false };
-    let error = trio.of(follower).rollback(order).await.unwrap_err();
+    let error = trio.of(follower).roll_back(order).await.unwrap_err();
     assert!(error.to_string().contains("does not lead"), "{error}");
-    let report = trio.of(leader).rollback(order).await.unwrap();
+    let report = trio.of(leader).roll_back(order).await.unwrap();
     assert!(report.rolled_back && report.wrote, "{report:#?}");
     // The others learn of it, and stop as well.
     for id in IDS {
-        tokio::time::timeout(PATIENCE, trio.of(id).over()).await.unwrap().unwrap();
+        tokio::time::timeout(PATIENCE, trio.of(id).wait_until_over()).await.unwrap().unwrap();
     }
     let session = trio.session().await;
     for path in ["/migration", "/controller"] {
@@ -115,11 +115,11 @@ async fn a_zookeeper_that_went_back_in_time_is_noticed_by_former_followers_after
     }
     let controller = trio.of(trio.leader().await);
     let is_named = |text: &str| text.contains("ZooKeeper went back in time");
-    assert!(controller.status().await.warnings.iter().any(|warning| is_named(warning)));
+    assert!(controller.read_status().await.warnings.iter().any(|warning| is_named(warning)));
     assert!(controller.health().unfit.is_some_and(|reason| is_named(&reason)));
     assert!(is_named(&controller.check_finalize(true).await.unwrap_err().to_string()));
     let order = RollbackOrder { dry_run: false, election_max: Duration::ZERO, despite_brokers: false };
-    assert!(is_named(&controller.rollback(order).await.unwrap_err().to_string()));
+    assert!(is_named(&controller.roll_back(order).await.unwrap_err().to_string()));
 
     controller.mend().await.unwrap();
     assert_eq!(controller.health().unfit, None);

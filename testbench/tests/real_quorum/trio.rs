@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use controller::change::Change;
-use controller::control::Reporter;
+use controller::change::MetadataChange;
+use controller::control::ProgressReporter;
 use controller::failure::Failure;
-use controller::{Controller, ControllerOptions, DataDir, Showing, StatusReport, VerifyReport, look_first};
+use controller::{ComparisonDetail, Controller, ControllerOptions, DataDir, StatusReport, VerifyReport, look_first};
 use kafka_config::Properties;
 use local_process::free_port;
 use metadata_core::id::NodeId;
@@ -20,11 +20,11 @@ use store_zk::client::config::{ZkClientConfig, ZkSettings};
 use store_zk::testkit::proxy::FaultProxy;
 use store_zk::testkit::server::{ServerOptions, ZkServer};
 use tempfile::TempDir;
-use testbench::seed::{self, Blueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
-use testbench::zk_history::{Judgement, ZkHistory};
+use testbench::seed::{self, ClusterBlueprint, PASSWORD_ENCODER_SECRET, SeedOptions};
+use testbench::zk_history::{HistoryVerdict, ZkHistory};
 use tokio::time::{sleep, timeout};
-use zk2kraft::cli::{Interrupt, Progress};
-use zk2kraft::fleet::{FleetMember, logs_agree};
+use zk2kraft::cli::{InterruptSignal, ProgressDisplay};
+use zk2kraft::fleet::{FleetMember, compare_logs};
 
 use crate::proxy::Route;
 
@@ -51,9 +51,11 @@ pub(crate) async fn seeded(number: u64) -> (ZkServer, ZkSettings) {
     let properties = Properties::parse(&text).unwrap();
     let settings = ZkSettings::from_properties(&properties, &|_| unreachable!("no file is named")).unwrap();
     let options = SeedOptions { topics: 20, partitions_per_topic: 3, seed: number, ..SeedOptions::default() };
-    let blueprint = Blueprint::new(options).unwrap();
+    let blueprint = ClusterBlueprint::new(options).unwrap();
     let session = settings.client.connector().unwrap().connect().await.unwrap();
-    seed::write(session.as_ref(), &blueprint, false, &Progress::hidden(), &Interrupt::never()).await.unwrap();
+    seed::write(session.as_ref(), &blueprint, false, &ProgressDisplay::hidden(), &InterruptSignal::never())
+        .await
+        .unwrap();
     (server, settings)
 }
 
@@ -220,7 +222,7 @@ impl Trio {
             loop {
                 for id in ids {
                     let Some(controller) = self.controllers.get(id) else { continue };
-                    if dual_writes(&controller.status().await) {
+                    if dual_writes(&controller.read_status().await) {
                         return *id;
                     }
                 }
@@ -236,7 +238,7 @@ impl Trio {
     pub(crate) async fn words(&self) -> Vec<String> {
         let mut words = Vec::new();
         for (id, controller) in &self.controllers {
-            let status = controller.status().await;
+            let status = controller.read_status().await;
             words.push(format!("{id}: {:?} {:?} {:?}", status.driver_state, status.reason, status.quorum));
         }
         words
@@ -246,7 +248,7 @@ impl Trio {
     pub(crate) async fn until(&self, id: NodeId, what: &str, is_so: impl Fn(&StatusReport) -> bool) -> StatusReport {
         let waiting = async {
             loop {
-                let status = self.of(id).status().await;
+                let status = self.of(id).read_status().await;
                 if is_so(&status) {
                     return status;
                 }
@@ -267,13 +269,13 @@ impl Trio {
     /// Waits until all running controllers have the whole log, and compares every znode at the leader.
     pub(crate) async fn settles(&self) -> VerifyReport {
         let leader = self.leader().await;
-        let end = self.of(leader).status().await.log_end_offset;
+        let end = self.of(leader).read_status().await.log_end_offset;
         for id in self.controllers.keys() {
             self.until(*id, "it has the whole log", |status| status.log_end_offset >= end).await;
         }
-        let (reporter, _reports) = Reporter::new();
+        let (reporter, _reports) = ProgressReporter::new();
         let verified =
-            self.of(leader).verify(Showing { differences_max: 10, secrets: false }, &reporter).await.unwrap();
+            self.of(leader).verify(ComparisonDetail { differences_max: 10, secrets: false }, &reporter).await.unwrap();
         assert_eq!(verified.total.divergent, 0, "{verified:#?}");
         assert!(verified.total.compared > 100);
         verified
@@ -316,7 +318,7 @@ impl Trio {
     }
 
     /// Checks in ZooKeeper's own transaction log that only one controller wrote at a time.
-    pub(crate) fn judged(&self) -> Judgement {
+    pub(crate) fn judged(&self) -> HistoryVerdict {
         judged(&self.server)
     }
 
@@ -326,24 +328,29 @@ impl Trio {
             controller.stop().await.unwrap();
         }
         let members: Vec<_> = IDS.into_iter().map(|id| FleetMember { id, data_dir: self.data_dir(id) }).collect();
-        assert!(logs_agree(&members).unwrap().batches > 0);
+        assert!(compare_logs(&members).unwrap().batches > 0);
         self.judged();
     }
 }
 
-pub(crate) fn judged(server: &ZkServer) -> Judgement {
-    let judgement = Judgement::of(&ZkHistory::read(server.folder()).unwrap(), "");
+pub(crate) fn judged(server: &ZkServer) -> HistoryVerdict {
+    let judgement = HistoryVerdict::of(&ZkHistory::read(server.folder()).unwrap(), "");
     assert_eq!(judgement.broken, [""; 0]);
     assert!(!judgement.claims.is_empty());
     judgement
 }
 
-pub(crate) fn topic_named(name: &str) -> Change {
-    Change::CreateTopic { name: name.to_owned(), partitions: 1, replication_factor: 1, configs: BTreeMap::new() }
+pub(crate) fn topic_named(name: &str) -> MetadataChange {
+    MetadataChange::CreateTopic {
+        name: name.to_owned(),
+        partitions: 1,
+        replication_factor: 1,
+        configs: BTreeMap::new(),
+    }
 }
 
 /// Whether it leads, as far as it knows, and ZooKeeper is up to date.
 pub(crate) fn dual_writes(status: &StatusReport) -> bool {
     let leads = status.quorum.as_ref().is_some_and(|quorum| quorum.leader == Some(status.node_id));
-    leads && status.driver_state == Some(migration::State::DualWrite) && status.lag_records == Some(0)
+    leads && status.driver_state == Some(migration::DriverState::DualWrite) && status.lag_records == Some(0)
 }

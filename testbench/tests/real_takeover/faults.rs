@@ -17,8 +17,8 @@ use kafka_protocol::protocol::StrBytes;
 use serde_json::json;
 use store_zk::client::ZkOp;
 use testbench::kafka::KafkaConnection;
-use testbench::stand_in::Fault;
-use testbench::stand_in::How::{self, Feigned, Ignored, Refused};
+use testbench::stand_in::FaultBehaviour::{self, Feigned, Ignored, Refused};
+use testbench::stand_in::FaultTrigger;
 use tokio::time::sleep;
 
 use super::harness::Ended;
@@ -31,7 +31,7 @@ const FAULTY: i32 = 2;
 const WITHIN: &str = "5";
 
 /// Answers that come after the controllers have stopped.
-const LATE: How = How::Late(Duration::from_secs(20));
+const LATE: FaultBehaviour = FaultBehaviour::Late(Duration::from_secs(20));
 
 /// Number of clusters that run at the same time. They spend most of the time waiting.
 const AT_ONCE: usize = 8;
@@ -41,7 +41,7 @@ const AT_ONCE: usize = 8;
 ///
 /// Not included: `Fetch`, which no controller sends to a ZooKeeper-mode broker, and refused or ignored `StopReplica`,
 /// which only shows once a topic is deleted.
-const FAULTS: [(ApiKey, &[How], &str); 9] = [
+const FAULTS: [(ApiKey, &[FaultBehaviour], &str); 9] = [
     (ApiVersions, &[Ignored, LATE, Refused], "ApiVersions"),
     (DescribeConfigs, &[Ignored, LATE, Refused], "DescribeConfigs"),
     (StopReplica, &[Ignored, LATE], "StopReplica"),
@@ -56,10 +56,10 @@ const FAULTS: [(ApiKey, &[How], &str); 9] = [
 /// Requests that are acknowledged but not carried out. Another act reveals this.
 const FEIGNED: [(ApiKey, &str); 2] = [(UpdateMetadata, "Metadata"), (LeaderAndIsr, "AlterPartition")];
 
-fn faults() -> Vec<(Fault, &'static str)> {
+fn faults() -> Vec<(FaultTrigger, &'static str)> {
     let plain = FAULTS.iter().flat_map(|(request, all, act)| all.iter().map(|how| (*request, *how, *act)));
     let feigned = FEIGNED.iter().map(|(request, act)| (*request, Feigned, *act));
-    plain.chain(feigned).map(|(request, how, act)| (Fault { request, how }, act)).collect()
+    plain.chain(feigned).map(|(request, how, act)| (FaultTrigger { request, how }, act)).collect()
 }
 
 /// Whether a request belongs to the checks before the role is taken.
@@ -113,7 +113,7 @@ async fn is_taken_back(old: &OldCluster, acknowledged: &[String]) {
 }
 
 /// Tests one row of the table. Returns how many topics were created meanwhile.
-async fn is_found(number: u64, fault: Fault, act: &str) -> usize {
+async fn is_found(number: u64, fault: FaultTrigger, act: &str) -> usize {
     let old = OldCluster::start(number, 0).await;
     old.brokers.set_fault(FAULTY, Some(fault));
     let before = epoch(&old).await;
@@ -138,7 +138,7 @@ async fn a_broker_that_does_not_do_its_part_is_named_with_it_and_the_takeover_is
         // A row that fails must not hide the others.
         (fault, AssertUnwindSafe(is_found(number, fault, act)).catch_unwind().await.ok())
     });
-    let all: Vec<(Fault, Option<usize>)> = trials.buffer_unordered(AT_ONCE).collect().await;
+    let all: Vec<(FaultTrigger, Option<usize>)> = trials.buffer_unordered(AT_ONCE).collect().await;
     let failed: Vec<_> = all.iter().filter(|(_, created)| created.is_none()).map(|(fault, _)| fault).collect();
     assert!(failed.is_empty(), "{} of {}: {failed:#?}", failed.len(), all.len());
     assert!(all.iter().any(|(_, created)| *created > Some(0)), "nothing was changed meanwhile");
@@ -164,7 +164,7 @@ async fn a_trial_is_taken_back_though_all_is_well() {
 #[tokio::test]
 async fn a_broker_that_is_left_out_by_name_need_not_do_its_part() {
     let old = OldCluster::start(4, 0).await;
-    old.brokers.set_fault(FAULTY, Some(Fault { request: AlterPartition, how: Ignored }));
+    old.brokers.set_fault(FAULTY, Some(FaultTrigger { request: AlterPartition, how: Ignored }));
     let _controller = old.controller().await;
     let faulty = FAULTY.to_string();
     let report = old.cluster.get("go", &["--without-broker", &faulty]).await;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use kafka_protocol::messages::ApiKey::{AlterPartition, ApiVersions};
 use serde_json::Value;
 use store_zk::client::ZkOp;
-use testbench::stand_in::Fault;
-use testbench::stand_in::How::Ignored;
+use testbench::stand_in::FaultBehaviour::Ignored;
+use testbench::stand_in::FaultTrigger;
 use tokio::time::sleep;
 
 use super::old_cluster::{CONTROLLER, OldCluster, until};
@@ -31,7 +31,7 @@ async fn is_claimed(old: &OldCluster) {
 async fn a_broker_that_is_gone_has_not_shown_that_it_works_with_the_new_controllers() {
     let old = OldCluster::start(20, 0).await;
     // It must not pass all checks before it is gone.
-    old.brokers.set_fault(FAULTY, Some(Fault { request: AlterPartition, how: Ignored }));
+    old.brokers.set_fault(FAULTY, Some(FaultTrigger { request: AlterPartition, how: Ignored }));
     let controller = old.controller().await;
     let goes_away = async {
         // A broker that leaves before the copy does not take part in the takeover.
@@ -58,7 +58,7 @@ async fn a_claim_that_no_later_leader_can_go_on_with_is_given_back() {
     };
     let (ended, ()) = tokio::join!(old.cluster.ask("go", &[]), dies);
     assert_ne!(ended.code, Some(0), "{ended:#?}");
-    old.brokers.set_fault(FAULTY, Some(Fault { request: ApiVersions, how: Ignored }));
+    old.brokers.set_fault(FAULTY, Some(FaultTrigger { request: ApiVersions, how: Ignored }));
     // The log has the command, and the broker can't be asked whether it can be taken over.
     old.controller_that(|status| !status["driver_state"].is_null()).await.ends().await;
     old.govern_themselves().await;

@@ -29,7 +29,7 @@ fn verb(arguments: &[OsString]) -> Option<&OsStr> {
 
 /// The program that implements the verb.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Binary {
+enum TargetBinary {
     /// The tools in package `xtask`.
     Xtask,
     /// The test bench, with all of its verbs.
@@ -38,7 +38,7 @@ enum Binary {
     Demo,
 }
 
-impl Binary {
+impl TargetBinary {
     /// The program for the verb in these arguments.
     fn of(arguments: &[OsString]) -> Self {
         match verb(arguments) {
@@ -85,7 +85,7 @@ fn asks(argument: &OsString) -> bool {
 
 /// How the program is built.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Profile {
+enum BuildProfile {
     /// Builds quickly.
     Dev,
     /// Runs quickly; see `Cargo.toml`.
@@ -94,7 +94,7 @@ enum Profile {
     Release,
 }
 
-impl Profile {
+impl BuildProfile {
     /// The profile for the verb in these arguments.
     fn of(arguments: &[OsString]) -> Self {
         match verb(arguments).filter(|_| !arguments.iter().any(asks)) {
@@ -135,7 +135,7 @@ impl Profile {
 
 fn main() -> ExitCode {
     let arguments: Vec<OsString> = env::args_os().skip(1).collect();
-    match build(Binary::of(&arguments), Profile::of(&arguments), needs_tls(&arguments)) {
+    match build(TargetBinary::of(&arguments), BuildProfile::of(&arguments), needs_tls(&arguments)) {
         // Cargo has already printed the reason.
         Ok(None) => ExitCode::FAILURE,
         Ok(Some(program)) => {
@@ -154,10 +154,10 @@ fn fail(what: &str, error: &io::Error) -> ExitCode {
 }
 
 /// Builds the program with visible progress. Returns its path, or nothing if it can't be built.
-fn build(binary: Binary, profile: Profile, tls: bool) -> io::Result<Option<PathBuf>> {
+fn build(binary: TargetBinary, profile: BuildProfile, tls: bool) -> io::Result<Option<PathBuf>> {
     let program = program(&env::current_exe()?, binary.name(), profile);
     // The tools are built in almost no time.
-    if !program.exists() && binary != Binary::Xtask {
+    if !program.exists() && binary != TargetBinary::Xtask {
         eprintln!("cargo xtask: {}", profile.first_build());
     }
     let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
@@ -183,7 +183,7 @@ fn compiled_incrementally(folder: &Path) -> bool {
 }
 
 /// The path of the program. This launcher is in `TARGET/debug`, wherever cargo's `TARGET` is.
-fn program(own: &Path, package: &str, profile: Profile) -> PathBuf {
+fn program(own: &Path, package: &str, profile: BuildProfile) -> PathBuf {
     let target = own.parent().and_then(Path::parent).unwrap_or_else(|| Path::new("target"));
     target.join(profile.folder()).join(package)
 }
@@ -215,20 +215,20 @@ mod tests {
     #[test]
     fn what_computes_is_optimized_and_what_only_tells_is_not() {
         for (line, profile) in [
-            ("", Profile::Dev),
-            ("demo", Profile::Dev),
-            ("demo --topics 5", Profile::Dev),
-            ("sim --seconds 60", Profile::Optimized),
-            ("--json chaos --kills 3", Profile::Optimized),
-            ("bench append", Profile::Optimized),
-            ("fleet --brokers 5", Profile::Release),
-            ("sim --help", Profile::Dev),
-            ("sim --list-mutants", Profile::Dev),
-            ("chaos --list", Profile::Dev),
-            ("test sim", Profile::Dev),
+            ("", BuildProfile::Dev),
+            ("demo", BuildProfile::Dev),
+            ("demo --topics 5", BuildProfile::Dev),
+            ("sim --seconds 60", BuildProfile::Optimized),
+            ("--json chaos --kills 3", BuildProfile::Optimized),
+            ("bench append", BuildProfile::Optimized),
+            ("fleet --brokers 5", BuildProfile::Release),
+            ("sim --help", BuildProfile::Dev),
+            ("sim --list-mutants", BuildProfile::Dev),
+            ("chaos --list", BuildProfile::Dev),
+            ("test sim", BuildProfile::Dev),
         ] {
             let arguments: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
-            assert_eq!(Profile::of(&arguments), profile, "{line}");
+            assert_eq!(BuildProfile::of(&arguments), profile, "{line}");
         }
     }
 
@@ -249,25 +249,25 @@ mod tests {
     #[test]
     fn the_command_line_lies_beside_this_program() {
         let own = Path::new("/elsewhere/debug/xtask-launcher");
-        assert_eq!(program(own, "xtask", Profile::Dev), Path::new("/elsewhere/debug/xtask"));
-        assert_eq!(program(own, "testbench", Profile::Optimized), Path::new("/elsewhere/optimized/testbench"));
+        assert_eq!(program(own, "xtask", BuildProfile::Dev), Path::new("/elsewhere/debug/xtask"));
+        assert_eq!(program(own, "testbench", BuildProfile::Optimized), Path::new("/elsewhere/optimized/testbench"));
     }
 
     #[test]
     fn each_verb_is_built_with_no_more_than_it_needs() {
         for (line, expected) in [
-            ("ci tests", Binary::Xtask),
-            ("--json test sim", Binary::Xtask),
-            ("sim --seed 1", Binary::Testbench),
-            ("--help", Binary::Testbench),
-            ("demo", Binary::Demo),
-            ("--json demo --controllers 3", Binary::Demo),
-            ("demo --to-kafka", Binary::Testbench),
-            ("demo --help", Binary::Testbench),
-            ("ci demo", Binary::Xtask),
+            ("ci tests", TargetBinary::Xtask),
+            ("--json test sim", TargetBinary::Xtask),
+            ("sim --seed 1", TargetBinary::Testbench),
+            ("--help", TargetBinary::Testbench),
+            ("demo", TargetBinary::Demo),
+            ("--json demo --controllers 3", TargetBinary::Demo),
+            ("demo --to-kafka", TargetBinary::Testbench),
+            ("demo --help", TargetBinary::Testbench),
+            ("ci demo", TargetBinary::Xtask),
         ] {
             let arguments: Vec<OsString> = line.split_whitespace().map(OsString::from).collect();
-            assert_eq!(Binary::of(&arguments), expected, "{line}");
+            assert_eq!(TargetBinary::of(&arguments), expected, "{line}");
         }
     }
 

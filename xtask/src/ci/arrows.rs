@@ -86,7 +86,7 @@ const NOT_BELOW_MIGRATION: [&str; 5] = ["openraft", "sled", "store-kraft", "stor
 
 /// The packages and their dependencies.
 #[derive(Debug, Default)]
-struct Graph {
+struct DependencyGraph {
     /// The names, by package id.
     names: BTreeMap<String, String>,
     /// Our own packages.
@@ -100,13 +100,13 @@ struct Graph {
 /// # Errors
 /// What is missing in the metadata.
 pub(crate) fn wrong_arrows(metadata: &Value) -> Result<Vec<String>, String> {
-    let graph = Graph::read(metadata).ok_or("the output of cargo metadata is not understood")?;
+    let graph = DependencyGraph::read(metadata).ok_or("the output of cargo metadata is not understood")?;
     let mut wrong = graph.between_our_crates();
     wrong.extend(graph.below_migration());
     Ok(wrong)
 }
 
-impl Graph {
+impl DependencyGraph {
     fn read(metadata: &Value) -> Option<Self> {
         let mut graph = Self::default();
         for package in metadata["packages"].as_array()? {

@@ -3,10 +3,10 @@
 //! - [`stage`]: the checks;
 //! - [`trial`]: those that run our own verbs, for minutes in CI and for an hour by hand (`cargo xtask prove`);
 //! - [`arrows`]: which crate may use which;
-//! - [`captured`]: commands with output that is shown only if they fail, without the hosts of registries.
+//! - [`command_output`]: commands with output that is shown only if they fail, without the hosts of registries.
 
 mod arrows;
-mod captured;
+mod command_output;
 mod stage;
 mod trial;
 
@@ -14,18 +14,18 @@ use std::time::Instant;
 
 use serde::Serialize;
 
-pub(crate) use self::stage::Stage;
-use self::stage::{End, Lane, Start, run_stage};
-pub(crate) use self::trial::Extent;
+pub(crate) use self::stage::CiStage;
+use self::stage::{InitialState, StageLane, StageResult, run_stage};
+pub(crate) use self::trial::RunLength;
 use crate::columns::columns;
-use crate::outcome::{Outcome, note};
+use crate::outcome::{TaskOutcome, note};
 
 const PASSED: &str = "passed";
 const FAILED: &str = "FAILED";
 
 /// A row of the table.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-struct Row {
+struct StageRow {
     stage: &'static str,
     result: &'static str,
     minutes: f64,
@@ -36,10 +36,10 @@ struct Row {
 ///
 /// # Errors
 /// The test bench can't be built, but a stage needs it.
-pub(crate) async fn run(stages: &[Stage], extent: Extent) -> anyhow::Result<Outcome> {
-    let start = Start::now(stages, extent).await?;
+pub(crate) async fn run(stages: &[CiStage], extent: RunLength) -> anyhow::Result<TaskOutcome> {
+    let start = InitialState::prepare(stages, extent).await?;
     let began = Instant::now();
-    let run = async |lane: Lane| {
+    let run = async |lane: StageLane| {
         let mut rows = Vec::new();
         for stage in stages.iter().copied().filter(|stage| stage.lane() == lane) {
             note(format_args!("== {}: {}", stage.name(), stage.what()));
@@ -49,24 +49,24 @@ pub(crate) async fn run(stages: &[Stage], extent: Extent) -> anyhow::Result<Outc
         }
         rows
     };
-    let (compiled, served, own) = tokio::join!(run(Lane::Compiler), run(Lane::Servers), run(Lane::Ours));
-    let last = run(Lane::End).await;
-    let rows: Vec<Row> = [compiled, own, served, last].into_iter().flatten().collect();
+    let (compiled, served, own) = tokio::join!(run(StageLane::Compiler), run(StageLane::Servers), run(StageLane::Ours));
+    let last = run(StageLane::End).await;
+    let rows: Vec<StageRow> = [compiled, own, served, last].into_iter().flatten().collect();
     Ok(report(&rows, minutes(began)))
 }
 
-fn row(stage: Stage, end: End, started: Instant) -> Row {
+fn row(stage: CiStage, end: StageResult, started: Instant) -> StageRow {
     let (result, detail) = match end {
-        End::Passed(detail) => (PASSED, detail),
-        End::NotRun(reason) => ("not run", reason),
-        End::Failed(lines) => {
+        StageResult::Passed(detail) => (PASSED, detail),
+        StageResult::NotRun(reason) => ("not run", reason),
+        StageResult::Failed(lines) => {
             for line in &lines {
                 note(line);
             }
             (FAILED, lines.first().cloned().unwrap_or_default())
         }
     };
-    Row { stage: stage.name(), result, minutes: minutes(started), detail }
+    StageRow { stage: stage.name(), result, minutes: minutes(started), detail }
 }
 
 /// The minutes since then, rounded to a tenth.
@@ -74,15 +74,15 @@ fn minutes(since: Instant) -> f64 {
     (since.elapsed().as_secs_f64() / 6.0).round() / 10.0
 }
 
-fn report(rows: &[Row], minutes: f64) -> Outcome {
+fn report(rows: &[StageRow], minutes: f64) -> TaskOutcome {
     let failed: Vec<_> = rows.iter().filter(|row| row.result == FAILED).map(|row| row.stage).collect();
-    let outcome = table(rows).into_iter().fold(Outcome::default(), Outcome::say).field("stages", rows);
+    let outcome = table(rows).into_iter().fold(TaskOutcome::default(), TaskOutcome::add_line).field("stages", rows);
     // This is less than the sum, because some stages ran in parallel.
-    let outcome = outcome.say(format!("{minutes:.1} minutes from beginning to end"));
+    let outcome = outcome.add_line(format!("{minutes:.1} minutes from beginning to end"));
     if failed.is_empty() { outcome } else { outcome.failed(format!("failed: {}", failed.join(", "))) }
 }
 
-fn table(rows: &[Row]) -> Vec<String> {
+fn table(rows: &[StageRow]) -> Vec<String> {
     let mut table = vec![["stage", "result", "minutes"].map(str::to_owned)];
     table.extend(rows.iter().map(|row| [row.stage.to_owned(), row.result.to_owned(), format!("{:.1}", row.minutes)]));
     let mut lines = columns(&table, 2);
@@ -97,8 +97,8 @@ fn table(rows: &[Row]) -> Vec<String> {
 mod tests {
     use super::*;
 
-    fn row(stage: &'static str, result: &'static str, detail: &str) -> Row {
-        Row { stage, result, minutes: 1.26, detail: detail.to_owned() }
+    fn row(stage: &'static str, result: &'static str, detail: &str) -> StageRow {
+        StageRow { stage, result, minutes: 1.26, detail: detail.to_owned() }
     }
 
     #[test]

@@ -2,12 +2,12 @@
 
 use serde_json::Value;
 
-use super::captured::{Output, failed};
-use super::stage::{End, Start};
+use super::command_output::{CapturedOutput, failed};
+use super::stage::{InitialState, StageResult};
 
 /// How long the stages run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Extent {
+pub(crate) enum RunLength {
     /// A few minutes in total, for every change.
     Short,
     /// An hour or more in total, before a large piece of work is finished.
@@ -15,52 +15,52 @@ pub(crate) enum Extent {
 }
 
 /// Command lines without the leading `cargo xtask`.
-type Runs = &'static [&'static [&'static str]];
+type CommandLines = &'static [&'static [&'static str]];
 
 /// The command lines of a stage, and how their output is checked.
-pub(super) struct Trial {
-    short: Runs,
-    long: Runs,
+pub(super) struct StageTrial {
+    short: CommandLines,
+    long: CommandLines,
     /// Gets a command as typed, and its output.
-    judge: fn(&str, &Output) -> End,
+    judge: fn(&str, &CapturedOutput) -> StageResult,
 }
 
 /// First a small cluster with every kind of content, then one with three controllers that is large enough for the
 /// leader to be killed during the copy.
-pub(super) const DEMO: Trial = Trial {
+pub(super) const DEMO: StageTrial = StageTrial {
     short: &[
         &["demo", "--topics", "50", "--partitions-per-topic", "3", "--changes", "50"],
         &["demo", "--controllers", "3", "--kill-leader", "--repeat", "2"],
     ],
     long: &[&["demo"], &["demo", "--controllers", "3", "--kill-leader", "--repeat", "20"]],
-    judge: judge_comparison,
+    judge: check_comparison,
 };
 
-pub(super) const CHAOS: Trial = Trial {
+pub(super) const CHAOS: StageTrial = StageTrial {
     short: &[
         &["chaos", "--topics", "50", "--partitions-per-topic", "3", "--kills", "2"],
         &["chaos", "--topics", "20", "--partitions-per-topic", "3", "--at", "copy-end"],
         &["chaos", "--topics", "20", "--partitions-per-topic", "3", "--two-writers", "--kills", "5"],
     ],
     long: &[&["chaos"], &["chaos", "--at", "all"], &["chaos", "--two-writers", "--kills", "50"]],
-    judge: judge_comparison,
+    judge: check_comparison,
 };
 
 /// Separate tests check that every known bug is found, and run the first 20 histories. The short run always uses the
 /// same histories, so that a change is never refused for an older bug; the long run uses new ones each time.
-pub(super) const SIM: Trial = Trial {
+pub(super) const SIM: StageTrial = StageTrial {
     short: &[&["sim", "--seconds", "30", "--from", "21"], &["sim", "--messages", "--seconds", "20", "--from", "1"]],
     long: &[&["sim", "--seconds", "900"], &["sim", "--messages", "--seconds", "900"]],
-    judge: judge_histories,
+    judge: check_histories,
 };
 
-pub(super) const FLEET: Trial = Trial {
+pub(super) const FLEET: StageTrial = StageTrial {
     short: &[&["fleet"]],
     long: &[&["fleet", "--brokers", "100", "--partitions", "200000", "--restarts", "5"]],
-    judge: judge_fleet,
+    judge: check_fleet,
 };
 
-pub(super) const INTEROP: Trial = Trial {
+pub(super) const INTEROP: StageTrial = StageTrial {
     short: &[
         &["interop", "--quick"],
         &[
@@ -77,46 +77,46 @@ pub(super) const INTEROP: Trial = Trial {
         &["interop", "online", "--one-restart", "--straight-to-4", "--few-changes", "--login", "kerberos"],
         &["interop", "online", "--one-restart", "--straight-to-4", "--few-changes", "--login", "oauth"],
     ],
-    judge: judge_parts,
+    judge: check_parts,
 };
 
 /// As for the simulator, only the long run has new histories.
-pub(super) const TWIN: Trial = Trial {
+pub(super) const TWIN: StageTrial = StageTrial {
     // The brokers of the first have migration settings and ZooKeeper 3.4, and those of the second a control plane listener.
     short: &[&["twin", "--quick", "--seed", "13", "--histories", "2", "--shrink", "0"]],
     long: &[&["twin", "--histories", "50"]],
-    judge: judge_twin,
+    judge: check_twin,
 };
 
-impl Trial {
+impl StageTrial {
     /// Runs the command lines one after the other, until one fails.
-    pub(super) async fn run(&self, extent: Extent, start: &Start) -> End {
+    pub(super) async fn run(&self, extent: RunLength, start: &InitialState) -> StageResult {
         let runs = match extent {
-            Extent::Short => self.short,
-            Extent::Long => self.long,
+            RunLength::Short => self.short,
+            RunLength::Long => self.long,
         };
         let mut told = Vec::new();
         for arguments in runs {
             match start.run(arguments, self.judge).await {
-                End::Passed(counts) => told.push(format!("{}: {counts}", arguments.join(" "))),
+                StageResult::Passed(counts) => told.push(format!("{}: {counts}", arguments.join(" "))),
                 end => return end,
             }
         }
-        End::Passed(told.join("; "))
+        StageResult::Passed(told.join("; "))
     }
 }
 
-fn last_object(output: &Output) -> Option<Value> {
+fn last_object(output: &CapturedOutput) -> Option<Value> {
     output.stdout.lines().last().and_then(|line| serde_json::from_str(line).ok())
 }
 
 /// The exit code alone is not enough: the output must also contain the number of divergences.
-fn judge_comparison(typed: &str, output: &Output) -> End {
+fn check_comparison(typed: &str, output: &CapturedOutput) -> StageResult {
     let object = last_object(output);
     let count = |key: &str| object.as_ref().and_then(|object| object[key].as_u64());
     match (count("divergent_znodes"), count("compared_znodes")) {
         (Some(0), Some(compared)) if output.success && compared > 0 => {
-            End::Passed(format!("{compared} znodes compared, 0 diverge"))
+            StageResult::Passed(format!("{compared} znodes compared, 0 diverge"))
         }
         _ => failed(typed, output),
     }
@@ -124,7 +124,7 @@ fn judge_comparison(typed: &str, output: &Output) -> End {
 
 /// The exit code alone is not enough: the output must also contain the number of histories. Events that never happened
 /// are reported.
-fn judge_histories(typed: &str, output: &Output) -> End {
+fn check_histories(typed: &str, output: &CapturedOutput) -> StageResult {
     let told = || {
         let object = last_object(output).filter(|_| output.success)?;
         let histories = object["histories"].as_u64().filter(|count| *count > 0)?;
@@ -133,16 +133,16 @@ fn judge_histories(typed: &str, output: &Output) -> End {
         let never = if never.is_empty() { String::new() } else { format!(", never happened: {}", never.join(", ")) };
         Some(format!("{histories} histories, fresh from seed {seed} on, break no rule{never}"))
     };
-    told().map_or_else(|| failed(typed, output), End::Passed)
+    told().map_or_else(|| failed(typed, output), StageResult::Passed)
 }
 
 /// The exit code alone is not enough: brokers must have been restarted.
-fn judge_fleet(typed: &str, output: &Output) -> End {
+fn check_fleet(typed: &str, output: &CapturedOutput) -> StageResult {
     let object = last_object(output).filter(|_| output.success);
     let fleet = object.as_ref().map(|object| &object["fleets"][0]);
     let restarted = fleet.and_then(|fleet| fleet["restarts"].as_array()).map_or(0, Vec::len);
     match fleet {
-        Some(fleet) if restarted > 0 => End::Passed(format!(
+        Some(fleet) if restarted > 0 => StageResult::Passed(format!(
             "{} brokers, {} partitions, {restarted} restarts",
             fleet["brokers"], fleet["partitions"]
         )),
@@ -151,24 +151,24 @@ fn judge_fleet(typed: &str, output: &Output) -> End {
 }
 
 /// The exit code alone is not enough: answers must have been compared.
-fn judge_twin(typed: &str, output: &Output) -> End {
+fn check_twin(typed: &str, output: &CapturedOutput) -> StageResult {
     let object = last_object(output).filter(|_| output.success).unwrap_or_default();
     match object["counts"]["compared"]["answers"].as_u64() {
         Some(answers @ 1..) => {
-            End::Passed(format!("{answers} answers compared, from seed {} on", object["first_seed"]))
+            StageResult::Passed(format!("{answers} answers compared, from seed {} on", object["first_seed"]))
         }
         _ => failed(typed, output),
     }
 }
 
 /// The exit code alone is not enough: the output must list each part as holding.
-fn judge_parts(typed: &str, output: &Output) -> End {
+fn check_parts(typed: &str, output: &CapturedOutput) -> StageResult {
     let object = last_object(output);
     let parts = object.as_ref().and_then(|object| object["parts"].as_array());
     match parts {
         Some(parts) if output.success && !parts.is_empty() && parts.iter().all(|part| part["result"] == "holds") => {
             let names: Vec<_> = parts.iter().filter_map(|part| part["part"].as_str()).collect();
-            End::Passed(format!("{} hold", names.join(", ")))
+            StageResult::Passed(format!("{} hold", names.join(", ")))
         }
         _ => failed(typed, output),
     }
@@ -180,7 +180,8 @@ mod tests {
 
     #[test]
     fn a_comparison_passes_only_with_counts() {
-        let output = |success, stdout: &str| Output { success, stdout: stdout.to_owned(), stderr: String::new() };
+        let output =
+            |success, stdout: &str| CapturedOutput { success, stdout: stdout.to_owned(), stderr: String::new() };
         for (success, stdout, passes) in [
             (true, "text\n{\"divergent_znodes\": 0, \"compared_znodes\": 9}\n", true),
             (true, "{\"divergent_znodes\": 1, \"compared_znodes\": 9}\n", false),
@@ -190,37 +191,40 @@ mod tests {
             (false, "{\"divergent_znodes\": 0, \"compared_znodes\": 9}\n", false),
             (true, "", false),
         ] {
-            let end = judge_comparison("it", &output(success, stdout));
-            assert_eq!(matches!(end, End::Passed(_)), passes, "{stdout}");
+            let end = check_comparison("it", &output(success, stdout));
+            assert_eq!(matches!(end, StageResult::Passed(_)), passes, "{stdout}");
         }
     }
 
     #[test]
     fn a_simulation_passes_only_with_counts() {
-        let output = |success, stdout: &str| Output { success, stdout: stdout.to_owned(), stderr: String::new() };
+        let output =
+            |success, stdout: &str| CapturedOutput { success, stdout: stdout.to_owned(), stderr: String::new() };
         let counted = r#"{"histories":9,"first_fresh_seed":7,"never_happened":["pauses"]}"#;
         let told = "9 histories, fresh from seed 7 on, break no rule, never happened: pauses";
-        assert_eq!(judge_histories("sim", &output(true, counted)), End::Passed(told.to_owned()));
+        assert_eq!(check_histories("sim", &output(true, counted)), StageResult::Passed(told.to_owned()));
         let none = r#"{"histories":0,"first_fresh_seed":7,"never_happened":[]}"#;
         for (success, stdout) in [(false, counted), (true, none), (true, "")] {
-            assert!(matches!(judge_histories("sim", &output(success, stdout)), End::Failed(_)), "{stdout}");
+            assert!(matches!(check_histories("sim", &output(success, stdout)), StageResult::Failed(_)), "{stdout}");
         }
     }
 
     #[test]
     fn a_fleet_passes_only_with_restarts() {
-        let output = |success, stdout: &str| Output { success, stdout: stdout.to_owned(), stderr: String::new() };
+        let output =
+            |success, stdout: &str| CapturedOutput { success, stdout: stdout.to_owned(), stderr: String::new() };
         let whole = r#"{"fleets":[{"brokers":10,"partitions":10100,"restarts":[{},{}]}]}"#;
         let told = "10 brokers, 10100 partitions, 2 restarts";
-        assert_eq!(judge_fleet("fleet", &output(true, whole)), End::Passed(told.to_owned()));
+        assert_eq!(check_fleet("fleet", &output(true, whole)), StageResult::Passed(told.to_owned()));
         for (success, stdout) in [(false, whole), (true, r#"{"fleets":[{"restarts":[]}]}"#), (true, "")] {
-            assert!(matches!(judge_fleet("fleet", &output(success, stdout)), End::Failed(_)), "{stdout}");
+            assert!(matches!(check_fleet("fleet", &output(success, stdout)), StageResult::Failed(_)), "{stdout}");
         }
     }
 
     #[test]
     fn kafkas_verdict_passes_only_if_every_part_is_named_and_holds() {
-        let output = |success, stdout: &str| Output { success, stdout: stdout.to_owned(), stderr: String::new() };
+        let output =
+            |success, stdout: &str| CapturedOutput { success, stdout: stdout.to_owned(), stderr: String::new() };
         for (success, stdout, passes) in [
             (true, r#"{"parts":[{"part":"differential","result":"holds"},{"part":"offline","result":"holds"}]}"#, true),
             (
@@ -232,8 +236,8 @@ mod tests {
             (true, "", false),
             (false, r#"{"parts":[{"part":"differential","result":"holds"}]}"#, false),
         ] {
-            let end = judge_parts("interop", &output(success, stdout));
-            assert_eq!(matches!(end, End::Passed(_)), passes, "{stdout}");
+            let end = check_parts("interop", &output(success, stdout));
+            assert_eq!(matches!(end, StageResult::Passed(_)), passes, "{stdout}");
         }
     }
 }

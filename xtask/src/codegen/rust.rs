@@ -2,40 +2,40 @@
 
 use std::collections::BTreeSet;
 
-use super::table::{Base, Entry, Field, FieldKind, Kind, Table};
+use super::table::{BaseType, EntryKind, FieldKind, RecordTable, TableEntry, TableField};
 
 /// The maximum width of a comment line.
 const WIDTH: usize = 120;
 
 /// The content of the generated file, not yet formatted. `source` is the table's path, for the header.
-pub(super) fn write(table: &Table, source: &str) -> String {
+pub(super) fn write(table: &RecordTable, source: &str) -> String {
     let mut out = format!(
         "//! Generated from `{source}` by `cargo xtask codegen`.\n//! Change the table, not this file.\n\n\
          use std::fmt;\n\n{}\n",
         imports(table)
     );
-    out += &record_enum(table, Enum::Metadata);
-    out += &record_enum(table, Enum::Control);
+    out += &record_enum(table, RecordEnum::Metadata);
+    out += &record_enum(table, RecordEnum::Control);
     for entry in &table.entries {
         out += &structure(entry);
     }
     out
 }
 
-fn imports(table: &Table) -> String {
+fn imports(table: &RecordTable) -> String {
     let fields = || table.entries.iter().flat_map(|entry| &entry.fields);
     let ids: BTreeSet<&str> = fields()
         .filter_map(|field| match &field.kind.base {
-            Base::Uuid(name) | Base::Int { rust: name, newtype: true, .. } => Some(name.as_str()),
+            BaseType::Uuid(name) | BaseType::Int { rust: name, newtype: true, .. } => Some(name.as_str()),
             _ => None,
         })
         .collect();
     let ids: Vec<&str> = ids.into_iter().collect();
     format!(
-        "use super::field_value::{{FieldValue, Fields, Redacted}};\n\
+        "use super::field_value::{{FieldValue, NamedFields, RedactedValue}};\n\
          use super::message::{{message, message_enum}};\n\
-         use super::wire::{{FieldLister, Wire, get_field, not_in_version, put_field}};\n\
-         use crate::codec::{{DecodeError, EncodeError, Reader}};\n\
+         use super::wire::{{FieldLister, WireField, get_field, not_in_version, put_field}};\n\
+         use crate::codec::{{DecodeError, EncodeError, SliceReader}};\n\
          use crate::codec::{{TagWriter, UnknownTags, read_tags, read_unknown_tags}};\n\
          use crate::id::{{{}}};\n",
         ids.join(", ")
@@ -43,21 +43,21 @@ fn imports(table: &Table) -> String {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Enum {
+enum RecordEnum {
     Metadata,
     Control,
 }
 
-fn record_enum(table: &Table, which: Enum) -> String {
+fn record_enum(table: &RecordTable, which: RecordEnum) -> String {
     let mut out = String::from("message_enum! {\n");
     match which {
-        Enum::Metadata => {
+        RecordEnum::Metadata => {
             out += &doc(4, "A metadata record: what the value of a record of the log says.");
             out += "    MetadataRecord,\n";
             out += &doc(4, "Kafka's number of the record, as in its frame.");
             out += "    api_key: i16;\n\n";
         }
-        Enum::Control => {
+        RecordEnum::Control => {
             out += &doc(4, "A control record: what Raft itself says in the log and in snapshots.");
             out += "    ControlRecord,\n";
             out += &doc(4, "Kafka's number of the record, as in its key.");
@@ -68,9 +68,9 @@ fn record_enum(table: &Table, which: Enum) -> String {
         let name = &entry.name;
         let variant = name.strip_suffix("Record").or_else(|| name.strip_suffix("Message")).unwrap_or(name);
         let (number, kafkas_name) = match (entry.kind, which) {
-            (Kind::Record { key, .. }, Enum::Metadata) => (key, snake_case(name).to_uppercase()),
+            (EntryKind::Record { key, .. }, RecordEnum::Metadata) => (key, snake_case(name).to_uppercase()),
             // Kafka names the type of a control record after its purpose, not after its message.
-            (Kind::Control { number, .. }, Enum::Control) => match variant {
+            (EntryKind::Control { number, .. }, RecordEnum::Control) => match variant {
                 "Voters" => (number, "KRAFT_VOTERS".to_owned()),
                 _ => (number, snake_case(variant).to_uppercase()),
             },
@@ -82,16 +82,16 @@ fn record_enum(table: &Table, which: Enum) -> String {
     out + "}\n\n"
 }
 
-fn structure(entry: &Entry) -> String {
+fn structure(entry: &TableEntry) -> String {
     let mut out = declaration(entry);
     out += &default(entry);
     out += &debug(entry);
-    if let Kind::Record { lowest, highest, .. } | Kind::Control { lowest, highest, .. } = entry.kind {
+    if let EntryKind::Record { lowest, highest, .. } | EntryKind::Control { lowest, highest, .. } = entry.kind {
         out += &format!("message!({}, {lowest}..={highest});\n\n", entry.name);
     }
     out += &lister(entry);
-    out += &format!("impl Wire for {} {{\n", entry.name);
-    if entry.kind == Kind::Struct {
+    out += &format!("impl WireField for {} {{\n", entry.name);
+    if entry.kind == EntryKind::Struct {
         out += &format!("const SIZE_MIN: usize = {};\n\n", size_min(entry));
     }
     out += &encoder(entry);
@@ -100,7 +100,7 @@ fn structure(entry: &Entry) -> String {
     out
 }
 
-fn declaration(entry: &Entry) -> String {
+fn declaration(entry: &TableEntry) -> String {
     let mut out = doc(0, &entry.doc);
     let mut derives = vec!["Clone", "PartialEq"];
     if !has_secret(entry) {
@@ -110,13 +110,13 @@ fn declaration(entry: &Entry) -> String {
         derives.push("Default");
     }
     match entry.kind {
-        Kind::Record { key, lowest, highest } => {
+        EntryKind::Record { key, lowest, highest } => {
             out += &format!("///\n/// Api key {key}, {}.\n", versions(lowest, highest));
         }
-        Kind::Control { number, lowest, highest } => {
+        EntryKind::Control { number, lowest, highest } => {
             out += &format!("///\n/// Type {number}, {}.\n", versions(lowest, highest));
         }
-        Kind::Struct => {}
+        EntryKind::Struct => {}
     }
     out += &format!("#[derive({})]\npub struct {} {{\n", derives.join(", "), entry.name);
     for field in &entry.fields {
@@ -132,7 +132,7 @@ fn versions(lowest: i16, highest: i16) -> String {
 }
 
 /// The field's description and, unless they are the usual ones, its first version, tag and default.
-fn field_doc(field: &Field) -> String {
+fn field_doc(field: &TableField) -> String {
     let mut facts = Vec::new();
     if field.since > 0 {
         facts.push(format!("since version {}", field.since));
@@ -153,7 +153,7 @@ fn field_doc(field: &Field) -> String {
 }
 
 /// Implements `Default` if Kafka's defaults differ from those of `derive(Default)`.
-fn default(entry: &Entry) -> String {
+fn default(entry: &TableEntry) -> String {
     if entry.fields.iter().all(has_rusts_default) {
         return String::new();
     }
@@ -165,7 +165,7 @@ fn default(entry: &Entry) -> String {
 }
 
 /// Implements `Debug` without the secrets.
-fn debug(entry: &Entry) -> String {
+fn debug(entry: &TableEntry) -> String {
     if !has_secret(entry) {
         return String::new();
     }
@@ -176,21 +176,21 @@ fn debug(entry: &Entry) -> String {
         let name = rust_name(field);
         let shown = match (field.secret, field.kind.nullable) {
             (false, _) => format!("&self.{name}"),
-            (true, false) => "&Redacted".to_owned(),
-            (true, true) => format!("&Redacted::option(&self.{name})"),
+            (true, false) => "&RedactedValue".to_owned(),
+            (true, true) => format!("&RedactedValue::option(&self.{name})"),
         };
         out += &format!(".field({name:?}, {shown})\n");
     }
     out + ".field(\"unknown_tags\", &self.unknown_tags)\n.finish()\n}\n}\n\n"
 }
 
-fn lister(entry: &Entry) -> String {
+fn lister(entry: &TableEntry) -> String {
     let mut out = format!("impl {} {{\n", entry.name);
     out += &doc(
         4,
         "The fields that `version` has, absent ones at their default. Unknown tagged fields are not among them.",
     );
-    out += "pub fn fields(&self, version: i16) -> Fields {\nFieldLister::new(version)\n";
+    out += "pub fn fields(&self, version: i16) -> NamedFields {\nFieldLister::new(version)\n";
     for field in &entry.fields {
         let add = if field.secret { "add_secret" } else { "add" };
         out += &format!(".{add}({}, {:?}, &self.{})\n", field.since, kafka_name(field), rust_name(field));
@@ -198,7 +198,7 @@ fn lister(entry: &Entry) -> String {
     out + ".finish()\n}\n}\n\n"
 }
 
-fn encoder(entry: &Entry) -> String {
+fn encoder(entry: &TableEntry) -> String {
     let mut out =
         format!("fn put(&self, {}: i16, out: &mut Vec<u8>) -> Result<(), EncodeError> {{\n", version_parameter(entry));
     for field in entry.fields.iter().filter(|field| field.tag.is_none()) {
@@ -228,10 +228,12 @@ fn encoder(entry: &Entry) -> String {
     out + &format!("tags.finish(&self.unknown_tags, {}, out)\n}}\n\n", tagged.len())
 }
 
-fn decoder(entry: &Entry) -> String {
+fn decoder(entry: &TableEntry) -> String {
     let tagged = tagged(entry);
-    let mut out =
-        format!("fn get(reader: &mut Reader<'_>, {}: i16) -> Result<Self, DecodeError> {{\n", version_parameter(entry));
+    let mut out = format!(
+        "fn get(reader: &mut SliceReader<'_>, {}: i16) -> Result<Self, DecodeError> {{\n",
+        version_parameter(entry)
+    );
     out += if tagged.is_empty() { "Ok(Self {\n" } else { "let mut record = Self {\n" };
     for field in &entry.fields {
         let get = format!("get_field(reader, version, {:?})?", kafka_name(field));
@@ -257,59 +259,61 @@ fn decoder(entry: &Entry) -> String {
 }
 
 /// Without fields, the version is not used.
-fn version_parameter(entry: &Entry) -> &'static str {
+fn version_parameter(entry: &TableEntry) -> &'static str {
     if entry.fields.is_empty() { "_version" } else { "version" }
 }
 
 /// The tagged fields, by ascending tag.
-fn tagged(entry: &Entry) -> Vec<(u32, &Field)> {
+fn tagged(entry: &TableEntry) -> Vec<(u32, &TableField)> {
     let mut tagged: Vec<_> = entry.fields.iter().filter_map(|field| Some((field.tag?, field))).collect();
     tagged.sort_by_key(|(tag, _)| *tag);
     tagged
 }
 
-fn has_secret(entry: &Entry) -> bool {
+fn has_secret(entry: &TableEntry) -> bool {
     entry.fields.iter().any(|field| field.secret)
 }
 
 /// Whether Kafka's default is the same as Rust's.
-fn has_rusts_default(field: &Field) -> bool {
+fn has_rusts_default(field: &TableField) -> bool {
     match &field.default {
         Some(default) => default == "null",
         None => !field.kind.nullable,
     }
 }
 
-fn default_value(field: &Field) -> String {
+fn default_value(field: &TableField) -> String {
     let FieldKind { base, array, nullable } = &field.kind;
     if let Some(default) = &field.default {
         return match base {
             _ if *nullable => "None".to_owned(),
-            Base::Int { rust, newtype: true, .. } => format!("{rust}({default})"),
+            BaseType::Int { rust, newtype: true, .. } => format!("{rust}({default})"),
             _ => default.clone(),
         };
     }
     let value = match base {
         _ if *array => "Vec::new()".to_owned(),
-        Base::Bool => "false".to_owned(),
-        Base::Int { newtype: false, .. } => "0".to_owned(),
-        Base::F64 => "0.0".to_owned(),
-        Base::String => "String::new()".to_owned(),
-        Base::Bytes => "Vec::new()".to_owned(),
-        Base::Int { rust: name, .. } | Base::Uuid(name) | Base::Struct(name) => format!("{name}::default()"),
+        BaseType::Bool => "false".to_owned(),
+        BaseType::Int { newtype: false, .. } => "0".to_owned(),
+        BaseType::F64 => "0.0".to_owned(),
+        BaseType::String => "String::new()".to_owned(),
+        BaseType::Bytes => "Vec::new()".to_owned(),
+        BaseType::Int { rust: name, .. } | BaseType::Uuid(name) | BaseType::Struct(name) => {
+            format!("{name}::default()")
+        }
     };
     if *nullable { format!("Some({value})") } else { value }
 }
 
 /// The condition under which the field differs from its default.
-fn is_set(field: &Field) -> String {
+fn is_set(field: &TableField) -> String {
     let name = rust_name(field);
     let FieldKind { base, array, nullable } = &field.kind;
     match (&field.default, base) {
         (Some(_), _) if *nullable => format!("self.{name}.is_some()"),
-        (Some(_), Base::Bool) => format!("!self.{name}"),
-        (None, Base::Bool) if !array => format!("self.{name}"),
-        (None, Base::String | Base::Bytes) if !nullable => format!("!self.{name}.is_empty()"),
+        (Some(_), BaseType::Bool) => format!("!self.{name}"),
+        (None, BaseType::Bool) if !array => format!("self.{name}"),
+        (None, BaseType::String | BaseType::Bytes) if !nullable => format!("!self.{name}.is_empty()"),
         (None, _) if *array && !nullable => format!("!self.{name}.is_empty()"),
         _ => format!("self.{name} != {}", default_value(field)),
     }
@@ -317,16 +321,16 @@ fn is_set(field: &Field) -> String {
 
 /// The minimum size of the struct in bytes: its fields at their shortest, in the smallest version, and the number of
 /// its tags.
-fn size_min(entry: &Entry) -> usize {
+fn size_min(entry: &TableEntry) -> usize {
     let fields = entry.fields.iter().filter(|field| field.since == 0 && field.tag.is_none());
     1 + fields.map(|field| field_size_min(&field.kind)).sum::<usize>()
 }
 
 fn field_size_min(kind: &FieldKind) -> usize {
     match &kind.base {
-        Base::Int { size, .. } if !kind.array => *size,
-        Base::F64 if !kind.array => 8,
-        Base::Uuid(_) if !kind.array => 16,
+        BaseType::Int { size, .. } if !kind.array => *size,
+        BaseType::F64 if !kind.array => 8,
+        BaseType::Uuid(_) if !kind.array => 16,
         // A length of zero, a bool, or no fields and no tags.
         _ => 1,
     }
@@ -334,22 +338,22 @@ fn field_size_min(kind: &FieldKind) -> usize {
 
 fn rust_type(kind: &FieldKind) -> String {
     let base = match &kind.base {
-        Base::Bool => "bool",
-        Base::F64 => "f64",
-        Base::String => "String",
-        Base::Bytes => "Vec<u8>",
-        Base::Int { rust: name, .. } | Base::Uuid(name) | Base::Struct(name) => name,
+        BaseType::Bool => "bool",
+        BaseType::F64 => "f64",
+        BaseType::String => "String",
+        BaseType::Bytes => "Vec<u8>",
+        BaseType::Int { rust: name, .. } | BaseType::Uuid(name) | BaseType::Struct(name) => name,
     };
     let array = if kind.array { format!("Vec<{base}>") } else { base.to_owned() };
     if kind.nullable { format!("Option<{array}>") } else { array }
 }
 
-fn rust_name(field: &Field) -> String {
+fn rust_name(field: &TableField) -> String {
     snake_case(&field.name)
 }
 
 /// Kafka's name in JSON, which starts with a lower-case letter.
-fn kafka_name(field: &Field) -> String {
+fn kafka_name(field: &TableField) -> String {
     let (first, rest) = field.name.split_at(1);
     first.to_lowercase() + rest
 }
@@ -472,7 +476,10 @@ mod tests {
     #[test]
     fn secrets_are_hidden_in_debug_output_and_marked_in_the_list_of_fields() {
         let code = code("  Key | bytes | 0+ | secret | A key.\n  Value | string? | 0+ | secret | A value.\n");
-        assert_lines(&code, &[".field(\"key\", &Redacted)", ".field(\"value\", &Redacted::option(&self.value))"]);
+        assert_lines(
+            &code,
+            &[".field(\"key\", &RedactedValue)", ".field(\"value\", &RedactedValue::option(&self.value))"],
+        );
         assert_lines(&code, &[".add_secret(0, \"key\", &self.key)"]);
         assert_lines(&code, &["#[derive(Clone, PartialEq)]", "pub struct SomeRecord {"]);
     }

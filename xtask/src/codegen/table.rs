@@ -4,23 +4,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 #[derive(Debug)]
-pub(super) struct Table {
+pub(super) struct RecordTable {
     /// Records and structs, in the order of the table.
-    pub(super) entries: Vec<Entry>,
+    pub(super) entries: Vec<TableEntry>,
 }
 
 /// A record, or a struct within one.
 #[derive(Debug)]
-pub(super) struct Entry {
+pub(super) struct TableEntry {
     pub(super) name: String,
-    pub(super) kind: Kind,
+    pub(super) kind: EntryKind,
     pub(super) doc: String,
-    pub(super) fields: Vec<Field>,
+    pub(super) fields: Vec<TableField>,
     line: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum EntryKind {
     /// A metadata record: api key, lowest and highest version (both inclusive).
     Record { key: i16, lowest: i16, highest: i16 },
     /// A control record: type, lowest and highest version (both inclusive).
@@ -30,7 +30,7 @@ pub(super) enum Kind {
 }
 
 #[derive(Debug)]
-pub(super) struct Field {
+pub(super) struct TableField {
     /// Kafka's name, in upper camel case.
     pub(super) name: String,
     pub(super) kind: FieldKind,
@@ -46,14 +46,14 @@ pub(super) struct Field {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct FieldKind {
-    pub(super) base: Base,
+    pub(super) base: BaseType,
     pub(super) array: bool,
     pub(super) nullable: bool,
 }
 
 /// The type of a field, or of the elements of an array.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Base {
+pub(super) enum BaseType {
     Bool,
     /// An integer, or a newtype around one: its Rust name, whether it is a newtype, and its size in bytes.
     Int {
@@ -99,8 +99,8 @@ const INT_NEWTYPES: [(&str, usize); 7] = [
 const UUID_NEWTYPES: [&str; 4] = ["TopicId", "DirectoryId", "AclId", "IncarnationId"];
 
 /// Reads and checks the whole table.
-pub(super) fn parse(text: &str) -> Result<Table, TableError> {
-    let mut entries: Vec<Entry> = Vec::new();
+pub(super) fn parse(text: &str) -> Result<RecordTable, TableError> {
+    let mut entries: Vec<TableEntry> = Vec::new();
     for (index, content) in text.lines().enumerate() {
         let line = index + 1;
         let refuse = |reason: String| TableError { line, reason };
@@ -116,20 +116,20 @@ pub(super) fn parse(text: &str) -> Result<Table, TableError> {
             entries.push(parse_entry(line, &cells).map_err(refuse)?);
         }
     }
-    let table = Table { entries };
+    let table = RecordTable { entries };
     check(&table)?;
     Ok(table)
 }
 
-fn parse_entry(line: usize, cells: &[&str]) -> Result<Entry, String> {
+fn parse_entry(line: usize, cells: &[&str]) -> Result<TableEntry, String> {
     let (head, kind, doc) = match cells {
-        [head, doc] if head.starts_with("struct ") => (head, Kind::Struct, doc),
+        [head, doc] if head.starts_with("struct ") => (head, EntryKind::Struct, doc),
         [head, number, versions, doc] => {
             let (lowest, highest) = parse_versions(versions)?;
             let kind = if head.starts_with("record ") {
-                Kind::Record { key: parse_number(number, "key")?, lowest, highest }
+                EntryKind::Record { key: parse_number(number, "key")?, lowest, highest }
             } else if head.starts_with("control ") {
-                Kind::Control { number: parse_number(number, "type")?, lowest, highest }
+                EntryKind::Control { number: parse_number(number, "type")?, lowest, highest }
             } else {
                 return Err(format!("{head:?} is not an entry: expected record, control or struct, and a name"));
             };
@@ -138,15 +138,15 @@ fn parse_entry(line: usize, cells: &[&str]) -> Result<Entry, String> {
         _ => return Err("an entry has the cells NAME | key K | versions LOW-HIGH | sentence".to_owned()),
     };
     let name = head.split_once(' ').map_or("", |(_, name)| name.trim());
-    Ok(Entry { name: parse_name(name)?, kind, doc: parse_doc(doc)?, fields: Vec::new(), line })
+    Ok(TableEntry { name: parse_name(name)?, kind, doc: parse_doc(doc)?, fields: Vec::new(), line })
 }
 
-fn parse_field(line: usize, cells: &[&str]) -> Result<Field, String> {
+fn parse_field(line: usize, cells: &[&str]) -> Result<TableField, String> {
     let [name, kind, since, attributes, doc] = cells else {
         return Err(format!("a field has 5 cells, NAME | TYPE | SINCE+ | ATTRIBUTES | sentence, not {}", cells.len()));
     };
     let since = since.strip_suffix('+').and_then(|since| since.parse().ok());
-    let mut field = Field {
+    let mut field = TableField {
         name: parse_name(name)?,
         kind: parse_kind(kind)?,
         since: since.filter(|since| *since >= 0).ok_or("the first version must look like 0+")?,
@@ -197,28 +197,28 @@ fn parse_versions(cell: &str) -> Result<(i16, i16), String> {
 fn parse_kind(text: &str) -> Result<FieldKind, String> {
     let (text, nullable) = text.strip_suffix('?').map_or((text, false), |text| (text, true));
     let (text, array) = text.strip_prefix("[]").map_or((text, false), |text| (text, true));
-    let int = |size| Base::Int { rust: text.to_owned(), newtype: false, size };
+    let int = |size| BaseType::Int { rust: text.to_owned(), newtype: false, size };
     let base = match text {
-        "bool" => Base::Bool,
+        "bool" => BaseType::Bool,
         "i8" => int(1),
         "i16" | "u16" => int(2),
         "i32" => int(4),
         "i64" => int(8),
-        "f64" => Base::F64,
-        "string" => Base::String,
-        "bytes" => Base::Bytes,
+        "f64" => BaseType::F64,
+        "string" => BaseType::String,
+        "bytes" => BaseType::Bytes,
         _ => {
             if let Some((_, size)) = INT_NEWTYPES.iter().find(|(name, _)| *name == text) {
-                Base::Int { rust: text.to_owned(), newtype: true, size: *size }
+                BaseType::Int { rust: text.to_owned(), newtype: true, size: *size }
             } else if UUID_NEWTYPES.contains(&text) {
-                Base::Uuid(text.to_owned())
+                BaseType::Uuid(text.to_owned())
             } else {
                 // `check` tests later whether the table has such a struct.
-                Base::Struct(parse_name(text).map_err(|_| format!("{text:?} is not a type"))?)
+                BaseType::Struct(parse_name(text).map_err(|_| format!("{text:?} is not a type"))?)
             }
         }
     };
-    if nullable && !array && base != Base::String {
+    if nullable && !array && base != BaseType::String {
         return Err("only a string or an array can be nullable".to_owned());
     }
     Ok(FieldKind { base, array, nullable })
@@ -228,15 +228,15 @@ fn parse_default(value: &str, kind: &FieldKind) -> Result<String, String> {
     let fits = match (kind, value) {
         (FieldKind { nullable: true, .. }, "null") => true,
         (FieldKind { array: true, .. }, _) | (FieldKind { nullable: true, .. }, _) => false,
-        (FieldKind { base: Base::Bool, .. }, _) => value == "true",
-        (FieldKind { base: Base::Int { .. }, .. }, _) => value.parse::<i64>().is_ok_and(|number| number != 0),
+        (FieldKind { base: BaseType::Bool, .. }, _) => value == "true",
+        (FieldKind { base: BaseType::Int { .. }, .. }, _) => value.parse::<i64>().is_ok_and(|number| number != 0),
         _ => false,
     };
     if fits { Ok(value.to_owned()) } else { Err(format!("{value:?} is not a default of its own for this type")) }
 }
 
 /// Checks the rules that concern several lines.
-fn check(table: &Table) -> Result<(), TableError> {
+fn check(table: &RecordTable) -> Result<(), TableError> {
     let mut names = BTreeSet::new();
     let mut numbers = BTreeSet::new();
     let mut versions: BTreeMap<&str, (i16, i16)> = BTreeMap::new();
@@ -246,9 +246,9 @@ fn check(table: &Table) -> Result<(), TableError> {
             return Err(refuse(format!("there are two {}", entry.name)));
         }
         let number = match entry.kind {
-            Kind::Record { key, .. } => Some(("key", key)),
-            Kind::Control { number, .. } => Some(("type", number)),
-            Kind::Struct => None,
+            EntryKind::Record { key, .. } => Some(("key", key)),
+            EntryKind::Control { number, .. } => Some(("type", number)),
+            EntryKind::Struct => None,
         };
         if let Some((word, number)) = number
             && !numbers.insert((word, number))
@@ -256,22 +256,22 @@ fn check(table: &Table) -> Result<(), TableError> {
             return Err(refuse(format!("{word} {number} is taken")));
         }
         let (lowest, highest) = match entry.kind {
-            Kind::Record { lowest, highest, .. } | Kind::Control { lowest, highest, .. } => (lowest, highest),
+            EntryKind::Record { lowest, highest, .. } | EntryKind::Control { lowest, highest, .. } => (lowest, highest),
             // A struct must come after the record that refers to it, so its versions are known here.
-            Kind::Struct => *versions
+            EntryKind::Struct => *versions
                 .get(entry.name.as_str())
                 .ok_or_else(|| refuse(format!("no entry above names the struct {}", entry.name)))?,
         };
         check_fields(entry, highest)?;
         for field in &entry.fields {
-            if let Base::Struct(name) = &field.kind.base {
+            if let BaseType::Struct(name) = &field.kind.base {
                 versions.insert(name, (lowest, highest));
             }
         }
     }
     for entry in &table.entries {
         for field in &entry.fields {
-            if let Base::Struct(name) = &field.kind.base
+            if let BaseType::Struct(name) = &field.kind.base
                 && !names.contains(name)
             {
                 return Err(TableError { line: field.line, reason: format!("{name:?} is not a type") });
@@ -281,7 +281,7 @@ fn check(table: &Table) -> Result<(), TableError> {
     Ok(())
 }
 
-fn check_fields(entry: &Entry, highest: i16) -> Result<(), TableError> {
+fn check_fields(entry: &TableEntry, highest: i16) -> Result<(), TableError> {
     let mut names = BTreeSet::new();
     let mut tags = BTreeSet::new();
     for field in &entry.fields {
@@ -320,13 +320,13 @@ mod tests {
             struct Part | A part.\n\x20 On | bool | 0+ | default true | Whether.\n";
         let table = parse(text).unwrap();
         let [record, part] = table.entries.as_slice() else { panic!("{table:?}") };
-        assert_eq!((record.name.as_str(), record.kind), ("R", Kind::Record { key: 3, lowest: 0, highest: 2 }));
-        assert_eq!((part.name.as_str(), part.kind, part.doc.as_str()), ("Part", Kind::Struct, "A part."));
+        assert_eq!((record.name.as_str(), record.kind), ("R", EntryKind::Record { key: 3, lowest: 0, highest: 2 }));
+        assert_eq!((part.name.as_str(), part.kind, part.doc.as_str()), ("Part", EntryKind::Struct, "A part."));
         let [leader, parts, names] = record.fields.as_slice() else { panic!("{record:?}") };
         assert_eq!((leader.since, leader.tag, leader.default.as_deref()), (1, Some(0), Some("-2")));
-        assert_eq!(leader.kind.base, Base::Int { rust: "NodeId".into(), newtype: true, size: 4 });
-        assert_eq!(parts.kind, FieldKind { base: Base::Struct("Part".into()), array: true, nullable: false });
-        assert_eq!(names.kind, FieldKind { base: Base::String, array: true, nullable: true });
+        assert_eq!(leader.kind.base, BaseType::Int { rust: "NodeId".into(), newtype: true, size: 4 });
+        assert_eq!(parts.kind, FieldKind { base: BaseType::Struct("Part".into()), array: true, nullable: false });
+        assert_eq!(names.kind, FieldKind { base: BaseType::String, array: true, nullable: true });
         assert!(names.secret && !parts.secret);
     }
 

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use super::account::{Account, Test};
-use super::promises::{judge_proof, read_proof, table_rows};
+use super::promises::{check_proof, read_proof, table_rows};
+use super::results::{TestEntry, TestResult};
 
 const DOCUMENT: &str = "docs/duties.md";
 
@@ -16,28 +16,28 @@ const DOCUMENT: &str = "docs/duties.md";
 const END: &str = "\n## Settings";
 
 /// The rows of the document in `root`, as tests of the account. `ran` has all tests that ran.
-pub(crate) fn account(root: &Path, ran: &[Test]) -> Vec<Test> {
+pub(crate) fn account(root: &Path, ran: &[TestEntry]) -> Vec<TestEntry> {
     match fs::read_to_string(root.join(DOCUMENT)) {
-        Ok(text) => judge(&text, ran, |path| root.join(path).exists()),
-        Err(error) => vec![row("(the document)", Account::Failed(format!("{DOCUMENT} can't be read: {error}")))],
+        Ok(text) => check_duties(&text, ran, |path| root.join(path).exists()),
+        Err(error) => vec![row("(the document)", TestResult::Failed(format!("{DOCUMENT} can't be read: {error}")))],
     }
 }
 
-fn row(name: &str, account: Account) -> Test {
-    Test { package: "docs".to_owned(), binary: "duties".to_owned(), name: name.replace('`', ""), account }
+fn row(name: &str, account: TestResult) -> TestEntry {
+    TestEntry { package: "docs".to_owned(), binary: "duties".to_owned(), name: name.replace('`', ""), account }
 }
 
-fn judge(text: &str, ran: &[Test], exists: impl Fn(&str) -> bool) -> Vec<Test> {
-    let ends: BTreeMap<String, &Account> = ran.iter().map(|test| (test.path(), &test.account)).collect();
+fn check_duties(text: &str, ran: &[TestEntry], exists: impl Fn(&str) -> bool) -> Vec<TestEntry> {
+    let ends: BTreeMap<String, &TestResult> = ran.iter().map(|test| (test.path(), &test.account)).collect();
     let judge_row = |cells: &[&str]| {
         let [name, _, _, paths, proof] = cells else { return Err(format!("a row must have five cells: {cells:?}")) };
         match paths.split('`').skip(1).step_by(2).find(|path| !exists(path)) {
             Some(path) => Err(format!("{name} names {path}, which does not exist")),
-            None => Ok(judge_proof(name, &read_proof(name, proof)?, &ends)),
+            None => Ok(check_proof(name, &read_proof(name, proof)?, &ends)),
         }
     };
     let rows = table_rows(text.split_once(END).map_or(text, |(with_proofs, _)| with_proofs));
-    rows.map(|cells| row(cells[0], judge_row(&cells).unwrap_or_else(Account::Failed))).collect()
+    rows.map(|cells| row(cells[0], judge_row(&cells).unwrap_or_else(TestResult::Failed))).collect()
 }
 
 #[cfg(test)]
@@ -46,7 +46,12 @@ mod tests {
 
     #[test]
     fn a_duty_holds_if_its_code_exists_and_its_tests_have_passed() {
-        let ran = [Test { package: "a".into(), binary: "lib".into(), name: "works".into(), account: Account::Passed }];
+        let ran = [TestEntry {
+            package: "a".into(),
+            binary: "lib".into(),
+            name: "works".into(),
+            account: TestResult::Passed,
+        }];
         for (row, holds) in [
             ("| `Reelect` | it | we | `here.rs` | `a::lib::works` |", true),
             ("| `Reelect` | it | we | `here.rs`, `gone.rs` | `a::lib::works` |", false),
@@ -55,8 +60,8 @@ mod tests {
             ("| `Reelect` | it | we | `a::lib::works` |", false),
         ] {
             let text = format!("| event | Kafka | we | where | proof |\n| --- | --- |\n{row}{END}\n| a | b |");
-            let [judged] = &judge(&text, &ran, |path| path == "here.rs")[..] else { panic!("one row: {row}") };
-            assert_eq!((judged.name.as_str(), judged.account == Account::Passed), ("Reelect", holds), "{row}");
+            let [judged] = &check_duties(&text, &ran, |path| path == "here.rs")[..] else { panic!("one row: {row}") };
+            assert_eq!((judged.name.as_str(), judged.account == TestResult::Passed), ("Reelect", holds), "{row}");
         }
     }
 }

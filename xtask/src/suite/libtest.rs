@@ -2,7 +2,7 @@
 
 /// The verdict about a test.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum TestVerdict {
     /// It passed.
     Passed,
     /// It failed.
@@ -13,29 +13,29 @@ pub(crate) enum Verdict {
 
 /// A test that has ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Finished {
+pub(crate) struct FinishedTest {
     /// Its path within the program.
     pub(crate) name: String,
     /// The verdict about the test.
-    pub(crate) verdict: Verdict,
+    pub(crate) verdict: TestVerdict,
     /// What it printed.
     pub(crate) output: String,
 }
 
 /// The output of one or more runs, one after the other.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Printed {
+pub(crate) struct LibtestOutput {
     /// The number of announced tests.
     pub(crate) announced: usize,
     /// The number of passed tests, according to the program's own summary.
     pub(crate) passed: usize,
     /// The tests that ended.
-    pub(crate) finished: Vec<Finished>,
+    pub(crate) finished: Vec<FinishedTest>,
 }
 
 /// Parses the plain format, as printed with `--show-output`.
-pub(crate) fn parse(stdout: &str) -> Printed {
-    let mut printed = Printed::default();
+pub(crate) fn parse(stdout: &str) -> LibtestOutput {
+    let mut printed = LibtestOutput::default();
     // The index of the test that the following output belongs to.
     let mut showing = None;
     for line in stdout.lines() {
@@ -80,24 +80,24 @@ fn passed(result: &str) -> Option<usize> {
 
 /// Parses, for example, `test a::b ... ok`, without suffixes that attributes add to the name (` - should panic`, ` -
 /// compile`).
-fn result(line: &str) -> Option<Finished> {
+fn result(line: &str) -> Option<FinishedTest> {
     let (name, end) = line.strip_prefix("test ")?.rsplit_once(" ... ")?;
     let verdict = match end {
-        "ok" => Verdict::Passed,
-        "FAILED" => Verdict::Failed,
-        _ => Verdict::Ignored(end.strip_prefix("ignored")?.trim_start_matches(", ").to_owned()),
+        "ok" => TestVerdict::Passed,
+        "FAILED" => TestVerdict::Failed,
+        _ => TestVerdict::Ignored(end.strip_prefix("ignored")?.trim_start_matches(", ").to_owned()),
     };
     let added = [" - should panic", " - compile fail", " - compile"];
     let name = added.iter().find_map(|added| name.strip_suffix(added)).unwrap_or(name);
-    Some(Finished { name: name.to_owned(), verdict, output: String::new() })
+    Some(FinishedTest { name: name.to_owned(), verdict, output: String::new() })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn finished(name: &str, verdict: Verdict, output: &str) -> Finished {
-        Finished { name: name.to_owned(), verdict, output: output.to_owned() }
+    fn finished(name: &str, verdict: TestVerdict, output: &str) -> FinishedTest {
+        FinishedTest { name: name.to_owned(), verdict, output: output.to_owned() }
     }
 
     #[test]
@@ -136,15 +136,15 @@ test result: FAILED. 2 passed; 1 failed; 2 ignored; 0 measured; 0 filtered out; 
         let expected = vec![
             finished(
                 "a::passes",
-                Verdict::Passed,
+                TestVerdict::Passed,
                 "contract case passes: not run, the store is read-only\nsecond line, of test b::fails ... ok",
             ),
-            finished("a::panics", Verdict::Passed, ""),
-            finished("b::fails", Verdict::Failed, "\nthread 'b::fails' panicked at src/lib.rs:1:1:\nno"),
-            finished("b::is_left_out", Verdict::Ignored(String::new()), ""),
-            finished("b::is_left_out_too", Verdict::Ignored("needs a moon".to_owned()), ""),
+            finished("a::panics", TestVerdict::Passed, ""),
+            finished("b::fails", TestVerdict::Failed, "\nthread 'b::fails' panicked at src/lib.rs:1:1:\nno"),
+            finished("b::is_left_out", TestVerdict::Ignored(String::new()), ""),
+            finished("b::is_left_out_too", TestVerdict::Ignored("needs a moon".to_owned()), ""),
         ];
-        assert_eq!(parse(stdout), Printed { announced: 5, passed: 2, finished: expected });
+        assert_eq!(parse(stdout), LibtestOutput { announced: 5, passed: 2, finished: expected });
     }
 
     #[test]
@@ -160,10 +160,10 @@ running 3 tests
 test migration/src/lib.rs - (line 11) - compile ... ok
 ";
         let expected = vec![
-            finished("fencing/src/lib.rs - (line 9)", Verdict::Passed, ""),
-            finished("migration/src/lib.rs - (line 11)", Verdict::Passed, ""),
+            finished("fencing/src/lib.rs - (line 9)", TestVerdict::Passed, ""),
+            finished("migration/src/lib.rs - (line 11)", TestVerdict::Passed, ""),
         ];
-        assert_eq!(parse(stdout), Printed { announced: 4, passed: 1, finished: expected });
+        assert_eq!(parse(stdout), LibtestOutput { announced: 4, passed: 1, finished: expected });
     }
 
     #[test]

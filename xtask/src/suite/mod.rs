@@ -2,7 +2,7 @@
 //!
 //! - [`libtest`]: parses the output of a test program;
 //! - [`run`](mod@run): builds and runs the test programs;
-//! - [`account`]: compares the tests that should have run with those that did, and prints the table;
+//! - [`results`]: compares the tests that should have run with those that did, and prints the table;
 //! - [`promises`]: after a whole run, each row of docs/promises.md counts as a test: the tests that it names must have
 //!   passed;
 //! - [`duties`]: the same for docs/duties.md.
@@ -11,11 +11,11 @@
 //! attribute. Only two kinds may be skipped, with a reason: cases of a contract suite that the store does not support,
 //! and tests that need something the machine does not allow.
 
-mod account;
 mod duties;
 mod libtest;
 mod promises;
+mod results;
 mod run;
 
-pub(crate) use self::account::Report;
-pub(crate) use self::run::{Options, Suite};
+pub(crate) use self::results::SuiteReport;
+pub(crate) use self::run::{SuiteOptions, TestSuite};

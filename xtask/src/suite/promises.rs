@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use super::account::{Account, Test};
+use super::results::{TestEntry, TestResult};
 
 /// The path of the document, relative to the root of the repository.
 pub(crate) const DOCUMENT: &str = "docs/promises.md";
@@ -29,7 +29,7 @@ const RUNS: [&str; 4] = ["chaos", "sim", "demo", "twin"];
 
 /// How a promise is proved.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Proof {
+pub(super) enum PromiseProof {
     /// Tests of this account, then runs of other verbs; at least one in total.
     Shown { tests: Vec<String>, runs: Vec<String> },
     /// It is still being built.
@@ -39,18 +39,18 @@ pub(super) enum Proof {
 }
 
 /// The rows of the document. An invalid row has an error instead.
-type Rows = Vec<(String, Result<Proof, String>)>;
+type PromiseRows = Vec<(String, Result<PromiseProof, String>)>;
 
 /// The rows of the document in `root`, as tests of the account. `ran` has all tests that ran.
-pub(crate) fn account(root: &Path, ran: &[Test]) -> Vec<Test> {
+pub(crate) fn account(root: &Path, ran: &[TestEntry]) -> Vec<TestEntry> {
     match fs::read_to_string(root.join(DOCUMENT)) {
-        Ok(text) => judge(&text, ran),
-        Err(error) => vec![row("(the document)", Account::Failed(format!("{DOCUMENT} can't be read: {error}")))],
+        Ok(text) => check_promises(&text, ran),
+        Err(error) => vec![row("(the document)", TestResult::Failed(format!("{DOCUMENT} can't be read: {error}")))],
     }
 }
 
-fn row(id: &str, account: Account) -> Test {
-    Test { package: "docs".to_owned(), binary: "promises".to_owned(), name: id.to_owned(), account }
+fn row(id: &str, account: TestResult) -> TestEntry {
+    TestEntry { package: "docs".to_owned(), binary: "promises".to_owned(), name: id.to_owned(), account }
 }
 
 /// All ids, in the order of the lists.
@@ -58,54 +58,56 @@ fn ids() -> impl Iterator<Item = String> {
     LISTS.iter().flat_map(|(list, last)| (1..=*last).map(move |number| format!("{list}{number}")))
 }
 
-fn judge(text: &str, ran: &[Test]) -> Vec<Test> {
-    let ends: BTreeMap<String, &Account> = ran.iter().map(|test| (test.path(), &test.account)).collect();
-    let mut rows: BTreeMap<String, Vec<Result<Proof, String>>> = BTreeMap::new();
+fn check_promises(text: &str, ran: &[TestEntry]) -> Vec<TestEntry> {
+    let ends: BTreeMap<String, &TestResult> = ran.iter().map(|test| (test.path(), &test.account)).collect();
+    let mut rows: BTreeMap<String, Vec<Result<PromiseProof, String>>> = BTreeMap::new();
     for (id, proof) in read(text) {
         rows.entry(id).or_default().push(proof);
     }
-    let mut tests: Vec<Test> = ids()
+    let mut tests: Vec<TestEntry> = ids()
         .map(|id| {
             let account = match rows.remove(&id).as_deref() {
-                Some([Ok(proof)]) => judge_proof(&id, proof, &ends),
-                Some([Err(wrong)]) => Account::Failed(wrong.clone()),
-                Some(several) if several.len() > 1 => Account::Failed(format!("{id} has {} rows", several.len())),
-                _ => Account::Failed(format!("{id} has no row in {DOCUMENT}")),
+                Some([Ok(proof)]) => check_proof(&id, proof, &ends),
+                Some([Err(wrong)]) => TestResult::Failed(wrong.clone()),
+                Some(several) if several.len() > 1 => TestResult::Failed(format!("{id} has {} rows", several.len())),
+                _ => TestResult::Failed(format!("{id} has no row in {DOCUMENT}")),
             };
             row(&id, account)
         })
         .collect();
     let known = "S1 to S82, G1 to G27 and L1 to L20";
-    tests.extend(rows.keys().map(|id| row(id, Account::Failed(format!("{id:?} is not one of {known}")))));
+    tests.extend(rows.keys().map(|id| row(id, TestResult::Failed(format!("{id:?} is not one of {known}")))));
     tests
 }
 
-pub(super) fn judge_proof(id: &str, proof: &Proof, ends: &BTreeMap<String, &Account>) -> Account {
+pub(super) fn check_proof(id: &str, proof: &PromiseProof, ends: &BTreeMap<String, &TestResult>) -> TestResult {
     match proof {
-        Proof::Shown { tests, runs } => {
+        PromiseProof::Shown { tests, runs } => {
             let wrong: Vec<String> = tests.iter().filter_map(|test| wrong_with(id, test, ends)).collect();
             if !wrong.is_empty() {
-                Account::Failed(wrong.join("\n"))
+                TestResult::Failed(wrong.join("\n"))
             } else if tests.is_empty() {
-                Account::Skipped(format!("shown by another stage of ci: {}", runs.join(", ")))
+                TestResult::Skipped(format!("shown by another stage of ci: {}", runs.join(", ")))
             } else {
-                Account::Passed
+                TestResult::Passed
             }
         }
-        Proof::Pending(part) => Account::Failed(format!("{id} is still pending, {part}: name the tests that prove it")),
-        Proof::NoContent(_) if !WITHOUT_CONTENT.contains(&id) => {
-            Account::Failed(format!("{id} has content: only {} has none", WITHOUT_CONTENT.join(", ")))
+        PromiseProof::Pending(part) => {
+            TestResult::Failed(format!("{id} is still pending, {part}: name the tests that prove it"))
         }
-        Proof::NoContent(reason) => Account::Skipped(format!("no content, {reason}")),
+        PromiseProof::NoContent(_) if !WITHOUT_CONTENT.contains(&id) => {
+            TestResult::Failed(format!("{id} has content: only {} has none", WITHOUT_CONTENT.join(", ")))
+        }
+        PromiseProof::NoContent(reason) => TestResult::Skipped(format!("no content, {reason}")),
     }
 }
 
 /// Why a test does not prove a row, if it does not.
-fn wrong_with(id: &str, test: &str, ends: &BTreeMap<String, &Account>) -> Option<String> {
+fn wrong_with(id: &str, test: &str, ends: &BTreeMap<String, &TestResult>) -> Option<String> {
     match ends.get(test) {
-        Some(Account::Passed) => None,
-        Some(Account::Failed(_)) => Some(format!("{id} names {test}, which failed")),
-        Some(Account::Skipped(reason)) => Some(format!("{id} names {test}, which did not run: {reason}")),
+        Some(TestResult::Passed) => None,
+        Some(TestResult::Failed(_)) => Some(format!("{id} names {test}, which failed")),
+        Some(TestResult::Skipped(reason)) => Some(format!("{id} names {test}, which did not run: {reason}")),
         None => Some(match nearest(test, ends.keys()) {
             Some(nearest) => format!("{id} names {test}, which does not exist; the nearest name is {nearest}"),
             None => format!("{id} names {test}, which does not exist, as no test does"),
@@ -122,11 +124,11 @@ pub(super) fn table_rows(text: &str) -> impl Iterator<Item = Vec<&str>> {
     rows.filter(|cells| cells.last() != Some(&"proof") && !cells.iter().all(|cell| *cell == "---"))
 }
 
-fn read(text: &str) -> Rows {
+fn read(text: &str) -> PromiseRows {
     table_rows(text).map(|cells| (cells[0].to_owned(), read_row(&cells))).collect()
 }
 
-fn read_row(cells: &[&str]) -> Result<Proof, String> {
+fn read_row(cells: &[&str]) -> Result<PromiseProof, String> {
     let [id, promise, proof] = cells else {
         return Err(format!("a row has id, promise and proof, and this has {} cells: {cells:?}", cells.len()));
     };
@@ -136,17 +138,17 @@ fn read_row(cells: &[&str]) -> Result<Proof, String> {
     read_proof(id, proof)
 }
 
-pub(super) fn read_proof(id: &str, text: &str) -> Result<Proof, String> {
+pub(super) fn read_proof(id: &str, text: &str) -> Result<PromiseProof, String> {
     let with_reason = |rest: &str| match rest.split_once(':') {
         Some((what, reason)) if !reason.trim().is_empty() => Ok((what.trim().to_owned(), reason.trim().to_owned())),
         _ => Err(format!("{id} does not say why: {text:?}")),
     };
     if let Some(rest) = text.strip_prefix("pending") {
         let (part, reason) = with_reason(rest.trim_start_matches(','))?;
-        return Ok(Proof::Pending(format!("{part}: {reason}")));
+        return Ok(PromiseProof::Pending(format!("{part}: {reason}")));
     }
     if let Some(rest) = text.strip_prefix("no content") {
-        return Ok(Proof::NoContent(with_reason(rest)?.1));
+        return Ok(PromiseProof::NoContent(with_reason(rest)?.1));
     }
     let quoted: Vec<&str> = text.split('`').skip(1).step_by(2).collect();
     let between: String = text.split('`').step_by(2).collect();
@@ -158,7 +160,7 @@ pub(super) fn read_proof(id: &str, text: &str) -> Result<Proof, String> {
         return Err(format!("{id} names {unknown:?}, which is neither a test nor a run of a verb"));
     }
     let owned = |names: Vec<&str>| names.into_iter().map(str::to_owned).collect();
-    Ok(Proof::Shown { tests: owned(tests), runs: owned(runs) })
+    Ok(PromiseProof::Shown { tests: owned(tests), runs: owned(runs) })
 }
 
 fn is_run(name: &str) -> bool {
@@ -210,32 +212,32 @@ mod tests {
         head.into_iter().chain(rows).collect::<Vec<_>>().join("\n")
     }
 
-    fn ran(account: Account) -> Vec<Test> {
+    fn ran(account: TestResult) -> Vec<TestEntry> {
         let (package, binary) = ("fencing".to_owned(), "lib".to_owned());
-        vec![Test { package, binary, name: "claim::tests::a_test".to_owned(), account }]
+        vec![TestEntry { package, binary, name: "claim::tests::a_test".to_owned(), account }]
     }
 
     /// The rows that fail, with the reasons.
-    fn failed(text: &str, ran: &[Test]) -> Vec<(String, String)> {
-        let failed = judge(text, ran).into_iter().filter_map(|test| match test.account {
-            Account::Failed(reason) => Some((test.name, reason)),
-            Account::Passed | Account::Skipped(_) => None,
+    fn failed(text: &str, ran: &[TestEntry]) -> Vec<(String, String)> {
+        let failed = check_promises(text, ran).into_iter().filter_map(|test| match test.account {
+            TestResult::Failed(reason) => Some((test.name, reason)),
+            TestResult::Passed | TestResult::Skipped(_) => None,
         });
         failed.collect()
     }
 
     #[test]
     fn a_document_with_every_row_right_passes_and_says_what_is_not_shown() {
-        let tests = judge(&document(|_, line| Some(line)), &ran(Account::Passed));
+        let tests = check_promises(&document(|_, line| Some(line)), &ran(TestResult::Passed));
         let skipped = tests.iter().filter_map(|test| match &test.account {
-            Account::Skipped(reason) => Some((test.name.as_str(), reason.as_str())),
-            Account::Passed | Account::Failed(_) => None,
+            TestResult::Skipped(reason) => Some((test.name.as_str(), reason.as_str())),
+            TestResult::Passed | TestResult::Failed(_) => None,
         });
         assert_eq!(
             skipped.collect::<Vec<_>>(),
             [("S3", "shown by another stage of ci: interop faults"), ("S69", "no content, nothing was said")]
         );
-        let passed = tests.iter().filter(|test| test.account == Account::Passed).count();
+        let passed = tests.iter().filter(|test| test.account == TestResult::Passed).count();
         assert_eq!((tests.len(), passed), (129, 127));
     }
 
@@ -262,7 +264,7 @@ mod tests {
         ];
         for (changed, line, reason) in table {
             let text = document(|id, right| if id == changed { line.map(str::to_owned) } else { Some(right) });
-            let failed = failed(&text, &ran(Account::Passed));
+            let failed = failed(&text, &ran(TestResult::Passed));
             assert!(
                 matches!(failed.as_slice(), [(id, why)] if id == changed && why.contains(reason)),
                 "{line:?}: {failed:?}"
@@ -273,7 +275,7 @@ mod tests {
     #[test]
     fn what_is_in_no_list_fails() {
         let text = format!("{}\n| S83 | It holds. | `{PROOF}` |", document(|_, line| Some(line)));
-        let failed = failed(&text, &ran(Account::Passed));
+        let failed = failed(&text, &ran(TestResult::Passed));
         assert!(matches!(failed.as_slice(), [(id, why)] if id == "S83" && why.contains("not one of")), "{failed:?}");
     }
 
@@ -281,8 +283,8 @@ mod tests {
     fn a_test_that_failed_or_did_not_run_proves_nothing() {
         let text = document(|_, line| Some(line));
         for (account, reason) in [
-            (Account::Failed("no".to_owned()), "which failed"),
-            (Account::Skipped("no root".to_owned()), "which did not run: no root"),
+            (TestResult::Failed("no".to_owned()), "which failed"),
+            (TestResult::Skipped("no root".to_owned()), "which did not run: no root"),
         ] {
             let failed = failed(&text, &ran(account));
             assert_eq!(failed.len(), 127, "all but what names no test");

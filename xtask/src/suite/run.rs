@@ -9,8 +9,8 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use futures::StreamExt as _;
 use tokio::process::Command;
 
-use super::account::{Account, Report, Test, join, judge};
 use super::libtest::{parse, parse_list};
+use super::results::{SuiteReport, TestEntry, TestResult, classify_result, join};
 use super::{duties, promises};
 use crate::cargo::{TestBinary, cargo, command, target_folder, test_binary};
 use crate::outcome::note;
@@ -31,7 +31,7 @@ const DOC: &str = "doc";
 
 /// Which tests to run, and how.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Options {
+pub(crate) struct SuiteOptions {
     /// Only run tests with this text in their path.
     pub(crate) filter: Option<String>,
     /// Don't change the source tree: write no lock file, and save no failing cases of property tests.
@@ -39,25 +39,25 @@ pub(crate) struct Options {
 }
 
 /// A test program and the names of its tests.
-struct Program {
+struct TestProgram {
     binary: TestBinary,
     tests: Vec<String>,
 }
 
 /// All test programs, already built, with the tests to run.
-pub(crate) struct Suite {
-    options: Options,
-    programs: Vec<Program>,
+pub(crate) struct TestSuite {
+    options: SuiteOptions,
+    programs: Vec<TestProgram>,
 }
 
-impl Suite {
+impl TestSuite {
     /// Builds the test programs.
     ///
     /// # Errors
     /// The build fails.
-    pub(crate) async fn build(options: Options) -> anyhow::Result<Self> {
+    pub(crate) async fn build(options: SuiteOptions) -> anyhow::Result<Self> {
         note("building the tests");
-        let programs = programs(&options).await?;
+        let programs = build_programs(&options).await?;
         Ok(Self { options, programs })
     }
 
@@ -65,7 +65,7 @@ impl Suite {
     ///
     /// # Errors
     /// Something that the tests need is not available, or no test matches.
-    pub(crate) async fn run(&self) -> anyhow::Result<Report> {
+    pub(crate) async fn run(&self) -> anyhow::Result<SuiteReport> {
         let Self { options, programs } = self;
         // Tests that are selected by name fetch what they need themselves.
         if options.filter.is_none() {
@@ -74,10 +74,10 @@ impl Suite {
         let folder = target_folder().join("test-output");
         fs::create_dir_all(&folder).with_context(|| cannot_write(&folder))?;
 
-        let run = async |program: &Program| {
+        let run = async |program: &TestProgram| {
             let started = Instant::now();
             let ended = run_program(program, options, &folder).await?;
-            tell(&program.binary.package, &program.binary.name, &ended, started);
+            report_progress(&program.binary.package, &program.binary.name, &ended, started);
             anyhow::Ok(ended)
         };
         let programs = async {
@@ -92,7 +92,7 @@ impl Suite {
         let documented = async {
             let started = Instant::now();
             let ended = run_doc_tests(options, &folder).await?;
-            tell("all crates", DOC, &ended, started);
+            report_progress("all crates", DOC, &ended, started);
             anyhow::Ok(ended)
         };
         let (mut tests, documented) = tokio::try_join!(programs, documented)?;
@@ -108,7 +108,7 @@ impl Suite {
             tests.extend(duties::account(&repository_root(), &tests));
         }
         note(format_args!("what the tests printed: {}", folder.display()));
-        Ok(Report::of(&tests))
+        Ok(SuiteReport::of(&tests))
     }
 }
 
@@ -121,9 +121,9 @@ async fn get_ready() -> anyhow::Result<()> {
     Ok(())
 }
 
-fn tell(package: &str, binary: &str, ended: &[Test], started: Instant) {
+fn report_progress(package: &str, binary: &str, ended: &[TestEntry], started: Instant) {
     let seconds = started.elapsed().as_secs_f64();
-    note(format_args!("{package} {binary}: {} in {seconds:.1} s", Report::of(ended).sum()));
+    note(format_args!("{package} {binary}: {} in {seconds:.1} s", SuiteReport::of(ended).sum()));
 }
 
 fn cannot_write(file: &Path) -> String {
@@ -131,7 +131,7 @@ fn cannot_write(file: &Path) -> String {
 }
 
 /// `cargo test` for all tests of the workspace.
-fn cargo_test(options: &Options) -> std::process::Command {
+fn cargo_test(options: &SuiteOptions) -> std::process::Command {
     let mut cargo = cargo();
     cargo.args(["test", "--workspace", "--all-features"]);
     if options.frozen_tree {
@@ -141,7 +141,7 @@ fn cargo_test(options: &Options) -> std::process::Command {
 }
 
 /// Builds every test program and lists its tests. Programs without tests to run are left out.
-async fn programs(options: &Options) -> anyhow::Result<Vec<Program>> {
+async fn build_programs(options: &SuiteOptions) -> anyhow::Result<Vec<TestProgram>> {
     let mut build = Command::from(cargo_test(options));
     build.args(["--no-run", "--message-format=json-render-diagnostics"]);
     let cannot_run_cargo = "cargo can't be run";
@@ -160,7 +160,7 @@ async fn programs(options: &Options) -> anyhow::Result<Vec<Program>> {
         }
         let tests = parse_list(&String::from_utf8_lossy(&listed.stdout));
         if !tests.is_empty() {
-            programs.push(Program { binary, tests });
+            programs.push(TestProgram { binary, tests });
         }
     }
     // Start with the last packages, which are at the top of the dependency graph. Their tests start whole clusters, and
@@ -169,7 +169,7 @@ async fn programs(options: &Options) -> anyhow::Result<Vec<Program>> {
     Ok(programs)
 }
 
-async fn run_program(program: &Program, options: &Options, folder: &Path) -> anyhow::Result<Vec<Test>> {
+async fn run_program(program: &TestProgram, options: &SuiteOptions, folder: &Path) -> anyhow::Result<Vec<TestEntry>> {
     let TestBinary { package, name, file, folder: home } = &program.binary;
     let mut run = Command::from(command(file));
     run.args(&options.filter).args(["--show-output", "--test-threads", THREADS]);
@@ -184,18 +184,23 @@ async fn run_program(program: &Program, options: &Options, folder: &Path) -> any
 }
 
 /// cargo runs the doc tests crate by crate; a test's name starts with the crate's folder.
-async fn run_doc_tests(options: &Options, folder: &Path) -> anyhow::Result<Vec<Test>> {
+async fn run_doc_tests(options: &SuiteOptions, folder: &Path) -> anyhow::Result<Vec<TestEntry>> {
     let mut run = Command::from(cargo_test(options));
     run.args(["--doc", "--no-fail-fast", "--"]).args(&options.filter).arg("--show-output");
     let ended = run_captured(run, folder, DOC).await?;
     let printed = parse(&ended.stdout);
     let unnamed = printed.announced.saturating_sub(printed.finished.len());
-    let mut tests: Vec<Test> = printed
+    let mut tests: Vec<TestEntry> = printed
         .finished
         .iter()
         .map(|test| {
             let (package, name) = test.name.split_once('/').unwrap_or(("", &test.name));
-            Test { package: package.to_owned(), binary: DOC.to_owned(), name: name.to_owned(), account: judge(test) }
+            TestEntry {
+                package: package.to_owned(),
+                binary: DOC.to_owned(),
+                name: name.to_owned(),
+                account: classify_result(test),
+            }
         })
         .collect();
     if unnamed > 0 {
@@ -207,24 +212,24 @@ async fn run_doc_tests(options: &Options, folder: &Path) -> anyhow::Result<Vec<T
 }
 
 /// If a program failed although all of its tests passed, the program as a whole counts as failed.
-fn require_failure(tests: &mut Vec<Test>, ended: &Ended, package: &str, binary: &str) {
-    let explained = tests.iter().any(|test| matches!(test.account, Account::Failed(_)));
+fn require_failure(tests: &mut Vec<TestEntry>, ended: &ProgramExit, package: &str, binary: &str) {
+    let explained = tests.iter().any(|test| matches!(test.account, TestResult::Failed(_)));
     if !ended.success && !explained {
         tests.push(whole_program(package, binary, format!("the program {}\n{}", ended.how, ended.stderr)));
     }
 }
 
-fn whole_program(package: &str, binary: &str, reason: String) -> Test {
-    Test {
+fn whole_program(package: &str, binary: &str, reason: String) -> TestEntry {
+    TestEntry {
         package: package.to_owned(),
         binary: binary.to_owned(),
         name: "(the program as a whole)".to_owned(),
-        account: Account::Failed(reason),
+        account: TestResult::Failed(reason),
     }
 }
 
 /// How a program ended, and its output.
-struct Ended {
+struct ProgramExit {
     success: bool,
     /// A phrase to follow "the program".
     how: String,
@@ -233,7 +238,7 @@ struct Ended {
 }
 
 /// Runs a program with its output redirected to files, which are kept for later inspection.
-async fn run_captured(mut program: Command, folder: &Path, name: &str) -> anyhow::Result<Ended> {
+async fn run_captured(mut program: Command, folder: &Path, name: &str) -> anyhow::Result<ProgramExit> {
     let [out, err] = ["stdout", "stderr"].map(|stream| folder.join(format!("{name}.{stream}.txt")));
     let [out_file, err_file] = [&out, &err].map(File::create);
     let (out_file, err_file) =
@@ -256,7 +261,7 @@ async fn run_captured(mut program: Command, folder: &Path, name: &str) -> anyhow
         let bytes = fs::read(file).with_context(|| format!("{} can't be read", file.display()))?;
         anyhow::Ok(String::from_utf8_lossy(&bytes).into_owned())
     };
-    Ok(Ended { success, how, stdout: read(&out)?, stderr: read(&err)? })
+    Ok(ProgramExit { success, how, stdout: read(&out)?, stderr: read(&err)? })
 }
 
 /// For example, `ended with exit status: 101`.
@@ -287,16 +292,26 @@ mod tests {
 
     #[test]
     fn a_program_that_fails_without_a_failed_test_has_failed_as_a_whole() {
-        let ended =
-            |success| Ended { success, how: "ended".to_owned(), stdout: String::new(), stderr: "oops".to_owned() };
-        let test =
-            |account| Test { package: "fencing".to_owned(), binary: "lib".to_owned(), name: "a".to_owned(), account };
-        for (success, account, failed) in
-            [(true, Account::Passed, 0), (false, Account::Passed, 1), (false, Account::Failed("no".to_owned()), 1)]
-        {
+        let ended = |success| ProgramExit {
+            success,
+            how: "ended".to_owned(),
+            stdout: String::new(),
+            stderr: "oops".to_owned(),
+        };
+        let test = |account| TestEntry {
+            package: "fencing".to_owned(),
+            binary: "lib".to_owned(),
+            name: "a".to_owned(),
+            account,
+        };
+        for (success, account, failed) in [
+            (true, TestResult::Passed, 0),
+            (false, TestResult::Passed, 1),
+            (false, TestResult::Failed("no".to_owned()), 1),
+        ] {
             let mut tests = vec![test(account)];
             require_failure(&mut tests, &ended(success), "fencing", "lib");
-            assert_eq!(Report::of(&tests).failed(), failed);
+            assert_eq!(SuiteReport::of(&tests).failed(), failed);
         }
     }
 }

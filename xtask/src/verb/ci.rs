@@ -2,17 +2,17 @@
 
 use clap::ValueEnum as _;
 
-use crate::ci::{self, Extent, Stage};
-use crate::outcome::Outcome;
+use crate::ci::{self, CiStage, RunLength};
+use crate::outcome::TaskOutcome;
 
 #[derive(clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct CiArgs {
     /// Run only these
     #[arg(value_enum)]
-    stages: Vec<Stage>,
+    stages: Vec<CiStage>,
 }
 
-pub(crate) async fn run(args: Args) -> anyhow::Result<Outcome> {
-    let stages = if args.stages.is_empty() { Stage::value_variants() } else { &args.stages };
-    ci::run(stages, Extent::Short).await
+pub(crate) async fn run(args: CiArgs) -> anyhow::Result<TaskOutcome> {
+    let stages = if args.stages.is_empty() { CiStage::value_variants() } else { &args.stages };
+    ci::run(stages, RunLength::Short).await
 }

@@ -6,10 +6,10 @@ use anyhow::{Context as _, ensure};
 
 use crate::cargo::cargo;
 use crate::codegen;
-use crate::outcome::{Outcome, note};
+use crate::outcome::{TaskOutcome, note};
 
-pub(crate) fn run() -> anyhow::Result<Outcome> {
-    note(codegen::run(&codegen::Args { check: false })?);
+pub(crate) fn run() -> anyhow::Result<TaskOutcome> {
+    note(codegen::run(&codegen::CodegenArgs { check: false })?);
     // clippy only applies safe fixes. They may need reformatting, so formatting comes last.
     let clippy =
         ["clippy", "--fix", "--workspace", "--all-targets", "--all-features", "--allow-dirty", "--allow-staged"];
@@ -20,5 +20,5 @@ pub(crate) fn run() -> anyhow::Result<Outcome> {
         let status = cargo().args(arguments).stdout(Stdio::null()).status().context("cargo can't be run")?;
         ensure!(status.success(), "{typed} failed: fix the errors that cargo shows above");
     }
-    Ok(Outcome::default().say("fixed what could be fixed; `cargo xtask ci` shows what is left"))
+    Ok(TaskOutcome::default().add_line("fixed what could be fixed; `cargo xtask ci` shows what is left"))
 }

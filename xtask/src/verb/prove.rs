@@ -1,26 +1,27 @@
 //! `cargo xtask prove`: the long runs, started by hand before a large piece of work is finished.
 
-use crate::ci::{self, Extent, Stage};
-use crate::outcome::Outcome;
+use crate::ci::{self, CiStage, RunLength};
+use crate::outcome::TaskOutcome;
 
 /// The stages that have a long run, in order.
-const LONG: [Stage; 6] = [Stage::Demo, Stage::Chaos, Stage::Fleet, Stage::Interop, Stage::Twin, Stage::Sim];
+const LONG: [CiStage; 6] =
+    [CiStage::Demo, CiStage::Chaos, CiStage::Fleet, CiStage::Interop, CiStage::Twin, CiStage::Sim];
 
 #[derive(clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct ProveArgs {
     /// Run only these
     #[arg(value_parser = with_a_long_run)]
-    stages: Vec<Stage>,
+    stages: Vec<CiStage>,
 }
 
-fn with_a_long_run(text: &str) -> Result<Stage, String> {
+fn with_a_long_run(text: &str) -> Result<CiStage, String> {
     let found = LONG.into_iter().find(|stage| stage.name() == text);
-    found.ok_or_else(|| format!("there is a long run of {}", LONG.map(Stage::name).join(", ")))
+    found.ok_or_else(|| format!("there is a long run of {}", LONG.map(CiStage::name).join(", ")))
 }
 
-pub(crate) async fn run(args: Args) -> anyhow::Result<Outcome> {
+pub(crate) async fn run(args: ProveArgs) -> anyhow::Result<TaskOutcome> {
     let stages = if args.stages.is_empty() { &LONG[..] } else { &args.stages };
-    ci::run(stages, Extent::Long).await
+    ci::run(stages, RunLength::Long).await
 }
 
 #[cfg(test)]
@@ -29,7 +30,7 @@ mod tests {
 
     #[test]
     fn only_what_has_a_long_run_is_taken() {
-        assert_eq!(with_a_long_run("sim"), Ok(Stage::Sim));
+        assert_eq!(with_a_long_run("sim"), Ok(CiStage::Sim));
         let refused = with_a_long_run("clippy").unwrap_err();
         assert_eq!(refused, "there is a long run of demo, chaos, fleet, interop, twin, sim");
     }

@@ -2,18 +2,18 @@
 
 use serde_json::json;
 
-use crate::outcome::Outcome;
-use crate::suite::{Options, Report, Suite};
+use crate::outcome::TaskOutcome;
+use crate::suite::{SuiteOptions, SuiteReport, TestSuite};
 
 #[derive(clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct TestArgs {
     /// Run only tests with this text in their path within the test program
     filter: Option<String>,
 }
 
-pub(crate) async fn run(args: Args) -> anyhow::Result<Outcome> {
-    let report = Suite::build(Options { filter: args.filter, frozen_tree: false }).await?.run().await?;
-    let outcome = report.lines().into_iter().fold(Outcome::default(), Outcome::say);
+pub(crate) async fn run(args: TestArgs) -> anyhow::Result<TaskOutcome> {
+    let report = TestSuite::build(SuiteOptions { filter: args.filter, frozen_tree: false }).await?.run().await?;
+    let outcome = report.lines().into_iter().fold(TaskOutcome::default(), TaskOutcome::add_line);
     let outcome = fields(&report).into_iter().fold(outcome, |outcome, (key, value)| outcome.field(key, value));
     Ok(match report.failed() {
         0 => outcome,
@@ -21,7 +21,7 @@ pub(crate) async fn run(args: Args) -> anyhow::Result<Outcome> {
     })
 }
 
-fn fields(report: &Report) -> [(&'static str, serde_json::Value); 6] {
+fn fields(report: &SuiteReport) -> [(&'static str, serde_json::Value); 6] {
     [
         ("passed", report.passed().into()),
         ("failed", report.failed().into()),

@@ -2,7 +2,7 @@
 
 use std::io::{IsTerminal as _, stdin};
 
-use controller::failure::{Failure, blocking};
+use controller::failure::{Failure, run_blocking};
 
 use super::Shell;
 
@@ -15,7 +15,7 @@ pub(crate) async fn confirm(question: &str, not_done: &'static str, shell: &Shel
         return Err(Failure::usage(not_done).why("there is no terminal to ask for confirmation").next("add --yes"));
     }
     shell.note(question);
-    match blocking(not_done, || Ok(stdin().lines().next())).await? {
+    match run_blocking(not_done, || Ok(stdin().lines().next())).await? {
         Some(Ok(answer)) if answer.trim() == "yes" => Ok(()),
         _ => Err(Failure::failed(not_done).why("the answer was not yes").next("run this again when you are ready")),
     }

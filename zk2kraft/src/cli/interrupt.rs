@@ -18,9 +18,9 @@ const SAME_WISH: Duration = Duration::from_millis(500);
 ///
 /// The first signal stops it cleanly; another one, half a second later or more, ends the process at once.
 #[derive(Debug, Clone)]
-pub struct Interrupt(watch::Receiver<bool>);
+pub struct InterruptSignal(watch::Receiver<bool>);
 
-impl Interrupt {
+impl InterruptSignal {
     /// Listens from now on. To be called once, on a tokio runtime.
     ///
     /// # Errors
@@ -70,16 +70,16 @@ impl Interrupt {
     ///
     /// # Errors
     /// Those of `work`, and a failure that says "interrupted".
-    pub async fn unless_requested<T>(&self, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    pub async fn run_unless_requested<T>(&self, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
         tokio::select! {
             biased;
-            () = self.requested() => Err(Failure::failed("interrupted").next("run the same command again")),
+            () = self.wait_until_requested() => Err(Failure::failed("interrupted").next("run the same command again")),
             result = work => result,
         }
     }
 
     /// Returns when a stop is requested, at once if it was requested before.
-    pub async fn requested(&self) {
+    pub async fn wait_until_requested(&self) {
         let mut asked = self.0.clone();
         if asked.wait_for(|asked| *asked).await.is_err() {
             // The sender is gone, so no request can come any longer.
@@ -94,11 +94,11 @@ mod tests {
 
     #[tokio::test]
     async fn who_is_never_asked_waits() {
-        let interrupt = Interrupt::never();
+        let interrupt = InterruptSignal::never();
         assert!(!interrupt.is_requested());
         tokio::select! {
             biased;
-            () = interrupt.requested() => panic!("no stop was requested"),
+            () = interrupt.wait_until_requested() => panic!("no stop was requested"),
             () = std::future::ready(()) => {}
         }
     }
@@ -106,12 +106,12 @@ mod tests {
     #[tokio::test]
     async fn who_is_asked_stays_asked() {
         let (ask, asked) = watch::channel(false);
-        let interrupt = Interrupt(asked);
-        assert!(interrupt.unless_requested(async { Ok(7) }).await.is_ok());
+        let interrupt = InterruptSignal(asked);
+        assert!(interrupt.run_unless_requested(async { Ok(7) }).await.is_ok());
         ask.send_replace(true);
-        interrupt.requested().await;
-        interrupt.clone().requested().await;
+        interrupt.wait_until_requested().await;
+        interrupt.clone().wait_until_requested().await;
         assert!(interrupt.is_requested());
-        assert_eq!(interrupt.unless_requested(async { Ok(7) }).await.unwrap_err().what(), "interrupted");
+        assert_eq!(interrupt.run_unless_requested(async { Ok(7) }).await.unwrap_err().what(), "interrupted");
     }
 }

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use clap::ValueEnum;
-use metadata_core::foreign_text::Printable;
+use metadata_core::foreign_text::PrintableText;
 use tracing_subscriber::Layer as _;
 use tracing_subscriber::field::MakeExt as _;
 use tracing_subscriber::filter::{LevelFilter, Targets};
@@ -37,7 +37,7 @@ pub(crate) fn start(verbose: bool, format: LogFormat) {
     let wanted = std::env::var("RUST_LOG").ok().filter(|wanted| !wanted.is_empty());
     let (filter, misread) = filter(wanted.as_deref(), verbose);
     let filter = if format == LogFormat::Json { filter.with_target(REMARKS, LevelFilter::INFO) } else { filter };
-    let lines = fmt::layer().with_writer(BesideTheBars).with_ansi(io::IsTerminal::is_terminal(&io::stderr()));
+    let lines = fmt::layer().with_writer(ProgressAwareWriter).with_ansi(io::IsTerminal::is_terminal(&io::stderr()));
     let lines = match format {
         LogFormat::Json => lines.with_ansi(false).json().flatten_event(true).boxed(),
         LogFormat::Text if verbose => lines.fmt_fields(printable_fields()).boxed(),
@@ -59,8 +59,8 @@ pub(crate) fn start(verbose: bool, format: LogFormat) {
 /// Formats the fields of an event on one line, because they may quote clients and znodes.
 fn printable_fields() -> impl for<'writer> FormatFields<'writer> {
     let fields = fmt::format::debug_fn(|writer, field, value| match field.name() {
-        "message" => write!(writer, "{}", Printable(format_args!("{value:?}"))),
-        name => write!(writer, "{name}={}", Printable(format_args!("{value:?}"))),
+        "message" => write!(writer, "{}", PrintableText(format_args!("{value:?}"))),
+        name => write!(writer, "{name}={}", PrintableText(format_args!("{value:?}"))),
     });
     fields.delimited(" ")
 }
@@ -71,7 +71,7 @@ pub(super) fn is_json() -> bool {
 }
 
 /// Prints a message to people, on stderr.
-pub(super) fn remark(line: &dyn Display) {
+pub(super) fn print_remark(line: &dyn Display) {
     if is_json() {
         tracing::info!(target: REMARKS, "{line}");
     } else {
@@ -80,7 +80,7 @@ pub(super) fn remark(line: &dyn Display) {
 }
 
 /// The same for a failure.
-pub(super) fn complaint(line: &dyn Display) {
+pub(super) fn print_failure(line: &dyn Display) {
     if is_json() {
         tracing::error!(target: REMARKS, "{line}");
     } else {
@@ -111,19 +111,19 @@ fn default_filter(verbose: bool) -> &'static str {
 }
 
 /// Writes lines above a progress bar instead of through it.
-struct BesideTheBars;
+struct ProgressAwareWriter;
 
-impl MakeWriter<'_> for BesideTheBars {
-    type Writer = Line;
+impl MakeWriter<'_> for ProgressAwareWriter {
+    type Writer = LogLine;
 
-    fn make_writer(&self) -> Line {
-        Line
+    fn make_writer(&self) -> LogLine {
+        LogLine
     }
 }
 
-struct Line;
+struct LogLine;
 
-impl Write for Line {
+impl Write for LogLine {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         shell::beside_the_bars(|| io::stderr().write(bytes))
     }

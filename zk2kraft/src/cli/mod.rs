@@ -3,6 +3,7 @@
 
 mod columns;
 mod confirm;
+mod controller_progress;
 mod interrupt;
 mod log;
 mod log_limit;
@@ -10,18 +11,17 @@ mod open_files;
 mod outcome;
 mod progress;
 mod shell;
-mod shown;
 mod zookeeper;
 
 pub use self::columns::columns;
-pub use self::interrupt::Interrupt;
+pub use self::controller_progress::{ShownProgress, show_while};
+pub use self::interrupt::InterruptSignal;
 pub use self::open_files::raise_open_files_limit;
-pub use self::outcome::{Outcome, VerbResult, fields_of};
-pub use self::progress::Progress;
+pub use self::outcome::{VerbOutcome, VerbResult, fields_of};
+pub use self::progress::ProgressDisplay;
 pub use self::shell::Shell;
-pub use self::shown::{ShownProgress, showing};
-pub use self::zookeeper::{ZooKeeper, ZooKeeperArgs, unusable_file};
+pub use self::zookeeper::{ZooKeeperArgs, ZooKeeperTarget, unusable_file};
 
 pub(crate) use self::confirm::confirm;
 pub(crate) use self::log::{LogFormat, start as start_logging};
-pub(crate) use self::zookeeper::channel_security;
+pub(crate) use self::zookeeper::read_channel_security;

@@ -1,21 +1,21 @@
 //! The result of a verb that succeeded.
 
-use controller::failure::{Failure, Fields};
+use controller::failure::{Failure, FailureFields};
 use serde::Serialize;
 use serde_json::Value;
 
 /// What every verb returns.
-pub type VerbResult = Result<Outcome, Failure>;
+pub type VerbResult = Result<VerbOutcome, Failure>;
 
 /// The result of a verb that succeeded: the text for people and the fields for programs.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Outcome {
+pub struct VerbOutcome {
     text: Vec<String>,
-    fields: Fields,
+    fields: FailureFields,
     printed: bool,
 }
 
-impl Outcome {
+impl VerbOutcome {
     /// Success, with nothing to print yet.
     pub fn done() -> Self {
         Self::default()
@@ -29,7 +29,7 @@ impl Outcome {
 
     /// Adds a line for people. Programs don't see it.
     #[must_use]
-    pub fn say(mut self, line: impl Into<String>) -> Self {
+    pub fn add_line(mut self, line: impl Into<String>) -> Self {
         self.text.push(line.into());
         self
     }
@@ -54,7 +54,7 @@ impl Outcome {
     }
 
     /// The fields for programs; `None` if they were printed already.
-    pub fn into_fields(self) -> Option<Fields> {
+    pub fn into_fields(self) -> Option<FailureFields> {
         (!self.printed).then_some(self.fields)
     }
 }

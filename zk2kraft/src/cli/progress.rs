@@ -14,24 +14,24 @@ const LINE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Work in progress: a bar on a terminal, a line now and then elsewhere, both on stderr. Dropping it removes the bar.
 #[derive(Debug)]
-pub struct Progress(Kind);
+pub struct ProgressDisplay(DisplayKind);
 
 #[derive(Debug)]
-enum Kind {
+enum DisplayKind {
     Hidden,
     Bar(ProgressBar),
-    Lines(Mutex<Lines>),
+    Lines(Mutex<LineReporter>),
 }
 
-impl Progress {
+impl ProgressDisplay {
     /// Shows nothing.
     pub fn hidden() -> Self {
-        Self(Kind::Hidden)
+        Self(DisplayKind::Hidden)
     }
 
     pub(super) fn start(bars: &MultiProgress, label: &'static str, unit: &'static str, total: u64) -> Self {
         if !std::io::stderr().is_terminal() || log::is_json() {
-            return Self(Kind::Lines(Mutex::new(Lines::new(label, unit, total))));
+            return Self(DisplayKind::Lines(Mutex::new(LineReporter::new(label, unit, total))));
         }
         let template = if total == 0 { "{spinner} {line}" } else { "[{bar:20}] {line}" };
         // The template is valid; if it were not, the default bar would do.
@@ -41,30 +41,30 @@ impl Progress {
         });
         let bar = bars.add(ProgressBar::new(total).with_style(style));
         bar.enable_steady_tick(Duration::from_millis(200));
-        Self(Kind::Bar(bar))
+        Self(DisplayKind::Bar(bar))
     }
 
     /// `count` more are done.
     pub fn advance(&self, count: u64) {
         match &self.0 {
-            Kind::Hidden => {}
-            Kind::Bar(bar) => bar.inc(count),
-            Kind::Lines(lines) => {
+            DisplayKind::Hidden => {}
+            DisplayKind::Bar(bar) => bar.inc(count),
+            DisplayKind::Lines(lines) => {
                 let line = match lines.lock() {
                     Ok(mut lines) => lines.advance(count, Instant::now()),
                     Err(_) => None,
                 };
                 if let Some(line) = line {
-                    log::remark(&line);
+                    log::print_remark(&line);
                 }
             }
         }
     }
 }
 
-impl Drop for Progress {
+impl Drop for ProgressDisplay {
     fn drop(&mut self) {
-        if let Kind::Bar(bar) = &self.0 {
+        if let DisplayKind::Bar(bar) = &self.0 {
             bar.finish_and_clear();
         }
     }
@@ -72,7 +72,7 @@ impl Drop for Progress {
 
 /// Decides when a line is due and what it says.
 #[derive(Debug)]
-struct Lines {
+struct LineReporter {
     label: &'static str,
     unit: &'static str,
     total: u64,
@@ -81,7 +81,7 @@ struct Lines {
     last: Option<Instant>,
 }
 
-impl Lines {
+impl LineReporter {
     fn new(label: &'static str, unit: &'static str, total: u64) -> Self {
         Self { label, unit, total, done: 0, started: None, last: None }
     }
@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn lines_come_at_most_every_two_seconds() {
         let start = Instant::now();
-        let mut lines = Lines::new("seed", "znodes", 1000);
+        let mut lines = LineReporter::new("seed", "znodes", 1000);
         let due: Vec<u64> =
             (0..100).filter(|i| lines.advance(1, start + Duration::from_millis(100 * i)).is_some()).collect();
         assert_eq!(due, [20, 40, 60, 80]);

@@ -5,11 +5,11 @@ use std::io::{self, Write};
 use std::sync::LazyLock;
 use std::time::Instant;
 
-use controller::failure::{Exit, Fields};
+use controller::failure::{ExitStatus, FailureFields};
 use indicatif::MultiProgress;
-use metadata_core::foreign_text::Printable;
+use metadata_core::foreign_text::PrintableText;
 
-use super::progress::Progress;
+use super::progress::ProgressDisplay;
 use super::{VerbResult, log};
 use crate::wording::FailureText as _;
 
@@ -42,7 +42,7 @@ impl Shell {
     }
 
     /// A line of the result, for people: on stdout, or on stderr with `--json`.
-    pub fn say(&self, line: impl Display) {
+    pub fn print_line(&self, line: impl Display) {
         if self.json {
             self.note(line);
         } else {
@@ -51,46 +51,46 @@ impl Shell {
     }
 
     /// The same, after the time of day.
-    pub fn say_with_time(&self, line: impl Display) {
-        self.say(format_args!("{}  {line}", chrono::Local::now().format("%H:%M:%S")));
+    pub fn print_with_time(&self, line: impl Display) {
+        self.print_line(format_args!("{}  {line}", chrono::Local::now().format("%H:%M:%S")));
     }
 
     /// A message on the way: on stderr.
     pub fn note(&self, line: impl Display) {
-        log::remark(&line);
+        log::print_remark(&line);
     }
 
     /// The object of `--json`, on stdout: `ok` and the fields, and `verb` and `seconds`, which every object has. Without
     /// `--json` it prints nothing.
-    pub fn object(&self, ok: bool, fields: Fields) {
+    pub fn print_object(&self, ok: bool, fields: FailureFields) {
         if self.json {
             print(&mut io::stdout(), object(&self.verb, ok, self.started.elapsed().as_secs_f64(), fields));
         }
     }
 
     /// A progress bar, or lines where there is no terminal. `total` is the number of `unit`s to do; 0 if it is unknown.
-    pub fn progress(&self, label: &'static str, unit: &'static str, total: u64) -> Progress {
-        Progress::start(&BARS, label, unit, total)
+    pub fn progress(&self, label: &'static str, unit: &'static str, total: u64) -> ProgressDisplay {
+        ProgressDisplay::start(&BARS, label, unit, total)
     }
 
     /// Prints how a verb ended.
-    pub fn finish(&self, result: VerbResult) -> Exit {
+    pub fn finish(&self, result: VerbResult) -> ExitStatus {
         match result {
             Ok(outcome) => {
                 for line in outcome.text() {
-                    self.say(line);
+                    self.print_line(line);
                 }
                 if let Some(fields) = outcome.into_fields() {
-                    self.object(true, fields);
+                    self.print_object(true, fields);
                 }
-                Exit::Done
+                ExitStatus::Done
             }
             Err(failure) => {
                 for line in failure.lines() {
-                    log::complaint(&line);
+                    log::print_failure(&line);
                 }
                 let exit = failure.exit();
-                self.object(false, failure.to_object());
+                self.print_object(false, failure.to_object());
                 exit
             }
         }
@@ -102,12 +102,12 @@ impl Shell {
 /// It locks the bars first and then the stream, as for a line of the log, because two threads with different orders
 /// could deadlock. So the caller must not have locked `stream`.
 pub(super) fn print(stream: &mut impl Write, line: impl Display) {
-    let line = format!("{}\n", Printable(line));
+    let line = format!("{}\n", PrintableText(line));
     let written = beside_the_bars(|| stream.write_all(line.as_bytes()).and_then(|()| stream.flush()));
     drop(written);
 }
 
-fn object(verb: &str, ok: bool, seconds: f64, mut fields: Fields) -> serde_json::Value {
+fn object(verb: &str, ok: bool, seconds: f64, mut fields: FailureFields) -> serde_json::Value {
     fields.insert("ok".to_owned(), ok.into());
     fields.insert("verb".to_owned(), verb.into());
     fields.insert("seconds".to_owned(), serde_json::json!((seconds * 1000.0).round() / 1000.0));
@@ -122,7 +122,7 @@ mod tests {
     use controller::failure::Failure;
 
     use super::*;
-    use crate::cli::Outcome;
+    use crate::cli::VerbOutcome;
 
     #[test]
     fn a_remark_and_a_line_of_the_log_do_not_wait_for_each_other() {
@@ -150,7 +150,7 @@ mod tests {
 
     #[test]
     fn every_object_has_ok_verb_and_seconds() {
-        let fields = Outcome::done().say("for people").field("topics", 7).into_fields().unwrap();
+        let fields = VerbOutcome::done().add_line("for people").field("topics", 7).into_fields().unwrap();
         let expected = serde_json::json!({"ok": true, "verb": "seed", "seconds": 1.235, "topics": 7});
         assert_eq!(object("seed", true, 1.23456, fields), expected);
     }
@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn the_exit_follows_the_result() {
         let shell = Shell::new("test", false);
-        assert_eq!(shell.finish(Ok(Outcome::done())), Exit::Done);
-        assert_eq!(shell.finish(Err(Failure::divergent("this is a test"))), Exit::Divergent);
+        assert_eq!(shell.finish(Ok(VerbOutcome::done())), ExitStatus::Done);
+        assert_eq!(shell.finish(Err(Failure::divergent("this is a test"))), ExitStatus::Divergent);
     }
 }

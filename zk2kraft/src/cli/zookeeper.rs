@@ -14,7 +14,7 @@ use store_zk::client::ZkConnector;
 use store_zk::client::config::{ConnectString, ZkSettings};
 
 use super::shell::Shell;
-use crate::setup::Setup;
+use crate::setup::MigrationSetup;
 
 /// Where the ZooKeeper is.
 #[derive(Debug, Clone, Default, Args)]
@@ -29,18 +29,18 @@ pub struct ZooKeeperArgs {
 
     /// `zk2kraft.toml`, if it stands in for these flags.
     #[arg(skip)]
-    pub(crate) setup: Option<Box<Setup>>,
+    pub(crate) setup: Option<Box<MigrationSetup>>,
 }
 
 /// A ZooKeeper that a verb works with.
-pub struct ZooKeeper {
+pub struct ZooKeeperTarget {
     /// How to reach it, and the other settings for it in Kafka's configuration.
     pub settings: ZkSettings,
     /// Opens sessions with it, within the chroot if there is one.
     pub connector: Arc<dyn ZkConnector>,
 }
 
-impl ZooKeeper {
+impl ZooKeeperTarget {
     /// The ZooKeeper of these settings. Nothing is opened yet.
     ///
     /// # Errors
@@ -71,11 +71,11 @@ impl ZooKeeperArgs {
     ///
     /// # Errors
     /// A configuration file that can't be read or used.
-    pub fn settings(&self) -> Result<Option<ZkSettings>, Failure> {
+    pub fn read_settings(&self) -> Result<Option<ZkSettings>, Failure> {
         if !self.is_named() {
             return Ok(None);
         }
-        let mut properties = self.properties()?;
+        let mut properties = self.read_properties()?;
         if let Some(connect) = &self.zookeeper {
             properties.set("zookeeper.connect", connect);
         }
@@ -105,7 +105,7 @@ impl ZooKeeperArgs {
     ///
     /// # Errors
     /// It can't be read.
-    pub(crate) fn properties(&self) -> Result<Properties, Failure> {
+    pub(crate) fn read_properties(&self) -> Result<Properties, Failure> {
         let Some(file) = &self.zookeeper_config else { return Ok(Properties::new()) };
         kafka_config::load(file).map_err(|error| {
             Failure::failed("the file of --zookeeper-config can't be used")
@@ -118,7 +118,7 @@ impl ZooKeeperArgs {
     ///
     /// # Errors
     /// It can't be read, or a value in it can't be used.
-    pub(crate) fn quorum(&self) -> Result<QuorumConfig, Failure> {
+    pub(crate) fn read_quorum_config(&self) -> Result<QuorumConfig, Failure> {
         let Some(file) = &self.zookeeper_config else { return Ok(QuorumConfig::default()) };
         Properties::read(file).and_then(QuorumConfig::of).map_err(|error| unusable_file(file, &error))
     }
@@ -126,26 +126,26 @@ impl ZooKeeperArgs {
     /// The ZooKeeper that the flags name, if they name one. Notes on the configuration go to stderr.
     ///
     /// # Errors
-    /// As [`ZooKeeperArgs::settings`] and [`ZooKeeper::new`].
-    pub fn named(&self, shell: &Shell) -> Result<Option<ZooKeeper>, Failure> {
-        let Some(settings) = self.settings()? else { return Ok(None) };
+    /// As [`ZooKeeperArgs::settings`] and [`ZooKeeperTarget::new`].
+    pub fn resolve(&self, shell: &Shell) -> Result<Option<ZooKeeperTarget>, Failure> {
+        let Some(settings) = self.read_settings()? else { return Ok(None) };
         for note in &settings.notes {
             shell.note(format_args!("note: {note}"));
         }
-        ZooKeeper::new(settings).map(Some)
+        ZooKeeperTarget::new(settings).map(Some)
     }
 
     /// The same, for a verb that needs one.
     ///
     /// # Errors
-    /// As [`Self::named`]; wrong usage if no flag names one.
-    pub fn open(&self, shell: &Shell) -> Result<ZooKeeper, Failure> {
-        self.named(shell)?.ok_or_else(unnamed)
+    /// As [`Self::resolve`]; wrong usage if no flag names one.
+    pub fn open(&self, shell: &Shell) -> Result<ZooKeeperTarget, Failure> {
+        self.resolve(shell)?.ok_or_else(unnamed)
     }
 
     /// The same without notes.
-    pub(crate) fn open_quietly(&self) -> Result<ZooKeeper, Failure> {
-        ZooKeeper::new(self.settings()?.ok_or_else(unnamed)?)
+    pub(crate) fn open_quietly(&self) -> Result<ZooKeeperTarget, Failure> {
+        ZooKeeperTarget::new(self.read_settings()?.ok_or_else(unnamed)?)
     }
 }
 
@@ -162,7 +162,7 @@ pub fn unusable_file(file: &Path, error: &ConfigError) -> Failure {
 }
 
 /// How to connect to brokers, by the file of `--broker-client-config`, if there is one.
-pub(crate) fn channel_security(file: Option<&Path>) -> Result<ChannelSecurity, Failure> {
+pub(crate) fn read_channel_security(file: Option<&Path>) -> Result<ChannelSecurity, Failure> {
     if let Some(file) = file.filter(|file| {
         Properties::read(file).is_ok_and(|it| {
             it.get("process.roles") != Some("controller") && it.get("log.dirs").or(it.get("broker.id")).is_some()
@@ -209,7 +209,7 @@ mod tests {
         // The last line is left open.
         fs::write(&file, "zookeeper.connect=file:1\nzookeeper.session.timeout.ms=4000\nx=y\\").unwrap();
         let connect = |args: ZooKeeperArgs| {
-            let settings = args.settings().unwrap().unwrap();
+            let settings = args.read_settings().unwrap().unwrap();
             (settings.client.connect.to_string(), settings.client.session_timeout.as_millis())
         };
         assert_eq!(connect(args(Some("flag:2/kafka"), None)), ("flag:2/kafka".to_owned(), 18_000));
@@ -217,17 +217,17 @@ mod tests {
         assert_eq!(connect(args(Some("flag:2/kafka"), Some(&file))), ("flag:2/kafka".to_owned(), 4000));
         fs::write(&file, "zookeeper.session.timeout.ms=4000").unwrap();
         assert_eq!(connect(args(Some("flag:2"), Some(&file))), ("flag:2".to_owned(), 4000));
-        assert!(args(None, None).settings().unwrap().is_none());
+        assert!(args(None, None).read_settings().unwrap().is_none());
     }
 
     #[test]
     fn a_file_that_cannot_be_used_is_named() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("kafka.properties");
-        let absent = args(None, Some(&file)).settings().unwrap_err();
+        let absent = args(None, Some(&file)).read_settings().unwrap_err();
         assert!(absent.reasons()[0].contains("kafka.properties: No such file"), "{absent}");
         fs::write(&file, "zookeeper.connect=a:1\nzookeeper.set.acl=perhaps").unwrap();
-        let wrong = args(None, Some(&file)).settings().unwrap_err();
+        let wrong = args(None, Some(&file)).read_settings().unwrap_err();
         assert!(wrong.what().contains("kafka.properties"), "{wrong}");
         assert!(wrong.reasons()[0].contains("zookeeper.set.acl"), "{wrong}");
     }
@@ -236,7 +236,7 @@ mod tests {
     fn a_verb_that_needs_a_zookeeper_says_which_flag_names_it() {
         let refused = args(None, None).open(&Shell::new("test", false));
         let failure = refused.err().unwrap();
-        assert_eq!(failure.exit(), controller::failure::Exit::Usage);
+        assert_eq!(failure.exit(), controller::failure::ExitStatus::Usage);
         assert!(failure.lines().last().unwrap().contains("--zookeeper HOST:PORT"));
     }
 }

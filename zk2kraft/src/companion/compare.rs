@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use controller::control::Reporter;
+use controller::control::ProgressReporter;
 use controller::failure::Failure;
-use controller::{Compared, Showing, VerifyReport, compare as compare_with};
+use controller::{ComparisonDetail, ComparisonTarget, VerifyReport, compare as compare_with};
 use metadata_core::store::MetadataStore as _;
 use tokio::time::sleep;
 
 use super::directory::KafkaDir;
-use super::look::store;
-use crate::cli::ZooKeeper;
+use super::inspection::store;
+use crate::cli::ZooKeeperTarget;
 
 /// How often to compare, because ZooKeeper may be written meanwhile.
 const ATTEMPTS_MAX: u32 = 10;
@@ -24,15 +24,15 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// One of them can't be read, nothing was copied yet, or ZooKeeper kept changing.
 pub async fn compare(
     dir: &KafkaDir,
-    zookeeper: &ZooKeeper,
-    showing: Showing,
-    reporter: &Reporter,
+    zookeeper: &ZooKeeperTarget,
+    showing: ComparisonDetail,
+    reporter: &ProgressReporter,
 ) -> Result<VerifyReport, Failure> {
     let whole = dir.read(None).await?;
     let store = store(dir, &whole.image, zookeeper);
     let mut last = None;
     for _ in 0..ATTEMPTS_MAX {
-        let position = store.position().await.map_err(Failure::from)?;
+        let position = store.read_position().await.map_err(Failure::from)?;
         if position.last().is_none() {
             return Err(Failure::failed("there is nothing to compare with")
                 .why("Kafka's controllers have copied nothing yet, according to /migration")
@@ -40,7 +40,7 @@ pub async fn compare(
         }
         let log = dir.read(Some(position.end_offset)).await?;
         let compared =
-            Compared { store: &store, connector: zookeeper.connector.as_ref(), settings: &zookeeper.settings };
+            ComparisonTarget { store: &store, connector: zookeeper.connector.as_ref(), settings: &zookeeper.settings };
         let report = compare_with(compared, &log.image, log.end.end_offset.0, showing, reporter).await?;
         if report.total.divergent == 0 || last.as_ref() == Some(&report.differences) {
             return Ok(report);

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use controller::LogOnDisk;
 use controller::failure::Failure;
-use controller::hand_over::HandedOver;
-use fencing::{FixedQuorum, Quorum, QuorumIdentity};
+use controller::hand_over::HandOverRecord;
+use fencing::{FixedQuorum, QuorumIdentity, QuorumMembership};
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
 use store_kraft::KraftLog;
@@ -47,9 +47,9 @@ impl KafkaDir {
     ///
     /// # Errors
     /// It is one, but can't be read.
-    pub fn at(path: &Path) -> Result<Option<Self>, Failure> {
+    pub fn open(path: &Path) -> Result<Option<Self>, Failure> {
         let state = path.join(QUORUM_STATE);
-        if path.join(RAFT).exists() || HandedOver::is_given(path) || !state.exists() {
+        if path.join(RAFT).exists() || HandOverRecord::is_given(path) || !state.exists() {
             return Ok(None);
         }
         let unreadable = |error| Failure::from(error).while_doing(format!("can't read {}", path.display()));
@@ -92,13 +92,13 @@ impl KafkaDir {
     }
 
     /// The quorum, for reading ZooKeeper. Kafka's controllers leave no name there.
-    pub(super) fn identity(&self, image: &MetadataImage) -> Arc<dyn Quorum> {
+    pub(super) fn identity(&self, image: &MetadataImage) -> Arc<dyn QuorumMembership> {
         Arc::new(FixedQuorum::new(QuorumIdentity::of_kafkas(&self.cluster_id), self.voters(image)))
     }
 
     /// The controllers that seem to run: this one if its directory is held, and those whose listeners accept a
     /// connection.
-    pub async fn running(&self, image: &MetadataImage) -> Vec<String> {
+    pub async fn find_running(&self, image: &MetadataImage) -> Vec<String> {
         let here = self.is_held().then(|| format!("controller {} runs, in {}", self.node_id, self.path.display()));
         let others = image.cluster().controllers().filter(|(id, _)| *id != self.node_id);
         let others =

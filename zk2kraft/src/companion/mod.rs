@@ -6,16 +6,16 @@
 
 mod compare;
 mod directory;
-mod look;
+mod inspection;
 mod report;
 mod rollback;
-mod standing;
+mod status;
 #[cfg(test)]
 mod tests;
 
 pub use self::compare::compare;
 pub use self::directory::KafkaDir;
-pub use self::look::look;
+pub use self::inspection::inspect_zookeeper;
 pub use self::report::CompanionReport;
-pub use self::rollback::rollback;
-pub use self::standing::{BrokerMode, BrokerStanding, Stage, Standing, ZooKeeperSide, judge};
+pub use self::rollback::roll_back;
+pub use self::status::{CompanionBroker, CompanionStage, CompanionStatus, RegistrationPlace, ZooKeeperSide, assess};

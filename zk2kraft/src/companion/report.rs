@@ -4,9 +4,9 @@ use controller::failure::Failure;
 use serde::Serialize;
 
 use super::directory::KafkaDir;
-use super::look::look;
-use super::standing::{BrokerMode, Standing, judge};
-use crate::cli::ZooKeeper;
+use super::inspection::inspect_zookeeper;
+use super::status::{CompanionStatus, RegistrationPlace, assess};
+use crate::cli::ZooKeeperTarget;
 use crate::wording::counted;
 
 /// The status of a migration by Kafka's own controllers.
@@ -14,7 +14,7 @@ use crate::wording::counted;
 pub struct CompanionReport {
     /// The stage, what the migration waits for, and what comes next.
     #[serde(flatten)]
-    pub standing: Standing,
+    pub standing: CompanionStatus,
     /// The migration state in the log, as Kafka spells it.
     pub migration_state: String,
     /// The cluster's id.
@@ -49,10 +49,10 @@ impl CompanionReport {
     ///
     /// # Errors
     /// One of them can't be read.
-    pub async fn read(dir: &KafkaDir, zookeeper: Option<&ZooKeeper>) -> Result<Self, Failure> {
+    pub async fn read(dir: &KafkaDir, zookeeper: Option<&ZooKeeperTarget>) -> Result<Self, Failure> {
         let log = dir.read(None).await?;
         let side = match zookeeper {
-            Some(zookeeper) => Some(look(dir, &log.image, zookeeper).await?),
+            Some(zookeeper) => Some(inspect_zookeeper(dir, &log.image, zookeeper).await?),
             None => None,
         };
         let governed_by = side.as_ref().and_then(|side| side.controller).map(|(id, epoch)| match epoch {
@@ -60,7 +60,7 @@ impl CompanionReport {
             None => format!("broker {id}"),
         });
         Ok(Self {
-            standing: judge(&log.image, side.as_ref()),
+            standing: assess(&log.image, side.as_ref()),
             migration_state: log.image.zk_migration_state().to_string(),
             cluster_id: dir.cluster_id.clone(),
             node_id: dir.node_id.0,
@@ -79,14 +79,14 @@ impl CompanionReport {
 
     /// The most important lines, which `status --follow` prints whenever they change.
     pub fn headline(&self) -> Vec<String> {
-        let Standing { stage, brokers, waits_for, next } = &self.standing;
+        let CompanionStatus { stage, brokers, waits_for, next } = &self.standing;
         let mut lines =
             vec![format!("{} (log: {}), by Apache Kafka's own controllers", stage.name(), self.migration_state)];
         for (mode, words) in [
-            (BrokerMode::ZooKeeper, "in ZooKeeper mode"),
-            (BrokerMode::Kraft, "in KRaft mode"),
-            (BrokerMode::Unregistered, "not registered with the controllers"),
-            (BrokerMode::Absent, "not running"),
+            (RegistrationPlace::ZooKeeper, "in ZooKeeper mode"),
+            (RegistrationPlace::Kraft, "in KRaft mode"),
+            (RegistrationPlace::Unregistered, "not registered with the controllers"),
+            (RegistrationPlace::Absent, "not running"),
         ] {
             let ids: Vec<_> = brokers.iter().filter(|it| it.mode == mode).map(|it| it.id.to_string()).collect();
             if !ids.is_empty() {
@@ -128,12 +128,12 @@ mod tests {
     use metadata_core::image::MetadataImage;
 
     use super::*;
-    use crate::companion::BrokerStanding;
+    use crate::companion::CompanionBroker;
 
     #[test]
     fn its_fields_stand_in_the_reference() {
-        let mut standing = judge(&MetadataImage::empty(), None);
-        standing.brokers = vec![BrokerStanding { id: 1, mode: BrokerMode::Absent, fenced: false }];
+        let mut standing = assess(&MetadataImage::empty(), None);
+        standing.brokers = vec![CompanionBroker { id: 1, mode: RegistrationPlace::Absent, fenced: false }];
         let report = CompanionReport {
             standing,
             migration_state: "NONE".to_owned(),

@@ -3,19 +3,20 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use controller::control::Reporter;
+use controller::control::ProgressReporter;
 use controller::failure::Failure;
 use controller::{
-    Compared, LogAtRest, LogOnDisk, RollbackOrder, RollbackReport, Showing, compare, rollback_for_others,
+    ComparisonDetail, ComparisonTarget, LogAtRest, LogOnDisk, RollbackOrder, RollbackReport, compare,
+    roll_back_for_others,
 };
 use metadata_core::error::Result;
-use metadata_core::give_back::{GiveBackPlan, RollbackKeeper, RollbackProgress};
 use metadata_core::record::ZkMigrationState;
+use metadata_core::rollback::{RollbackKeeper, RollbackPlan, RollbackProgress};
 use migration::rollback::RollbackPorts;
 
 use super::directory::KafkaDir;
-use super::look::store;
-use crate::cli::ZooKeeper;
+use super::inspection::store;
+use crate::cli::ZooKeeperTarget;
 
 /// Gives ZooKeeper's controller role back to the brokers, for controllers that have stopped. Nothing is written into
 /// their directories.
@@ -23,47 +24,52 @@ use crate::cli::ZooKeeper;
 /// # Errors
 /// Blocked: one of them runs, brokers are in KRaft mode, ZooKeeper lacks something that the log has, or there is no
 /// longer a way back.
-pub async fn rollback(
+pub async fn roll_back(
     dir: &KafkaDir,
-    zookeeper: &ZooKeeper,
+    zookeeper: &ZooKeeperTarget,
     order: RollbackOrder,
-    reporter: &Reporter,
+    reporter: &ProgressReporter,
 ) -> std::result::Result<RollbackReport, Failure> {
     let log = dir.read(None).await?;
     if !order.dry_run {
-        let running = dir.running(&log.image).await;
+        let running = dir.find_running(&log.image).await;
         if !running.is_empty() {
             return Err(Failure::blocked("nothing was rolled back")
                 .whys(running)
                 .why("as long as one of Kafka's controllers runs, it takes the role again")
                 .next("stop all of them, then run the same command again at once, because no leaders are elected meanwhile"));
         }
-        nothing_is_lacking(dir, &log, zookeeper, reporter).await?;
+        check_nothing_is_lacking(dir, &log, zookeeper, reporter).await?;
     }
     let store = Arc::new(store(dir, &log.image, zookeeper));
-    let ports =
-        RollbackPorts { log: Arc::new(LogAtRest(log)), role: Arc::clone(&store) as _, keeper: Arc::new(NothingKept) };
-    rollback_for_others(ports, store, &dir.cluster_id, zookeeper.connector.describe(), order).await
+    let ports = RollbackPorts {
+        log: Arc::new(LogAtRest(log)),
+        role: Arc::clone(&store) as _,
+        keeper: Arc::new(DiscardingKeeper),
+    };
+    roll_back_for_others(ports, store, &dir.cluster_id, zookeeper.connector.describe(), order).await
 }
 
 /// Refuses if ZooKeeper lacks changes that Kafka's controllers have acknowledged, because these would be lost.
-async fn nothing_is_lacking(
+async fn check_nothing_is_lacking(
     dir: &KafkaDir,
     log: &LogOnDisk,
-    zookeeper: &ZooKeeper,
-    reporter: &Reporter,
+    zookeeper: &ZooKeeperTarget,
+    reporter: &ProgressReporter,
 ) -> std::result::Result<(), Failure> {
     if log.image.zk_migration_state() != ZkMigrationState::Migration {
         return Ok(());
     }
     let store = store(dir, &log.image, zookeeper);
-    let governance = metadata_core::give_back::ControllerRole::governance(&store).await.map_err(Failure::from)?;
+    let governance =
+        metadata_core::rollback::ControllerRole::read_active_controller(&store).await.map_err(Failure::from)?;
     // Once a broker is the controller, the two sides are expected to differ.
     if governance.controller.is_none_or(|(_, epoch)| epoch.is_none()) || !governance.marker {
         return Ok(());
     }
-    let showing = Showing { differences_max: 20, secrets: false };
-    let compared = Compared { store: &store, connector: zookeeper.connector.as_ref(), settings: &zookeeper.settings };
+    let showing = ComparisonDetail { differences_max: 20, secrets: false };
+    let compared =
+        ComparisonTarget { store: &store, connector: zookeeper.connector.as_ref(), settings: &zookeeper.settings };
     let at_end = compare(compared, &log.image, log.end.end_offset.0, showing, reporter).await?;
     if at_end.total.divergent == 0 {
         return Ok(());
@@ -80,15 +86,15 @@ async fn nothing_is_lacking(
 /// Writes nothing, because the directories belong to Kafka's controllers. If these are started again, they migrate
 /// again.
 #[derive(Debug)]
-struct NothingKept;
+struct DiscardingKeeper;
 
 #[async_trait]
-impl RollbackKeeper for NothingKept {
-    async fn progress(&self) -> Result<RollbackProgress> {
+impl RollbackKeeper for DiscardingKeeper {
+    async fn read_progress(&self) -> Result<RollbackProgress> {
         Ok(RollbackProgress::NotBegun)
     }
 
-    async fn begin(&self, _plan: &GiveBackPlan) -> Result<()> {
+    async fn begin(&self, _plan: &RollbackPlan) -> Result<()> {
         Ok(())
     }
 
@@ -96,7 +102,7 @@ impl RollbackKeeper for NothingKept {
         Ok(())
     }
 
-    async fn seal(&self, _plan: &GiveBackPlan) -> Result<()> {
+    async fn seal(&self, _plan: &RollbackPlan) -> Result<()> {
         Ok(())
     }
 }

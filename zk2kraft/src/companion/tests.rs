@@ -5,24 +5,24 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use controller::control::Reporter;
-use controller::failure::Exit;
-use controller::{Controller, ControllerOptions, DataDir, RollbackOrder, Showing, look_first};
+use controller::control::ProgressReporter;
+use controller::failure::ExitStatus;
+use controller::{ComparisonDetail, Controller, ControllerOptions, DataDir, RollbackOrder, look_first};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
-use store_zk::backup::Backup;
+use store_zk::backup::ZkBackup;
 use store_zk::client::{ZkConnector, ZkOp};
 use store_zk::fake::FakeZooKeeper;
-use store_zk::znode::marker::Marker;
+use store_zk::znode::marker::MigrationMarker;
 use store_zk::znode::path;
 
 use super::*;
-use crate::backup::in_memory;
-use crate::cli::{ZooKeeper, ZooKeeperArgs};
-use crate::rehearse::{Candidate, in_step};
+use crate::backup::load_in_memory;
+use crate::cli::{ZooKeeperArgs, ZooKeeperTarget};
+use crate::rehearse::{ControllerCandidate, wait_until_in_step};
 
 const CAPTURED: &str = "store-zk/testdata/captured/kafka-3.9.2.jsonl";
-const SHOWING: Showing = Showing { differences_max: 10, secrets: false };
+const SHOWING: ComparisonDetail = ComparisonDetail { differences_max: 10, secrets: false };
 
 fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
@@ -45,14 +45,14 @@ mod on_files {
     async fn a_directory_of_kafkas_controller_is_told_from_ours_and_from_a_brokers() {
         let folder = tempfile::tempdir().unwrap();
         let captured = repository().join("store-kraft/testdata/captured/3.9.2-static");
-        let voter = KafkaDir::at;
+        let voter = KafkaDir::open;
         let properties = |id: i32| format!("version=1\ncluster.id=a-cluster\nnode.id={id}\n");
         let quorum = store_kraft::log::FoundQuorumState::read(&captured.join("quorum-state")).unwrap();
         let controller = folder.path().join("controller");
         directory(&captured, &properties(quorum.voters[0].0), &controller);
         let dir = voter(&controller).unwrap().unwrap();
         let report = CompanionReport::read(&dir, None).await.unwrap();
-        assert_eq!((report.standing.stage, report.running), (Stage::NotMigrating, false));
+        assert_eq!((report.standing.stage, report.running), (CompanionStage::NotMigrating, false));
         assert!(report.topics > 0);
 
         let broker = folder.path().join("broker");
@@ -66,34 +66,36 @@ mod on_files {
     #[tokio::test]
     async fn a_migration_by_kafkas_controllers_is_compared_and_taken_back() {
         let file = repository().join(CAPTURED);
-        let server = FakeZooKeeper::holding(&Backup::parse(&fs::read_to_string(&file).unwrap()).unwrap());
+        let server = FakeZooKeeper::holding(&ZkBackup::parse(&fs::read_to_string(&file).unwrap()).unwrap());
         let connector: Arc<dyn ZkConnector> = Arc::new(server.connector().as_superuser());
-        let settings = in_memory(&file, &ZooKeeperArgs::default()).unwrap().settings;
-        let zookeeper = ZooKeeper { settings: settings.clone(), connector: Arc::clone(&connector) };
+        let settings = load_in_memory(&file, &ZooKeeperArgs::default()).unwrap().settings;
+        let zookeeper = ZooKeeperTarget { settings: settings.clone(), connector: Arc::clone(&connector) };
         let seen = look_first(connector.as_ref()).await.unwrap();
-        let _candidate = Candidate::stand(*seen.alive_ids().first().unwrap(), connector.as_ref()).await.unwrap();
+        let _candidate =
+            ControllerCandidate::start_candidacy(*seen.alive_ids().first().unwrap(), connector.as_ref()).await.unwrap();
 
         let folder = tempfile::tempdir().unwrap();
         let ours = folder.path().join("ours");
         let version = MetadataVersion::LATEST_PRODUCTION;
-        let data_dir = DataDir::prepared(ours.clone(), NodeId(3000), seen.cluster_id.clone(), version).await.unwrap();
+        let data_dir =
+            DataDir::prepare_async(ours.clone(), NodeId(3000), seen.cluster_id.clone(), version).await.unwrap();
         let options = ControllerOptions { unserved_brokers: true, ..ControllerOptions::new(connector, settings) };
         let controller = Controller::start(options, data_dir).await.unwrap();
-        in_step(&controller).await.unwrap();
+        wait_until_in_step(&controller).await.unwrap();
         controller.stop().await.unwrap();
 
         let kafkas = folder.path().join("kafkas");
         let properties = fs::read_to_string(ours.join("meta.properties")).unwrap();
         directory(&ours.join("__cluster_metadata-0"), &properties, &kafkas);
-        let marker = Marker::decode(Some(&server.node(path::MIGRATION).unwrap().data)).unwrap();
-        let marker = Marker { chain: None, ..marker }.encode();
+        let marker = MigrationMarker::decode(Some(&server.node(path::MIGRATION).unwrap().data)).unwrap();
+        let marker = MigrationMarker { chain: None, ..marker }.encode();
         server.foreign(vec![ZkOp::set_data(path::MIGRATION, marker, None)]).unwrap();
 
-        let dir = KafkaDir::at(&kafkas).unwrap().unwrap();
+        let dir = KafkaDir::open(&kafkas).unwrap().unwrap();
         let report = CompanionReport::read(&dir, Some(&zookeeper)).await.unwrap();
-        assert_eq!(report.standing.stage, Stage::DualWrite, "{report:#?}");
+        assert_eq!(report.standing.stage, CompanionStage::DualWrite, "{report:#?}");
         assert_eq!(report.governed_by.as_deref(), Some("KRaft controller 3000"));
-        let (reporter, _reports) = Reporter::new();
+        let (reporter, _reports) = ProgressReporter::new();
         let compared = compare(&dir, &zookeeper, SHOWING, &reporter).await.unwrap();
         assert!(compared.total.compared > 100 && compared.total.divergent == 0, "{compared:#?}");
 
@@ -102,12 +104,12 @@ mod on_files {
         let topic = "/config/topics/audit-log";
         let before = server.node(topic).unwrap().data;
         server.foreign(vec![ZkOp::set_data(topic, "{}", None)]).unwrap();
-        let refused = rollback(&dir, &zookeeper, order, &reporter).await.unwrap_err();
-        assert_eq!(refused.exit(), Exit::Blocked);
+        let refused = roll_back(&dir, &zookeeper, order, &reporter).await.unwrap_err();
+        assert_eq!(refused.exit(), ExitStatus::Blocked);
         assert!(refused.reasons().iter().any(|reason| reason == topic), "{refused}");
         server.foreign(vec![ZkOp::set_data(topic, before, None)]).unwrap();
 
-        let done = rollback(&dir, &zookeeper, order, &reporter).await.unwrap();
+        let done = roll_back(&dir, &zookeeper, order, &reporter).await.unwrap();
         assert_eq!(
             (done.stage.name(), done.elected.is_some(), done.troubles.len()),
             ("MIGRATING", true, 0),

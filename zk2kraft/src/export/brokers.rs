@@ -21,7 +21,7 @@ pub struct BrokerLogs {
 
 /// A log directory, and what KRaft needs in it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Conversion {
+pub struct DirectoryConversion {
     /// The directory's path.
     pub dir: PathBuf,
     /// The id of its broker.
@@ -50,7 +50,7 @@ pub struct TopicIdToWrite {
 
 /// The result of the comparison.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct JudgedBrokers {
+pub struct CheckedBrokers {
     /// Why no broker must start on these directories.
     pub problems: Vec<String>,
     /// Notes for the operator.
@@ -62,20 +62,20 @@ pub struct JudgedBrokers {
     /// Replicas whose `partition.metadata` is missing, so that Kafka in KRaft mode would set them aside, and go on with empty ones.
     pub without_topic_id: Vec<TopicIdToWrite>,
     /// Every directory, with its conversion.
-    pub conversions: Vec<Conversion>,
+    pub conversions: Vec<DirectoryConversion>,
     /// The directory of each replica.
     pub places: BTreeMap<(TopicId, PartitionId, NodeId), DirectoryId>,
 }
 
 /// Compares log directories with the metadata.
-pub fn judge_brokers(brokers: &[BrokerLogs], image: &MetadataImage, cluster_id: &str) -> JudgedBrokers {
-    let mut judged = JudgedBrokers::default();
+pub fn check_brokers(brokers: &[BrokerLogs], image: &MetadataImage, cluster_id: &str) -> CheckedBrokers {
+    let mut judged = CheckedBrokers::default();
     let mut ids = BTreeMap::new();
     for broker in brokers {
         for dir in &broker.dirs {
-            judged.directory(broker, dir, cluster_id, image, &mut ids);
+            judged.check_directory(broker, dir, cluster_id, image, &mut ids);
         }
-        judged.missing_logs(broker, image);
+        judged.check_missing_logs(broker, image);
     }
     let named: BTreeSet<NodeId> = brokers.iter().map(|broker| broker.id).collect();
     let replicas = image.topics().all_partitions().flat_map(|(_, partition)| partition.replicas.iter().copied());
@@ -97,8 +97,8 @@ pub fn known_topic_ids(brokers: &[BrokerLogs]) -> BTreeMap<String, TopicId> {
     found.into_iter().filter_map(|(topic, ids)| Some((topic.to_owned(), only(ids)?))).collect()
 }
 
-impl JudgedBrokers {
-    fn directory(
+impl CheckedBrokers {
+    fn check_directory(
         &mut self,
         logs: &BrokerLogs,
         dir: &BrokerDir,
@@ -150,7 +150,7 @@ impl JudgedBrokers {
                 other.display()
             ));
         }
-        self.conversions.push(Conversion {
+        self.conversions.push(DirectoryConversion {
             dir: dir.path.clone(),
             broker,
             directory_id,
@@ -171,7 +171,7 @@ impl JudgedBrokers {
             if let (Some(in_log), Some(in_metadata)) = (replica.topic_id, known)
                 && in_log != in_metadata
             {
-                self.another_id(logs, replica, &format!("{path}/{name}"), (in_log, in_metadata), image);
+                self.check_other_id(logs, replica, &format!("{path}/{name}"), (in_log, in_metadata), image);
                 continue;
             }
             let Some(topic_id) = found else {
@@ -198,7 +198,7 @@ impl JudgedBrokers {
 
     /// Judges a log that has another topic id than the topic of that name: it is left from an earlier topic, or is this
     /// topic's only log.
-    fn another_id(
+    fn check_other_id(
         &mut self,
         logs: &BrokerLogs,
         replica: &ReplicaDir,
@@ -232,7 +232,7 @@ impl JudgedBrokers {
     }
 
     /// An in-sync replica without a log has lost its messages, or lies in a directory that was not named.
-    fn missing_logs(&mut self, broker: &BrokerLogs, image: &MetadataImage) {
+    fn check_missing_logs(&mut self, broker: &BrokerLogs, image: &MetadataImage) {
         for (key, partition) in image.topics().all_partitions() {
             if partition.isr.contains(&broker.id)
                 && !self.places.contains_key(&(key.topic_id, key.partition, broker.id))
@@ -310,8 +310,8 @@ mod tests {
         dir(path, vec![replica("t", 0, Some(TOPIC)), replica("t", 1, Some(TOPIC))])
     }
 
-    fn judge(dirs: Vec<BrokerDir>) -> JudgedBrokers {
-        judge_brokers(&[BrokerLogs { id: NodeId(1), dirs }], &image(), "ours")
+    fn judge(dirs: Vec<BrokerDir>) -> CheckedBrokers {
+        check_brokers(&[BrokerLogs { id: NodeId(1), dirs }], &image(), "ours")
     }
 
     #[test]

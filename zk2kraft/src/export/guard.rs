@@ -1,17 +1,17 @@
 //! Checks that the cluster of a ZooKeeper is stopped, and that no migration of it is under way.
 
-use checks::{ControllerRole, Facts, MarkerState, MigrationTraces, Stage, check};
+use checks::{CheckStage, ClusterFacts, ControllerRoleHolder, MarkerState, MigrationTraces, check};
 use controller::failure::Failure;
 use controller::{ClusterSummary, look_first};
 use metadata_core::id::{NodeId, Offset, TimestampMs};
 use store_zk::client::{NodeData, ReadOutcome, ZkCode, ZkConnector, ZkError, ZkRead, ZkSession};
 use store_zk::znode::controller::ControllerZnode;
-use store_zk::znode::marker::Marker;
+use store_zk::znode::marker::MigrationMarker;
 use store_zk::znode::path;
 
 /// A cluster as its ZooKeeper shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Stopped {
+pub struct StoppedCluster {
     /// The first look: the cluster's id, its ZooKeeper's address, and so on.
     pub seen: ClusterSummary,
     /// When a broker last became the controller. It is used as the time of the exported records, because it doesn't
@@ -27,29 +27,29 @@ pub struct Stopped {
 ///
 /// # Errors
 /// As [`look_first`], and when ZooKeeper refuses a read.
-pub async fn look(connector: &dyn ZkConnector) -> Result<Stopped, Failure> {
+pub async fn check_stopped(connector: &dyn ZkConnector) -> Result<StoppedCluster, Failure> {
     let seen = look_first(connector).await?;
-    let nodes = nodes(connector).await?;
-    let (mut reasons, notes) = judge(&seen.alive, &nodes);
-    let mut facts = Facts::default();
+    let nodes = read_activity_znodes(connector).await?;
+    let (mut reasons, notes) = assess(&seen.alive, &nodes);
+    let mut facts = ClusterFacts::default();
     facts.zookeeper.ownerless.clone_from(&seen.ownerless);
-    reasons.extend(check(Stage::Launch, &facts).iter().map(|it| format!("{} {}", it.subject, it.sentence())));
+    reasons.extend(check(CheckStage::Launch, &facts).iter().map(|it| format!("{} {}", it.subject, it.sentence())));
     let time = nodes.epoch.map_or(TimestampMs(0), |epoch| TimestampMs(epoch.stat.mtime_ms));
-    Ok(Stopped { seen, time, reasons, notes })
+    Ok(StoppedCluster { seen, time, reasons, notes })
 }
 
-fn read_traces(nodes: &Nodes) -> MigrationTraces {
+fn read_traces(nodes: &ActivityZnodes) -> MigrationTraces {
     let role = nodes.controller.as_ref().map(|node| {
         let controller = ControllerZnode::decode(&node.data);
         let id = controller.as_ref().map_or(NodeId::NONE, |controller| controller.id);
         match controller {
-            Ok(controller) if controller.is_kraft() => ControllerRole::KRaft(id),
-            _ if node.stat.ephemeral_owner == 0 => ControllerRole::Orphaned(id),
-            _ => ControllerRole::Broker(id),
+            Ok(controller) if controller.is_kraft() => ControllerRoleHolder::KRaft(id),
+            _ if node.stat.ephemeral_owner == 0 => ControllerRoleHolder::Orphaned(id),
+            _ => ControllerRoleHolder::Broker(id),
         }
     });
     let marker = nodes.marker.as_ref().filter(|node| !node.data.is_empty());
-    let marker = match marker.map(|node| Marker::decode(Some(&node.data))) {
+    let marker = match marker.map(|node| MigrationMarker::decode(Some(&node.data))) {
         None => MarkerState::None,
         Some(Err(reason)) => MarkerState::Unreadable(reason.to_string()),
         Some(Ok(marker)) if marker.copy_is_complete() => {
@@ -64,11 +64,11 @@ fn read_traces(nodes: &Nodes) -> MigrationTraces {
 ///
 /// # Errors
 /// ZooKeeper is out of reach, or refuses a read.
-pub async fn at_work(connector: &dyn ZkConnector) -> Result<MigrationTraces, Failure> {
-    nodes(connector).await.map(|nodes| read_traces(&nodes))
+pub async fn check_no_migration(connector: &dyn ZkConnector) -> Result<MigrationTraces, Failure> {
+    read_activity_znodes(connector).await.map(|nodes| read_traces(&nodes))
 }
 
-async fn nodes(connector: &dyn ZkConnector) -> Result<Nodes, Failure> {
+async fn read_activity_znodes(connector: &dyn ZkConnector) -> Result<ActivityZnodes, Failure> {
     let session = connector.connect().await?;
     let read = read(session.as_ref()).await;
     if let Err(error) = session.close().await {
@@ -79,13 +79,13 @@ async fn nodes(connector: &dyn ZkConnector) -> Result<Nodes, Failure> {
 
 /// The znodes that show whether a cluster or a migration is active.
 #[derive(Debug, Default)]
-struct Nodes {
+struct ActivityZnodes {
     controller: Option<NodeData>,
     marker: Option<NodeData>,
     epoch: Option<NodeData>,
 }
 
-async fn read(session: &dyn ZkSession) -> Result<Nodes, ZkError> {
+async fn read(session: &dyn ZkSession) -> Result<ActivityZnodes, ZkError> {
     let paths = [path::CONTROLLER, path::MIGRATION, path::CONTROLLER_EPOCH];
     let outcomes = session.multi_read(paths.iter().map(|path| ZkRead::Data((*path).to_owned())).collect()).await?;
     let mut found = Vec::new();
@@ -98,11 +98,11 @@ async fn read(session: &dyn ZkSession) -> Result<Nodes, ZkError> {
     }
     let mut found = found.into_iter();
     let mut next = || found.next().flatten();
-    Ok(Nodes { controller: next(), marker: next(), epoch: next() })
+    Ok(ActivityZnodes { controller: next(), marker: next(), epoch: next() })
 }
 
 /// Every reason against an export, and what is worth knowing.
-fn judge(alive: &[String], nodes: &Nodes) -> (Vec<String>, Vec<String>) {
+fn assess(alive: &[String], nodes: &ActivityZnodes) -> (Vec<String>, Vec<String>) {
     let mut reasons: Vec<String> =
         alive.iter().map(|id| format!("broker {id} is alive in {}: stop it", path::BROKER_IDS)).collect();
     let mut notes = Vec::new();
@@ -129,18 +129,18 @@ fn judge(alive: &[String], nodes: &Nodes) -> (Vec<String>, Vec<String>) {
     (reasons, notes)
 }
 
-fn controller_reason(role: &ControllerRole) -> String {
+fn controller_reason(role: &ControllerRoleHolder) -> String {
     let place = path::CONTROLLER;
     match role {
-        ControllerRole::KRaft(id) => format!(
+        ControllerRoleHolder::KRaft(id) => format!(
             "KRaft controller {id} has the controller role ({place}): a migration is under way; finish it, or roll it back"
         ),
-        ControllerRole::Orphaned(id) => {
+        ControllerRoleHolder::Orphaned(id) => {
             format!(
                 "{place} names {id} and belongs to no session, so no broker created it: find out what did, then delete it"
             )
         }
-        ControllerRole::Broker(id) => format!(
+        ControllerRoleHolder::Broker(id) => format!(
             "broker {id} is the controller ({place}): stop it, or wait until its session has expired if it was killed"
         ),
     }
@@ -176,9 +176,9 @@ mod tests {
     #[tokio::test]
     async fn a_stopped_cluster_has_nothing_against_it() {
         let zookeeper = cluster();
-        let stopped = look(&zookeeper.connector()).await.unwrap();
+        let stopped = check_stopped(&zookeeper.connector()).await.unwrap();
         assert_eq!((stopped.reasons, stopped.notes), (Vec::new(), Vec::new()));
-        assert_eq!(stopped.time, look(&zookeeper.connector()).await.unwrap().time);
+        assert_eq!(stopped.time, check_stopped(&zookeeper.connector()).await.unwrap().time);
     }
 
     /// Each by itself, and all at once.
@@ -203,7 +203,7 @@ mod tests {
         for (path, data, reason, note) in rows {
             let zookeeper = cluster();
             make(&zookeeper, &[(path, data)]);
-            let stopped = look(&zookeeper.connector()).await.unwrap();
+            let stopped = check_stopped(&zookeeper.connector()).await.unwrap();
             for (found, expected) in [(&stopped.reasons, reason), (&stopped.notes, note)] {
                 assert_eq!(found.len(), usize::from(expected.is_some()), "{path} {found:?}");
                 assert!(expected.is_none_or(|part| found[0].contains(part)), "{path} {found:?}");
@@ -211,7 +211,7 @@ mod tests {
         }
         let zookeeper = cluster();
         make(&zookeeper, &[("/brokers/ids/1", "{}"), ("/controller", broker), ("/migration", &copied)]);
-        assert_eq!(look(&zookeeper.connector()).await.unwrap().reasons.len(), 3);
+        assert_eq!(check_stopped(&zookeeper.connector()).await.unwrap().reasons.len(), 3);
     }
 
     #[test]
@@ -230,11 +230,14 @@ mod tests {
             };
             Some(NodeData { data: data.to_owned().into(), stat })
         };
-        let nodes = Nodes { marker: node("", 0), epoch: node("7", 0), ..Nodes::default() };
-        assert_eq!(judge(&[], &nodes), (Vec::new(), Vec::new()));
-        let nodes =
-            Nodes { controller: node(r#"{"version":1,"brokerid":4}"#, 77), epoch: node("7", 0), ..Nodes::default() };
-        let (reasons, _) = judge(&["1".to_owned(), "odd".to_owned()], &nodes);
+        let nodes = ActivityZnodes { marker: node("", 0), epoch: node("7", 0), ..ActivityZnodes::default() };
+        assert_eq!(assess(&[], &nodes), (Vec::new(), Vec::new()));
+        let nodes = ActivityZnodes {
+            controller: node(r#"{"version":1,"brokerid":4}"#, 77),
+            epoch: node("7", 0),
+            ..ActivityZnodes::default()
+        };
+        let (reasons, _) = assess(&["1".to_owned(), "odd".to_owned()], &nodes);
         for (reason, part) in
             reasons.iter().zip(["broker 1 is alive", "broker odd is alive", "broker 4 is the controller"])
         {

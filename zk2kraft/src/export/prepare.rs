@@ -17,7 +17,7 @@ pub const LOWEST: MetadataVersion = MetadataVersion::V3_3_IV3;
 
 /// The metadata to export.
 #[derive(Debug, Clone)]
-pub struct Prepared {
+pub struct ExportMetadata {
     /// All metadata, at the position after its own records.
     pub image: MetadataImage,
     /// Configs that are not exported as they are.
@@ -59,7 +59,7 @@ pub fn prepare(
     version: MetadataVersion,
     time: TimestampMs,
     absent: &BTreeSet<NodeId>,
-) -> Result<Prepared, ReplayError> {
+) -> Result<ExportMetadata, ReplayError> {
     let mut configured: BTreeMap<(i8, String), BTreeSet<String>> = BTreeMap::new();
     for record in &records {
         if let MetadataRecord::Config(config) = &record.record {
@@ -95,7 +95,7 @@ pub fn prepare(
             other => delta.replay(&other)?,
         }
     }
-    Ok(Prepared { image: positioned(delta, time), config_changes })
+    Ok(ExportMetadata { image: positioned(delta, time), config_changes })
 }
 
 /// The in-sync replicas as they are exported.
@@ -172,13 +172,13 @@ mod tests {
         ]
     }
 
-    fn prepared(version: MetadataVersion) -> Prepared {
+    fn prepared(version: MetadataVersion) -> ExportMetadata {
         prepare(records(), version, TIME, &BTreeSet::new()).unwrap()
     }
 
     #[test]
     fn nobody_leads_and_everything_else_stays() {
-        let Prepared { image, config_changes } = prepared(MetadataVersion::V3_9_IV0);
+        let ExportMetadata { image, config_changes } = prepared(MetadataVersion::V3_9_IV0);
         let (_, partition) = image.topics().all_partitions().next().unwrap();
         assert_eq!((partition.leader, partition.leader_epoch.0, partition.isr.len()), (None, 5, 2));
         assert_eq!(image.zk_migration_state(), ZkMigrationState::PostMigration);

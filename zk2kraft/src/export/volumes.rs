@@ -15,7 +15,7 @@ use store_kraft::log::{
 };
 use store_zk::import::derived_topic_id;
 
-use super::{BrokerLogs, Conversion, JudgedBrokers, TopicIdToWrite};
+use super::{BrokerLogs, CheckedBrokers, DirectoryConversion, TopicIdToWrite};
 
 /// A change of one log directory. Each can be repeated.
 #[derive(Debug, Clone, Copy)]
@@ -24,7 +24,7 @@ pub(crate) enum VolumeStep<'a> {
     WriteTopicId(&'a TopicIdToWrite),
     WriteMetadataLog(&'a Path, &'a MetadataImage),
     /// With the cluster's id.
-    ConvertMetaProperties(&'a Conversion, &'a str),
+    ConvertMetaProperties(&'a DirectoryConversion, &'a str),
     RemoveMetadataLog(&'a Path),
     /// With the cluster's id, from which the export has derived them.
     RemoveDerivedTopicIds(&'a BrokerDir, &'a str),
@@ -57,7 +57,7 @@ pub(crate) fn find_metadata_dirs(brokers: &[BrokerLogs], is_voter: impl Fn(NodeI
 
 /// An earlier export is undone first, because the old release may have changed the metadata since.
 pub(crate) fn list_conversion_steps<'a>(
-    judged: &'a JudgedBrokers,
+    judged: &'a CheckedBrokers,
     metadata_dirs: &'a [PathBuf],
     image: &'a MetadataImage,
     cluster_id: &'a str,

@@ -3,21 +3,21 @@
 //! - [`members_in`] finds the data directories of several on this machine, and [`FleetView`] has what they report at their sockets.
 //! - [`ControllersArgs`] finds the one that leads, on this machine or on others.
 
-mod agree;
-mod place;
-mod reach;
+mod client;
+mod directories;
+mod log_comparison;
 mod takeover;
 mod view;
 
 use std::path::Path;
 use std::time::Duration;
 
-use controller::control::{Request, ask};
+use controller::control::{ControlRequest, ask};
 use tokio::time::timeout;
 
-pub use self::agree::{Agreement, logs_agree};
-pub use self::place::{FleetMember, data_dir, leader_dir, look_in, members_in};
-pub use self::reach::{Asked, Controllers, ControllersArgs, Place};
+pub use self::client::{ControllerClient, ControllerTarget, ControllersArgs, RequestOutcome};
+pub use self::directories::{FleetMember, data_dir, find_leader_dir, look_in, members_in};
+pub use self::log_comparison::{LogAgreement, compare_logs};
 pub(crate) use self::takeover::describe_warnings;
 pub use self::view::{FleetView, MemberView};
 
@@ -26,7 +26,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 
 /// Asks the controller of a data directory for its status.
 pub async fn look_at(data_dir: &Path) -> MemberView {
-    match timeout(ANSWER_WITHIN, ask(data_dir, &Request::Status, |_| {})).await {
+    match timeout(ANSWER_WITHIN, ask(data_dir, &ControlRequest::Status, |_| {})).await {
         Ok(Ok(Some(status))) => MemberView::Answers(Box::new(status)),
         Ok(Ok(None)) => MemberView::Silent("it is starting or stopping".to_owned()),
         Ok(Err(failure)) => MemberView::Silent(failure.to_string()),

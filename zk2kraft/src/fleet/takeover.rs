@@ -2,32 +2,32 @@
 
 use std::time::Duration;
 
-use controller::control::Request;
-use controller::failure::{Exit, Failure};
+use controller::control::ControlRequest;
+use controller::failure::{ExitStatus, Failure};
 use controller::{GoReport, HealthReport};
 use tokio::time::{Instant, sleep};
 
-use super::{ControllersArgs, Place};
+use super::{ControllerTarget, ControllersArgs};
 
 /// How long an election may take.
 const ELECTED_WITHIN: Duration = Duration::from_secs(30);
 
 impl ControllersArgs {
-    /// Sends [`Request::Go`] or [`Request::CheckGo`].
+    /// Sends [`ControlRequest::Go`] or [`ControlRequest::CheckGo`].
     ///
     /// # Errors
     /// No controller leads, or the leader's own failure.
-    pub(crate) async fn go(&self, request: &Request) -> Result<GoReport, Failure> {
-        let mut leader = match self.leader().await {
+    pub(crate) async fn go(&self, request: &ControlRequest) -> Result<GoReport, Failure> {
+        let mut leader = match self.find_leader().await {
             // An election may be under way.
-            Err(none) if none.exit() == Exit::Blocked => next_leader(self, None).await.ok_or(none)?,
+            Err(none) if none.exit() == ExitStatus::Blocked => wait_for_next_leader(self, None).await.ok_or(none)?,
             leader => leader?,
         };
         loop {
             let answer = leader.ask::<GoReport>(request).await;
             // The next leader continues by itself, and has the result. A refusal is a result, too.
-            let unanswered = matches!(&answer, Err(failure) if failure.exit() != Exit::Blocked);
-            let next = if unanswered { next_leader(self, Some(&leader)).await } else { None };
+            let unanswered = matches!(&answer, Err(failure) if failure.exit() != ExitStatus::Blocked);
+            let next = if unanswered { wait_for_next_leader(self, Some(&leader)).await } else { None };
             match (answer, next) {
                 (Err(_), Some(next)) => leader = next,
                 (answer, _) => return answer,
@@ -59,13 +59,16 @@ pub(crate) fn describe_warnings(report: &GoReport) -> impl Iterator<Item = Strin
 }
 
 /// The leader, if one other than `before` is elected in time.
-async fn next_leader(controllers: &ControllersArgs, before: Option<&Place>) -> Option<Place> {
+async fn wait_for_next_leader(
+    controllers: &ControllersArgs,
+    before: Option<&ControllerTarget>,
+) -> Option<ControllerTarget> {
     let deadline = Instant::now() + ELECTED_WITHIN;
     while Instant::now() < deadline {
-        match controllers.leader().await {
+        match controllers.find_leader().await {
             Ok(leader) if Some(&leader) != before => return Some(leader),
             // It is still the leader, and has already answered.
-            Ok(leader) if leader.ask::<HealthReport>(&Request::Health).await.is_ok() => return None,
+            Ok(leader) if leader.ask::<HealthReport>(&ControlRequest::Health).await.is_ok() => return None,
             _ => sleep(Duration::from_secs(1)).await,
         }
     }

@@ -59,7 +59,7 @@ impl FleetView {
     /// The leader, once it dual-writes and ZooKeeper lacks nothing.
     pub fn dual_writer(&self) -> Option<(NodeId, &StatusReport)> {
         self.leader().filter(|(_, status)| {
-            status.driver_state == Some(migration::State::DualWrite) && status.lag_records == Some(0)
+            status.driver_state == Some(migration::DriverState::DualWrite) && status.lag_records == Some(0)
         })
     }
 

@@ -22,9 +22,9 @@ use super::inspection::{add_report, ask_kafka, describe_failure, load_classes, t
 use super::log_listing::read_log_directory;
 use super::old_release::build_agent;
 use crate::agent::JAR;
-use crate::machine::{Machine, Script, ScriptOutput, encode, is_plain};
-use crate::restart::disks::{Disks, describe_leftover_log, has_migration_settings};
-use crate::setup::{BrokerMachine, FILE_NAME, MigrationFile, Placeholders};
+use crate::machine::{RemoteMachine, ScriptOutput, ShellScript, encode, is_plain};
+use crate::restart::disks::{BrokerDisks, describe_leftover_log, has_migration_settings};
+use crate::setup::{BrokerMachine, CommandPlaceholders, FILE_NAME, MigrationFile};
 
 pub(super) const FUNCTIONS: &str = include_str!("broker.sh");
 
@@ -63,7 +63,7 @@ impl<'a> BrokerHost<'a> {
         })?;
         let elsewhere = format!("if it is not on {host}, correct its line under [brokers.hosts] in {FILE_NAME}");
         let path = file.brokers.config.replace("{id}", &id.to_string());
-        let reading = async { BrokerMachine::read(Machine::new(&file.reach, host)?, Some(&path)).await };
+        let reading = async { BrokerMachine::read(RemoteMachine::new(&file.reach, host)?, Some(&path)).await };
         let found = reading.await.map_err(|failure| failure.next(elsewhere.clone()))?;
         if let Some(other) = found.config.id().filter(|other| *other != id) {
             let failure = Failure::failed(format!("{host}:{path} is the file of broker {other}"));
@@ -165,9 +165,9 @@ impl<'a> BrokerHost<'a> {
         own.or_else(|| self.log_dirs().into_iter().next()).unwrap_or_default().join(PARTITION_DIR)
     }
 
-    pub(super) fn script(&self) -> Script {
+    pub(super) fn script(&self) -> ShellScript {
         let service = self.service().unwrap_or_default();
-        Script::new(FUNCTIONS)
+        ShellScript::new(FUNCTIONS)
             .with("config", &self.found.config_path)
             .with("release", &self.file.brokers.release)
             .with("agent", self.file.brokers.agent_of(self.id).unwrap_or_default())
@@ -178,8 +178,8 @@ impl<'a> BrokerHost<'a> {
     }
 
     /// With the commands that stop the broker, and start it: by `start`, or else by systemd.
-    pub(super) fn script_with_commands(&self, start: Option<&String>) -> Script {
-        let values = Placeholders { file: self.file, id: self.id, config: &self.found.config_path };
+    pub(super) fn script_with_commands(&self, start: Option<&String>) -> ShellScript {
+        let values = CommandPlaceholders { file: self.file, id: self.id, config: &self.found.config_path };
         let service = self.service().unwrap_or_default();
         let stop = self.file.commands.stop_broker.as_ref();
         let agent = self.file.brokers.agent_of(self.id).filter(|_| self.needs_agent);
@@ -254,10 +254,10 @@ impl<'a> BrokerHost<'a> {
         // Without the release's tools nothing can be read, and that has its own finding.
         let has_tools =
             !facts.faults.iter().any(|it| matches!(it, MachineFault::NoRelease | MachineFault::ReleaseDoesNotRun(_)));
-        facts.faults.extend(self.judge_agent(&output).filter(|_| self.needs_agent && has_tools));
+        facts.faults.extend(self.check_agent(&output).filter(|_| self.needs_agent && has_tools));
         facts.requests = (runs_on_zookeeper && has_tools).then(|| BrokerCounters::of(&output).map(|it| it.requests));
         let is_4 = facts.release.as_ref().is_some_and(|it| it.parse().is_ok_and(KafkaRelease::is_4));
-        facts.faults.extend(new.into_iter().flat_map(|new| self.judge_command_line(new, is_4)));
+        facts.faults.extend(new.into_iter().flat_map(|new| self.check_command_line(new, is_4)));
         let mut listed = Vec::new();
         for (number, dir) in dirs.iter().enumerate() {
             match read_log_directory(&output, number, dir) {
@@ -270,8 +270,9 @@ impl<'a> BrokerHost<'a> {
         let is_converted = self.config().get("process.roles").is_some();
         let leftover =
             logs.iter().enumerate().filter(|(number, _)| !is_converted && is_leftover(format!("records-{number}")));
-        let troubles =
-            leftover.map(|(_, log)| describe_leftover_log(log, is_migrating)).chain(Disks::of(&listed).to_prepare());
+        let troubles = leftover
+            .map(|(_, log)| describe_leftover_log(log, is_migrating))
+            .chain(BrokerDisks::of(&listed).to_prepare());
         facts.faults.extend(troubles.map(|(cause, remedy)| MachineFault::LogDirectory { cause, remedy }));
         facts.faults.extend(self.find_other_owner(&listed));
         (facts, listed)
@@ -307,7 +308,7 @@ impl<'a> BrokerHost<'a> {
     }
 
     /// The command line stays as it is.
-    fn judge_command_line(&self, new: &Properties, is_4: bool) -> Vec<MachineFault> {
+    fn check_command_line(&self, new: &Properties, is_4: bool) -> Vec<MachineFault> {
         let Some(process) = &self.found.process else { return Vec::new() };
         let overridden = process.overrides.iter().filter(|(key, value)| new.get(key) != Some(value.as_str()));
         // The service may have been changed since the broker was started.
@@ -448,12 +449,12 @@ mod on_files {
         let variables = [("RACK", "it's $(a) \"b\""), ("CLASSPATH", "/plugins/*:/old/bin/../libs/a.jar")];
         let broker =
             tokio::process::Command::new("sleep").arg("60").envs(variables).kill_on_drop(true).spawn().unwrap();
-        let script = Script::new(FUNCTIONS)
+        let script = ShellScript::new(FUNCTIONS)
             .with("release", folder.path())
             .with("pid", broker.id().unwrap().to_string())
             .then(shell_command!("service= user=$(id -un); find_java; pass_variable RACK; pass_variable OTHER"))
             .then(ask_kafka(&Properties::new()));
-        let output = Machine::new("env", "b1").unwrap().run(&script).await.unwrap();
+        let output = RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
         assert_eq!(output.text("kafka"), format!("{}|/plugins/*", variables[0].1));
         assert!(output.has("unset-OTHER") && !output.has("unset-RACK"));
     }
@@ -465,8 +466,8 @@ mod on_files {
         {
             let folder = tempfile::tempdir().unwrap();
             fs::create_dir(folder.path().join(replica)).unwrap();
-            let script = Script::new(FUNCTIONS).with("agent", folder.path().join(agent));
-            let ran = Machine::new("env", "b1")
+            let script = ShellScript::new(FUNCTIONS).with("agent", folder.path().join(agent));
+            let ran = RemoteMachine::new("env", "b1")
                 .unwrap()
                 .run(&script.then(shell_command!("refuse_strays {}", folder.path())))
                 .await;
@@ -488,7 +489,7 @@ mod on_files {
             for file in [&config, &id, &folder.path().join("meta.properties")] {
                 fs::write(file, "old").unwrap();
             }
-            let script = Script::new(FUNCTIONS)
+            let script = ShellScript::new(FUNCTIONS)
                 .with("config", &config)
                 .with("log_dir", folder.path())
                 .with("stop", format!("{stop} {}", id.display()))
@@ -498,7 +499,7 @@ mod on_files {
                     encode(replicas),
                     folder.path()
                 ));
-            let ran = Machine::new("env", "b1").unwrap().run(&script).await;
+            let ran = RemoteMachine::new("env", "b1").unwrap().run(&script).await;
             assert_eq!(
                 (fs::read_to_string(config).unwrap().as_str(), ran.is_ok()),
                 (expected, expected == "new"),
@@ -514,11 +515,11 @@ mod on_files {
         fs::write(&config, "a=1").unwrap();
         fs::write(&copy, "outdated").unwrap();
         let is_begun_after = async |call: ShellCommand| {
-            let script = Script::new(FUNCTIONS)
+            let script = ShellScript::new(FUNCTIONS)
                 .with("config", &config)
                 .then(shell_command!("service= pid= stop=true start=true"));
             let script = script.then(call).then(shell_command!("read_service"));
-            Machine::new("env", "b1").unwrap().run(&script).await.unwrap().has("upgrade-begun")
+            RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap().has("upgrade-begun")
         };
         assert!(!is_begun_after(shell_command!("true")).await);
         for lines in ["b=2\n", ""] {
@@ -536,8 +537,8 @@ mod on_files {
             let [interim, last] = ["zy", "zz"].map(|name| folder.path().join(name));
             [&interim].into_iter().chain(is_overruled.then_some(&last)).for_each(|it| fs::write(it, "").unwrap());
             let call = shell_command!("systemctl() {{ true; }}; remove_interim_drop_in zy");
-            let script = Script::new(FUNCTIONS).with("drop_in", &last).then(call);
-            Machine::new("env", "b1").unwrap().run(&script).await.unwrap();
+            let script = ShellScript::new(FUNCTIONS).with("drop_in", &last).then(call);
+            RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
             assert_eq!((interim.exists(), last.exists()), (!is_overruled, is_overruled));
         }
     }
@@ -560,8 +561,8 @@ mod on_files {
             disks[0],
             disks[1]
         );
-        let script = Script::new(FUNCTIONS).with("config", folder.path().join("file")).then(call);
-        Machine::new("env", "b1").unwrap().run(&script).await.unwrap();
+        let script = ShellScript::new(FUNCTIONS).with("config", folder.path().join("file")).then(call);
+        RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
         assert_eq!(
             disks.map(|it| fs::read_to_string(it.join("meta.properties")).unwrap()),
             ["broker.id=1\nversion=0\n"; 2]
@@ -585,9 +586,9 @@ mod on_files {
                 fs::write(log.join("partition.metadata"), format!("version: 0\ntopic_id: {id}")).unwrap()
             });
             let call = shell_command!("service= agent= stop=true start=true; return_to_zookeeper_mode {}", log);
-            Machine::new("env", "b1")
+            RemoteMachine::new("env", "b1")
                 .unwrap()
-                .run(&Script::new(FUNCTIONS).with("config", &config).then(call))
+                .run(&ShellScript::new(FUNCTIONS).with("config", &config).then(call))
                 .await
                 .unwrap();
             assert_eq!(log.exists(), is_kept, "{id:?}");

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use checks::{Facts, MachineFacts, MachineFault, Severity, Stage, check};
-use controller::control::Request;
+use checks::{CheckStage, ClusterFacts, MachineFacts, MachineFault, Severity, check};
+use controller::control::ControlRequest;
 use controller::failure::{Failure, refuse};
-use controller::hand_over::{HandedOver, KafkaRelease};
-use controller::{Seal, StatusReport};
+use controller::hand_over::{HandOverRecord, KafkaRelease};
+use controller::{RollbackSeal, StatusReport};
 use kafka_config::Properties;
 use kafka_config::kraft_mode::list_plugins;
 use metadata_core::foreign_text::ShellCommand;
@@ -22,10 +22,10 @@ use tokio::time::timeout;
 use super::inspection::{add_report, ask_kafka, describe_failure, load_classes, try_ports};
 use super::plugin_trial::{PluginTrial, find_broken_plugin};
 use super::units::{controller_unit, kafka_service, kafka_unit};
-use crate::fleet::Place;
-use crate::machine::{Machine, Script, ScriptOutput, encode, read_release};
-use crate::restart::judge_storage_tool;
-use crate::setup::{FILE_NAME, MigrationFile, Placeholders};
+use crate::fleet::ControllerTarget;
+use crate::machine::{RemoteMachine, ScriptOutput, ShellScript, encode, read_release};
+use crate::restart::parse_storage_tool_output;
+use crate::setup::{CommandPlaceholders, FILE_NAME, MigrationFile};
 use crate::wording::failure_of_object;
 
 const FUNCTIONS: &str = include_str!("controller.sh");
@@ -78,13 +78,15 @@ impl DataDirState {
         let json = |name| output.bytes(name).unwrap_or_default();
         let has_led = || {
             let (given, now) = (
-                serde_json::from_slice::<HandedOver>(json("hand-over")).ok()?,
+                serde_json::from_slice::<HandOverRecord>(json("hand-over")).ok()?,
                 FoundQuorumState::parse(&output.text("quorum-state")).ok()?,
             );
             Some(now.leader.is_some() && now.leader_epoch.0 > given.epoch)
         };
         match (output.has("raft"), output.has("raft-set-aside"), output.has("kafka-file")) {
-            _ if serde_json::from_slice::<Seal>(json("rollback")).is_ok_and(|seal| seal.is_done()) => Self::RolledBack,
+            _ if serde_json::from_slice::<RollbackSeal>(json("rollback")).is_ok_and(|seal| seal.is_done()) => {
+                Self::RolledBack
+            }
             (true, ..) => Self::Ours,
             (false, true, false) => Self::HandedOver,
             (false, _, true) if !output.has("kafka-runs") => Self::KafkaStopped,
@@ -117,16 +119,16 @@ pub(crate) struct ControllerState {
 pub(crate) struct ControllerHost<'a> {
     file: &'a MigrationFile,
     pub(crate) id: NodeId,
-    machine: Machine,
+    machine: RemoteMachine,
 }
 
 impl<'a> ControllerHost<'a> {
     /// # Errors
     /// The name of a machine can't be used.
-    pub(crate) fn all(file: &'a MigrationFile) -> Result<Vec<Self>, Failure> {
+    pub(crate) fn list_all(file: &'a MigrationFile) -> Result<Vec<Self>, Failure> {
         file.controllers
             .members()
-            .map(|(id, host)| Ok(Self { file, id, machine: Machine::new(&file.reach, host)? }))
+            .map(|(id, host)| Ok(Self { file, id, machine: RemoteMachine::new(&file.reach, host)? }))
             .collect()
     }
 
@@ -138,16 +140,16 @@ impl<'a> ControllerHost<'a> {
         self.file.commands.start_controller.is_none()
     }
 
-    fn script(&self) -> Script {
+    fn script(&self) -> ShellScript {
         let (Self { file, id, .. }, commands) = (self, &self.file.commands);
         let (service, kafka_service) = (controller_unit(file, *id).0, kafka_service(*id));
         let (own_file, kafka_file) = (file.controllers.own_file(*id), file.controllers.kafka_file(*id));
         let command = |own: &Option<String>, config, usual: String| {
-            own.as_ref().map_or(usual, |it| Placeholders { file, id: *id, config }.insert(it))
+            own.as_ref().map_or(usual, |it| CommandPlaceholders { file, id: *id, config }.insert(it))
         };
         let start = |service| format!("systemctl daemon-reload && systemctl enable --now {service}");
         let stop = format!("[ ! -f {UNITS}/{service} ] || systemctl disable --now {service}");
-        Script::new(FUNCTIONS)
+        ShellScript::new(FUNCTIONS)
             .with("id", id.0)
             .with("data", file.controllers.data_dir(*id))
             .with("program", &file.controllers.program)
@@ -167,8 +169,9 @@ impl<'a> ControllerHost<'a> {
     /// # Errors
     /// The machine can't be reached, or its data directory belongs to another cluster or controller.
     pub(crate) async fn read_state(&self) -> Result<ControllerState, Failure> {
-        let place = Place::of_member(self.file, self.id, self.host());
-        let (output, status) = tokio::join!(self.call(shell_command!("read_state")), place.ask(&Request::Status));
+        let place = ControllerTarget::of_member(self.file, self.id, self.host());
+        let (output, status) =
+            tokio::join!(self.call(shell_command!("read_state")), place.ask(&ControlRequest::Status));
         let (output, data_dir) = (output?, format!("{}:{}", self.host(), self.file.controllers.data_dir(self.id)));
         if let Some(meta) = output.bytes("meta").map(Properties::from_latin1).transpose()? {
             let cluster = meta.get("cluster.id").unwrap_or_default();
@@ -317,7 +320,7 @@ impl<'a> ControllerHost<'a> {
     /// Runs Kafka's controller alone for a moment, if its file has an authorizer or a principal builder that is not Kafka's own.
     async fn try_plugins(&self, kafkas: &Properties) -> Option<MachineFault> {
         let trial = PluginTrial::of(kafkas)?;
-        let fault = self.run_trial(&trial).await.map_or_else(Some, |output| trial.judge(&output));
+        let fault = self.run_trial(&trial).await.map_or_else(Some, |output| trial.assess_trial(&output));
         let Some(strangers) = trial.without_super_users().filter(|_| fault.is_none()) else { return fault };
         // This time the authorizer may refuse.
         self.run_trial(&PluginTrial::of(&strangers)?).await.map_or_else(Some, |output| find_broken_plugin(&output))
@@ -349,13 +352,13 @@ impl<'a> ControllerHost<'a> {
         let ask = shell_command!(
             "run_kafka_tool \"$user\" kafka-storage.sh \"$(base64 <\"$data/kafka.properties\")\" 'info --config'"
         );
-        match judge_storage_tool(&self.call(ask).await?.text("kafka")) {
+        match parse_storage_tool_output(&self.call(ask).await?.text("kafka")) {
             Ok(None) => {
                 // The rules of an authorizer may have changed since `check`.
                 let file = self.call(shell_command!("emit file <\"$data/kafka.properties\"")).await?;
                 let fault = self.try_plugins(&Properties::from_latin1(file.bytes("file").unwrap_or_default())?).await;
                 let machines = fault.into_iter().map(|it| MachineFacts::new(self.host(), None).with(it)).collect();
-                let mut found = check(Stage::Restart, &Facts { machines, ..Facts::default() });
+                let mut found = check(CheckStage::Restart, &ClusterFacts { machines, ..ClusterFacts::default() });
                 found.retain(|it| it.severity == Severity::Blocker);
                 refuse(&found, &format!("Kafka's controller would not work on {}", self.host()))
             }
@@ -523,7 +526,7 @@ mod on_files {
         ] {
             let root = tempfile::tempdir().unwrap();
             let file = plant(root.path(), files);
-            let host = ControllerHost::all(&file).unwrap().remove(0);
+            let host = ControllerHost::list_all(&file).unwrap().remove(0);
             let (program, config) = match (expected, files.contains(&aside)) {
                 (KafkaStopped, true) => ("editor", file.controllers.kafka_file(host.id)),
                 (KafkaStopped, false) => ("kafka.Kafka", "another".to_owned()),
@@ -547,7 +550,7 @@ mod on_files {
         ] {
             let root = tempfile::tempdir().unwrap();
             let file = plant(root.path(), &[("3000/meta.properties", meta)]);
-            assert_eq!(ControllerHost::all(&file).unwrap()[0].read_state().await.is_err(), is_refused, "{meta}");
+            assert_eq!(ControllerHost::list_all(&file).unwrap()[0].read_state().await.is_err(), is_refused, "{meta}");
         }
     }
 }

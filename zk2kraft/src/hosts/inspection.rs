@@ -11,7 +11,7 @@ use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
 use crate::machine::{ScriptOutput, encode, read_release};
-use crate::restart::judge_storage_tool;
+use crate::restart::parse_storage_tool_output;
 use crate::wording::FailureText as _;
 
 /// Has the release read a configuration, as `$user`.
@@ -71,7 +71,7 @@ pub(super) fn add_report(
     if !output.has("kafka") {
         return;
     }
-    match judge_storage_tool(&output.text("kafka")) {
+    match parse_storage_tool_output(&output.text("kafka")) {
         Ok(refusal) => facts.faults.extend(refusal.map(MachineFault::ConfigRefused)),
         Err(why) => return facts.faults.push(MachineFault::ReleaseDoesNotRun(why)),
     }

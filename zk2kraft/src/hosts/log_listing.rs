@@ -34,7 +34,7 @@ mod on_files {
     use metadata_core::shell_command;
 
     use super::*;
-    use crate::machine::{Machine, Script};
+    use crate::machine::{RemoteMachine, ShellScript};
 
     #[tokio::test]
     async fn a_listing_shows_the_same_as_a_look_on_that_machine() {
@@ -45,8 +45,9 @@ mod on_files {
         }
         fs::write(path.join("a-b-7/partition.metadata"), "version: 0\ntopic_id: px2T8tQaQtyku9b1moS7dQ").unwrap();
         fs::write(path.join("meta.properties"), "version=0\nbroker.id=1\ncluster.id=c\n").unwrap();
-        let script = Script::new(super::super::broker::FUNCTIONS).then(shell_command!("list_log_directory 0 {}", path));
-        let output = Machine::new("env", "b1").unwrap().run(&script).await.unwrap();
-        assert_eq!(read_log_directory(&output, 0, path), Ok(BrokerDir::look(path).unwrap()));
+        let script =
+            ShellScript::new(super::super::broker::FUNCTIONS).then(shell_command!("list_log_directory 0 {}", path));
+        let output = RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
+        assert_eq!(read_log_directory(&output, 0, path), Ok(BrokerDir::inspect(path).unwrap()));
     }
 }

@@ -29,7 +29,7 @@ pub(crate) struct ServiceCleanup {
 
 impl BrokerHost<'_> {
     /// Why the broker could not be started with the agent, by the output of a script that has called [`build_agent`].
-    pub(super) fn judge_agent(&self, output: &ScriptOutput) -> Option<MachineFault> {
+    pub(super) fn check_agent(&self, output: &ScriptOutput) -> Option<MachineFault> {
         let why = match &self.file.brokers.agent {
             None => format!("{FILE_NAME} does not allow it, because it lacks brokers.agent"),
             Some(_) if output.has("agent-built") => return None,

@@ -51,7 +51,7 @@ impl<'a> PluginTrial<'a> {
         Ok(shell_command!("try_kafka_controller {} {}", encode(file.text()), self.listener))
     }
 
-    pub(super) fn judge(&self, output: &ScriptOutput) -> Option<MachineFault> {
+    pub(super) fn assess_trial(&self, output: &ScriptOutput) -> Option<MachineFault> {
         let refusal = || MachineFault::PluginTrialFailed {
             user: self.login.login.clone().unwrap_or_else(|| "ANONYMOUS".to_owned()),
             why: find_reason(&output.text("errors")).to_owned(),

@@ -13,7 +13,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-pub(crate) use self::script::{Script, ScriptOutput, encode, read_release};
+pub(crate) use self::script::{ScriptOutput, ShellScript, encode, read_release};
 
 /// A login with ssh can be slow, and so can the start of Java.
 const DONE_WITHIN: Duration = Duration::from_secs(120);
@@ -38,13 +38,13 @@ pub(crate) fn detached_shell(command: &str) -> Command {
 
 /// A machine on which we are root.
 #[derive(Debug, Clone)]
-pub(crate) struct Machine {
+pub(crate) struct RemoteMachine {
     pub(crate) host: String,
     /// What runs a command there.
     reach: String,
 }
 
-impl Machine {
+impl RemoteMachine {
     /// # Errors
     /// A shell would not take `host` as one word.
     pub(crate) fn new(reach: &str, host: &str) -> Result<Self, Failure> {
@@ -58,7 +58,7 @@ impl Machine {
     ///
     /// # Errors
     /// The machine can't be reached, or the script fails or takes longer than two minutes.
-    pub(crate) async fn run(&self, script: &Script) -> Result<ScriptOutput, Failure> {
+    pub(crate) async fn run(&self, script: &ShellScript) -> Result<ScriptOutput, Failure> {
         let late = |_| self.unreachable(format!("it did not finish within {} s", DONE_WITHIN.as_secs()));
         timeout(DONE_WITHIN, self.feed(script, true)).await.map_err(late)?
     }
@@ -67,11 +67,11 @@ impl Machine {
     ///
     /// # Errors
     /// The machine can't be reached, or the script fails.
-    pub(crate) async fn run_to_end(&self, script: &Script) -> Result<ScriptOutput, Failure> {
+    pub(crate) async fn run_to_end(&self, script: &ShellScript) -> Result<ScriptOutput, Failure> {
         self.feed(script, false).await
     }
 
-    async fn feed(&self, script: &Script, may_be_stopped: bool) -> Result<ScriptOutput, Failure> {
+    async fn feed(&self, script: &ShellScript, may_be_stopped: bool) -> Result<ScriptOutput, Failure> {
         let running = async {
             let mut shell = detached_shell(&format!("{} sh", self.reach));
             shell.kill_on_drop(may_be_stopped).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -142,25 +142,28 @@ mod on_files {
 
     #[tokio::test]
     async fn a_greeting_is_ignored_and_a_failed_script_is_told_apart_from_a_failed_login() {
-        let script = Script::new("").then(shell_command!("decode {} | emit name", encode(b"a'\n\xff")));
-        let run = async |reach, script: &Script| Machine::new(reach, "b1").unwrap().run(script).await;
+        let script = ShellScript::new("").then(shell_command!("decode {} | emit name", encode(b"a'\n\xff")));
+        let run = async |reach, script: &ShellScript| RemoteMachine::new(reach, "b1").unwrap().run(script).await;
         let output = run("echo name Zm9yZ2Vk; env HOST={host}", &script).await.unwrap();
         assert_eq!(output.bytes("name"), Some(&b"a'\n\xff"[..]));
 
-        let failed = run("env", &Script::new("").then(shell_command!("fail no space"))).await.unwrap_err();
+        let failed = run("env", &ShellScript::new("").then(shell_command!("fail no space"))).await.unwrap_err();
         assert_eq!(failed.to_string(), "a command on b1 has failed: no space");
         let refused = run("echo denied >&2; false", &script).await.unwrap_err();
         assert_eq!(refused.to_string(), "b1 can't be reached: denied");
-        assert!(Machine::new("ssh {host}", "-oProxyCommand=x").is_err() && Machine::new("ssh {host}", "a;b").is_err());
+        assert!(
+            RemoteMachine::new("ssh {host}", "-oProxyCommand=x").is_err()
+                && RemoteMachine::new("ssh {host}", "a;b").is_err()
+        );
     }
 
     #[tokio::test]
     async fn nothing_of_a_script_runs_unless_all_of_it_has_arrived() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("touched");
-        let script = Script::new("").then(shell_command!("touch {}", file)).then(shell_command!("true"));
+        let script = ShellScript::new("").then(shell_command!("touch {}", file)).then(shell_command!("true"));
         for (missing, has_run) in [(13, false), (20, false), (0, true)] {
-            let machine = Machine::new(&format!("head -c {} |", script.text().len() - missing), "b1").unwrap();
+            let machine = RemoteMachine::new(&format!("head -c {} |", script.text().len() - missing), "b1").unwrap();
             assert_eq!((machine.run(&script).await.is_ok(), file.exists()), (has_run, has_run), "{missing}");
         }
     }

@@ -18,12 +18,12 @@ pub(crate) fn encode(bytes: impl AsRef<[u8]>) -> String {
 
 /// Calls of functions from `common.sh` and from one more file. It has no `Debug`, because it may contain passwords.
 #[derive(Clone)]
-pub(crate) struct Script {
+pub(crate) struct ShellScript {
     functions: &'static str,
     lines: Vec<String>,
 }
 
-impl Script {
+impl ShellScript {
     pub(crate) fn new(functions: &'static str) -> Self {
         Self { functions, lines: Vec::new() }
     }

@@ -3,21 +3,25 @@
 use controller::failure::Failure;
 
 use super::canary::inspect_canary;
-use super::{Migration, Survey};
+use super::{ClusterMigration, MachineSurvey};
 use crate::plan::ADMIN_CLIENTS;
-use crate::roll::{BrokerAccess, Roll, RollOrder, Rolled};
+use crate::roll::{BrokerAccess, BrokerRoll, RollOrder, RollProgress};
 use crate::wording::counted;
 
-impl Migration<'_> {
-    fn roll(&self, order: RollOrder) -> Roll<'_> {
-        Roll::new(&self.controllers, BrokerAccess::Machines(&self.setup.file), order, self.interrupt, self.shell)
+impl ClusterMigration<'_> {
+    fn roll(&self, order: RollOrder) -> BrokerRoll<'_> {
+        BrokerRoll::new(&self.controllers, BrokerAccess::Machines(&self.setup.file), order, self.interrupt, self.shell)
     }
 
     pub(super) async fn check_brokers(&self, order: RollOrder) -> Result<(), Failure> {
         let mut roll = self.roll(order);
         let ready = roll.check().await?;
-        roll.look().await?.waiting_for.iter().for_each(|it| self.shell.say(format_args!("it would wait first: {it}")));
-        self.shell.say(format_args!("{} can be restarted into KRaft mode", counted(ready, "broker")));
+        roll.read_progress()
+            .await?
+            .waiting_for
+            .iter()
+            .for_each(|it| self.shell.print_line(format_args!("it would wait first: {it}")));
+        self.shell.print_line(format_args!("{} can be restarted into KRaft mode", counted(ready, "broker")));
         Ok(())
     }
 
@@ -26,26 +30,28 @@ impl Migration<'_> {
     pub(super) async fn restart_brokers(&self, mut order: RollOrder) -> Result<bool, Failure> {
         let is_limited = !order.question.among.is_empty();
         if !is_limited && !self.is_confirmed {
-            let report = self.interrupt.unless_requested(self.roll(order.clone()).look()).await?;
+            let report = self.interrupt.run_unless_requested(self.roll(order.clone()).read_progress()).await?;
             let canary = inspect_canary(&self.setup.file, &report).await;
             if report.in_kraft_mode.is_empty() {
                 (order.is_only_one, order.question.at_once) = (true, 1);
             } else if !canary.is_empty() {
                 let question = format!("Type yes to restart {}:", counted(report.remaining.len(), "more broker"));
-                self.interrupt.unless_requested(self.ask(&canary, &question, "no other broker was restarted")).await?;
+                self.interrupt
+                    .run_unless_requested(self.ask(&canary, &question, "no other broker was restarted"))
+                    .await?;
             }
         }
         let mut roll = self.roll(order);
-        self.interrupt.unless_requested(roll.check()).await?;
-        let Rolled { in_kraft_mode, remaining, .. } = roll.run().await?;
+        self.interrupt.run_unless_requested(roll.check()).await?;
+        let RollProgress { in_kraft_mode, remaining, .. } = roll.run().await?;
         if !(in_kraft_mode.is_empty() || remaining.is_empty() || self.setup.file.brokers.migration_mode) {
-            self.shell.say(ADMIN_CLIENTS);
+            self.shell.print_line(ADMIN_CLIENTS);
         }
         Ok(remaining.is_empty() && !is_limited)
     }
 
     /// What the first broker in KRaft mode shows of its clients; nothing at any other time.
-    pub(crate) async fn describe_canary(&self, survey: &Survey) -> Vec<String> {
+    pub(crate) async fn describe_canary(&self, survey: &MachineSurvey) -> Vec<String> {
         match self.ask_for_roll(survey).await {
             Some(report) => inspect_canary(&self.setup.file, &report).await,
             None => Vec::new(),

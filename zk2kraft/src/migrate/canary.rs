@@ -11,7 +11,7 @@ use crate::wording::{counted, format_duration};
 const ERRORS_MAX: usize = 10;
 
 /// A broker's counters, or why they are unknown.
-type Counters = Result<BrokerCounters, String>;
+type CountersResult = Result<BrokerCounters, String>;
 
 /// The lines about the only broker in KRaft mode; none unless exactly one is, and others are not.
 pub(super) async fn inspect_canary(file: &MigrationFile, roll: &RollReport) -> Vec<String> {
@@ -22,7 +22,7 @@ pub(super) async fn inspect_canary(file: &MigrationFile, roll: &RollReport) -> V
     describe((*canary, &own), (*old, &other))
 }
 
-fn describe((id, own): (i32, &Counters), (other_id, other): (i32, &Counters)) -> Vec<String> {
+fn describe((id, own): (i32, &CountersResult), (other_id, other): (i32, &CountersResult)) -> Vec<String> {
     let own = match own {
         Ok(own) => own,
         Err(why) => {

@@ -2,32 +2,32 @@
 
 use std::time::Duration;
 
-use checks::{ControllerRole, MarkerState};
+use checks::{ControllerRoleHolder, MarkerState};
 use controller::failure::Failure;
 use futures::future::{join_all, try_join_all};
 use tokio::time::{Instant, sleep};
 
-use super::survey::{Stage, Survey, SurveyedMachine};
-use super::{LOOK_EVERY, Migration};
-use crate::export::at_work;
+use super::survey::{MachineSurvey, MigrationStage, SurveyedMachine};
+use super::{ClusterMigration, LOOK_EVERY};
+use crate::export::check_no_migration;
 use crate::hosts::{ControllerHost, DataDirState, OwnProgram};
-use crate::roll::Waits;
+use crate::roll::WaitTracker;
 
 /// A controller reads its whole log before it answers.
 const STARTED_WITHIN: Duration = Duration::from_secs(180);
 
-impl Migration<'_> {
+impl ClusterMigration<'_> {
     /// Whether ZooKeeper shows no migration, neither one under way nor a finished one.
     pub(super) async fn is_zookeeper_untouched(&self) -> Result<bool, Failure> {
-        let traces = at_work(self.setup.open_zookeeper().await?.connector.as_ref()).await?;
-        Ok(traces.marker == MarkerState::None && !matches!(traces.role, Some(ControllerRole::KRaft(_))))
+        let traces = check_no_migration(self.setup.open_zookeeper().await?.connector.as_ref()).await?;
+        Ok(traces.marker == MarkerState::None && !matches!(traces.role, Some(ControllerRoleHolder::KRaft(_))))
     }
 
     /// Writes what is missing or differs, and starts the controllers. Once brokers depend on them, they are restarted one by one.
     ///
     /// # Errors
     /// A machine can't be reached, one has lost its log, or a controller does not start.
-    pub(crate) async fn deploy_controllers(&self, survey: &Survey) -> Result<(), Failure> {
+    pub(crate) async fn deploy_controllers(&self, survey: &MachineSurvey) -> Result<(), Failure> {
         survey.require_all_machines()?;
         let empty: Vec<_> = survey.machines.iter().filter(|it| it.data_dir() == Some(DataDirState::Absent)).collect();
         if !empty.is_empty() && survey.can_be_undone() == Some(false) {
@@ -41,8 +41,9 @@ impl Migration<'_> {
                 .next("if a disk is not mounted, mount it; if the log is lost, go back with `zk2kraft rollback`, and migrate again"));
         }
         let program = OwnProgram::read()?;
-        let find_outdated =
-            async |host: &ControllerHost<'_>| host.find_outdated(self.setup.files_for(host.id)?, &program).await;
+        let find_outdated = async |host: &ControllerHost<'_>| {
+            host.find_outdated(self.setup.collect_files_for(host.id)?, &program).await
+        };
         let outdated = try_join_all(self.hosts.iter().map(find_outdated)).await?;
         let changed = self.hosts.iter().zip(&survey.machines).zip(&outdated);
         let changed = changed
@@ -62,13 +63,13 @@ impl Migration<'_> {
             .await?;
         }
         for ((host, _), paths) in at_once.iter().filter(|((_, it), _)| it.data_dir() == Some(DataDirState::Ours)) {
-            self.shell.say_with_time(format_args!("{} has another {}", host.host(), paths.join(", ")));
+            self.shell.print_with_time(format_args!("{} has another {}", host.host(), paths.join(", ")));
         }
         let replace = async |host: &ControllerHost<'_>, paths: &[String]| {
-            self.shell.say_with_time(format_args!("installing controller {} on {}", host.id, host.host()));
+            self.shell.print_with_time(format_args!("installing controller {} on {}", host.id, host.host()));
             // The files change only while it is stopped, so that a controller that has them also runs with them.
             host.stop().await?;
-            host.install(self.setup.files_for(host.id)?, &program, paths).await
+            host.install(self.setup.collect_files_for(host.id)?, &program, paths).await
         };
         try_join_all(at_once.iter().map(|((host, _), paths)| replace(host, paths))).await?;
         self.start_controllers().await?;
@@ -82,10 +83,11 @@ impl Migration<'_> {
 
     /// Starts those that don't run, until all follow one leader, or have handed their directories over. After the finalization one that has
     /// lost its log is left out.
-    pub(super) async fn start_controllers(&self) -> Result<Survey, Failure> {
+    pub(super) async fn start_controllers(&self) -> Result<MachineSurvey, Failure> {
         if self.survey().await.can_be_undone() == Some(false) {
             let has_log = |machine: &SurveyedMachine| machine.data_dir() == Some(DataDirState::Ours);
-            let do_all_run = |survey: &Survey| survey.machines.iter().all(|it| !has_log(it) || it.status().is_some());
+            let do_all_run =
+                |survey: &MachineSurvey| survey.machines.iter().all(|it| !has_log(it) || it.status().is_some());
             return self.start_until(has_log, |it| do_all_run(it) && it.leader().is_some() || it.is_any_given()).await;
         }
         let can_start = |machine: &SurveyedMachine| machine.data_dir().is_some();
@@ -96,10 +98,10 @@ impl Migration<'_> {
     pub(super) async fn start_until(
         &self,
         is_meant: impl Fn(&SurveyedMachine) -> bool,
-        is_enough: impl Fn(&Survey) -> bool,
-    ) -> Result<Survey, Failure> {
+        is_enough: impl Fn(&MachineSurvey) -> bool,
+    ) -> Result<MachineSurvey, Failure> {
         let (deadline, mut has_tried) = (Instant::now() + STARTED_WITHIN, false);
-        let mut waits = Waits::begin(Instant::now());
+        let mut waits = WaitTracker::begin(Instant::now());
         loop {
             let survey = self.survey().await;
             if is_enough(&survey) {
@@ -118,14 +120,17 @@ impl Migration<'_> {
             let quorum = survey.newest_status().and_then(|it| it.quorum.as_ref());
             let silent = quorum.map_or_else(|| vec!["no controller answers yet".to_owned()], |it| it.out_of_step());
             if let Some(told) = waits.go_on(&silent, Duration::MAX, Instant::now())?.filter(|it| !it.is_empty()) {
-                self.shell.say_with_time(format_args!("waiting: {told}"));
+                self.shell.print_with_time(format_args!("waiting: {told}"));
             }
             sleep(LOOK_EVERY).await;
         }
     }
 }
 
-async fn explain_standstill<'a>(survey: &Survey, stopped: impl Iterator<Item = &'a ControllerHost<'a>>) -> Failure {
+async fn explain_standstill<'a>(
+    survey: &MachineSurvey,
+    stopped: impl Iterator<Item = &'a ControllerHost<'a>>,
+) -> Failure {
     let explain = async |host: &ControllerHost<'_>| {
         format!("controller {} on {} does not run\n{}", host.id, host.host(), host.read_journal().await)
     };
@@ -137,7 +142,7 @@ async fn explain_standstill<'a>(survey: &Survey, stopped: impl Iterator<Item = &
         .whys(survey.machines.iter().filter_map(|it| Some(it.state.as_ref().err()?.to_string())))
         .next("fix that, in zk2kraft.toml if it is about a controller's file, then run the same command again");
     match survey.stage() {
-        Some(Stage::Controllers) => failure.next(
+        Some(MigrationStage::Controllers) => failure.next(
             "if one still has the log of an earlier attempt, `zk2kraft rollback` removes all, and you can begin anew",
         ),
         _ => failure,

@@ -1,11 +1,11 @@
 //! The stage `finalize`.
 
-use controller::control::Request;
+use controller::control::ControlRequest;
 use controller::failure::Failure;
 use controller::{FinalizeChecks, FinalizeReport};
 use futures::future::try_join_all;
 
-use super::Migration;
+use super::ClusterMigration;
 use crate::hosts::ControllerHost;
 use crate::wording::describe_modes;
 
@@ -20,16 +20,16 @@ pub(crate) fn describe_finalization(checked: &FinalizeChecks) -> Vec<String> {
     lines
 }
 
-impl Migration<'_> {
+impl ClusterMigration<'_> {
     /// The way back must not be given up while the way forward is closed, so Kafka reads its file on each machine first.
     pub(super) async fn check_finalization(&self) -> Result<Vec<String>, Failure> {
         self.find_release().await?;
         try_join_all(self.hosts.iter().map(ControllerHost::check_kafka)).await?;
         let report: FinalizeReport = self
             .controllers
-            .leader()
+            .find_leader()
             .await?
-            .ask(&Request::CheckFinalize { despite_brokers: self.despite_brokers })
+            .ask(&ControlRequest::CheckFinalize { despite_brokers: self.despite_brokers })
             .await?;
         let unasked = "WARNING: with --despite-brokers, the settings and end offsets of a broker that does not answer are not compared";
         let warning = self.despite_brokers.then(|| unasked.to_owned());
@@ -45,11 +45,11 @@ impl Migration<'_> {
         )
         .await?;
         self.controllers
-            .leader()
+            .find_leader()
             .await?
-            .ask::<FinalizeReport>(&Request::Finalize { despite_brokers: self.despite_brokers })
+            .ask::<FinalizeReport>(&ControlRequest::Finalize { despite_brokers: self.despite_brokers })
             .await?;
-        self.shell.say_with_time("finalized: ZooKeeper is no longer written to, and can be shut down");
+        self.shell.print_with_time("finalized: ZooKeeper is no longer written to, and can be shut down");
         Ok(())
     }
 }

@@ -11,8 +11,8 @@ use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use tokio::time::{Instant, sleep};
 
-use super::survey::{Stage, Survey};
-use super::{LOOK_EVERY, Migration};
+use super::survey::{MachineSurvey, MigrationStage};
+use super::{ClusterMigration, LOOK_EVERY};
 use crate::hosts::{BrokerHost, ControllerHost};
 use crate::machine::AT_ONCE;
 use crate::setup::FILE_NAME;
@@ -29,7 +29,7 @@ fn find_metadata_version(described: &str) -> Option<&str> {
     line.split_once("FinalizedVersionLevel:")?.1.split_whitespace().next()
 }
 
-impl Migration<'_> {
+impl ClusterMigration<'_> {
     /// # Errors
     /// Kafka's controllers have not taken over, they refuse the new version, or a machine can't be reached.
     pub(crate) async fn finish(&self) -> Result<(), Failure> {
@@ -37,7 +37,7 @@ impl Migration<'_> {
         survey.require_all_machines()?;
         match survey.stage() {
             None => return Ok(()),
-            Some(Stage::Finish) => {}
+            Some(MigrationStage::Finish) => {}
             Some(_) => {
                 return Err(Failure::blocked("Kafka's controllers have not taken over yet")
                     .next("`zk2kraft migrate` goes on from where the cluster is"));
@@ -52,18 +52,19 @@ impl Migration<'_> {
         for host in &self.hosts {
             self.raise_metadata_version(host, release).await?;
         }
-        self.shell.say_with_time(format_args!("metadata.version and the other features are those of Kafka {release}"));
+        self.shell
+            .print_with_time(format_args!("metadata.version and the other features are those of Kafka {release}"));
         // Once the removal has begun, the page would lack something.
         let states = || survey.machines.iter().filter_map(|it| it.state.as_ref().ok());
         if states().all(|it| it.has_program) && states().any(|it| it.has_files_set_aside) {
             self.setup.folder.write_page(REPORT, &self.make_report(&survey, &self.setup.file.cluster).await?)?;
-            self.shell.say_with_time(format_args!("wrote {REPORT}"));
+            self.shell.print_with_time(format_args!("wrote {REPORT}"));
         }
         self.tidy_up_brokers().await?;
         for host in &self.hosts {
             host.remove_ours_beside_kafka(&self.setup.paths_for(host.id)).await?;
         }
-        self.shell.say_with_time("removed zk2kraft from the controllers' machines");
+        self.shell.print_with_time("removed zk2kraft from the controllers' machines");
         Ok(())
     }
 
@@ -73,7 +74,7 @@ impl Migration<'_> {
         let file = &self.setup.file;
         if file.commands.start_broker.is_some() {
             if let Some(folder) = &file.brokers.agent {
-                self.shell.say_with_time(format_args!(
+                self.shell.print_with_time(format_args!(
                     "brokers no longer need the agent: take it out of whatever starts them, then delete {folder} on their machines"
                 ));
             }
@@ -95,11 +96,11 @@ impl Migration<'_> {
         let agents = cleanups.iter().filter(|it| it.removed_agent).count();
         if agents > 0 {
             let brokers = counted(agents, "broker");
-            self.shell.say_with_time(format_args!("removed the agent of {brokers}: the next start is without it"));
+            self.shell.print_with_time(format_args!("removed the agent of {brokers}: the next start is without it"));
         }
         let drop_ins = cleanups.iter().filter(|it| it.removed_drop_in).count();
         if drop_ins > 0 {
-            self.shell.say_with_time(format_args!(
+            self.shell.print_with_time(format_args!(
                 "removed the drop-in for the interim release of {}; a broker's file from before that release is FILE.before-upgrade",
                 counted(drop_ins, "broker")
             ));
@@ -136,7 +137,7 @@ impl Migration<'_> {
     }
 
     /// Who has asked the controllers for what, as lines of JSON.
-    pub(super) async fn read_audit_logs(&self, survey: &Survey) -> Result<Vec<u8>, Failure> {
+    pub(super) async fn read_audit_logs(&self, survey: &MachineSurvey) -> Result<Vec<u8>, Failure> {
         let reachable = self.hosts_where(survey, |_| true);
         Ok(try_join_all(reachable.into_iter().map(|host| host.read_audit_log())).await?.concat())
     }
@@ -145,7 +146,7 @@ impl Migration<'_> {
     ///
     /// # Errors
     /// No such machine can be reached, or none has the program any longer.
-    pub(crate) async fn make_report(&self, survey: &Survey, name: &str) -> Result<String, Failure> {
+    pub(crate) async fn make_report(&self, survey: &MachineSurvey, name: &str) -> Result<String, Failure> {
         let usable =
             self.hosts.iter().zip(&survey.machines).filter(|(_, it)| it.state.as_ref().is_ok_and(|it| it.has_program));
         let (host, _) = usable

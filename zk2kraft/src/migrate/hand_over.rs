@@ -5,15 +5,15 @@ use std::pin::pin;
 use std::time::Duration;
 
 use controller::HandOverReport;
-use controller::control::Request;
-use controller::failure::{Exit, Failure};
+use controller::control::ControlRequest;
+use controller::failure::{ExitStatus, Failure};
 use controller::hand_over::KafkaRelease;
 use futures::future::{join_all, try_join_all};
 use metadata_core::shell_command;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::survey::Survey;
-use super::{LOOK_EVERY, Migration};
+use super::survey::MachineSurvey;
+use super::{ClusterMigration, LOOK_EVERY};
 use crate::hosts::{ControllerHost, ControllerState, DataDirState, OwnProgram};
 
 /// The controllers may wait 70 s for Prometheus before they hand over.
@@ -29,7 +29,7 @@ fn is_ours(state: &ControllerState) -> bool {
     state.data_dir == DataDirState::Ours
 }
 
-impl Migration<'_> {
+impl ClusterMigration<'_> {
     /// The release that all controllers' machines have.
     pub(super) async fn find_release(&self) -> Result<KafkaRelease, Failure> {
         let mut releases: BTreeSet<_> =
@@ -40,12 +40,12 @@ impl Migration<'_> {
         })
     }
 
-    pub(super) async fn check_hand_over(&self, survey: &Survey) -> Result<KafkaRelease, Failure> {
+    pub(super) async fn check_hand_over(&self, survey: &MachineSurvey) -> Result<KafkaRelease, Failure> {
         let release = self.find_release().await?;
         try_join_all(self.hosts_where(survey, is_ours).into_iter().map(ControllerHost::check_kafka)).await?;
-        let request = Request::HandOver { release, dry_run: true, despite_brokers: self.despite_brokers };
-        let report: HandOverReport = self.controllers.leader().await?.ask(&request).await?;
-        report.notes.iter().for_each(|note| self.shell.say(format_args!("note: {note}")));
+        let request = ControlRequest::HandOver { release, dry_run: true, despite_brokers: self.despite_brokers };
+        let report: HandOverReport = self.controllers.find_leader().await?.ask(&request).await?;
+        report.notes.iter().for_each(|note| self.shell.print_line(format_args!("note: {note}")));
         Ok(release)
     }
 
@@ -69,7 +69,7 @@ impl Migration<'_> {
 
     /// Waits until Kafka's controllers lead, and every partition has a leader that had one before. Returns the number of partitions; 0 if
     /// no machine has the state from before any longer.
-    pub(super) async fn check_partitions(&self, survey: &Survey, release: KafkaRelease) -> Result<u64, Failure> {
+    pub(super) async fn check_partitions(&self, survey: &MachineSurvey, release: KafkaRelease) -> Result<u64, Failure> {
         let unchecked = self.hosts_where(survey, |it| it.has_files_set_aside && it.has_program);
         let results = try_join_all(unchecked.into_iter().map(|host| {
             let flags = shell_command!(
@@ -84,7 +84,7 @@ impl Migration<'_> {
             failure.next("on a controller's machine `journalctl --unit 'kafka-controller-*'` has Kafka's log")
         })?;
         if let Some(result) = results.first() {
-            self.shell.say_with_time(format_args!(
+            self.shell.print_with_time(format_args!(
                 "Kafka's controller {} leads, and {} of {} partitions have a leader, as before",
                 result["leader"], result["partitions_online"], result["partitions"]
             ));
@@ -115,28 +115,28 @@ impl Migration<'_> {
                         host.id
                     )));
             }
-            let (program, files) = (OwnProgram::read()?, self.setup.files_for(host.id)?);
+            let (program, files) = (OwnProgram::read()?, self.setup.collect_files_for(host.id)?);
             let outdated = host.find_outdated(files.clone(), &program).await?;
             host.stop().await?;
             host.install(files, &program, &outdated).await?;
             host.prepare_kafka(partitions).await?;
             host.start_kafka_without_log(&self.setup.derive_kafka_file(host.id)?).await?;
-            self.shell.say_with_time(format_args!("Kafka's controller {} fetches the log from the others", host.id));
+            self.shell.print_with_time(format_args!("Kafka's controller {} fetches the log from the others", host.id));
         }
         Ok(())
     }
 
     /// Each machine waits by itself for its controller to stop, so the cluster gets Kafka's even if this process is killed.
-    async fn hand_log_over(&self, survey: &Survey) -> Result<(), Failure> {
+    async fn hand_log_over(&self, survey: &MachineSurvey) -> Result<(), Failure> {
         let (release, hosts) = (self.check_hand_over(survey).await?, self.hosts_where(survey, is_ours));
         let partitions = survey.newest_status().map_or(0, |it| it.partitions);
         try_join_all(hosts.iter().map(|host| host.prepare_kafka(partitions))).await?;
-        self.shell.say_with_time(format_args!(
+        self.shell.print_with_time(format_args!(
             "handing over to Kafka {release}; new topics and elections wait until its controllers run"
         ));
         let mut starts = pin!(join_all(hosts.iter().map(|host| host.start_kafka(LEFT_WITHIN))));
-        let request = Request::HandOver { release, dry_run: false, despite_brokers: self.despite_brokers };
-        let asking = async { self.controllers.leader().await?.ask::<HandOverReport>(&request).await };
+        let request = ControlRequest::HandOver { release, dry_run: false, despite_brokers: self.despite_brokers };
+        let asking = async { self.controllers.find_leader().await?.ask::<HandOverReport>(&request).await };
         let silent = |_| Failure::failed("the active controller does not answer").next("run the same command again");
         let mut asking = pin!(async { timeout(LEFT_WITHIN, asking).await.map_err(silent)? });
         tokio::select! {
@@ -145,7 +145,7 @@ impl Migration<'_> {
             answer = &mut asking => {
                 // Those that were left behind need not be waited for. A failure shows again when the next step starts them.
                 if timeout(FOLLOWED_WITHIN, starts).await.is_err() {
-                    self.shell.say_with_time("not every machine has started Kafka's controller: looking at them again");
+                    self.shell.print_with_time("not every machine has started Kafka's controller: looking at them again");
                 }
                 answer.map(drop)
             }
@@ -153,7 +153,7 @@ impl Migration<'_> {
     }
 
     /// The directories that were handed over come first, because one that was left behind may lack the end of the log.
-    async fn start_kafka_everywhere(&self, survey: &Survey) -> Result<(), Failure> {
+    async fn start_kafka_everywhere(&self, survey: &MachineSurvey) -> Result<(), Failure> {
         let given = self.hosts_where(survey, |it| it.data_dir.is_given());
         let started = join_all(given.into_iter().map(|host| host.start_kafka(Duration::ZERO))).await;
         let is_majority = 2 * started.len() > self.hosts.len();
@@ -172,7 +172,7 @@ impl Migration<'_> {
             let deadline = Instant::now() + LEFT_WITHIN;
             // It is refused until Kafka's controllers, which may just have been launched, have a leader.
             while let Err(failure) = host.run_verb(shell_command!("step hand-over --left-behind")).await {
-                if failure.exit() != Exit::Blocked || Instant::now() > deadline {
+                if failure.exit() != ExitStatus::Blocked || Instant::now() > deadline {
                     return Err(failure);
                 }
                 sleep(LOOK_EVERY).await;

@@ -1,6 +1,6 @@
-//! Takes a cluster through the stages of a migration, or back. It keeps no state: each run begins with a [`Survey`] of the machines.
+//! Takes a cluster through the stages of a migration, or back. It keeps no state: each run begins with a [`MachineSurvey`] of the machines.
 //!
-//! - `survey` is what the controllers' machines show, and the [`Stage`] that follows from it; `screen` shows that;
+//! - `survey` is what the controllers' machines show, and the [`MigrationStage`] that follows from it; `screen` shows that;
 //! - `controllers`, `takeover`, `brokers`, `finalize`, `hand_over` and `finish` are the stages; `canary` is the look at the first
 //!   broker; `upgrade` is one more restart for old releases, in place of the agent; `way_back` is the rollback.
 
@@ -10,28 +10,28 @@ mod controllers;
 mod finalize;
 mod finish;
 mod hand_over;
+mod rollback;
 mod screen;
 mod survey;
 mod takeover;
 mod upgrade;
-mod way_back;
 
 use std::cell::Cell;
 use std::time::Duration;
 
-use controller::control::Request;
+use controller::control::ControlRequest;
 use controller::failure::Failure;
 use controller::roll::{RollQuestion, RollReport};
 use metadata_core::id::NodeId;
 
 pub(crate) use self::finalize::describe_finalization;
-pub(crate) use self::survey::{Stage, Survey};
-pub(crate) use self::way_back::WayBack;
-use crate::cli::{Interrupt, Shell, confirm};
+pub(crate) use self::rollback::RollbackRequest;
+pub(crate) use self::survey::{MachineSurvey, MigrationStage};
+use crate::cli::{InterruptSignal, Shell, confirm};
 use crate::fleet::ControllersArgs;
 use crate::hosts::{ControllerHost, ControllerState};
 use crate::roll::RollOrder;
-use crate::setup::Setup;
+use crate::setup::MigrationSetup;
 
 /// The pause between two looks at the machines.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -39,7 +39,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// How far to go.
 pub(crate) struct MigrateOrder {
     /// The last stage to do.
-    pub(crate) until: Stage,
+    pub(crate) until: MigrationStage,
     /// For a trial: how many seconds the controllers stay in charge.
     pub(crate) trial_seconds: Option<u64>,
     pub(crate) roll: RollOrder,
@@ -47,11 +47,11 @@ pub(crate) struct MigrateOrder {
 }
 
 /// The migration of the cluster in `zk2kraft.toml`.
-pub(crate) struct Migration<'a> {
-    setup: &'a Setup,
+pub(crate) struct ClusterMigration<'a> {
+    setup: &'a MigrationSetup,
     hosts: Vec<ControllerHost<'a>>,
     controllers: ControllersArgs,
-    interrupt: &'a Interrupt,
+    interrupt: &'a InterruptSignal,
     shell: &'a Shell,
     /// Whether every question is answered with yes.
     is_confirmed: bool,
@@ -65,16 +65,16 @@ pub(crate) struct Migration<'a> {
     are_partitions_checked: Cell<bool>,
 }
 
-impl<'a> Migration<'a> {
+impl<'a> ClusterMigration<'a> {
     /// # Errors
     /// The name of a machine can't be used.
     pub(crate) fn new(
-        setup: &'a Setup,
+        setup: &'a MigrationSetup,
         is_confirmed: bool,
-        interrupt: &'a Interrupt,
+        interrupt: &'a InterruptSignal,
         shell: &'a Shell,
     ) -> Result<Self, Failure> {
-        let (hosts, controllers) = (ControllerHost::all(&setup.file)?, ControllersArgs::of_file(&setup.file));
+        let (hosts, controllers) = (ControllerHost::list_all(&setup.file)?, ControllersArgs::of_file(&setup.file));
         Ok(Self {
             setup,
             hosts,
@@ -100,38 +100,44 @@ impl<'a> Migration<'a> {
     }
 
     /// The machines that answer, and show such a state.
-    fn hosts_where(&self, survey: &Survey, is_meant: impl Fn(&ControllerState) -> bool) -> Vec<&ControllerHost<'a>> {
+    fn hosts_where(
+        &self,
+        survey: &MachineSurvey,
+        is_meant: impl Fn(&ControllerState) -> bool,
+    ) -> Vec<&ControllerHost<'a>> {
         let meant = self.hosts.iter().zip(&survey.machines).filter(|(_, it)| it.state.as_ref().is_ok_and(&is_meant));
         meant.map(|(host, _)| host).collect()
     }
 
-    pub(crate) async fn survey(&self) -> Survey {
-        Survey::take(&self.hosts).await
+    pub(crate) async fn survey(&self) -> MachineSurvey {
+        MachineSurvey::take(&self.hosts).await
     }
 
     /// The screen of `status`.
-    pub(crate) async fn describe(&self, survey: &Survey) -> Vec<String> {
+    pub(crate) async fn describe(&self, survey: &MachineSurvey) -> Vec<String> {
         screen::lines(&self.setup.file, survey, self.ask_for_roll(survey).await.as_ref())
     }
 
     /// How far the restarts are, while that matters and a controller can say it.
-    async fn ask_for_roll(&self, survey: &Survey) -> Option<RollReport> {
-        survey.leader().filter(|_| matches!(survey.stage(), Some(Stage::Brokers | Stage::Finalize)))?;
-        self.controllers.leader().await.ok()?.ask(&Request::Roll(RollQuestion::default())).await.ok()
+    async fn ask_for_roll(&self, survey: &MachineSurvey) -> Option<RollReport> {
+        survey
+            .leader()
+            .filter(|_| matches!(survey.stage(), Some(MigrationStage::Brokers | MigrationStage::Finalize)))?;
+        self.controllers.find_leader().await.ok()?.ask(&ControlRequest::Roll(RollQuestion::default())).await.ok()
     }
 
     /// Shows the screen, and returns what it is made of.
-    pub(crate) async fn show(&self) -> Survey {
+    pub(crate) async fn show(&self) -> MachineSurvey {
         let survey = self.survey().await;
-        self.shell.say("");
-        self.describe(&survey).await.iter().for_each(|line| self.shell.say(line));
-        self.shell.say("");
+        self.shell.print_line("");
+        self.describe(&survey).await.iter().for_each(|line| self.shell.print_line(line));
+        self.shell.print_line("");
         survey
     }
 
     /// Shows these lines, and asks.
     async fn ask(&self, lines: &[String], question: &str, not_done: &'static str) -> Result<(), Failure> {
-        lines.iter().for_each(|line| self.shell.say(line));
+        lines.iter().for_each(|line| self.shell.print_line(line));
         if self.is_confirmed { Ok(()) } else { confirm(question, not_done, self.shell).await }
     }
 
@@ -140,38 +146,40 @@ impl<'a> Migration<'a> {
     /// # Errors
     /// A stage fails or is refused, the operator does not confirm one, or a stop is requested.
     pub(crate) async fn run(&self, order: MigrateOrder) -> Result<(), Failure> {
-        let mut survey = self.interrupt.unless_requested(async { Ok(self.show().await) }).await?;
-        if order.trial_seconds.is_some() && survey.stage().is_none_or(|stage| stage > Stage::Takeover) {
+        let mut survey = self.interrupt.run_unless_requested(async { Ok(self.show().await) }).await?;
+        if order.trial_seconds.is_some() && survey.stage().is_none_or(|stage| stage > MigrationStage::Takeover) {
             return Err(Failure::blocked("this can't be a trial: the brokers have already been taken over")
                 .next("leave out --trial"));
         }
         // Without this machine the others may still be a majority, and the cluster has no controller until they are started.
-        if survey.stage() != Some(Stage::HandOver) || !survey.is_any_given() {
+        if survey.stage() != Some(MigrationStage::HandOver) || !survey.is_any_given() {
             survey.require_all_machines()?;
         }
         if order.dry_run {
-            return self.interrupt.unless_requested(self.check_next_stage(&survey, order)).await;
+            return self.interrupt.run_unless_requested(self.check_next_stage(&survey, order)).await;
         }
         if !survey.is_any_given() {
-            survey = self.interrupt.unless_requested(self.bring_up(survey)).await?;
+            survey = self.interrupt.run_unless_requested(self.bring_up(survey)).await?;
         }
         let Some(first) = survey.stage() else { return Ok(()) };
         // The last broker may be back, and not in sync yet.
-        let first = if first == Stage::Finalize { Stage::Brokers } else { first };
-        for stage in Stage::ALL.into_iter().filter(|stage| (first..=order.until).contains(stage)) {
+        let first = if first == MigrationStage::Finalize { MigrationStage::Brokers } else { first };
+        for stage in MigrationStage::ALL.into_iter().filter(|stage| (first..=order.until).contains(stage)) {
             let goes_on = match stage {
-                Stage::Controllers => true,
-                Stage::Takeover => {
+                MigrationStage::Controllers => true,
+                MigrationStage::Takeover => {
                     if order.trial_seconds.is_none() {
-                        self.interrupt.unless_requested(self.upgrade_old_brokers(&order.roll)).await?;
+                        self.interrupt.run_unless_requested(self.upgrade_old_brokers(&order.roll)).await?;
                     }
-                    self.interrupt.unless_requested(self.take_over(order.trial_seconds)).await?
+                    self.interrupt.run_unless_requested(self.take_over(order.trial_seconds)).await?
                 }
-                Stage::Brokers => self.restart_brokers(order.roll.clone()).await?,
-                Stage::Finalize => self.interrupt.unless_requested(self.finalize()).await.map(|()| true)?,
+                MigrationStage::Brokers => self.restart_brokers(order.roll.clone()).await?,
+                MigrationStage::Finalize => {
+                    self.interrupt.run_unless_requested(self.finalize()).await.map(|()| true)?
+                }
                 // It is not interrupted, because the cluster has no controller meanwhile.
-                Stage::HandOver => self.hand_over().await.map(|()| true)?,
-                Stage::Finish => self.interrupt.unless_requested(self.finish()).await.map(|()| true)?,
+                MigrationStage::HandOver => self.hand_over().await.map(|()| true)?,
+                MigrationStage::Finish => self.interrupt.run_unless_requested(self.finish()).await.map(|()| true)?,
             };
             if !goes_on {
                 break;
@@ -181,7 +189,7 @@ impl<'a> Migration<'a> {
     }
 
     /// Has the controllers run with their present files. Nothing is brought to a machine before the cluster has passed the checks.
-    async fn bring_up(&self, mut survey: Survey) -> Result<Survey, Failure> {
+    async fn bring_up(&self, mut survey: MachineSurvey) -> Result<MachineSurvey, Failure> {
         if !survey.has_log_of_ours() {
             self.check().await?;
         }
@@ -191,7 +199,7 @@ impl<'a> Migration<'a> {
             if !survey.leader().is_some_and(|status| status.taking_over) {
                 break;
             }
-            self.shell.say_with_time("waiting for the end of a takeover or a trial that is under way");
+            self.shell.print_with_time("waiting for the end of a takeover or a trial that is under way");
             tokio::time::sleep(10 * LOOK_EVERY).await;
         }
         // The controllers stop if a takeover fails.
@@ -199,18 +207,18 @@ impl<'a> Migration<'a> {
     }
 
     /// Checks the next stage, and changes nothing.
-    async fn check_next_stage(&self, survey: &Survey, order: MigrateOrder) -> Result<(), Failure> {
+    async fn check_next_stage(&self, survey: &MachineSurvey, order: MigrateOrder) -> Result<(), Failure> {
         match survey.stage() {
-            Some(Stage::Controllers) => self.check().await,
-            Some(Stage::Takeover) => {
-                self.check_takeover().await.map(|lines| lines.iter().for_each(|line| self.shell.say(line)))
+            Some(MigrationStage::Controllers) => self.check().await,
+            Some(MigrationStage::Takeover) => {
+                self.check_takeover().await.map(|lines| lines.iter().for_each(|line| self.shell.print_line(line)))
             }
-            Some(Stage::Brokers) => self.check_brokers(order.roll).await,
-            Some(Stage::Finalize) => {
-                self.check_finalization().await.map(|lines| lines.iter().for_each(|line| self.shell.say(line)))
+            Some(MigrationStage::Brokers) => self.check_brokers(order.roll).await,
+            Some(MigrationStage::Finalize) => {
+                self.check_finalization().await.map(|lines| lines.iter().for_each(|line| self.shell.print_line(line)))
             }
-            Some(Stage::HandOver) if !survey.is_any_given() => self.check_hand_over(survey).await.map(drop),
-            Some(Stage::HandOver | Stage::Finish) | None => Ok(()),
+            Some(MigrationStage::HandOver) if !survey.is_any_given() => self.check_hand_over(survey).await.map(drop),
+            Some(MigrationStage::HandOver | MigrationStage::Finish) | None => Ok(()),
         }
     }
 }

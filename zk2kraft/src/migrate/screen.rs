@@ -3,7 +3,7 @@
 use controller::StatusReport;
 use controller::roll::RollReport;
 
-use super::survey::{Stage, Survey, SurveyedMachine};
+use super::survey::{MachineSurvey, MigrationStage, SurveyedMachine};
 use crate::hosts::DataDirState;
 use crate::setup::MigrationFile;
 use crate::wording::labelled_lines;
@@ -14,7 +14,7 @@ const BAR_WIDTH: usize = 20;
 const INDENT: &str = "        ";
 
 /// `roll` is what the leader says of the restarts.
-pub(super) fn lines(file: &MigrationFile, survey: &Survey, roll: Option<&RollReport>) -> Vec<String> {
+pub(super) fn lines(file: &MigrationFile, survey: &MachineSurvey, roll: Option<&RollReport>) -> Vec<String> {
     let (now, status) = (survey.stage(), survey.newest_status());
     let way_back = match (now, survey.can_be_undone()) {
         (None, _) => "done",
@@ -24,7 +24,7 @@ pub(super) fn lines(file: &MigrationFile, survey: &Survey, roll: Option<&RollRep
     };
     let release = file.brokers.release.rsplit('/').next().unwrap_or_default();
     let mut lines = vec![format!("cluster {}: ZooKeeper -> {release}    {way_back}", file.cluster)];
-    for stage in Stage::ALL {
+    for stage in MigrationStage::ALL {
         let mark = match now {
             Some(now) if stage == now => "now",
             Some(now) if stage as u8 == now as u8 + 1 => "next",
@@ -32,22 +32,24 @@ pub(super) fn lines(file: &MigrationFile, survey: &Survey, roll: Option<&RollRep
             _ => "done",
         };
         let detail = match stage {
-            Stage::Controllers if survey.is_any_given() => String::new(),
-            Stage::Controllers => describe_machines(survey),
-            Stage::Takeover if status.is_some_and(|it| it.taking_over) => "under way".to_owned(),
-            Stage::Takeover if mark != "done" && file.brokers.interim_release.is_some() => {
+            MigrationStage::Controllers if survey.is_any_given() => String::new(),
+            MigrationStage::Controllers => describe_machines(survey),
+            MigrationStage::Takeover if status.is_some_and(|it| it.taking_over) => "under way".to_owned(),
+            MigrationStage::Takeover if mark != "done" && file.brokers.interim_release.is_some() => {
                 "asks first; begins by restarting older brokers with Kafka 3.9, which is not undone".to_owned()
             }
-            Stage::Takeover if mark != "done" => "asks first".to_owned(),
-            Stage::Brokers => status.filter(|_| now >= Some(Stage::Brokers)).map(draw_bar).unwrap_or_default(),
-            Stage::Finalize if mark != "done" => "asks first; can't be undone".to_owned(),
-            Stage::HandOver if survey.is_any_given() => describe_machines(survey),
-            Stage::HandOver => "Kafka's own controllers take the place of ours".to_owned(),
-            Stage::Finish if mark != "done" => "raises metadata.version, and removes zk2kraft".to_owned(),
-            Stage::Takeover | Stage::Finalize | Stage::Finish => String::new(),
+            MigrationStage::Takeover if mark != "done" => "asks first".to_owned(),
+            MigrationStage::Brokers => {
+                status.filter(|_| now >= Some(MigrationStage::Brokers)).map(draw_bar).unwrap_or_default()
+            }
+            MigrationStage::Finalize if mark != "done" => "asks first; can't be undone".to_owned(),
+            MigrationStage::HandOver if survey.is_any_given() => describe_machines(survey),
+            MigrationStage::HandOver => "Kafka's own controllers take the place of ours".to_owned(),
+            MigrationStage::Finish if mark != "done" => "raises metadata.version, and removes zk2kraft".to_owned(),
+            MigrationStage::Takeover | MigrationStage::Finalize | MigrationStage::Finish => String::new(),
         };
         lines.push(format!("{mark:<5} {:<12} {detail}", stage.name()).trim_end().to_owned());
-        if stage == Stage::Brokers {
+        if stage == MigrationStage::Brokers {
             lines.extend(roll.iter().flat_map(|it| &it.waiting_for).map(|reason| format!("{INDENT}{reason}")));
         }
     }
@@ -68,7 +70,7 @@ pub(super) fn lines(file: &MigrationFile, survey: &Survey, roll: Option<&RollRep
     lines
 }
 
-fn describe_machines(survey: &Survey) -> String {
+fn describe_machines(survey: &MachineSurvey) -> String {
     let describe = |machine: &SurveyedMachine| {
         let state = match machine.data_dir() {
             None => " (unknown)",

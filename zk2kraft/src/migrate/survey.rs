@@ -14,7 +14,7 @@ use crate::wording::FailureText as _;
 /// A stage of a migration, in their order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum Stage {
+pub(crate) enum MigrationStage {
     /// Our controllers are installed and started. They only read
     Controllers,
     /// They copy the metadata, and take the brokers over
@@ -29,7 +29,7 @@ pub(crate) enum Stage {
     Finish,
 }
 
-impl Stage {
+impl MigrationStage {
     pub(crate) const ALL: [Self; 6] =
         [Self::Controllers, Self::Takeover, Self::Brokers, Self::Finalize, Self::HandOver, Self::Finish];
 
@@ -62,7 +62,7 @@ impl SurveyedMachine {
 }
 
 /// All controllers' machines, in the order of `zk2kraft.toml`.
-pub(crate) struct Survey {
+pub(crate) struct MachineSurvey {
     pub(crate) machines: Vec<SurveyedMachine>,
 }
 
@@ -70,7 +70,7 @@ fn is_copied(status: &StatusReport) -> bool {
     status.zookeeper_may_go || status.migration_state == ZkMigrationState::Migration
 }
 
-impl Survey {
+impl MachineSurvey {
     pub(crate) async fn take(hosts: &[ControllerHost<'_>]) -> Self {
         let look = async |it: &ControllerHost<'_>| SurveyedMachine {
             id: it.id,
@@ -133,7 +133,7 @@ impl Survey {
     }
 
     /// The first stage that is not known to be done; `None` if all are.
-    pub(crate) fn stage(&self) -> Option<Stage> {
+    pub(crate) fn stage(&self) -> Option<MigrationStage> {
         use DataDirState::{KafkaStarted, Kafkas};
         if self.is_any_given() {
             let is_clean = |it: &SurveyedMachine| {
@@ -142,17 +142,17 @@ impl Survey {
             let are_all_started = self.count(|it| matches!(it, KafkaStarted | Kafkas)) == self.machines.len();
             return match are_all_started && self.count(|it| it == Kafkas) > 0 {
                 true if self.machines.iter().all(is_clean) => None,
-                true => Some(Stage::Finish),
-                false => Some(Stage::HandOver),
+                true => Some(MigrationStage::Finish),
+                false => Some(MigrationStage::HandOver),
             };
         }
         Some(match self.newest_status() {
-            Some(status) if status.zookeeper_may_go => Stage::HandOver,
-            Some(status) if status.taking_over => Stage::Takeover,
-            Some(status) if is_copied(status) && status.modes.are_all_back() => Stage::Finalize,
-            Some(status) if is_copied(status) => Stage::Brokers,
-            _ if self.is_quorum_complete() => Stage::Takeover,
-            _ => Stage::Controllers,
+            Some(status) if status.zookeeper_may_go => MigrationStage::HandOver,
+            Some(status) if status.taking_over => MigrationStage::Takeover,
+            Some(status) if is_copied(status) && status.modes.are_all_back() => MigrationStage::Finalize,
+            Some(status) if is_copied(status) => MigrationStage::Brokers,
+            _ if self.is_quorum_complete() => MigrationStage::Takeover,
+            _ => MigrationStage::Controllers,
         })
     }
 
@@ -176,7 +176,7 @@ pub(super) mod tests {
     use super::*;
 
     /// A machine for each letter. In upper case its controller runs, and `L` leads; with it `change` is applied to their status.
-    pub(in crate::migrate) fn survey(letters: &str, change: impl Fn(&mut StatusReport)) -> Survey {
+    pub(in crate::migrate) fn survey(letters: &str, change: impl Fn(&mut StatusReport)) -> MachineSurvey {
         use DataDirState::{Absent, HandedOver, KafkaStarted, KafkaStopped, Kafkas, Ours, RolledBack};
         let leader = letters.find('L').map(|at| 3000 + i32::try_from(at).unwrap());
         let machine = |(id, letter): (i32, char)| {
@@ -205,7 +205,7 @@ pub(super) mod tests {
             let state = if letter == '?' { Err(Failure::failed("no route")) } else { Ok(state) };
             SurveyedMachine { id: NodeId(id), host: format!("c{}", id - 2999), state }
         };
-        Survey { machines: (3000..).zip(letters.chars()).map(machine).collect() }
+        MachineSurvey { machines: (3000..).zip(letters.chars()).map(machine).collect() }
     }
 
     pub(in crate::migrate) fn copy(status: &mut StatusReport, in_kraft_mode: &[i32], remaining: &[i32]) {
@@ -216,7 +216,7 @@ pub(super) mod tests {
 
     #[test]
     fn a_stage_is_done_only_if_the_machines_show_it() {
-        use Stage::{Brokers, Controllers, Finalize, Finish, HandOver, Takeover};
+        use MigrationStage::{Brokers, Controllers, Finalize, Finish, HandOver, Takeover};
         type Change = fn(&mut StatusReport);
         let (waiting, half_way, rolled): (Change, Change, Change) =
             (|_| {}, |it| copy(it, &[1], &[2]), |it| copy(it, &[1, 2], &[]));

@@ -4,29 +4,29 @@ use std::collections::BTreeSet;
 
 use chrono::Utc;
 use controller::GoOrder;
-use controller::control::Request;
+use controller::control::ControlRequest;
 use controller::failure::Failure;
 
-use super::Migration;
+use super::ClusterMigration;
 use crate::backup;
 use crate::fleet::describe_warnings;
-use crate::preflight::{CheckArgs, Verdict};
+use crate::preflight::{CheckArgs, CheckSummary};
 use crate::wording::counted;
 
-impl Migration<'_> {
+impl ClusterMigration<'_> {
     /// Applies every rule to the cluster and its machines.
     ///
     /// # Errors
     /// Blocked, if there is a blocker.
     pub(super) async fn check(&self) -> Result<(), Failure> {
-        self.shell.say_with_time("checking the cluster and its machines");
-        let examined = CheckArgs::of_setup(self.setup.clone()).await?.examine(self.shell).await?;
-        let verdict = Verdict::of(&examined);
+        self.shell.print_with_time("checking the cluster and its machines");
+        let examined = CheckArgs::check_setup(self.setup.clone()).await?.examine(self.shell).await?;
+        let verdict = CheckSummary::of(&examined);
         if self.is_large.replace(Some(examined.is_large())).is_none() || verdict.blockers > 0 {
-            verdict.lines_without_notes.iter().for_each(|line| self.shell.say(line));
+            verdict.lines_without_notes.iter().for_each(|line| self.shell.print_line(line));
         }
         verdict.refuse_blockers()?;
-        self.shell.say_with_time(verdict.summary);
+        self.shell.print_with_time(verdict.summary);
         Ok(())
     }
 
@@ -38,7 +38,7 @@ impl Migration<'_> {
     /// Checks everything that can be known, and returns what the operator has to know.
     pub(super) async fn check_takeover(&self) -> Result<Vec<String>, Failure> {
         self.check_once().await?;
-        let mut report = self.controllers.go(&Request::CheckGo { without: BTreeSet::new() }).await?;
+        let mut report = self.controllers.go(&ControlRequest::CheckGo { without: BTreeSet::new() }).await?;
         // Such brokers are upgraded before any takeover that is not a trial.
         report.old_release = report.old_release.filter(|_| self.setup.file.brokers.interim_release.is_none());
         let ready = format!(
@@ -66,13 +66,14 @@ impl Migration<'_> {
             let name = format!("zookeeper-{}.backup", Utc::now().format("%Y%m%d-%H%M%S"));
             let (saved, _) = backup::read_at_rest(&self.setup.open_zookeeper().await?).await?;
             self.setup.folder.write_secret(&name, &saved.to_text())?;
-            self.shell.say_with_time(format_args!("saved ZooKeeper's metadata in secrets/{name}"));
+            self.shell.print_with_time(format_args!("saved ZooKeeper's metadata in secrets/{name}"));
         }
-        self.shell.say_with_time("taking over");
-        let taken = self.controllers.go(&Request::Go { order: GoOrder { trial_seconds, ..GoOrder::default() } }).await;
+        self.shell.print_with_time("taking over");
+        let taken =
+            self.controllers.go(&ControlRequest::Go { order: GoOrder { trial_seconds, ..GoOrder::default() } }).await;
         if taken.is_err() || trial_seconds.is_some() {
             if let Ok(report) = &taken {
-                self.shell.say_with_time(format_args!(
+                self.shell.print_with_time(format_args!(
                     "{} worked with the new controllers, and have their own one again",
                     counted(report.brokers.len(), "broker")
                 ));
@@ -81,7 +82,7 @@ impl Migration<'_> {
             let started = self.start_controllers().await;
             return taken.and(started).map(|_| false);
         }
-        self.shell.say_with_time("the controllers are in charge, and every change goes to ZooKeeper as well");
+        self.shell.print_with_time("the controllers are in charge, and every change goes to ZooKeeper as well");
         self.show().await;
         Ok(true)
     }

@@ -1,18 +1,18 @@
 //! The way without the agent: before the takeover, brokers of Kafka 2.8 to 3.4 are restarted into Kafka 3.9, one at a time. They stay on
 //! ZooKeeper under their own controller, and keep their protocol.
 
-use checks::{Code, Facts, Stage, check, grouped};
+use checks::{CheckStage, ClusterFacts, Code, check, grouped};
 use controller::failure::Failure;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
 
-use super::{LOOK_EVERY, Migration};
+use super::{ClusterMigration, LOOK_EVERY};
 use crate::hosts::BrokerHost;
 use crate::machine::AT_ONCE;
 use crate::preflight::CheckArgs;
-use crate::roll::{RollOrder, Waits, too_few_replicas};
+use crate::roll::{RollOrder, WaitTracker, too_few_replicas};
 use crate::wording::{counted, format_duration};
 
 /// While one of these is found, a restart could take a partition offline.
@@ -22,18 +22,18 @@ const UNSETTLED: [Code; 4] =
 /// A broker that was killed stays in the ISRs until the controller has reacted to the end of its session.
 const CALM_LOOKS: u32 = 3;
 
-fn describe_findings(facts: &Facts, codes: &[Code]) -> Vec<String> {
-    let mut found = check(Stage::Report, facts);
+fn describe_findings(facts: &ClusterFacts, codes: &[Code]) -> Vec<String> {
+    let mut found = check(CheckStage::Report, facts);
     found.retain(|it| codes.contains(&it.code));
     grouped(&found).iter().map(|it| format!("{}: {}", it.whom(), it.cause)).collect()
 }
 
-fn list_old_brokers(facts: &Facts) -> Vec<NodeId> {
+fn list_old_brokers(facts: &ClusterFacts) -> Vec<NodeId> {
     facts.brokers.releases.iter().filter(|(_, release)| release.needs_agent()).map(|(id, _)| *id).collect()
 }
 
 /// Why no broker can be stopped now. Those in `restarted` must be back with the new release.
-fn find_obstacles(facts: &Facts, restarted: &[NodeId]) -> Vec<String> {
+fn find_obstacles(facts: &ClusterFacts, restarted: &[NodeId]) -> Vec<String> {
     let brokers = &facts.brokers;
     let silent = brokers.running.iter().chain(restarted).filter(|id| !brokers.protocols.contains_key(id));
     let mut reasons: Vec<_> = silent.map(|id| format!("broker {id} does not answer")).collect();
@@ -47,18 +47,18 @@ fn find_obstacles(facts: &Facts, restarted: &[NodeId]) -> Vec<String> {
     reasons
 }
 
-impl Migration<'_> {
+impl ClusterMigration<'_> {
     /// Does nothing unless `zk2kraft.toml` names an interim release, and a broker needs it.
     pub(super) async fn upgrade_old_brokers(&self, order: &RollOrder) -> Result<(), Failure> {
         let file = &self.setup.file;
         let Some(release) = &file.brokers.interim_release else { return Ok(()) };
-        let cluster = CheckArgs::of_setup(self.setup.clone()).await?;
+        let cluster = CheckArgs::check_setup(self.setup.clone()).await?;
         let reading = stream::iter(file.brokers.hosts.keys().map(|id| BrokerHost::read(file, NodeId(*id))));
         let hosts: Vec<_> = reading.buffered(AT_ONCE).try_collect().await?;
         let mut restarted = Vec::new();
         // An earlier run may have ended between the stop and the start.
         for host in hosts.iter().filter(|it| it.is_upgrade_begun && !it.is_running()) {
-            self.shell.say_with_time(format_args!("broker {} is down, and is being started with Kafka 3.9", host.id));
+            self.shell.print_with_time(format_args!("broker {} is down, and is being started with Kafka 3.9", host.id));
             host.restart_with_interim_release(release, &Properties::new()).await?;
             restarted.push(host.id);
         }
@@ -84,14 +84,14 @@ impl Migration<'_> {
         while let Some(id) = list_old_brokers(&facts).first().copied() {
             let (host, began) = (BrokerHost::read(file, id).await?, Instant::now());
             let (old, protocol) = (facts.brokers.releases[&id], facts.brokers.protocols[&id]);
-            self.shell.say_with_time(format_args!("broker {id} is being restarted with Kafka 3.9"));
+            self.shell.print_with_time(format_args!("broker {id} is being restarted with Kafka 3.9"));
             host.restart_with_interim_release(release, &host.config().list_lines_for_upgrade(old, protocol)).await?;
             restarted.push(id);
             facts = self.wait_until_calm(&cluster, &hosts, &restarted, order).await?;
             let (time, left) = (format_duration(began.elapsed()), list_old_brokers(&facts).len());
-            self.shell.say_with_time(format_args!("broker {id} is back after {time}; {left} to go"));
+            self.shell.print_with_time(format_args!("broker {id} is back after {time}; {left} to go"));
         }
-        self.shell.say_with_time("no broker runs a release before 3.5 any longer");
+        self.shell.print_with_time("no broker runs a release before 3.5 any longer");
         self.check().await
     }
 
@@ -102,8 +102,8 @@ impl Migration<'_> {
         hosts: &[BrokerHost<'_>],
         restarted: &[NodeId],
         order: &RollOrder,
-    ) -> Result<Facts, Failure> {
-        let (mut waits, mut calm_looks) = (Waits::begin(Instant::now()), 0);
+    ) -> Result<ClusterFacts, Failure> {
+        let (mut waits, mut calm_looks) = (WaitTracker::begin(Instant::now()), 0);
         loop {
             let facts = cluster.gather(self.shell).await?.1.facts;
             let reasons = find_obstacles(&facts, restarted);
@@ -115,7 +115,7 @@ impl Migration<'_> {
                 host.check_still_runs().await?;
             }
             if let Some(told) = waits.go_on(&reasons, order.within, Instant::now())?.filter(|it| !it.is_empty()) {
-                self.shell.say_with_time(format_args!("waiting: {told}"));
+                self.shell.print_with_time(format_args!("waiting: {told}"));
             }
             sleep(LOOK_EVERY).await;
         }
@@ -140,7 +140,7 @@ mod tests {
             (false, None, empty(), "broker 1 does not answer"),
             (true, Some(V3_9), None, "the metadata in ZooKeeper can't be read: run `zk2kraft check`"),
         ] {
-            let mut facts = Facts { image, ..Facts::default() };
+            let mut facts = ClusterFacts { image, ..ClusterFacts::default() };
             facts.brokers.running.extend(is_running.then_some(id));
             facts.brokers.releases.extend(release.map(|it| (id, it)));
             facts.brokers.protocols.extend(release.map(|_| (id, ProtocolVersion(2, 8))));

@@ -1,10 +1,10 @@
-//! The migration of one cluster, step by step. A [`Runbook`] is a pure function of what is [`Known`] of the cluster, and
+//! The migration of one cluster, step by step. A [`Runbook`] is a pure function of what is [`RunbookFacts`] of the cluster, and
 //! [`crate::report`] puts it on a page.
 //!
 //! - `known`: the facts;
 //! - `steps`: what follows from them; `ports`: what firewalls must allow.
 
-mod known;
+mod facts;
 mod ports;
 mod steps;
 #[cfg(test)]
@@ -13,23 +13,23 @@ mod tests;
 use metadata_core::foreign_text::ShellCommand;
 use serde::{Serialize, Serializer};
 
-pub use self::known::{Choices, Known};
+pub use self::facts::{OperatorChoices, RunbookFacts};
 pub(crate) use self::steps::{ADMIN_CLIENTS, HALF_WAY, RETURN_BROKERS, ROLLBACK, WORST_CASE, in_hours};
 
 /// Everything that is done in a migration. Its texts have code between backticks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Runbook {
     /// Machines, ports and accounts.
-    pub needs: Vec<Need>,
+    pub needs: Vec<RunbookPrerequisite>,
     /// The steps, in order.
-    pub steps: Vec<Step>,
+    pub steps: Vec<RunbookStep>,
     /// The restarts into KRaft mode, in order.
-    pub restarts: Vec<Restart>,
+    pub restarts: Vec<RestartGroup>,
 }
 
 /// Something that must be there before the controllers start.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Need {
+pub struct RunbookPrerequisite {
     /// For example `Ports`.
     pub thing: &'static str,
     /// What is needed of it.
@@ -38,7 +38,7 @@ pub struct Need {
 
 /// A step of the migration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Step {
+pub struct RunbookStep {
     /// What is done, and when.
     pub what: String,
     /// The command to type, on the operator's machine.
@@ -58,7 +58,7 @@ fn serialize_command<S: Serializer>(command: &ShellCommand, serializer: S) -> Re
 
 /// Brokers that are restarted at the same time; or all that are down, or held back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Restart {
+pub struct RestartGroup {
     /// The brokers' ids.
     pub brokers: Vec<i32>,
     /// Their rack and their machines, or why they are listed together.

@@ -1,9 +1,9 @@
 //! The ports that a migration opens.
 
-use super::Known;
-use crate::setup::{FIRST_PORT, Port};
+use super::RunbookFacts;
+use crate::setup::{ControllerPort, FIRST_PORT};
 
-impl Known {
+impl RunbookFacts {
     /// The other listeners than that between brokers at which the controllers stand in. They can't pass a client's certificate on.
     fn further_listeners(&self) -> Vec<&String> {
         let between = self.inter_broker_listener.as_ref().filter(|_| !self.choices.migration_mode);
@@ -25,16 +25,16 @@ impl Known {
     /// What firewalls must allow.
     pub(super) fn ports(&self) -> String {
         let first = self.choices.file.as_ref().map_or(FIRST_PORT, |file| file.controllers.first_port);
-        let port = |port: Port| first.saturating_add(port as u16);
+        let port = |port: ControllerPort| first.saturating_add(port as u16);
         let between = self.inter_broker_listener.as_deref().unwrap_or("the inter-broker listener");
         let mut ports = vec![
-            format!("{} for each other", port(Port::Peers)),
-            format!("{} for each other and for brokers", port(Port::Own)),
+            format!("{} for each other", port(ControllerPort::Peers)),
+            format!("{} for each other and for brokers", port(ControllerPort::Own)),
         ];
         if !self.choices.migration_mode {
-            ports.push(format!("{} for brokers and for clients of {between}", port(Port::InterBroker)));
+            ports.push(format!("{} for brokers and for clients of {between}", port(ControllerPort::InterBroker)));
         }
-        ports.extend(self.further_listeners().into_iter().zip(port(Port::Clients)..).map(|(name, port)| {
+        ports.extend(self.further_listeners().into_iter().zip(port(ControllerPort::Clients)..).map(|(name, port)| {
             format!(
                 "{port} for {} of {name}",
                 if self.is_control_plane(name) { "brokers, in place" } else { "clients" }
@@ -44,7 +44,7 @@ impl Known {
         format!(
             "on the controllers {}, {} for Prometheus{}. They connect to ZooKeeper, and to every listener of the brokers",
             ports.join(", "),
-            port(Port::Metrics),
+            port(ControllerPort::Metrics),
             if has_exceptions { ", unless [controllers.addresses] has others" } else { "" }
         )
     }

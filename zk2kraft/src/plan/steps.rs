@@ -4,7 +4,7 @@ use kafka_config::{BrokerRelease, ProtocolVersion};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
-use super::{Known, Need, Restart, Runbook, Step};
+use super::{RestartGroup, Runbook, RunbookFacts, RunbookPrerequisite, RunbookStep};
 
 pub(crate) const HALF_WAY: &str = "You can stop after any broker and go on days later, as long as ZooKeeper and the \
                                    controllers keep running.";
@@ -32,20 +32,20 @@ pub(crate) fn in_hours(minutes: u64) -> String {
 
 impl Runbook {
     /// The runbook of a cluster.
-    pub fn of(known: &Known) -> Self {
+    pub fn of(known: &RunbookFacts) -> Self {
         let restarts = known.restarts();
         let steps = [
             known.upgrades(),
             known.preparation(),
             Vec::from_iter(known.interim_restart()),
-            vec![known.takeover(), known.rolling(&restarts), Step::ending()],
+            vec![known.takeover(), known.rolling(&restarts), RunbookStep::ending()],
         ]
         .concat();
         Self { needs: known.needs(), steps, restarts }
     }
 }
 
-impl Step {
+impl RunbookStep {
     /// A step that changes nothing in the cluster.
     fn new(what: &str, command: ShellCommand) -> Self {
         Self { what: what.to_owned(), command, clients: "nothing", back: "nothing was changed".to_owned(), minutes: 0 }
@@ -59,8 +59,8 @@ impl Step {
     }
 }
 
-impl Known {
-    fn needs(&self) -> Vec<Need> {
+impl RunbookFacts {
+    fn needs(&self) -> Vec<RunbookPrerequisite> {
         let hosts =
             self.choices.file.as_ref().map_or_else(|| "three".to_owned(), |file| file.controllers.hosts.join(", "));
         // Apache Kafka's controllers took 2.9 GiB for 200,000 partitions, nine times as much as ours.
@@ -75,7 +75,7 @@ impl Known {
                 .push("a certificate for each controller, which brokers and clients trust: `init` writes the requests");
         }
         let needs = [("Machines", machines), ("Ports", self.ports()), ("Accounts", accounts.join("; "))];
-        needs.map(|(thing, what)| Need { thing, what }).into()
+        needs.map(|(thing, what)| RunbookPrerequisite { thing, what }).into()
     }
 
     fn minutes_for_each_broker(&self) -> u64 {
@@ -83,11 +83,11 @@ impl Known {
     }
 
     /// The rolling restarts on ZooKeeper that the operator does first, because the cluster can't be taken over as it is.
-    fn upgrades(&self) -> Vec<Step> {
-        let roll = |what: &str, back: &str| Step {
+    fn upgrades(&self) -> Vec<RunbookStep> {
+        let roll = |what: &str, back: &str| RunbookStep {
             clients: OF_A_RESTART,
             back: back.to_owned(),
-            ..Step::new(
+            ..RunbookStep::new(
                 &format!(
                     "Weeks before, in {}: restart each broker {what}. After each, wait until this finds nothing under-replicated",
                     in_hours(self.minutes_for_each_broker())
@@ -122,17 +122,17 @@ impl Known {
         self.old_release.is_some_and(BrokerRelease::crosses_with_agent)
     }
 
-    fn interim_restart(&self) -> Option<Step> {
+    fn interim_restart(&self) -> Option<RunbookStep> {
         let what = "Restart each broker with Kafka 3.9, on ZooKeeper, so that none needs the agent. Answer the next question with no to pause here";
-        (self.needs_agent_or_interim_release() && self.has_interim_release()).then(|| Step {
+        (self.needs_agent_or_interim_release() && self.has_interim_release()).then(|| RunbookStep {
             clients: OF_A_RESTART,
             back: "restart each broker with its old release, as in docs/old-releases.md".to_owned(),
             minutes: self.minutes_for_each_broker(),
-            ..Step::new(what, shell_command!("zk2kraft migrate --until takeover"))
+            ..RunbookStep::new(what, shell_command!("zk2kraft migrate --until takeover"))
         })
     }
 
-    fn preparation(&self) -> Vec<Step> {
+    fn preparation(&self) -> Vec<RunbookStep> {
         let broker = self.addresses.values().find_map(|address| Some(address.rsplit_once(':')?.0)).unwrap_or("BROKER");
         let mut init = shell_command!(
             "zk2kraft init --broker {} --controllers ONE,TWO,THREE --kafka /opt/kafka_2.13-4.4.0",
@@ -143,22 +143,22 @@ impl Known {
         }
         let mut steps = Vec::new();
         if self.choices.file.is_none() {
-            steps.push(Step::new("Weeks before: let the cluster describe itself", init));
-            steps.push(Step::new("Check every machine", shell_command!("zk2kraft check")));
+            steps.push(RunbookStep::new("Weeks before: let the cluster describe itself", init));
+            steps.push(RunbookStep::new("Check every machine", shell_command!("zk2kraft check")));
         }
         let back = "`zk2kraft rollback` removes the controllers".to_owned();
         steps.push(match self.choices.migration_mode {
-            true => Step {
+            true => RunbookStep {
                 back,
-                ..Step::new(
+                ..RunbookStep::new(
                     "Days before: start the controllers. They only read",
                     shell_command!("zk2kraft migrate --until controllers"),
                 )
             },
-            false => Step {
+            false => RunbookStep {
                 clients: OF_A_TAKEOVER,
                 back: format!("it goes back by itself; {back}"),
-                ..Step::new(
+                ..RunbookStep::new(
                     "Days before, in working hours: start the controllers, and try the takeover for a minute",
                     shell_command!("zk2kraft migrate --trial"),
                 )
@@ -167,30 +167,31 @@ impl Known {
         steps
     }
 
-    fn takeover(&self) -> Step {
+    fn takeover(&self) -> RunbookStep {
         let copy_minutes = 1 + self.partitions as u64 / 500_000;
         if self.choices.migration_mode {
             let what = "The night: restart each broker with migration settings (docs/migration-mode.md). After the last one the controllers take over";
-            return Step {
+            return RunbookStep {
                 clients: OF_A_RESTART,
                 back: "`zk2kraft rollback`, then restart the brokers without these settings, which takes as long again"
                     .to_owned(),
                 minutes: copy_minutes + self.minutes_for_each_broker(),
-                ..Step::new(what, shell_command!("zk2kraft status --follow"))
+                ..RunbookStep::new(what, shell_command!("zk2kraft status --follow"))
             };
         }
         let what = "The night: take over. The metadata is copied, and from then on every change goes to ZooKeeper and to the log";
-        Step {
+        RunbookStep {
             clients: OF_A_TAKEOVER,
             back: ROLLBACK.to_owned(),
             minutes: copy_minutes,
-            ..Step::new(what, shell_command!("zk2kraft migrate --until takeover"))
+            ..RunbookStep::new(what, shell_command!("zk2kraft migrate --until takeover"))
         }
     }
 
     /// No broker has to be the last one, because none of them is the controller after the takeover.
-    fn restarts(&self) -> Vec<Restart> {
-        let restart = |brokers: &[i32], remark: &str| Restart { brokers: brokers.to_vec(), remark: remark.to_owned() };
+    fn restarts(&self) -> Vec<RestartGroup> {
+        let restart =
+            |brokers: &[i32], remark: &str| RestartGroup { brokers: brokers.to_vec(), remark: remark.to_owned() };
         let mut restarts = vec![restart(&self.away, "down, and therefore first")];
         for group in &self.schedule.groups {
             let rack = group.iter().find_map(|id| self.racks.get(id)?.as_ref()).map(|rack| format!("rack {rack}"));
@@ -203,7 +204,7 @@ impl Known {
         restarts
     }
 
-    fn rolling(&self, restarts: &[Restart]) -> Step {
+    fn rolling(&self, restarts: &[RestartGroup]) -> RunbookStep {
         let all: usize = restarts.iter().map(|restart| restart.brokers.len()).sum();
         let rounds = usize::from(!self.away.is_empty()) + self.schedule.groups.len() + self.schedule.held_back.len();
         let minutes = |restarts: usize| self.choices.restart_minutes * restarts as u64;
@@ -213,11 +214,11 @@ impl Known {
         }
         let has_agent = self.needs_agent_or_interim_release() && !self.has_interim_release();
         let agent = if has_agent { " and the agent of docs/old-releases.md" } else { "" };
-        Step {
+        RunbookStep {
             clients: OF_THE_NEW_RELEASE,
             back: format!("{RETURN_BROKERS}: {} after the last broker", in_hours(minutes(all))),
             minutes: minutes(rounds),
-            ..Step::new(
+            ..RunbookStep::new(
                 &format!(
                     "Restart each of the {all} brokers in KRaft mode, with the new release{agent}. It stops after the first: look at your clients, and type it again"
                 ),

@@ -1,25 +1,25 @@
-use controller::roll::Schedule;
+use controller::roll::RestartSchedule;
 use kafka_config::SecurityProtocol;
 
 use super::*;
 use crate::documents::assert_can_be_typed;
 
 /// Brokers 1 and 2 may be restarted together, and 3 after them.
-fn known() -> Known {
-    let choices = Choices { restart_minutes: 25, at_once: 2, ..Choices::default() };
+fn known() -> RunbookFacts {
+    let choices = OperatorChoices { restart_minutes: 25, at_once: 2, ..OperatorChoices::default() };
     let tls = SecurityProtocol { tls: true, sasl: false };
-    Known {
+    RunbookFacts {
         choices,
         listeners: [("CLIENTS".to_owned(), tls), ("INTERNAL".to_owned(), SecurityProtocol::PLAINTEXT)].into(),
         inter_broker_listener: Some("INTERNAL".to_owned()),
         racks: [(1, None), (2, None), (3, None)].into(),
-        schedule: Schedule { groups: vec![vec![1, 2], vec![3]], held_back: vec![] },
-        ..Known::default()
+        schedule: RestartSchedule { groups: vec![vec![1, 2], vec![3]], held_back: vec![] },
+        ..RunbookFacts::default()
     }
 }
 
-fn in_migration_mode() -> Known {
-    Known { choices: Choices { migration_mode: true, ..known().choices }, ..known() }
+fn in_migration_mode() -> RunbookFacts {
+    RunbookFacts { choices: OperatorChoices { migration_mode: true, ..known().choices }, ..known() }
 }
 
 #[test]
@@ -43,7 +43,8 @@ fn an_old_cluster_has_a_step_for_each_of_its_restarts() {
         (Some(Before2_1), (1, 1), None, 4),
     ] {
         let protocol = Some(kafka_config::ProtocolVersion(protocol.0, protocol.1));
-        let known = Known { old_release, protocol, choices: Choices { file, ..known().choices }, ..known() };
+        let known =
+            RunbookFacts { old_release, protocol, choices: OperatorChoices { file, ..known().choices }, ..known() };
         let steps = Runbook::of(&known).steps;
         assert_eq!(steps.iter().filter(|it| it.what.contains("estart each")).count(), restarts, "{steps:#?}");
     }
@@ -51,21 +52,24 @@ fn an_old_cluster_has_a_step_for_each_of_its_restarts() {
 
 #[test]
 fn every_command_can_be_typed_and_the_ports_are_those_of_this_clusters_listeners() {
-    let with_mtls = Known { with_mtls: ["CLIENTS".to_owned()].into(), ..known() };
+    let with_mtls = RunbookFacts { with_mtls: ["CLIENTS".to_owned()].into(), ..known() };
     for (known, has_clients) in [(known(), true), (with_mtls, false), (in_migration_mode(), false)] {
         let commands = Runbook::of(&known).steps.into_iter().map(|step| step.command);
         commands.for_each(|command| assert_can_be_typed(&command));
         assert_eq!(known.ports().contains("9094 for clients of CLIENTS"), has_clients, "{}", known.ports());
     }
-    let control =
-        Known { with_mtls: ["CLIENTS".to_owned()].into(), control_plane_listener: Some("CLIENTS".into()), ..known() };
+    let control = RunbookFacts {
+        with_mtls: ["CLIENTS".to_owned()].into(),
+        control_plane_listener: Some("CLIENTS".into()),
+        ..known()
+    };
     assert!(control.ports().contains("9094 for brokers, in place of CLIENTS"), "{}", control.ports());
 }
 
 #[test]
 fn a_name_from_zookeeper_is_never_shell_syntax() {
     let host = "a;echo injected;#'$(echo injected)";
-    let known = Known { addresses: [(1, format!("{host}:9092"))].into(), ..known() };
+    let known = RunbookFacts { addresses: [(1, format!("{host}:9092"))].into(), ..known() };
     let commands = Runbook::of(&known).steps.into_iter().map(|step| step.command);
     let script: Vec<_> = commands.map(|it| it.to_string()).collect();
     let script = format!("zk2kraft() {{ printf '%s\\n' \"$@\"; }}\n{}", script.join("\n"));

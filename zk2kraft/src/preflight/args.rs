@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use broker_service::channel::ChannelSecurity;
-use checks::{BrokerFile, ControllerFacts, Finding, Procedure, check_all};
+use checks::{BrokerFile, ControllerFacts, Finding, MigrationProcedure, check_all};
 use controller::failure::Failure;
 use controller::{describe_controllers, read_client_security};
 use kafka_config::BrokerConfig;
@@ -13,10 +13,10 @@ use store_zk::access_lists::PARTITIONS_READ_MAX;
 
 use super::gather::list_beside_chroot;
 use super::machines::add_machines;
-use super::{Cluster, gather};
+use super::{ZooKeeperCluster, gather};
 use crate::backup;
-use crate::cli::{Shell, ZooKeeper, ZooKeeperArgs, channel_security, unusable_file};
-use crate::setup::Setup;
+use crate::cli::{Shell, ZooKeeperArgs, ZooKeeperTarget, read_channel_security, unusable_file};
+use crate::setup::MigrationSetup;
 
 /// What to check.
 #[derive(clap::Args)]
@@ -68,10 +68,12 @@ impl WayArgs {
     ///
     /// # Errors
     /// A file can't be read or used.
-    pub(crate) fn security(&self, file: &ZooKeeperArgs) -> Result<ChannelSecurity, Failure> {
+    pub(crate) fn read_security(&self, file: &ZooKeeperArgs) -> Result<ChannelSecurity, Failure> {
         match (&self.broker_client_config, &file.zookeeper_config) {
-            (None, Some(path)) => read_client_security(&file.quorum()?).map_err(|error| unusable_file(path, &error)),
-            (client, _) => channel_security(client.as_deref()),
+            (None, Some(path)) => {
+                read_client_security(&file.read_quorum_config()?).map_err(|error| unusable_file(path, &error))
+            }
+            (client, _) => read_channel_security(client.as_deref()),
         }
     }
 
@@ -79,14 +81,14 @@ impl WayArgs {
     ///
     /// # Errors
     /// The file can't be read, or a value in it can't be used.
-    pub(crate) fn controllers(&self, file: &ZooKeeperArgs) -> Result<ControllerFacts, Failure> {
+    pub(crate) fn read_controller_facts(&self, file: &ZooKeeperArgs) -> Result<ControllerFacts, Failure> {
         let unusable = |error| unusable_file(file.zookeeper_config.as_deref().unwrap_or(Path::new("")), &error);
-        let mut facts = describe_controllers(&file.quorum()?).map_err(unusable)?;
+        let mut facts = describe_controllers(&file.read_quorum_config()?).map_err(unusable)?;
         if let Some(name) = &self.inter_broker_listener {
             facts.inter_broker_listener = Some(name.to_uppercase());
         }
         if self.migration_mode || file.setup.as_ref().is_some_and(|it| it.file.brokers.migration_mode) {
-            facts.procedure = Procedure::MigrationMode;
+            facts.procedure = MigrationProcedure::MigrationMode;
         }
         let missing = file.setup.iter().flat_map(|it| &it.missing);
         facts.missing_files = missing.map(|(name, how)| (format!("secrets/{name}"), how.clone())).collect();
@@ -99,7 +101,7 @@ impl CheckArgs {
     ///
     /// # Errors
     /// Its ZooKeeper can't be reached, or has another cluster.
-    pub(crate) async fn of_setup(setup: Setup) -> Result<Self, Failure> {
+    pub(crate) async fn check_setup(setup: MigrationSetup) -> Result<Self, Failure> {
         let (zookeeper, metadata_version) = (setup.zookeeper_args().await?, MetadataVersion::LATEST_PRODUCTION);
         Ok(Self {
             zookeeper,
@@ -119,43 +121,44 @@ impl CheckArgs {
     ///
     /// # Errors
     /// ZooKeeper or a file on this machine can't be read.
-    pub(crate) async fn examine(&self, shell: &Shell) -> Result<Examination, Failure> {
+    pub(crate) async fn examine(&self, shell: &Shell) -> Result<CheckResults, Failure> {
         let (zookeeper, mut cluster) = self.gather(shell).await?;
         if self.from.is_none() {
             cluster.facts.zookeeper.beside_chroot = list_beside_chroot(&zookeeper).await?;
         }
         if let Some(setup) = &self.zookeeper.setup {
-            add_machines(setup, &self.way.security(&self.zookeeper)?, &mut cluster.facts).await?;
+            add_machines(setup, &self.way.read_security(&self.zookeeper)?, &mut cluster.facts).await?;
         }
-        Ok(Examination { findings: check_all(&cluster.facts), zookeeper, cluster })
+        Ok(CheckResults { findings: check_all(&cluster.facts), zookeeper, cluster })
     }
 
     /// Only what ZooKeeper and the brokers say.
     ///
     /// # Errors
     /// As [`Self::examine`].
-    pub(crate) async fn gather(&self, shell: &Shell) -> Result<(ZooKeeper, Cluster), Failure> {
-        let zookeeper = backup::live_or_kept(&self.zookeeper, self.from.as_deref(), shell)?;
-        let mut controllers = self.way.controllers(&self.zookeeper)?;
+    pub(crate) async fn gather(&self, shell: &Shell) -> Result<(ZooKeeperTarget, ZooKeeperCluster), Failure> {
+        let zookeeper = backup::open_live_or_backup(&self.zookeeper, self.from.as_deref(), shell)?;
+        let mut controllers = self.way.read_controller_facts(&self.zookeeper)?;
         if controllers.ids.is_empty() {
             controllers.ids = self.node_ids.iter().copied().map(NodeId).collect();
         }
-        controllers.metadata_version = self.zookeeper.quorum()?.metadata_version.unwrap_or(self.metadata_version);
-        let security = self.way.security(&self.zookeeper)?;
-        let cluster = gather(&zookeeper, &controllers, self.configs()?, &security).await?;
+        controllers.metadata_version =
+            self.zookeeper.read_quorum_config()?.metadata_version.unwrap_or(self.metadata_version);
+        let security = self.way.read_security(&self.zookeeper)?;
+        let cluster = gather(&zookeeper, &controllers, self.read_broker_configs()?, &security).await?;
         Ok((zookeeper, cluster))
     }
 
     /// The ZooKeeper, if the flags name a live one.
-    pub(crate) fn zookeeper(&self, shell: &Shell) -> Result<Option<ZooKeeper>, Failure> {
-        self.zookeeper.named(shell)
+    pub(crate) fn open_zookeeper(&self, shell: &Shell) -> Result<Option<ZooKeeperTarget>, Failure> {
+        self.zookeeper.resolve(shell)
     }
 
     /// The brokers' files, by name.
     ///
     /// # Errors
     /// One can't be read.
-    pub(crate) fn configs(&self) -> Result<Vec<BrokerFile>, Failure> {
+    pub(crate) fn read_broker_configs(&self) -> Result<Vec<BrokerFile>, Failure> {
         let unusable = |error| Failure::failed("a broker's configuration can't be used").because(&error);
         let read = |file: &PathBuf| {
             Ok(BrokerFile { name: file.display().to_string(), config: BrokerConfig::read(file).map_err(unusable)? })
@@ -165,13 +168,13 @@ impl CheckArgs {
 }
 
 /// What was looked at, and what was found.
-pub(crate) struct Examination {
-    pub(crate) zookeeper: ZooKeeper,
-    pub(crate) cluster: Cluster,
+pub(crate) struct CheckResults {
+    pub(crate) zookeeper: ZooKeeperTarget,
+    pub(crate) cluster: ZooKeeperCluster,
     pub(crate) findings: Vec<Finding>,
 }
 
-impl Examination {
+impl CheckResults {
     /// Whether it takes minutes to read every znode with its access list, as a backup and a rehearsal do.
     pub(crate) fn is_large(&self) -> bool {
         self.cluster.facts.image.as_ref().is_some_and(|image| image.topics().partition_count() > PARTITIONS_READ_MAX)

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_service::channel::{BrokerSettings, ChannelSecurity, ask_for_release, describe_broker};
-use checks::{BrokerFile, ControllerFacts, Facts, MarkerState};
+use checks::{BrokerFile, ClusterFacts, ControllerFacts, MarkerState};
 use controller::failure::{CHECK_CREDENTIALS, Failure};
 use controller::{ClusterSummary, check_topic_config, gather_start_facts, look_first};
 use fencing::QuorumIdentity;
@@ -29,16 +29,16 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::log_directories::compare_log_directories;
-use crate::cli::ZooKeeper;
-use crate::export::at_work;
+use crate::cli::ZooKeeperTarget;
+use crate::export::check_no_migration;
 
 /// A cluster in ZooKeeper mode.
 #[derive(Debug, Clone)]
-pub struct Cluster {
+pub struct ZooKeeperCluster {
     /// Its id, its ZooKeeper's address, and so on.
     pub summary: ClusterSummary,
     /// What the rules need to know.
-    pub facts: Facts,
+    pub facts: ClusterFacts,
 }
 
 /// How long to wait for a connection to a listener.
@@ -57,13 +57,13 @@ fn refused(error: Error) -> Failure {
 /// # Errors
 /// There is no ZooKeeper, no cluster in it, or it refuses a read.
 pub async fn gather(
-    zookeeper: &ZooKeeper,
+    zookeeper: &ZooKeeperTarget,
     controllers: &ControllerFacts,
     files: Vec<BrokerFile>,
     security: &ChannelSecurity,
-) -> Result<Cluster, Failure> {
-    let Cluster { summary, mut facts } = gather_from_brokers(zookeeper, controllers, security).await?;
-    facts.zookeeper.traces = at_work(zookeeper.connector.as_ref()).await?;
+) -> Result<ZooKeeperCluster, Failure> {
+    let ZooKeeperCluster { summary, mut facts } = gather_from_brokers(zookeeper, controllers, security).await?;
+    facts.zookeeper.traces = check_no_migration(zookeeper.connector.as_ref()).await?;
     (facts.zookeeper.foreign_znodes, facts.zookeeper.old_consumers) = find_other_users(zookeeper).await?;
     let importing = import_metadata(zookeeper, &summary.cluster_id, &mut facts);
     (facts.zookeeper.access_lists, ()) = tokio::try_join!(read_access_lists(zookeeper), importing)?;
@@ -75,7 +75,7 @@ pub async fn gather(
         facts.brokers.dynamic_protocol_maps = maps.collect();
     }
     facts.brokers.files = files;
-    Ok(Cluster { summary, facts })
+    Ok(ZooKeeperCluster { summary, facts })
 }
 
 /// Only the facts by which the start of a controller and the takeover are judged. They are gathered by the controller's own code.
@@ -83,16 +83,16 @@ pub async fn gather(
 /// # Errors
 /// As [`gather`].
 pub async fn gather_without_metadata(
-    zookeeper: &ZooKeeper,
+    zookeeper: &ZooKeeperTarget,
     controllers: &ControllerFacts,
     security: &ChannelSecurity,
-) -> Result<Cluster, Failure> {
+) -> Result<ZooKeeperCluster, Failure> {
     let mut cluster = gather_from_brokers(zookeeper, controllers, security).await?;
     cluster.facts.zookeeper.access_lists = read_access_lists(zookeeper).await?;
     Ok(cluster)
 }
 
-async fn read_access_lists(zookeeper: &ZooKeeper) -> Result<AccessLists, Failure> {
+async fn read_access_lists(zookeeper: &ZooKeeperTarget) -> Result<AccessLists, Failure> {
     AccessLists::read(zookeeper.connector.as_ref(), &zookeeper.settings.client).await.map_err(refused)
 }
 
@@ -101,10 +101,10 @@ async fn read_access_lists(zookeeper: &ZooKeeper) -> Result<AccessLists, Failure
 /// # Errors
 /// As [`gather`].
 pub async fn gather_from_brokers(
-    zookeeper: &ZooKeeper,
+    zookeeper: &ZooKeeperTarget,
     controllers: &ControllerFacts,
     security: &ChannelSecurity,
-) -> Result<Cluster, Failure> {
+) -> Result<ZooKeeperCluster, Failure> {
     let summary = look_first(zookeeper.connector.as_ref()).await?;
     // The file may be a broker's, which has the flag off until its restart.
     let settings = ZkSettings { migration_enable: None, ..zookeeper.settings.clone() };
@@ -117,16 +117,16 @@ pub async fn gather_from_brokers(
     let asked =
         registrations.iter().map(async |(id, broker)| (*id, ask_for_settings(*id, broker, chosen, security).await));
     join_all(asked).await.into_iter().for_each(|(id, answer)| facts.brokers.add_answer(id, answer));
-    Ok(Cluster { summary, facts })
+    Ok(ZooKeeperCluster { summary, facts })
 }
 
 /// The dynamic configs of all brokers as ZooKeeper has them, with passwords still encrypted.
 ///
 /// # Errors
 /// As [`gather`], or one of these znodes is not JSON.
-pub async fn read_dynamic_configs(zookeeper: &ZooKeeper) -> Result<Vec<(String, String)>, Failure> {
+pub async fn read_dynamic_configs(zookeeper: &ZooKeeperTarget) -> Result<Vec<(String, String)>, Failure> {
     #[derive(Default, serde::Deserialize)]
-    struct Znode {
+    struct ConfigContent {
         config: BTreeMap<String, String>,
     }
     let unread = |error| {
@@ -138,7 +138,7 @@ pub async fn read_dynamic_configs(zookeeper: &ZooKeeper) -> Result<Vec<(String, 
     for name in session.get_children(path::BROKER_CONFIGS).await.map_err(unread)?.names {
         let path = path::broker_config(&name);
         let data = session.get_data(&path).await.map_err(unread)?.data;
-        let znode = if data.is_empty() { Ok(Znode::default()) } else { serde_json::from_slice(&data) };
+        let znode = if data.is_empty() { Ok(ConfigContent::default()) } else { serde_json::from_slice(&data) };
         all.extend(
             znode.map_err(|_| Failure::failed(format!("{path} can't be read")).next("run `zk2kraft check`"))?.config,
         );
@@ -169,7 +169,11 @@ async fn ask_for_settings(
 }
 
 /// Reads the metadata as the copy would.
-async fn import_metadata(zookeeper: &ZooKeeper, cluster_id: &str, facts: &mut Facts) -> Result<(), Failure> {
+async fn import_metadata(
+    zookeeper: &ZooKeeperTarget,
+    cluster_id: &str,
+    facts: &mut ClusterFacts,
+) -> Result<(), Failure> {
     let quorum = QuorumIdentity { cluster_id: cluster_id.to_owned(), log_id: String::new() };
     let options = ZkStoreOptions {
         // Such a cluster has no ids yet, and is refused for its protocol or its release. The other findings are still worth knowing.
@@ -204,7 +208,7 @@ async fn import_metadata(zookeeper: &ZooKeeper, cluster_id: &str, facts: &mut Fa
 }
 
 /// The other users of this ZooKeeper: znodes that are not Kafka's, and groups of consumers before 0.9.
-async fn find_other_users(zookeeper: &ZooKeeper) -> Result<(Vec<String>, Vec<String>), Failure> {
+async fn find_other_users(zookeeper: &ZooKeeperTarget) -> Result<(Vec<String>, Vec<String>), Failure> {
     let [at_root, old_consumers] = list_children(zookeeper.connector.as_ref(), ["/", "/consumers"]).await?;
     let own =
         |name: &String| name == "zookeeper" || path::ROOTS.iter().any(|root| root.trim_start_matches('/') == name);
@@ -227,7 +231,7 @@ async fn list_children<const N: usize>(
 }
 
 /// The names of the znodes at ZooKeeper's root, if the cluster has a chroot. Tools keep their own znodes there.
-pub(super) async fn list_beside_chroot(zookeeper: &ZooKeeper) -> Result<Vec<String>, Failure> {
+pub(super) async fn list_beside_chroot(zookeeper: &ZooKeeperTarget) -> Result<Vec<String>, Failure> {
     let (mut client, own) = (zookeeper.settings.client.clone(), zookeeper.settings.client.connect.chroot());
     if own.is_empty() {
         return Ok(Vec::new());

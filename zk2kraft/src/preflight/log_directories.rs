@@ -4,8 +4,8 @@ use checks::{BrokerFile, LogDirectoryFacts};
 use metadata_core::image::MetadataImage;
 use store_kraft::log::BrokerDir;
 
-use crate::export::{BrokerLogs, judge_brokers};
-use crate::restart::disks::Disks;
+use crate::export::{BrokerLogs, check_brokers};
+use crate::restart::disks::BrokerDisks;
 
 pub(super) fn compare_log_directories(
     image: &MetadataImage,
@@ -13,16 +13,16 @@ pub(super) fn compare_log_directories(
     files: &[BrokerFile],
 ) -> LogDirectoryFacts {
     let (logs, unreadable) = read_log_directories(files);
-    let disks = files.iter().filter_map(|file| Disks::look(&file.config.log_dirs()).ok());
+    let disks = files.iter().filter_map(|file| BrokerDisks::inspect(&file.config.log_dirs()).ok());
     LogDirectoryFacts {
         unreadable,
         unprepared: disks.flat_map(|disks| disks.to_prepare()).collect(),
-        ..judge_log_directories(&logs, image, cluster_id)
+        ..check_log_directories(&logs, image, cluster_id)
     }
 }
 
-pub(super) fn judge_log_directories(logs: &[BrokerLogs], image: &MetadataImage, cluster_id: &str) -> LogDirectoryFacts {
-    let judged = judge_brokers(logs, image, cluster_id);
+pub(super) fn check_log_directories(logs: &[BrokerLogs], image: &MetadataImage, cluster_id: &str) -> LogDirectoryFacts {
+    let judged = check_brokers(logs, image, cluster_id);
     LogDirectoryFacts {
         problems: judged.problems,
         without_topic_id: judged
@@ -43,7 +43,7 @@ fn read_log_directories(files: &[BrokerFile]) -> (Vec<BrokerLogs>, Vec<(String, 
         let Some(id) = config.id() else { continue };
         let mut dirs = Vec::new();
         for path in config.log_dirs().into_iter().filter(|path| path.exists()) {
-            match BrokerDir::look(&path) {
+            match BrokerDir::inspect(&path) {
                 // The file belongs to a broker on another machine, with the same paths.
                 Ok(dir) if dir.properties.as_ref().is_some_and(|(_, properties)| properties.node_id != id) => {}
                 // A running broker is not a problem before a migration.

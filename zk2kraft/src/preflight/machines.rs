@@ -1,8 +1,8 @@
 //! Looks at the machines of `zk2kraft.toml`. Only a copy of this program is brought to the controllers' machines, to try their ports, and it
 //! is deleted as soon as it runs.
 
-use broker_service::channel::{ChannelSecurity, started_with};
-use checks::{BrokerFile, Facts, MachineFacts, MachineFault};
+use broker_service::channel::{ChannelSecurity, read_start_settings};
+use checks::{BrokerFile, ClusterFacts, MachineFacts, MachineFault};
 use controller::failure::Failure;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt as _};
@@ -10,20 +10,24 @@ use kafka_config::kraft_mode::{in_kraft_mode, needed_at_start};
 use kafka_config::{Properties, SecurityProtocol, differences};
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::NodeId;
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 
-use super::log_directories::judge_log_directories;
+use super::log_directories::check_log_directories;
 use crate::export::BrokerLogs;
 use crate::hosts::{BrokerHost, ControllerHost, OwnProgram, describe_failure};
 use crate::machine::AT_ONCE;
-use crate::setup::{FILE_NAME, QUORUM, Setup};
+use crate::setup::{FILE_NAME, MigrationSetup, QUORUM};
 
 /// Adds the facts of every machine, with the brokers' files and log directories. `security` is for the connections to brokers.
 ///
 /// # Errors
 /// This program or a secret can't be read. What is wrong with a machine is a fact.
-pub(super) async fn add_machines(setup: &Setup, security: &ChannelSecurity, facts: &mut Facts) -> Result<(), Failure> {
-    let (hosts, program) = (ControllerHost::all(&setup.file)?, OwnProgram::read()?);
+pub(super) async fn add_machines(
+    setup: &MigrationSetup,
+    security: &ChannelSecurity,
+    facts: &mut ClusterFacts,
+) -> Result<(), Failure> {
+    let (hosts, program) = (ControllerHost::list_all(&setup.file)?, OwnProgram::read()?);
     let listen = async |host: &ControllerHost<'_>| match host.read_state().await?.status {
         Some(_) => Ok(()),
         None => host.listen(&program).await,
@@ -75,7 +79,7 @@ pub(super) async fn add_machines(setup: &Setup, security: &ChannelSecurity, fact
         }
     }
     if let Some(image) = &facts.image {
-        facts.log_directories = judge_log_directories(&logs, image, &setup.file.cluster);
+        facts.log_directories = check_log_directories(&logs, image, &setup.file.cluster);
     }
     (facts.machines, facts.accepted) = (machines, setup.file.accepted_codes());
     Ok(())
@@ -92,8 +96,8 @@ fn keep_if_all_closed(mut machine: MachineFacts, servers: &[String]) -> MachineF
 
 /// What the look at each broker's machine needs.
 struct BrokerInspection<'a> {
-    setup: &'a Setup,
-    facts: &'a Facts,
+    setup: &'a MigrationSetup,
+    facts: &'a ClusterFacts,
     security: &'a ChannelSecurity,
     /// The file of Kafka's controller, which shows how brokers reach the controllers.
     controller: Option<&'a Properties>,
@@ -135,11 +139,11 @@ impl BrokerInspection<'_> {
         }
         let endpoint = listener.and_then(|it| {
             let security_protocol = it.security_protocol.parse::<SecurityProtocol>().ok()?.number();
-            Some(Endpoint { host: it.host.clone()?, port: it.port.try_into().ok()?, security_protocol })
+            Some(ListenerEndpoint { host: it.host.clone()?, port: it.port.try_into().ok()?, security_protocol })
         });
         // A broker that does not answer has its own finding.
         if let Some(endpoint) = endpoint.filter(|_| self.facts.brokers.settings.contains_key(&id))
-            && let Ok(running) = started_with(&endpoint, id, self.security).await
+            && let Ok(running) = read_start_settings(&endpoint, id, self.security).await
         {
             machine.faults.extend(
                 differences(host.config(), &running).iter().map(|it| MachineFault::ChangedFile(it.to_string())),

@@ -6,12 +6,12 @@ mod args;
 mod gather;
 mod log_directories;
 mod machines;
-mod rest;
+mod remaining_steps;
 #[cfg(test)]
 mod tests;
 mod verdict;
 
-pub(crate) use self::args::{CheckArgs, Examination, WayArgs};
-pub use self::gather::{Cluster, gather, gather_from_brokers, gather_without_metadata, read_dynamic_configs};
-pub use self::rest::rest;
-pub(crate) use self::verdict::{Verdict, by_severity, mention_unasked_brokers};
+pub(crate) use self::args::{CheckArgs, CheckResults, WayArgs};
+pub use self::gather::{ZooKeeperCluster, gather, gather_from_brokers, gather_without_metadata, read_dynamic_configs};
+pub use self::remaining_steps::rest;
+pub(crate) use self::verdict::{CheckSummary, by_severity, mention_unasked_brokers};

@@ -2,38 +2,40 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use broker_service::channel::{BrokerSettings, ChannelSecurity};
-use checks::{BrokerFile, Code, ControllerFacts, Facts, Finding, Procedure, Severity, check_all, grouped};
+use checks::{
+    BrokerFile, ClusterFacts, Code, ControllerFacts, Finding, MigrationProcedure, Severity, check_all, grouped,
+};
 use kafka_config::controller_config::QuorumConfig;
 use kafka_config::{BrokerConfig, Properties};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
-use store_zk::backup::Backup;
+use store_zk::backup::ZkBackup;
 use store_zk::client::config::ZkSettings;
-use store_zk::client::{AclEntry, Permissions, ZkAcl, ZkOp};
+use store_zk::client::{ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
 use store_zk::fake::FakeZooKeeper;
 
 use super::*;
-use crate::cli::ZooKeeper;
+use crate::cli::ZooKeeperTarget;
 
 const HEALTHY: &str = include_str!("../../../store-zk/testdata/captured/kafka-3.9.2.jsonl");
 
 /// A ZooKeeper with what a real cluster wrote.
 struct Planted {
-    zookeeper: ZooKeeper,
+    zookeeper: ZooKeeperTarget,
     server: FakeZooKeeper,
 }
 
 impl Planted {
     fn healthy() -> Self {
-        let backup = Backup::parse(HEALTHY).unwrap();
+        let backup = ZkBackup::parse(HEALTHY).unwrap();
         let server = FakeZooKeeper::holding(&backup);
         let secret = &backup.origin.password_encoder_secret;
         let text = format!("zookeeper.connect=fake:1\npassword.encoder.secret={secret}\n");
         let settings = ZkSettings::from_properties(&Properties::parse(&text).unwrap(), &|_| Ok(String::new())).unwrap();
-        Self { zookeeper: ZooKeeper { settings, connector: Arc::new(server.connector()) }, server }
+        Self { zookeeper: ZooKeeperTarget { settings, connector: Arc::new(server.connector()) }, server }
     }
 
-    async fn facts(&self, file: Option<&str>) -> Facts {
+    async fn facts(&self, file: Option<&str>) -> ClusterFacts {
         let files = file.map(broker_file).into_iter().collect();
         gather(&self.zookeeper, &controllers(""), files, &ChannelSecurity::default()).await.unwrap().facts
     }
@@ -227,7 +229,7 @@ async fn a_message_format_without_leader_epochs_holds_restarts_back_while_a_brok
     for (protocol, is_refused) in [((2, 8), true), ((3, 0), false)] {
         let version = kafka_config::ProtocolVersion(protocol.0, protocol.1);
         facts.brokers.protocols = facts.brokers.running.iter().map(|id| (*id, version)).collect();
-        let found = checks::check(checks::Stage::Restart, &facts);
+        let found = checks::check(checks::CheckStage::Restart, &facts);
         assert_eq!(codes(&found).contains(&Code::MessageFormat), is_refused, "{protocol:?}");
     }
 }
@@ -281,7 +283,7 @@ async fn a_broker_that_go_refuses_is_a_blocker_by_its_file_and_by_its_own_word()
     let healthy = Planted::healthy().facts(None).await;
     for (settings, code) in UNFIT {
         // With this map, every listener is PLAINTEXT.
-        let mut facts = Facts {
+        let mut facts = ClusterFacts {
             controllers: controllers("listener.security.protocol.map=CONTROLLER:PLAINTEXT"),
             ..healthy.clone()
         };
@@ -295,7 +297,7 @@ async fn a_broker_that_go_refuses_is_a_blocker_by_its_file_and_by_its_own_word()
         let live = check_all(&facts);
         let found: Vec<_> = grouped(&live).into_iter().filter(|it| it.code == code).collect();
         assert!(matches!(&found[..], [it] if it.whom() == "broker 0, broker 1"), "told once: {found:#?}");
-        facts.controllers.procedure = Procedure::MigrationMode;
+        facts.controllers.procedure = MigrationProcedure::MigrationMode;
         let matters = matches!(code, Code::SettingDiffers | Code::ZnodesOpen | Code::VendorFeature);
         assert_eq!(codes(&check_all(&facts)).contains(&code), matters, "{code:?} with migration settings");
     }
@@ -307,7 +309,7 @@ async fn a_broker_that_go_refuses_is_a_blocker_by_its_file_and_by_its_own_word()
     ] {
         let file =
             format!("inter.broker.listener.name={listener}\nlistener.security.protocol.map={listener}:{protocol}");
-        let found = check_all(&Facts { controllers: controllers(&file), ..healthy.clone() });
+        let found = check_all(&ClusterFacts { controllers: controllers(&file), ..healthy.clone() });
         assert_eq!(codes(&found).contains(&Code::ListenerMismatch), mismatch, "{file}: {found:#?}");
     }
 }
@@ -315,12 +317,12 @@ async fn a_broker_that_go_refuses_is_a_blocker_by_its_file_and_by_its_own_word()
 #[tokio::test(start_paused = true)]
 async fn who_may_not_write_is_told_who_may() {
     let cluster = Planted::healthy();
-    let entry = |permissions, scheme: &'static str, id: &'static str| AclEntry {
+    let entry = |permissions, scheme: &'static str, id: &'static str| ZkAclEntry {
         permissions,
         scheme: scheme.into(),
         id: id.into(),
     };
-    let by_brokers = vec![entry(Permissions::ALL, "sasl", "kafka"), entry(Permissions::READ, "world", "anyone")];
+    let by_brokers = vec![entry(ZkPermissions::ALL, "sasl", "kafka"), entry(ZkPermissions::READ, "world", "anyone")];
     let epoch = ZkOp::create("/controller_epoch", "1", ZkAcl::new(by_brokers));
     cluster.server.foreign(vec![ZkOp::delete("/controller_epoch", None), epoch]).unwrap();
     let found = cluster.found("node.id=0").await;
@@ -332,7 +334,7 @@ async fn who_may_not_write_is_told_who_may() {
 }
 
 mod on_files {
-    use checks::{Stage, check};
+    use checks::{CheckStage, check};
     use controller::{Controller, ControllerOptions, DataDir, describe_controller};
     use kafka_config::controller_config::ControllerConfig;
 
@@ -365,7 +367,8 @@ mod on_files {
         for (at, (lines, name)) in
             files.iter().flat_map(|it| ["kafka-3.9.2", "kafka-3.9.2-secure"].map(|name| (it, name))).enumerate()
         {
-            let backup = Backup::parse(&std::fs::read_to_string(format!("{captured}/{name}.jsonl")).unwrap()).unwrap();
+            let backup =
+                ZkBackup::parse(&std::fs::read_to_string(format!("{captured}/{name}.jsonl")).unwrap()).unwrap();
             let relay = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
             let shared = format!("zookeeper.connect=fake:1\nzk2kraft.relay.plaintext=3000@{relay}\n{lines}\n");
             let data_dir = folder.path().join(at.to_string());
@@ -377,7 +380,8 @@ mod on_files {
             let connector = Arc::new(FakeZooKeeper::holding(&backup).connector().as_superuser());
             let options = ControllerOptions { connector, ..ControllerOptions::from_config(&config).unwrap() };
 
-            let zookeeper = ZooKeeper { settings: options.settings.clone(), connector: Arc::clone(&options.connector) };
+            let zookeeper =
+                ZooKeeperTarget { settings: options.settings.clone(), connector: Arc::clone(&options.connector) };
             let planned =
                 controller::describe_controllers(&QuorumConfig::of(Properties::parse(&shared).unwrap()).unwrap())
                     .unwrap();
@@ -385,13 +389,19 @@ mod on_files {
             let mut named = check_all(&cluster.facts);
             named.retain(|finding| finding.severity == Severity::Blocker);
 
-            let launch =
-                check(Stage::Launch, &Facts { controllers: describe_controller(&config).unwrap(), ..Facts::default() });
+            let launch = check(
+                CheckStage::Launch,
+                &ClusterFacts { controllers: describe_controller(&config).unwrap(), ..ClusterFacts::default() },
+            );
             let started = async {
                 controller::failure::refuse(&launch, "")?;
-                let data_dir =
-                    DataDir::prepared(data_dir, NodeId(3000), cluster.summary.cluster_id, options.metadata_version)
-                        .await?;
+                let data_dir = DataDir::prepare_async(
+                    data_dir,
+                    NodeId(3000),
+                    cluster.summary.cluster_id,
+                    options.metadata_version,
+                )
+                .await?;
                 Controller::start(options, data_dir).await?.stop().await
             };
             let Err(failure) = started.await else {

@@ -1,16 +1,16 @@
 //! The findings in words.
 
-use checks::{BrokerFacts, Group, Severity, grouped};
+use checks::{BrokerFacts, FindingGroup, Severity, grouped};
 use controller::failure::Failure;
 
-use super::Examination;
+use super::CheckResults;
 use crate::wording::counted;
 
 /// How many groups are shown for a code; `--json` has all findings.
 const SHOWN_MAX: usize = 10;
 
 /// What a check has found.
-pub(crate) struct Verdict {
+pub(crate) struct CheckSummary {
     /// The findings, each cause once.
     pub(crate) lines: Vec<String>,
     /// Those about which something has to be done.
@@ -20,8 +20,8 @@ pub(crate) struct Verdict {
     pub(crate) blockers: usize,
 }
 
-impl Verdict {
-    pub(crate) fn of(Examination { cluster, findings, .. }: &Examination) -> Self {
+impl CheckSummary {
+    pub(crate) fn of(CheckResults { cluster, findings, .. }: &CheckResults) -> Self {
         let (mut groups, seen, facts) = (grouped(findings), &cluster.summary, &cluster.facts);
         let blockers = findings.iter().filter(|finding| finding.severity == Severity::Blocker).count();
         let partitions =
@@ -63,7 +63,7 @@ pub(crate) fn mention_unasked_brokers(BrokerFacts { not_asked, running, .. }: &B
 }
 
 /// How many causes there are of each severity, for example "1 blocker, 2 warnings, 0 notes".
-pub(crate) fn by_severity(groups: &[Group<'_>]) -> String {
+pub(crate) fn by_severity(groups: &[FindingGroup<'_>]) -> String {
     let counted = [Severity::Blocker, Severity::Warning, Severity::Note].map(|severity| {
         let count = groups.iter().filter(|group| group.code.severity() == severity).count();
         counted(count, severity.name())
@@ -72,9 +72,9 @@ pub(crate) fn by_severity(groups: &[Group<'_>]) -> String {
 }
 
 /// The text of each group, but for at most [`SHOWN_MAX`] of each code.
-fn shown(groups: &[Group<'_>]) -> Vec<String> {
+fn shown(groups: &[FindingGroup<'_>]) -> Vec<String> {
     let of_code = groups.chunk_by(|one, next| one.code == next.code);
-    let lines_of = |group: &Group<'_>| group.text().lines().map(str::to_owned).collect::<Vec<_>>();
+    let lines_of = |group: &FindingGroup<'_>| group.text().lines().map(str::to_owned).collect::<Vec<_>>();
     let lines = of_code.flat_map(|groups| {
         let more = groups.len().saturating_sub(SHOWN_MAX);
         let more = groups

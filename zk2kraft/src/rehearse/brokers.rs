@@ -16,19 +16,19 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// A broker in ZooKeeper mode that wants to be the controller, until this is dropped.
 #[derive(Debug)]
-pub(crate) struct Candidate {
+pub(crate) struct ControllerCandidate {
     standing: JoinHandle<()>,
 }
 
-impl Drop for Candidate {
+impl Drop for ControllerCandidate {
     fn drop(&mut self) {
         self.standing.abort();
     }
 }
 
-impl Candidate {
+impl ControllerCandidate {
     /// Makes this broker stand for election from now on.
-    pub(crate) async fn stand(broker: NodeId, connector: &dyn ZkConnector) -> Result<Self, Failure> {
+    pub(crate) async fn start_candidacy(broker: NodeId, connector: &dyn ZkConnector) -> Result<Self, Failure> {
         let session = connector.connect().await?;
         let standing = tokio::spawn(async move {
             while *session.state().borrow() == SessionState::Connected {
@@ -78,7 +78,7 @@ mod on_the_fake {
         let zookeeper = FakeZooKeeper::new();
         let create = |path, data: &'static str| ZkOp::create(path, data, ZkAcl::world_all());
         zookeeper.foreign(vec![create(path::CONTROLLER_EPOCH, "7"), create(path::CONTROLLER, "somebody")]).unwrap();
-        let _candidate = Candidate::stand(NodeId(2), &zookeeper.connector()).await.unwrap();
+        let _candidate = ControllerCandidate::start_candidacy(NodeId(2), &zookeeper.connector()).await.unwrap();
         for epoch in ["8", "9"] {
             zookeeper.foreign(vec![ZkOp::delete(path::CONTROLLER, None)]).unwrap();
             while zookeeper.node(path::CONTROLLER).is_none() {

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use controller::change::{
-    Acl, Change, Mechanism, Operation, PatternType, Permission, QuotaOwner, Resource, ResourceType, SaltedPassword,
-    Secret,
+    AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType, ConfigTarget, CredentialMechanism,
+    MetadataChange, QuotaOwner, SaltedPassword, Secret,
 };
 use metadata_core::id::{NodeId, PartitionId};
 use metadata_core::image::{ConfigResource, MetadataImage};
@@ -20,7 +20,7 @@ const REPLICAS_MAX: usize = 3;
 
 /// The changes of a rehearsal, with names that the cluster does not use.
 #[derive(Debug, Clone)]
-pub(super) struct Plan {
+pub(super) struct RehearsalChanges {
     topic: String,
     /// Brokers that can have replicas.
     alive: BTreeSet<NodeId>,
@@ -28,7 +28,7 @@ pub(super) struct Plan {
     setting: Option<(i32, &'static str)>,
 }
 
-impl Plan {
+impl RehearsalChanges {
     pub(super) fn new(image: &MetadataImage, alive: &BTreeSet<NodeId>) -> Self {
         let names = std::iter::once(NAME.to_owned()).chain((2..).map(|number| format!("{NAME}-{number}")));
         let free = names.into_iter().find(|name| image.topics().id(name).is_none());
@@ -41,65 +41,65 @@ impl Plan {
         Self { topic: free.unwrap_or_default(), alive: alive.clone(), setting }
     }
 
-    fn resource(&self) -> Resource {
-        Resource::Topic(self.topic.clone())
+    fn resource(&self) -> ConfigTarget {
+        ConfigTarget::Topic(self.topic.clone())
     }
 
     fn reader() -> QuotaOwner {
         QuotaOwner { user: Some(Some(NAME.to_owned())), client_id: Some(None), ip: None }
     }
 
-    fn acl(&self) -> Acl {
-        Acl {
-            resource_type: ResourceType::Topic,
+    fn acl(&self) -> AclBinding {
+        AclBinding {
+            resource_type: AclResourceType::Topic,
             resource_name: self.topic.clone(),
-            pattern_type: PatternType::Prefixed,
+            pattern_type: AclPatternType::Prefixed,
             principal: format!("User:{NAME}"),
             host: "*".to_owned(),
-            operation: Operation::Read,
-            permission: Permission::Allow,
+            operation: AclOperation::Read,
+            permission: AclPermission::Allow,
         }
     }
 
     /// The changes that create something. Topics need a broker that is alive.
-    pub(super) fn made(&self) -> Vec<Change> {
+    pub(super) fn made(&self) -> Vec<MetadataChange> {
         let one = |key: &str, value: &str| BTreeMap::from([(key.to_owned(), Secret::new(value))]);
         let name = self.topic.clone();
         let replicas = self.alive.len().min(REPLICAS_MAX);
         let mut changes = vec![
-            Change::SetQuotas {
+            MetadataChange::SetQuotas {
                 owner: Self::reader(),
                 values: [("consumer_byte_rate".to_owned(), 1_048_576.0)].into(),
             },
-            Change::AddAcl(self.acl()),
-            Change::SetScram {
+            MetadataChange::AddAcl(self.acl()),
+            MetadataChange::SetScram {
                 user: NAME.to_owned(),
-                mechanism: Mechanism::Sha256,
+                mechanism: CredentialMechanism::Sha256,
                 // It protects nothing, because the user exists only in the rehearsal.
-                password: SaltedPassword::derive(Mechanism::Sha256, NAME, NAME.as_bytes().to_vec(), 4096),
+                password: SaltedPassword::derive(CredentialMechanism::Sha256, NAME, NAME.as_bytes().to_vec(), 4096),
             },
         ];
         if let Some((id, key)) = self.setting {
-            changes.push(Change::SetConfigs { resource: Resource::Broker(id), values: one(key, "2") });
+            changes.push(MetadataChange::SetConfigs { resource: ConfigTarget::Broker(id), values: one(key, "2") });
         }
         if let Ok(replication_factor @ 1..) = i16::try_from(replicas) {
             changes.extend([
-                Change::CreateTopic {
+                MetadataChange::CreateTopic {
                     name: name.clone(),
                     partitions: 2,
                     replication_factor,
                     configs: one("retention.ms", "86400000"),
                 },
-                Change::AddPartitions { name, total: 3 },
-                Change::SetConfigs { resource: self.resource(), values: one("cleanup.policy", "compact") },
-                Change::DeleteConfigs { resource: self.resource(), keys: ["retention.ms".to_owned()].into() },
+                MetadataChange::AddPartitions { name, total: 3 },
+                MetadataChange::SetConfigs { resource: self.resource(), values: one("cleanup.policy", "compact") },
+                MetadataChange::DeleteConfigs { resource: self.resource(), keys: ["retention.ms".to_owned()].into() },
             ]);
         }
         changes
     }
 
     /// Gives a partition of the new topic another leader, if it has another replica.
-    pub(super) fn moved(&self, image: &MetadataImage) -> Vec<Change> {
+    pub(super) fn moved(&self, image: &MetadataImage) -> Vec<MetadataChange> {
         let id = image.topics().id(&self.topic);
         let partition = id.and_then(|id| image.topics().partition(id, PartitionId(0)));
         let mut replicas: Vec<i32> =
@@ -110,23 +110,26 @@ impl Plan {
         replicas.reverse();
         let name = self.topic.clone();
         vec![
-            Change::Reassign { name: name.clone(), partition: 0, replicas },
-            Change::ElectPreferredLeader { name, partition: 0 },
+            MetadataChange::Reassign { name: name.clone(), partition: 0, replicas },
+            MetadataChange::ElectPreferredLeader { name, partition: 0 },
         ]
     }
 
     /// The changes that undo all of it.
-    pub(super) fn undone(&self) -> Vec<Change> {
+    pub(super) fn undone(&self) -> Vec<MetadataChange> {
         let mut changes = vec![
-            Change::DeleteQuotas { owner: Self::reader(), keys: ["consumer_byte_rate".to_owned()].into() },
-            Change::RemoveAcl(self.acl()),
-            Change::DeleteScram { user: NAME.to_owned(), mechanism: Mechanism::Sha256 },
+            MetadataChange::DeleteQuotas { owner: Self::reader(), keys: ["consumer_byte_rate".to_owned()].into() },
+            MetadataChange::RemoveAcl(self.acl()),
+            MetadataChange::DeleteScram { user: NAME.to_owned(), mechanism: CredentialMechanism::Sha256 },
         ];
         if let Some((id, key)) = self.setting {
-            changes.push(Change::DeleteConfigs { resource: Resource::Broker(id), keys: [key.to_owned()].into() });
+            changes.push(MetadataChange::DeleteConfigs {
+                resource: ConfigTarget::Broker(id),
+                keys: [key.to_owned()].into(),
+            });
         }
         if !self.alive.is_empty() {
-            changes.push(Change::DeleteTopic { name: self.topic.clone() });
+            changes.push(MetadataChange::DeleteTopic { name: self.topic.clone() });
         }
         changes
     }
@@ -158,7 +161,7 @@ mod tests {
             ..ConfigRecord::default()
         };
         delta.replay(&config.into()).unwrap();
-        let plan = Plan::new(delta.image(), &[NodeId(1)].into());
+        let plan = RehearsalChanges::new(delta.image(), &[NodeId(1)].into());
         assert_eq!((plan.topic.as_str(), plan.setting), ("zk2kraft-rehearsal-2", Some((1, BROKER_KEYS[1]))));
     }
 
@@ -166,7 +169,7 @@ mod tests {
     fn without_a_broker_there_is_no_topic_to_make() {
         let image = MetadataImage::empty();
         let kinds = |alive: &[i32]| {
-            let plan = Plan::new(&image, &alive.iter().copied().map(NodeId).collect());
+            let plan = RehearsalChanges::new(&image, &alive.iter().copied().map(NodeId).collect());
             (plan.made().len(), plan.moved(&image).len(), plan.undone().len())
         };
         assert_eq!(kinds(&[]), (3, 0, 3));

@@ -1,18 +1,18 @@
 //! A whole migration of a copy of a cluster's metadata, in memory: nothing is written to its ZooKeeper, and its brokers
 //! don't notice.
 //!
-//! [`rehearse`] takes a [`Backup`](store_zk::backup::Backup) and does with it what an operator would do with the cluster: copies it, changes
+//! [`rehearse`] takes a [`ZkBackup`](store_zk::backup::ZkBackup) and does with it what an operator would do with the cluster: copies it, changes
 //! metadata of each kind, lets another controller take over, rolls back, migrates again, finalizes. After each act both sides are compared.
 //! The controllers are the real ones; ZooKeeper and the brokers are simulated.
 
 mod brokers;
 mod changes;
-mod play;
 mod report;
+mod run;
 
 #[cfg(test)]
-pub(crate) use self::brokers::Candidate;
-#[cfg(test)]
-pub(crate) use self::play::in_step;
-pub use self::play::{Stage, rehearse};
+pub(crate) use self::brokers::ControllerCandidate;
 pub use self::report::{ActReport, RehearsalReport};
+#[cfg(test)]
+pub(crate) use self::run::wait_until_in_step;
+pub use self::run::{RehearsalContext, rehearse};

@@ -3,25 +3,25 @@
 use std::path::Path;
 
 use controller::failure::Failure;
-use controller::hand_over::HandedOver;
+use controller::hand_over::HandOverRecord;
 use controller::roll::{RollQuestion, RollReport};
-use controller::{LogOnDisk, Seal};
+use controller::{LogOnDisk, RollbackSeal};
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
 use serde::Serialize;
 
-use super::timeline::{Event, Timeline, What};
+use super::timeline::{TimelineBuilder, TimelineEvent, TimelineEventKind};
 use crate::digest::FamilyDigest;
 
 /// What was done in a migration.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct MigrationAccount {
     /// How far it is.
-    pub stage: Stage,
+    pub stage: ReportedStage,
     /// The migration state in the log, as Kafka spells it.
     pub migration_state: String,
     /// The events, in order.
-    pub events: Vec<Event>,
+    pub events: Vec<TimelineEvent>,
     /// Brokers in KRaft mode.
     pub in_kraft_mode: Vec<i32>,
     /// Brokers that are still to be restarted.
@@ -39,7 +39,7 @@ pub struct MigrationAccount {
 /// How far a migration is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Stage {
+pub enum ReportedStage {
     /// Nothing was copied yet.
     Prepared,
     /// Dual-write runs, and brokers are restarted.
@@ -52,8 +52,8 @@ pub enum Stage {
     RolledBack,
 }
 
-impl Stage {
-    fn of(state: ZkMigrationState, seal: Option<&Seal>) -> Self {
+impl ReportedStage {
+    fn of(state: ZkMigrationState, seal: Option<&RollbackSeal>) -> Self {
         match (seal, state) {
             (Some(seal), _) if seal.is_done() => Self::RolledBack,
             (Some(_), _) => Self::RollingBack,
@@ -72,29 +72,32 @@ impl MigrationAccount {
     /// It can't be read.
     pub fn read(data_dir: &Path, is_kafkas: bool) -> Result<(Self, MetadataImage), Failure> {
         let now = LogOnDisk::read(data_dir, None)?;
-        let seal = Seal::read(data_dir)?;
-        let timeline = Timeline::read(data_dir)?;
+        let seal = RollbackSeal::read(data_dir)?;
+        let timeline = TimelineBuilder::read(data_dir)?;
         let copied_at = timeline.copied();
         let copied = copied_at.and_then(|at| LogOnDisk::read(data_dir, Some(at)).ok()).map(|log| log.image);
         let families = |copied: MetadataImage| FamilyDigest::of(&copied, &now.image);
         let mut events = timeline.into_events();
         if let Some(seal) = &seal {
-            let rollback = [(Some(seal.begun_ms), What::RollbackBegun), (seal.done_ms, What::RolledBack)];
+            let rollback = [
+                (Some(seal.begun_ms), TimelineEventKind::RollbackBegun),
+                (seal.done_ms, TimelineEventKind::RolledBack),
+            ];
             let rollback = rollback.into_iter().filter_map(|(at, what)| Some((at?, what)));
             let offset = now.end.end_offset.0;
-            events.extend(rollback.map(|(at_ms, what)| Event { at_ms, offset, what }));
+            events.extend(rollback.map(|(at_ms, what)| TimelineEvent { at_ms, offset, what }));
         }
         let state = now.image.zk_migration_state();
         let RollReport { in_kraft_mode, remaining, .. } = RollReport::of(&now.image, [], &RollQuestion::default());
         let account = Self {
-            stage: Stage::of(state, seal.as_ref()),
+            stage: ReportedStage::of(state, seal.as_ref()),
             // A log that `export` has made has the same state, and no copy.
             is_compared: state == ZkMigrationState::PostMigration && copied_at.is_some() && !is_kafkas,
             migration_state: state.to_string(),
             events,
             in_kraft_mode,
             remaining,
-            is_kafkas: is_kafkas || HandedOver::is_given(data_dir),
+            is_kafkas: is_kafkas || HandOverRecord::is_given(data_dir),
             log_end_offset: now.end.end_offset.0,
             families: copied.map(families).unwrap_or_default(),
         };
@@ -102,7 +105,7 @@ impl MigrationAccount {
     }
 
     /// When something happened last, in milliseconds since 1970, if the log still has it.
-    pub fn last(&self, is_meant: impl Fn(What) -> bool) -> Option<i64> {
+    pub fn last(&self, is_meant: impl Fn(TimelineEventKind) -> bool) -> Option<i64> {
         self.events.iter().rfind(|event| is_meant(event.what)).map(|event| event.at_ms)
     }
 }

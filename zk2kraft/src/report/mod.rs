@@ -1,7 +1,7 @@
 //! A report on a migration for a change board, and later for auditors, in one file: the findings, the result of the
 //! rehearsal, and what was done.
 //!
-//! [`Report`] is the content, also as JSON within the page; [`page`] renders it.
+//! [`MigrationReport`] is the content, also as JSON within the page; [`page`] renders it.
 
 mod account;
 mod operators;
@@ -10,19 +10,19 @@ mod runbook;
 mod timeline;
 
 use checks::{Finding, Severity};
-use controller::audit::Entry;
+use controller::audit::AuditEntry;
 use serde::Serialize;
 
 use crate::plan::Runbook;
 use crate::rehearse::RehearsalReport;
 
-pub use self::account::{MigrationAccount, Stage};
+pub use self::account::{MigrationAccount, ReportedStage};
 pub use self::page::page;
-pub use self::timeline::{Event, What};
+pub use self::timeline::{TimelineEvent, TimelineEventKind};
 
 /// The content of the report.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
-pub struct Report {
+pub struct MigrationReport {
     /// When the report was made, as text for people.
     pub made: String,
     /// The version of this program.
@@ -40,7 +40,7 @@ pub struct Report {
     /// What will be done; `None` once the migration has begun.
     pub plan: Option<Runbook>,
     /// What operators have asked for, in order.
-    pub audit: Vec<Entry>,
+    pub audit: Vec<AuditEntry>,
     /// The files from which that was read.
     pub audit_logs: Vec<String>,
     /// The result of the rehearsal; `None` if there was none.
@@ -49,7 +49,7 @@ pub struct Report {
     pub migration: Option<MigrationAccount>,
 }
 
-impl Report {
+impl MigrationReport {
     /// How many findings must be fixed before the migration can start, or go on.
     pub fn blockers(&self) -> usize {
         self.findings.iter().filter(|finding| finding.severity == Severity::Blocker).count()

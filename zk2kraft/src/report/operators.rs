@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use controller::audit::Entry;
+use controller::audit::AuditEntry;
 use maud::{Markup, html};
 
-use super::Report;
+use super::MigrationReport;
 use super::page::{SECONDS, table, utc};
 
-pub(super) fn by_whom(report: &Report) -> Markup {
+pub(super) fn by_whom(report: &MigrationReport) -> Markup {
     html! {
         h2 { "By whom" }
         @if report.audit_logs.is_empty() { p { "No audit log was found." } } @else {
@@ -20,10 +20,10 @@ pub(super) fn by_whom(report: &Report) -> Markup {
 }
 
 /// One row for what an operator did several times in a row, such as the restarts of forty brokers.
-fn rows(entries: &[Entry]) -> Vec<[String; 4]> {
+fn rows(entries: &[AuditEntry]) -> Vec<[String; 4]> {
     let alike = entries.chunk_by(|a, b| (&a.operator, &a.command, &a.result) == (&b.operator, &b.command, &b.result));
-    let row = |alike: &[Entry]| {
-        let Entry { at_ms, operator, command, result, .. } = alike.first()?;
+    let row = |alike: &[AuditEntry]| {
+        let AuditEntry { at_ms, operator, command, result, .. } = alike.first()?;
         let brokers: BTreeSet<i32> = alike.iter().flat_map(|entry| entry.brokers.iter().copied()).collect();
         let brokers: Vec<_> = brokers.iter().map(ToString::to_string).collect();
         let more = match (brokers.len(), alike.len()) {
@@ -43,7 +43,7 @@ mod tests {
 
     #[test]
     fn the_restarts_of_one_operator_are_one_row() {
-        let restart = |(operator, id): (&str, i32)| Entry {
+        let restart = |(operator, id): (&str, i32)| AuditEntry {
             at_ms: 0,
             operator: operator.to_owned(),
             command: "restart".to_owned(),

@@ -1,15 +1,15 @@
 //! The report as a page that needs nothing else: it runs no script, and fetches nothing. Marks have a shape and a word
 //! besides their colour. For a cluster of any size it fits on two sheets of paper, because each thing is said once.
 
-use checks::{Finding, Group, Severity, Subject, grouped, named};
+use checks::{Finding, FindingGroup, FindingSubject, Severity, grouped, named};
 use chrono::DateTime;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use metadata_core::id::NodeId;
 
 use super::operators::by_whom;
 use super::runbook::steps;
-use super::timeline::{What, spans};
-use super::{MigrationAccount, Report, Stage};
+use super::timeline::{TimelineEventKind, spans};
+use super::{MigrationAccount, MigrationReport, ReportedStage};
 use crate::digest::FamilyDigest;
 use crate::plan::{RETURN_BROKERS, ROLLBACK};
 use crate::rehearse::{ActReport, RehearsalReport};
@@ -21,13 +21,13 @@ const STYLE: &str = include_str!("style.css");
 const GROUPS_MAX: usize = 50;
 
 /// The page.
-pub fn page(report: &Report) -> String {
-    let Report { made, version, name, cluster_id, zookeeper, findings, rehearsal, migration, .. } = report;
+pub fn page(report: &MigrationReport) -> String {
+    let MigrationReport { made, version, name, cluster_id, zookeeper, findings, rehearsal, migration, .. } = report;
     // A `</script>` in the JSON would end its element.
     let json = serde_json::to_string(report).unwrap_or_default().replace('<', "\\u003c");
     let title = format!("From ZooKeeper to KRaft: {}", name.as_ref().unwrap_or(cluster_id));
     // Before the copy everything is still ahead, whether the controllers run or not.
-    let begun = migration.as_ref().filter(|migration| migration.stage != Stage::Prepared);
+    let begun = migration.as_ref().filter(|migration| migration.stage != ReportedStage::Prepared);
     let body = html! {
         p.soft {
             "Cluster " code { (cluster_id) }
@@ -74,7 +74,7 @@ fn framed(title: &str, body: &Markup) -> String {
 }
 
 /// What a reader must know if this is all that is read.
-fn verdict(report: &Report, begun: Option<&MigrationAccount>) -> Markup {
+fn verdict(report: &MigrationReport, begun: Option<&MigrationAccount>) -> Markup {
     let groups = grouped(&report.findings);
     let count = |severity| groups.iter().filter(|group| group.code.severity() == severity).count();
     let (blockers, warnings) = (count(Severity::Blocker), count(Severity::Warning));
@@ -96,10 +96,11 @@ fn verdict(report: &Report, begun: Option<&MigrationAccount>) -> Markup {
 
 /// How far a migration is, in a sentence.
 fn progress(migration: &MigrationAccount) -> String {
-    let at =
-        |what: fn(What) -> bool| migration.last(what).map(|at| format!(" {}", utc(at, MINUTES))).unwrap_or_default();
+    let at = |what: fn(TimelineEventKind) -> bool| {
+        migration.last(what).map(|at| format!(" {}", utc(at, MINUTES))).unwrap_or_default()
+    };
     let brokers = |ids: &[i32]| {
-        let brokers: Vec<Subject> = ids.iter().map(|id| NodeId(*id).into()).collect();
+        let brokers: Vec<FindingSubject> = ids.iter().map(|id| NodeId(*id).into()).collect();
         named(&brokers.iter().collect())
     };
     let done = match migration.in_kraft_mode.as_slice() {
@@ -111,18 +112,23 @@ fn progress(migration: &MigrationAccount) -> String {
         left => format!("; to be restarted: {}", brokers(left)),
     };
     match migration.stage {
-        Stage::Prepared => "Prepared: nothing was copied yet.".to_owned(),
-        Stage::UnderWay => format!("▶ Under way since{}. {done}{left}.", at(|what| matches!(what, What::Copied(_)))),
-        Stage::Finished => format!(
-            "✔ Finished at{}. ZooKeeper is no longer written to, and can be shut down. {done}{left}.",
-            at(|what| what == What::Finalized)
-        ),
-        Stage::RollingBack => {
-            format!("✖ A rollback was begun at{}, and may not be finished.", at(|what| what == What::RollbackBegun))
+        ReportedStage::Prepared => "Prepared: nothing was copied yet.".to_owned(),
+        ReportedStage::UnderWay => {
+            format!("▶ Under way since{}. {done}{left}.", at(|what| matches!(what, TimelineEventKind::Copied(_))))
         }
-        Stage::RolledBack => format!(
+        ReportedStage::Finished => format!(
+            "✔ Finished at{}. ZooKeeper is no longer written to, and can be shut down. {done}{left}.",
+            at(|what| what == TimelineEventKind::Finalized)
+        ),
+        ReportedStage::RollingBack => {
+            format!(
+                "✖ A rollback was begun at{}, and may not be finished.",
+                at(|what| what == TimelineEventKind::RollbackBegun)
+            )
+        }
+        ReportedStage::RolledBack => format!(
             "↩ Rolled back at{}. The brokers have their controller in ZooKeeper again.",
-            at(|what| what == What::RolledBack)
+            at(|what| what == TimelineEventKind::RolledBack)
         ),
     }
 }
@@ -130,12 +136,12 @@ fn progress(migration: &MigrationAccount) -> String {
 /// How to go back from where a migration is.
 fn way_back(migration: &MigrationAccount) -> String {
     match migration.stage {
-        Stage::Prepared => "Stop the controllers: nothing was changed.".to_owned(),
-        Stage::UnderWay if migration.in_kraft_mode.is_empty() => format!("To go back: {ROLLBACK}."),
-        Stage::UnderWay => format!("To go back: {RETURN_BROKERS}."),
-        Stage::Finished => "There is none since the migration was finalized.".to_owned(),
-        Stage::RollingBack => "Run `zk2kraft rollback` again: it finishes what it began.".to_owned(),
-        Stage::RolledBack => "This was done: the brokers are as they were before the migration.".to_owned(),
+        ReportedStage::Prepared => "Stop the controllers: nothing was changed.".to_owned(),
+        ReportedStage::UnderWay if migration.in_kraft_mode.is_empty() => format!("To go back: {ROLLBACK}."),
+        ReportedStage::UnderWay => format!("To go back: {RETURN_BROKERS}."),
+        ReportedStage::Finished => "There is none since the migration was finalized.".to_owned(),
+        ReportedStage::RollingBack => "Run `zk2kraft rollback` again: it finishes what it began.".to_owned(),
+        ReportedStage::RolledBack => "This was done: the brokers are as they were before the migration.".to_owned(),
     }
 }
 
@@ -161,9 +167,9 @@ pub(super) fn table<const N: usize>(head: &[&str; N], rows: &[[String; N]]) -> M
 }
 
 fn remains(migration: &MigrationAccount, findings: &[Finding]) -> Markup {
-    let is_to_hand_over = migration.stage == Stage::Finished && !migration.is_kafkas;
+    let is_to_hand_over = migration.stage == ReportedStage::Finished && !migration.is_kafkas;
     html! {
-        @if matches!(migration.stage, Stage::UnderWay | Stage::Finished) {
+        @if matches!(migration.stage, ReportedStage::UnderWay | ReportedStage::Finished) {
             h2 { "What remains" }
             @if is_to_hand_over {
                 p { "Hand the cluster over to Apache Kafka's own controllers, with " code { "hand-over" } "." }
@@ -185,7 +191,7 @@ fn found(findings: &[Finding]) -> Markup {
         @if findings.is_empty() { p { "Nothing." } } @else {
             div.wide { table.stacks.findings {
                 thead { tr { th { "" } th { "What" } th { "What to do" } } }
-                tbody { @for group @ Group { code, cause, remedy, .. } in shown { tr {
+                tbody { @for group @ FindingGroup { code, cause, remedy, .. } in shown { tr {
                     td.mark { (mark(code.severity())) " " code { (code.name()) } }
                     td { strong { (group.whom()) } ": " (words(cause)) }
                     td { (words(remedy)) }
@@ -230,10 +236,10 @@ fn account(migration: &MigrationAccount) -> Markup {
         } }
         h2 { "What was compared" }
         @match migration.stage {
-            Stage::Finished if migration.is_compared => p {
+            ReportedStage::Finished if migration.is_compared => p {
                 "Right before the migration was finalized, every znode was compared with the log, and none differed."
             },
-            Stage::UnderWay => p { code { "verify" } " compares every znode with the log at any time, and so does " code { "finalize" } "." },
+            ReportedStage::UnderWay => p { code { "verify" } " compares every znode with the log at any time, and so does " code { "finalize" } "." },
             _ => {},
         }
         @if migration.families.is_empty() {
@@ -265,11 +271,11 @@ mod tests {
     #[test]
     fn names_are_text_and_nothing_is_fetched() {
         let hostile = "</script><img src=x onerror=alert(1)>";
-        let report = Report {
+        let report = MigrationReport {
             name: Some(hostile.to_owned()),
             cluster_id: hostile.to_owned(),
             rehearsal: Some(RehearsalReport::default()),
-            ..Report::default()
+            ..MigrationReport::default()
         };
         let page = page(&report);
         assert!(!page.contains("<img") && !page.contains("http"), "{page}");

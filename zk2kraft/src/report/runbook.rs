@@ -1,19 +1,19 @@
 //! A runbook as a part of the report's page.
 
-use checks::{Subject, named};
+use checks::{FindingSubject, named};
 use maud::{Markup, html};
 use metadata_core::id::NodeId;
 
 use super::page::{table, words};
-use crate::plan::{ADMIN_CLIENTS, HALF_WAY, Restart, Runbook, Step, WORST_CASE, in_hours};
+use crate::plan::{ADMIN_CLIENTS, HALF_WAY, RestartGroup, Runbook, RunbookStep, WORST_CASE, in_hours};
 
 pub(super) fn steps(runbook: &Runbook) -> Markup {
-    let row = |step: &Step| {
+    let row = |step: &RunbookStep| {
         let time = if step.minutes > 0 { format!(": about {}", in_hours(step.minutes)) } else { String::new() };
         [format!("{}{time}", step.what), format!("`{}`", step.command), step.clients.to_owned(), step.back.clone()]
     };
-    let line = |restart: &Restart| {
-        let brokers: Vec<Subject> = restart.brokers.iter().map(|id| NodeId(*id).into()).collect();
+    let line = |restart: &RestartGroup| {
+        let brokers: Vec<FindingSubject> = restart.brokers.iter().map(|id| NodeId(*id).into()).collect();
         format!("{}: {}", named(&brokers.iter().collect()), restart.remark)
     };
     html! {

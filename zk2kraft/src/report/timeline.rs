@@ -4,28 +4,28 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
-use checks::{Subject, named};
+use checks::{FindingSubject, named};
 use controller::PARTITION_DIR;
 use controller::failure::Failure;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, TimestampMs};
 use metadata_core::record::{MetadataRecord, ZkMigrationState};
 use serde::{Serialize, Serializer};
-use store_kraft::log::{Dump, DumpItem, RecordContent};
+use store_kraft::log::{DumpItem, LogDump, RecordContent};
 
 /// An event in a migration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Event {
+pub struct TimelineEvent {
     /// The time, in milliseconds since 1970, by the controller's clock.
     pub at_ms: i64,
     /// The offset in the log.
     pub offset: i64,
     /// What happened.
-    pub what: What,
+    pub what: TimelineEventKind,
 }
 
 /// What happened in a migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum What {
+pub enum TimelineEventKind {
     /// The first controller was elected.
     Led,
     /// Another controller was elected, in this epoch.
@@ -44,7 +44,7 @@ pub enum What {
     RolledBack,
 }
 
-impl What {
+impl TimelineEventKind {
     /// The broker, and in which mode it registered.
     fn registered(self) -> Option<(NodeId, &'static str)> {
         match self {
@@ -55,7 +55,7 @@ impl What {
     }
 }
 
-impl fmt::Display for What {
+impl fmt::Display for TimelineEventKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Led => f.write_str("the first controller was elected"),
@@ -73,7 +73,7 @@ impl fmt::Display for What {
     }
 }
 
-impl Serialize for What {
+impl Serialize for TimelineEventKind {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }
@@ -81,7 +81,7 @@ impl Serialize for What {
 
 /// Several events that are told as one.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Span {
+pub(super) struct EventSpan {
     /// When it began, in milliseconds since 1970.
     pub from_ms: i64,
     /// When it was over.
@@ -91,25 +91,26 @@ pub(super) struct Span {
 }
 
 /// The events, with one line for brokers that did the same one after the other.
-pub(super) fn spans(events: &[Event]) -> Vec<Span> {
-    let mode = |event: &Event| event.what.registered().map(|(_, mode)| mode);
+pub(super) fn spans(events: &[TimelineEvent]) -> Vec<EventSpan> {
+    let mode = |event: &TimelineEvent| event.what.registered().map(|(_, mode)| mode);
     let alike = events.chunk_by(|one, next| mode(one).is_some() && mode(one) == mode(next));
-    let span = |events: &[Event]| {
+    let span = |events: &[TimelineEvent]| {
         let (first, last) = (events.first()?, events.last()?);
-        let brokers: Vec<Subject> = events.iter().filter_map(|it| Some(it.what.registered()?.0.into())).collect();
+        let brokers: Vec<FindingSubject> =
+            events.iter().filter_map(|it| Some(it.what.registered()?.0.into())).collect();
         let what = match mode(first) {
             Some(mode) => format!("{} {mode}", named(&brokers.iter().collect())),
             None => first.what.to_string(),
         };
-        Some(Span { from_ms: first.at_ms, to_ms: last.at_ms, what })
+        Some(EventSpan { from_ms: first.at_ms, to_ms: last.at_ms, what })
     };
     alike.filter_map(span).collect()
 }
 
 /// Collects the events of a log, from the oldest record that it still has.
 #[derive(Debug, Default)]
-pub(super) struct Timeline {
-    events: Vec<Event>,
+pub(super) struct TimelineBuilder {
+    events: Vec<TimelineEvent>,
     epoch: Option<KRaftLeaderEpoch>,
     leaders: u32,
     /// Brokers, and whether each was in ZooKeeper mode.
@@ -124,20 +125,20 @@ pub(super) struct Timeline {
     is_over: bool,
 }
 
-impl Timeline {
+impl TimelineBuilder {
     /// Reads the log of a directory.
     ///
     /// # Errors
     /// It can't be read.
     pub(super) fn read(data_dir: &Path) -> Result<Self, Failure> {
         let mut timeline = Self::default();
-        for item in Dump::open(&data_dir.join(PARTITION_DIR)).map_err(Failure::from)? {
+        for item in LogDump::open(&data_dir.join(PARTITION_DIR)).map_err(Failure::from)? {
             let DumpItem::Batch(batch) = item.map_err(Failure::from)? else { break };
             let header = &batch.header;
-            timeline.epoch(header.epoch, header.timestamp, header.base_offset);
+            timeline.note_epoch(header.epoch, header.timestamp, header.base_offset);
             for record in &batch.records {
                 if let Ok(RecordContent::Metadata(metadata)) = &record.content {
-                    timeline.hear(&metadata.record, header.timestamp, record.offset);
+                    timeline.add_record(&metadata.record, header.timestamp, record.offset);
                 }
             }
             if timeline.is_over {
@@ -148,7 +149,7 @@ impl Timeline {
     }
 
     /// The events, in order.
-    pub(super) fn into_events(self) -> Vec<Event> {
+    pub(super) fn into_events(self) -> Vec<TimelineEvent> {
         self.events
     }
 
@@ -157,28 +158,28 @@ impl Timeline {
         self.copied
     }
 
-    fn tell(&mut self, at: TimestampMs, offset: Offset, what: What) {
-        self.events.push(Event { at_ms: at.0, offset: offset.0, what });
+    fn add_event(&mut self, at: TimestampMs, offset: Offset, what: TimelineEventKind) {
+        self.events.push(TimelineEvent { at_ms: at.0, offset: offset.0, what });
     }
 
-    fn epoch(&mut self, epoch: KRaftLeaderEpoch, at: TimestampMs, offset: Offset) {
+    fn note_epoch(&mut self, epoch: KRaftLeaderEpoch, at: TimestampMs, offset: Offset) {
         if self.epoch.is_some_and(|known| known >= epoch) {
             return;
         }
         self.epoch = Some(epoch);
         self.leaders += 1;
-        let what = if self.leaders == 1 { What::Led } else { What::LedByAnother(epoch) };
-        self.tell(at, offset, what);
+        let what = if self.leaders == 1 { TimelineEventKind::Led } else { TimelineEventKind::LedByAnother(epoch) };
+        self.add_event(at, offset, what);
     }
 
-    fn hear(&mut self, record: &MetadataRecord, at: TimestampMs, offset: Offset) {
+    fn add_record(&mut self, record: &MetadataRecord, at: TimestampMs, offset: Offset) {
         match record {
             MetadataRecord::BeginTransaction(_) => (self.copying, self.is_copy) = (Some(0), false),
             MetadataRecord::EndTransaction(_) => {
                 let copied = self.copying.take().unwrap_or_default();
                 if std::mem::take(&mut self.is_copy) {
                     self.copied = Some(offset.plus(1));
-                    self.tell(at, offset, What::Copied(copied));
+                    self.add_event(at, offset, TimelineEventKind::Copied(copied));
                 }
             }
             MetadataRecord::AbortTransaction(_) => (self.copying, self.is_copy) = (None, false),
@@ -189,7 +190,7 @@ impl Timeline {
                 Some(ZkMigrationState::Migration) => self.is_copy = true,
                 Some(ZkMigrationState::PostMigration) => {
                     self.is_over = true;
-                    self.tell(at, offset, What::Finalized);
+                    self.add_event(at, offset, TimelineEventKind::Finalized);
                 }
                 _ => {}
             },
@@ -197,8 +198,12 @@ impl Timeline {
                 let (id, in_zookeeper_mode) = (broker.broker_id, broker.is_migrating_zk_broker);
                 let before = self.brokers.insert(id, in_zookeeper_mode);
                 if before != Some(in_zookeeper_mode) {
-                    let what = if in_zookeeper_mode { What::InZooKeeperMode(id) } else { What::InKraftMode(id) };
-                    self.tell(at, offset, what);
+                    let what = if in_zookeeper_mode {
+                        TimelineEventKind::InZooKeeperMode(id)
+                    } else {
+                        TimelineEventKind::InKraftMode(id)
+                    };
+                    self.add_event(at, offset, what);
                 }
             }
             _ => {}
@@ -233,11 +238,11 @@ mod tests {
             broker(1, false),
             state(ZkMigrationState::PostMigration),
         ];
-        let mut timeline = Timeline::default();
+        let mut timeline = TimelineBuilder::default();
         for (offset, record) in (0..).zip(&records) {
             let epoch = KRaftLeaderEpoch(if offset < 7 { 1 } else { 2 });
-            timeline.epoch(epoch, TimestampMs(offset), Offset(offset));
-            timeline.hear(record, TimestampMs(offset), Offset(offset));
+            timeline.note_epoch(epoch, TimestampMs(offset), Offset(offset));
+            timeline.add_record(record, TimestampMs(offset), Offset(offset));
         }
         let told: Vec<_> = timeline.events.iter().map(|event| (event.offset, event.what.to_string())).collect();
         let expected = [
@@ -254,11 +259,22 @@ mod tests {
 
     #[test]
     fn brokers_that_do_the_same_one_after_the_other_are_one_line() {
-        let old = |id| What::InZooKeeperMode(NodeId(id));
-        let new = |id| What::InKraftMode(NodeId(id));
-        let another = What::LedByAnother(KRaftLeaderEpoch(2));
-        let all = [old(1), old(2), What::Copied(9), new(4), new(3), new(2), new(1), another, new(5), What::Finalized];
-        let events: Vec<_> = (0..).zip(all).map(|(at, what)| Event { at_ms: at, offset: at, what }).collect();
+        let old = |id| TimelineEventKind::InZooKeeperMode(NodeId(id));
+        let new = |id| TimelineEventKind::InKraftMode(NodeId(id));
+        let another = TimelineEventKind::LedByAnother(KRaftLeaderEpoch(2));
+        let all = [
+            old(1),
+            old(2),
+            TimelineEventKind::Copied(9),
+            new(4),
+            new(3),
+            new(2),
+            new(1),
+            another,
+            new(5),
+            TimelineEventKind::Finalized,
+        ];
+        let events: Vec<_> = (0..).zip(all).map(|(at, what)| TimelineEvent { at_ms: at, offset: at, what }).collect();
         let told: Vec<_> = spans(&events).into_iter().map(|it| (it.from_ms, it.to_ms, it.what)).collect();
         let expected = [
             (0, 1, "broker 1, broker 2 registered in ZooKeeper mode"),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use broker_service::channel::BrokerSettings;
-use checks::{BrokerFile, Facts, Finding, Stage, check};
+use checks::{BrokerFile, CheckStage, ClusterFacts, Finding, check};
 use controller::failure::Failure;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::PROTOCOL_MAP;
@@ -20,7 +20,7 @@ pub(crate) fn not_started(id: NodeId, refusals: Vec<String>) -> Failure {
 }
 
 /// Refuses a file that is not the one with which the broker was started.
-pub(crate) fn started_with_file(
+pub(crate) fn check_started_with_file(
     id: NodeId,
     file: &BrokerConfig,
     running: &BTreeMap<String, Option<String>>,
@@ -46,7 +46,7 @@ pub(crate) fn check_restart(
         settings.cluster = settings.cluster.hidden_part();
         settings
     };
-    let mut facts = Facts::default();
+    let mut facts = ClusterFacts::default();
     facts.controllers.file = hidden_part(BrokerSettings::of(controller.iter()));
     facts.controllers.own_listener =
         controller.get(keys::LISTENER_NAMES).unwrap_or(file.controllers_listener()).to_owned();
@@ -55,13 +55,13 @@ pub(crate) fn check_restart(
     // The file need not have the id.
     let config = file.clone().with_settings(dynamic).with_settings(&[("broker.id".to_owned(), id.to_string())].into());
     facts.brokers.files.push(BrokerFile { name: format!("broker {id}"), config });
-    check(Stage::Restart, &facts)
+    check(CheckStage::Restart, &facts)
 }
 
 /// Refuses a broker with log directories that it could not use.
-pub(crate) fn not_ready(id: NodeId, to_prepare: Vec<(String, String)>) -> Result<(), Failure> {
+pub(crate) fn check_disks_ready(id: NodeId, to_prepare: Vec<(String, String)>) -> Result<(), Failure> {
     let or_else = "or take a disk that is broken out of log.dirs, if all its partitions have other replicas";
-    not_startable(id, to_prepare).map_or(Ok(()), |failure| Err(failure.next(or_else)))
+    refuse_start(id, to_prepare).map_or(Ok(()), |failure| Err(failure.next(or_else)))
 }
 
 /// Refuses a restart that would set aside one of these `replicas`, because it lacks its topic's id, or is about to lose it by a move to
@@ -78,7 +78,7 @@ pub(crate) fn check_topic_ids(id: NodeId, dirs: &[BrokerDir], replicas: &BTreeSe
 }
 
 /// The failure for these reasons, each with its remedy, if there are any.
-pub(crate) fn not_startable(id: NodeId, reasons: Vec<(String, String)>) -> Option<Failure> {
+pub(crate) fn refuse_start(id: NodeId, reasons: Vec<(String, String)>) -> Option<Failure> {
     let failure =
         (!reasons.is_empty()).then(|| Failure::failed(format!("broker {id} would not start in KRaft mode")))?;
     Some(reasons.into_iter().fold(failure, |failure, (reason, step)| failure.why(reason).next(step)))

@@ -18,7 +18,7 @@ const META_PROPERTIES: &str = "meta.properties";
 
 /// The log directories of one broker, as far as this machine shows.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Disks {
+pub struct BrokerDisks {
     /// A directory that the broker has used.
     pub used: Option<PathBuf>,
     /// The broker's id, from that directory.
@@ -27,12 +27,12 @@ pub struct Disks {
     pub unused: Vec<PathBuf>,
 }
 
-impl Disks {
+impl BrokerDisks {
     /// Looks at the directories.
     ///
     /// # Errors
     /// A `meta.properties` can't be read.
-    pub fn look(dirs: &[PathBuf]) -> Result<Self, Error> {
+    pub fn inspect(dirs: &[PathBuf]) -> Result<Self, Error> {
         let look = |dir: &PathBuf| {
             Ok(BrokerDir::of_listing(dir, MetaProperties::read_versioned(&dir.join(META_PROPERTIES))?, [].into_iter()))
         };
@@ -124,13 +124,13 @@ mod tests {
             "version=0\nbroker.id=7\ncluster.id=p-qf8ihWRSyLB4e9oPMLgA\ndirectory.id=q-qf8ihWRSyLB4e9oPMLgA\n";
         fs::write(old.join(META_PROPERTIES), written).unwrap();
         let dirs = [old, new.clone()];
-        let disks = Disks::look(&dirs).unwrap();
+        let disks = BrokerDisks::inspect(&dirs).unwrap();
         assert_eq!((disks.broker, disks.unused.as_slice()), (Some(NodeId(7)), &[new.clone()][..]));
         let (reason, step) = disks.to_prepare().remove(0);
         assert!(reason.contains("new disk's"), "{reason}");
         let line = step.split_once(": ").unwrap().1;
         assert!(Command::new("sh").args(["-c", line]).status().unwrap().success(), "{line}");
-        assert_eq!(Disks::look(&dirs).unwrap().to_prepare(), []);
+        assert_eq!(BrokerDisks::inspect(&dirs).unwrap().to_prepare(), []);
         assert!(!fs::read_to_string(new.join(META_PROPERTIES)).unwrap().contains("directory.id"));
     }
 
@@ -157,7 +157,7 @@ mod tests {
 
     #[test]
     fn directories_of_another_machine_say_nothing() {
-        let disks = Disks::look(&["/nowhere/at/all".into()]).unwrap();
+        let disks = BrokerDisks::inspect(&["/nowhere/at/all".into()]).unwrap();
         assert_eq!((disks.broker, disks.to_prepare()), (None, Vec::new()));
     }
 }

@@ -50,14 +50,14 @@ pub async fn ask_kafka(release: &Path, config: &Properties) -> Result<Option<Str
     let output = output.await.map_err(|_| unasked(format!("no answer within {} s", ANSWERED_WITHIN.as_secs())))?;
     let output = output.map_err(|error| unasked(format!("{}: {error}", java.display())))?;
     let text = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    judge_storage_tool(&text).map_err(unasked)
+    parse_storage_tool_output(&text).map_err(unasked)
 }
 
 /// What Kafka's output says: `None` if it accepts the configuration.
 ///
 /// # Errors
 /// The output is not that of the tool: its last line.
-pub(crate) fn judge_storage_tool(text: &str) -> Result<Option<String>, String> {
+pub(crate) fn parse_storage_tool_output(text: &str) -> Result<Option<String>, String> {
     // It prints directories once it has accepted the configuration, and their problems, which are not the file's.
     if ["Found log director", "Found metadata", "Found problem"].iter().any(|line| text.contains(line)) {
         return Ok(None);

@@ -6,11 +6,11 @@
 //! - `prepare`: its new configuration, if nothing would keep it from starting;
 //! - [`ask_kafka`]: the answer of Kafka's own classes to the new configuration.
 
-pub(crate) mod back;
 pub(crate) mod checks;
 pub mod disks;
 mod kafka;
 pub(crate) mod prepare;
+pub(crate) mod readiness;
 
 pub use self::kafka::ask_kafka;
-pub(crate) use self::kafka::{find_libs, judge_storage_tool};
+pub(crate) use self::kafka::{find_libs, parse_storage_tool_output};

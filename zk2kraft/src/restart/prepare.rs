@@ -5,19 +5,21 @@ use std::path::Path;
 
 use ::checks::Code;
 use controller::failure::{Failure, refuse};
-use controller::roll::BeforeRestart;
+use controller::roll::RestartBaseline;
 use kafka_config::kraft_mode::{allowed_urls_option, in_kraft_mode, refusals};
 use kafka_config::{BrokerConfig, BrokerRelease, Properties};
 use metadata_core::id::NodeId;
 use store_kraft::log::BrokerDir;
 
 use super::ask_kafka;
-use super::checks::{check_restart, check_topic_ids, not_ready, not_startable, not_started, started_with_file};
-use super::disks::{Disks, leftover_metadata_logs};
+use super::checks::{
+    check_disks_ready, check_restart, check_started_with_file, check_topic_ids, not_started, refuse_start,
+};
+use super::disks::{BrokerDisks, leftover_metadata_logs};
 
 /// How a new configuration is checked.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Checks<'a> {
+pub(crate) struct ConfigChecks<'a> {
     /// The folder of a Kafka release whose own classes check it, too.
     pub(crate) kafka: Option<&'a Path>,
     /// Go on even if the broker was started with other settings than its file has, or the controllers have others.
@@ -49,7 +51,7 @@ pub(crate) fn describe_need_of_agent(release: BrokerRelease) -> String {
 pub(crate) fn check_disks_can_be_watched(
     id: NodeId,
     old: &BrokerConfig,
-    before: &BeforeRestart,
+    before: &RestartBaseline,
     access: LogDirAccess,
     are_here: bool,
 ) -> Result<(), Failure> {
@@ -63,7 +65,7 @@ pub(crate) fn check_disks_can_be_watched(
 }
 
 /// A broker's new configuration.
-pub(crate) struct Prepared {
+pub(crate) struct PreparedConfig {
     /// The settings. They may contain passwords.
     pub(crate) new: Properties,
     /// What the operator should know, in sentences.
@@ -77,19 +79,19 @@ pub(crate) struct Prepared {
 pub(crate) async fn prepare(
     id: NodeId,
     old: &BrokerConfig,
-    before: &BeforeRestart,
-    checks: Checks<'_>,
-) -> Result<Prepared, Failure> {
+    before: &RestartBaseline,
+    checks: ConfigChecks<'_>,
+) -> Result<PreparedConfig, Failure> {
     let mut remarks = before.silent.clone();
     match &before.started_with {
-        Ok(running) if !checks.despite_differences => started_with_file(id, old, running)?,
+        Ok(running) if !checks.despite_differences => check_started_with_file(id, old, running)?,
         Ok(_) => {}
         Err(reason) => {
             remarks.push(format!("it is not known whether broker {id} was started with this file: {reason}"));
         }
     }
-    let disks = match Disks::look(&old.log_dirs()) {
-        Err(_) if checks.log_dirs != LogDirAccess::Local => Disks::default(),
+    let disks = match BrokerDisks::inspect(&old.log_dirs()) {
+        Err(_) if checks.log_dirs != LogDirAccess::Local => BrokerDisks::default(),
         looked => looked.map_err(|error| {
             Failure::from(error)
                 .while_doing("a log directory of the broker can't be read")
@@ -97,10 +99,10 @@ pub(crate) async fn prepare(
         })?,
     };
     if disks.broker == Some(id) {
-        not_ready(id, disks.to_prepare())?;
-        not_startable(id, leftover_metadata_logs(old)).map_or(Ok(()), Err)?;
+        check_disks_ready(id, disks.to_prepare())?;
+        refuse_start(id, leftover_metadata_logs(old)).map_or(Ok(()), Err)?;
         if !before.replicas_to_check.is_empty() {
-            let dirs: Result<Vec<_>, _> = old.log_dirs().iter().map(|dir| BrokerDir::look(dir)).collect();
+            let dirs: Result<Vec<_>, _> = old.log_dirs().iter().map(|dir| BrokerDir::inspect(dir)).collect();
             check_topic_ids(id, &dirs?, &before.replicas_to_check)?;
             if old.log_dirs().len() > 1 {
                 remarks.push(format!(
@@ -150,7 +152,7 @@ pub(crate) async fn prepare(
     if let Some(option) = allowed_urls_option(&new) {
         remarks.push(format!("as Kafka 4, broker {id} starts only with this in KAFKA_OPTS: {option}"));
     }
-    Ok(Prepared { new, remarks })
+    Ok(PreparedConfig { new, remarks })
 }
 
 #[cfg(test)]
@@ -167,7 +169,7 @@ mod on_files {
             ("/absent/a,/absent/b", &[], PossiblyLocal, false),
             ("/absent/a", &["t-0"], PossiblyLocal, false),
         ] {
-            let before = BeforeRestart {
+            let before = RestartBaseline {
                 needed_at_start: [].into(),
                 started_with: Err(String::new()),
                 controller: Ok("controller.quorum.voters=9@c:1\ncontroller.listener.names=C\nlistener.security.protocol.map=C:PLAINTEXT".to_owned()),
@@ -176,7 +178,8 @@ mod on_files {
                 replicas_to_check: replicas.iter().map(|it| (*it).to_owned()).collect(),
             };
             let old = BrokerConfig::parse(&format!("log.dirs={dirs}")).unwrap();
-            let failure = prepare(NodeId(1), &old, &before, Checks { log_dirs, ..Checks::default() }).await.err();
+            let failure =
+                prepare(NodeId(1), &old, &before, ConfigChecks { log_dirs, ..ConfigChecks::default() }).await.err();
             let refusal =
                 is_refused.then_some("broker 1 has several log directories, and they can't be watched from here");
             assert_eq!(failure.as_ref().map(Failure::what), refusal, "{dirs} {log_dirs:?}: {failure:?}");

@@ -16,12 +16,12 @@ use std::path::PathBuf;
 use std::pin::pin;
 use std::time::Duration;
 
-use checks::{Facts, Severity, Stage, check};
+use checks::{CheckStage, ClusterFacts, Severity, check};
 use chrono::Local;
 use controller::audit::operator;
-use controller::control::Request;
-use controller::failure::{Exit, Failure, refuse};
-use controller::roll::{BeforeRestart, RollQuestion, RollReport, Standing};
+use controller::control::ControlRequest;
+use controller::failure::{ExitStatus, Failure, refuse};
+use controller::roll::{RestartBaseline, RollQuestion, RollReport, RollStage};
 use futures::future::{join_all, try_join_all};
 use futures::stream::{self, StreamExt as _};
 use kafka_config::kraft_mode::refusals;
@@ -30,19 +30,19 @@ use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
 
 use self::command::BrokerCommands;
-use self::pace::Pace;
-use self::step::{Step, next_step};
-pub(crate) use self::waits::Waits;
-use crate::cli::{Interrupt, Shell};
-use crate::fleet::{Controllers, ControllersArgs};
+use self::pace::RestartPace;
+use self::step::{RollStep, decide_next_step};
+pub(crate) use self::waits::WaitTracker;
+use crate::cli::{InterruptSignal, Shell};
+use crate::fleet::{ControllerClient, ControllersArgs};
 use crate::hosts::BrokerHost;
 use crate::machine::AT_ONCE;
-use crate::restart::back::{missing, no_such_broker};
 use crate::restart::checks::{check_topic_ids, not_started};
-use crate::restart::disks::Disks;
+use crate::restart::disks::BrokerDisks;
 use crate::restart::prepare::{
-    Checks, LogDirAccess, Prepared, check_disks_can_be_watched, describe_need_of_agent, prepare,
+    ConfigChecks, LogDirAccess, PreparedConfig, check_disks_can_be_watched, describe_need_of_agent, prepare,
 };
+use crate::restart::readiness::{list_missing, no_such_broker};
 use crate::setup::MigrationFile;
 use crate::wording::{FailureText as _, counted, format_duration};
 
@@ -97,7 +97,7 @@ pub(crate) struct RollOrder {
 
 /// How far a roll has come.
 #[derive(Debug, Clone, Default, serde::Serialize)]
-pub(crate) struct Rolled {
+pub(crate) struct RollProgress {
     /// Brokers that this run has restarted, in this order.
     pub(crate) restarted: Vec<i32>,
     /// All brokers in KRaft mode.
@@ -107,11 +107,11 @@ pub(crate) struct Rolled {
 }
 
 /// Restarts brokers.
-pub(crate) struct Roll<'a> {
-    controllers: Controllers<'a>,
+pub(crate) struct BrokerRoll<'a> {
+    controllers: ControllerClient<'a>,
     access: BrokerAccess<'a>,
     order: RollOrder,
-    interrupt: &'a Interrupt,
+    interrupt: &'a InterruptSignal,
     shell: &'a Shell,
     /// Who restarts them. It has the process, because an earlier one may still be restarting a broker.
     by: String,
@@ -120,16 +120,16 @@ pub(crate) struct Roll<'a> {
     command_runs: Cell<bool>,
 }
 
-impl<'a> Roll<'a> {
+impl<'a> BrokerRoll<'a> {
     pub(crate) fn new(
         args: &'a ControllersArgs,
         access: BrokerAccess<'a>,
         order: RollOrder,
-        interrupt: &'a Interrupt,
+        interrupt: &'a InterruptSignal,
         shell: &'a Shell,
     ) -> Self {
         let by = format!("{} (process {})", operator(), std::process::id());
-        let controllers = Controllers::new(args);
+        let controllers = ControllerClient::new(args);
         Self {
             controllers,
             access,
@@ -149,7 +149,7 @@ impl<'a> Roll<'a> {
     /// The controllers are not ready for restarts, or some brokers would not start in KRaft mode or can't be spared: all
     /// of them are listed.
     pub(crate) async fn check(&mut self) -> Result<usize, Failure> {
-        let roll = self.look().await?;
+        let roll = self.read_progress().await?;
         // This accepts what was lost before this run, and not what its own restarts may lose.
         self.order.question.despite_loss = false;
         if let Some(unknown) = self.order.question.among.iter().find(|id| !roll.known().contains(id)) {
@@ -188,7 +188,7 @@ impl<'a> Roll<'a> {
             self.shell.note(format_args!("{remark} ({})", named(&ids)));
         }
         // Now the files have shown how many replicas must be in sync.
-        let roll = self.look().await?;
+        let roll = self.read_progress().await?;
         let unavailable: Vec<_> = roll.unavailable.iter().filter(|it| remaining.contains(&it.broker)).collect();
         if !self.order.question.despite_partitions && !unavailable.is_empty() {
             let reasons = unavailable.into_iter().map(|it| it.reason());
@@ -204,49 +204,49 @@ impl<'a> Roll<'a> {
     ///
     /// # Errors
     /// A broker was not restarted, or is not back in time; no further one is restarted then. Or a stop was requested.
-    pub(crate) async fn run(&self) -> Result<Rolled, Failure> {
+    pub(crate) async fn run(&self) -> Result<RollProgress, Failure> {
         let rolled = self.restart_all().await;
         // Otherwise the next run, which is another process, would wait until this one's permits expire.
         if rolled.is_err() && !self.command_runs.get() {
-            let returned = self.controllers.ask::<()>(&Request::ReturnPermits { by: self.by.clone() }).await;
+            let returned = self.controllers.ask::<()>(&ControlRequest::ReturnPermits { by: self.by.clone() }).await;
             tracing::debug!("the permits were returned: {returned:?}");
         }
         rolled
     }
 
-    async fn restart_all(&self) -> Result<Rolled, Failure> {
-        let (mut rolled, mut pace, mut warned) = (Rolled::default(), Pace::default(), BTreeSet::new());
+    async fn restart_all(&self) -> Result<RollProgress, Failure> {
+        let (mut rolled, mut pace, mut warned) = (RollProgress::default(), RestartPace::default(), BTreeSet::new());
         let (mut restarted, mut began) = (BTreeSet::new(), Instant::now());
-        let (mut waits, mut renewed, mut started) = (Waits::begin(began), began, Vec::new());
+        let (mut waits, mut renewed, mut started) = (WaitTracker::begin(began), began, Vec::new());
         let mut last_restart = began;
         loop {
             let looked = Instant::now();
-            let (reasons, within) = match self.look().await {
-                Err(failure) if failure.exit() == Exit::Usage => return Err(failure),
+            let (reasons, within) = match self.read_progress().await {
+                Err(failure) if failure.exit() == ExitStatus::Usage => return Err(failure),
                 Err(failure) => (vec![failure.to_string()], self.order.within),
                 Ok(roll) => {
                     rolled.in_kraft_mode.clone_from(&roll.in_kraft_mode);
                     rolled.remaining = [&roll.remaining[..], &roll.not_registered].concat();
                     for warning in roll.renewed.iter().filter(|it| !warned.contains(*it)).cloned().collect::<Vec<_>>() {
-                        self.shell.say_with_time(format_args!("WARNING: {warning}"));
+                        self.shell.print_with_time(format_args!("WARNING: {warning}"));
                         warned.insert(warning);
                     }
                     if !restarted.is_empty() && are_back(&roll, &restarted)? {
                         let ids: Vec<i32> = std::mem::take(&mut restarted).into_iter().collect();
                         pace.add(ids.len(), began.elapsed());
                         let time = format_duration(began.elapsed());
-                        self.shell.say_with_time(format_args!(
+                        self.shell.print_with_time(format_args!(
                             "{} back after {time}. {}",
                             are(&ids),
                             progress(&roll, pace)
                         ));
                         if ids.iter().any(|id| !roll.as_before.contains_key(id)) {
-                            self.shell.say_with_time(
+                            self.shell.print_with_time(
                                 "their listeners were not compared with before, because another controller leads now",
                             );
                         }
                         rolled.restarted.extend(ids);
-                        waits = Waits::begin(Instant::now());
+                        waits = WaitTracker::begin(Instant::now());
                     }
                     if matches!(self.access, BrokerAccess::Machines(_)) && last_restart.elapsed() > SESSION_ENDS_WITHIN
                     {
@@ -256,14 +256,14 @@ impl<'a> Roll<'a> {
                     if self.order.is_only_one {
                         meant.among.extend(restarted.iter().chain(&rolled.restarted));
                     }
-                    match next_step(&roll, &meant, &restarted, self.interrupt.is_requested())? {
-                        Step::Done => return Ok(rolled),
-                        Step::Stop => return Err(interrupted(&roll)),
-                        Step::Stuck(reasons) => {
+                    match decide_next_step(&roll, &meant, &restarted, self.interrupt.is_requested())? {
+                        RollStep::Done => return Ok(rolled),
+                        RollStep::Stop => return Err(interrupted(&roll)),
+                        RollStep::Stuck(reasons) => {
                             return Err(too_few_replicas("none of the brokers that remain can be spared", reasons));
                         }
-                        Step::Wait(reasons) => (reasons, self.order.within),
-                        Step::Restart(ids) => match self.prepare_all(&ids).await {
+                        RollStep::Wait(reasons) => (reasons, self.order.within),
+                        RollStep::Restart(ids) => match self.prepare_all(&ids).await {
                             Ok(ready) if self.interrupt.is_requested() => {
                                 drop(ready);
                                 continue;
@@ -275,10 +275,10 @@ impl<'a> Roll<'a> {
                                 self.restart(&ready).await?;
                                 restarted.extend(ids);
                                 (started, last_restart) = (ready, Instant::now());
-                                waits = Waits::begin(Instant::now());
+                                waits = WaitTracker::begin(Instant::now());
                                 continue;
                             }
-                            Err(failure) if failure.exit() == Exit::Blocked => {
+                            Err(failure) if failure.exit() == ExitStatus::Blocked => {
                                 (reasons_of(&failure), self.order.within)
                             }
                             Err(failure) => (reasons_of(&failure), self.order.within.min(RETRIED_FOR)),
@@ -287,28 +287,28 @@ impl<'a> Roll<'a> {
                 }
             };
             if let Some(told) = waits.go_on(&reasons, within, Instant::now())? {
-                self.shell.say_with_time(format_args!("waiting: {told}"));
+                self.shell.print_with_time(format_args!("waiting: {told}"));
             }
             if !restarted.is_empty() && renewed.elapsed() >= RENEWED_EVERY {
                 renewed = Instant::now();
                 self.renew(&restarted).await;
-                try_join_all(started.iter().map(Ready::check_still_runs)).await?;
+                try_join_all(started.iter().map(PreparedBroker::check_still_runs)).await?;
             }
             self.pause((looked.elapsed() * PAUSE_TIMES).clamp(PAUSE, PAUSE_MAX)).await;
         }
     }
 
     /// Makes everything ready for the restart of these brokers, and gets the permit for it.
-    async fn prepare_all(&self, ids: &BTreeSet<i32>) -> Result<Vec<Ready<'a>>, Failure> {
+    async fn prepare_all(&self, ids: &BTreeSet<i32>) -> Result<Vec<PreparedBroker<'a>>, Failure> {
         let ready = try_join_all(ids.iter().map(|id| self.prepare(NodeId(*id)))).await?;
         self.controllers.ask::<()>(&self.permit(ids)).await?;
         Ok(ready)
     }
 
-    fn permit(&self, ids: &BTreeSet<i32>) -> Request {
+    fn permit(&self, ids: &BTreeSet<i32>) -> ControlRequest {
         let question = RollQuestion { among: ids.clone(), ..self.order.question.clone() };
         let valid_for = matches!(self.access, BrokerAccess::Machines(_)).then_some(SHORT_PERMIT);
-        Request::AllowRestart { question, by: self.by.clone(), valid_for }
+        ControlRequest::AllowRestart { question, by: self.by.clone(), valid_for }
     }
 
     /// Keeps the permit. It only keeps other operators from a restart, so the roll goes on if that fails.
@@ -319,11 +319,11 @@ impl<'a> Roll<'a> {
     }
 
     /// Restarts these brokers at the same time, and waits until the commands have ended.
-    async fn restart(&self, ready: &[Ready<'_>]) -> Result<(), Failure> {
+    async fn restart(&self, ready: &[PreparedBroker<'_>]) -> Result<(), Failure> {
         let ids: BTreeSet<i32> = ready.iter().map(|ready| ready.id.0).collect();
         let names = are(&ids.iter().copied().collect::<Vec<_>>());
-        self.shell.say_with_time(format_args!("{names} being restarted into KRaft mode"));
-        let restarts = ready.iter().map(Ready::restart);
+        self.shell.print_with_time(format_args!("{names} being restarted into KRaft mode"));
+        let restarts = ready.iter().map(PreparedBroker::restart);
         let mut restarts = pin!(join_all(restarts));
         let (began, mut renewed, mut reported) = (Instant::now(), Instant::now(), Instant::now());
         let ended = loop {
@@ -347,7 +347,7 @@ impl<'a> Roll<'a> {
             }
             if reported.elapsed() >= REPORTED_EVERY {
                 reported = Instant::now();
-                self.shell.say_with_time(format_args!("{names} still being restarted: the command has not ended"));
+                self.shell.print_with_time(format_args!("{names} still being restarted: the command has not ended"));
             }
         };
         let failures: Vec<Failure> = ended.into_iter().filter_map(Result::err).collect();
@@ -358,44 +358,47 @@ impl<'a> Roll<'a> {
     }
 
     /// Reads and converts the configuration of a broker, and looks at its machine if that is known.
-    async fn prepare(&self, id: NodeId) -> Result<Ready<'a>, Failure> {
-        let before: BeforeRestart = self.controllers.ask(&Request::BeforeRestart { broker: id.0 }).await?;
+    async fn prepare(&self, id: NodeId) -> Result<PreparedBroker<'a>, Failure> {
+        let before: RestartBaseline = self.controllers.ask(&ControlRequest::BeforeRestart { broker: id.0 }).await?;
         let (old, restarter) = match &self.access {
             BrokerAccess::Commands { config, restart } => {
                 let commands = BrokerCommands::new(id, config, restart);
-                (commands.read_config().await?, Restarter::Command(commands))
+                (commands.read_config().await?, RestartMethod::Command(commands))
             }
             BrokerAccess::Machines(file) => {
                 let host = BrokerHost::read(file, id).await?;
                 let host = host.with_agent(before.old_release.is_some());
-                (host.config().clone(), Restarter::Machine(Box::new(host), file))
+                (host.config().clone(), RestartMethod::Machine(Box::new(host), file))
             }
         };
-        let Prepared { new, mut remarks } = self.convert(id, &old, &before).await?;
-        if matches!(restarter, Restarter::Command(..)) {
+        let PreparedConfig { new, mut remarks } = self.convert(id, &old, &before).await?;
+        if matches!(restarter, RestartMethod::Command(..)) {
             remarks.extend(before.old_release.map(describe_need_of_agent));
         }
         match &restarter {
-            Restarter::Machine(host, file) => {
+            RestartMethod::Machine(host, file) => {
                 let addresses = file.advertised_addresses(&file.controllers.listener);
-                let mut facts = Facts { accepted: file.accepted_codes(), ..Facts::default() };
+                let mut facts = ClusterFacts { accepted: file.accepted_codes(), ..ClusterFacts::default() };
                 facts.controllers.target = file.target_release();
                 let (machine, dirs) = host.inspect(Some(&new), &addresses).await;
                 facts.machines.push(machine);
-                let mut found = check(Stage::Restart, &facts);
+                let mut found = check(CheckStage::Restart, &facts);
                 found.retain(|it| it.severity == Severity::Blocker);
                 refuse(&found, &format!("broker {id} can't be restarted with the new release"))?;
                 check_topic_ids(id, &dirs, &before.replicas_to_check)?;
             }
-            Restarter::Command(..) if !Disks::look(&old.log_dirs()).is_ok_and(|disks| disks.used.is_some()) => remarks
-                .push(
+            RestartMethod::Command(..)
+                if !BrokerDisks::inspect(&old.log_dirs()).is_ok_and(|disks| disks.used.is_some()) =>
+            {
+                remarks.push(
                     "the log directories were not looked at, because they are on another machine or can't be read: \
                  `zk2kraft check --broker-config` does it there"
                         .to_owned(),
-                ),
-            Restarter::Command(..) => {}
+                )
+            }
+            RestartMethod::Command(..) => {}
         }
-        Ok(Ready {
+        Ok(PreparedBroker {
             id,
             restarter,
             new,
@@ -405,14 +408,19 @@ impl<'a> Roll<'a> {
         })
     }
 
-    async fn convert(&self, id: NodeId, old: &BrokerConfig, before: &BeforeRestart) -> Result<Prepared, Failure> {
+    async fn convert(
+        &self,
+        id: NodeId,
+        old: &BrokerConfig,
+        before: &RestartBaseline,
+    ) -> Result<PreparedConfig, Failure> {
         let log_dirs = match self.access {
             BrokerAccess::Commands { .. } => LogDirAccess::PossiblyLocal,
             BrokerAccess::Machines(_) => LogDirAccess::Remote,
         };
         if old.get("process.roles").is_none() {
             let RollOrder { kafka, despite_differences, .. } = &self.order;
-            let checks = Checks { kafka: kafka.as_deref(), despite_differences: *despite_differences, log_dirs };
+            let checks = ConfigChecks { kafka: kafka.as_deref(), despite_differences: *despite_differences, log_dirs };
             return prepare(id, old, before, checks).await;
         }
         // An interrupted restart has already replaced the file.
@@ -421,7 +429,7 @@ impl<'a> Roll<'a> {
         if !refusals.is_empty() {
             return Err(not_started(id, refusals));
         }
-        Ok(Prepared {
+        Ok(PreparedConfig {
             new: old.written().clone(),
             remarks: vec!["the file is for KRaft mode already, and is used as it is".to_owned()],
         })
@@ -431,8 +439,8 @@ impl<'a> Roll<'a> {
     ///
     /// # Errors
     /// No controller leads, or it is not ready for restarts.
-    pub(crate) async fn look(&self) -> Result<RollReport, Failure> {
-        self.controllers.ask(&Request::Roll(self.order.question.clone())).await
+    pub(crate) async fn read_progress(&self) -> Result<RollReport, Failure> {
+        self.controllers.ask(&ControlRequest::Roll(self.order.question.clone())).await
     }
 
     /// Sleeps, and answers the first Ctrl-C at once.
@@ -442,18 +450,18 @@ impl<'a> Roll<'a> {
         }
         tokio::select! {
             () = sleep(time) => {}
-            () = self.interrupt.requested() => {
+            () = self.interrupt.wait_until_requested() => {
                 self.has_told_of_interrupt.set(true);
-                self.shell.say_with_time("stopping as soon as every restarted broker is back; press Ctrl-C again to leave at once");
+                self.shell.print_with_time("stopping as soon as every restarted broker is back; press Ctrl-C again to leave at once");
             }
         }
     }
 }
 
 /// A broker that can be restarted now.
-struct Ready<'a> {
+struct PreparedBroker<'a> {
     id: NodeId,
-    restarter: Restarter<'a>,
+    restarter: RestartMethod<'a>,
     /// Its new configuration, which may contain passwords.
     new: Properties,
     min_in_sync: Option<usize>,
@@ -462,30 +470,30 @@ struct Ready<'a> {
     replicas_to_check: BTreeSet<String>,
 }
 
-enum Restarter<'a> {
+enum RestartMethod<'a> {
     Command(BrokerCommands),
     Machine(Box<BrokerHost<'a>>, &'a MigrationFile),
 }
 
-impl Ready<'_> {
+impl PreparedBroker<'_> {
     async fn check_still_runs(&self) -> Result<(), Failure> {
         match &self.restarter {
-            Restarter::Command(..) => Ok(()),
-            Restarter::Machine(host, _) => host.check_still_runs().await,
+            RestartMethod::Command(..) => Ok(()),
+            RestartMethod::Machine(host, _) => host.check_still_runs().await,
         }
     }
 
     async fn restart(&self) -> Result<(), Failure> {
         match &self.restarter {
-            Restarter::Command(commands) => commands.restart(&self.new).await,
-            Restarter::Machine(host, _) => host.restart_in_kraft_mode(&self.new, &self.replicas_to_check).await,
+            RestartMethod::Command(commands) => commands.restart(&self.new).await,
+            RestartMethod::Machine(host, _) => host.restart_in_kraft_mode(&self.new, &self.replicas_to_check).await,
         }
     }
 }
 
 /// Refuses to wait for a broker that has come back as it was, because it would stay so.
 fn refuse_zookeeper_mode(roll: &RollReport, restarted: &BTreeSet<i32>) -> Result<(), Failure> {
-    match restarted.iter().find(|id| roll.standing(**id) == Standing::InZooKeeperMode) {
+    match restarted.iter().find(|id| roll.standing(**id) == RollStage::InZooKeeperMode) {
         None => Ok(()),
         Some(id) => Err(Failure::failed(format!("broker {id} runs in ZooKeeper mode after its restart"))
             .why("it was not stopped, or was started with its old file")
@@ -495,7 +503,7 @@ fn refuse_zookeeper_mode(roll: &RollReport, restarted: &BTreeSet<i32>) -> Result
 
 fn are_back(roll: &RollReport, restarted: &BTreeSet<i32>) -> Result<bool, Failure> {
     for id in restarted {
-        if !missing(roll, *id)?.is_empty() {
+        if !list_missing(roll, *id)?.is_empty() {
             return Ok(false);
         }
     }
@@ -539,7 +547,7 @@ fn are(ids: &[i32]) -> String {
     format!("{} {}", named(ids), if ids.len() == 1 { "is" } else { "are" })
 }
 
-fn progress(roll: &RollReport, pace: Pace) -> String {
+fn progress(roll: &RollReport, pace: RestartPace) -> String {
     let (done, remaining) = (roll.in_kraft_mode.len(), roll.remaining.len());
     let so_far = format!("{done} of {} brokers are in KRaft mode", done + remaining);
     match pace.left(remaining) {

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 /// How fast brokers are restarted, as measured in this run.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Pace {
+pub(crate) struct RestartPace {
     restarted: u32,
     took: Duration,
 }
 
-impl Pace {
+impl RestartPace {
     /// `restarted` more brokers are back, after this time.
     pub(crate) fn add(&mut self, restarted: usize, took: Duration) {
         self.restarted = self.restarted.saturating_add(u32::try_from(restarted).unwrap_or(u32::MAX));
@@ -29,7 +29,7 @@ mod tests {
 
     #[test]
     fn the_rest_takes_as_long_as_what_is_done() {
-        let mut pace = Pace::default();
+        let mut pace = RestartPace::default();
         assert_eq!(pace.left(40), None);
         pace.add(1, Duration::from_secs(480));
         pace.add(3, Duration::from_secs(480));

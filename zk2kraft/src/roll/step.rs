@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use controller::failure::Failure;
 use controller::roll::{RollQuestion, RollReport};
 
-use crate::restart::back::{NOT_REGISTERED, missing};
+use crate::restart::readiness::{NOT_REGISTERED, list_missing};
 
 /// The next step of a roll.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum RollStep {
     /// Every broker that was meant runs in KRaft mode, and everything is in sync.
     Done,
     /// End the roll, as the operator has asked.
@@ -27,16 +27,16 @@ pub(crate) enum Step {
 ///
 /// # Errors
 /// One of them is unknown, a restart has lost messages, or several brokers have vanished.
-pub(crate) fn next_step(
+pub(crate) fn decide_next_step(
     roll: &RollReport,
     meant: &RollQuestion,
     restarted: &BTreeSet<i32>,
     is_interrupted: bool,
-) -> Result<Step, Failure> {
+) -> Result<RollStep, Failure> {
     let among = |ids: &[i32]| -> BTreeSet<i32> { ids.iter().copied().filter(|id| meant.is_about(*id)).collect() };
     let away = &among(&roll.away) - restarted;
     if is_interrupted && (restarted.is_empty() || !away.is_empty()) {
-        return Ok(Step::Stop);
+        return Ok(RollStep::Stop);
     }
     roll.check_nothing_lost()?;
     roll.check_none_vanished(restarted, meant.at_once)?;
@@ -46,11 +46,11 @@ pub(crate) fn next_step(
         meant.at_once.max(1).saturating_sub(restarted.iter().filter(|id| !roll.in_kraft_mode.contains(id)).count());
     let down: BTreeSet<i32> = away.iter().copied().filter(|id| roll.check_start(*id).is_ok()).take(room).collect();
     if !down.is_empty() {
-        return Ok(Step::Restart(down));
+        return Ok(RollStep::Restart(down));
     }
     let mut reasons = BTreeSet::new();
     for id in restarted {
-        reasons.extend(missing(roll, *id)?);
+        reasons.extend(list_missing(roll, *id)?);
     }
     reasons.extend(roll.waiting_for.iter().cloned());
     reasons.extend(away.iter().filter_map(|id| Some(roll.check_start(*id).err()?.what().to_owned())));
@@ -59,17 +59,17 @@ pub(crate) fn next_step(
         reasons.extend(among(&roll.not_registered).iter().map(|id| format!("broker {id} {NOT_REGISTERED}")));
     }
     if !reasons.is_empty() {
-        return Ok(Step::Wait(reasons.into_iter().collect()));
+        return Ok(RollStep::Wait(reasons.into_iter().collect()));
     }
     if remaining.is_empty() {
-        return Ok(Step::Done);
+        return Ok(RollStep::Done);
     }
     let together = among(&roll.together);
     if !together.is_empty() {
-        return Ok(Step::Restart(together));
+        return Ok(RollStep::Restart(together));
     }
     let unavailable = roll.unavailable.iter().filter(|it| remaining.contains(&it.broker));
-    Ok(Step::Stuck(unavailable.map(|it| it.reason()).collect()))
+    Ok(RollStep::Stuck(unavailable.map(|it| it.reason()).collect()))
 }
 
 #[cfg(test)]
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn a_roll_takes_one_step_after_the_other() {
-        use Step::{Done, Restart, Stuck, Wait};
+        use RollStep::{Done, Restart, Stuck, Wait};
         let calm = RollReport {
             in_kraft_mode: vec![0],
             remaining: vec![1, 2, 3, 4],
@@ -102,7 +102,7 @@ mod tests {
         let old_file = "broker 1 runs in ZooKeeper mode: was it started with its old file?";
         let cut_off = RollReport { down: vec![], ..lags(&[2]) };
         let left_out = RollReport { uncompared: vec![2], ..lags(&[2]) };
-        type Row<'a> = (&'a str, &'a RollReport, &'a [i32], &'a [i32], Step);
+        type Row<'a> = (&'a str, &'a RollReport, &'a [i32], &'a [i32], RollStep);
         let rows: [Row<'_>; 16] = [
             ("those that may go together", &calm, &[], &[], Restart(ids(&[1, 3]))),
             ("only those that are meant", &calm, &[3, 4], &[], Restart(ids(&[3]))),
@@ -153,15 +153,16 @@ mod tests {
         ];
         for (what, roll, among, restarted, expected) in rows {
             let meant = RollQuestion { among: ids(among), ..RollQuestion::default() };
-            assert_eq!(next_step(roll, &meant, &ids(restarted), false).unwrap(), expected, "{what}");
+            assert_eq!(decide_next_step(roll, &meant, &ids(restarted), false).unwrap(), expected, "{what}");
         }
-        let stopped = next_step(&lags(&[1, 2]), &RollQuestion::default(), &ids(&[]), false).unwrap_err();
+        let stopped = decide_next_step(&lags(&[1, 2]), &RollQuestion::default(), &ids(&[]), false).unwrap_err();
         assert_eq!(stopped.reasons(), ["brokers 1, 2 are missing"]);
-        let interrupted = |roll, restarted| next_step(roll, &RollQuestion::default(), &ids(restarted), true).unwrap();
+        let interrupted =
+            |roll, restarted| decide_next_step(roll, &RollQuestion::default(), &ids(restarted), true).unwrap();
         let (one_is_away, two_are_away) = (lags(&[1]), lags(&[1, 2]));
-        assert_eq!(interrupted(&calm, &[]), Step::Stop);
+        assert_eq!(interrupted(&calm, &[]), RollStep::Stop);
         assert!(matches!(interrupted(&one_is_away, &[1]), Wait(_)));
-        assert_eq!(interrupted(&two_are_away, &[1]), Step::Stop, "it neither starts broker 2 nor waits for it");
-        assert!(next_step(&calm, &RollQuestion::default(), &ids(&[77]), false).is_err());
+        assert_eq!(interrupted(&two_are_away, &[1]), RollStep::Stop, "it neither starts broker 2 nor waits for it");
+        assert!(decide_next_step(&calm, &RollQuestion::default(), &ids(&[77]), false).is_err());
     }
 }

@@ -14,12 +14,12 @@ const TELL_EVERY: Duration = Duration::from_secs(60);
 
 /// A wait that began with the first reason.
 #[derive(Debug)]
-pub(crate) struct Waits {
+pub(crate) struct WaitTracker {
     since: Instant,
     told: Option<(Instant, Vec<String>)>,
 }
 
-impl Waits {
+impl WaitTracker {
     pub(crate) fn begin(now: Instant) -> Self {
         Self { since: now, told: None }
     }
@@ -60,7 +60,7 @@ mod tests {
     #[test]
     fn a_wait_is_told_now_and_then_and_ends() {
         let began = Instant::now();
-        let mut waits = Waits::begin(began);
+        let mut waits = WaitTracker::begin(began);
         let mut told = |seconds, reason: &str| {
             let now = began + Duration::from_secs(seconds);
             waits

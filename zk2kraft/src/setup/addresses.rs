@@ -6,7 +6,7 @@ use kafka_config::{address_of, split_address};
 use metadata_core::id::NodeId;
 use serde::Deserialize;
 
-use super::migration_file::{MigrationFile, Port};
+use super::migration_file::{ControllerPort, MigrationFile};
 use crate::machine::is_plain;
 
 /// The names of the two ports that are no listeners of Kafka's. Those are in upper case.
@@ -33,7 +33,11 @@ impl MigrationFile {
     /// The name of everything that a controller listens for, each with its usual port.
     pub(crate) fn list_listeners(&self) -> impl Iterator<Item = (&str, u16)> {
         let controllers = &self.controllers;
-        let own = [(QUORUM, Port::Peers), (METRICS, Port::Metrics), (&controllers.listener, Port::Own)];
+        let own = [
+            (QUORUM, ControllerPort::Peers),
+            (METRICS, ControllerPort::Metrics),
+            (&controllers.listener, ControllerPort::Own),
+        ];
         let own = own.map(|(name, port)| (name, controllers.port(port)));
         own.into_iter().chain(self.relays().map(|(name, port)| (name.as_str(), port)))
     }

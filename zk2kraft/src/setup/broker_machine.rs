@@ -3,21 +3,21 @@
 use std::path::{Path, PathBuf};
 
 use controller::failure::Failure;
-use kafka_config::jaas::{self, Sections};
+use kafka_config::jaas::{self, JaasSections};
 use kafka_config::kraft_mode::{KafkaRelease, TargetRelease};
 use kafka_config::{BrokerConfig, Properties, ReferencedFiles, list_files};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
 use super::draft::CertificateStore;
-use crate::machine::{Machine, Script, ScriptOutput, encode, is_plain, read_release};
+use crate::machine::{RemoteMachine, ScriptOutput, ShellScript, encode, is_plain, read_release};
 
 const MAIN_CLASS: &str = "kafka.Kafka";
 const JAAS_OPTION: &str = "-Djava.security.auth.login.config=";
 
 /// A broker, as its machine shows it.
 pub(crate) struct BrokerMachine {
-    pub(crate) machine: Machine,
+    pub(crate) machine: RemoteMachine,
     /// Its process, if it runs.
     pub(crate) process: Option<RunningBroker>,
     /// What its relative paths begin at.
@@ -83,7 +83,7 @@ impl BrokerMachine {
     ///
     /// # Errors
     /// The machine can't be reached, has no such broker or several, or the file can't be read.
-    pub(crate) async fn read(machine: Machine, config: Option<&str>) -> Result<Self, Failure> {
+    pub(crate) async fn read(machine: RemoteMachine, config: Option<&str>) -> Result<Self, Failure> {
         let host = machine.host.clone();
         let mut machine = Self {
             machine,
@@ -161,9 +161,9 @@ impl BrokerMachine {
     ///
     /// # Errors
     /// That file can't be read.
-    pub(crate) async fn read_jaas(&self) -> Result<Sections, Failure> {
+    pub(crate) async fn read_jaas(&self) -> Result<JaasSections, Failure> {
         let Some(path) = self.process.as_ref().and_then(|it| parse_command_line(&it.command_line)?.jaas) else {
-            return Ok(Sections::new());
+            return Ok(JaasSections::new());
         };
         jaas::parse_file(&String::from_utf8_lossy(&self.read_file(path).await?))
             .map_err(|why| self.unusable(path, &why))
@@ -249,7 +249,7 @@ impl BrokerMachine {
     }
 
     async fn run(&self, command: ShellCommand) -> Result<ScriptOutput, Failure> {
-        self.machine.run(&Script::new("").then(command)).await
+        self.machine.run(&ShellScript::new("").then(command)).await
     }
 }
 
@@ -311,7 +311,7 @@ mod tests {
             .with("log.dirs", format!("${{f:{place}/absent:id}}${{f:/dev/zero:id}}"))
             .with("broker.rack", "${f:Cargo.toml:name}");
         std::fs::write(&file, config.text()).unwrap();
-        let machine = BrokerMachine::read(Machine::new("env", "b1").unwrap(), file.to_str()).await.unwrap();
+        let machine = BrokerMachine::read(RemoteMachine::new("env", "b1").unwrap(), file.to_str()).await.unwrap();
         assert_eq!(machine.config.get("broker.id"), Some("4"));
         // This process could read the last one, in its working directory.
         assert!(["log.dirs", "broker.rack"].iter().all(|key| machine.config.get(key) == config.get(key)));
@@ -322,7 +322,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let (file, planted) = (folder.path().join("server.properties"), folder.path().join("planted"));
         std::fs::write(&file, "broker.id=4").unwrap();
-        let machine = BrokerMachine::read(Machine::new("env HOST={host}", "b1").unwrap(), file.to_str()).await.unwrap();
+        let machine =
+            BrokerMachine::read(RemoteMachine::new("env HOST={host}", "b1").unwrap(), file.to_str()).await.unwrap();
         assert_eq!(machine.config.get("broker.id"), Some("4"));
         let store = CertificateStore::Pem(format!("/a;touch {}", planted.display()));
         assert!(machine.read_certificates(&store).await.is_err() && !planted.exists());

@@ -9,7 +9,7 @@ use kafka_config::kraft_mode::PROTOCOL_MAP;
 use metadata_core::id::NodeId;
 
 use super::addresses::{METRICS, QUORUM};
-use super::migration_file::{MigrationFile, Port};
+use super::migration_file::{ControllerPort, MigrationFile};
 
 /// In a setting, this and a name stand for the controller's copy of that file in the folder of secrets.
 pub(super) const SECRETS: &str = "{secrets}/";
@@ -91,9 +91,13 @@ impl MigrationFile {
     /// The brokers' listeners that the controllers stand in for, each with its port.
     pub(crate) fn relays(&self) -> impl Iterator<Item = (&String, u16)> {
         let (between, ports) = (&self.brokers.inter_broker_listener, &self.controllers);
-        let for_clients =
-            self.brokers.listeners.keys().filter(move |name| *name != between).zip(ports.port(Port::Clients)..);
-        [(between, ports.port(Port::InterBroker))]
+        let for_clients = self
+            .brokers
+            .listeners
+            .keys()
+            .filter(move |name| *name != between)
+            .zip(ports.port(ControllerPort::Clients)..);
+        [(between, ports.port(ControllerPort::InterBroker))]
             .into_iter()
             .chain(for_clients)
             .filter(|_| !self.brokers.migration_mode)

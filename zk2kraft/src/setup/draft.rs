@@ -15,9 +15,11 @@ use broker_service::decide::named_users::LOGIN;
 use broker_service::kerberos::GSSAPI;
 use checks::BrokerFacts;
 use kafka_config::address_limits::{AddressLimits, BROKERS_PREFIX};
-use kafka_config::cluster_settings::{ClusterSettings, Fix, MismatchKind, Role, SUPER_USERS, compare, role_of};
+use kafka_config::cluster_settings::{
+    ClusterSettings, ConfigFix, MismatchKind, SUPER_USERS, SettingOwner, compare, role_of,
+};
 use kafka_config::controller_config::keys;
-use kafka_config::jaas::{self, LoginModule, Sections};
+use kafka_config::jaas::{self, JaasSections, LoginModule};
 use kafka_config::{BrokerConfig, Properties, SecurityProtocol, is_secret};
 use metadata_core::metadata_version::MetadataVersion;
 
@@ -36,9 +38,9 @@ pub(crate) enum CertificateStore {
 
 /// What the controllers need, as far as one broker shows it.
 #[derive(Clone)]
-pub(crate) struct Draft<'a> {
+pub(crate) struct ControllerDraft<'a> {
     broker: &'a BrokerConfig,
-    jaas: &'a Sections,
+    jaas: &'a JaasSections,
     known: BrokerSettings,
     /// The lines for `zk2kraft.toml`.
     pub(crate) settings: Properties,
@@ -58,9 +60,9 @@ fn secret_file(name: &str) -> String {
     format!("{SECRETS}{name}")
 }
 
-impl<'a> Draft<'a> {
+impl<'a> ControllerDraft<'a> {
     /// What it takes to reach ZooKeeper and the brokers, and to stand among them.
-    pub(crate) fn of(broker: &'a BrokerConfig, jaas: &'a Sections) -> Self {
+    pub(crate) fn of(broker: &'a BrokerConfig, jaas: &'a JaasSections) -> Self {
         let mut draft = Self {
             broker,
             jaas,
@@ -412,18 +414,18 @@ impl<'a> Draft<'a> {
                 .flat_map(|it| it.fixes)
             {
                 match fix {
-                    Fix::Add(line) => Properties::parse(&line)
+                    ConfigFix::Add(line) => Properties::parse(&line)
                         .unwrap_or_default()
                         .iter()
                         .for_each(|(key, value)| self.set(key, value)),
-                    Fix::Copy(key) => self.copy(key),
-                    Fix::Remove(key) => self.settings.remove(key),
+                    ConfigFix::Copy(key) => self.copy(key),
+                    ConfigFix::Remove(key) => self.settings.remove(key),
                 }
             }
         }
         self.notes.dedup();
         if in_file.has_hidden() {
-            let is_needed = |key: &str| key == AUTHORIZER || role_of(key) == Some(Role::Hidden);
+            let is_needed = |key: &str| key == AUTHORIZER || role_of(key) == Some(SettingOwner::Hidden);
             let hidden = self.broker.all().filter(|(key, _)| is_needed(key));
             let copy = hidden.fold(
                 Properties::new().with("broker.id", self.broker.get("broker.id").unwrap_or("0")),

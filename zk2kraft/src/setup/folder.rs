@@ -40,7 +40,7 @@ impl MigrationFolder {
     ///
     /// # Errors
     /// It can't be used, or another user controls the file or the secrets in it.
-    pub(crate) fn here() -> Result<Self, Failure> {
+    pub(crate) fn open_current() -> Result<Self, Failure> {
         let path = std::env::current_dir()
             .map_err(|error| Failure::failed("the working directory can't be used").because(&error))?;
         // The file has a command that is run, often as root.
@@ -94,7 +94,7 @@ impl MigrationFolder {
     }
 
     /// The lines with secrets; none if there is no such file yet.
-    pub(crate) fn secret_lines(&self) -> Result<Properties, Failure> {
+    pub(crate) fn read_secret_lines(&self) -> Result<Properties, Failure> {
         Ok(if self.has_secret(SECRET_LINES) {
             Properties::read(&self.secret(SECRET_LINES))?
         } else {
@@ -104,7 +104,7 @@ impl MigrationFolder {
 
     /// Adds lines with secrets. Those with other keys stay, because the operator may have written them.
     pub(crate) fn add_secret_lines(&self, more: &Properties) -> Result<(), Failure> {
-        let all = more.iter().fold(self.secret_lines()?, |all, (key, value)| all.with(key, value));
+        let all = more.iter().fold(self.read_secret_lines()?, |all, (key, value)| all.with(key, value));
         self.write_secret(SECRET_LINES, &all.text())
     }
 
@@ -181,7 +181,7 @@ impl MigrationFolder {
         let Some(first) = file.controllers.members().next() else {
             return Err(Failure::usage("no controller is named"));
         };
-        let mut properties = file.controller_file(first, &self.secret_lines()?, &directory).properties;
+        let mut properties = file.controller_file(first, &self.read_secret_lines()?, &directory).properties;
         let lacks_file = |value: &str| {
             missing.keys().any(|name| value.contains(&format!("{directory}/{}", name.replace(".crt", ".pem"))))
         };
@@ -202,13 +202,13 @@ impl MigrationFolder {
     ///
     /// # Errors
     /// A file can't be read.
-    pub(super) fn files_for(
+    pub(super) fn collect_files_for(
         &self,
         file: &MigrationFile,
         member: (NodeId, &str),
     ) -> Result<BTreeMap<String, Vec<u8>>, Failure> {
         let directory = &file.controllers.directory;
-        let own = file.controller_file(member, &self.secret_lines()?, directory);
+        let own = file.controller_file(member, &self.read_secret_lines()?, directory);
         let mut files = BTreeMap::from([(file.controllers.own_file(member.0), own.properties.text().into_bytes())]);
         for name in &own.needs {
             let path = self.secret(name);
@@ -218,9 +218,13 @@ impl MigrationFolder {
     }
 
     /// A controller's file with the paths of this machine.
-    pub(super) fn local_file_of(&self, file: &MigrationFile, member: (NodeId, &str)) -> Result<Properties, Failure> {
+    pub(super) fn derive_local_file(
+        &self,
+        file: &MigrationFile,
+        member: (NodeId, &str),
+    ) -> Result<Properties, Failure> {
         Ok(file
-            .controller_file(member, &self.secret_lines()?, &self.path.join("secrets").display().to_string())
+            .controller_file(member, &self.read_secret_lines()?, &self.path.join("secrets").display().to_string())
             .properties)
     }
 
@@ -344,7 +348,7 @@ mod tests {
         missing.keys().for_each(|name| fs::write(folder.secret(name), "certificate").unwrap());
         assert!(local().get("zk2kraft.client.ssl.keystore.location").is_some());
         assert_eq!(kept(), before);
-        let paths: Vec<_> = folder.files_for(&file, (NodeId(3001), "b")).unwrap().into_keys().collect();
+        let paths: Vec<_> = folder.collect_files_for(&file, (NodeId(3001), "b")).unwrap().into_keys().collect();
         assert_eq!(
             paths,
             ["b-quorum.pem", "b.pem", "quorum-ca.pem", "zk2kraft-3001.properties"]

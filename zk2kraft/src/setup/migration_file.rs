@@ -30,10 +30,10 @@ pub(crate) struct MigrationFile {
     /// The codes of the blockers that the operator accepts.
     #[serde(default)]
     pub(crate) accept: Vec<String>,
-    pub(crate) controllers: Controllers,
-    pub(crate) brokers: Brokers,
+    pub(crate) controllers: ControllersSection,
+    pub(crate) brokers: BrokersSection,
     #[serde(default)]
-    pub(crate) commands: Commands,
+    pub(crate) commands: CommandsSection,
     /// More lines for each controller's file.
     #[serde(default)]
     pub(crate) settings: BTreeMap<String, Value>,
@@ -41,7 +41,7 @@ pub(crate) struct MigrationFile {
 
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Controllers {
+pub(crate) struct ControllersSection {
     pub(crate) hosts: Vec<String>,
     pub(crate) first_id: u16,
     pub(crate) first_port: u16,
@@ -67,7 +67,7 @@ pub(crate) struct Controllers {
 /// The operator's commands in place of systemd. Each runs on the server's machine, and does nothing if the server is in that state already.
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Commands {
+pub(crate) struct CommandsSection {
     pub(crate) stop_broker: Option<String>,
     /// With the new release.
     pub(crate) start_broker: Option<String>,
@@ -80,7 +80,7 @@ pub(crate) struct Commands {
 
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Brokers {
+pub(crate) struct BrokersSection {
     /// The path of each broker's file, in which `{id}` stands for its id.
     pub(crate) config: String,
     /// The name of their systemd service, likewise.
@@ -103,7 +103,7 @@ pub(crate) struct Brokers {
 
 /// What a controller listens for. The order is that of its ports.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Port {
+pub(crate) enum ControllerPort {
     Peers,
     Metrics,
     InterBroker,
@@ -112,7 +112,7 @@ pub(crate) enum Port {
     Clients,
 }
 
-impl Brokers {
+impl BrokersSection {
     /// The folder of one broker's agent, because brokers may share a machine.
     pub(crate) fn agent_of(&self, id: NodeId) -> Option<String> {
         self.agent.as_ref().map(|folder| format!("{folder}/{id}"))
@@ -123,7 +123,7 @@ impl Brokers {
     }
 }
 
-impl Controllers {
+impl ControllersSection {
     /// The usual places, and ids from `first_id` on.
     pub(crate) fn on(
         hosts: Vec<String>,
@@ -167,20 +167,20 @@ impl Controllers {
         format!("{}/controller-{id}.properties", self.directory)
     }
 
-    pub(crate) fn port(&self, port: Port) -> u16 {
+    pub(crate) fn port(&self, port: ControllerPort) -> u16 {
         self.first_port.saturating_add(port as u16)
     }
 }
 
 /// What `{id}`, `{config}`, `{release}`, `{interim_release}`, `{program}` and `{user}` stand for in a command or a service.
-pub(crate) struct Placeholders<'a> {
+pub(crate) struct CommandPlaceholders<'a> {
     pub(crate) file: &'a MigrationFile,
     pub(crate) id: NodeId,
     /// The path of the server's file.
     pub(crate) config: &'a str,
 }
 
-impl Placeholders<'_> {
+impl CommandPlaceholders<'_> {
     /// Every value is plain, so none is quoted.
     pub(crate) fn insert(&self, text: &str) -> String {
         let Self { file: MigrationFile { controllers, brokers, .. }, id, config } = self;
@@ -238,7 +238,7 @@ impl MigrationFile {
         {
             return Err(format!("{key}: write a name of letters, digits and ._-@"));
         }
-        let Commands {
+        let CommandsSection {
             stop_broker,
             start_broker,
             start_old_broker,
@@ -276,7 +276,7 @@ impl MigrationFile {
         if !self.reach.contains("{host}") {
             return Err("reach: it must contain {host}, as in \"ssh {host} sudo\"".to_owned());
         }
-        if usize::from(controllers.port(Port::Clients)) + brokers.listeners.len() > usize::from(u16::MAX) {
+        if usize::from(controllers.port(ControllerPort::Clients)) + brokers.listeners.len() > usize::from(u16::MAX) {
             return Err("controllers.first_port: there are not enough ports after it".to_owned());
         }
         if !brokers.listeners.contains_key(&brokers.inter_broker_listener) {
@@ -429,14 +429,14 @@ pub(crate) mod tests {
             zookeeper: "zk:2181/kafka".into(),
             reach: "ssh {host} sudo".into(),
             accept: Vec::new(),
-            controllers: Controllers::on(
+            controllers: ControllersSection::on(
                 ["a", "b", "c"].map(str::to_owned).into(),
                 3000,
                 9090,
                 "CONTROLLER",
                 SecurityProtocol::PLAINTEXT,
             ),
-            brokers: Brokers {
+            brokers: BrokersSection {
                 config: "/etc/kafka/server.properties".into(),
                 service: Some("kafka".into()),
                 hosts: [(2, "b2".into()), (10, "b10".into())].into(),
@@ -447,7 +447,7 @@ pub(crate) mod tests {
                 inter_broker_listener: "INTERNAL".into(),
                 listeners: listeners.into(),
             },
-            commands: Commands::default(),
+            commands: CommandsSection::default(),
             settings: [("num.partitions".to_owned(), "4".into())].into(),
         }
     }

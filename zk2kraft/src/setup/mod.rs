@@ -2,7 +2,7 @@
 //!
 //! - `migration_file` is that file, and `controller_file` derives each controller's own from it;
 //! - `broker_machine` reads how a broker is configured, and `draft` concludes what the controllers need. `certificates` makes theirs;
-//! - `folder` keeps all this on disk, and `whole` is the [`Setup`] that other verbs work with.
+//! - `folder` keeps all this on disk, and `whole` is the [`MigrationSetup`] that other verbs work with.
 
 mod addresses;
 mod broker_machine;
@@ -11,13 +11,15 @@ mod controller_file;
 mod draft;
 mod folder;
 mod migration_file;
-mod whole;
+mod migration_setup;
 
 pub(crate) use self::addresses::QUORUM;
 pub(crate) use self::broker_machine::BrokerMachine;
-pub(crate) use self::draft::Draft;
+pub(crate) use self::draft::ControllerDraft;
 pub(crate) use self::folder::{FILE_NAME, MigrationFolder};
 #[cfg(test)]
 pub(crate) use self::migration_file::tests::example as example_file;
-pub(crate) use self::migration_file::{Brokers, Commands, Controllers, FIRST_PORT, MigrationFile, Placeholders, Port};
-pub(crate) use self::whole::Setup;
+pub(crate) use self::migration_file::{
+    BrokersSection, CommandPlaceholders, CommandsSection, ControllerPort, ControllersSection, FIRST_PORT, MigrationFile,
+};
+pub(crate) use self::migration_setup::MigrationSetup;

@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use crate::cli::{Outcome, VerbResult};
+use crate::cli::{VerbOutcome, VerbResult};
 use crate::restart::find_libs;
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct AgentArgs {
     /// The folder of the Kafka release that the brokers will run
     #[arg(long, value_name = "DIR")]
     kafka: PathBuf,
@@ -16,10 +16,10 @@ pub struct Args {
     to: PathBuf,
 }
 
-pub(crate) fn run(args: &Args) -> VerbResult {
+pub(crate) fn run(args: &AgentArgs) -> VerbResult {
     let jar = crate::agent::build(&find_libs(&args.kafka)?, &args.to)?.display().to_string();
-    Ok(Outcome::done()
-        .say(format!("built {jar}; it works with the release in {}", args.kafka.display()))
-        .say(format!("until the migration is finalized, start each broker in KRaft mode with this first in KAFKA_OPTS: -javaagent:{jar}"))
+    Ok(VerbOutcome::done()
+        .add_line(format!("built {jar}; it works with the release in {}", args.kafka.display()))
+        .add_line(format!("until the migration is finalized, start each broker in KRaft mode with this first in KAFKA_OPTS: -javaagent:{jar}"))
         .field("jar", jar))
 }

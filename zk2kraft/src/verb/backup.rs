@@ -2,15 +2,15 @@
 
 use std::path::PathBuf;
 
-use super::output::Output;
+use super::output::OutputTarget;
 use crate::backup;
-use crate::cli::{Outcome, Shell, VerbResult, ZooKeeperArgs};
+use crate::cli::{Shell, VerbOutcome, VerbResult, ZooKeeperArgs};
 
 /// How many of the znodes that changed meanwhile are listed.
 const SHOWN_MAX: usize = 10;
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct BackupArgs {
     #[command(flatten)]
     pub(super) zookeeper: ZooKeeperArgs,
 
@@ -19,21 +19,21 @@ pub struct Args {
     to: PathBuf,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let output = Output::begin_new(&args.to, shell)?;
+pub(crate) async fn run(args: BackupArgs, shell: &Shell) -> VerbResult {
+    let output = OutputTarget::begin_new(&args.to, shell)?;
     let zookeeper = args.zookeeper.open(shell)?;
     let (backup, moved) = backup::read_at_rest(&zookeeper).await?;
-    let mut outcome = Outcome::done();
+    let mut outcome = VerbOutcome::done();
     if !moved.is_empty() {
-        outcome = outcome.say(format!(
+        outcome = outcome.add_line(format!(
             "{} znodes kept changing while they were read, so the backup may have them as of different moments:",
             moved.len()
         ));
-        outcome = moved.iter().take(SHOWN_MAX).fold(outcome, |outcome, path| outcome.say(format!("  {path}")));
+        outcome = moved.iter().take(SHOWN_MAX).fold(outcome, |outcome, path| outcome.add_line(format!("  {path}")));
     }
     let place = zookeeper.connector.describe();
     let outcome = outcome
-        .say(format!("backed up {} znodes of {place}; the backup is {output}", backup.znodes.len()))
+        .add_line(format!("backed up {} znodes of {place}; the backup is {output}", backup.znodes.len()))
         .field("znodes", backup.znodes.len())
         .field("changed_meanwhile", moved)
         .field("file", args.to.display().to_string());

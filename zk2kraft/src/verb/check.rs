@@ -5,17 +5,17 @@ use std::path::{Path, PathBuf};
 use checks::Code;
 use controller::failure::Failure;
 
-use super::output::Output;
+use super::output::OutputTarget;
 use super::report::{NightArgs, foresee};
-use crate::cli::{Interrupt, Outcome, Shell, VerbResult};
-use crate::preflight::{CheckArgs, Verdict};
+use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
+use crate::preflight::{CheckArgs, CheckSummary};
 use crate::report::page;
 
 /// Where the plan is written beside `zk2kraft.toml`.
 const PLAN: &str = "plan.html";
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct CheckVerbArgs {
     #[command(flatten)]
     pub(super) checks: CheckArgs,
     /// Rehearse the migration in memory too, and write the plan into this HTML file. With zk2kraft.toml that is done anyway, into plan.html
@@ -39,25 +39,29 @@ fn explain_code(asked: &str) -> VerbResult {
         );
     };
     let (name, severity, meaning) = (code.name(), code.severity().name(), code.meaning());
-    let outcome = Outcome::done().field("code", name).field("severity", severity).field("meaning", meaning);
-    Ok(outcome.say(format!("{name}, a {severity}: {meaning}")))
+    let outcome = VerbOutcome::done().field("code", name).field("severity", severity).field("meaning", meaning);
+    Ok(outcome.add_line(format!("{name}, a {severity}: {meaning}")))
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+pub(crate) async fn run(args: CheckVerbArgs, shell: &Shell) -> VerbResult {
     match &args.explain {
         Some(code) => explain_code(code),
-        None => Interrupt::listen()?.unless_requested(check(&args, shell)).await,
+        None => InterruptSignal::listen()?.run_unless_requested(check(&args, shell)).await,
     }
 }
 
-async fn check(args: &Args, shell: &Shell) -> VerbResult {
+async fn check(args: &CheckVerbArgs, shell: &Shell) -> VerbResult {
     let has_setup = args.checks.zookeeper.setup.is_some();
-    let output =
-        args.plan.as_deref().or(has_setup.then_some(Path::new(PLAN))).map(|to| Output::begin(to, shell)).transpose()?;
+    let output = args
+        .plan
+        .as_deref()
+        .or(has_setup.then_some(Path::new(PLAN)))
+        .map(|to| OutputTarget::begin(to, shell))
+        .transpose()?;
     let examined = args.checks.examine(shell).await?;
-    let (verdict, cluster) = (Verdict::of(&examined), &examined.cluster);
-    verdict.lines.iter().for_each(|line| shell.say(line));
-    let mut outcome = Outcome::done()
+    let (verdict, cluster) = (CheckSummary::of(&examined), &examined.cluster);
+    verdict.lines.iter().for_each(|line| shell.print_line(line));
+    let mut outcome = VerbOutcome::done()
         .field("cluster_id", &cluster.summary.cluster_id)
         .field("partitions", cluster.facts.image.as_ref().map(|image| image.topics().partition_count()))
         .field("blockers", verdict.blockers)
@@ -67,7 +71,7 @@ async fn check(args: &Args, shell: &Shell) -> VerbResult {
         let rehearses = args.rehearse.unwrap_or(!examined.is_large()) && verdict.blockers == 0;
         let report = foresee(&args.checks, &args.night, &examined, rehearses, shell).await?;
         let written = format!("the plan is {output}");
-        output.write(&page(&report), Outcome::done(), shell)?;
+        output.write(&page(&report), VerbOutcome::done(), shell)?;
         match &report.rehearsal {
             Some(rehearsal) if rehearsal.divergent > 0 => {
                 return Err(Failure::divergent(format!(
@@ -76,13 +80,14 @@ async fn check(args: &Args, shell: &Shell) -> VerbResult {
                 ))
                 .next("this is a bug: report it, with a file written by `zk2kraft tool rehearse --dump FILE`"));
             }
-            Some(_) => {
-                shell.say("the migration and the way back were rehearsed on a copy in memory, and nothing was lost")
+            Some(_) => shell
+                .print_line("the migration and the way back were rehearsed on a copy in memory, and nothing was lost"),
+            None if verdict.blockers == 0 => {
+                shell.print_line("the migration was not rehearsed: --rehearse true does that")
             }
-            None if verdict.blockers == 0 => shell.say("the migration was not rehearsed: --rehearse true does that"),
             None => {}
         }
-        shell.say(written);
+        shell.print_line(written);
         outcome = outcome.field("plan", &report.plan);
     }
     if let Err(failure) = verdict.refuse_blockers() {
@@ -94,7 +99,7 @@ async fn check(args: &Args, shell: &Shell) -> VerbResult {
             "no machine was looked at, so clients that Kafka 4 refuses were not looked for: after `zk2kraft init`, `check` does both"
         }
     };
-    Ok(outcome.say(verdict.summary).say(next))
+    Ok(outcome.add_line(verdict.summary).add_line(next))
 }
 
 #[cfg(test)]

@@ -8,10 +8,10 @@ use controller::failure::Failure;
 use tokio::io::{AsyncWriteExt as _, copy, stdin, stdout};
 use tokio::net::UnixStream;
 
-use crate::cli::{Outcome, VerbResult};
+use crate::cli::{VerbOutcome, VerbResult};
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct ConnectArgs {
     /// The controller's data directory on this machine, or its parent folder
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
@@ -19,7 +19,7 @@ pub struct Args {
 
 /// The directory itself, or those in it: as a service, a controller has a folder that is named
 /// after its id.
-fn candidates(dir: &Path) -> io::Result<Vec<PathBuf>> {
+fn list_candidates(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let is_data_dir = |dir: &Path| if dir.is_dir() { dir.join("meta.properties").try_exists() } else { Ok(false) };
     if !dir.try_exists()? {
         return Ok(Vec::new());
@@ -39,9 +39,9 @@ fn candidates(dir: &Path) -> io::Result<Vec<PathBuf>> {
     unreadable.filter(|_| found.is_empty()).map_or(Ok(found), Err)
 }
 
-async fn open(args: &Args) -> Result<UnixStream, Failure> {
+async fn open(args: &ConnectArgs) -> Result<UnixStream, Failure> {
     let there = args.data_dir.display();
-    let candidates = candidates(&args.data_dir).map_err(|error| {
+    let candidates = list_candidates(&args.data_dir).map_err(|error| {
         Failure::failed(format!("{there} can't be looked at"))
             .because(&error)
             .next("run this as the controller's user or as root, for example with --reach 'ssh {host} sudo'")
@@ -61,7 +61,7 @@ async fn open(args: &Args) -> Result<UnixStream, Failure> {
 }
 
 /// Connects standard input and output with the controller's socket, until either side ends.
-pub(crate) async fn run(args: Args) -> VerbResult {
+pub(crate) async fn run(args: ConnectArgs) -> VerbResult {
     let lost = |error| Failure::failed("the connection broke").because(&error);
     let (mut input, mut output) = (stdin(), stdout());
     let stream = match open(&args).await {
@@ -69,7 +69,7 @@ pub(crate) async fn run(args: Args) -> VerbResult {
         Err(failure) => {
             // The verb at the other end reads it as an answer.
             let what = failure.to_string();
-            output.write_all(&control::failure_line(&failure)?).await.and(output.flush().await).map_err(lost)?;
+            output.write_all(&control::write_failure_line(&failure)?).await.and(output.flush().await).map_err(lost)?;
             return Err(Failure::failed(what));
         }
     };
@@ -79,7 +79,7 @@ pub(crate) async fn run(args: Args) -> VerbResult {
         ended = copy(&mut input, &mut requests) => ended.map_err(lost)?,
     };
     output.flush().await.map_err(lost)?;
-    Ok(Outcome::printed())
+    Ok(VerbOutcome::printed())
 }
 
 #[cfg(test)]
@@ -93,7 +93,8 @@ mod on_files {
     #[tokio::test]
     async fn a_directory_that_can_not_be_looked_at_is_not_reported_as_one_without_a_controller() {
         let outer = tempfile::tempdir().unwrap();
-        let refusal = async || open(&Args { data_dir: outer.path().to_owned() }).await.unwrap_err().what().to_owned();
+        let refusal =
+            async || open(&ConnectArgs { data_dir: outer.path().to_owned() }).await.unwrap_err().what().to_owned();
         assert!(refusal().await.starts_with("no controller runs in"));
 
         let [closed, open] = ["3000", "3001"].map(|name| outer.path().join(name));
@@ -103,6 +104,6 @@ mod on_files {
 
         fs::create_dir(&open).unwrap();
         fs::write(open.join("meta.properties"), "").unwrap();
-        assert_eq!(candidates(outer.path()).unwrap(), [open]);
+        assert_eq!(list_candidates(outer.path()).unwrap(), [open]);
     }
 }

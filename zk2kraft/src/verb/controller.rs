@@ -5,13 +5,13 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use checks::{Facts, Procedure, Stage, check};
+use checks::{CheckStage, ClusterFacts, MigrationProcedure, check};
 use clap::ValueEnum;
-use controller::control::{ControlServer, Request, ask};
-use controller::failure::{Failure, blocking, refuse};
-use controller::hand_over::{HandedOver, KAFKA_PROPERTIES};
+use controller::control::{ControlRequest, ControlServer, ask};
+use controller::failure::{Failure, refuse, run_blocking};
+use controller::hand_over::{HandOverRecord, KAFKA_PROPERTIES};
 use controller::{
-    Controller, ControllerOptions, DataDir, Interceptor, LogOnDisk, MonitoringServer, Seal, StatusReport,
+    Controller, ControllerOptions, DataDir, LogOnDisk, MonitoringServer, PortInterceptor, RollbackSeal, StatusReport,
     describe_controller, look_if_reachable, peak_resident_bytes, set_aside,
 };
 use kafka_config::controller_config::{ControllerConfig, keys};
@@ -20,8 +20,8 @@ use metadata_core::record::ZkMigrationState;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use crate::cli::{Interrupt, Outcome, Shell, VerbResult, raise_open_files_limit, unusable_file};
-use crate::follow::{Followed, Until, follow, manifest};
+use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, raise_open_files_limit, unusable_file};
+use crate::follow::{FollowEnd, FollowGoal, follow, manifest};
 use crate::wording::{counted, describe_completeness, name_state};
 
 /// How long a controller that can run without ZooKeeper waits for it at startup. Kept short, because the other
@@ -53,7 +53,7 @@ fn after_rollback(config: &ControllerConfig) -> String {
 }
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct ControllerArgs {
     /// The controller's file, with Kafka's keys such as node.id and log.dirs, and ours: see docs/cli/controller.md
     #[arg(value_name = "FILE")]
     file: PathBuf,
@@ -100,24 +100,28 @@ fn version_note(given: Option<MetadataVersion>, in_log: Option<&str>) -> Option<
     })
 }
 
-pub(crate) async fn run(args: Args, interceptor: Option<Arc<dyn Interceptor>>, shell: &Shell) -> VerbResult {
-    let interrupt = Interrupt::listen()?;
+pub(crate) async fn run(
+    args: ControllerArgs,
+    interceptor: Option<Arc<dyn PortInterceptor>>,
+    shell: &Shell,
+) -> VerbResult {
+    let interrupt = InterruptSignal::listen()?;
     loop {
         let (config, followed, last) = run_one_attempt(&args, interceptor.clone(), &interrupt, shell).await?;
-        if followed != Followed::RolledBack || !last.on_trial || args.until.is_some() {
+        if followed != FollowEnd::RolledBack || !last.on_trial || args.until.is_some() {
             return end(&args, &config, followed, &last);
         }
-        shell.say("the trial is over, and the brokers have their own controller again; waiting with a new log");
+        shell.print_line("the trial is over, and the brokers have their own controller again; waiting with a new log");
     }
 }
 
 /// Runs a controller until its log has ended, or it is stopped. Returns its file as it was read, why it has ended, and its last status.
 async fn run_one_attempt(
-    args: &Args,
-    interceptor: Option<Arc<dyn Interceptor>>,
-    interrupt: &Interrupt,
+    args: &ControllerArgs,
+    interceptor: Option<Arc<dyn PortInterceptor>>,
+    interrupt: &InterruptSignal,
     shell: &Shell,
-) -> Result<(ControllerConfig, Followed, StatusReport), Failure> {
+) -> Result<(ControllerConfig, FollowEnd, StatusReport), Failure> {
     let unusable = |error| unusable_file(&args.file, &error);
     let read = ControllerConfig::read(&args.file).map_err(unusable)?;
     let config = &read;
@@ -139,13 +143,14 @@ async fn run_one_attempt(
             .why("zookeeper.metadata.migration.enable is false, and nothing was copied into this directory's log")
             .next("set it to true on every controller and broker, or leave it out of this file"));
     }
-    let mut facts = Facts { controllers: describe_controller(config).map_err(unusable)?, ..Facts::default() };
+    let mut facts =
+        ClusterFacts { controllers: describe_controller(config).map_err(unusable)?, ..ClusterFacts::default() };
     if args.unserved_brokers {
-        facts.controllers.procedure = Procedure::Unserved { is_accepted: true };
+        facts.controllers.procedure = MigrationProcedure::Unserved { is_accepted: true };
     }
     // The file alone is judged before ZooKeeper is waited for.
-    refuse(&check(Stage::Launch, &facts), "the controller was not started")?;
-    let looked = interrupt.unless_requested(inspect_zookeeper(config, &options, facts, shell)).await;
+    refuse(&check(CheckStage::Launch, &facts), "the controller was not started")?;
+    let looked = interrupt.run_unless_requested(inspect_zookeeper(config, &options, facts, shell)).await;
     let ClusterIdentity { cluster_id, place, topics } = match looked {
         Ok(identity) => identity,
         // A finalized migration needs no ZooKeeper.
@@ -154,7 +159,7 @@ async fn run_one_attempt(
         }
     };
     // The lock prevents this, too, unless its file was taken for a stale one and removed.
-    if let Ok(Some(running)) = ask::<StatusReport>(&config.data_dir, &Request::Status, |_| {}).await {
+    if let Ok(Some(running)) = ask::<StatusReport>(&config.data_dir, &ControlRequest::Status, |_| {}).await {
         let holder = running.process.map_or_else(|| "another process".to_owned(), |id| format!("process {id}"));
         return Err(Failure::blocked(format!(
             "the data directory {} is in use by {holder}",
@@ -165,14 +170,14 @@ async fn run_one_attempt(
     }
     if !config.quorum.relays.is_empty() {
         let path = config.data_dir.clone();
-        if let Some(apart) = blocking("the data directory was not looked at", move || set_aside(&path)).await? {
+        if let Some(apart) = run_blocking("the data directory was not looked at", move || set_aside(&path)).await? {
             shell.note(format_args!("starting again; the log of the last try is in {}", apart.display()));
         }
     }
-    Seal::check(&config.data_dir, options.peers.is_some())?;
-    HandedOver::check(&config.data_dir)?;
+    RollbackSeal::check(&config.data_dir, options.peers.is_some())?;
+    HandOverRecord::check(&config.data_dir)?;
     let data_dir =
-        DataDir::prepared(config.data_dir.clone(), config.node_id, cluster_id.clone(), options.metadata_version)
+        DataDir::prepare_async(config.data_dir.clone(), config.node_id, cluster_id.clone(), options.metadata_version)
             .await?;
     shell.note(format_args!(
         "cluster {cluster_id} at {place}, {}; {} {}",
@@ -186,7 +191,7 @@ async fn run_one_attempt(
     raise_open_files_limit();
     let controller = Arc::new(Controller::start(options, data_dir).await?);
     if let Some(note) =
-        version_note(config.quorum.metadata_version, controller.status().await.metadata_version.as_deref())
+        version_note(config.quorum.metadata_version, controller.read_status().await.metadata_version.as_deref())
     {
         shell.note(note);
     }
@@ -203,7 +208,7 @@ async fn run_one_attempt(
         }
         Err(failure) => Err(failure),
     };
-    let last = controller.status().await;
+    let last = controller.read_status().await;
     let stopped = controller.stop().await;
     let followed = result.map_err(|failure| with_status(failure, &last))?;
     stopped?;
@@ -221,7 +226,7 @@ struct ClusterIdentity {
 async fn inspect_zookeeper(
     config: &ControllerConfig,
     options: &ControllerOptions,
-    mut facts: Facts,
+    mut facts: ClusterFacts,
     shell: &Shell,
 ) -> Result<ClusterIdentity, Failure> {
     let data_dir = &config.data_dir;
@@ -244,7 +249,7 @@ async fn inspect_zookeeper(
         Err(error) => return start_without_zookeeper(data_dir, &WITHOUT_ZOOKEEPER, error.into(), shell).await,
     };
     (facts.zookeeper.alive, facts.zookeeper.ownerless) = (seen.alive, seen.ownerless);
-    refuse(&check(Stage::Launch, &facts), &format!("the migration of cluster {} can't start", seen.cluster_id))
+    refuse(&check(CheckStage::Launch, &facts), &format!("the migration of cluster {} can't start", seen.cluster_id))
         .map_err(|failure| failure.field("cluster_id", &seen.cluster_id))?;
     Ok(ClusterIdentity { cluster_id: seen.cluster_id, place: seen.place, topics: seen.topics })
 }
@@ -304,60 +309,60 @@ async fn answer_monitoring(
 
 /// Follows the migration to the requested state, or until it is interrupted.
 async fn run_until_stopped(
-    args: &Args,
+    args: &ControllerArgs,
     config: &ControllerConfig,
     controller: &Controller,
     topics: u64,
-    interrupt: &Interrupt,
+    interrupt: &InterruptSignal,
     shell: &Shell,
-) -> Result<Followed, Failure> {
-    let first = follow(controller, Until::DualWrite, topics, interrupt, shell).await?;
-    if first == Followed::Reached {
-        for line in manifest(&controller.status().await) {
-            shell.say(line);
+) -> Result<FollowEnd, Failure> {
+    let first = follow(controller, FollowGoal::DualWrite, topics, interrupt, shell).await?;
+    if first == FollowEnd::Reached {
+        for line in manifest(&controller.read_status().await) {
+            shell.print_line(line);
         }
     }
-    let over = matches!(first, Followed::Interrupted | Followed::RolledBack | Followed::HandedOver);
+    let over = matches!(first, FollowEnd::Interrupted | FollowEnd::RolledBack | FollowEnd::HandedOver);
     if over || args.until.is_some() {
         return Ok(first);
     }
-    if first == Followed::Finalized {
-        shell.say("finalized: this is an ordinary KRaft controller now; Ctrl-C stops it");
-        return follow(controller, Until::Stopped, topics, interrupt, shell).await;
+    if first == FollowEnd::Finalized {
+        shell.print_line("finalized: this is an ordinary KRaft controller now; Ctrl-C stops it");
+        return follow(controller, FollowGoal::Stopped, topics, interrupt, shell).await;
     }
-    shell.say(format_args!(
+    shell.print_line(format_args!(
         "dual-writing; `zk2kraft status --data-dir {}` shows the state, Ctrl-C stops it",
         config.data_dir.display()
     ));
-    follow(controller, Until::Stopped, topics, interrupt, shell).await
+    follow(controller, FollowGoal::Stopped, topics, interrupt, shell).await
 }
 
-fn end(args: &Args, config: &ControllerConfig, followed: Followed, last: &StatusReport) -> VerbResult {
-    if followed == Followed::RolledBack {
+fn end(args: &ControllerArgs, config: &ControllerConfig, followed: FollowEnd, last: &StatusReport) -> VerbResult {
+    if followed == FollowEnd::RolledBack {
         return rolled_back(args, config, last);
     }
-    if followed == Followed::HandedOver {
+    if followed == FollowEnd::HandedOver {
         return handed_over(config, last);
     }
-    if followed == Followed::Interrupted && args.until.is_some() {
+    if followed == FollowEnd::Interrupted && args.until.is_some() {
         let failure = Failure::failed("stopped before DUAL_WRITE was reached").why("it was interrupted");
         return Err(with_status(failure.next(GO_ON), last));
     }
-    if followed == Followed::Finalized {
+    if followed == FollowEnd::Finalized {
         let failure = Failure::blocked("DUAL_WRITE can no longer be reached")
             .why("the migration is finalized: ZooKeeper is no longer written to, whatever the configuration says")
             .next("leave out --until to run it as an ordinary KRaft controller");
         return Err(with_status(failure, last));
     }
-    let outcome = Outcome::done()
-        .say(match followed {
-            Followed::Reached => format!("{}, and {}", name_state(last), describe_completeness(last)),
-            Followed::Interrupted | Followed::Finalized | Followed::RolledBack | Followed::HandedOver => {
+    let outcome = VerbOutcome::done()
+        .add_line(match followed {
+            FollowEnd::Reached => format!("{}, and {}", name_state(last), describe_completeness(last)),
+            FollowEnd::Interrupted | FollowEnd::Finalized | FollowEnd::RolledBack | FollowEnd::HandedOver => {
                 format!("stopped in {}", name_state(last))
             }
         })
-        .say(GO_ON);
-    let outcome = if last.taking_over { outcome.say(TAKEOVER_UNFINISHED) } else { outcome };
+        .add_line(GO_ON);
+    let outcome = if last.taking_over { outcome.add_line(TAKEOVER_UNFINISHED) } else { outcome };
     Ok(outcome.fields(fields(last)))
 }
 
@@ -367,22 +372,23 @@ const TAKEOVER_UNFINISHED: &str = "warning: a takeover or a trial is under way, 
     finish it; then `zk2kraft rollback` gives the role back at once";
 
 /// The end after a rollback, which is a failure with --until, because dual-write can no longer be reached.
-fn rolled_back(args: &Args, config: &ControllerConfig, last: &StatusReport) -> VerbResult {
+fn rolled_back(args: &ControllerArgs, config: &ControllerConfig, last: &StatusReport) -> VerbResult {
     if args.until.is_some() {
         let failure = Failure::blocked("the migration was rolled back").why(ASKED_FOR_ROLLBACK);
         return Err(with_status(failure.next(after_rollback(config)), last));
     }
-    let outcome = Outcome::done().say(format!("rolled back, in {}", name_state(last))).say(after_rollback(config));
+    let outcome =
+        VerbOutcome::done().add_line(format!("rolled back, in {}", name_state(last))).add_line(after_rollback(config));
     let outcome = outcome.field(ROLLED_BACK, true);
     Ok(outcome.fields(fields(last)))
 }
 
 /// Leaves the directory to Apache Kafka's controller.
 fn handed_over(config: &ControllerConfig, last: &StatusReport) -> VerbResult {
-    HandedOver::give(&config.data_dir)?;
-    let outcome = Outcome::done()
-        .say("handed over: this controller is done")
-        .say(format!(
+    HandOverRecord::give(&config.data_dir)?;
+    let outcome = VerbOutcome::done()
+        .add_line("handed over: this controller is done")
+        .add_line(format!(
             "start Kafka's controller in its place: kafka-server-start.sh {}",
             config.data_dir.join(KAFKA_PROPERTIES).display()
         ))

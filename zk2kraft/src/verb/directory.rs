@@ -5,7 +5,7 @@ use std::path::Path;
 use controller::failure::Failure;
 use controller::{ClusterSummary, DataDir};
 
-use crate::cli::{Shell, ZooKeeper, ZooKeeperArgs};
+use crate::cli::{Shell, ZooKeeperArgs, ZooKeeperTarget};
 use crate::companion::KafkaDir;
 use crate::fleet::ControllersArgs;
 
@@ -19,19 +19,23 @@ pub(super) fn open(data_dir: &Path) -> Result<DataDir, Failure> {
 }
 
 /// The directory, if it is on this machine and belongs to one of Apache Kafka's own controllers.
-pub(super) fn kafkas(controllers: &ControllersArgs) -> Result<Option<KafkaDir>, Failure> {
-    controllers.local().map_or(Ok(None), KafkaDir::at)
+pub(super) fn open_kafka_directory(controllers: &ControllersArgs) -> Result<Option<KafkaDir>, Failure> {
+    controllers.local().map_or(Ok(None), KafkaDir::open)
 }
 
 /// The ZooKeeper of such a verb. Flags must name it, because no controller runs that knows it.
-pub(super) async fn zookeeper(args: &ZooKeeperArgs, data_dir: &Path, shell: &Shell) -> Result<ZooKeeper, Failure> {
+pub(super) async fn require_zookeeper(
+    args: &ZooKeeperArgs,
+    data_dir: &Path,
+    shell: &Shell,
+) -> Result<ZooKeeperTarget, Failure> {
     args.open(shell).map_err(|failure| {
         failure.while_doing(format!("no controller runs in {}, so the ZooKeeper must be named", data_dir.display()))
     })
 }
 
 /// Refuses a directory and a ZooKeeper that belong to different clusters.
-pub(super) fn of_one_cluster(data_dir: &DataDir, seen: &ClusterSummary) -> Result<(), Failure> {
+pub(super) fn check_same_cluster(data_dir: &DataDir, seen: &ClusterSummary) -> Result<(), Failure> {
     if seen.cluster_id == data_dir.cluster_id {
         return Ok(());
     }

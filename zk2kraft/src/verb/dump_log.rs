@@ -7,20 +7,22 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use controller::control::is_held;
-use controller::failure::{Failure, blocking};
+use controller::failure::{Failure, run_blocking};
 use controller::is_torn_end;
-use metadata_core::foreign_text::Printable;
-use metadata_core::record::{FieldValue, Fields as RecordFields, RecordKind};
+use metadata_core::foreign_text::PrintableText;
+use metadata_core::record::{FieldValue, NamedFields as RecordFields, RecordKind};
 use serde_json::{Map, Value, json};
-use store_kraft::log::{Damage, Dump, DumpItem, DumpedBatch, DumpedRecord, RecordContent, UnknownRecord, Unreadable};
+use store_kraft::log::{
+    DumpItem, DumpedBatch, DumpedRecord, FileDamage, LogDump, RecordContent, UnknownRecord, UnreadableRecord,
+};
 
-use crate::cli::{Outcome, Shell, VerbResult};
+use crate::cli::{Shell, VerbOutcome, VerbResult};
 
 /// Stands for a secret.
 const REDACTED: &str = "[redacted]";
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct DumpLogArgs {
     /// A data directory, its __cluster_metadata-0, or a single .log or .checkpoint file
     #[arg(value_name = "PATH")]
     path: PathBuf,
@@ -30,7 +32,7 @@ pub struct Args {
     show_secrets: bool,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+pub(crate) async fn run(args: DumpLogArgs, shell: &Shell) -> VerbResult {
     // Checked first, so that a batch that is being written meanwhile doesn't look like damage.
     let held = is_held(&args.path).await;
     let shell = shell.clone();
@@ -41,11 +43,11 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         drop(out.flush());
         dumped
     };
-    blocking("the log was not dumped", dumping).await
+    run_blocking("the log was not dumped", dumping).await
 }
 
 #[derive(Default)]
-struct Counts {
+struct DumpCounts {
     batches: u64,
     records: u64,
     /// Records of known types that can't be decoded.
@@ -54,14 +56,14 @@ struct Counts {
     unknown: BTreeMap<UnknownRecord, u64>,
 }
 
-fn dump(args: &Args, held: bool, out: &mut impl Write, shell: &Shell) -> VerbResult {
-    let mut counts = Counts::default();
+fn dump(args: &DumpLogArgs, held: bool, out: &mut impl Write, shell: &Shell) -> VerbResult {
+    let mut counts = DumpCounts::default();
     let mut damage = Vec::new();
     let mut line = |line: Value| {
         // As above: the counts are useful even without a reader.
-        drop(writeln!(out, "{}", Printable(line)));
+        drop(writeln!(out, "{}", PrintableText(line)));
     };
-    let items = Dump::open(&args.path).map_err(|error| {
+    let items = LogDump::open(&args.path).map_err(|error| {
         Failure::from(error).next("name a data directory, its __cluster_metadata-0, or a file of it")
     })?;
     for item in items {
@@ -73,8 +75,8 @@ fn dump(args: &Args, held: bool, out: &mut impl Write, shell: &Shell) -> VerbRes
                     counts.records += 1;
                     match &record.content {
                         Ok(_) => {}
-                        Err(Unreadable::Unknown(unknown)) => *counts.unknown.entry(*unknown).or_default() += 1,
-                        Err(Unreadable::Damaged(_)) => counts.unreadable += 1,
+                        Err(UnreadableRecord::Unknown(unknown)) => *counts.unknown.entry(*unknown).or_default() += 1,
+                        Err(UnreadableRecord::Damaged(_)) => counts.unreadable += 1,
                     }
                     line(record_line(record, args.show_secrets));
                 }
@@ -94,13 +96,13 @@ fn dump(args: &Args, held: bool, out: &mut impl Write, shell: &Shell) -> VerbRes
     conclude(args, &counts, &damage, shell)
 }
 
-fn conclude(args: &Args, counts: &Counts, damage: &[Damage], shell: &Shell) -> VerbResult {
-    let Counts { batches, records, unreadable, unknown } = counts;
+fn conclude(args: &DumpLogArgs, counts: &DumpCounts, damage: &[FileDamage], shell: &Shell) -> VerbResult {
+    let DumpCounts { batches, records, unreadable, unknown } = counts;
     let summary = format!("{batches} batches, {records} records");
     let damaged = !damage.is_empty() || *unreadable > 0;
     if !damaged && unknown.is_empty() {
         shell.note(summary);
-        let outcome = Outcome::done().field("batches", batches).field("records", records);
+        let outcome = VerbOutcome::done().field("batches", batches).field("records", records);
         return Ok(outcome.field("damage", json!([])).field("unknown", json!([])));
     }
     if *batches == 0 && damaged && !has_a_logs_name(&args.path) {
@@ -190,7 +192,7 @@ pub(super) fn record_line(record: &DumpedRecord, show_secrets: bool) -> Value {
         }
         Err(error) => {
             line.insert("error".to_owned(), error.to_string().into());
-            if let Unreadable::Unknown(unknown) = error {
+            if let UnreadableRecord::Unknown(unknown) = error {
                 line.insert("unknown".to_owned(), unknown_kind(*unknown, None));
             }
         }
@@ -198,7 +200,7 @@ pub(super) fn record_line(record: &DumpedRecord, show_secrets: bool) -> Value {
     line.into()
 }
 
-fn damage_line(damage: &Damage) -> Value {
+fn damage_line(damage: &FileDamage) -> Value {
     json!({
         "item": "damage",
         "file": damage.file.display().to_string(),
@@ -298,7 +300,7 @@ mod tests {
 
     #[test]
     fn a_file_that_is_no_log_is_told_from_a_damaged_one() {
-        use controller::failure::Exit;
+        use controller::failure::ExitStatus;
 
         let folder = tempfile::tempdir().unwrap();
         let shell = Shell::new("dump-log", true);
@@ -309,16 +311,16 @@ mod tests {
             (
                 "notes.txt",
                 &b"this is not a log, but it has enough bytes to look for a batch's head in it"[..],
-                Exit::Failed,
+                ExitStatus::Failed,
                 "not a metadata log",
             ),
-            ("notes", b"short", Exit::Failed, "not a metadata log"),
-            ("00000000000000000000.log", b"short", Exit::Damaged, "is damaged"),
-            ("copy-of-a-log", &[log.as_slice(), b"torn"].concat(), Exit::Damaged, "is damaged"),
+            ("notes", b"short", ExitStatus::Failed, "not a metadata log"),
+            ("00000000000000000000.log", b"short", ExitStatus::Damaged, "is damaged"),
+            ("copy-of-a-log", &[log.as_slice(), b"torn"].concat(), ExitStatus::Damaged, "is damaged"),
         ] {
             let path = folder.path().join(name);
             std::fs::write(&path, bytes).unwrap();
-            let failure = dump(&Args { path, show_secrets: false }, false, &mut Vec::new(), &shell).unwrap_err();
+            let failure = dump(&DumpLogArgs { path, show_secrets: false }, false, &mut Vec::new(), &shell).unwrap_err();
             assert_eq!(failure.exit(), exit, "{name}");
             assert!(failure.what().contains(says), "{name}: {failure}");
         }
@@ -328,7 +330,7 @@ mod tests {
     fn records_of_a_newer_kafka_are_listed_by_number_and_end_in_failure() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("00000000000000000000.log");
-        let args = Args { path: file.clone(), show_secrets: false };
+        let args = DumpLogArgs { path: file.clone(), show_secrets: false };
         let shell = Shell::new("dump-log", true);
         let dumped = |frames: &[&[u8]]| {
             let mut builder = BatchBuilder::data(TimestampMs(1));
@@ -342,7 +344,7 @@ mod tests {
         };
         let (no_op, new, newer): (&[u8], &[u8], &[u8]) = (&[1, 20, 0, 0], &[1, 30, 2, 9, 9], &[1, 20, 7, 0]);
         let (failure, lines) = dumped(&[new, no_op, new, newer]);
-        assert_eq!(failure.exit(), controller::failure::Exit::Failed, "it is not damaged");
+        assert_eq!(failure.exit(), controller::failure::ExitStatus::Failed, "it is not damaged");
         let expected = json!({
             "item": "record", "offset": 0, "valueSize": 5, "unknown": {"apiKey": 30, "version": 2},
             "error": "unknown record type 30 version 2: a newer Kafka may have written it",
@@ -359,7 +361,7 @@ mod tests {
         crate::documents::assert_fields_are_documented(fields.keys().map(String::as_str));
 
         let (failure, _) = dumped(&[new, &[1, 2, 0]]);
-        assert_eq!(failure.exit(), controller::failure::Exit::Damaged, "wrong bytes are damage");
+        assert_eq!(failure.exit(), controller::failure::ExitStatus::Damaged, "wrong bytes are damage");
     }
 
     #[test]
@@ -371,7 +373,7 @@ mod tests {
         let mut builder = BatchBuilder::data(TimestampMs(1));
         builder.push(&frame).unwrap();
         let sound = builder.finish(Offset(0), KRaftLeaderEpoch(1));
-        let args = Args { path: file.clone(), show_secrets: false };
+        let args = DumpLogArgs { path: file.clone(), show_secrets: false };
         let shell = Shell::new("dump-log", true);
         let dumped = |bytes: &[u8], held| {
             std::fs::write(&file, bytes).unwrap();
@@ -382,7 +384,7 @@ mod tests {
 
         let torn = [&sound[..], &sound[..30]].concat();
         let failure = dumped(&torn, false).unwrap_err();
-        assert_eq!(failure.exit(), controller::failure::Exit::Damaged);
+        assert_eq!(failure.exit(), controller::failure::ExitStatus::Damaged);
         assert!(failure.lines().join("\n").contains("the controller repairs it at its next start"));
         let fields = failure.to_object();
         assert_eq!((&fields["damage"][0]["position"], &fields["batches"]), (&sound.len().into(), &1.into()));
@@ -391,7 +393,7 @@ mod tests {
         let mut flipped = sound.clone();
         flipped[70] ^= 1;
         let failure = dumped(&flipped, true).unwrap_err();
-        assert_eq!(failure.exit(), controller::failure::Exit::Damaged, "held or not, this is damage");
+        assert_eq!(failure.exit(), controller::failure::ExitStatus::Damaged, "held or not, this is damage");
         assert!(!failure.lines().join("\n").contains("repairs"));
     }
 }

@@ -4,19 +4,19 @@ use std::path::Path;
 use std::sync::Arc;
 
 use controller::audit::{AuditLog, operator};
-use controller::control::Request;
+use controller::control::ControlRequest;
 use controller::failure::Failure;
 use controller::{Controller, ControllerOptions, DataDir, FinalizeReport, LogOnDisk, look_first};
 use metadata_core::record::ZkMigrationState;
 
 use super::directory;
-use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeperArgs, confirm};
-use crate::fleet::{Asked, ControllersArgs};
-use crate::follow::{Followed, Until, follow};
+use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, confirm};
+use crate::fleet::{ControllersArgs, RequestOutcome};
+use crate::follow::{FollowEnd, FollowGoal, follow};
 use crate::migrate::describe_finalization;
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct FinalizeArgs {
     #[command(flatten)]
     pub(super) controllers: ControllersArgs,
 
@@ -40,8 +40,8 @@ pub struct Args {
     yes: bool,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let interrupt = Interrupt::listen()?;
+pub(crate) async fn run(args: FinalizeArgs, shell: &Shell) -> VerbResult {
+    let interrupt = InterruptSignal::listen()?;
     let mut report = attempt(&args, !args.yes, &interrupt, shell).await?;
     if let Some(checked) = &report.checked {
         let mut lines = describe_finalization(checked);
@@ -50,36 +50,44 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
                 .then(|| "WARNING: brokers that are not in KRaft mode will no longer get any metadata".to_owned()),
         );
         if args.dry_run {
-            let outcome = lines.into_iter().fold(Outcome::done(), Outcome::say);
+            let outcome = lines.into_iter().fold(VerbOutcome::done(), VerbOutcome::add_line);
             return Ok(outcome
-                .say("This was a dry run: nothing was finalized.")
+                .add_line("This was a dry run: nothing was finalized.")
                 .fields(crate::cli::fields_of(&report)));
         }
         lines.iter().for_each(|line| shell.note(line));
-        interrupt.unless_requested(confirm("Type yes to finalize it:", "nothing was finalized", shell)).await?;
+        interrupt.run_unless_requested(confirm("Type yes to finalize it:", "nothing was finalized", shell)).await?;
         // Everything is checked again, because the question may have been on the screen for an hour.
         report = attempt(&args, false, &interrupt, shell).await?;
     }
     let said = if report.already { "already finalized" } else { "finalized" };
-    let outcome = Outcome::done()
-        .say(format!("{said}: the log is in state POST_MIGRATION and ends at offset {}", report.end_offset))
-        .say("ZooKeeper is no longer written to and can be shut down. This cannot be undone.");
+    let outcome = VerbOutcome::done()
+        .add_line(format!("{said}: the log is in state POST_MIGRATION and ends at offset {}", report.end_offset))
+        .add_line("ZooKeeper is no longer written to and can be shut down. This cannot be undone.");
     let fields = crate::cli::fields_of(&report);
     Ok(outcome.fields(fields))
 }
 
 /// Finalizes the migration, or only checks that it can be.
-async fn attempt(args: &Args, dry_run: bool, interrupt: &Interrupt, shell: &Shell) -> Result<FinalizeReport, Failure> {
-    let Args { despite_brokers, .. } = *args;
-    let request =
-        if dry_run { Request::CheckFinalize { despite_brokers } } else { Request::Finalize { despite_brokers } };
-    let leader = interrupt.unless_requested(args.controllers.leader()).await?;
+async fn attempt(
+    args: &FinalizeArgs,
+    dry_run: bool,
+    interrupt: &InterruptSignal,
+    shell: &Shell,
+) -> Result<FinalizeReport, Failure> {
+    let FinalizeArgs { despite_brokers, .. } = *args;
+    let request = if dry_run {
+        ControlRequest::CheckFinalize { despite_brokers }
+    } else {
+        ControlRequest::Finalize { despite_brokers }
+    };
+    let leader = interrupt.run_unless_requested(args.controllers.find_leader()).await?;
     // Ctrl-C does not stop the controller, so its answer is awaited.
     match leader.ask_if_running(&request, |_| {}).await? {
-        Asked::Answer(report) => Ok(report),
-        Asked::NotRunning(data_dir) => {
+        RequestOutcome::Answer(report) => Ok(report),
+        RequestOutcome::NotRunning(data_dir) => {
             let opened = directory::open(data_dir)?;
-            if let Some(report) = before_anything_starts(data_dir).await? {
+            if let Some(report) = check_log_alone(data_dir).await? {
                 return Ok(report);
             }
             if dry_run {
@@ -87,22 +95,24 @@ async fn attempt(args: &Args, dry_run: bool, interrupt: &Interrupt, shell: &Shel
                     .why("checking needs one, and one that starts writes to ZooKeeper")
                     .next("start the controller, then run this again; or finalize without a question, with --yes"));
             }
-            AuditLog::of(data_dir).around(Some(operator()), &request, by_itself(args, opened, interrupt, shell)).await
+            AuditLog::of(data_dir)
+                .record_around(Some(operator()), &request, finalize_standalone(args, opened, interrupt, shell))
+                .await
         }
     }
 }
 
 /// Judges by the log alone where that is enough: a finalized migration needs no ZooKeeper, and one that has copied
 /// nothing is refused, because an operator who runs `finalize` does not expect it to start a migration.
-async fn before_anything_starts(data_dir: &Path) -> Result<Option<FinalizeReport>, Failure> {
+async fn check_log_alone(data_dir: &Path) -> Result<Option<FinalizeReport>, Failure> {
     let Ok(log) = LogOnDisk::read_async(data_dir, None).await else {
         // Torn or damaged: opening it for writing repairs it, or fails with the reason.
         return Ok(None);
     };
-    judge(log.image.zk_migration_state(), log.end.end_offset.0)
+    assess(log.image.zk_migration_state(), log.end.end_offset.0)
 }
 
-fn judge(state: ZkMigrationState, end_offset: i64) -> Result<Option<FinalizeReport>, Failure> {
+fn assess(state: ZkMigrationState, end_offset: i64) -> Result<Option<FinalizeReport>, Failure> {
     match state {
         ZkMigrationState::PostMigration => Ok(Some(FinalizeReport { end_offset, already: true, checked: None })),
         ZkMigrationState::Migration => Ok(None),
@@ -115,23 +125,23 @@ fn judge(state: ZkMigrationState, end_offset: i64) -> Result<Option<FinalizeRepo
 }
 
 /// Runs a controller until ZooKeeper has everything, and the log has the end of the migration.
-async fn by_itself(
-    args: &Args,
+async fn finalize_standalone(
+    args: &FinalizeArgs,
     data_dir: DataDir,
-    interrupt: &Interrupt,
+    interrupt: &InterruptSignal,
     shell: &Shell,
 ) -> Result<FinalizeReport, Failure> {
-    let zookeeper = directory::zookeeper(&args.zookeeper, &data_dir.path, shell).await?;
-    let seen = interrupt.unless_requested(look_first(zookeeper.connector.as_ref())).await?;
-    directory::of_one_cluster(&data_dir, &seen)?;
+    let zookeeper = directory::require_zookeeper(&args.zookeeper, &data_dir.path, shell).await?;
+    let seen = interrupt.run_unless_requested(look_first(zookeeper.connector.as_ref())).await?;
+    directory::check_same_cluster(&data_dir, &seen)?;
     let options = ControllerOptions::new(Arc::clone(&zookeeper.connector), zookeeper.settings.clone());
     let controller = Controller::start(options, data_dir).await?;
     let finalized = async {
-        match follow(&controller, Until::DualWrite, seen.topics, interrupt, shell).await? {
-            Followed::Interrupted | Followed::RolledBack | Followed::HandedOver => {
+        match follow(&controller, FollowGoal::DualWrite, seen.topics, interrupt, shell).await? {
+            FollowEnd::Interrupted | FollowEnd::RolledBack | FollowEnd::HandedOver => {
                 Err(Failure::failed("interrupted").why("nothing was finalized"))
             }
-            Followed::Reached | Followed::Finalized => controller.finalize(args.despite_brokers).await,
+            FollowEnd::Reached | FollowEnd::Finalized => controller.finalize(args.despite_brokers).await,
         }
     };
     let finalized = finalized.await;
@@ -143,7 +153,7 @@ async fn by_itself(
 
 #[cfg(test)]
 mod tests {
-    use controller::failure::Exit;
+    use controller::failure::ExitStatus;
     use metadata_core::id::NodeId;
     use metadata_core::metadata_version::MetadataVersion;
 
@@ -151,14 +161,14 @@ mod tests {
 
     #[test]
     fn the_log_alone_says_what_is_over_and_what_has_not_begun() {
-        let judged = |state| judge(state, 7).map_err(|failure| failure.exit());
+        let judged = |state| assess(state, 7).map_err(|failure| failure.exit());
         assert_eq!(
             judged(ZkMigrationState::PostMigration),
             Ok(Some(FinalizeReport { end_offset: 7, already: true, checked: None }))
         );
         assert_eq!(judged(ZkMigrationState::Migration), Ok(None));
         for state in [ZkMigrationState::None, ZkMigrationState::PreMigration] {
-            assert_eq!(judged(state), Err(Exit::Blocked), "{state}");
+            assert_eq!(judged(state), Err(ExitStatus::Blocked), "{state}");
         }
     }
 
@@ -168,7 +178,7 @@ mod tests {
         let outer = tempfile::tempdir().unwrap();
         let data_dir = outer.path().join("d");
         DataDir::prepare(&data_dir, NodeId(3000), "cluster", MetadataVersion::V3_9_IV0).unwrap();
-        let args = Args {
+        let args = FinalizeArgs {
             controllers: ControllersArgs::here(&data_dir),
             zookeeper: ZooKeeperArgs::default(),
             despite_brokers: true,
@@ -176,6 +186,6 @@ mod tests {
             yes: true,
         };
         let refused = run(args, &Shell::new("finalize", true)).await.unwrap_err();
-        assert_eq!(refused.exit(), Exit::Blocked, "{refused}");
+        assert_eq!(refused.exit(), ExitStatus::Blocked, "{refused}");
     }
 }

@@ -1,14 +1,14 @@
 //! `zk2kraft step go`: takes over brokers that run without migration settings.
 
-use controller::control::Request;
+use controller::control::ControlRequest;
 use controller::{GoOrder, GoReport};
 
-use crate::cli::{Outcome, Shell, VerbResult};
+use crate::cli::{Shell, VerbOutcome, VerbResult};
 use crate::fleet::{ControllersArgs, describe_warnings};
 use crate::wording::counted;
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct GoArgs {
     #[command(flatten)]
     pub(super) controllers: ControllersArgs,
     /// Give the brokers their own controller back unless all of them work with the new ones within this time
@@ -26,26 +26,29 @@ pub struct Args {
     dry_run: bool,
 }
 
-pub(crate) async fn run(args: Args, _shell: &Shell) -> VerbResult {
-    let Args { controllers, within, trial, without_broker, dry_run } = args;
+pub(crate) async fn run(args: GoArgs, _shell: &Shell) -> VerbResult {
+    let GoArgs { controllers, within, trial, without_broker, dry_run } = args;
     let order = GoOrder { within_seconds: within, trial_seconds: trial, without: without_broker.into_iter().collect() };
-    let request = if dry_run { Request::CheckGo { without: order.without } } else { Request::Go { order } };
+    let request =
+        if dry_run { ControlRequest::CheckGo { without: order.without } } else { ControlRequest::Go { order } };
     let report = controllers.go(&request).await?;
-    let outcome = if dry_run { foretold(&report, within) } else { told(&report, trial) };
+    let outcome = if dry_run { foretold(&report, within) } else { describe_report(&report, trial) };
     Ok(outcome.fields(crate::cli::fields_of(&report)).field("dry_run", dry_run))
 }
 
-fn foretold(report: &GoReport, within: u64) -> Outcome {
+fn foretold(report: &GoReport, within: u64) -> VerbOutcome {
     let ready = match report.brokers.len() {
         0 => "no broker was checked".to_owned(),
         count => format!("{} passed the checks", counted(count, "broker")),
     };
-    let outcome = Outcome::done()
-        .say(format!("{ready}, and all metadata can be copied. Without --dry-run the controllers will"))
-        .say("  1. take the controller role in ZooKeeper from the broker that has it,")
-        .say("  2. copy the metadata into their log, and from then on write every change to both,")
-        .say(format!("  3. give the role back, unless every broker shows within {within} s that it works with them."));
-    describe_warnings(report).fold(outcome, Outcome::say).say("Nothing was written.")
+    let outcome = VerbOutcome::done()
+        .add_line(format!("{ready}, and all metadata can be copied. Without --dry-run the controllers will"))
+        .add_line("  1. take the controller role in ZooKeeper from the broker that has it,")
+        .add_line("  2. copy the metadata into their log, and from then on write every change to both,")
+        .add_line(format!(
+            "  3. give the role back, unless every broker shows within {within} s that it works with them."
+        ));
+    describe_warnings(report).fold(outcome, VerbOutcome::add_line).add_line("Nothing was written.")
 }
 
 /// A warning for each broker that has proved nothing.
@@ -65,26 +68,26 @@ fn proved(report: &GoReport) -> String {
     }
 }
 
-fn told(report: &GoReport, trial: Option<u64>) -> Outcome {
+fn describe_report(report: &GoReport, trial: Option<u64>) -> VerbOutcome {
     let proved = proved(report);
     let warnings = left_out(report).map(|why| format!("WARNING: {why}"));
     if let Some(seconds) = trial {
         let controller = report.given_back_to.map_or_else(String::new, |id| format!(": broker {id} is the controller"));
-        let outcome = Outcome::done().say(format!("{proved} worked with the new controllers for {seconds} s"));
-        return warnings.fold(outcome, Outcome::say)
-            .say(format!("They have their own controller again{controller}. To take them over for good, run `zk2kraft step go` without --trial."));
+        let outcome = VerbOutcome::done().add_line(format!("{proved} worked with the new controllers for {seconds} s"));
+        return warnings.fold(outcome, VerbOutcome::add_line)
+            .add_line(format!("They have their own controller again{controller}. To take them over for good, run `zk2kraft step go` without --trial."));
     }
     let work = if report.brokers.len() > 1 { "work" } else { "works" };
-    let outcome = Outcome::done().say(format!(
+    let outcome = VerbOutcome::done().add_line(format!(
         "DUAL_WRITE: {proved} {work} with the new controllers, and every change goes to ZooKeeper as well"
     ));
     let outcome = warnings
-        .fold(outcome, Outcome::say)
-        .say("Restart each broker once, into KRaft mode: `zk2kraft step roll` does it for all of them.");
-    let outcome = report.out_of_step.iter().fold(outcome, |outcome, why| outcome.say(format!("WARNING: {why}")));
+        .fold(outcome, VerbOutcome::add_line)
+        .add_line("Restart each broker once, into KRaft mode: `zk2kraft step roll` does it for all of them.");
+    let outcome = report.out_of_step.iter().fold(outcome, |outcome, why| outcome.add_line(format!("WARNING: {why}")));
     match report.without_controller.iter().map(String::as_str).collect::<Vec<_>>().join(", ") {
         listeners if listeners.is_empty() => outcome,
-        listeners => outcome.say(format!(
+        listeners => outcome.add_line(format!(
             "Restart the first one now: until it is back, clients at {listeners} can't create or delete topics, add partitions, or move them."
         )),
     }

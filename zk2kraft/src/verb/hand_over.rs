@@ -4,19 +4,20 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use broker_service::channel::ChannelSecurity;
-use controller::control::{Progressed, Request, ask};
+use controller::control::{ControlRequest, RequestProgress, ask};
 use controller::failure::Failure;
 use controller::hand_over::{
-    APART, Afterwards, Given, HandedOver, KAFKA_PROPERTIES, KafkaRelease, afterwards, may_follow,
+    APART, HandOverOutcome, HandOverRecord, HandedOverDirectories, KAFKA_PROPERTIES, KafkaRelease, confirm_hand_over,
+    may_follow,
 };
-use controller::{HandOverReport, who_holds};
+use controller::{HandOverReport, describe_holder};
 
 use super::directory;
-use crate::cli::{Outcome, Shell, VerbResult, channel_security};
-use crate::fleet::{ControllersArgs, leader_dir, members_in};
+use crate::cli::{Shell, VerbOutcome, VerbResult, read_channel_security};
+use crate::fleet::{ControllersArgs, find_leader_dir, members_in};
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct HandOverArgs {
     #[command(flatten)]
     pub(super) controllers: ControllersArgs,
 
@@ -50,31 +51,31 @@ pub struct Args {
     left_behind: bool,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+pub(crate) async fn run(args: HandOverArgs, shell: &Shell) -> VerbResult {
     let Some(data_dir) = args.controllers.local() else { return from_afar(&args, shell).await };
     if args.undo {
         return undo(data_dir).await;
     }
     // A wrong file is reported before anything is changed.
-    let security = channel_security(args.broker_client_config.as_deref())?;
-    let waiting = args.wait.map(|seconds| Waiting { within: Duration::from_secs(seconds), security });
+    let security = read_channel_security(args.broker_client_config.as_deref())?;
+    let waiting = args.wait.map(|seconds| SuccessorWait { within: Duration::from_secs(seconds), security });
     if args.left_behind {
-        return left_behind(data_dir).await;
+        return hand_over_left_behind(data_dir).await;
     }
     let release =
         args.to.ok_or_else(|| Failure::usage("the release that takes over is missing").next("add --to RELEASE"))?;
-    let before = Given::of(&local(data_dir));
+    let before = HandedOverDirectories::of(&local(data_dir));
     if before.is_majority() {
         // The remaining controllers no longer have a majority, so they can't answer.
         before.check()?;
-        return started(Outcome::done().say("already handed over"), waiting, &before.kafkas, shell).await;
+        return report_start(VerbOutcome::done().add_line("already handed over"), waiting, &before.kafkas, shell).await;
     }
-    let leader = leader_dir(data_dir).await?;
+    let leader = find_leader_dir(data_dir).await?;
     directory::open(&leader)?;
-    if HandedOver::is_given(&leader) {
+    if HandOverRecord::is_given(&leader) {
         before.check()?;
     }
-    let request = Request::HandOver { release, dry_run: args.dry_run, despite_brokers: args.despite_brokers };
+    let request = ControlRequest::HandOver { release, dry_run: args.dry_run, despite_brokers: args.despite_brokers };
     let report = ask::<HandOverReport>(&leader, &request, awaiting_scrapes(shell)).await?.ok_or_else(|| {
         Failure::failed("no controller answers")
             .why("only running controllers can make sure that all of them have the whole log")
@@ -86,42 +87,47 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         return Ok(outcome);
     }
     shell.note("zk2kraft's controllers are stopping, and leave their directories to Kafka's");
-    Given::wait(&local).await.check()?;
-    started(outcome, waiting, &local, shell).await
+    HandedOverDirectories::wait(&local).await.check()?;
+    report_start(outcome, waiting, &local, shell).await
 }
 
 /// Says once what the controller waits for. It reports no other progress in a hand-over.
-fn awaiting_scrapes(shell: &Shell) -> impl FnMut(Progressed) {
+fn awaiting_scrapes(shell: &Shell) -> impl FnMut(RequestProgress) {
     let mut note = Some("waiting until Prometheus has seen the finalization, so that it raises no alert: 70 s at most");
     move |_| note.take().into_iter().for_each(|note| shell.note(note))
 }
 
 /// Has the controllers on other machines hand over.
-async fn from_afar(args: &Args, shell: &Shell) -> VerbResult {
+async fn from_afar(args: &HandOverArgs, shell: &Shell) -> VerbResult {
     let (Some(release), None) = (args.to, args.wait) else {
         return Err(Failure::usage("--wait, --undo and --left-behind work on a controller's files")
             .next("run this on the machine of a controller, with its directory as --data-dir"));
     };
-    let request = Request::HandOver { release, dry_run: args.dry_run, despite_brokers: args.despite_brokers };
+    let request = ControlRequest::HandOver { release, dry_run: args.dry_run, despite_brokers: args.despite_brokers };
     let outcome =
-        conclude(&args.controllers.leader().await?.ask_with_progress(&request, awaiting_scrapes(shell)).await?);
+        conclude(&args.controllers.find_leader().await?.ask_with_progress(&request, awaiting_scrapes(shell)).await?);
     if args.dry_run {
         return Ok(outcome);
     }
     Ok(outcome
-        .say(format!("on each machine, once zk2kraft has stopped there, start Kafka's controller with {KAFKA_PROPERTIES} in the controller's directory"))
-        .say("the cluster has no controller until a majority runs; `step hand-over --wait` on one of the machines checks the result"))
+        .add_line(format!("on each machine, once zk2kraft has stopped there, start Kafka's controller with {KAFKA_PROPERTIES} in the controller's directory"))
+        .add_line("the cluster has no controller until a majority runs; `step hand-over --wait` on one of the machines checks the result"))
 }
 
 /// How long to wait for Kafka's controllers, and how to connect to brokers then.
-struct Waiting {
+struct SuccessorWait {
     within: Duration,
     security: ChannelSecurity,
 }
 
 /// Lists what to start and, with --wait, reports the result.
-async fn started(outcome: Outcome, waiting: Option<Waiting>, local: &[PathBuf], shell: &Shell) -> VerbResult {
-    let (Some(Waiting { within, security }), Some(directory)) = (waiting, local.first()) else {
+async fn report_start(
+    outcome: VerbOutcome,
+    waiting: Option<SuccessorWait>,
+    local: &[PathBuf],
+    shell: &Shell,
+) -> VerbResult {
+    let (Some(SuccessorWait { within, security }), Some(directory)) = (waiting, local.first()) else {
         return Ok(start(outcome, local));
     };
     let files = files(local);
@@ -129,12 +135,12 @@ async fn started(outcome: Outcome, waiting: Option<Waiting>, local: &[PathBuf], 
     for file in &files {
         shell.note(format_args!("  bin/kafka-server-start.sh {file}"));
     }
-    let found = afterwards(directory, &security, within).await?;
-    let Afterwards { leader, epoch, led_after_seconds, partitions, partitions_online } = &found;
+    let found = confirm_hand_over(directory, &security, within).await?;
+    let HandOverOutcome { leader, epoch, led_after_seconds, partitions, partitions_online } = &found;
     let outcome = outcome
-        .say(format!("Kafka's controller {leader} leads in epoch {epoch}, after {led_after_seconds:.1} s"))
-        .say(format!("{partitions_online} of {partitions} partitions have a leader, as before, and the metadata is the same as at the hand-over"))
-        .say(format!("you can delete {APART} in each controller's directory now"))
+        .add_line(format!("Kafka's controller {leader} leads in epoch {epoch}, after {led_after_seconds:.1} s"))
+        .add_line(format!("{partitions_online} of {partitions} partitions have a leader, as before, and the metadata is the same as at the hand-over"))
+        .add_line(format!("you can delete {APART} in each controller's directory now"))
         .field("start", files);
     Ok(outcome.fields(crate::cli::fields_of(&found)))
 }
@@ -150,22 +156,22 @@ fn is_complete(dir: &Path, report: &HandOverReport) -> bool {
     found.is_some_and(|found| report.complete.contains(&found.node_id.0))
 }
 
-fn conclude(report: &HandOverReport) -> Outcome {
+fn conclude(report: &HandOverReport) -> VerbOutcome {
     let HandOverReport { release, end_offset, .. } = report;
     let ids = |ids: &[i32]| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(", ");
-    let mut outcome = Outcome::done();
+    let mut outcome = VerbOutcome::done();
     if report.dry_run {
-        outcome = outcome.say(format!("Kafka {release} can take over; nothing was changed"));
+        outcome = outcome.add_line(format!("Kafka {release} can take over; nothing was changed"));
     } else {
         outcome = outcome
-            .say(format!("handed over to Kafka {release}: the log ends at offset {end_offset}"))
-            .say(format!("controllers with the whole log: {}", ids(&report.complete)));
+            .add_line(format!("handed over to Kafka {release}: the log ends at offset {end_offset}"))
+            .add_line(format!("controllers with the whole log: {}", ids(&report.complete)));
     }
     for note in &report.notes {
-        outcome = outcome.say(format!("note: {note}"));
+        outcome = outcome.add_line(format!("note: {note}"));
     }
     if !report.left_behind.is_empty() {
-        outcome = outcome.say(format!(
+        outcome = outcome.add_line(format!(
             "unreachable: controllers {}; leave them stopped until Kafka's controllers have taken over, then run `zk2kraft step hand-over --left-behind \
              --data-dir DIR` there, and start Kafka on it as on the others",
             ids(&report.left_behind)
@@ -180,16 +186,16 @@ fn files(directories: &[PathBuf]) -> Vec<String> {
 }
 
 /// Lists what to start now.
-fn start(outcome: Outcome, directories: &[PathBuf]) -> Outcome {
+fn start(outcome: VerbOutcome, directories: &[PathBuf]) -> VerbOutcome {
     let files = files(directories);
     let mut outcome =
-        outcome.say("start all of Kafka's controllers now: the cluster has no controller until a majority runs");
+        outcome.add_line("start all of Kafka's controllers now: the cluster has no controller until a majority runs");
     for file in &files {
-        outcome = outcome.say(format!("  bin/kafka-server-start.sh {file}"));
+        outcome = outcome.add_line(format!("  bin/kafka-server-start.sh {file}"));
     }
     outcome
-        .say(format!("on other machines use the same file, {KAFKA_PROPERTIES}, in the controller's directory there"))
-        .say(format!(
+        .add_line(format!("on other machines use the same file, {KAFKA_PROPERTIES}, in the controller's directory there"))
+        .add_line(format!(
             "once they have taken over, you can delete {APART} in each directory; until one of them has started, --undo takes it back"
         ))
         .field("start", files)
@@ -198,10 +204,10 @@ fn start(outcome: Outcome, directories: &[PathBuf]) -> Outcome {
 /// Calls off a hand-over that is under way, or takes the directories back.
 async fn undo(path: &Path) -> VerbResult {
     let directories = local(path);
-    if directories.iter().any(|dir| who_holds(dir).is_some()) {
-        let leader = leader_dir(path).await?;
-        return match ask::<()>(&leader, &Request::CallOffHandOver, |_| {}).await? {
-            Some(()) => Ok(Outcome::done().say("called off: zk2kraft's controllers continue")),
+    if directories.iter().any(|dir| describe_holder(dir).is_some()) {
+        let leader = find_leader_dir(path).await?;
+        return match ask::<()>(&leader, &ControlRequest::CallOffHandOver, |_| {}).await? {
+            Some(()) => Ok(VerbOutcome::done().add_line("called off: zk2kraft's controllers continue")),
             None => Err(Failure::blocked(format!(
                 "{} is in use, but not by one of zk2kraft's controllers",
                 leader.display()
@@ -214,8 +220,8 @@ async fn undo(path: &Path) -> VerbResult {
     let mut handed_over = false;
     for dir in &directories {
         directory::open(dir)?;
-        HandedOver::may_be_taken_back(dir)?;
-        handed_over |= HandedOver::read(dir)?.is_some();
+        HandOverRecord::may_be_taken_back(dir)?;
+        handed_over |= HandOverRecord::read(dir)?.is_some();
     }
     if !handed_over {
         return Err(Failure::failed(format!("{} was not handed over", path.display()))
@@ -223,28 +229,28 @@ async fn undo(path: &Path) -> VerbResult {
             .next("start its controller as before; if it exits because it only then learns of the hand-over, run this again"));
     }
     for dir in &directories {
-        let names = if HandedOver::take_back(dir)? { &mut taken_back } else { &mut ours };
+        let names = if HandOverRecord::take_back(dir)? { &mut taken_back } else { &mut ours };
         names.push(dir.display().to_string());
     }
-    let mut outcome = Outcome::done();
+    let mut outcome = VerbOutcome::done();
     for (what, names) in [("taken back", &taken_back), ("was not handed over", &ours)] {
         if !names.is_empty() {
-            outcome = outcome.say(format!("{what}: {}", names.join(", ")));
+            outcome = outcome.add_line(format!("{what}: {}", names.join(", ")));
         }
     }
     Ok(outcome
-        .say("once this is done for a majority of the controllers, start them as before: they take over again")
+        .add_line("once this is done for a majority of the controllers, start them as before: they take over again")
         .field("taken_back", taken_back))
 }
 
-async fn left_behind(path: &Path) -> VerbResult {
+async fn hand_over_left_behind(path: &Path) -> VerbResult {
     may_follow(&directory::open(path)?).await?;
-    HandedOver::give(path)?;
+    HandOverRecord::give(path)?;
     let files = files(&[path.to_owned()]);
-    Ok(Outcome::done()
-        .say(
+    Ok(VerbOutcome::done()
+        .add_line(
             "the directory is Kafka's now: start Kafka's controller there, and it copies what it lacks from the others",
         )
-        .say(format!("  bin/kafka-server-start.sh {}", files.join(" ")))
+        .add_line(format!("  bin/kafka-server-start.sh {}", files.join(" ")))
         .field("start", files))
 }

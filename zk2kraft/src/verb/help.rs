@@ -65,13 +65,13 @@ pub(super) fn with_examples(command: Command) -> Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Verb;
+    use crate::ProgramVerb;
     use crate::documents::assert_can_be_typed;
     use crate::program::{all_verbs, command_line};
 
     #[test]
     fn nine_verbs_are_shown_and_every_verb_has_an_example_that_can_be_typed() {
-        let command = command_line::<Verb>("zk2kraft");
+        let command = command_line::<ProgramVerb>("zk2kraft");
         assert_eq!(command.get_subcommands().count(), 9);
         let verbs: Vec<_> = all_verbs(&command).map(|(words, _)| words).collect();
         assert_eq!(examples().map(|(words, _)| words).collect::<Vec<_>>(), verbs);

@@ -3,19 +3,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use checks::Facts;
+use checks::ClusterFacts;
 use controller::failure::Failure;
-use controller::{create_private_dir, describe_controllers, fresh_bytes, read_client_security};
+use controller::{create_private_dir, describe_controllers, generate_bytes, read_client_security};
 use kafka_config::controller_config::{QuorumConfig, keys};
 use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::private_file::write_private;
 
-use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper, ZooKeeperArgs, confirm, unusable_file};
+use crate::cli::{
+    InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, ZooKeeperTarget, confirm, unusable_file,
+};
 use crate::hosts::{controller_unit, find_start_script};
-use crate::machine::Machine;
-use crate::preflight::{Cluster, gather_from_brokers, read_dynamic_configs};
+use crate::machine::RemoteMachine;
+use crate::preflight::{ZooKeeperCluster, gather_from_brokers, read_dynamic_configs};
 use crate::setup::{
-    BrokerMachine, Brokers, Commands, Controllers, Draft, FILE_NAME, FIRST_PORT, MigrationFile, MigrationFolder, Setup,
+    BrokerMachine, BrokersSection, CommandsSection, ControllerDraft, ControllersSection, FILE_NAME, FIRST_PORT,
+    MigrationFile, MigrationFolder, MigrationSetup,
 };
 use crate::wording::counted;
 
@@ -27,7 +30,7 @@ const FIRST_ID: u16 = 3000;
 const AGENT_FOLDER: &str = "/opt/zk2kraft-agent";
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct InitArgs {
     /// The machine of any one running broker, whose configuration is read
     #[arg(long, value_name = "HOST", required_unless_present = "render")]
     broker: Option<String>,
@@ -65,26 +68,26 @@ pub struct Args {
     render: Option<PathBuf>,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let folder = MigrationFolder::here()?;
+pub(crate) async fn run(args: InitArgs, shell: &Shell) -> VerbResult {
+    let folder = MigrationFolder::open_current()?;
     match (&args.render, folder.read()?) {
-        (Some(target), _) => render(&Setup::require()?, target),
+        (Some(target), _) => render(&MigrationSetup::require()?, target),
         (None, Some(file)) => Err(Failure::blocked(format!("this folder has the {FILE_NAME} of cluster {} already", file.cluster))
             .next("use one folder for each cluster")
             .next("to write that file again, delete it, but keep the folder secrets: controllers may run with its keys and passwords")),
-        (None, None) => Interrupt::listen()?.unless_requested(describe_cluster(args, &folder, shell)).await,
+        (None, None) => InterruptSignal::listen()?.run_unless_requested(describe_cluster(args, &folder, shell)).await,
     }
 }
 
-async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -> VerbResult {
+async fn describe_cluster(args: InitArgs, folder: &MigrationFolder, shell: &Shell) -> VerbResult {
     let (host, release) = (args.broker.unwrap_or_default(), args.kafka.unwrap_or_default());
-    let machine = BrokerMachine::read(Machine::new(&args.reach, &host)?, args.broker_config.as_deref()).await?;
+    let machine = BrokerMachine::read(RemoteMachine::new(&args.reach, &host)?, args.broker_config.as_deref()).await?;
     let zookeeper = machine.config.get("zookeeper.connect").ok_or_else(|| {
         Failure::failed(format!("{} on {host} has no zookeeper.connect", machine.config_path))
             .next("name a broker that runs on ZooKeeper")
     })?;
     let jaas = machine.read_jaas().await?;
-    let mut draft = Draft::of(&machine.config, &jaas);
+    let mut draft = ControllerDraft::of(&machine.config, &jaas);
     let service =
         machine.read_service().await.filter(|(_, unit)| find_start_script(unit).is_some()).map(|(name, _)| name);
     if service.is_none() {
@@ -95,14 +98,14 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
         zookeeper: args.zookeeper.unwrap_or_else(|| zookeeper.to_owned()),
         reach: args.reach,
         accept: Vec::new(),
-        controllers: Controllers::on(
+        controllers: ControllersSection::on(
             args.controllers,
             FIRST_ID,
             FIRST_PORT,
             machine.config.controllers_listener(),
             draft.own_protocol(),
         ),
-        brokers: Brokers {
+        brokers: BrokersSection {
             config: machine.config_path.clone(),
             service,
             hosts: BTreeMap::new(),
@@ -113,7 +116,7 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
             inter_broker_listener: draft.inter_broker_listener(),
             listeners: draft.listeners.iter().map(|(name, protocol)| (name.clone(), protocol.to_string())).collect(),
         },
-        commands: Commands::default(),
+        commands: CommandsSection::default(),
         settings: BTreeMap::new(),
     };
     file.validate().map_err(|why| {
@@ -127,9 +130,9 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
     }
 
     // The brokers are asked with what is known so far.
-    let earlier = folder.secret_lines()?;
+    let earlier = folder.read_secret_lines()?;
     let mut first = draft.clone();
-    first.add_own_users(&earlier, fresh_digits)?;
+    first.add_own_users(&earlier, generate_digits)?;
     let missing = save(&first, &mut file, folder)?;
     let zookeeper = open_zookeeper(&file, &missing, folder, shell)?;
     match read_dynamic_configs(&zookeeper)
@@ -142,9 +145,9 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
         )),
         None => copy_authorities(&machine, &mut draft, folder, |name| !is_for_zookeeper(name)).await?,
     }
-    let Cluster { summary, facts } = ask_brokers(&zookeeper, &file, folder).await?;
+    let ZooKeeperCluster { summary, facts } = ask_brokers(&zookeeper, &file, folder).await?;
     draft.add_shared_settings(&facts.brokers, args.migration_mode);
-    draft.add_own_users(&folder.secret_lines()?, fresh_digits)?;
+    draft.add_own_users(&folder.read_secret_lines()?, generate_digits)?;
     if let Some(release) = facts.brokers.old_release().filter(|it| it.crosses_with_agent()) {
         file.brokers.agent = Some(AGENT_FOLDER.to_owned());
         draft.notes.push(format!(
@@ -165,9 +168,9 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
             "not every broker could be asked for its settings: `zk2kraft check` says why, and compares them".to_owned(),
         );
     }
-    let outcome = Outcome::done()
-        .say(format!("read {host}:{}, and asked {asked} of {}", machine.config_path, counted(all, "broker")))
-        .say(format!("wrote {FILE_NAME} and secrets/ for cluster {}; keep a copy of both", file.cluster));
+    let outcome = VerbOutcome::done()
+        .add_line(format!("read {host}:{}, and asked {asked} of {}", machine.config_path, counted(all, "broker")))
+        .add_line(format!("wrote {FILE_NAME} and secrets/ for cluster {}; keep a copy of both", file.cluster));
     let lines = draft
         .notes
         .iter()
@@ -175,7 +178,7 @@ async fn describe_cluster(args: Args, folder: &MigrationFolder, shell: &Shell) -
         .chain(list_missing(&missing).map(|it| format!("missing: {it}")));
     let next =
         if missing.is_empty() { "next: zk2kraft check" } else { "next: add what is missing, then run zk2kraft check" };
-    let outcome = lines.fold(outcome, Outcome::say).say(next);
+    let outcome = lines.fold(outcome, VerbOutcome::add_line).add_line(next);
     Ok(outcome
         .field("cluster_id", &file.cluster)
         .field("brokers_asked", asked)
@@ -191,7 +194,7 @@ fn is_for_zookeeper(name: &str) -> bool {
 /// A file that the operator has supplied, or that was copied earlier, stays.
 async fn copy_authorities(
     machine: &BrokerMachine,
-    draft: &mut Draft<'_>,
+    draft: &mut ControllerDraft<'_>,
     folder: &MigrationFolder,
     is_due: fn(&str) -> bool,
 ) -> Result<(), Failure> {
@@ -208,7 +211,7 @@ async fn copy_authorities(
 
 /// Writes the secrets of a draft, and puts its settings into `file`. Returns what is missing.
 fn save(
-    draft: &Draft<'_>,
+    draft: &ControllerDraft<'_>,
     file: &mut MigrationFile,
     folder: &MigrationFolder,
 ) -> Result<BTreeMap<String, String>, Failure> {
@@ -223,7 +226,7 @@ fn open_zookeeper(
     missing: &BTreeMap<String, String>,
     folder: &MigrationFolder,
     shell: &Shell,
-) -> Result<ZooKeeper, Failure> {
+) -> Result<ZooKeeperTarget, Failure> {
     let for_zookeeper: BTreeMap<_, _> =
         missing.clone().into_iter().filter(|(name, _)| is_for_zookeeper(name)).collect();
     if !for_zookeeper.is_empty() {
@@ -235,20 +238,20 @@ fn open_zookeeper(
 }
 
 async fn ask_brokers(
-    zookeeper: &ZooKeeper,
+    zookeeper: &ZooKeeperTarget,
     file: &MigrationFile,
     folder: &MigrationFolder,
-) -> Result<Cluster, Failure> {
+) -> Result<ZooKeeperCluster, Failure> {
     let path = folder.write_local_file(file, &folder.complete_secrets(file)?)?;
     let (quorum, unusable): (QuorumConfig, _) =
-        (ZooKeeperArgs::in_file(path.clone()).quorum()?, |error| unusable_file(&path, &error));
+        (ZooKeeperArgs::in_file(path.clone()).read_quorum_config()?, |error| unusable_file(&path, &error));
     let (controllers, security) =
         (describe_controllers(&quorum).map_err(unusable)?, read_client_security(&quorum).map_err(unusable)?);
     gather_from_brokers(zookeeper, &controllers, &security).await
 }
 
 /// The hosts that the brokers have registered. If any broker has accepted the controllers' login, those that have not are left to the operator.
-fn find_machines(facts: &Facts, listener: &str) -> BTreeMap<i32, String> {
+fn find_machines(facts: &ClusterFacts, listener: &str) -> BTreeMap<i32, String> {
     let asked = &facts.brokers.settings;
     let believed = facts.zookeeper.registrations.iter().filter(|(id, _)| asked.is_empty() || asked.contains_key(id));
     believed.filter_map(|(id, broker)| Some((id.0, broker.endpoints.get(listener)?.host.clone()?))).collect()
@@ -257,7 +260,7 @@ fn find_machines(facts: &Facts, listener: &str) -> BTreeMap<i32, String> {
 /// Any client that may write to ZooKeeper can register a broker, and only the operator knows which machines are the cluster's.
 async fn confirm_machines(hosts: &BTreeMap<i32, String>, is_confirmed: bool, shell: &Shell) -> Result<(), Failure> {
     let machines: Vec<_> = hosts.iter().map(|(id, host)| format!("{id} on {host}")).collect();
-    shell.say(format_args!("`migrate` will send passwords to these brokers' machines: {}", machines.join(", ")));
+    shell.print_line(format_args!("`migrate` will send passwords to these brokers' machines: {}", machines.join(", ")));
     if is_confirmed {
         return Ok(());
     }
@@ -266,7 +269,7 @@ async fn confirm_machines(hosts: &BTreeMap<i32, String>, is_confirmed: bool, she
 }
 
 /// Chooses ids and ports that no broker has.
-fn avoid_brokers(controllers: &mut Controllers, facts: &Facts, read_host: &str) {
+fn avoid_brokers(controllers: &mut ControllersSection, facts: &ClusterFacts, read_host: &str) {
     let registrations = &facts.zookeeper.registrations;
     while controllers.members().any(|(id, _)| registrations.contains_key(&id)) && controllers.first_id < u16::MAX - 1000
     {
@@ -279,9 +282,9 @@ fn avoid_brokers(controllers: &mut Controllers, facts: &Facts, read_host: &str) 
     }
 }
 
-fn fresh_digits(count: usize) -> Result<String, Failure> {
+fn generate_digits(count: usize) -> Result<String, Failure> {
     let mut bytes = vec![0; count / 2];
-    fresh_bytes(&mut bytes)?;
+    generate_bytes(&mut bytes)?;
     Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
@@ -289,10 +292,11 @@ fn list_missing(missing: &BTreeMap<String, String>) -> impl Iterator<Item = Stri
     missing.iter().map(|(name, how)| format!("secrets/{name}: {how}"))
 }
 
-fn render(setup: &Setup, target: &Path) -> VerbResult {
-    let Setup { file, .. } = setup;
+fn render(setup: &MigrationSetup, target: &Path) -> VerbResult {
+    let MigrationSetup { file, .. } = setup;
     for (id, host) in file.controllers.members() {
-        let (mut files, folder, (name, unit)) = (setup.files_for(id)?, target.join(host), controller_unit(file, id));
+        let (mut files, folder, (name, unit)) =
+            (setup.collect_files_for(id)?, target.join(host), controller_unit(file, id));
         files.insert(name, unit.into_bytes());
         create_private_dir(&folder)?;
         for (path, bytes) in files {
@@ -300,14 +304,14 @@ fn render(setup: &Setup, target: &Path) -> VerbResult {
             write_private(&path, bytes).map_err(Failure::unwritten(&path))?;
         }
     }
-    let Controllers { directory, data_directory, program, user, .. } = &file.controllers;
-    Ok(Outcome::done()
-        .say(format!(
+    let ControllersSection { directory, data_directory, program, user, .. } = &file.controllers;
+    Ok(VerbOutcome::done()
+        .add_line(format!(
             "wrote a folder for each machine into {}; they have secrets, so delete them afterwards",
             target.display()
         ))
-        .say(format!("on each machine the service belongs into /etc/systemd/system, this program at {program},"))
-        .say(format!(
+        .add_line(format!("on each machine the service belongs into /etc/systemd/system, this program at {program},"))
+        .add_line(format!(
             "and the other files into {directory}. The user {user} must own those, and the folder {data_directory}/ID"
         )))
 }

@@ -5,19 +5,19 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 
-use crate::cli::{Outcome, Shell, VerbResult};
+use crate::cli::{Shell, VerbOutcome, VerbResult};
 
 /// It ends by itself, in case `check` is killed.
 const LISTENS_FOR: Duration = Duration::from_secs(300);
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct ListenArgs {
     /// Where to listen
     #[arg(value_name = "HOST:PORT", required = true)]
     addresses: Vec<String>,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+pub(crate) async fn run(args: ListenArgs, shell: &Shell) -> VerbResult {
     let bind = |address| {
         TcpListener::bind(address)
             .map_err(|error| Failure::failed(format!("can't listen at {address}")).because(&error))
@@ -26,7 +26,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         // Each connection is closed at once, and nothing is read from it.
         std::thread::spawn(move || listener.incoming().for_each(drop));
     }
-    shell.say("listening");
+    shell.print_line("listening");
     tokio::time::sleep(LISTENS_FOR).await;
-    Ok(Outcome::done())
+    Ok(VerbOutcome::done())
 }

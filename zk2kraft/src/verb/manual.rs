@@ -8,9 +8,9 @@ use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
 use controller::failure::Failure;
 
-use super::Verb;
+use super::ProgramVerb;
 use super::help::{DOCUMENTS, examples};
-use crate::cli::{Outcome, VerbResult};
+use crate::cli::{VerbOutcome, VerbResult};
 use crate::program::{all_verbs, command_line};
 
 /// The name under which the program is installed.
@@ -24,18 +24,18 @@ pub struct CompletionsArgs {
 
 pub(crate) fn completions(args: &CompletionsArgs) -> VerbResult {
     let mut text = Vec::new();
-    clap_complete::generate(args.shell, &mut command_line::<Verb>(NAME), NAME, &mut text);
+    clap_complete::generate(args.shell, &mut command_line::<ProgramVerb>(NAME), NAME, &mut text);
     print(&text)
 }
 
 pub(crate) fn manual() -> VerbResult {
-    print(&page().map_err(|error| Failure::failed("the manual page can't be written").because(&error))?)
+    print(&render_page().map_err(|error| Failure::failed("the manual page can't be written").because(&error))?)
 }
 
 /// There is only one page, so each verb gets a section. clap's own list of verbs would refer to a page for each.
-fn page() -> io::Result<Vec<u8>> {
+fn render_page() -> io::Result<Vec<u8>> {
     let mut text = Vec::new();
-    let command = command_line::<Verb>(NAME);
+    let command = command_line::<ProgramVerb>(NAME);
     let page = Man::new(command.clone());
     page.render_title(&mut text)?;
     page.render_name_section(&mut text)?;
@@ -64,7 +64,7 @@ fn section(heading: &str, text: &str) -> Roff {
 
 fn print(text: &[u8]) -> VerbResult {
     io::stdout().write_all(text).map_err(|error| Failure::failed("can't write to standard output").because(&error))?;
-    Ok(Outcome::printed())
+    Ok(VerbOutcome::printed())
 }
 
 #[cfg(test)]
@@ -73,8 +73,8 @@ mod tests {
 
     #[test]
     fn the_manual_has_a_section_for_each_verb_and_refers_to_no_other_page() {
-        let page = String::from_utf8(page().unwrap()).unwrap();
-        assert_eq!(page.matches("\n.SH \"ZK2KRAFT ").count(), all_verbs(&command_line::<Verb>(NAME)).count());
+        let page = String::from_utf8(render_page().unwrap()).unwrap();
+        assert_eq!(page.matches("\n.SH \"ZK2KRAFT ").count(), all_verbs(&command_line::<ProgramVerb>(NAME)).count());
         assert!(page.contains(".SH \"EXIT STATUS\"") && !page.contains("(1)"), "{page}");
     }
 
@@ -82,7 +82,7 @@ mod tests {
     fn every_verb_can_be_completed() {
         for shell in [Kind::Bash, Kind::Zsh, Kind::Fish] {
             let mut text = Vec::new();
-            let mut command = command_line::<Verb>(NAME);
+            let mut command = command_line::<ProgramVerb>(NAME);
             clap_complete::generate(shell, &mut command, NAME, &mut text);
             let text = String::from_utf8(text).unwrap();
             for verb in command.get_subcommands() {

@@ -4,15 +4,15 @@ use controller::failure::Failure;
 use metadata_core::id::NodeId;
 
 use super::roll::RestartArgs;
-use crate::cli::{Interrupt, Outcome, Shell, VerbResult};
-use crate::migrate::{MigrateOrder, Migration, Stage, Survey};
-use crate::setup::Setup;
+use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
+use crate::migrate::{ClusterMigration, MachineSurvey, MigrateOrder, MigrationStage};
+use crate::setup::MigrationSetup;
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct MigrateArgs {
     /// Stop once this stage is done
     #[arg(long, value_name = "STAGE", default_value = "finish")]
-    until: Stage,
+    until: MigrationStage,
     /// Only try the takeover: stay in charge for a minute, or this long, then give the brokers their own controller back
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "60", value_parser = clap::value_parser!(u64).range(..=86_400), conflicts_with_all = ["until", "brokers"])]
     trial: Option<u64>,
@@ -32,9 +32,9 @@ pub struct Args {
     lost_log: Vec<i32>,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let (setup, interrupt) = (Setup::require()?, Interrupt::listen()?);
-    let migration = Migration::new(&setup, args.yes, &interrupt, shell)?
+pub(crate) async fn run(args: MigrateArgs, shell: &Shell) -> VerbResult {
+    let (setup, interrupt) = (MigrationSetup::require()?, InterruptSignal::listen()?);
+    let migration = ClusterMigration::new(&setup, args.yes, &interrupt, shell)?
         .despite_brokers(args.despite_brokers)
         .with_lost_logs(args.lost_log.into_iter().map(NodeId).collect());
     let dry_run = args.dry_run;
@@ -42,16 +42,16 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         .run(MigrateOrder { until: args.until, trial_seconds: args.trial, roll: args.restarts.order(), dry_run })
         .await?;
     if dry_run {
-        return Ok(Outcome::done().say("this was a dry run: nothing was changed").field("dry_run", true));
+        return Ok(VerbOutcome::done().add_line("this was a dry run: nothing was changed").field("dry_run", true));
     }
     let survey = migration.show().await;
-    migration.describe_canary(&survey).await.iter().for_each(|line| shell.say(line));
+    migration.describe_canary(&survey).await.iter().for_each(|line| shell.print_line(line));
     Ok(conclude(&survey))
 }
 
-fn conclude(survey: &Survey) -> Outcome {
-    let outcome = Outcome::done().field("stage", survey.stage()).field("can_be_undone", survey.can_be_undone());
-    outcome.say(match (survey.stage(), survey.can_be_undone()) {
+fn conclude(survey: &MachineSurvey) -> VerbOutcome {
+    let outcome = VerbOutcome::done().field("stage", survey.stage()).field("can_be_undone", survey.can_be_undone());
+    outcome.add_line(match (survey.stage(), survey.can_be_undone()) {
         (None, _) => "the cluster runs nothing but Apache Kafka. Shut ZooKeeper down, unless other programs use it. \
             Each broker's old file is kept as FILE.zookeeper",
         (_, Some(false)) => "`zk2kraft migrate` goes on from here",
@@ -69,8 +69,8 @@ pub(super) enum SingleStage {
 
 /// Does one stage without a question. The controllers refuse what is not due.
 pub(super) async fn run_stage(stage: SingleStage, shell: &Shell) -> VerbResult {
-    let (setup, interrupt) = (Setup::require()?, Interrupt::never());
-    let migration = Migration::new(&setup, true, &interrupt, shell)?;
+    let (setup, interrupt) = (MigrationSetup::require()?, InterruptSignal::never());
+    let migration = ClusterMigration::new(&setup, true, &interrupt, shell)?;
     match stage {
         SingleStage::Controllers => match migration.survey().await {
             survey if survey.is_any_given() => {

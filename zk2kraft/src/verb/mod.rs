@@ -32,61 +32,61 @@ mod watch;
 
 use std::sync::Arc;
 
-use ::controller::Interceptor;
+use ::controller::PortInterceptor;
 use clap::Subcommand;
 
 use self::migrate::SingleStage;
-use crate::cli::{Outcome, Shell, VerbResult};
-use crate::program::{Verbs, on_tokio};
+use crate::cli::{Shell, VerbOutcome, VerbResult};
+use crate::program::{VerbSet, on_tokio};
 
 pub use self::dump_log::record_fields;
 
 /// The verbs of the command line.
 #[derive(Subcommand)]
-pub enum Verb {
+pub enum ProgramVerb {
     /// Ask the cluster how it is set up, and write zk2kraft.toml and a folder of secrets. Other verbs find them by themselves
-    Init(init::Args),
+    Init(init::InitArgs),
     /// Find what would delay the migration, make it fail, or surprise you; rehearse it; write the plan. Changes nothing in the cluster
-    Check(Box<check::Args>),
+    Check(Box<check::CheckVerbArgs>),
     /// Go on from wherever the cluster is, to Kafka's own controllers. Asks before the takeover, and before the point of no return
-    Migrate(migrate::Args),
+    Migrate(migrate::MigrateArgs),
     /// Show how far the migration is, and whether it can still be undone
-    Status(status::Args),
+    Status(status::StatusArgs),
     /// Go the whole way back to ZooKeeper, from any stage before the migration is finalized
-    Rollback(rollback::Args),
+    Rollback(rollback::RollbackArgs),
     /// Write a short report for those who approve the migration: what was found, rehearsed and done
-    Report(Box<report::Args>),
+    Report(Box<report::ReportArgs>),
     /// Turn a stopped ZooKeeper-mode cluster into directories that Kafka 3.9 and 4.x start from
-    Export(export::Args),
+    Export(export::ExportArgs),
     /// Do a single step of the migration, for your own scripts and playbooks
     #[command(subcommand)]
-    Step(Step),
+    Step(StepVerb),
     /// Backups, the quorum's members, and other rare tools
     #[command(subcommand)]
-    Tool(Tool),
+    Tool(ToolVerb),
 }
 
 /// The single steps of a migration, in their order.
 #[derive(Subcommand)]
-pub enum Step {
+pub enum StepVerb {
     /// Bring this program and the files to the controllers' machines, and start the controllers there
     StartControllers,
     /// Run a controller in the foreground: copy ZooKeeper's metadata into a log, then keep both in sync
-    Controller(self::controller::Args),
+    Controller(self::controller::ControllerArgs),
     /// Take over brokers that run without migration settings, once the controllers are ready
-    Go(go::Args),
+    Go(go::GoArgs),
     /// Restart all brokers into KRaft mode, and wait for each
-    Roll(Box<roll::Args>),
+    Roll(Box<roll::RollArgs>),
     /// Show which broker can be restarted into KRaft mode now, and write its new configuration
-    Next(next::Args),
+    Next(next::NextArgs),
     /// Wait until a broker is back in KRaft mode and everything is in sync
-    Wait(wait::Args),
+    Wait(wait::WaitArgs),
     /// Compare ZooKeeper with the metadata log, znode by znode
-    Verify(verify::Args),
+    Verify(verify::VerifyArgs),
     /// End the migration for good: ZooKeeper is no longer written to. This cannot be undone
-    Finalize(finalize::Args),
+    Finalize(finalize::FinalizeArgs),
     /// Stop our controllers, and leave their log to Apache Kafka's own, which you start yourself
-    HandOver(hand_over::Args),
+    HandOver(hand_over::HandOverArgs),
     /// Hand the log over unless that is done, start Kafka's controllers as a service, and check the cluster
     StartKafka,
     /// Raise metadata.version, write report.html, and remove zk2kraft from the controllers' machines
@@ -95,32 +95,32 @@ pub enum Step {
 
 /// Tools that a usual migration does not need by name.
 #[derive(Subcommand)]
-pub enum Tool {
+pub enum ToolVerb {
     /// Rehearse the whole migration, rollback included, on an in-memory copy of your ZooKeeper. Writes nothing to
     /// ZooKeeper
-    Rehearse(Box<rehearse::Args>),
+    Rehearse(Box<rehearse::RehearseArgs>),
     /// Save Kafka's part of a ZooKeeper to a file: data, versions, access lists
-    Backup(backup::Args),
+    Backup(backup::BackupArgs),
     /// Put parts of a backup back into ZooKeeper
-    Restore(restore::Args),
+    Restore(restore::RestoreArgs),
     /// Build the Java agent that new brokers need beside Kafka 2.8 to 3.4, if `migrate` does not restart them
-    Agent(agent::Args),
+    Agent(agent::AgentArgs),
     /// Add controllers to a running quorum, or remove them
-    Voter(voter::Args),
+    Voter(voter::VoterArgs),
     /// Print every batch and record of a metadata log as JSON
-    DumpLog(dump_log::Args),
+    DumpLog(dump_log::DumpLogArgs),
     /// Connect a verb on another machine with the controller on this one
-    Connect(connect::Args),
+    Connect(connect::ConnectArgs),
     /// Accept connections for five minutes, so that `check` can try the firewalls
-    Listen(listen::Args),
+    Listen(listen::ListenArgs),
     /// Print completions for a shell
     Completions(manual::CompletionsArgs),
     /// Print the manual page
     Manual,
 }
 
-impl Step {
-    fn run(self, interceptor: Option<Arc<dyn Interceptor>>, shell: &Shell) -> VerbResult {
+impl StepVerb {
+    fn run(self, interceptor: Option<Arc<dyn PortInterceptor>>, shell: &Shell) -> VerbResult {
         match self {
             Self::StartControllers => on_tokio(migrate::run_stage(SingleStage::Controllers, shell)),
             Self::Controller(args) => on_tokio(self::controller::run(args, interceptor, shell)),
@@ -137,7 +137,7 @@ impl Step {
     }
 }
 
-impl Tool {
+impl ToolVerb {
     fn run(self, shell: &Shell) -> VerbResult {
         match self {
             Self::Rehearse(args) => on_tokio(rehearse::run(*args, shell)),
@@ -154,13 +154,13 @@ impl Tool {
     }
 }
 
-impl Verb {
+impl ProgramVerb {
     /// Runs the verb. `interceptor` stands between the controllers that it starts and their ports.
     ///
     /// # Errors
     /// The verb's own errors.
-    pub fn run_with(mut self, interceptor: Option<Arc<dyn Interceptor>>, shell: &Shell) -> VerbResult {
-        on_tokio(async { self.take_defaults().await.map(|()| Outcome::done()) })?;
+    pub fn run_with(mut self, interceptor: Option<Arc<dyn PortInterceptor>>, shell: &Shell) -> VerbResult {
+        on_tokio(async { self.take_defaults().await.map(|()| VerbOutcome::done()) })?;
         match self {
             Self::Init(args) => on_tokio(init::run(args, shell)),
             Self::Check(args) => on_tokio(check::run(*args, shell)),
@@ -175,7 +175,7 @@ impl Verb {
     }
 }
 
-impl Verbs for Verb {
+impl VerbSet for ProgramVerb {
     const ABOUT: &str = "Moves Apache Kafka clusters from ZooKeeper to KRaft while they run";
 
     fn with_help(command: clap::Command) -> clap::Command {

@@ -4,21 +4,21 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use controller::audit::operator;
-use controller::control::Request;
+use controller::control::ControlRequest;
 use controller::failure::Failure;
-use controller::roll::{BeforeRestart, RollQuestion, RollReport, Standing, another_restart};
+use controller::roll::{RestartBaseline, RollQuestion, RollReport, RollStage, another_restart};
 use kafka_config::BrokerConfig;
 use metadata_core::id::NodeId;
 
-use super::output::Output;
-use crate::cli::{Outcome, Shell, VerbResult, fields_of};
+use super::output::OutputTarget;
+use crate::cli::{Shell, VerbOutcome, VerbResult, fields_of};
 use crate::fleet::ControllersArgs;
-use crate::restart::back::{NOT_REGISTERED, no_such_broker};
-use crate::restart::disks::Disks;
-use crate::restart::prepare::{Checks, describe_need_of_agent, prepare};
+use crate::restart::disks::BrokerDisks;
+use crate::restart::prepare::{ConfigChecks, describe_need_of_agent, prepare};
+use crate::restart::readiness::{NOT_REGISTERED, no_such_broker};
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct NextArgs {
     #[command(flatten)]
     pub(super) controllers: ControllersArgs,
     /// A broker's current configuration file: check this broker, and write its configuration for KRaft mode
@@ -45,8 +45,8 @@ pub struct Args {
     despite_loss: bool,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let leader = args.controllers.leader().await?;
+pub(crate) async fn run(args: NextArgs, shell: &Shell) -> VerbResult {
+    let leader = args.controllers.find_leader().await?;
     let asked_for = args.broker_config.as_deref().map(read).transpose()?;
     let min_in_sync = asked_for.as_ref().and_then(|(_, config)| config.min_in_sync());
     let question = RollQuestion {
@@ -57,42 +57,48 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         despite_loss: args.despite_loss,
         ..RollQuestion::default()
     };
-    let roll: RollReport = leader.ask(&Request::Roll(question.clone())).await?;
+    let roll: RollReport = leader.ask(&ControlRequest::Roll(question.clone())).await?;
     let choice = choose(&roll, asked_for.as_ref().map(|(id, _)| *id))?;
-    if matches!(choice, Choice::Restart(_)) {
-        no_other_restarts(&roll, &operator())?;
+    if matches!(choice, NextChoice::Restart(_)) {
+        check_no_other_restarts(&roll, &operator())?;
     }
     let (broker, words) = match choice {
-        Choice::Restart(id) => (Some(id), format!("broker {id} can be restarted into KRaft mode now")),
-        Choice::Start(id) => (Some(id), format!("broker {id} is down, and can be started in KRaft mode now")),
-        Choice::InKraftMode(id) => (None, format!("broker {id} is already in KRaft mode: nothing was written")),
-        Choice::AllInKraftMode => (
+        NextChoice::Restart(id) => (Some(id), format!("broker {id} can be restarted into KRaft mode now")),
+        NextChoice::Start(id) => (Some(id), format!("broker {id} is down, and can be started in KRaft mode now")),
+        NextChoice::InKraftMode(id) => (None, format!("broker {id} is already in KRaft mode: nothing was written")),
+        NextChoice::AllInKraftMode => (
             None,
             "every broker is in KRaft mode: run `step verify`, then `step finalize`, to end the migration".to_owned(),
         ),
     };
-    let outcome = Outcome::done().fields(fields_of(&roll)).field("broker", broker.map(|id| id.0));
-    let Some(id) = broker else { return Ok(outcome.say(words)) };
-    let before: BeforeRestart = leader.ask(&Request::BeforeRestart { broker: id.0 }).await?;
+    let outcome = VerbOutcome::done().fields(fields_of(&roll)).field("broker", broker.map(|id| id.0));
+    let Some(id) = broker else { return Ok(outcome.add_line(words)) };
+    let before: RestartBaseline = leader.ask(&ControlRequest::BeforeRestart { broker: id.0 }).await?;
     let (Some((_, old)), Some(write)) = (&asked_for, &args.write) else {
         let unchecked = "if it has several log directories, run this with --broker-config on its machine first, because Kafka 2.8 may have left a replica without its topic's id";
         let remarks = before.silent.iter().cloned().chain(before.old_release.map(describe_need_of_agent));
         let remarks = remarks.chain((!before.replicas_to_check.is_empty()).then(|| unchecked.to_owned()));
-        return Ok(remarks.fold(outcome, Outcome::say).say(words));
+        return Ok(remarks.fold(outcome, VerbOutcome::add_line).add_line(words));
     };
-    let output = Output::begin(write, shell)?;
-    let checks =
-        Checks { kafka: args.kafka.as_deref(), despite_differences: args.despite_differences, ..Checks::default() };
+    let output = OutputTarget::begin(write, shell)?;
+    let checks = ConfigChecks {
+        kafka: args.kafka.as_deref(),
+        despite_differences: args.despite_differences,
+        ..ConfigChecks::default()
+    };
     let prepared = prepare(id, old, &before, checks).await?;
-    leader.ask::<()>(&Request::AllowRestart { question, by: operator(), valid_for: None }).await?;
-    let outcome =
-        prepared.remarks.into_iter().chain(before.old_release.map(describe_need_of_agent)).fold(outcome, Outcome::say);
+    leader.ask::<()>(&ControlRequest::AllowRestart { question, by: operator(), valid_for: None }).await?;
+    let outcome = prepared
+        .remarks
+        .into_iter()
+        .chain(before.old_release.map(describe_need_of_agent))
+        .fold(outcome, VerbOutcome::add_line);
     let words = format!("{words}; its new configuration is {output}");
-    output.write(&prepared.new.text(), outcome.say(words).field("written", write.display().to_string()), shell)
+    output.write(&prepared.new.text(), outcome.add_line(words).field("written", write.display().to_string()), shell)
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Choice {
+enum NextChoice {
     /// This broker can be restarted into KRaft mode.
     Restart(NodeId),
     /// This broker is down. It can be started in KRaft mode while others are missing, because that takes no replica
@@ -104,7 +110,7 @@ enum Choice {
     AllInKraftMode,
 }
 
-fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<Choice, Failure> {
+fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<NextChoice, Failure> {
     const NONE_NOW: &str = "no broker can be restarted now";
     let blocked = || Failure::blocked(NONE_NOW);
     let not_registered = |ids: &[i32]| {
@@ -114,16 +120,16 @@ fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<Choice, Failur
     roll.check_nothing_lost()?;
     roll.check_none_vanished(&BTreeSet::new(), 1)?;
     match asked_for.map(|id| (id, roll.standing(id.0))) {
-        Some((id, Standing::Unknown)) => return Err(no_such_broker(id.0, roll)),
-        Some((id, Standing::NotRegistered)) => return Err(not_registered(&[id.0])),
-        Some((id, Standing::InKraftMode)) => return Ok(Choice::InKraftMode(id)),
-        Some((id, Standing::Away)) => return roll.check_start(id.0).map(|()| Choice::Start(id)),
-        Some((_, Standing::InZooKeeperMode)) => {}
+        Some((id, RollStage::Unknown)) => return Err(no_such_broker(id.0, roll)),
+        Some((id, RollStage::NotRegistered)) => return Err(not_registered(&[id.0])),
+        Some((id, RollStage::InKraftMode)) => return Ok(NextChoice::InKraftMode(id)),
+        Some((id, RollStage::Away)) => return roll.check_start(id.0).map(|()| NextChoice::Start(id)),
+        Some((_, RollStage::InZooKeeperMode)) => {}
         None if !roll.remaining.is_empty() => {}
         None if !roll.not_registered.is_empty() => return Err(not_registered(&roll.not_registered)),
         // A broker may have died since.
         None if !roll.waiting_for.is_empty() => {}
-        None => return Ok(Choice::AllInKraftMode),
+        None => return Ok(NextChoice::AllInKraftMode),
     }
     roll.check_compared(|_| true)?;
     if !roll.waiting_for.is_empty() {
@@ -144,13 +150,13 @@ fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<Choice, Failur
     }
     let mut meant = roll.remaining.iter().filter(|id| asked_for.is_none_or(|asked_for| asked_for.0 == **id));
     match meant.find(|id| roll.ready.contains(id)) {
-        Some(id) => Ok(Choice::Restart(NodeId(*id))),
+        Some(id) => Ok(NextChoice::Restart(NodeId(*id))),
         None => Err(crate::roll::too_few_replicas(NONE_NOW, roll.unavailable.iter().map(|it| it.reason()))),
     }
 }
 
 /// Refuses while an operator other than `own` may restart a broker, which may go down at any moment.
-fn no_other_restarts(roll: &RollReport, own: &str) -> Result<(), Failure> {
+fn check_no_other_restarts(roll: &RollReport, own: &str) -> Result<(), Failure> {
     let others = roll.permitted.iter().filter(|(_, holder)| *holder != own);
     let reasons: Vec<_> = others.map(|(id, holder)| format!("{holder} restarts broker {id}")).collect();
     if reasons.is_empty() { Ok(()) } else { Err(another_restart(reasons)) }
@@ -161,7 +167,7 @@ fn read(path: &Path) -> Result<(NodeId, BrokerConfig), Failure> {
     let config = BrokerConfig::read(path).map_err(|error| {
         Failure::failed("the broker's configuration can't be read").because(&error).next("check --broker-config")
     })?;
-    let id = config.id().or_else(|| Disks::look(&config.log_dirs()).ok()?.broker);
+    let id = config.id().or_else(|| BrokerDisks::inspect(&config.log_dirs()).ok()?.broker);
     let id = id.ok_or_else(|| {
         Failure::failed(format!("it is not known which broker {} belongs to", path.display()))
             .why("it has no broker.id, and its log.dirs are not on this machine")
@@ -172,7 +178,7 @@ fn read(path: &Path) -> Result<(NodeId, BrokerConfig), Failure> {
 
 #[cfg(test)]
 mod tests {
-    use controller::failure::Exit;
+    use controller::failure::ExitStatus;
 
     use super::*;
 
@@ -190,13 +196,13 @@ mod tests {
     #[test]
     fn no_broker_is_named_while_another_operator_restarts_one() {
         let roll = RollReport { permitted: [(2, "one@ops".to_owned())].into(), ..roll(&[1, 2], &[1, 2], &[]) };
-        assert!(no_other_restarts(&roll, "one@ops").is_ok());
-        assert_eq!(no_other_restarts(&roll, "two@ops").unwrap_err().reasons(), ["one@ops restarts broker 2"]);
+        assert!(check_no_other_restarts(&roll, "one@ops").is_ok());
+        assert_eq!(check_no_other_restarts(&roll, "two@ops").unwrap_err().reasons(), ["one@ops restarts broker 2"]);
     }
 
     #[test]
     fn the_first_that_may_go_is_named_or_why_none_may() {
-        use Choice::{AllInKraftMode, InKraftMode, Restart, Start};
+        use NextChoice::{AllInKraftMode, InKraftMode, Restart, Start};
         let (all, none) = (roll(&[1, 2], &[1, 2], &[]), roll(&[], &[], &[]));
         let (alone, busy) = (roll(&[1, 2], &[2], &[]), roll(&[1, 2], &[], &["broker 0 is not back"]));
         let stopped = RollReport { away: vec![1], down: vec![1], ..roll(&[1, 2], &[], &["broker 1 is not back"]) };
@@ -210,19 +216,19 @@ mod tests {
             ("the one that is asked for", &all, Some(2), Ok(Restart(NodeId(2)))),
             ("one in KRaft mode", &all, Some(0), Ok(InKraftMode(NodeId(0)))),
             ("all in KRaft mode", &none, None, Ok(AllInKraftMode)),
-            ("all in KRaft mode, and one has died", &dead, None, Err(Exit::Blocked)),
-            ("one that is not there", &all, Some(77), Err(Exit::Failed)),
-            ("one that is not there, after all others", &none, Some(77), Err(Exit::Failed)),
-            ("while another one is away", &busy, None, Err(Exit::Blocked)),
+            ("all in KRaft mode, and one has died", &dead, None, Err(ExitStatus::Blocked)),
+            ("one that is not there", &all, Some(77), Err(ExitStatus::Failed)),
+            ("one that is not there, after all others", &none, Some(77), Err(ExitStatus::Failed)),
+            ("while another one is away", &busy, None, Err(ExitStatus::Blocked)),
             ("one that was stopped too early", &stopped, Some(1), Ok(Start(NodeId(1)))),
-            ("one that has only lost its znode", &cut_off, Some(1), Err(Exit::Blocked)),
-            ("one whose topic ids were never compared", &left_out, Some(1), Err(Exit::Blocked)),
-            ("after a restart that has lost messages", &emptied, Some(1), Err(Exit::Blocked)),
-            ("another one meanwhile", &stopped, Some(2), Err(Exit::Blocked)),
-            ("one that only ZooKeeper knows", &odd, Some(5), Err(Exit::Blocked)),
-            ("all but one that only ZooKeeper knows", &odd, None, Err(Exit::Blocked)),
+            ("one that has only lost its znode", &cut_off, Some(1), Err(ExitStatus::Blocked)),
+            ("one whose topic ids were never compared", &left_out, Some(1), Err(ExitStatus::Blocked)),
+            ("after a restart that has lost messages", &emptied, Some(1), Err(ExitStatus::Blocked)),
+            ("another one meanwhile", &stopped, Some(2), Err(ExitStatus::Blocked)),
+            ("one that only ZooKeeper knows", &odd, Some(5), Err(ExitStatus::Blocked)),
+            ("all but one that only ZooKeeper knows", &odd, None, Err(ExitStatus::Blocked)),
             ("not the one with the only replica", &alone, None, Ok(Restart(NodeId(2)))),
-            ("and not that one if it is asked for", &alone, Some(1), Err(Exit::Blocked)),
+            ("and not that one if it is asked for", &alone, Some(1), Err(ExitStatus::Blocked)),
         ];
         for (what, roll, asked_for, expected) in rows {
             let chosen = choose(roll, asked_for.map(NodeId));

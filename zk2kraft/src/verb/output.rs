@@ -7,26 +7,26 @@ use std::path::Path;
 use controller::failure::Failure;
 use kafka_config::private_file::PrivateFile;
 
-use crate::cli::{Outcome, Shell, VerbResult};
+use crate::cli::{Shell, VerbOutcome, VerbResult};
 
 /// Stands for standard output in place of a file.
 const STDOUT: &str = "-";
 
 /// A place to write to. It is opened before the work, so that a typo in its path does not cost the operator minutes of
 /// work.
-pub(super) struct Output<'a> {
+pub(super) struct OutputTarget<'a> {
     named: &'a Path,
     /// None for standard output.
     file: Option<PrivateFile>,
 }
 
-impl<'a> Output<'a> {
+impl<'a> OutputTarget<'a> {
     /// Opens `to`. An existing file is replaced only by [`Self::write`].
     ///
     /// # Errors
     /// Nothing can be written there; or it is standard output, where `--json` prints its object.
     pub(super) fn begin(to: &'a Path, shell: &Shell) -> Result<Self, Failure> {
-        Self::at(to, shell, PrivateFile::begin)
+        Self::open(to, shell, PrivateFile::begin)
     }
 
     /// The same, for a file that must not exist yet.
@@ -34,10 +34,10 @@ impl<'a> Output<'a> {
     /// # Errors
     /// As [`Self::begin`], or the file exists.
     pub(super) fn begin_new(to: &'a Path, shell: &Shell) -> Result<Self, Failure> {
-        Self::at(to, shell, PrivateFile::begin_new)
+        Self::open(to, shell, PrivateFile::begin_new)
     }
 
-    fn at(to: &'a Path, shell: &Shell, begin: fn(&Path) -> io::Result<PrivateFile>) -> Result<Self, Failure> {
+    fn open(to: &'a Path, shell: &Shell, begin: fn(&Path) -> io::Result<PrivateFile>) -> Result<Self, Failure> {
         if to != Path::new(STDOUT) {
             let file = begin(to).map_err(|error| {
                 let is_odd = error.kind() == io::ErrorKind::InvalidInput;
@@ -57,14 +57,14 @@ impl<'a> Output<'a> {
     ///
     /// # Errors
     /// It can't be written.
-    pub(super) fn write(self, text: &str, outcome: Outcome, shell: &Shell) -> VerbResult {
+    pub(super) fn write(self, text: &str, outcome: VerbOutcome, shell: &Shell) -> VerbResult {
         let Some(file) = self.file else {
             let mut stdout = io::stdout().lock();
             let written = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
             drop(stdout);
             written.map_err(Failure::unwritten(Path::new("standard output")))?;
             outcome.text().iter().for_each(|line| shell.note(line));
-            return Ok(Outcome::done());
+            return Ok(VerbOutcome::done());
         };
         file.finish(text.as_bytes()).map_err(Failure::unwritten(self.named))?;
         Ok(outcome)
@@ -72,7 +72,7 @@ impl<'a> Output<'a> {
 }
 
 /// The place, as the end of a sentence: "in FILE" or "on standard output".
-impl fmt::Display for Output<'_> {
+impl fmt::Display for OutputTarget<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.file {
             Some(_) => write!(f, "in {}", self.named.display()),
@@ -83,7 +83,7 @@ impl fmt::Display for Output<'_> {
 
 #[cfg(test)]
 mod on_files {
-    use controller::failure::Exit;
+    use controller::failure::ExitStatus;
 
     use super::*;
     use crate::wording::FailureText as _;
@@ -95,18 +95,18 @@ mod on_files {
         std::fs::write(&there, "x").unwrap();
         let shell = |json| Shell::new("test", json);
         assert_eq!(
-            Output::begin(Path::new(STDOUT), &shell(true)).err().map(|failure| failure.exit()),
-            Some(Exit::Usage)
+            OutputTarget::begin(Path::new(STDOUT), &shell(true)).err().map(|failure| failure.exit()),
+            Some(ExitStatus::Usage)
         );
-        assert_eq!(Output::begin(Path::new(STDOUT), &shell(false)).unwrap().to_string(), "on standard output");
+        assert_eq!(OutputTarget::begin(Path::new(STDOUT), &shell(false)).unwrap().to_string(), "on standard output");
         let no_folder = folder.path().join("no/folder");
-        let missing = Output::begin(&no_folder, &shell(true)).err().unwrap();
+        let missing = OutputTarget::begin(&no_folder, &shell(true)).err().unwrap();
         assert!(missing.lines().join("\n").contains("next: create its folder"), "{missing}");
-        let taken = Output::begin_new(&there, &shell(true)).err().unwrap();
+        let taken = OutputTarget::begin_new(&there, &shell(true)).err().unwrap();
         assert!(taken.lines().join("\n").contains("next: choose a new file"), "{taken}");
-        let device = Output::begin(Path::new("/dev/null"), &shell(true)).err().unwrap();
+        let device = OutputTarget::begin(Path::new("/dev/null"), &shell(true)).err().unwrap();
         assert!(device.lines().join("\n").contains("next: `-` stands for standard output"), "{device}");
-        drop(Output::begin(&there, &shell(true)).unwrap());
+        drop(OutputTarget::begin(&there, &shell(true)).unwrap());
         assert_eq!(std::fs::read_to_string(&there).unwrap(), "x", "nothing was written");
     }
 }

@@ -8,13 +8,13 @@ use kafka_config::private_file::PrivateFile;
 use metadata_core::metadata_version::MetadataVersion;
 
 use crate::backup;
-use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeperArgs, fields_of};
+use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, fields_of};
 use crate::preflight::{WayArgs, gather_without_metadata, mention_unasked_brokers};
-use crate::rehearse::{Stage, rehearse};
+use crate::rehearse::{RehearsalContext, rehearse};
 use crate::wording::counted;
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct RehearseArgs {
     #[command(flatten)]
     pub(super) zookeeper: ZooKeeperArgs,
 
@@ -34,23 +34,24 @@ pub struct Args {
     way: WayArgs,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let interrupt = Interrupt::listen()?;
-    interrupt.unless_requested(until_its_end(args, shell)).await
+pub(crate) async fn run(args: RehearseArgs, shell: &Shell) -> VerbResult {
+    let interrupt = InterruptSignal::listen()?;
+    interrupt.run_unless_requested(run_to_end(args, shell)).await
 }
 
-async fn until_its_end(args: Args, shell: &Shell) -> VerbResult {
+async fn run_to_end(args: RehearseArgs, shell: &Shell) -> VerbResult {
     let dump = match &args.dump {
         Some(file) => Some((file, PrivateFile::begin_new(file).map_err(Failure::unwritten(file))?)),
         None => None,
     };
-    let zookeeper = backup::live_or_kept(&args.zookeeper, args.from.as_deref(), shell)?;
+    let zookeeper = backup::open_live_or_backup(&args.zookeeper, args.from.as_deref(), shell)?;
     // A file has no brokers to ask.
     let mut unasked = None;
     if args.from.is_none() {
-        let (controllers, security) = (args.way.controllers(&args.zookeeper)?, args.way.security(&args.zookeeper)?);
+        let (controllers, security) =
+            (args.way.read_controller_facts(&args.zookeeper)?, args.way.read_security(&args.zookeeper)?);
         let facts = gather_without_metadata(&zookeeper, &controllers, &security).await?.facts;
-        let mut found = [checks::Stage::FirstStart, checks::Stage::Start, checks::Stage::Takeover]
+        let mut found = [checks::CheckStage::FirstStart, checks::CheckStage::Start, checks::CheckStage::Takeover]
             .map(|stage| check(stage, &facts))
             .concat();
         found.retain(|finding| finding.severity == Severity::Blocker);
@@ -58,28 +59,36 @@ async fn until_its_end(args: Args, shell: &Shell) -> VerbResult {
         unasked = mention_unasked_brokers(&facts.brokers);
     }
     // The rehearsal ignores access lists, so they are read only for a dump.
-    let backup = if dump.is_some() { backup::read(&zookeeper).await? } else { backup::look(&zookeeper).await? };
+    let backup = if dump.is_some() {
+        backup::read(&zookeeper).await?
+    } else {
+        backup::read_without_access_lists(&zookeeper).await?
+    };
     if let Some((file, begun)) = dump {
         let text = backup.clone().without_secrets().to_text();
         begun.finish(text.as_bytes()).map_err(Failure::unwritten(file))?;
         shell.note(format_args!("saved to {}, without secrets", file.display()));
     }
-    let folder = backup::scratch()?;
+    let folder = backup::create_scratch_folder()?;
     shell
         .note(format_args!("copied {} znodes into memory; everything from here on happens there", backup.znodes.len()));
-    let stage =
-        Stage { settings: zookeeper.settings, metadata_version: args.metadata_version, folder: folder.path(), shell };
+    let stage = RehearsalContext {
+        settings: zookeeper.settings,
+        metadata_version: args.metadata_version,
+        folder: folder.path(),
+        shell,
+    };
     let report = rehearse(&backup, stage).await?;
     let fields = fields_of(&report);
     if report.divergent > 0 {
-        report.lines().iter().for_each(|line| shell.say(line));
+        report.lines().iter().for_each(|line| shell.print_line(line));
         let failure = Failure::divergent(format!("{} znodes differ from what they should be", report.divergent))
             .next("this is a bug: report it, with this output and a file written by --dump");
         return Err(failure.fields(fields));
     }
     let memory = report.peak_resident_bytes.map(|peak| format!(", {} MiB of memory", peak >> 20)).unwrap_or_default();
     let seconds: f64 = report.acts.iter().map(|act| act.seconds).sum();
-    let outcome = report.lines().into_iter().fold(Outcome::done(), Outcome::say).say(format!(
+    let outcome = report.lines().into_iter().fold(VerbOutcome::done(), VerbOutcome::add_line).add_line(format!(
         "{}cluster {} can be migrated: {}, {}, {}; {seconds:.1} s{memory}; nothing would be lost{}",
         if unasked.is_some() { "the metadata of " } else { "" },
         report.cluster_id,

@@ -5,24 +5,24 @@ use std::path::PathBuf;
 use checks::grouped;
 use chrono::Utc;
 use controller::audit;
-use controller::failure::{Failure, blocking};
+use controller::failure::{Failure, run_blocking};
 use metadata_core::image::MetadataImage;
 
 use super::directory;
-use super::output::Output;
+use super::output::OutputTarget;
 use crate::backup;
-use crate::cli::{Interrupt, Outcome, Shell, VerbResult};
+use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use crate::companion::KafkaDir;
-use crate::fleet::{leader_dir, members_in};
-use crate::migrate::Migration;
-use crate::plan::{Choices, Known, Runbook};
-use crate::preflight::{CheckArgs, Examination, by_severity, rest};
-use crate::rehearse::{Stage as RehearsalStage, rehearse};
-use crate::report::{MigrationAccount, Report, Stage, page};
-use crate::setup::Setup;
+use crate::fleet::{find_leader_dir, members_in};
+use crate::migrate::ClusterMigration;
+use crate::plan::{OperatorChoices, Runbook, RunbookFacts};
+use crate::preflight::{CheckArgs, CheckResults, by_severity, rest};
+use crate::rehearse::{RehearsalContext as RehearsalStage, rehearse};
+use crate::report::{MigrationAccount, MigrationReport, ReportedStage, page};
+use crate::setup::MigrationSetup;
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct ReportArgs {
     #[command(flatten)]
     pub(super) examined: CheckArgs,
 
@@ -56,55 +56,55 @@ pub(super) struct NightArgs {
     at_once: usize,
 }
 
-pub(crate) async fn run(mut args: Args, shell: &Shell) -> VerbResult {
-    let interrupt = Interrupt::listen()?;
+pub(crate) async fn run(mut args: ReportArgs, shell: &Shell) -> VerbResult {
+    let interrupt = InterruptSignal::listen()?;
     let CheckArgs { zookeeper, from, .. } = &args.examined;
     let is_unnamed = !zookeeper.is_named() && from.is_none() && args.data_dir.is_none();
     let making = async {
-        if is_unnamed && let Some(setup) = Setup::find()? {
-            let migration = Migration::new(&setup, false, &interrupt, shell)?;
+        if is_unnamed && let Some(setup) = MigrationSetup::find()? {
+            let migration = ClusterMigration::new(&setup, false, &interrupt, shell)?;
             let survey = migration.survey().await;
             if survey.is_in_charge() || survey.is_any_given() {
-                let output = Output::begin(&args.to, shell)?;
+                let output = OutputTarget::begin(&args.to, shell)?;
                 let page =
                     migration.make_report(&survey, args.night.name.as_ref().unwrap_or(&setup.file.cluster)).await?;
-                let outcome = Outcome::done().say(format!("the report is {output}"));
+                let outcome = VerbOutcome::done().add_line(format!("the report is {output}"));
                 return output.write(&page, outcome, shell);
             }
             args.examined.zookeeper = setup.zookeeper_args().await?;
         }
         make(args, shell).await
     };
-    interrupt.unless_requested(making).await
+    interrupt.run_unless_requested(making).await
 }
 
-fn begin_report(checks: &CheckArgs, night: &NightArgs) -> Report {
-    Report {
+fn begin_report(checks: &CheckArgs, night: &NightArgs) -> MigrationReport {
+    MigrationReport {
         made: Utc::now().format("%Y-%m-%d %H:%M UTC").to_string(),
         version: env!("CARGO_PKG_VERSION"),
         name: night.name.clone(),
         migration_mode: checks.migration_mode(),
-        ..Report::default()
+        ..MigrationReport::default()
     }
 }
 
-async fn make(args: Args, shell: &Shell) -> VerbResult {
-    let output = Output::begin(&args.to, shell)?;
+async fn make(args: ReportArgs, shell: &Shell) -> VerbResult {
+    let output = OutputTarget::begin(&args.to, shell)?;
     let mut report = begin_report(&args.examined, &args.night);
     let log = match &args.data_dir {
-        Some(data_dir) => Some(read(leader_dir(data_dir).await?).await?),
+        Some(data_dir) => Some(read(find_leader_dir(data_dir).await?).await?),
         None => None,
     };
     match log {
-        Some(Read { account, image, cluster_id }) if account.stage != Stage::Prepared => {
-            if matches!(account.stage, Stage::UnderWay | Stage::Finished) {
-                report.findings = rest(&image, &cluster_id, &args.examined.configs()?);
+        Some(DirectoryContent { account, image, cluster_id }) if account.stage != ReportedStage::Prepared => {
+            if matches!(account.stage, ReportedStage::UnderWay | ReportedStage::Finished) {
+                report.findings = rest(&image, &cluster_id, &args.examined.read_broker_configs()?);
             }
-            report.zookeeper = args.examined.zookeeper(shell)?.map(|zookeeper| zookeeper.connector.describe());
+            report.zookeeper = args.examined.open_zookeeper(shell)?.map(|zookeeper| zookeeper.connector.describe());
             report.cluster_id = cluster_id;
             let files = audit_logs(&args);
             report.audit_logs = files.iter().map(|file| file.display().to_string()).collect();
-            report.audit = blocking("the audit logs were not read", move || audit::read(&files)).await?;
+            report.audit = run_blocking("the audit logs were not read", move || audit::read(&files)).await?;
             report.migration = Some(account);
         }
         prepared => {
@@ -114,12 +114,13 @@ async fn make(args: Args, shell: &Shell) -> VerbResult {
         }
     }
     let fields = crate::cli::fields_of(&report);
-    let outcome = Outcome::done().say(format!("{}; the report is {output}", by_severity(&grouped(&report.findings))));
+    let outcome =
+        VerbOutcome::done().add_line(format!("{}; the report is {output}", by_severity(&grouped(&report.findings))));
     output.write(&page(&report), outcome.fields(fields), shell)
 }
 
 /// The audit logs of the controllers on this machine, and those that were copied here.
-fn audit_logs(args: &Args) -> Vec<PathBuf> {
+fn audit_logs(args: &ReportArgs) -> Vec<PathBuf> {
     let members = args.data_dir.iter().flat_map(|folder| members_in(folder)).map(|member| member.data_dir);
     let here = members.chain(args.data_dir.clone()).map(|dir| audit::file_in(&dir)).filter(|file| file.exists());
     here.chain(args.audit_log.iter().cloned()).collect()
@@ -129,21 +130,21 @@ fn audit_logs(args: &Args) -> Vec<PathBuf> {
 pub(super) async fn foresee(
     checks: &CheckArgs,
     night: &NightArgs,
-    examined: &Examination,
+    examined: &CheckResults,
     rehearses: bool,
     shell: &Shell,
-) -> Result<Report, Failure> {
-    let Examination { zookeeper, cluster, findings } = examined;
-    let choices = Choices {
+) -> Result<MigrationReport, Failure> {
+    let CheckResults { zookeeper, cluster, findings } = examined;
+    let choices = OperatorChoices {
         file: checks.zookeeper.setup.as_ref().map(|it| it.file.clone()),
         migration_mode: checks.migration_mode(),
         at_once: night.at_once,
         restart_minutes: night.restart_minutes.into(),
     };
-    let mut report = Report {
+    let mut report = MigrationReport {
         cluster_id: cluster.summary.cluster_id.clone(),
         zookeeper: Some(zookeeper.connector.describe()),
-        plan: Some(Runbook::of(&Known::of(&cluster.facts, choices))),
+        plan: Some(Runbook::of(&RunbookFacts::of(&cluster.facts, choices))),
         findings: findings.clone(),
         ..begin_report(checks, night)
     };
@@ -151,7 +152,7 @@ pub(super) async fn foresee(
     if !rehearses || cluster.facts.image.is_none() {
         return Ok(report);
     }
-    let (kept, folder) = (backup::look(zookeeper).await?, backup::scratch()?);
+    let (kept, folder) = (backup::read_without_access_lists(zookeeper).await?, backup::create_scratch_folder()?);
     let metadata_version = cluster.facts.controllers.metadata_version;
     match rehearse(
         &kept,
@@ -167,24 +168,24 @@ pub(super) async fn foresee(
 }
 
 /// What a controller's directory has.
-struct Read {
+struct DirectoryContent {
     account: MigrationAccount,
     image: MetadataImage,
     cluster_id: String,
 }
 
-async fn read(data_dir: PathBuf) -> Result<Read, Failure> {
+async fn read(data_dir: PathBuf) -> Result<DirectoryContent, Failure> {
     let reading = move || {
-        let kafkas = KafkaDir::at(&data_dir)?;
+        let kafkas = KafkaDir::open(&data_dir)?;
         let is_kafkas = kafkas.is_some();
         let cluster_id = match kafkas {
             Some(dir) => dir.cluster_id,
             None => directory::open(&data_dir)?.cluster_id,
         };
         let (account, image) = MigrationAccount::read(&data_dir, is_kafkas)?;
-        Ok(Read { account, image, cluster_id })
+        Ok(DirectoryContent { account, image, cluster_id })
     };
-    blocking("the log was not read", reading).await
+    run_blocking("the log was not read", reading).await
 }
 
 #[cfg(test)]
@@ -195,12 +196,12 @@ mod on_files {
 
     use super::*;
     use crate::cli::ZooKeeperArgs;
-    use crate::report::What;
+    use crate::report::TimelineEventKind;
 
     #[tokio::test]
     async fn what_was_done_is_told_by_the_log() {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../store-zk/testdata/captured/kafka-3.9.2.jsonl");
-        let zookeeper = backup::in_memory(&file, &ZooKeeperArgs::default()).unwrap();
+        let zookeeper = backup::load_in_memory(&file, &ZooKeeperArgs::default()).unwrap();
         let kept = backup::read(&zookeeper).await.unwrap();
         let folder = tempfile::tempdir().unwrap();
         let metadata_version = MetadataVersion::LATEST_PRODUCTION;
@@ -209,8 +210,8 @@ mod on_files {
             RehearsalStage { settings: zookeeper.settings, metadata_version, folder: folder.path(), shell: &shell };
         let rehearsal = rehearse(&kept, stage).await.unwrap();
 
-        let Read { account: told, cluster_id, .. } = read(folder.path().join("second")).await.unwrap();
-        assert_eq!((told.stage, told.is_compared, cluster_id), (Stage::Finished, true, rehearsal.cluster_id));
+        let DirectoryContent { account: told, cluster_id, .. } = read(folder.path().join("second")).await.unwrap();
+        assert_eq!((told.stage, told.is_compared, cluster_id), (ReportedStage::Finished, true, rehearsal.cluster_id));
         assert_eq!(told.migration_state, "POST_MIGRATION");
         let events: Vec<_> = told.events.iter().map(|event| event.what.to_string()).collect();
         assert!(
@@ -221,7 +222,7 @@ mod on_files {
         let back = read(folder.path().join("first")).await.unwrap().account;
         assert_eq!(
             (back.stage, back.events.last().map(|event| event.what)),
-            (Stage::RolledBack, Some(What::RolledBack))
+            (ReportedStage::RolledBack, Some(TimelineEventKind::RolledBack))
         );
         // What was made after the finalization shows, and what was not touched does not.
         let family = |name| told.families.iter().find(|it| it.family == name).unwrap();

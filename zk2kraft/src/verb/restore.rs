@@ -3,16 +3,16 @@
 use std::path::PathBuf;
 
 use controller::failure::Failure;
-use store_zk::backup::{Backup, Left, LeftBecause, Restoration};
+use store_zk::backup::{RestorePlan, SkipReason, SkippedZnode, ZkBackup};
 use store_zk::client::ZkOp;
 use store_zk::znode::controller::ControllerZnode;
-use store_zk::znode::path::{self, Place};
+use store_zk::znode::path::{self, ZnodeKind};
 
 use crate::backup;
-use crate::cli::{Outcome, Shell, VerbResult, ZooKeeperArgs};
+use crate::cli::{Shell, VerbOutcome, VerbResult, ZooKeeperArgs};
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct RestoreArgs {
     #[command(flatten)]
     pub(super) zookeeper: ZooKeeperArgs,
 
@@ -34,10 +34,10 @@ pub struct Args {
     despite_brokers: bool,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+pub(crate) async fn run(args: RestoreArgs, shell: &Shell) -> VerbResult {
     let kept = backup::open(&args.from)?;
     let zookeeper = args.zookeeper.open(shell)?;
-    let present = backup::look(&zookeeper).await?;
+    let present = backup::read_without_access_lists(&zookeeper).await?;
     let blocked = blockers(&kept, &present, args.despite_brokers);
     if !blocked.is_empty() {
         let failure = Failure::blocked("nothing was put back");
@@ -65,26 +65,26 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
 }
 
 /// Describes a plan: what was written or, in a dry run, what would be.
-fn conclude(plan: &Restoration, dry_run: bool) -> Outcome {
-    let Restoration { ops, warnings, left } = plan;
+fn conclude(plan: &RestorePlan, dry_run: bool) -> VerbOutcome {
+    let RestorePlan { ops, warnings, left } = plan;
     let written: Vec<_> = ops.iter().map(described).collect();
-    let outcome = written.iter().fold(Outcome::done(), |outcome, line| outcome.say(format!("  {line}")));
-    let outcome = left.iter().fold(outcome, |outcome, Left { path, why }| {
-        outcome.say(format!("  left as it is: {path}, {}", left_because(*why)))
+    let outcome = written.iter().fold(VerbOutcome::done(), |outcome, line| outcome.add_line(format!("  {line}")));
+    let outcome = left.iter().fold(outcome, |outcome, SkippedZnode { path, why }| {
+        outcome.add_line(format!("  left as it is: {path}, {}", left_because(*why)))
     });
     // At the end, where they are seen after hundreds of lines.
-    let mut outcome = warnings.iter().fold(outcome, |outcome, warning| outcome.say(format!("warning: {warning}")));
-    let there = left.iter().filter(|left| left.why == LeftBecause::ItIsThere);
+    let mut outcome = warnings.iter().fold(outcome, |outcome, warning| outcome.add_line(format!("warning: {warning}")));
+    let there = left.iter().filter(|left| left.why == SkipReason::ItIsThere);
     let replaceable: Vec<_> = there.map(|left| left.path.clone()).collect();
     if let Some(first) = replaceable.first() {
-        outcome = outcome.say(format!(
+        outcome = outcome.add_line(format!(
             "{} existing znodes that differ from the backup stay as they are: to replace one, give its exact path, for example {first}",
             replaceable.len()
         ));
     }
     let done = if dry_run { "would be written; nothing was" } else { "were written" };
     outcome
-        .say(format!("{} znodes {done}", written.len()))
+        .add_line(format!("{} znodes {done}", written.len()))
         .field("dry_run", dry_run)
         .field("written", written)
         .field("warnings", warnings)
@@ -92,12 +92,12 @@ fn conclude(plan: &Restoration, dry_run: bool) -> Outcome {
         .field("replaced_if_named", replaceable)
 }
 
-fn left_because(why: LeftBecause) -> &'static str {
+fn left_because(why: SkipReason) -> &'static str {
     match why {
-        LeftBecause::ItIsThere => "because it exists",
-        LeftBecause::ItMustNotGoBack => "because it exists, and must not go back to an older value",
-        LeftBecause::ItIsOver => "which was only valid at that time",
-        LeftBecause::TheTopicIsAnother => "because the topic was created again, or has other partitions or brokers now",
+        SkipReason::ItIsThere => "because it exists",
+        SkipReason::ItMustNotGoBack => "because it exists, and must not go back to an older value",
+        SkipReason::ItIsOver => "which was only valid at that time",
+        SkipReason::TheTopicIsAnother => "because the topic was created again, or has other partitions or brokers now",
     }
 }
 
@@ -107,13 +107,13 @@ fn described(op: &ZkOp) -> String {
 }
 
 /// The reasons against writing, each with what to do about it.
-fn blockers(kept: &Backup, present: &Backup, despite_brokers: bool) -> Vec<(String, &'static str)> {
+fn blockers(kept: &ZkBackup, present: &ZkBackup, despite_brokers: bool) -> Vec<(String, &'static str)> {
     let mut reasons = Vec::new();
     if kept.origin.without_secrets {
         let reason = "the file has no secrets, because `tool rehearse --dump` wrote it: users could not authenticate";
         reasons.push((reason.to_owned(), "name a file written by `tool backup`"));
     }
-    let cluster = |backup: &Backup| backup.znodes.get(path::CLUSTER_ID).map(|znode| znode.data.clone());
+    let cluster = |backup: &ZkBackup| backup.znodes.get(path::CLUSTER_ID).map(|znode| znode.data.clone());
     if let (Some(kept), Some(present)) = (cluster(kept), cluster(present))
         && kept != present
     {
@@ -131,8 +131,8 @@ fn blockers(kept: &Backup, present: &Backup, despite_brokers: bool) -> Vec<(Stri
     let alive: Vec<_> = present
         .znodes
         .iter()
-        .filter_map(|(path, znode)| match Place::of(path) {
-            Place::BrokerId(id) if znode.ephemeral => Some(id),
+        .filter_map(|(path, znode)| match ZnodeKind::of(path) {
+            ZnodeKind::BrokerId(id) if znode.ephemeral => Some(id),
             _ => None,
         })
         .collect();
@@ -151,8 +151,8 @@ mod tests {
 
     #[test]
     fn nothing_is_written_under_a_cluster_that_works_or_is_another() {
-        let kept = Backup::parse(include_str!("../../../store-zk/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
-        let stopped = Backup {
+        let kept = ZkBackup::parse(include_str!("../../../store-zk/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
+        let stopped = ZkBackup {
             znodes: kept
                 .znodes
                 .iter()
@@ -164,7 +164,7 @@ mod tests {
         assert_eq!(blockers(&kept, &stopped, false), []);
         assert_eq!(blockers(&kept, &kept, true), []);
         assert!(blockers(&kept, &kept, false)[0].0.contains("are alive"));
-        let told = |backup: Backup| blockers(&kept, &backup, true).remove(0).0;
+        let told = |backup: ZkBackup| blockers(&kept, &backup, true).remove(0).0;
         let mut governed = kept.clone();
         governed.znodes.get_mut(path::CONTROLLER).unwrap().data =
             r#"{"version":2,"brokerid":3000,"timestamp":"1","kraftControllerEpoch":4}"#.into();
@@ -178,7 +178,7 @@ mod tests {
     #[test]
     fn a_topic_that_has_grown_stays_and_what_it_would_lose_is_said() {
         const TOPIC: &str = "/brokers/topics/__consumer_offsets";
-        let kept = Backup::parse(include_str!("../../../store-zk/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
+        let kept = ZkBackup::parse(include_str!("../../../store-zk/testdata/captured/kafka-3.9.2.jsonl")).unwrap();
         let mut grown = kept.clone();
         let znode = grown.znodes.get_mut(TOPIC).unwrap();
         let text = std::str::from_utf8(&znode.data).unwrap().replace(r#""2":[2]"#, r#""2":[2],"3":[0]"#);

@@ -6,13 +6,13 @@ use std::time::Duration;
 use controller::failure::Failure;
 use controller::roll::RollQuestion;
 
-use crate::cli::{Interrupt, Outcome, Shell, VerbResult, fields_of};
+use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, fields_of};
 use crate::fleet::ControllersArgs;
-use crate::roll::{BrokerAccess, Roll, RollOrder};
+use crate::roll::{BrokerAccess, BrokerRoll, RollOrder};
 use crate::wording::counted;
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct RollArgs {
     #[command(flatten)]
     pub(super) controllers: ControllersArgs,
     /// A command that prints a broker's present configuration file. {broker} stands for the broker's id.
@@ -82,8 +82,8 @@ impl RestartArgs {
     }
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let interrupt = Interrupt::listen()?;
+pub(crate) async fn run(args: RollArgs, shell: &Shell) -> VerbResult {
+    let interrupt = InterruptSignal::listen()?;
     let access = match (args.config.zip(args.restart), &args.controllers.from_file) {
         (Some((config, restart)), _) => BrokerAccess::Commands { config, restart },
         (None, Some(file)) => BrokerAccess::Machines(file),
@@ -92,21 +92,21 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         }
     };
     let order = RollOrder { kafka: args.kafka, ..args.restarts.order() };
-    let mut roll = Roll::new(&args.controllers, access, order, &interrupt, shell);
-    let ready = interrupt.unless_requested(roll.check()).await?;
+    let mut roll = BrokerRoll::new(&args.controllers, access, order, &interrupt, shell);
+    let ready = interrupt.run_unless_requested(roll.check()).await?;
     if args.dry_run {
-        let outcome = Outcome::done().field("ready", ready);
-        return Ok(outcome.say(format!(
+        let outcome = VerbOutcome::done().field("ready", ready);
+        return Ok(outcome.add_line(format!(
             "the configurations of {} are fit for KRaft mode; none was restarted",
             counted(ready, "broker")
         )));
     }
     let rolled = roll.run().await?;
-    let outcome = Outcome::done().fields(fields_of(&rolled));
+    let outcome = VerbOutcome::done().fields(fields_of(&rolled));
     Ok(if rolled.remaining.is_empty() {
-        outcome.say("every broker is in KRaft mode: run `step verify`, then `step finalize`, to end the migration")
+        outcome.add_line("every broker is in KRaft mode: run `step verify`, then `step finalize`, to end the migration")
     } else {
-        outcome.say(format!(
+        outcome.add_line(format!(
             "the brokers that you named are in KRaft mode; {} still to be restarted",
             counted(rolled.remaining.len(), "other broker")
         ))

@@ -5,21 +5,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use controller::audit::{AuditLog, operator};
-use controller::control::{Reporter, Request};
+use controller::control::{ControlRequest, ProgressReporter};
 use controller::failure::Failure;
 use controller::{
-    ControllerOptions, DataDir, Interceptor, RollbackOrder, RollbackReport, look_first, nothing_to_roll_back,
-    rollback_on_disk,
+    ControllerOptions, DataDir, PortInterceptor, RollbackOrder, RollbackReport, check_nothing_to_roll_back, look_first,
+    roll_back_on_disk,
 };
-use metadata_core::give_back::GiveBackStage;
+use metadata_core::rollback::RollbackStage;
 use metadata_core::shell_command;
 
 use super::directory;
-use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeperArgs};
+use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs};
 use crate::companion;
-use crate::fleet::{Asked, ControllersArgs, Place};
-use crate::migrate::{Migration, WayBack};
-use crate::setup::Setup;
+use crate::fleet::{ControllerTarget, ControllersArgs, RequestOutcome};
+use crate::migrate::{ClusterMigration, RollbackRequest};
+use crate::setup::MigrationSetup;
 use crate::wording::describe_rollback;
 
 /// How long to wait for an election by default, in seconds.
@@ -31,7 +31,7 @@ const KAFKAS_ANEW: &str = "never start those controllers again, because they wou
                            directories, and format them again for a new migration; on brokers before Kafka 3.7.1 delete __cluster_metadata-0, too, while they are stopped";
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct RollbackArgs {
     #[command(flatten)]
     pub(super) controllers: ControllersArgs,
 
@@ -62,47 +62,53 @@ pub struct Args {
 }
 
 /// Takes the cluster of `zk2kraft.toml` back, with its brokers.
-async fn go_whole_way(args: &Args, shell: &Shell) -> VerbResult {
-    let Args { dry_run, election_seconds, despite_brokers, despite_partitions, .. } = *args;
-    let (setup, interrupt) = (Setup::require()?, Interrupt::listen()?);
-    let order = WayBack {
+async fn go_whole_way(args: &RollbackArgs, shell: &Shell) -> VerbResult {
+    let RollbackArgs { dry_run, election_seconds, despite_brokers, despite_partitions, .. } = *args;
+    let (setup, interrupt) = (MigrationSetup::require()?, InterruptSignal::listen()?);
+    let order = RollbackRequest {
         dry_run,
         election_seconds,
         despite_brokers,
         despite_partitions,
         within: Duration::from_secs(args.within),
     };
-    let returned =
-        interrupt.unless_requested(Migration::new(&setup, args.yes, &interrupt, shell)?.go_back(&order)).await?;
-    let outcome = Outcome::done().field("dry_run", dry_run).field("rolled_back", !dry_run).field("returned", returned);
-    Ok(outcome.say(match (dry_run, setup.file.brokers.migration_mode) {
+    let returned = interrupt
+        .run_unless_requested(ClusterMigration::new(&setup, args.yes, &interrupt, shell)?.go_back(&order))
+        .await?;
+    let outcome =
+        VerbOutcome::done().field("dry_run", dry_run).field("rolled_back", !dry_run).field("returned", returned);
+    Ok(outcome.add_line(match (dry_run, setup.file.brokers.migration_mode) {
         (true, _) => "this was a dry run: nothing was changed",
         (false, false) => "the cluster runs on ZooKeeper, and zk2kraft is removed from its machines",
         (false, true) => "the cluster runs on ZooKeeper; now restart the brokers without migration settings, as in docs/cli/rollback.md",
     }))
 }
 
-pub(crate) async fn run(args: Args, interceptor: Option<Arc<dyn Interceptor>>, shell: &Shell) -> VerbResult {
+pub(crate) async fn run(
+    args: RollbackArgs,
+    interceptor: Option<Arc<dyn PortInterceptor>>,
+    shell: &Shell,
+) -> VerbResult {
     if args.controllers.from_file.is_some() {
         return go_whole_way(&args, shell).await;
     }
-    let Args { dry_run, election_seconds, despite_brokers, .. } = args;
-    if let Some(dir) = directory::kafkas(&args.controllers)? {
+    let RollbackArgs { dry_run, election_seconds, despite_brokers, .. } = args;
+    if let Some(dir) = directory::open_kafka_directory(&args.controllers)? {
         let zookeeper = args.zookeeper.open(shell)?;
         let order = RollbackOrder { dry_run, election_max: Duration::from_secs(election_seconds), despite_brokers };
-        let (reporter, _reports) = Reporter::new();
-        let report = companion::rollback(&dir, &zookeeper, order, &reporter).await?;
+        let (reporter, _reports) = ProgressReporter::new();
+        let report = companion::roll_back(&dir, &zookeeper, order, &reporter).await?;
         return conclude(&report, KAFKAS_ANEW, &look_again(&args.controllers.data_dir, &args, &report), shell);
     }
-    let leader = args.controllers.leader().await?;
-    let request = Request::Rollback { dry_run, election_seconds, despite_brokers };
+    let leader = args.controllers.find_leader().await?;
+    let request = ControlRequest::Rollback { dry_run, election_seconds, despite_brokers };
     let report = match leader.ask_if_running(&request, |_| {}).await? {
-        Asked::Answer(report) => report,
-        Asked::NotRunning(path) => by_itself(path, &request, &args, interceptor, shell).await?,
+        RequestOutcome::Answer(report) => report,
+        RequestOutcome::NotRunning(path) => roll_back_standalone(path, &request, &args, interceptor, shell).await?,
     };
     let look_again = match &leader {
-        Place::Here(path) => look_again(path, &args, &report),
-        Place::There { host, .. } => {
+        ControllerTarget::Here(path) => look_again(path, &args, &report),
+        ControllerTarget::There { host, .. } => {
             let path = Path::new(report.data_dir.as_deref().unwrap_or("DIR"));
             format!("on {host}, {}", look_again(path, &args, &report))
         }
@@ -112,7 +118,7 @@ pub(crate) async fn run(args: Args, interceptor: Option<Arc<dyn Interceptor>>, s
 
 /// The command that checks the result of a rollback. It names the ZooKeeper, because no controller runs any longer that
 /// knows it.
-fn look_again(path: &Path, args: &Args, report: &RollbackReport) -> String {
+fn look_again(path: &Path, args: &RollbackArgs, report: &RollbackReport) -> String {
     let command = shell_command!("zk2kraft rollback --data-dir {} --zookeeper {}", path, report.zookeeper);
     match &args.zookeeper.zookeeper_config {
         Some(file) => format!("`{}`", shell_command!("{} --zookeeper-config {}", command, file)),
@@ -125,36 +131,38 @@ fn look_again(path: &Path, args: &Args, report: &RollbackReport) -> String {
 }
 
 /// Rolls back without a controller.
-async fn by_itself(
+async fn roll_back_standalone(
     path: &Path,
-    request: &Request,
-    args: &Args,
-    interceptor: Option<Arc<dyn Interceptor>>,
+    request: &ControlRequest,
+    args: &RollbackArgs,
+    interceptor: Option<Arc<dyn PortInterceptor>>,
     shell: &Shell,
 ) -> Result<RollbackReport, Failure> {
-    let zookeeper = directory::zookeeper(&args.zookeeper, path, shell).await?;
+    let zookeeper = directory::require_zookeeper(&args.zookeeper, path, shell).await?;
     let seen = look_first(zookeeper.connector.as_ref()).await?;
     let mut options = ControllerOptions::new(Arc::clone(&zookeeper.connector), zookeeper.settings.clone());
     options.interceptor = interceptor;
     let Some(data_dir) = DataDir::read(path)? else {
-        return nothing_to_roll_back(&options, &seen.cluster_id, path).await;
+        return check_nothing_to_roll_back(&options, &seen.cluster_id, path).await;
     };
-    directory::of_one_cluster(&data_dir, &seen)?;
+    directory::check_same_cluster(&data_dir, &seen)?;
     let election_max = Duration::from_secs(args.election_seconds);
     let order = RollbackOrder { dry_run: args.dry_run, election_max, despite_brokers: args.despite_brokers };
-    AuditLog::of(path).around(Some(operator()), request, rollback_on_disk(options, data_dir, order)).await
+    AuditLog::of(path).record_around(Some(operator()), request, roll_back_on_disk(options, data_dir, order)).await
 }
 
 /// The outcome, or a failure if the cluster is not healthy.
 fn conclude(report: &RollbackReport, anew: &str, look_again: &str, shell: &Shell) -> VerbResult {
     let fields = crate::cli::fields_of(report);
     if report.troubles.is_empty() {
-        let outcome =
-            describe_rollback(report).into_iter().fold(Outcome::done(), Outcome::say).say(verdict(report, anew));
+        let outcome = describe_rollback(report)
+            .into_iter()
+            .fold(VerbOutcome::done(), VerbOutcome::add_line)
+            .add_line(verdict(report, anew));
         return Ok(outcome.fields(fields));
     }
     for line in describe_rollback(report) {
-        shell.say(line);
+        shell.print_line(line);
     }
     let failure = Failure::failed("the controller role was given back, but the cluster is not healthy")
         .whys(report.troubles.clone());
@@ -173,10 +181,10 @@ fn verdict(report: &RollbackReport, fresh: &str) -> String {
         (true, true, _) => "already rolled back: nothing is left to do".to_owned(),
         (true, false, _) => "this is the plan; nothing was written to ZooKeeper".to_owned(),
         (false, true, true) => format!("rolled back; {fresh}"),
-        (false, true, false) if report.stage == GiveBackStage::NothingTaken && report.data_dir.is_none() => {
+        (false, true, false) if report.stage == RollbackStage::NothingTaken && report.data_dir.is_none() => {
             format!("there was nothing to roll back; {fresh}")
         }
-        (false, true, false) if report.stage == GiveBackStage::NothingTaken => {
+        (false, true, false) if report.stage == RollbackStage::NothingTaken => {
             format!("there was nothing to roll back, and the data directory is sealed; {fresh}")
         }
         (false, true, false) => format!("already rolled back; {fresh}"),
@@ -186,7 +194,7 @@ fn verdict(report: &RollbackReport, fresh: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use controller::failure::Exit;
+    use controller::failure::ExitStatus;
 
     use super::*;
     use crate::wording::FailureText as _;
@@ -200,7 +208,7 @@ mod tests {
             troubles: vec!["no broker became the controller within 30.0 s, though 2 are alive".to_owned()],
             ..RollbackReport::default()
         };
-        let args = Args {
+        let args = RollbackArgs {
             controllers: ControllersArgs::here(Path::new("/my dir")),
             zookeeper: ZooKeeperArgs::default(),
             dry_run: false,
@@ -212,7 +220,7 @@ mod tests {
         };
         let again = look_again(&args.controllers.data_dir, &args, &report);
         let failure = conclude(&report, OURS_ANEW, &again, &Shell::new("rollback", true)).unwrap_err();
-        assert_eq!(failure.exit(), Exit::Failed);
+        assert_eq!(failure.exit(), ExitStatus::Failed);
         assert!(failure.lines().join("\n").contains("within 30.0 s"));
         // The controller that knew the ZooKeeper has ended.
         let command = "`zk2kraft rollback --data-dir '/my dir' --zookeeper zk:1/kafka`";

@@ -3,24 +3,24 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use controller::control::Request;
-use controller::failure::{Failure, blocking};
-use controller::hand_over::HandedOver;
-use controller::{BrokerModes, DataDir, LogOnDisk, NOT_RUNNING, StatusReport, is_torn_end, sealed, who_holds};
+use controller::control::ControlRequest;
+use controller::failure::{Failure, run_blocking};
+use controller::hand_over::HandOverRecord;
+use controller::{BrokerModes, DataDir, LogOnDisk, NOT_RUNNING, StatusReport, describe_holder, is_torn_end, sealed};
 use metadata_core::id::TimestampMs;
 use metadata_core::record::ZkMigrationState;
-use migration::State;
+use migration::DriverState;
 
 use super::{directory, watch};
-use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeperArgs, fields_of};
+use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, fields_of};
 use crate::companion::CompanionReport;
-use crate::fleet::{Asked, ControllersArgs, MemberView, Place, look_in, members_in};
-use crate::migrate::Migration;
-use crate::setup::Setup;
+use crate::fleet::{ControllerTarget, ControllersArgs, MemberView, RequestOutcome, look_in, members_in};
+use crate::migrate::ClusterMigration;
+use crate::setup::MigrationSetup;
 use crate::wording::describe_status;
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct StatusArgs {
     #[command(flatten)]
     pub(super) controllers: ControllersArgs,
 
@@ -35,7 +35,7 @@ pub struct Args {
     pub(super) details: bool,
     /// Follow the active controller, and exit with code 0 once it has reached this state
     #[arg(long, value_name = "STATE")]
-    pub(super) until: Option<watch::Until>,
+    pub(super) until: Option<watch::WatchGoal>,
 }
 
 /// The pause between two screens. Each costs two logins on each controller's machine.
@@ -43,17 +43,17 @@ const LOOK_EVERY: Duration = Duration::from_secs(3);
 
 /// The stages of the migration in `zk2kraft.toml`.
 async fn show_stages(follows: bool, shell: &Shell) -> VerbResult {
-    let (setup, interrupt) = (Setup::require()?, Interrupt::listen()?);
-    let migration = Migration::new(&setup, false, &interrupt, shell)?;
+    let (setup, interrupt) = (MigrationSetup::require()?, InterruptSignal::listen()?);
+    let migration = ClusterMigration::new(&setup, false, &interrupt, shell)?;
     let mut last = Vec::new();
     let showing = async {
         loop {
             let survey = migration.survey().await;
             let lines = migration.describe(&survey).await;
-            let outcome = Outcome::done().fields(survey.newest_status().map(fields_of).unwrap_or_default());
+            let outcome = VerbOutcome::done().fields(survey.newest_status().map(fields_of).unwrap_or_default());
             let outcome = outcome.field("stage", survey.stage()).field("can_be_undone", survey.can_be_undone());
             if !follows || survey.stage().is_none() {
-                lines.iter().chain(&migration.describe_canary(&survey).await).for_each(|line| shell.say(line));
+                lines.iter().chain(&migration.describe_canary(&survey).await).for_each(|line| shell.print_line(line));
                 return if survey.count(|_| true) == 0 {
                     survey.require_all_machines().map(|()| outcome)
                 } else {
@@ -61,9 +61,9 @@ async fn show_stages(follows: bool, shell: &Shell) -> VerbResult {
                 };
             }
             if lines != last {
-                shell.say_with_time("");
-                lines.iter().for_each(|line| shell.say(line));
-                shell.object(true, outcome.into_fields().unwrap_or_default());
+                shell.print_with_time("");
+                lines.iter().for_each(|line| shell.print_line(line));
+                shell.print_object(true, outcome.into_fields().unwrap_or_default());
                 last = lines;
             }
             tokio::time::sleep(LOOK_EVERY).await;
@@ -71,64 +71,66 @@ async fn show_stages(follows: bool, shell: &Shell) -> VerbResult {
     };
     tokio::select! {
         shown = showing => shown,
-        () = interrupt.requested() => Ok(Outcome::printed()),
+        () = interrupt.wait_until_requested() => Ok(VerbOutcome::printed()),
     }
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
+pub(crate) async fn run(args: StatusArgs, shell: &Shell) -> VerbResult {
     if args.controllers.from_file.is_some() && !args.details && args.until.is_none() {
         return show_stages(args.follow, shell).await;
     }
     if args.follow || args.until.is_some() {
         return watch::run(args, shell).await;
     }
-    if let Some(dir) = directory::kafkas(&args.controllers)? {
-        let report = CompanionReport::read(&dir, args.zookeeper.named(shell)?.as_ref()).await?;
-        let outcome = report.lines().into_iter().fold(Outcome::done(), Outcome::say);
+    if let Some(dir) = directory::open_kafka_directory(&args.controllers)? {
+        let report = CompanionReport::read(&dir, args.zookeeper.resolve(shell)?.as_ref()).await?;
+        let outcome = report.lines().into_iter().fold(VerbOutcome::done(), VerbOutcome::add_line);
         return Ok(outcome.fields(fields_of(&report)));
     }
     if let Some(folder) = args.controllers.local().filter(|folder| !members_in(folder).is_empty()) {
-        return of_all(folder).await;
+        return report_all(folder).await;
     }
-    let status = of_one(&args.controllers.leader().await?).await?;
+    let status = report_one(&args.controllers.find_leader().await?).await?;
     if let Some(torn) = status.torn {
         shell.note(torn);
     }
     let status = status.report;
     let outcome = describe_status(&status, TimestampMs::from(SystemTime::now()).0)
         .into_iter()
-        .fold(Outcome::done(), Outcome::say);
+        .fold(VerbOutcome::done(), VerbOutcome::add_line);
     Ok(outcome.fields(fields_of(&status)))
 }
 
 /// The status of one of zk2kraft's controllers.
-pub(super) struct Told {
+pub(super) struct ControllerStatus {
     pub(super) report: StatusReport,
     /// A note that the end of the log is torn, if it is.
     torn: Option<&'static str>,
 }
 
 /// The status of one of zk2kraft's controllers: from its process or, if none runs, from its directory.
-pub(super) async fn of_one(controller: &Place) -> Result<Told, Failure> {
-    match controller.ask_if_running(&Request::Status, |_| {}).await? {
-        Asked::Answer(report) => Ok(Told { report, torn: None }),
-        Asked::NotRunning(data_dir) => on_disk(data_dir).await,
+pub(super) async fn report_one(controller: &ControllerTarget) -> Result<ControllerStatus, Failure> {
+    match controller.ask_if_running(&ControlRequest::Status, |_| {}).await? {
+        RequestOutcome::Answer(report) => Ok(ControllerStatus { report, torn: None }),
+        RequestOutcome::NotRunning(data_dir) => read_from_disk(data_dir).await,
     }
 }
 
 /// The status of several controllers on this machine: a line for each, and the leader's in full.
-async fn of_all(folder: &Path) -> VerbResult {
+async fn report_all(folder: &Path) -> VerbResult {
     let view = look_in(folder).await;
     let leader = view.leader();
     let others = view.lines_without(leader.map(|(id, _)| id));
-    let mut outcome = others.into_iter().fold(Outcome::done(), Outcome::say);
+    let mut outcome = others.into_iter().fold(VerbOutcome::done(), VerbOutcome::add_line);
     let controllers: Vec<_> = view.members.iter().map(|(id, member)| member_fields(id.0, member)).collect();
     outcome = outcome.field("members", controllers);
     let Some((id, status)) = leader else {
         return Ok(outcome.field("leader", serde_json::Value::Null));
     };
-    outcome = outcome.say("").field("leader", id.0);
-    outcome = describe_status(status, TimestampMs::from(SystemTime::now()).0).into_iter().fold(outcome, Outcome::say);
+    outcome = outcome.add_line("").field("leader", id.0);
+    outcome = describe_status(status, TimestampMs::from(SystemTime::now()).0)
+        .into_iter()
+        .fold(outcome, VerbOutcome::add_line);
     Ok(outcome.fields(fields_of(status)))
 }
 
@@ -138,12 +140,12 @@ fn member_fields(id: i32, member: &MemberView) -> serde_json::Value {
         _ => (None, None),
     };
     serde_json::json!({
-        "id": id, "driver_state": driver_state.map_or(NOT_RUNNING, State::name), "log_end_offset": log_end_offset, "word": member.word(),
+        "id": id, "driver_state": driver_state.map_or(NOT_RUNNING, DriverState::name), "log_end_offset": log_end_offset, "word": member.word(),
     })
 }
 
 /// The status as far as the directory shows it.
-async fn on_disk(data_dir: &Path) -> Result<Told, Failure> {
+async fn read_from_disk(data_dir: &Path) -> Result<ControllerStatus, Failure> {
     let found = read(data_dir.to_owned()).await?;
     let (DataDir { node_id, cluster_id, path, .. }, log) = found;
     let damage = damage_of(&log, &path);
@@ -153,8 +155,8 @@ async fn on_disk(data_dir: &Path) -> Result<Told, Failure> {
     let report = StatusReport {
         driver_state: None,
         migration_state: image.zk_migration_state(),
-        reason: Some(match (who_holds(&path), sealed(&path)) {
-            (_, None) if HandedOver::is_given(&path) => {
+        reason: Some(match (describe_holder(&path), sealed(&path)) {
+            (_, None) if HandOverRecord::is_given(&path) => {
                 "handed over: Apache Kafka's controller continues with this log".to_owned()
             }
             (None, Some(sealed)) => sealed,
@@ -179,7 +181,7 @@ async fn on_disk(data_dir: &Path) -> Result<Told, Failure> {
         ..StatusReport::default()
     };
     match damage {
-        None => Ok(Told { report, torn }),
+        None => Ok(ControllerStatus { report, torn }),
         Some(failure) => {
             let fields = fields_of(&report);
             Err(failure.fields(fields))
@@ -198,5 +200,5 @@ pub(super) fn damage_of(log: &LogOnDisk, data_dir: &Path) -> Option<Failure> {
 
 async fn read(data_dir: PathBuf) -> Result<(DataDir, LogOnDisk), Failure> {
     let reading = move || Ok((directory::open(&data_dir)?, LogOnDisk::read(&data_dir, None)?));
-    blocking("the data directory was not read", reading).await
+    run_blocking("the data directory was not read", reading).await
 }

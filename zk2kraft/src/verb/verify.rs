@@ -3,18 +3,19 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use controller::control::{Reporter, Request};
-use controller::failure::{Failure, Fields};
+use controller::control::{ControlRequest, ProgressReporter};
+use controller::failure::{Failure, FailureFields};
 use controller::{
-    Compared, DirectoryHold, LogOnDisk, Showing, SyncedReport, VerifyReport, compare, look_first, zk_store,
+    ComparisonDetail, ComparisonTarget, DirectoryHold, LogOnDisk, SyncedReport, VerifyReport, compare, look_first,
+    zk_store,
 };
 use metadata_core::id::Position;
 use metadata_core::store::MetadataStore as _;
 
 use super::{directory, status};
-use crate::cli::{Outcome, Shell, ShownProgress, VerbResult, ZooKeeperArgs, showing as shown_while};
+use crate::cli::{Shell, ShownProgress, VerbOutcome, VerbResult, ZooKeeperArgs, show_while as shown_while};
 use crate::companion;
-use crate::fleet::{Asked, ControllersArgs, Place};
+use crate::fleet::{ControllerTarget, ControllersArgs, RequestOutcome};
 use crate::wording::describe_comparison;
 
 /// How to make ZooKeeper equal to the log again.
@@ -22,7 +23,7 @@ const OF_OURS: &str = "to make ZooKeeper equal to the log again, run `step verif
 const OF_KAFKAS: &str = "to make ZooKeeper equal to the log again, restart the active one of Kafka's controllers: the next one does it when it takes over";
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct VerifyArgs {
     #[command(flatten)]
     pub(super) controllers: ControllersArgs,
 
@@ -43,34 +44,38 @@ pub struct Args {
     mend: bool,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    if let Some(dir) = directory::kafkas(&args.controllers)? {
+pub(crate) async fn run(args: VerifyArgs, shell: &Shell) -> VerbResult {
+    if let Some(dir) = directory::open_kafka_directory(&args.controllers)? {
         if args.mend {
             return Err(only_by_a_controller());
         }
         let zookeeper = args.zookeeper.open(shell)?;
-        let showing = Showing { differences_max: args.differences, secrets: args.show_secrets };
-        let (reporter, reports) = Reporter::new();
+        let showing = ComparisonDetail { differences_max: args.differences, secrets: args.show_secrets };
+        let (reporter, reports) = ProgressReporter::new();
         let comparing = companion::compare(&dir, &zookeeper, showing, &reporter);
         let report = shown_while(comparing, reports, ShownProgress::new(shell, "verify", "znodes")).await?;
         return conclude(&report, OF_KAFKAS, shell);
     }
-    let leader = args.controllers.leader().await?;
-    let report = match by_controller(&leader, &args, shell).await? {
-        Asked::Answer(report) if args.mend && report.total.divergent > 0 => {
-            mended(&leader, &args, &report, shell).await?
+    let leader = args.controllers.find_leader().await?;
+    let report = match verify_by_controller(&leader, &args, shell).await? {
+        RequestOutcome::Answer(report) if args.mend && report.total.divergent > 0 => {
+            mend_differences(&leader, &args, &report, shell).await?
         }
-        Asked::Answer(report) => report,
-        Asked::NotRunning(_) if args.mend => return Err(only_by_a_controller()),
-        Asked::NotRunning(path) => by_itself(path, &args, shell).await?,
+        RequestOutcome::Answer(report) => report,
+        RequestOutcome::NotRunning(_) if args.mend => return Err(only_by_a_controller()),
+        RequestOutcome::NotRunning(path) => verify_standalone(path, &args, shell).await?,
     };
     conclude(&report, OF_OURS, shell)
 }
 
-async fn by_controller<'a>(leader: &'a Place, args: &Args, shell: &Shell) -> Result<Asked<'a, VerifyReport>, Failure> {
-    let request = Request::Verify { differences_max: args.differences, show_secrets: args.show_secrets };
+async fn verify_by_controller<'a>(
+    leader: &'a ControllerTarget,
+    args: &VerifyArgs,
+    shell: &Shell,
+) -> Result<RequestOutcome<'a, VerifyReport>, Failure> {
+    let request = ControlRequest::Verify { differences_max: args.differences, show_secrets: args.show_secrets };
     let mut told = ShownProgress::new(shell, "verify", "znodes");
-    leader.ask_if_running(&request, |progress| told.hear(&progress)).await
+    leader.ask_if_running(&request, |progress| told.update(&progress)).await
 }
 
 fn only_by_a_controller() -> Failure {
@@ -80,28 +85,33 @@ fn only_by_a_controller() -> Failure {
 }
 
 /// Shows the differences, has the controller correct them, and compares again.
-async fn mended(leader: &Place, args: &Args, before: &VerifyReport, shell: &Shell) -> Result<VerifyReport, Failure> {
-    describe_comparison(before).iter().for_each(|line| shell.say(line));
-    let synced = leader.ask::<SyncedReport>(&Request::Mend).await?;
-    shell.say(format_args!("mended: {} written, {} deleted", synced.written, synced.deleted));
-    match by_controller(leader, args, shell).await? {
-        Asked::Answer(report) => Ok(report),
-        Asked::NotRunning(_) => Err(only_by_a_controller()),
+async fn mend_differences(
+    leader: &ControllerTarget,
+    args: &VerifyArgs,
+    before: &VerifyReport,
+    shell: &Shell,
+) -> Result<VerifyReport, Failure> {
+    describe_comparison(before).iter().for_each(|line| shell.print_line(line));
+    let synced = leader.ask::<SyncedReport>(&ControlRequest::Mend).await?;
+    shell.print_line(format_args!("mended: {} written, {} deleted", synced.written, synced.deleted));
+    match verify_by_controller(leader, args, shell).await? {
+        RequestOutcome::Answer(report) => Ok(report),
+        RequestOutcome::NotRunning(_) => Err(only_by_a_controller()),
     }
 }
 
 /// Compares without a controller: ZooKeeper with the log on disk, up to the position that `/migration` has.
-async fn by_itself(path: &Path, args: &Args, shell: &Shell) -> Result<VerifyReport, Failure> {
+async fn verify_standalone(path: &Path, args: &VerifyArgs, shell: &Shell) -> Result<VerifyReport, Failure> {
     let data_dir = directory::open(path)?;
     // Held until the end, because a controller that starts meanwhile would write to both sides.
     let _hold = DirectoryHold::take(path)?;
-    let zookeeper = directory::zookeeper(&args.zookeeper, path, shell).await?;
+    let zookeeper = directory::require_zookeeper(&args.zookeeper, path, shell).await?;
     let seen = look_first(zookeeper.connector.as_ref()).await?;
-    directory::of_one_cluster(&data_dir, &seen)?;
+    directory::check_same_cluster(&data_dir, &seen)?;
     let whole = LogOnDisk::read_async(path, None).await?;
     let version = whole.image.metadata_version_or_lowest();
     let store = zk_store(Arc::clone(&zookeeper.connector), &zookeeper.settings, data_dir.quorum(), version, None);
-    let position = store.position().await.map_err(Failure::from)?;
+    let position = store.read_position().await.map_err(Failure::from)?;
     if position.last().is_none() {
         return Err(Failure::failed("there is nothing to compare with")
             .why("ZooKeeper was never written from this log, according to /migration")
@@ -123,17 +133,18 @@ async fn by_itself(path: &Path, args: &Args, shell: &Shell) -> Result<VerifyRepo
             .why(format!("ZooKeeper is at {position}, the log has {}", log.image.position()))
             .next("find the newest copy of the data directory"));
     }
-    let (reporter, reports) = Reporter::new();
-    let compared = Compared { store: &store, connector: zookeeper.connector.as_ref(), settings: &zookeeper.settings };
-    let showing = Showing { differences_max: args.differences, secrets: args.show_secrets };
+    let (reporter, reports) = ProgressReporter::new();
+    let compared =
+        ComparisonTarget { store: &store, connector: zookeeper.connector.as_ref(), settings: &zookeeper.settings };
+    let showing = ComparisonDetail { differences_max: args.differences, secrets: args.show_secrets };
     let comparing = compare(compared, &log.image, whole.end.end_offset.0, showing, &reporter);
     let report = shown_while(comparing, reports, ShownProgress::new(shell, "verify", "znodes")).await?;
-    stood_still(position, store.position().await.map_err(Failure::from)?)?;
+    check_unchanged(position, store.read_position().await.map_err(Failure::from)?)?;
     Ok(report)
 }
 
 /// Refuses the result if ZooKeeper was written during the comparison.
-fn stood_still(before: Position, after: Position) -> Result<(), Failure> {
+fn check_unchanged(before: Position, after: Position) -> Result<(), Failure> {
     if before == after {
         return Ok(());
     }
@@ -144,22 +155,23 @@ fn stood_still(before: Position, after: Position) -> Result<(), Failure> {
 
 /// The verdict. It always has all counts, because "divergent 0" means little if hardly anything was compared.
 pub(super) fn conclude(report: &VerifyReport, mend: &str, shell: &Shell) -> VerbResult {
-    let fields: Fields = crate::cli::fields_of(report).into_iter().collect();
+    let fields: FailureFields = crate::cli::fields_of(report).into_iter().collect();
     let total = report.total;
     let verdict = format!(
         "compared {} znodes at offset {}: divergent {}, masked {}, ignored {}",
         total.compared, report.offset, total.divergent, total.masked, total.ignored
     );
     if total.divergent == 0 {
-        let outcome = describe_comparison(report).into_iter().fold(Outcome::done(), Outcome::say).say(verdict);
+        let outcome =
+            describe_comparison(report).into_iter().fold(VerbOutcome::done(), VerbOutcome::add_line).add_line(verdict);
         let outcome = match report.behind_records {
-            0 => outcome.say("ZooKeeper and the log agree"),
-            behind => outcome.say(format!("dual-write is behind: the log has {behind} records after that offset")),
+            0 => outcome.add_line("ZooKeeper and the log agree"),
+            behind => outcome.add_line(format!("dual-write is behind: the log has {behind} records after that offset")),
         };
         return Ok(outcome.fields(fields));
     }
     for line in describe_comparison(report) {
-        shell.say(line);
+        shell.print_line(line);
     }
     let failure = Failure::divergent(verdict).next(format!("find out what wrote there; {mend}"));
     Err(failure.fields(fields))
@@ -167,7 +179,7 @@ pub(super) fn conclude(report: &VerifyReport, mend: &str, shell: &Shell) -> Verb
 
 #[cfg(test)]
 mod tests {
-    use controller::failure::Exit;
+    use controller::failure::ExitStatus;
     use controller::{DifferenceReport, FamilyReport};
 
     use super::*;
@@ -210,14 +222,14 @@ mod tests {
     fn a_zookeeper_that_moved_meanwhile_gives_no_result() {
         use metadata_core::id::{KRaftLeaderEpoch, Offset};
         let at = |offset| Position::after(Offset(offset), KRaftLeaderEpoch(1));
-        stood_still(at(7), at(7)).unwrap();
-        assert_eq!(stood_still(at(7), at(8)).unwrap_err().exit(), Exit::Blocked);
+        check_unchanged(at(7), at(7)).unwrap();
+        assert_eq!(check_unchanged(at(7), at(8)).unwrap_err().exit(), ExitStatus::Blocked);
     }
 
     #[test]
     fn a_divergence_ends_with_its_own_code_and_the_znodes() {
         let failure = conclude(&report(1), OF_OURS, &Shell::new("verify", true)).unwrap_err();
-        assert_eq!(failure.exit(), Exit::Divergent);
+        assert_eq!(failure.exit(), ExitStatus::Divergent);
         let fields = failure.to_object();
         assert_eq!((&fields["divergent"], &fields["differences"][0]["path"]), (&1.into(), &"/a".into()));
     }

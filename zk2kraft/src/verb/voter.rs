@@ -3,28 +3,28 @@
 use std::path::PathBuf;
 
 use clap::Subcommand;
-use controller::control::{Request, ask};
+use controller::control::{ControlRequest, ask};
 use controller::failure::Failure;
 use controller::{MemberReport, QuorumReport, not_running};
-use kafka_config::{Voters, address_of};
+use kafka_config::{QuorumVoters, address_of};
 use metadata_core::id::NodeId;
 
-use crate::cli::{Outcome, VerbResult};
-use crate::fleet::leader_dir;
+use crate::cli::{VerbOutcome, VerbResult};
+use crate::fleet::find_leader_dir;
 use crate::wording::describe_quorum;
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct VoterArgs {
     /// The directory of a running controller
     #[arg(long, global = true, value_name = "DIR")]
     data_dir: Option<PathBuf>,
 
     #[command(subcommand)]
-    what: Voter,
+    what: VoterCommand,
 }
 
 #[derive(Subcommand)]
-enum Voter {
+enum VoterCommand {
     /// Add a running controller that waits to be added: it copies the log first, then votes
     Add {
         /// The controller's id and address
@@ -40,7 +40,7 @@ enum Voter {
 }
 
 fn one(text: &str) -> Result<(NodeId, String), String> {
-    let voters: Voters = text.parse()?;
+    let voters: QuorumVoters = text.parse()?;
     let mut voters = voters.0.into_iter();
     match (voters.next(), voters.next()) {
         (Some((id, address)), None) => Ok((id, address_of(&address)?)),
@@ -48,38 +48,38 @@ fn one(text: &str) -> Result<(NodeId, String), String> {
     }
 }
 
-impl Voter {
-    fn request(self) -> Request {
+impl VoterCommand {
+    fn request(self) -> ControlRequest {
         match self {
-            Self::Add { voter: (id, address) } => Request::AddVoter { id: id.0, address },
-            Self::Remove { id } => Request::RemoveVoter { id },
+            Self::Add { voter: (id, address) } => ControlRequest::AddVoter { id: id.0, address },
+            Self::Remove { id } => ControlRequest::RemoveVoter { id },
         }
     }
 }
 
-pub(crate) async fn run(args: Args) -> VerbResult {
+pub(crate) async fn run(args: VoterArgs) -> VerbResult {
     let data_dir = args.data_dir.ok_or_else(|| {
         Failure::usage("no controller is named").next("add --data-dir DIR, the directory of a running controller")
     })?;
-    let data_dir = leader_dir(&data_dir).await?;
+    let data_dir = find_leader_dir(&data_dir).await?;
     let request = args.what.request();
     let report: Option<QuorumReport> = ask(&data_dir, &request, |_| {}).await?;
     let report = report.ok_or_else(|| not_running(&data_dir))?;
     Ok(conclude(&request, &report))
 }
 
-fn conclude(request: &Request, report: &QuorumReport) -> Outcome {
+fn conclude(request: &ControlRequest, report: &QuorumReport) -> VerbOutcome {
     let voters = |members: &[MemberReport]| {
         let ids: Vec<_> = members.iter().filter(|it| it.voter).map(|it| it.id.to_string()).collect();
         ids.join(", ")
     };
     let done = match request {
-        Request::AddVoter { id, .. } => format!("controller {id} is a voter now"),
-        Request::RemoveVoter { id } => format!("controller {id} was removed"),
+        ControlRequest::AddVoter { id, .. } => format!("controller {id} is a voter now"),
+        ControlRequest::RemoveVoter { id } => format!("controller {id} was removed"),
         _ => String::new(),
     };
-    let outcome = Outcome::done().say(format!("{done}; the voters are {}", voters(&report.members)));
-    let outcome = describe_quorum(report).into_iter().fold(outcome, Outcome::say);
+    let outcome = VerbOutcome::done().add_line(format!("{done}; the voters are {}", voters(&report.members)));
+    let outcome = describe_quorum(report).into_iter().fold(outcome, VerbOutcome::add_line);
     outcome.fields(crate::cli::fields_of(report))
 }
 

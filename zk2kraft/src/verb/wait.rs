@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use controller::control::Request;
-use controller::failure::{Exit, Failure};
+use controller::control::ControlRequest;
+use controller::failure::{ExitStatus, Failure};
 use controller::roll::{RollQuestion, RollReport};
 use tokio::time::{Instant, sleep};
 
-use crate::cli::{Outcome, Shell, VerbResult};
+use crate::cli::{Shell, VerbOutcome, VerbResult};
 use crate::fleet::ControllersArgs;
-use crate::restart::back::missing;
+use crate::restart::readiness::list_missing;
 
 /// The pause between two looks is at least `PAUSE`, and `PAUSE_TIMES` times as long as the last look, because the
 /// controller goes through all under-replicated partitions for each.
@@ -17,7 +17,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 const PAUSE_TIMES: u32 = 10;
 
 #[derive(clap::Args)]
-pub struct Args {
+pub struct WaitArgs {
     #[command(flatten)]
     pub(super) controllers: ControllersArgs,
     /// The broker that was restarted
@@ -28,21 +28,21 @@ pub struct Args {
     within: u64,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let Args { controllers, broker, within } = args;
+pub(crate) async fn run(args: WaitArgs, shell: &Shell) -> VerbResult {
+    let WaitArgs { controllers, broker, within } = args;
     let mut told = String::new();
     let deadline = Instant::now() + Duration::from_secs(within);
     loop {
         let looked = Instant::now();
         // There may be no leader for a moment, during an election.
-        let seen = match controllers.leader().await {
-            Ok(leader) => leader.ask::<RollReport>(&Request::Roll(RollQuestion::default())).await,
+        let seen = match controllers.find_leader().await {
+            Ok(leader) => leader.ask::<RollReport>(&ControlRequest::Roll(RollQuestion::default())).await,
             Err(failure) => Err(failure),
         };
         let over = Instant::now() >= deadline;
         match seen {
             Ok(roll) => {
-                let reasons = missing(&roll, broker)?;
+                let reasons = list_missing(&roll, broker)?;
                 if reasons.is_empty() {
                     let back = format!("broker {broker} is back in KRaft mode, and everything is in sync");
                     let back = match roll.as_before.get(&broker).map(|listeners| listeners.join(", ")) {
@@ -56,8 +56,8 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
                     let outcome = roll
                         .renewed
                         .iter()
-                        .fold(Outcome::done(), Outcome::say)
-                        .say(back)
+                        .fold(VerbOutcome::done(), VerbOutcome::add_line)
+                        .add_line(back)
                         .field("broker", broker)
                         .field("remaining", roll.remaining);
                     return Ok(outcome.field("as_before", roll.as_before.get(&broker)));
@@ -76,7 +76,7 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
                     });
                 }
             }
-            Err(failure) if over || failure.exit() == Exit::Usage => return Err(failure),
+            Err(failure) if over || failure.exit() == ExitStatus::Usage => return Err(failure),
             Err(failure) => {
                 let why = failure.to_string();
                 if told != why {

@@ -3,16 +3,16 @@
 use std::time::Duration;
 
 use clap::ValueEnum;
-use controller::failure::{Failure, Fields};
-use controller::{Seal, StatusReport};
-use migration::State;
+use controller::failure::{Failure, FailureFields};
+use controller::{RollbackSeal, StatusReport};
+use migration::DriverState;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::directory;
-use super::status::{Args, of_one};
-use crate::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper};
-use crate::companion::{CompanionReport, Stage};
+use super::status::{StatusArgs, report_one};
+use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperTarget};
+use crate::companion::{CompanionReport, CompanionStage};
 use crate::fleet::{ControllersArgs, members_in};
 use crate::wording::{labelled_lines, name_state};
 
@@ -25,7 +25,7 @@ const UNKNOWN_MAX: Duration = Duration::from_secs(300);
 
 /// What can be waited for, in the order in which it comes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(super) enum Until {
+pub(super) enum WatchGoal {
     /// Every change goes to the log and to ZooKeeper
     DualWrite,
     /// The same, and every broker runs in KRaft mode
@@ -34,46 +34,49 @@ pub(super) enum Until {
     Finalized,
 }
 
-impl Until {
-    fn is_reached(self, stage: Stage) -> bool {
+impl WatchGoal {
+    fn is_reached(self, stage: CompanionStage) -> bool {
         match self {
-            Self::DualWrite => matches!(stage, Stage::DualWrite | Stage::BrokersInKraftMode | Stage::Finalized),
-            Self::BrokersInKraftMode => matches!(stage, Stage::BrokersInKraftMode | Stage::Finalized),
-            Self::Finalized => stage == Stage::Finalized,
+            Self::DualWrite => matches!(
+                stage,
+                CompanionStage::DualWrite | CompanionStage::BrokersInKraftMode | CompanionStage::Finalized
+            ),
+            Self::BrokersInKraftMode => matches!(stage, CompanionStage::BrokersInKraftMode | CompanionStage::Finalized),
+            Self::Finalized => stage == CompanionStage::Finalized,
         }
     }
 }
 
 /// Why no later stage can be reached from this one, if that is so.
-fn why_in_vain(stage: Stage) -> Option<&'static str> {
+fn why_in_vain(stage: CompanionStage) -> Option<&'static str> {
     match stage {
-        Stage::RolledBack => Some("the migration was rolled back"),
-        Stage::NotMigrating => Some("this log can't be used for a migration"),
-        Stage::WaitingForBrokers
-        | Stage::Copying
-        | Stage::DualWrite
-        | Stage::BrokersInKraftMode
-        | Stage::ZkGoverned
-        | Stage::Finalized => None,
+        CompanionStage::RolledBack => Some("the migration was rolled back"),
+        CompanionStage::NotMigrating => Some("this log can't be used for a migration"),
+        CompanionStage::WaitingForBrokers
+        | CompanionStage::Copying
+        | CompanionStage::DualWrite
+        | CompanionStage::BrokersInKraftMode
+        | CompanionStage::ZkGoverned
+        | CompanionStage::Finalized => None,
     }
 }
 
 /// The result of one look.
-struct View {
+struct WatchView {
     /// `None` if it is unknown.
-    stage: Option<Stage>,
+    stage: Option<CompanionStage>,
     lines: Vec<String>,
 }
 
-pub(super) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let interrupt = Interrupt::listen()?;
-    let zookeeper = args.zookeeper.named(shell)?;
+pub(super) async fn run(args: StatusArgs, shell: &Shell) -> VerbResult {
+    let interrupt = InterruptSignal::listen()?;
+    let zookeeper = args.zookeeper.resolve(shell)?;
     let (mut last, mut answered) = (Vec::new(), Instant::now());
     loop {
-        let looking = look(&args.controllers, zookeeper.as_ref());
+        let looking = read_view(&args.controllers, zookeeper.as_ref());
         let view = tokio::select! {
             view = looking => view,
-            () = interrupt.requested() => return Ok(Outcome::done().field("stage", serde_json::Value::Null)),
+            () = interrupt.wait_until_requested() => return Ok(VerbOutcome::done().field("stage", serde_json::Value::Null)),
         };
         // The first look must succeed. Later ones may fail, for example while a controller restarts.
         let view = match view {
@@ -83,22 +86,22 @@ pub(super) async fn run(args: Args, shell: &Shell) -> VerbResult {
                     .why(failure.to_string())
                     .next("run `status` on a controller's machine: it shows whether the migration was rolled back"));
             }
-            Err(failure) => View { stage: None, lines: vec![format!("the state is unknown: {failure}")] },
+            Err(failure) => WatchView { stage: None, lines: vec![format!("the state is unknown: {failure}")] },
             Ok(view) => {
                 answered = Instant::now();
                 view
             }
         };
-        let stage = view.stage.map(Stage::name);
+        let stage = view.stage.map(CompanionStage::name);
         if view.lines != last {
-            view.lines.iter().for_each(|line| shell.say_with_time(line));
+            view.lines.iter().for_each(|line| shell.print_with_time(line));
             let fields = json!({ "stage": stage, "told": &view.lines });
-            shell.object(true, fields.as_object().cloned().unwrap_or_else(Fields::new));
+            shell.print_object(true, fields.as_object().cloned().unwrap_or_else(FailureFields::new));
             last = view.lines;
         }
         if let (Some(until), Some(stage)) = (args.until, view.stage) {
             if until.is_reached(stage) {
-                return Ok(Outcome::done().field("stage", stage.name()));
+                return Ok(VerbOutcome::done().field("stage", stage.name()));
             }
             if let Some(why) = why_in_vain(stage) {
                 return Err(Failure::blocked("this stage can no longer be reached")
@@ -109,20 +112,23 @@ pub(super) async fn run(args: Args, shell: &Shell) -> VerbResult {
         }
         tokio::select! {
             () = sleep(LOOK_EVERY) => {}
-            () = interrupt.requested() => return Ok(Outcome::done().field("stage", stage)),
+            () = interrupt.wait_until_requested() => return Ok(VerbOutcome::done().field("stage", stage)),
         }
     }
 }
 
-async fn look(controllers: &ControllersArgs, zookeeper: Option<&ZooKeeper>) -> Result<View, Failure> {
-    if let Some(dir) = directory::kafkas(controllers)? {
+async fn read_view(controllers: &ControllersArgs, zookeeper: Option<&ZooKeeperTarget>) -> Result<WatchView, Failure> {
+    if let Some(dir) = directory::open_kafka_directory(controllers)? {
         let report = CompanionReport::read(&dir, zookeeper).await?;
-        return Ok(View { stage: Some(report.standing.stage), lines: report.headline() });
+        return Ok(WatchView { stage: Some(report.standing.stage), lines: report.headline() });
     }
-    let status = of_one(&controllers.leader().await?).await?.report;
-    let stage =
-        if status.process.is_none() && is_rolled_back(controllers)? { Some(Stage::RolledBack) } else { stage(&status) };
-    Ok(View { stage, lines: headline(&status) })
+    let status = report_one(&controllers.find_leader().await?).await?.report;
+    let stage = if status.process.is_none() && is_rolled_back(controllers)? {
+        Some(CompanionStage::RolledBack)
+    } else {
+        stage(&status)
+    };
+    Ok(WatchView { stage, lines: headline(&status) })
 }
 
 /// Whether a rollback is done. It checks all directories, because a controller that was down meanwhile has no seal.
@@ -130,7 +136,7 @@ fn is_rolled_back(controllers: &ControllersArgs) -> Result<bool, Failure> {
     let Some(data_dir) = controllers.local() else { return Ok(false) };
     let members = members_in(data_dir).into_iter().map(|member| member.data_dir);
     for dir in members.chain([data_dir.to_owned()]) {
-        if Seal::read(&dir)?.is_some_and(|seal| seal.is_done()) {
+        if RollbackSeal::read(&dir)?.is_some_and(|seal| seal.is_done()) {
             return Ok(true);
         }
     }
@@ -138,21 +144,21 @@ fn is_rolled_back(controllers: &ControllersArgs) -> Result<bool, Failure> {
 }
 
 /// The stage of a migration by zk2kraft's controllers.
-fn stage(status: &StatusReport) -> Option<Stage> {
+fn stage(status: &StatusReport) -> Option<CompanionStage> {
     if status.zookeeper_may_go {
-        return Some(Stage::Finalized);
+        return Some(CompanionStage::Finalized);
     }
     Some(match status.driver_state? {
-        State::DualWrite
+        DriverState::DualWrite
             if status.lag_records == Some(0) && status.brokers.is_empty() && status.modes.are_all_back() =>
         {
-            Stage::BrokersInKraftMode
+            CompanionStage::BrokersInKraftMode
         }
-        State::DualWrite if status.lag_records == Some(0) => Stage::DualWrite,
-        State::ZkGoverned => Stage::ZkGoverned,
-        State::Inactive | State::Blocked => return None,
-        State::WaitForControllerQuorum | State::WaitForBrokers => Stage::WaitingForBrokers,
-        _ => Stage::Copying,
+        DriverState::DualWrite if status.lag_records == Some(0) => CompanionStage::DualWrite,
+        DriverState::ZkGoverned => CompanionStage::ZkGoverned,
+        DriverState::Inactive | DriverState::Blocked => return None,
+        DriverState::WaitForControllerQuorum | DriverState::WaitForBrokers => CompanionStage::WaitingForBrokers,
+        _ => CompanionStage::Copying,
     })
 }
 
@@ -170,7 +176,7 @@ fn headline(status: &StatusReport) -> Vec<String> {
 
 #[cfg(test)]
 mod on_files {
-    use controller::failure::Exit;
+    use controller::failure::ExitStatus;
     use controller::{DataDir, ROLLBACK_FILE};
     use metadata_core::id::NodeId;
     use metadata_core::metadata_version::MetadataVersion;
@@ -180,11 +186,11 @@ mod on_files {
 
     #[test]
     fn what_comes_later_counts_as_reached() {
-        use Stage::*;
+        use CompanionStage::*;
         for (until, reached) in [
-            (Until::DualWrite, &[DualWrite, BrokersInKraftMode, Finalized][..]),
-            (Until::BrokersInKraftMode, &[BrokersInKraftMode, Finalized]),
-            (Until::Finalized, &[Finalized]),
+            (WatchGoal::DualWrite, &[DualWrite, BrokersInKraftMode, Finalized][..]),
+            (WatchGoal::BrokersInKraftMode, &[BrokersInKraftMode, Finalized]),
+            (WatchGoal::Finalized, &[Finalized]),
         ] {
             for stage in [
                 NotMigrating,
@@ -208,10 +214,10 @@ mod on_files {
         let outer = tempfile::tempdir().unwrap();
         let data_dir = outer.path().join("d");
         DataDir::prepare(&data_dir, NodeId(3000), "c", MetadataVersion::LATEST_PRODUCTION).unwrap();
-        let args = Args {
+        let args = StatusArgs {
             controllers: ControllersArgs::here(&data_dir),
             zookeeper: ZooKeeperArgs::default(),
-            until: Some(Until::DualWrite),
+            until: Some(WatchGoal::DualWrite),
             follow: true,
             details: false,
         };
@@ -222,7 +228,7 @@ mod on_files {
         let shell = Shell::new("status", true);
         let (watched, ()) = tokio::join!(tokio::time::timeout(UNKNOWN_MAX * 2, run(args, &shell)), vanishes);
         let failure = watched.unwrap().unwrap_err();
-        assert_eq!((failure.exit(), failure.what()), (Exit::Blocked, "no controller has answered for 300 s"));
+        assert_eq!((failure.exit(), failure.what()), (ExitStatus::Blocked, "no controller has answered for 300 s"));
     }
 
     #[tokio::test]
@@ -238,17 +244,17 @@ mod on_files {
         std::fs::write(sealed.join(ROLLBACK_FILE), seal).unwrap();
         assert!(!is_rolled_back(&ControllersArgs::here(&down)).unwrap());
         for data_dir in [sealed, outer.path().to_owned()] {
-            let args = Args {
+            let args = StatusArgs {
                 controllers: ControllersArgs::here(&data_dir),
                 zookeeper: ZooKeeperArgs::default(),
-                until: Some(Until::DualWrite),
+                until: Some(WatchGoal::DualWrite),
                 follow: true,
                 details: false,
             };
             let failure = run(args, &Shell::new("status", true)).await.unwrap_err();
             assert_eq!(
                 (failure.exit(), failure.reasons()),
-                (Exit::Blocked, &["the migration was rolled back".to_owned()][..])
+                (ExitStatus::Blocked, &["the migration was rolled back".to_owned()][..])
             );
         }
     }

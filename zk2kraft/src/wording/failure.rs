@@ -1,6 +1,6 @@
 //! A failure for a terminal, and for `--json`.
 
-use controller::failure::{Exit, Failure, Fields};
+use controller::failure::{ExitStatus, Failure, FailureFields};
 use serde_json::Value;
 
 use super::describe_remedy;
@@ -14,7 +14,7 @@ pub trait FailureText {
     fn lines(&self) -> Vec<String>;
 
     /// The fields of the object that `--json` prints, without those that every object has.
-    fn to_object(&self) -> Fields;
+    fn to_object(&self) -> FailureFields;
 }
 
 impl FailureText for Failure {
@@ -24,11 +24,11 @@ impl FailureText for Failure {
 
     fn lines(&self) -> Vec<String> {
         let head = match self.exit() {
-            Exit::Blocked => "blocked",
-            Exit::Divergent => "divergent",
-            Exit::Damaged => "damaged",
-            Exit::Usage => "wrong usage",
-            Exit::Done | Exit::Failed => "error",
+            ExitStatus::Blocked => "blocked",
+            ExitStatus::Divergent => "divergent",
+            ExitStatus::Damaged => "damaged",
+            ExitStatus::Usage => "wrong usage",
+            ExitStatus::Done | ExitStatus::Failed => "error",
         };
         let mut lines = labelled_lines(&format!("{head}: "), self.what());
         lines.extend(self.reasons().iter().flat_map(|reason| labelled_lines("  why: ", reason)));
@@ -36,7 +36,7 @@ impl FailureText for Failure {
         lines
     }
 
-    fn to_object(&self) -> Fields {
+    fn to_object(&self) -> FailureFields {
         let mut fields = self.details().clone();
         fields.insert("error".to_owned(), self.to_string().into());
         fields.insert("what".to_owned(), self.what().into());
@@ -48,13 +48,13 @@ impl FailureText for Failure {
 }
 
 /// The failure of a verb that ran on another machine, from the object that it has printed with `--json`.
-pub(crate) fn failure_of_object(object: &Fields) -> Failure {
+pub(crate) fn failure_of_object(object: &FailureFields) -> Failure {
     let texts = |key: &str| {
         object.get(key).and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str).map(str::to_owned)
     };
     let code = object.get("exit_code").and_then(Value::as_u64).and_then(|it| it.try_into().ok());
     let what = object.get("what").and_then(Value::as_str).unwrap_or("it has failed");
-    let failure = Failure::with_exit_code(code.unwrap_or(Exit::Failed.code()), what);
+    let failure = Failure::with_exit_code(code.unwrap_or(ExitStatus::Failed.code()), what);
     texts("next").fold(failure.whys(texts("reasons")), Failure::next)
 }
 
@@ -66,14 +66,14 @@ pub fn labelled_lines(label: &str, text: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use controller::failure::Action;
+    use controller::failure::OperatorAction;
 
     use super::*;
 
     #[test]
     fn a_failure_says_what_why_and_the_next_step() {
         let failure = Failure::blocked("can't seed zk:2181").why("it holds brokers").why("and config\nand more");
-        let failure = failure.next_by(Action::ShowStatus, "look");
+        let failure = failure.next_by(OperatorAction::ShowStatus, "look");
         assert_eq!(
             failure.lines(),
             [

@@ -2,50 +2,52 @@
 
 use std::path::Path;
 
-use controller::failure::{Action, Remedy};
+use controller::failure::{NextStep, OperatorAction};
 use metadata_core::foreign_text::ShellArgument as _;
 
 /// How an operator asks for an action.
-enum Usage {
+enum ActionUsage {
     /// With these arguments.
     Run(String),
     /// With this flag, at any of these verbs.
     Add(&'static str, &'static [&'static str]),
 }
 
-fn find_usage(action: &Action) -> Usage {
-    let run = |arguments: &str| Usage::Run(arguments.to_owned());
-    let run_on = |arguments: &str, path: &Path| Usage::Run(format!("{arguments} {}", path.quoted()));
+fn find_usage(action: &OperatorAction) -> ActionUsage {
+    let run = |arguments: &str| ActionUsage::Run(arguments.to_owned());
+    let run_on = |arguments: &str, path: &Path| ActionUsage::Run(format!("{arguments} {}", path.quoted()));
     match action {
-        Action::ShowStatus => run("status"),
-        Action::ShowStatusOf(path) => run_on("status --data-dir", path),
-        Action::DumpLog(path) => run_on("tool dump-log", path),
-        Action::TakeOver => run("step go"),
-        Action::TakeOverWithoutBroker => run("step go --without-broker ID"),
-        Action::AwaitBroker => run("step wait --broker ID"),
-        Action::Mend => run("step verify --mend"),
-        Action::Finalize => run("step finalize"),
-        Action::HandOver => run("step hand-over --to RELEASE"),
-        Action::CallOffHandOver => run("step hand-over --undo"),
-        Action::TakeBack(path) => run_on("step hand-over --undo --data-dir", path),
-        Action::HandOverLeftBehind(path) => run_on("step hand-over --left-behind --data-dir", path),
-        Action::RollBack => run("rollback"),
-        Action::RollBackWith(path) => run_on("rollback --data-dir", path),
-        Action::PlanRollback => run("rollback --dry-run"),
-        Action::AcceptLoss => Usage::Add("--despite-loss", &["migrate", "step roll", "step next"]),
-        Action::SkipBrokers => Usage::Add("--despite-brokers", &["migrate", "step finalize", "step hand-over"]),
-        Action::OverruleZooKeeper => Usage::Add("--overrule-zk-governed", &["step controller"]),
-        Action::ServeNoBrokers => Usage::Add("--unserved-brokers", &["step controller"]),
-        Action::LogInAtBrokers => Usage::Add("--broker-client-config FILE", &["step hand-over"]),
+        OperatorAction::ShowStatus => run("status"),
+        OperatorAction::ShowStatusOf(path) => run_on("status --data-dir", path),
+        OperatorAction::DumpLog(path) => run_on("tool dump-log", path),
+        OperatorAction::TakeOver => run("step go"),
+        OperatorAction::TakeOverWithoutBroker => run("step go --without-broker ID"),
+        OperatorAction::AwaitBroker => run("step wait --broker ID"),
+        OperatorAction::Mend => run("step verify --mend"),
+        OperatorAction::Finalize => run("step finalize"),
+        OperatorAction::HandOver => run("step hand-over --to RELEASE"),
+        OperatorAction::CallOffHandOver => run("step hand-over --undo"),
+        OperatorAction::TakeBack(path) => run_on("step hand-over --undo --data-dir", path),
+        OperatorAction::HandOverLeftBehind(path) => run_on("step hand-over --left-behind --data-dir", path),
+        OperatorAction::RollBack => run("rollback"),
+        OperatorAction::RollBackWith(path) => run_on("rollback --data-dir", path),
+        OperatorAction::PlanRollback => run("rollback --dry-run"),
+        OperatorAction::AcceptLoss => ActionUsage::Add("--despite-loss", &["migrate", "step roll", "step next"]),
+        OperatorAction::SkipBrokers => {
+            ActionUsage::Add("--despite-brokers", &["migrate", "step finalize", "step hand-over"])
+        }
+        OperatorAction::OverruleZooKeeper => ActionUsage::Add("--overrule-zk-governed", &["step controller"]),
+        OperatorAction::ServeNoBrokers => ActionUsage::Add("--unserved-brokers", &["step controller"]),
+        OperatorAction::LogInAtBrokers => ActionUsage::Add("--broker-client-config FILE", &["step hand-over"]),
     }
 }
 
 /// A next step, with its command.
-pub fn describe_remedy(remedy: &Remedy) -> String {
+pub fn describe_remedy(remedy: &NextStep) -> String {
     match remedy.action.as_ref().map(find_usage) {
         None => remedy.text.clone(),
-        Some(Usage::Run(arguments)) => format!("{}: `zk2kraft {arguments}`", remedy.text),
-        Some(Usage::Add(flag, verbs)) => format!("{}: add {flag} to `{}`", remedy.text, verbs.join("` or `")),
+        Some(ActionUsage::Run(arguments)) => format!("{}: `zk2kraft {arguments}`", remedy.text),
+        Some(ActionUsage::Add(flag, verbs)) => format!("{}: add {flag} to `{}`", remedy.text, verbs.join("` or `")),
     }
 }
 
@@ -54,11 +56,11 @@ mod tests {
     use clap::Subcommand as _;
 
     use super::*;
-    use crate::Verb;
+    use crate::ProgramVerb;
 
     #[test]
     fn the_command_for_each_action_exists() {
-        use Action::*;
+        use OperatorAction::*;
         let path = || "/data".into();
         #[rustfmt::skip]
         let actions = [
@@ -73,14 +75,14 @@ mod tests {
         };
         for action in actions {
             let lines = match find_usage(&action) {
-                Usage::Run(arguments) => vec![arguments],
-                Usage::Add(flag, verbs) => {
+                ActionUsage::Run(arguments) => vec![arguments],
+                ActionUsage::Add(flag, verbs) => {
                     verbs.iter().map(|verb| format!("{verb}{} {flag}", required(verb))).collect()
                 }
             };
             for line in lines {
                 let line = line.replace("ID", "1").replace("RELEASE", "4.4");
-                let program = Verb::augment_subcommands(clap::Command::new("zk2kraft").no_binary_name(true));
+                let program = ProgramVerb::augment_subcommands(clap::Command::new("zk2kraft").no_binary_name(true));
                 program.try_get_matches_from(line.split(' ')).unwrap_or_else(|error| panic!("{line}: {error}"));
             }
         }
@@ -88,7 +90,7 @@ mod tests {
 
     #[test]
     fn a_path_is_one_word_of_the_command() {
-        let remedy = Remedy::by(Action::RollBackWith("/my data".into()), "finish it");
+        let remedy = NextStep::by(OperatorAction::RollBackWith("/my data".into()), "finish it");
         assert_eq!(describe_remedy(&remedy), "finish it: `zk2kraft rollback --data-dir '/my data'`");
     }
 }

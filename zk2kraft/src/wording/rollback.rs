@@ -1,7 +1,7 @@
 //! A rollback.
 
 use controller::RollbackReport;
-use metadata_core::give_back::GiveBackStage;
+use metadata_core::rollback::RollbackStage;
 use metadata_core::shell_command;
 
 use crate::wording::ids;
@@ -76,12 +76,12 @@ pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {
 
 fn explain_stage(report: &RollbackReport) -> &'static str {
     match report.stage {
-        GiveBackStage::NothingTaken => "this log never took over anything",
-        GiveBackStage::RoleHeld => "the controller role is taken, but nothing is copied",
-        GiveBackStage::Migrating => "the metadata is copied, and dual-write keeps ZooKeeper up to date",
-        GiveBackStage::ControllerLeft => "the marker is gone, but our registration is still there",
-        GiveBackStage::MarkerLeft => "the role is no longer ours, but our marker is still there",
-        GiveBackStage::EpochTooLow => {
+        RollbackStage::NothingTaken => "this log never took over anything",
+        RollbackStage::RoleHeld => "the controller role is taken, but nothing is copied",
+        RollbackStage::Migrating => "the metadata is copied, and dual-write keeps ZooKeeper up to date",
+        RollbackStage::ControllerLeft => "the marker is gone, but our registration is still there",
+        RollbackStage::MarkerLeft => "the role is no longer ours, but our marker is still there",
+        RollbackStage::EpochTooLow => {
             "nothing of ours is there, but the next controller could not change every partition"
         }
         _ => "ZooKeeper no longer holds anything of this log",

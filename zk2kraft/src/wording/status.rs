@@ -5,7 +5,7 @@ use std::time::Duration;
 use controller::{
     BrokerModes, HeldBackReport, IgnoredRequestReport, NOT_RUNNING, QuorumReport, SILENT_MS, ServedReport, StatusReport,
 };
-use migration::State;
+use migration::DriverState;
 
 use super::duration::{format_duration, format_millis};
 use super::{describe_remedy, labelled_lines};
@@ -127,7 +127,7 @@ pub fn describe_status(status: &StatusReport, now_ms: i64) -> Vec<String> {
 /// The state to print: the driver's, or FINALIZED if nothing is left to do after the finalization.
 pub fn name_state(status: &StatusReport) -> &str {
     let is_over = status.zookeeper_may_go && status.process.is_some();
-    if is_over { "FINALIZED" } else { status.driver_state.map_or(NOT_RUNNING, State::name) }
+    if is_over { "FINALIZED" } else { status.driver_state.map_or(NOT_RUNNING, DriverState::name) }
 }
 
 /// How complete ZooKeeper is once no change is in flight, in words.
@@ -140,13 +140,13 @@ pub fn describe_completeness(status: &StatusReport) -> String {
 }
 
 /// What a driver state means, in words.
-pub fn explain_state(state: migration::State, decision: Option<migration::Decision>) -> &'static str {
-    use migration::State as S;
+pub fn explain_state(state: migration::DriverState, decision: Option<migration::DriverDecision>) -> &'static str {
+    use migration::DriverState as S;
     match state {
-        S::Inactive if decision == Some(migration::Decision::Finalized) => {
+        S::Inactive if decision == Some(migration::DriverDecision::Finalized) => {
             "the migration is finalized; ZooKeeper is no longer written to and can be shut down"
         }
-        S::Inactive if decision == Some(migration::Decision::PlainKRaft) => {
+        S::Inactive if decision == Some(migration::DriverDecision::PlainKRaft) => {
             "a KRaft cluster that has nothing to migrate"
         }
         S::Inactive => "this controller does not lead",
@@ -227,7 +227,7 @@ mod tests {
             waits_for_brokers: false,
             modes: BrokerModes::default(),
             taking_over: false,
-            driver_state: Some(State::DualWrite),
+            driver_state: Some(DriverState::DualWrite),
             migration_state: ZkMigrationState::Migration,
             reason: Some("one\ntwo".into()),
             decision: Some("DUAL_WRITE".into()),
@@ -317,7 +317,7 @@ mod tests {
         }
         for (process, state) in [(Some(1), "FINALIZED (log: POST_MIGRATION)"), (None, "INACTIVE (log: POST_MIGRATION)")]
         {
-            let (driver_state, migration_state) = (Some(State::Inactive), ZkMigrationState::PostMigration);
+            let (driver_state, migration_state) = (Some(DriverState::Inactive), ZkMigrationState::PostMigration);
             let over =
                 StatusReport { driver_state, migration_state, zookeeper_may_go: true, process, ..status.clone() };
             assert_eq!(describe_status(&over, 0)[0], state);

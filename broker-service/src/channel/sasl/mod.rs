@@ -20,17 +20,17 @@ use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use metadata_core::id::NodeId;
 use tokio::time::Instant;
 
-pub(super) use self::oauth::Tokens;
+pub(super) use self::oauth::TokenSupplier;
 pub use self::oauth::{OAUTHBEARER, OAuthLogin, TokenSource};
 pub use self::provider::TokenProvider;
-use self::scram::Scram;
-pub(crate) use self::token_owner::owner_of_token;
-use super::link::Link;
-use super::trouble::Trouble;
+use self::scram::ScramClient;
+pub(crate) use self::token_owner::ask_token_owner;
+use super::error::ChannelError;
+use super::link::BrokerLink;
 use crate::Secret;
 use crate::convert::text;
-use crate::kerberos::{GSSAPI, Initiator};
-use crate::scram_hash::Hash;
+use crate::kerberos::{GSSAPI, LoginInitiator};
+use crate::scram_hash::ScramHash;
 
 /// From this version of SaslHandshake on, SaslAuthenticate carries the messages that follow.
 const HANDSHAKE_VERSION: i16 = 1;
@@ -94,19 +94,26 @@ pub struct SaslCredentials {
 
 /// How the controller authenticates.
 #[derive(Debug, Clone)]
-pub(super) enum Login {
+pub(super) enum SaslLogin {
     Password(SaslCredentials),
-    Kerberos(Arc<Initiator>),
-    OAuth(Arc<Tokens>),
+    Kerberos(Arc<LoginInitiator>),
+    OAuth(Arc<TokenSupplier>),
 }
 
 /// Authenticates this controller to the broker at `host`. The connection may be used for as long as the broker allows.
-pub(super) async fn authenticate(link: &mut Link, login: &Login, host: &str, own: NodeId) -> Result<(), Trouble> {
-    let mut talk = Talk { link, own };
+pub(super) async fn authenticate(
+    link: &mut BrokerLink,
+    login: &SaslLogin,
+    host: &str,
+    own: NodeId,
+) -> Result<(), ChannelError> {
+    let mut talk = SaslExchange { link, own };
     let (lifetime, how) = match login {
-        Login::Password(it) => (talk.password(it).await, format!("{} as user {:?}", it.mechanism, it.user)),
-        Login::Kerberos(initiator) => (talk.kerberos(initiator, host).await, GSSAPI.to_owned()),
-        Login::OAuth(tokens) => (talk.oauth(tokens).await, OAUTHBEARER.to_owned()),
+        SaslLogin::Password(it) => {
+            (talk.log_in_with_password(it).await, format!("{} as user {:?}", it.mechanism, it.user))
+        }
+        SaslLogin::Kerberos(initiator) => (talk.log_in_with_kerberos(initiator, host).await, GSSAPI.to_owned()),
+        SaslLogin::OAuth(tokens) => (talk.log_in_with_oauth(tokens).await, OAUTHBEARER.to_owned()),
     };
     let lifetime = lifetime.map_err(|trouble| trouble.during(&format!("SASL {how}")))?;
     // A little earlier, as in Kafka's clients, so that requests in flight are still answered.
@@ -115,13 +122,13 @@ pub(super) async fn authenticate(link: &mut Link, login: &Login, host: &str, own
 }
 
 /// The messages of one authentication.
-struct Talk<'a> {
-    link: &'a mut Link,
+struct SaslExchange<'a> {
+    link: &'a mut BrokerLink,
     own: NodeId,
 }
 
-impl Talk<'_> {
-    async fn agree_on(&mut self, mechanism: &str) -> Result<(), Trouble> {
+impl SaslExchange<'_> {
+    async fn negotiate_mechanism(&mut self, mechanism: &str) -> Result<(), ChannelError> {
         let request = SaslHandshakeRequest::default().with_mechanism(text(mechanism));
         let answer = self.link.ask(&request, HANDSHAKE_VERSION, self.own).await?;
         match ResponseError::try_from_code(answer.error_code) {
@@ -129,80 +136,91 @@ impl Talk<'_> {
             Some(ResponseError::UnsupportedSaslMechanism) => {
                 let theirs: Vec<&str> = answer.mechanisms.iter().map(|mechanism| &mechanism[..]).collect();
                 let theirs = excerpt(&theirs.join(", "));
-                Err(Trouble::Refused(format!("the broker's listener does not support this mechanism, only {theirs}")))
+                Err(ChannelError::Refused(format!(
+                    "the broker's listener does not support this mechanism, only {theirs}"
+                )))
             }
-            Some(error) => Err(Trouble::Refused(format!("the broker refuses the handshake: {error:?}"))),
+            Some(error) => Err(ChannelError::Refused(format!("the broker refuses the handshake: {error:?}"))),
         }
     }
 
     /// Sends one message. Returns the response, and how long the broker lets the session last.
-    async fn say(&mut self, message: Vec<u8>) -> Result<(Bytes, Option<Duration>), Trouble> {
+    async fn send_message(&mut self, message: Vec<u8>) -> Result<(Bytes, Option<Duration>), ChannelError> {
         let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
         let answer = self.link.ask(&request, AUTHENTICATE_VERSION, self.own).await?;
         if let Some(error) = ResponseError::try_from_code(answer.error_code) {
             let said = answer.error_message.as_deref().map(|said| format!(", {}", excerpt(said))).unwrap_or_default();
-            return Err(Trouble::Refused(format!("the broker refuses the credentials: {error:?}{said}")));
+            return Err(ChannelError::Refused(format!("the broker refuses the credentials: {error:?}{said}")));
         }
         let lifetime = u64::try_from(answer.session_lifetime_ms).ok().filter(|millis| *millis > 0);
         Ok((answer.auth_bytes, lifetime.map(Duration::from_millis)))
     }
 
-    async fn password(&mut self, credentials: &SaslCredentials) -> Result<Option<Duration>, Trouble> {
+    async fn log_in_with_password(&mut self, credentials: &SaslCredentials) -> Result<Option<Duration>, ChannelError> {
         let SaslCredentials { mechanism, user, password } = credentials;
-        self.agree_on(mechanism.name()).await?;
+        self.negotiate_mechanism(mechanism.name()).await?;
         match mechanism {
-            SaslMechanism::Plain => self.plain(user, password).await,
-            SaslMechanism::ScramSha256 => self.scram(Hash::Sha256, user, password).await,
-            SaslMechanism::ScramSha512 => self.scram(Hash::Sha512, user, password).await,
+            SaslMechanism::Plain => self.log_in_with_plain(user, password).await,
+            SaslMechanism::ScramSha256 => self.log_in_with_scram(ScramHash::Sha256, user, password).await,
+            SaslMechanism::ScramSha512 => self.log_in_with_scram(ScramHash::Sha512, user, password).await,
         }
     }
 
     /// RFC 4752, with a proof of the broker's identity.
-    async fn kerberos(&mut self, initiator: &Initiator, host: &str) -> Result<Option<Duration>, Trouble> {
-        self.agree_on(GSSAPI).await?;
+    async fn log_in_with_kerberos(
+        &mut self,
+        initiator: &LoginInitiator,
+        host: &str,
+    ) -> Result<Option<Duration>, ChannelError> {
+        self.negotiate_mechanism(GSSAPI).await?;
         let (ticket, begun) = initiator.begin(host).await?;
-        let (reply, _) = self.say(ticket).await.inspect_err(|trouble| {
-            if matches!(trouble, Trouble::Refused(_)) {
+        let (reply, _) = self.send_message(ticket).await.inspect_err(|trouble| {
+            if matches!(trouble, ChannelError::Refused(_)) {
                 initiator.forget(host);
             }
         })?;
-        let context = begun.check_reply(&reply).map_err(Trouble::Refused)?;
-        let (offer, _) = self.say(Vec::new()).await?;
-        Ok(self.say(context.choose(&offer).map_err(Trouble::Refused)?).await?.1)
+        let context = begun.check_reply(&reply).map_err(ChannelError::Refused)?;
+        let (offer, _) = self.send_message(Vec::new()).await?;
+        Ok(self.send_message(context.choose(&offer).map_err(ChannelError::Refused)?).await?.1)
     }
 
     /// RFC 7628. A broker refuses a token with a response that has no error code, but is not empty.
-    async fn oauth(&mut self, tokens: &Tokens) -> Result<Option<Duration>, Trouble> {
-        self.agree_on(OAUTHBEARER).await?;
-        let (refusal, lifetime) = self.say(tokens.message().await?).await?;
+    async fn log_in_with_oauth(&mut self, tokens: &TokenSupplier) -> Result<Option<Duration>, ChannelError> {
+        self.negotiate_mechanism(OAUTHBEARER).await?;
+        let (refusal, lifetime) = self.send_message(tokens.build_message().await?).await?;
         if refusal.is_empty() {
             return Ok(lifetime);
         }
         tokens.forget().await;
         let said = excerpt(&String::from_utf8_lossy(&refusal));
-        Err(Trouble::Refused(format!("the broker refuses the token with {said}: its log has the reason")))
+        Err(ChannelError::Refused(format!("the broker refuses the token with {said}: its log has the reason")))
     }
 
     /// RFC 4616, without an authorization identity.
-    async fn plain(&mut self, user: &str, password: &Secret) -> Result<Option<Duration>, Trouble> {
+    async fn log_in_with_plain(&mut self, user: &str, password: &Secret) -> Result<Option<Duration>, ChannelError> {
         if user.contains('\0') || password.expose().contains('\0') {
-            return Err(Trouble::Refused("a user or password can't contain a zero byte".to_owned()));
+            return Err(ChannelError::Refused("a user or password can't contain a zero byte".to_owned()));
         }
         let message = format!("\0{user}\0{}", password.expose()).into_bytes();
-        Ok(self.say(message).await?.1)
+        Ok(self.send_message(message).await?.1)
     }
 
-    async fn scram(&mut self, hash: Hash, user: &str, password: &Secret) -> Result<Option<Duration>, Trouble> {
+    async fn log_in_with_scram(
+        &mut self,
+        hash: ScramHash,
+        user: &str,
+        password: &Secret,
+    ) -> Result<Option<Duration>, ChannelError> {
         let mut nonce = [0; 24];
         getrandom::fill(&mut nonce).map_err(|error| format!("no random number is available: {error}"))?;
-        let scram = Scram { hash, user: user.to_owned(), nonce: STANDARD.encode(nonce) };
-        let (challenge, _) = self.say(scram.first()).await?;
+        let scram = ScramClient { hash, user: user.to_owned(), nonce: STANDARD.encode(nonce) };
+        let (challenge, _) = self.send_message(scram.first()).await?;
         let password = password.clone();
         // It may take as long as the broker wants, and must not delay requests to other brokers.
         let proving = tokio::task::spawn_blocking(move || scram.prove(&challenge, password.expose()));
-        let proof = proving.await.map_err(|error| error.to_string())?.map_err(Trouble::Refused)?;
-        let (answer, lifetime) = self.say(proof.message.clone()).await?;
-        proof.check(&answer).map_err(Trouble::Refused)?;
+        let proof = proving.await.map_err(|error| error.to_string())?.map_err(ChannelError::Refused)?;
+        let (answer, lifetime) = self.send_message(proof.message.clone()).await?;
+        proof.check(&answer).map_err(ChannelError::Refused)?;
         Ok(lifetime)
     }
 }

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use super::provider::{ProviderClient, TokenProvider};
 use crate::Secret;
-use crate::channel::Trouble;
+use crate::channel::ChannelError;
 
 /// Kafka's name of the mechanism.
 pub const OAUTHBEARER: &str = "OAUTHBEARER";
@@ -33,34 +33,34 @@ pub struct OAuthLogin {
 
 /// A source of tokens that is ready for use.
 #[derive(Debug)]
-pub(in crate::channel) struct Tokens {
-    source: Source,
+pub(in crate::channel) struct TokenSupplier {
+    source: TokenOrigin,
     extensions: BTreeMap<String, Secret>,
 }
 
 #[derive(Debug)]
-enum Source {
+enum TokenOrigin {
     File(PathBuf),
     Provider(Box<ProviderClient>),
 }
 
-impl Tokens {
+impl TokenSupplier {
     pub(in crate::channel) fn new(login: OAuthLogin) -> Result<Self, String> {
         let source = match login.source {
-            TokenSource::File(file) => Source::File(file),
-            TokenSource::Provider(provider) => Source::Provider(Box::new(ProviderClient::new(provider)?)),
+            TokenSource::File(file) => TokenOrigin::File(file),
+            TokenSource::Provider(provider) => TokenOrigin::Provider(Box::new(ProviderClient::new(provider)?)),
         };
         Ok(Self { source, extensions: login.extensions })
     }
 
     /// The only message of a login.
-    pub(super) async fn message(&self) -> Result<Vec<u8>, Trouble> {
+    pub(super) async fn build_message(&self) -> Result<Vec<u8>, ChannelError> {
         let token = match &self.source {
-            Source::File(file) => std::fs::read_to_string(file)
+            TokenOrigin::File(file) => std::fs::read_to_string(file)
                 .map_err(|error| error.to_string())
                 .and_then(|text| token_in(&text).ok_or_else(|| "it must contain the token and nothing else".to_owned()))
                 .map_err(|why| format!("there is no token in {}: {why}", file.display()))?,
-            Source::Provider(provider) => provider.token().await?,
+            TokenOrigin::Provider(provider) => provider.fetch_token().await?,
         };
         let extensions = self.extensions.iter().flat_map(|(name, value)| [name, "=", value.expose(), "\x01"]);
         Ok(format!("n,,\x01auth=Bearer {}\x01{}\x01", token.expose(), extensions.collect::<String>()).into_bytes())
@@ -68,7 +68,7 @@ impl Tokens {
 
     /// Drops a token that a broker has refused.
     pub(super) async fn forget(&self) {
-        if let Source::Provider(provider) = &self.source {
+        if let TokenOrigin::Provider(provider) = &self.source {
             provider.forget().await;
         }
     }
@@ -94,12 +94,13 @@ mod tests {
     async fn each_login_has_the_token_that_is_in_the_file_then() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let extensions = [("pool".to_owned(), Secret::new("p"))].into();
-        let tokens = Tokens::new(OAuthLogin { source: TokenSource::File(file.path().into()), extensions }).unwrap();
+        let tokens =
+            TokenSupplier::new(OAuthLogin { source: TokenSource::File(file.path().into()), extensions }).unwrap();
         for (content, expected) in
             [("a.b.c\n", Some("a.b.c")), ("d", Some("d")), ("", None), ("{\"t\":\"hunter2\"}", None)]
         {
             std::fs::write(&file, content).unwrap();
-            let message = tokens.message().await;
+            let message = tokens.build_message().await;
             assert!(!format!("{:?}", message.as_ref().err()).contains("hunter2"));
             assert_eq!(
                 message.ok(),

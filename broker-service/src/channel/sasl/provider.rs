@@ -10,14 +10,14 @@ use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::{Request, StatusCode, Uri, header};
 use hyper_util::rt::TokioIo;
 use kafka_config::SecurityProtocol;
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 use serde_json::Value;
 use tokio::sync::Mutex;
 
 use super::excerpt;
 use super::oauth::{token_in, unverified_claims};
 use crate::Secret;
-use crate::channel::{BrokerFiles, ChannelSecurity, Trouble};
+use crate::channel::{BrokerFiles, ChannelError, ChannelSecurity};
 
 /// A provider answers within this time.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
@@ -55,14 +55,14 @@ pub struct TokenProvider {
 pub(super) struct ProviderClient {
     provider: TokenProvider,
     url: Uri,
-    endpoint: Endpoint,
+    endpoint: ListenerEndpoint,
     security: ChannelSecurity,
     /// The last token. The lock is held during a request, so that one serves all brokers.
-    last: Mutex<Option<Granted>>,
+    last: Mutex<Option<GrantedToken>>,
 }
 
 #[derive(Debug)]
-struct Granted {
+struct GrantedToken {
     token: Secret,
     replaced_at: SystemTime,
     expires_at: SystemTime,
@@ -80,7 +80,7 @@ impl ProviderClient {
         };
         // A password in the address would appear in errors.
         let authority = url.authority().filter(|it| !it.as_str().contains('@')).ok_or(FORM)?;
-        let endpoint = Endpoint {
+        let endpoint = ListenerEndpoint {
             host: authority.host().trim_matches(['[', ']']).to_owned(),
             port: authority.port_u16().unwrap_or(port),
             security_protocol: SecurityProtocol { tls, sasl: false }.number(),
@@ -98,11 +98,11 @@ impl ProviderClient {
         Ok(Self { provider, url, endpoint, security, last: Mutex::default() })
     }
 
-    pub(super) async fn token(&self) -> Result<Secret, Trouble> {
-        self.token_at(SystemTime::now()).await
+    pub(super) async fn fetch_token(&self) -> Result<Secret, ChannelError> {
+        self.fetch_token_at(SystemTime::now()).await
     }
 
-    async fn token_at(&self, now: SystemTime) -> Result<Secret, Trouble> {
+    async fn fetch_token_at(&self, now: SystemTime) -> Result<Secret, ChannelError> {
         let mut last = self.last.lock().await;
         if let Some(last) = last.as_ref().filter(|last| now < last.replaced_at) {
             return Ok(last.token.clone());
@@ -115,7 +115,7 @@ impl ProviderClient {
         match granted {
             Ok(granted) => Ok(last.insert(granted).token.clone()),
             // Brokers accept the last token while its provider is down.
-            Err(Trouble::Passing(_)) if let Some(last) = last.as_ref().filter(|last| now < last.expires_at) => {
+            Err(ChannelError::Passing(_)) if let Some(last) = last.as_ref().filter(|last| now < last.expires_at) => {
                 Ok(last.token.clone())
             }
             Err(trouble) => Err(trouble.during(&format!("no token from {}", self.endpoint.host))),
@@ -152,26 +152,27 @@ impl ProviderClient {
 
 /// The token in a provider's answer, and when to replace it: after four fifths of its lifetime
 /// (`sasl.login.refresh.window.factor`), or at once if that is unknown.
-fn granted(status: StatusCode, body: &[u8], now: SystemTime) -> Result<Granted, Trouble> {
+fn granted(status: StatusCode, body: &[u8], now: SystemTime) -> Result<GrantedToken, ChannelError> {
     let answer: Value = serde_json::from_slice(body).unwrap_or_default();
     if status.is_server_error() {
-        return Err(Trouble::Passing(format!("it answers {status}")));
+        return Err(ChannelError::Passing(format!("it answers {status}")));
     }
     if !status.is_success() {
         // Only the code is shown, because a description may quote the request.
         let code = answer["error"].as_str().map(|code| format!(", {}", excerpt(code))).unwrap_or_default();
-        return Err(Trouble::Refused(format!(
+        return Err(ChannelError::Refused(format!(
             "it answers {status}{code}: check the URL, clientId, clientSecret and scope"
         )));
     }
     let token = answer["access_token"].as_str().and_then(token_in);
-    let token = token.ok_or_else(|| Trouble::Refused("its answer has no access_token: check the URL".to_owned()))?;
+    let token =
+        token.ok_or_else(|| ChannelError::Refused("its answer has no access_token: check the URL".to_owned()))?;
     let claimed = || {
         unverified_claims(token.expose())?["exp"].as_u64()?.checked_sub(now.duration_since(UNIX_EPOCH).ok()?.as_secs())
     };
     let seconds = answer["expires_in"].as_u64().or_else(claimed).unwrap_or_default().min(LIFETIME_SECONDS_MAX);
     let lifetime = Duration::from_secs(seconds);
-    Ok(Granted { token, replaced_at: now + lifetime * 4 / 5, expires_at: now + lifetime })
+    Ok(GrantedToken { token, replaced_at: now + lifetime * 4 / 5, expires_at: now + lifetime })
 }
 
 #[cfg(test)]
@@ -222,12 +223,12 @@ mod tests {
         let client =
             ProviderClient::new(TokenProvider { url, client_id, client_secret, scope, authorities: None }).unwrap();
         for expected in ["hunter3", "hunter4", "hunter4"] {
-            assert_eq!(client.token().await.unwrap().expose(), expected);
+            assert_eq!(client.fetch_token().await.unwrap().expose(), expected);
         }
         client.forget().await;
-        assert_eq!(client.token().await.unwrap().expose(), "hunter5");
+        assert_eq!(client.fetch_token().await.unwrap().expose(), "hunter5");
         // The provider has ended by now.
-        let after = |seconds| client.token_at(SystemTime::now() + Duration::from_secs(seconds));
+        let after = |seconds| client.fetch_token_at(SystemTime::now() + Duration::from_secs(seconds));
         assert_eq!(after(9000).await.unwrap().expose(), "hunter5", "it is old, but valid");
         assert!(after(10_000).await.is_err());
         assert!(!format!("{client:?}").contains("hunter"));

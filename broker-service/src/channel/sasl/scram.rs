@@ -7,7 +7,7 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::scram_hash::Hash;
+use crate::scram_hash::ScramHash;
 
 /// The least that Kafka's clients accept (`ScramMechanism`).
 const ITERATIONS_MIN: u32 = 4_096;
@@ -22,29 +22,29 @@ const HEADER_ENCODED: &str = "biws";
 
 /// One authentication, before its first message.
 #[derive(Debug)]
-pub(super) struct Scram {
-    pub(super) hash: Hash,
+pub(super) struct ScramClient {
+    pub(super) hash: ScramHash,
     pub(super) user: String,
     /// Printable, without a comma, and never used before.
     pub(super) nonce: String,
 }
 
 /// The client's proof that it knows the password, and the signature that the server must send in return.
-pub(super) struct Proof {
+pub(super) struct ScramProof {
     /// The message to send.
     pub(super) message: Vec<u8>,
-    hash: Hash,
+    hash: ScramHash,
     server_key: Vec<u8>,
     exchanged: String,
 }
 
-impl fmt::Debug for Proof {
+impl fmt::Debug for ScramProof {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Proof([redacted])")
     }
 }
 
-impl Scram {
+impl ScramClient {
     /// The first message.
     pub(super) fn first(&self) -> Vec<u8> {
         format!("{HEADER}{}", self.first_bare()).into_bytes()
@@ -56,7 +56,7 @@ impl Scram {
     }
 
     /// The response to the server's first message. Its cost depends on the iterations that the server asks for.
-    pub(super) fn prove(&self, challenge: &[u8], password: &str) -> Result<Proof, String> {
+    pub(super) fn prove(&self, challenge: &[u8], password: &str) -> Result<ScramProof, String> {
         let no_challenge = || "the broker's challenge is not a SCRAM message".to_owned();
         let challenge = str::from_utf8(challenge).map_err(|_| no_challenge())?;
         let mut parts = challenge.split(',');
@@ -81,7 +81,7 @@ impl Scram {
         let exchanged = format!("{},{challenge},{last}", self.first_bare());
         let signature = self.hash.sign(&self.hash.digest(&client_key), exchanged.as_bytes());
         let proof: Vec<u8> = client_key.iter().zip(&signature).map(|(key, mask)| key ^ mask).collect();
-        Ok(Proof {
+        Ok(ScramProof {
             message: format!("{last},p={}", STANDARD.encode(proof)).into_bytes(),
             hash: self.hash,
             server_key: self.hash.sign(&salted, b"Server Key"),
@@ -90,7 +90,7 @@ impl Scram {
     }
 }
 
-impl Proof {
+impl ScramProof {
     /// Checks the server's last message, which must prove that it knows the password too.
     pub(super) fn check(&self, answer: &[u8]) -> Result<(), String> {
         let answer = str::from_utf8(answer).unwrap_or_default();
@@ -118,8 +118,8 @@ mod tests {
                         p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
     const ANSWER: &str = "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=";
 
-    fn scram(user: &str) -> Scram {
-        Scram { hash: Hash::Sha256, user: user.into(), nonce: NONCE.into() }
+    fn scram(user: &str) -> ScramClient {
+        ScramClient { hash: ScramHash::Sha256, user: user.into(), nonce: NONCE.into() }
     }
 
     #[test]

@@ -8,19 +8,22 @@ use kafka_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse
 use metadata_core::id::NodeId;
 
 use super::oauth::{OAUTHBEARER, unverified_claims};
-use super::{AUTHENTICATE_VERSION, Talk};
-use crate::channel::Trouble;
-use crate::channel::link::Link;
-use crate::wire::Stream;
+use super::{AUTHENTICATE_VERSION, SaslExchange};
+use crate::channel::ChannelError;
+use crate::channel::link::BrokerLink;
+use crate::wire::ConnectionStream;
 
 /// The name to try if the token has no subject that a login can name.
 const NO_GUESS: &str = "unknown-to-the-controller";
 
 /// The user of the token in a client's `message`, according to the broker at the other end of a new connection.
-pub(crate) async fn owner_of_token(broker: Box<dyn Stream>, message: &[u8]) -> Result<Option<String>, Trouble> {
+pub(crate) async fn ask_token_owner(
+    broker: Box<dyn ConnectionStream>,
+    message: &[u8],
+) -> Result<Option<String>, ChannelError> {
     let Some((guess, message)) = with_guess(message) else { return Ok(None) };
-    let mut link = Link::new(broker);
-    Talk { link: &mut link, own: NodeId::NONE }.agree_on(OAUTHBEARER).await?;
+    let mut link = BrokerLink::new(broker);
+    SaslExchange { link: &mut link, own: NodeId::NONE }.negotiate_mechanism(OAUTHBEARER).await?;
     let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
     Ok(owner(&guess, &link.ask(&request, AUTHENTICATE_VERSION, NodeId::NONE).await?))
 }

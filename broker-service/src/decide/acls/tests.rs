@@ -71,7 +71,7 @@ fn filters_mean_what_kafkas_mean() {
         entry("orders-2", 3, "User:bob"),
     ];
     let image = with(&all);
-    let any = Filter {
+    let any = AclFilter {
         resource_type: 1,
         resource_name: None,
         pattern_type: 1,
@@ -80,14 +80,14 @@ fn filters_mean_what_kafkas_mean() {
         operation: 1,
         permission_type: 1,
     };
-    let named = |name: &str, pattern_type| Filter { resource_name: Some(name.into()), pattern_type, ..any.clone() };
-    let table: [(Filter, &[usize]); 10] = [
+    let named = |name: &str, pattern_type| AclFilter { resource_name: Some(name.into()), pattern_type, ..any.clone() };
+    let table: [(AclFilter, &[usize]); 10] = [
         (any.clone(), &[0, 1, 2, 3]),
-        (Filter { resource_type: 3, ..any.clone() }, &[]),
-        (Filter { pattern_type: 4, ..any.clone() }, &[1]),
-        (Filter { principal: Some("User:bob".into()), ..any.clone() }, &[2, 3]),
-        (Filter { operation: 4, ..any.clone() }, &[]),
-        (Filter { host: Some("10.0.0.1".into()), ..any.clone() }, &[]),
+        (AclFilter { resource_type: 3, ..any.clone() }, &[]),
+        (AclFilter { pattern_type: 4, ..any.clone() }, &[1]),
+        (AclFilter { principal: Some("User:bob".into()), ..any.clone() }, &[2, 3]),
+        (AclFilter { operation: 4, ..any.clone() }, &[]),
+        (AclFilter { host: Some("10.0.0.1".into()), ..any.clone() }, &[]),
         (named("orders", 3), &[0]),
         (named("orders", 2), &[0, 1, 2]),
         (named("ord", 1), &[1]),
@@ -105,7 +105,7 @@ fn filters_mean_what_kafkas_mean() {
     // Two filters that match the same entry both report it, and it is deleted once.
     let twice = delete(&image, &[named("orders", 3), named("orders", 3)]);
     assert_eq!((twice.records.len(), twice.answer.iter().flatten().map(Vec::len).sum::<usize>()), (1, 2));
-    for unknown in [Filter { resource_type: 0, ..any.clone() }, Filter { operation: 0, ..any }] {
+    for unknown in [AclFilter { resource_type: 0, ..any.clone() }, AclFilter { operation: 0, ..any }] {
         assert!(delete(&image, &[unknown]).answer[0].is_err());
     }
 }

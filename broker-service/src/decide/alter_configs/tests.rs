@@ -4,16 +4,16 @@ use metadata_core::record::ZkMigrationState;
 use super::*;
 use crate::decide::testkit::{broker, image, then};
 
-fn set(value: &str) -> Op {
-    Op::Set(value.to_owned())
+fn set(value: &str) -> ConfigOp {
+    ConfigOp::Set(value.to_owned())
 }
 
-fn alteration(resource: ConfigResource, ops: &[(&str, Op)]) -> Alteration {
+fn alteration(resource: ConfigResource, ops: &[(&str, ConfigOp)]) -> ConfigAlteration {
     let ops = ops.iter().map(|(key, op)| ((*key).to_owned(), op.clone())).collect();
-    Alteration { resource, ops, is_whole: false }
+    ConfigAlteration { resource, ops, is_whole: false }
 }
 
-fn topic(ops: &[(&str, Op)]) -> Alteration {
+fn topic(ops: &[(&str, ConfigOp)]) -> ConfigAlteration {
     alteration(ConfigResource::topic("orders"), ops)
 }
 
@@ -30,11 +30,11 @@ fn cluster() -> MetadataImage {
 
 const CONTROLLER: NodeId = NodeId(3000);
 
-fn decided(before: &MetadataImage, wanted: &[Alteration]) -> Decided<Outcomes> {
+fn decided(before: &MetadataImage, wanted: &[ConfigAlteration]) -> ControllerResult<ConfigResults> {
     alter_configs(before, &TopicDefaults::default(), &BTreeSet::from([CONTROLLER]), wanted)
 }
 
-fn altered(before: &MetadataImage, wanted: Alteration) -> Result<(usize, BTreeMap<String, String>), KafkaError> {
+fn altered(before: &MetadataImage, wanted: ConfigAlteration) -> Result<(usize, BTreeMap<String, String>), KafkaError> {
     let resource = wanted.resource.clone();
     let decided = decided(before, &[wanted]);
     decided.answer[0].clone().map_err(|refused| refused.error)?;
@@ -45,19 +45,19 @@ fn altered(before: &MetadataImage, wanted: Alteration) -> Result<(usize, BTreeMa
 #[test]
 fn configs_are_set_deleted_and_lists_grow_and_shrink() {
     let before = cluster();
-    type Row<'a> = (&'a [(&'a str, Op)], usize, &'a [(&'a str, &'a str)]);
+    type Row<'a> = (&'a [(&'a str, ConfigOp)], usize, &'a [(&'a str, &'a str)]);
     let table: &[Row<'_>] = &[
         (&[("retention.ms", set("1"))], 1, &[("cleanup.policy", "compact"), ("retention.ms", "1")]),
         (&[("retention.ms", set("60000"))], 0, &[("cleanup.policy", "compact"), ("retention.ms", "60000")]),
-        (&[("retention.ms", Op::Delete)], 1, &[("cleanup.policy", "compact")]),
-        (&[("segment.ms", Op::Delete)], 0, &[("cleanup.policy", "compact"), ("retention.ms", "60000")]),
+        (&[("retention.ms", ConfigOp::Delete)], 1, &[("cleanup.policy", "compact")]),
+        (&[("segment.ms", ConfigOp::Delete)], 0, &[("cleanup.policy", "compact"), ("retention.ms", "60000")]),
         (
-            &[("cleanup.policy", Op::Append("delete".into()))],
+            &[("cleanup.policy", ConfigOp::Append("delete".into()))],
             1,
             &[("cleanup.policy", "compact,delete"), ("retention.ms", "60000")],
         ),
         (
-            &[("retention.ms", Op::Delete), ("cleanup.policy", Op::Append("compact".into()))],
+            &[("retention.ms", ConfigOp::Delete), ("cleanup.policy", ConfigOp::Append("compact".into()))],
             1,
             &[("cleanup.policy", "compact")],
         ),
@@ -87,14 +87,14 @@ fn what_brokers_in_zookeeper_mode_cannot_start_with_is_refused_until_the_finaliz
 
 #[test]
 fn what_is_given_as_a_whole_replaces_what_was_there() {
-    let whole = Alteration { is_whole: true, ..topic(&[("segment.ms", set("9"))]) };
+    let whole = ConfigAlteration { is_whole: true, ..topic(&[("segment.ms", set("9"))]) };
     let expected = BTreeMap::from([("segment.ms".to_owned(), "9".to_owned())]);
     assert_eq!(altered(&cluster(), whole), Ok((3, expected)));
 }
 
 #[test]
 fn brokers_are_told_again_what_they_know_and_may_have_configs_that_nobody_knows() {
-    let one = |ops: &[(&str, Op)]| alteration(ConfigResource::broker(Some(NodeId(1))), ops);
+    let one = |ops: &[(&str, ConfigOp)]| alteration(ConfigResource::broker(Some(NodeId(1))), ops);
     assert_eq!(altered(&cluster(), one(&[("log.cleaner.threads", set("2"))])).unwrap().0, 1);
     assert_eq!(altered(&cluster(), one(&[("my.plugin.setting", set("x"))])).unwrap().0, 1);
     let all = alteration(ConfigResource::broker(None), &[("log.cleaner.threads", set("3"))]);
@@ -112,9 +112,9 @@ fn what_can_not_be_changes_nothing() {
     let table = [
         (topic(&[("retention.ms", set("soon"))]), InvalidConfig),
         (topic(&[("no.such.config", set("1"))]), InvalidConfig),
-        (topic(&[("retention.ms", Op::Append("1".into()))]), InvalidConfig),
+        (topic(&[("retention.ms", ConfigOp::Append("1".into()))]), InvalidConfig),
         (topic(&[("remote.storage.enable", set("true"))]), InvalidConfig),
-        (topic(&[("segment.ms", set("1")), ("segment.ms", Op::Delete)]), InvalidRequest),
+        (topic(&[("segment.ms", set("1")), ("segment.ms", ConfigOp::Delete)]), InvalidRequest),
         (alteration(ConfigResource::topic("nobody"), &[]), UnknownTopicOrPartition),
         // In Kafka's order: an invalid name is reported before a missing resource.
         (alteration(ConfigResource::topic("nobody"), &[("retention.ms", set("soon"))]), InvalidConfig),

@@ -11,9 +11,9 @@ fn cluster() -> MetadataImage {
     image(ZkMigrationState::Migration, brokers.chain([partition(0, &[1, 2, 3, 4], &[1, 2], 1).into()]))
 }
 
-fn wanted(isr: &[(i32, i64)]) -> Wanted {
+fn wanted(isr: &[(i32, i64)]) -> IsrChange {
     let epoch = |epoch: i64| (epoch >= 0).then_some(BrokerEpoch(epoch));
-    Wanted {
+    IsrChange {
         leader_epoch: LeaderEpoch(5),
         partition_epoch: PartitionEpoch(8),
         isr: isr.iter().map(|(id, known)| (NodeId(*id), epoch(*known))).collect(),
@@ -21,12 +21,16 @@ fn wanted(isr: &[(i32, i64)]) -> Wanted {
     }
 }
 
-fn decided(image: &MetadataImage, from: i32, wanted: &[(TopicPartition, Wanted)]) -> Decided<Outcomes> {
+fn decided(
+    image: &MetadataImage,
+    from: i32,
+    wanted: &[(TopicPartition, IsrChange)],
+) -> ControllerResult<IsrChangeResults> {
     let fitness = ClusterFitness { image, in_zookeeper: None };
     alter_partitions(&fitness, NodeId(from), BrokerEpoch(from.into()), wanted, 3).unwrap()
 }
 
-fn outcome(image: &MetadataImage, from: i32, wanted: Wanted) -> Outcome {
+fn outcome(image: &MetadataImage, from: i32, wanted: IsrChange) -> IsrChangeResult {
     decided(image, from, &[(place(0), wanted)]).answer.remove(0).1
 }
 
@@ -58,16 +62,16 @@ fn each_rule_has_kafkas_error() {
     let image = cluster();
     let base = || wanted(&[(1, 1), (2, 2)]);
     let table = [
-        (1, Wanted { leader_epoch: LeaderEpoch(6), ..base() }, KafkaError::NotController),
-        (1, Wanted { partition_epoch: PartitionEpoch(9), ..base() }, KafkaError::NotController),
-        (1, Wanted { leader_epoch: LeaderEpoch(4), ..base() }, KafkaError::FencedLeaderEpoch),
+        (1, IsrChange { leader_epoch: LeaderEpoch(6), ..base() }, KafkaError::NotController),
+        (1, IsrChange { partition_epoch: PartitionEpoch(9), ..base() }, KafkaError::NotController),
+        (1, IsrChange { leader_epoch: LeaderEpoch(4), ..base() }, KafkaError::FencedLeaderEpoch),
         (2, base(), KafkaError::InvalidRequest),
-        (1, Wanted { partition_epoch: PartitionEpoch(7), ..base() }, KafkaError::InvalidUpdateVersion),
+        (1, IsrChange { partition_epoch: PartitionEpoch(7), ..base() }, KafkaError::InvalidUpdateVersion),
         (1, wanted(&[]), KafkaError::InvalidRequest),
         (1, wanted(&[(2, 2)]), KafkaError::InvalidRequest),
         (1, wanted(&[(1, 1), (9, -1)]), KafkaError::InvalidRequest),
         (1, wanted(&[(1, 1), (2, 2), (2, 2)]), KafkaError::InvalidRequest),
-        (1, Wanted { recovery: LeaderRecoveryState::Recovering, ..wanted(&[(1, 1)]) }, KafkaError::InvalidRequest),
+        (1, IsrChange { recovery: LeaderRecoveryState::Recovering, ..wanted(&[(1, 1)]) }, KafkaError::InvalidRequest),
         (1, wanted(&[(1, 1), (4, 4)]), KafkaError::IneligibleReplica),
         (1, wanted(&[(1, 1), (3, 2)]), KafkaError::IneligibleReplica),
     ];
@@ -93,20 +97,26 @@ fn a_leader_that_would_stop_asking_gets_a_new_epoch() {
         alter_partitions(&fitness, NodeId(1), BrokerEpoch(1), &[(place(0), wanted)], version)
     };
     let with_fenced = wanted(&[(1, -1), (2, -1), (4, -1)]);
-    let repeated = Wanted { partition_epoch: PartitionEpoch(7), ..wanted(&[(1, -1), (2, -1)]) };
+    let repeated = IsrChange { partition_epoch: PartitionEpoch(7), ..wanted(&[(1, -1), (2, -1)]) };
     for (what, wanted, version, error, leader_epoch) in [
         ("Kafka 2.8 adds a fenced broker", with_fenced.clone(), 0, FencedLeaderEpoch, 6),
         ("Kafka 3.2 does, and asks again by itself", with_fenced.clone(), 1, OperationNotAttempted, 5),
         ("so does Kafka 3.3", with_fenced.clone(), 2, IneligibleReplica, 5),
         ("Kafka 3.9 repeats a change whose answer was lost", repeated.clone(), 3, FencedLeaderEpoch, 6),
-        ("the new epoch is on its way", Wanted { leader_epoch: LeaderEpoch(4), ..repeated }, 0, FencedLeaderEpoch, 5),
+        (
+            "the new epoch is on its way",
+            IsrChange { leader_epoch: LeaderEpoch(4), ..repeated },
+            0,
+            FencedLeaderEpoch,
+            5,
+        ),
     ] {
         let decided = alter(wanted, version).unwrap();
         let after = found(&then(&image, &decided.records), 0);
         assert_eq!((&decided.answer[0].1, after.leader_epoch.0), (&Err(error), leader_epoch), "{what}");
         assert_eq!((after.leader, &after.isr[..]), (Some(NodeId(1)), &ids(&[1, 2])[..]), "{what}");
     }
-    let ahead = Wanted { leader_epoch: LeaderEpoch(6), ..with_fenced };
+    let ahead = IsrChange { leader_epoch: LeaderEpoch(6), ..with_fenced };
     assert_eq!(alter(ahead, 0).unwrap_err(), NotController, "the whole request is refused, which it repeats");
 }
 
@@ -141,7 +151,7 @@ fn a_reassignment_that_takes_the_leader_away_is_written_and_told() {
         ..Default::default()
     };
     let image = then(&cluster(), &[moved.into()]);
-    let base = Wanted { partition_epoch: PartitionEpoch(9), ..wanted(&[(1, 1), (2, 2), (3, 3)]) };
+    let base = IsrChange { partition_epoch: PartitionEpoch(9), ..wanted(&[(1, 1), (2, 2), (3, 3)]) };
     let decided = decided(&image, 1, &[(place(0), base)]);
     assert_eq!(decided.answer[0].1, Err(KafkaError::NewLeaderElected));
     let then = found(&then(&image, &decided.records), 0);

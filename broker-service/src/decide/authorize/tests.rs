@@ -27,11 +27,11 @@ fn with(rules: &[Rule<'_>]) -> MetadataImage {
 
 fn alice_may(rules: &[Rule<'_>], operation: Operation, topic: &str) -> bool {
     let host = "10.0.0.7".parse().unwrap();
-    Authorizer::default().allows(
+    AclAuthorizer::default().allows(
         with(rules).acls(),
-        &Principal::user("alice"),
+        &KafkaPrincipal::user("alice"),
         host,
-        &Action::on_topic(operation, topic),
+        &AclAction::on_topic(operation, topic),
     )
 }
 
@@ -74,15 +74,15 @@ fn what_is_allowed_and_what_is_denied() {
 #[test]
 fn super_users_may_everything_and_the_rest_what_no_entry_is_about_if_that_is_said() {
     let rule = (PermissionType::Deny, "User:*", "*", Operation::All, PatternType::Literal, "*");
-    let (host, alice) = ("10.0.0.7".parse().unwrap(), Principal::user("alice"));
-    let read = Action::on_topic(Operation::Read, "orders");
-    let admin = Authorizer { super_users: [alice.clone()].into(), ..Authorizer::default() };
+    let (host, alice) = ("10.0.0.7".parse().unwrap(), KafkaPrincipal::user("alice"));
+    let read = AclAction::on_topic(Operation::Read, "orders");
+    let admin = AclAuthorizer { super_users: [alice.clone()].into(), ..AclAuthorizer::default() };
     assert!(admin.allows(with(&[rule]).acls(), &alice, host, &read));
-    let open = Authorizer { allow_everyone_if_no_acl_found: true, ..Authorizer::default() };
+    let open = AclAuthorizer { allow_everyone_if_no_acl_found: true, ..AclAuthorizer::default() };
     assert!(open.allows(with(&[]).acls(), &alice, host, &read));
     let other = (PermissionType::Allow, "User:bob", "*", Operation::Read, PatternType::Literal, "orders");
     assert!(!open.allows(with(&[other]).acls(), &alice, host, &read), "an entry is about it");
-    assert!(open.allows(with(&[other]).acls(), &alice, host, &Action::on_cluster(Operation::Alter)));
+    assert!(open.allows(with(&[other]).acls(), &alice, host, &AclAction::on_cluster(Operation::Alter)));
 }
 
 #[test]
@@ -102,11 +102,11 @@ fn hosts_are_compared_as_kafka_writes_them() {
 fn whoever_is_denied_to_everybody_is_denied_to_those_too_who_are_not_users() {
     let allowed = (PermissionType::Allow, "Service:x", "*", Operation::Read, PatternType::Literal, "orders");
     let denied = (PermissionType::Deny, "User:*", "*", Operation::Read, PatternType::Literal, "orders");
-    let service = Principal { kind: "Service".into(), name: "x".into() };
+    let service = KafkaPrincipal { kind: "Service".into(), name: "x".into() };
     for (rules, may) in [(&[allowed][..], true), (&[allowed, denied], false)] {
-        let read = Action::on_topic(Operation::Read, "orders");
+        let read = AclAction::on_topic(Operation::Read, "orders");
         let host = "10.0.0.7".parse().unwrap();
-        assert_eq!(Authorizer::default().allows(with(rules).acls(), &service, host, &read), may);
+        assert_eq!(AclAuthorizer::default().allows(with(rules).acls(), &service, host, &read), may);
     }
 }
 
@@ -123,10 +123,10 @@ proptest::proptest! {
             Some(PatternType::Prefixed) => topic.starts_with(&*it.name),
             _ => [&*topic, WILDCARD].contains(&&*it.name),
         };
-        let mut found = matching_patterns(image.acls(), &Action::on_topic(Operation::Read, &topic));
+        let mut found = matching_patterns(image.acls(), &AclAction::on_topic(Operation::Read, &topic));
         found.sort();
         assert_eq!(found, image.acls().patterns().filter(matches).collect::<Vec<_>>());
-        let on_cluster = Action { name: &topic, ..Action::on_cluster(Operation::Read) };
+        let on_cluster = AclAction { name: &topic, ..AclAction::on_cluster(Operation::Read) };
         assert!(matching_patterns(image.acls(), &on_cluster).is_empty());
     }
 }

@@ -4,9 +4,9 @@ use super::*;
 use crate::decide::mutation_quota::free;
 use crate::decide::testkit::{TOPIC, broker, ids, image, partition, then};
 
-fn grow(total: i32, assignments: Option<&[&[i32]]>) -> Growth {
+fn grow(total: i32, assignments: Option<&[&[i32]]>) -> NewPartitions {
     let assignments = assignments.map(|all| all.iter().map(|one| ids(one)).collect());
-    Growth { name: "orders".into(), total, assignments }
+    NewPartitions { name: "orders".into(), total, assignments }
 }
 
 #[test]
@@ -18,7 +18,7 @@ fn a_topic_grows_or_stays_as_it_is() {
     );
     let fitness = ClusterFitness { image: &before, in_zookeeper: None };
     use KafkaError::*;
-    let table: Vec<(Growth, Result<usize, KafkaError>)> = vec![
+    let table: Vec<(NewPartitions, Result<usize, KafkaError>)> = vec![
         (grow(3, None), Ok(1)),
         (grow(7, None), Ok(5)),
         (grow(4, Some(&[&[3, 1], &[1, 2]])), Ok(2)),
@@ -29,7 +29,7 @@ fn a_topic_grows_or_stays_as_it_is() {
         (grow(4, Some(&[&[3, 1]])), Err(InvalidReplicaAssignment)),
         (grow(3, Some(&[&[3]])), Err(InvalidReplicaAssignment)),
         (grow(3, Some(&[&[3, 9]])), Err(InvalidReplicaAssignment)),
-        (Growth { name: "nobody".into(), ..grow(3, None) }, Err(UnknownTopicOrPartition)),
+        (NewPartitions { name: "nobody".into(), ..grow(3, None) }, Err(UnknownTopicOrPartition)),
     ];
     for (at, (growth, expected)) in table.into_iter().enumerate() {
         let decided = create_partitions(&fitness, std::slice::from_ref(&growth), &free);

@@ -28,7 +28,7 @@ fn topic(name: &str) -> NewTopic {
 }
 
 fn assigned(assignments: &[(i32, &[i32])]) -> NewTopic {
-    let assignment = |(partition, replicas): &(i32, &[i32])| Assignment {
+    let assignment = |(partition, replicas): &(i32, &[i32])| ManualAssignment {
         partition: PartitionId(*partition),
         replicas: ids(replicas),
     };
@@ -36,11 +36,15 @@ fn assigned(assignments: &[(i32, &[i32])]) -> NewTopic {
     NewTopic { partitions: -1, replication_factor: -1, assignments, ..topic("assigned") }
 }
 
-fn create(image: &MetadataImage, wanted: &[NewTopic]) -> Decided<Outcomes> {
+fn create(image: &MetadataImage, wanted: &[NewTopic]) -> ControllerResult<TopicCreationResults> {
     charged(image, wanted, &free)
 }
 
-fn charged(image: &MetadataImage, wanted: &[NewTopic], charge: Charge<'_>) -> Decided<Outcomes> {
+fn charged(
+    image: &MetadataImage,
+    wanted: &[NewTopic],
+    charge: MutationCharge<'_>,
+) -> ControllerResult<TopicCreationResults> {
     let fitness = ClusterFitness { image, in_zookeeper: None };
     let defaults = TopicDefaults { partitions: 3, replication_factor: 2, ..TopicDefaults::default() };
     create_topics(&fitness, &defaults, wanted, charge, |_| false)

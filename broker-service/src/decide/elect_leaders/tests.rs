@@ -22,15 +22,15 @@ fn leaders_are_elected_where_they_are_needed_and_can_be() {
     let fitness = ClusterFitness { image: &before, in_zookeeper: None };
     use KafkaError::*;
     let table = [
-        (Wanted::Preferred, 0, Err(ElectionNotNeeded)),
-        (Wanted::Preferred, 1, Ok(1)),
-        (Wanted::Preferred, 2, Err(PreferredLeaderNotAvailable)),
-        (Wanted::Preferred, 3, Err(PreferredLeaderNotAvailable)),
-        (Wanted::Preferred, 9, Err(UnknownTopicOrPartition)),
-        (Wanted::Unclean, 0, Err(ElectionNotNeeded)),
-        (Wanted::Unclean, 1, Err(ElectionNotNeeded)),
-        (Wanted::Unclean, 4, Ok(2)),
-        (Wanted::Unclean, 5, Err(EligibleLeadersNotAvailable)),
+        (ElectionType::Preferred, 0, Err(ElectionNotNeeded)),
+        (ElectionType::Preferred, 1, Ok(1)),
+        (ElectionType::Preferred, 2, Err(PreferredLeaderNotAvailable)),
+        (ElectionType::Preferred, 3, Err(PreferredLeaderNotAvailable)),
+        (ElectionType::Preferred, 9, Err(UnknownTopicOrPartition)),
+        (ElectionType::Unclean, 0, Err(ElectionNotNeeded)),
+        (ElectionType::Unclean, 1, Err(ElectionNotNeeded)),
+        (ElectionType::Unclean, 4, Ok(2)),
+        (ElectionType::Unclean, 5, Err(EligibleLeadersNotAvailable)),
     ];
     for (wanted, number, expected) in table {
         let place = ("orders".to_owned(), PartitionId(number));
@@ -40,7 +40,7 @@ fn leaders_are_elected_where_they_are_needed_and_can_be() {
         let outcome = decided.answer[0].2.as_ref().map(|()| leader()).map_err(|refused| refused.error);
         assert_eq!(outcome, expected.map(NodeId), "{wanted:?} {number}");
     }
-    let all = elect_leaders(&fitness, Wanted::Preferred, None);
+    let all = elect_leaders(&fitness, ElectionType::Preferred, None);
     let told: Vec<i32> = all.answer.iter().map(|(_, partition, _)| partition.0).collect();
     assert_eq!(told, [1, 2, 3, 4, 5], "partition 0 needs none, so it is not reported");
     assert_eq!(all.records.len(), 1);

@@ -168,16 +168,16 @@ fn an_empty_replica_is_elected_only_when_zookeepers_controller_would_elect_it() 
         ("the config is set", vec![unclean(4, "", "true")], false, Some(2)),
         ("the periodic check", vec![], true, Some(2)),
     ] {
-        let mut elections = Elections::default();
-        assert_eq!(elections.due(&ClusterFitness { image: &offline, in_zookeeper: None }, false, 9), []);
+        let mut elections = ElectionScanner::default();
+        assert_eq!(elections.find_due(&ClusterFitness { image: &offline, in_zookeeper: None }, false, 9), []);
         let image = then(&then(&offline, &[moving.clone().into()]), &records);
         if is_periodic {
             elections.reconsider_leaderless();
         }
         let fitness = ClusterFitness { image: &image, in_zookeeper: None };
-        let due = elections.due(&fitness, false, 9);
+        let due = elections.find_due(&fitness, false, 9);
         assert_eq!(leads(&then(&image, &due), 0).0, leader.map(NodeId), "{event}");
-        assert_eq!(elections.due(&fitness, false, 9), due, "{event}: the first attempt was not written");
+        assert_eq!(elections.find_due(&fitness, false, 9), due, "{event}: the first attempt was not written");
     }
 }
 
@@ -250,13 +250,13 @@ fn what_was_seen_before_makes_no_difference_to_the_elections() {
         partition.directories = vec![first, DirectoryId::UNASSIGNED];
         images.push(image(ZkMigrationState::Migration, [one.clone(), broker(2, false, &[]), partition.into()]));
     }
-    let (mut remembering, mut found) = (Elections::default(), 0);
+    let (mut remembering, mut found) = (ElectionScanner::default(), 0);
     for image in images.iter().flat_map(|before| images.iter().flat_map(move |after| [before, after])) {
         let fitness = ClusterFitness { image, in_zookeeper: None };
         let each = image.topics().all_partitions().filter_map(|(place, now)| election(&fitness, false, place, now));
         let expected: Vec<MetadataRecord> = each.map(Into::into).collect();
         found += expected.len();
-        assert_eq!(remembering.due(&fitness, false, 9), expected);
+        assert_eq!(remembering.find_due(&fitness, false, 9), expected);
     }
     assert!(found > 100, "{found}");
 }

@@ -36,13 +36,14 @@ fn the_metadata_version_goes_up_where_all_support_it_and_never_while_migrating()
         (cluster(None, old, new), -1, Err(())),
     ];
     for (at, (image, level, expected)) in table.into_iter().enumerate() {
-        let wanted = Update { name: MetadataVersion::FEATURE_NAME.into(), level, direction: Some(Direction::Up) };
+        let wanted =
+            FeatureUpdate { name: MetadataVersion::FEATURE_NAME.into(), level, direction: Some(UpgradeType::Up) };
         let decided = update(&image, MetadataVersionRange::production(), &BTreeMap::new(), &[wanted]);
         let outcome = decided.answer[0].as_ref().map(|()| decided.records.len());
         let outcome = outcome.map_err(|refused| assert_eq!(refused.error, KafkaError::InvalidUpdateVersion));
         assert_eq!(outcome, expected, "row {at}");
     }
-    let other = Update { name: "group.version".into(), level: 1, direction: Some(Direction::Up) };
+    let other = FeatureUpdate { name: "group.version".into(), level: 1, direction: Some(UpgradeType::Up) };
     let decided = update(&cluster(None, old, new), MetadataVersionRange::production(), &BTreeMap::new(), &[other]);
     assert_eq!(decided.answer[0].as_ref().unwrap_err().error, KafkaError::InvalidUpdateVersion);
 }
@@ -59,8 +60,11 @@ fn the_metadata_version_goes_up_only_where_every_controller_can_follow() {
         (None, Some("has not announced")),
     ] {
         let others = [(NodeId(3001), told)].into();
-        let wanted =
-            Update { name: MetadataVersion::FEATURE_NAME.into(), level: new.level(), direction: Some(Direction::Up) };
+        let wanted = FeatureUpdate {
+            name: MetadataVersion::FEATURE_NAME.into(),
+            level: new.level(),
+            direction: Some(UpgradeType::Up),
+        };
         let outcome = update(&image, production, &others, &[wanted]).answer.remove(0);
         match refused {
             None => assert_eq!(outcome, Ok(())),
@@ -74,8 +78,8 @@ fn the_metadata_version_goes_up_only_where_every_controller_can_follow() {
 fn a_downgrade_never_takes_the_metadata_version_up() {
     let (old, new) = (MetadataVersion::V3_6_IV1, MetadataVersion::V3_9_IV0);
     let image = cluster(ZkMigrationState::None, old, new);
-    for direction in [Some(Direction::Down), None] {
-        let wanted = Update { name: MetadataVersion::FEATURE_NAME.into(), level: new.level(), direction };
+    for direction in [Some(UpgradeType::Down), None] {
+        let wanted = FeatureUpdate { name: MetadataVersion::FEATURE_NAME.into(), level: new.level(), direction };
         let decided = update(&image, MetadataVersionRange::production(), &BTreeMap::new(), &[wanted]);
         assert_eq!(decided.answer[0].as_ref().unwrap_err().error, KafkaError::InvalidUpdateVersion);
         assert!(decided.records.is_empty());

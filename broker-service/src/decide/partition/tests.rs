@@ -7,7 +7,7 @@ use crate::decide::testkit::{found, ids, image, partition, place};
 /// The brokers that may lead, and others that may only stay.
 struct Fit(&'static [i32], &'static [i32]);
 
-impl Fitness for Fit {
+impl BrokerFitness for Fit {
     fn may_lead(&self, id: NodeId) -> bool {
         self.0.contains(&id.0)
     }
@@ -28,7 +28,7 @@ impl Fitness for Fit {
 /// The same, below the metadata version that supports directories.
 struct Without(Fit);
 
-impl Fitness for Without {
+impl BrokerFitness for Without {
     fn may_lead(&self, id: NodeId) -> bool {
         self.0.may_lead(id)
     }
@@ -45,8 +45,9 @@ impl Fitness for Without {
 #[test]
 fn no_record_names_directories_below_the_metadata_version_that_has_them() {
     let now = registered(&[1, 2], &[1, 2], 1);
-    for (fit, named) in [(&Without(Fit(&[1, 2], &[])) as &dyn Fitness, false), (&Fit(&[1, 2], &[]), true)] {
-        let change = PartitionChange { replicas: ids(&[2, 1]), ..PartitionChange::of(place(0), &now, fit) };
+    for (fit, named) in [(&Without(Fit(&[1, 2], &[])) as &dyn BrokerFitness, false), (&Fit(&[1, 2], &[]), true)] {
+        let change =
+            PartitionChangeBuilder { replicas: ids(&[2, 1]), ..PartitionChangeBuilder::of(place(0), &now, fit) };
         assert_eq!(change.build().unwrap().directories.is_some(), named);
     }
 }
@@ -60,9 +61,9 @@ fn registered(replicas: &[i32], isr: &[i32], leader: i32) -> PartitionRegistrati
 fn after(
     now: &PartitionRegistration,
     fit: &Fit,
-    set: impl FnOnce(&mut PartitionChange<'_>),
+    set: impl FnOnce(&mut PartitionChangeBuilder<'_>),
 ) -> (i32, Vec<NodeId>, i32) {
-    let mut change = PartitionChange::of(place(0), now, fit);
+    let mut change = PartitionChangeBuilder::of(place(0), now, fit);
     set(&mut change);
     let then = change.build().map_or(now.clone(), |record| now.merge(&record).unwrap());
     let raised = then.leader_epoch.0 - now.leader_epoch.0;
@@ -71,9 +72,9 @@ fn after(
 
 #[test]
 fn the_first_replica_in_sync_leads_and_without_one_nobody_does() {
-    use Election::{Online, Preferred, Unclean};
+    use ElectionScope::{Online, Preferred, Unclean};
     /// Replicas, ISR, leader, fitness, kind of election, and requested ISR.
-    type Case = (&'static [i32], &'static [i32], i32, Fit, Election, &'static [i32]);
+    type Case = (&'static [i32], &'static [i32], i32, Fit, ElectionScope, &'static [i32]);
     /// Leader and ISR afterwards, and by how much the leader epoch was raised.
     type Then = (i32, &'static [i32], i32);
     #[rustfmt::skip]
@@ -109,8 +110,8 @@ fn the_first_replica_in_sync_leads_and_without_one_nobody_does() {
 fn an_unclean_leader_recovers_and_says_so() {
     let now = registered(&[1, 2], &[1], 1);
     let fit = Fit(&[2], &[]);
-    let mut change = PartitionChange::of(place(0), &now, &fit);
-    change.election = Election::Unclean;
+    let mut change = PartitionChangeBuilder::of(place(0), &now, &fit);
+    change.election = ElectionScope::Unclean;
     change.isr.clear();
     let then = now.merge(&change.build().unwrap()).unwrap();
     assert_eq!(then.leader_recovery_state, LeaderRecoveryState::Recovering);
@@ -175,7 +176,9 @@ fn a_reassignment_is_complete_once_all_that_it_shall_have_are_in_sync() {
         now.adding_replicas = ids(adding).into();
         now.removing_replicas = ids(removing).into();
         let fit = Fit(replicas, &[]);
-        let record = PartitionChange { isr: ids(isr), ..PartitionChange::of(place(0), &now, &fit) }.build().unwrap();
+        let record = PartitionChangeBuilder { isr: ids(isr), ..PartitionChangeBuilder::of(place(0), &now, &fit) }
+            .build()
+            .unwrap();
         let then = now.merge(&record).unwrap();
         let stays = |id: &i32| !complete || !removing.contains(id);
         let left = |of: &[i32]| ids(&of.iter().copied().filter(stays).collect::<Vec<_>>());
@@ -191,7 +194,7 @@ fn whoever_led_and_goes_is_followed_by_one_that_stays() {
     now.adding_replicas = ids(&[3, 4]).into();
     now.removing_replicas = ids(&[1, 2]).into();
     let fit = Fit(&[1, 2, 3, 4], &[]);
-    let change = PartitionChange { isr: ids(&[1, 2, 3, 4]), ..PartitionChange::of(place(0), &now, &fit) };
+    let change = PartitionChangeBuilder { isr: ids(&[1, 2, 3, 4]), ..PartitionChangeBuilder::of(place(0), &now, &fit) };
     let record = change.build().unwrap();
     let then = now.merge(&record).unwrap();
     assert_eq!((then.leader, then.leader_epoch), (Some(NodeId(3)), LeaderEpoch(6)));
@@ -201,9 +204,9 @@ fn whoever_led_and_goes_is_followed_by_one_that_stays() {
 #[test]
 fn nothing_changes_without_a_record_and_what_is_written_can_be_replayed() {
     let now = registered(&[1, 2], &[1, 2], 1);
-    assert_eq!(PartitionChange::of(place(0), &now, &Fit(&[1, 2], &[])).build(), None);
+    assert_eq!(PartitionChangeBuilder::of(place(0), &now, &Fit(&[1, 2], &[])).build(), None);
     let fit = Fit(&[2], &[]);
-    let change = PartitionChange { isr: ids(&[2]), ..PartitionChange::of(place(0), &now, &fit) };
+    let change = PartitionChangeBuilder { isr: ids(&[2]), ..PartitionChangeBuilder::of(place(0), &now, &fit) };
     let state = metadata_core::record::ZkMigrationState::Migration;
     let mut delta = MetadataDelta::new(&image(state, [partition(0, &[1, 2], &[1, 2], 1).into()]));
     delta.replay(&change.build().unwrap().into()).unwrap();

@@ -5,8 +5,8 @@ use crate::decide::testkit::{image, then};
 
 type Entity<'a> = &'a [(&'a str, Option<&'a str>)];
 
-fn wanted(entity: Entity<'_>, ops: &[(&str, Option<f64>)]) -> Alteration {
-    Alteration {
+fn wanted(entity: Entity<'_>, ops: &[(&str, Option<f64>)]) -> QuotaAlteration {
+    QuotaAlteration {
         entity: entity.iter().map(|(kind, name)| ((*kind).into(), name.map(Into::into))).collect(),
         ops: ops.iter().map(|(key, value)| ((*key).into(), *value)).collect(),
     }

@@ -3,7 +3,7 @@ use metadata_core::image::MetadataImage;
 use metadata_core::record::{ConfigRecord, MetadataRecord, RegisterBrokerRecord, ZkMigrationState};
 
 use super::*;
-use crate::decide::alter_partition::{Wanted, alter_partitions};
+use crate::decide::alter_partition::{IsrChange, alter_partitions};
 use crate::decide::testkit::{broker, found, ids, image, partition, place, then};
 
 fn cluster(replicas: &[i32], isr: &[i32], leader: i32) -> MetadataImage {
@@ -13,7 +13,7 @@ fn cluster(replicas: &[i32], isr: &[i32], leader: i32) -> MetadataImage {
 
 fn moved(image: &MetadataImage, target: Option<&[i32]>) -> (Result<(), KafkaError>, MetadataImage) {
     let fitness = ClusterFitness { image, in_zookeeper: None };
-    let wanted = Reassignment { topic: "orders".into(), partition: PartitionId(0), target: target.map(ids) };
+    let wanted = PartitionReassignment { topic: "orders".into(), partition: PartitionId(0), target: target.map(ids) };
     let decided = reassign(&fitness, &[wanted], false);
     let outcome = decided.answer[0].clone().map_err(|refused| refused.error);
     (outcome, then(image, &decided.records))
@@ -37,7 +37,7 @@ fn a_partition_moves_in_steps() {
     // Its leader reports that the new ones have caught up.
     let fitness = ClusterFitness { image: &image, in_zookeeper: None };
     let now = found(&image, 0);
-    let wanted = Wanted {
+    let wanted = IsrChange {
         leader_epoch: now.leader_epoch,
         partition_epoch: now.partition_epoch,
         isr: [1, 2, 3, 4, 5].map(|id| (NodeId(id), None)).into(),
@@ -117,7 +117,7 @@ fn what_is_no_assignment_changes_nothing() {
     }
     let fitness = ClusterFitness { image: &image, in_zookeeper: None };
     for (topic, number) in [("nobody", 0), ("orders", 7)] {
-        let wanted = Reassignment { topic: topic.into(), partition: PartitionId(number), target: None };
+        let wanted = PartitionReassignment { topic: topic.into(), partition: PartitionId(number), target: None };
         let decided = reassign(&fitness, &[wanted], false);
         assert_eq!(decided.answer[0].as_ref().unwrap_err().error, KafkaError::UnknownTopicOrPartition);
     }

@@ -10,9 +10,9 @@ fn settings() -> TokenSettings {
     TokenSettings::new(*b"key")
 }
 
-fn wanted() -> Wanted {
-    let (owner, requester) = (Principal::user("alice"), Principal::user("admin"));
-    Wanted { owner, requester, renewers: vec![Principal::user("renewer")], max_lifetime: None }
+fn wanted() -> TokenRequest {
+    let (owner, requester) = (KafkaPrincipal::user("alice"), KafkaPrincipal::user("admin"));
+    TokenRequest { owner, requester, renewers: vec![KafkaPrincipal::user("renewer")], max_lifetime: None }
 }
 
 fn made() -> (MetadataImage, NewToken) {
@@ -37,10 +37,10 @@ fn a_token_lives_as_long_as_was_asked_and_no_longer_than_allowed() {
     let token = &token.token;
     assert_eq!(token.max_timestamp.0, NOW.0 + 7 * DAY_MS);
     assert_eq!(token.expiration_timestamp.0, NOW.0 + DAY_MS);
-    let short = Wanted { max_lifetime: Some(Duration::from_secs(60)), ..wanted() };
+    let short = TokenRequest { max_lifetime: Some(Duration::from_secs(60)), ..wanted() };
     let short = create(&image, Some(&settings()), NOW, "short", &short).unwrap().answer.token;
     assert_eq!((short.max_timestamp.0, short.expiration_timestamp.0), (NOW.0 + 60_000, NOW.0 + 60_000));
-    let long = Wanted { max_lifetime: Some(Duration::from_secs(u64::MAX)), ..wanted() };
+    let long = TokenRequest { max_lifetime: Some(Duration::from_secs(u64::MAX)), ..wanted() };
     let long = create(&image, Some(&settings()), NOW, "long", &long).unwrap().answer.token;
     assert_eq!(long.max_timestamp.0, NOW.0 + 7 * DAY_MS);
 }
@@ -51,7 +51,7 @@ fn who_may_renews_and_ends_a_token() {
     let later = TimestampMs(NOW.0 + DAY_MS / 2);
     let settings = settings();
     let renewed = |who: &str, now, hmac: &[u8]| {
-        renew(&image, Some(&settings), now, &Principal::user(who), hmac, None).map(|decided| decided.answer.0)
+        renew(&image, Some(&settings), now, &KafkaPrincipal::user(who), hmac, None).map(|decided| decided.answer.0)
     };
     use KafkaError::*;
     assert_eq!(renewed("alice", later, &token.hmac), Ok(later.0 + DAY_MS));
@@ -60,7 +60,7 @@ fn who_may_renews_and_ends_a_token() {
     assert_eq!(renewed("alice", later, b"guessed"), Err(DelegationTokenNotFound));
     assert_eq!(renewed("alice", TimestampMs(NOW.0 + 2 * DAY_MS), &token.hmac), Err(DelegationTokenExpired));
 
-    let alice = Principal::user("alice");
+    let alice = KafkaPrincipal::user("alice");
     let ended = |now, period| expire(&image, Some(&settings), now, &alice, &token.hmac, period);
     let soon = ended(later, Some(Duration::from_secs(1))).unwrap();
     assert_eq!(soon.answer.0, later.0 + 1_000);
@@ -76,11 +76,11 @@ fn without_a_key_or_with_somebody_who_is_no_user_there_are_no_tokens() {
     let (image, token) = made();
     let none = create(&image, None, NOW, "x", &wanted()).unwrap_err();
     assert_eq!(none, KafkaError::DelegationTokenAuthDisabled);
-    let alice = Principal::user("alice");
+    let alice = KafkaPrincipal::user("alice");
     assert_eq!(renew(&image, None, NOW, &alice, &token.hmac, None).unwrap_err(), none);
     assert_eq!(expire(&image, None, NOW, &alice, &token.hmac, None).unwrap_err(), none);
-    let group = Principal { kind: "Group".into(), name: "x".into() };
-    let wanted = Wanted { renewers: vec![group], ..wanted() };
+    let group = KafkaPrincipal { kind: "Group".into(), name: "x".into() };
+    let wanted = TokenRequest { renewers: vec![group], ..wanted() };
     let error = create(&image, Some(&settings()), NOW, "x", &wanted).unwrap_err();
     assert_eq!(error, KafkaError::InvalidPrincipalType);
 }

@@ -6,13 +6,13 @@ use kafka_protocol::messages::{CreateAclsRequest, CreateAclsResponse, DeleteAcls
 use metadata_core::id::AclId;
 use metadata_core::image::{AccessControlEntry, ResourcePattern};
 
-use super::{Admin, fresh_id, told};
+use super::{AdminService, code_and_message, fresh_id};
 use crate::convert::text;
-use crate::decide::acls::{self, Filter};
+use crate::decide::acls::{self, AclFilter};
 use crate::decide::elections::ClusterFitness;
 use crate::error::KafkaError;
 
-impl Admin {
+impl AdminService {
     pub(in crate::serve) async fn create_acls(
         &self,
         request: &CreateAclsRequest,
@@ -36,7 +36,7 @@ impl Admin {
         let decide = |fitness: &ClusterFitness<'_>| Ok(acls::create(fitness.image, &entries));
         let outcomes = self.write_settings(false, decide).await?;
         let result = |outcome| {
-            let (code, message) = told(&outcome);
+            let (code, message) = code_and_message(&outcome);
             AclCreationResult::default().with_error_code(code).with_error_message(message)
         };
         Ok(CreateAclsResponse::default().with_results(outcomes.into_iter().map(result).collect()))
@@ -47,7 +47,7 @@ impl Admin {
         request: &DeleteAclsRequest,
     ) -> Result<DeleteAclsResponse, KafkaError> {
         self.has_authorizer()?;
-        let filters = request.filters.iter().map(|it| Filter {
+        let filters = request.filters.iter().map(|it| AclFilter {
             resource_type: it.resource_type_filter,
             resource_name: it.resource_name_filter.as_ref().map(|name| name.to_string()),
             pattern_type: it.pattern_type_filter,
@@ -60,7 +60,7 @@ impl Admin {
         let decide = |fitness: &ClusterFitness<'_>| Ok(acls::delete(fitness.image, &filters));
         let outcomes = self.write_settings(false, decide).await?;
         let results = outcomes.into_iter().map(|outcome| {
-            let (code, message) = told(&outcome);
+            let (code, message) = code_and_message(&outcome);
             let matching = outcome.unwrap_or_default().iter().map(matching).collect();
             DeleteAclsFilterResult::default()
                 .with_error_code(code)

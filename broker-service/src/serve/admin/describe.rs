@@ -15,28 +15,28 @@ use kafka_protocol::messages::{
 use metadata_core::id::NodeId;
 use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage};
 
-use super::{Admin, told, topic_denied};
+use super::{AdminService, code_and_message, topic_denied};
 use crate::convert::text;
-use crate::decide::acls::{Filter, find};
-use crate::decide::authorize::{Action, Operation};
-use crate::error::{KafkaError, Refused};
-use crate::wire::Caller;
+use crate::decide::acls::{AclFilter, find};
+use crate::decide::authorize::{AclAction, Operation};
+use crate::error::{ApiError, KafkaError};
+use crate::wire::RequestCaller;
 
 /// A config that is set, as it is shown.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Shown {
+struct DescribedConfig {
     name: String,
     value: Option<String>,
     source: ConfigSource,
 }
 
-impl Admin {
+impl AdminService {
     pub(in crate::serve) fn describe_acls(
         &self,
         request: &DescribeAclsRequest,
     ) -> Result<DescribeAclsResponse, KafkaError> {
         self.has_authorizer()?;
-        let filter = Filter {
+        let filter = AclFilter {
             resource_type: request.resource_type_filter,
             resource_name: request.resource_name_filter.as_ref().map(ToString::to_string),
             pattern_type: request.pattern_type_filter,
@@ -49,7 +49,7 @@ impl Admin {
         let found = match find(&image, &filter) {
             Ok(found) => found,
             Err(refused) => {
-                let (code, message) = told::<()>(&Err(refused));
+                let (code, message) = code_and_message::<()>(&Err(refused));
                 return Ok(DescribeAclsResponse::default().with_error_code(code).with_error_message(message));
             }
         };
@@ -75,7 +75,7 @@ impl Admin {
     /// The configs of each resource: all that a topic has, and those that are set for brokers and for controller `own`.
     pub(in crate::serve) fn describe_configs(
         &self,
-        caller: &Caller,
+        caller: &RequestCaller,
         request: &DescribeConfigsRequest,
         version: i16,
         own: NodeId,
@@ -83,7 +83,7 @@ impl Admin {
         let image = self.log.image();
         let results = request.resources.iter().map(|it| {
             let described = self.described(caller, &image, it, own);
-            let (code, message) = told(&described);
+            let (code, message) = code_and_message(&described);
             let resource_type = ConfigResourceType::from_code(it.resource_type);
             let wanted = it.configuration_keys.as_ref().filter(|keys| !keys.is_empty());
             let mut configs = described.unwrap_or_default();
@@ -105,29 +105,29 @@ impl Admin {
 
     fn described(
         &self,
-        caller: &Caller,
+        caller: &RequestCaller,
         image: &MetadataImage,
         asked: &DescribeConfigsResource,
         own: NodeId,
-    ) -> Result<Vec<Shown>, Refused> {
-        let invalid = |why: String| Err(Refused::new(KafkaError::InvalidRequest, why));
+    ) -> Result<Vec<DescribedConfig>, ApiError> {
+        let invalid = |why: String| Err(ApiError::new(KafkaError::InvalidRequest, why));
         let name = asked.resource_name.as_str();
         let resource_type = ConfigResourceType::from_code(asked.resource_type);
         match resource_type {
             ConfigResourceType::Topic => {
-                if !self.may(caller, Action::on_topic(Operation::DescribeConfigs, name)) {
+                if !self.may(caller, AclAction::on_topic(Operation::DescribeConfigs, name)) {
                     return Err(topic_denied(Operation::DescribeConfigs, name));
                 }
                 if image.topics().id(name).is_none() {
                     let why = format!("there is no topic {name}");
-                    return Err(Refused::new(KafkaError::UnknownTopicOrPartition, why));
+                    return Err(ApiError::new(KafkaError::UnknownTopicOrPartition, why));
                 }
                 Ok(of_topic(image, name, own, &self.options.topics.configs))
             }
             ConfigResourceType::Broker => {
-                if !self.may(caller, Action::on_cluster(Operation::DescribeConfigs)) {
+                if !self.may(caller, AclAction::on_cluster(Operation::DescribeConfigs)) {
                     let why = "not allowed: DescribeConfigs on the cluster";
-                    return Err(Refused::new(KafkaError::ClusterAuthorizationFailed, why));
+                    return Err(ApiError::new(KafkaError::ClusterAuthorizationFailed, why));
                 }
                 match name.parse() {
                     _ if name.is_empty() => Ok(set(image, None, ConfigSource::AllBrokers)),
@@ -142,10 +142,10 @@ impl Admin {
 }
 
 /// All configs of a topic: its own, and those that it inherits.
-fn of_topic(image: &MetadataImage, name: &str, own: NodeId, file: &BTreeMap<String, String>) -> Vec<Shown> {
+fn of_topic(image: &MetadataImage, name: &str, own: NodeId, file: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
     let topics = image.config(&ConfigResource { resource_type: ConfigResourceType::Topic, name: name.into() });
     let all = InheritedConfigs::of(image, Some(own), file).with_own(topics);
-    let shown = all.map(|(def, value, source)| Shown {
+    let shown = all.map(|(def, value, source)| DescribedConfig {
         name: def.name.to_owned(),
         value: value.map(|value| value.into_owned()),
         source,
@@ -154,14 +154,14 @@ fn of_topic(image: &MetadataImage, name: &str, own: NodeId, file: &BTreeMap<Stri
 }
 
 /// The configs that are set for a node, or for all of them.
-fn set(image: &MetadataImage, id: Option<NodeId>, source: ConfigSource) -> Vec<Shown> {
+fn set(image: &MetadataImage, id: Option<NodeId>, source: ConfigSource) -> Vec<DescribedConfig> {
     let configs = image.config(&ConfigResource::broker(id)).into_iter().flatten();
-    configs.map(|(name, value)| Shown { name: name.clone(), value: Some(value.clone()), source }).collect()
+    configs.map(|(name, value)| DescribedConfig { name: name.clone(), value: Some(value.clone()), source }).collect()
 }
 
 /// The configs that are set for this controller, the most specific source first, each once.
-fn of_controller(image: &MetadataImage, own: NodeId, file: &BTreeMap<String, String>) -> Vec<Shown> {
-    let file = file.iter().map(|(name, value)| Shown {
+fn of_controller(image: &MetadataImage, own: NodeId, file: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
+    let file = file.iter().map(|(name, value)| DescribedConfig {
         name: name.clone(),
         value: Some(value.clone()),
         source: ConfigSource::File,
@@ -174,8 +174,12 @@ fn of_controller(image: &MetadataImage, own: NodeId, file: &BTreeMap<String, Str
     all
 }
 
-fn entry(resource_type: ConfigResourceType, config: &Shown, with_synonyms: bool) -> DescribeConfigsResourceResult {
-    let Shown { name, value, source } = config;
+fn entry(
+    resource_type: ConfigResourceType,
+    config: &DescribedConfig,
+    with_synonyms: bool,
+) -> DescribeConfigsResourceResult {
+    let DescribedConfig { name, value, source } = config;
     let is_sensitive = is_sensitive(resource_type, name);
     let value = value.as_deref().filter(|_| !is_sensitive).map(text);
     let synonym =

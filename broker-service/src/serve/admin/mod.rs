@@ -31,18 +31,18 @@ use migration::gate::WriteClass;
 use self::mutations::MutationBuckets;
 use super::now;
 use super::partitions::{UncleanElections, alive};
-use crate::channel::Deliveries;
+use crate::channel::DeliveryMonitor;
 use crate::convert::text;
-use crate::decide::authorize::{Action, Authorizer, Operation};
+use crate::decide::authorize::{AclAction, AclAuthorizer, Operation};
 use crate::decide::create_topics::TopicDefaults;
 use crate::decide::elections::ClusterFitness;
-use crate::decide::features::Direction;
+use crate::decide::features::UpgradeType;
 use crate::decide::named_users::NamedUsers;
 use crate::decide::tokens::{EXPIRY_CHECK_DEFAULT, TokenSettings, sweep};
-use crate::decide::{Decided, features};
-use crate::error::{KafkaError, Refused};
-use crate::wire::Caller;
-use crate::write::{MetadataWriter, Written};
+use crate::decide::{ControllerResult, features};
+use crate::error::{ApiError, KafkaError};
+use crate::wire::RequestCaller;
+use crate::write::{CommittedWrite, MetadataWriter};
 
 /// How long a response waits for brokers in ZooKeeper mode to learn of its change. It usually takes milliseconds.
 const TOLD_WITHIN: Duration = Duration::from_secs(1);
@@ -51,7 +51,7 @@ const TOLD_WITHIN: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdminOptions {
     /// Authorization by the access control entries in the log: `authorizer.class.name`. `None` allows everything.
-    pub authorizer: Option<Authorizer>,
+    pub authorizer: Option<AclAuthorizer>,
     /// Whom it serves where a Java class would decide. It takes precedence over `authorizer`.
     pub named_users: NamedUsers,
     /// The settings for delegation tokens; `None` disables them.
@@ -96,22 +96,22 @@ impl Default for AdminOptions {
     }
 }
 
-pub(super) struct Admin {
+pub(super) struct AdminService {
     log: Arc<dyn MetadataLog>,
     migration: MigrationHandle,
     writer: MetadataWriter,
-    deliveries: Deliveries,
+    deliveries: DeliveryMonitor,
     options: AdminOptions,
     oldest_release: OldestRelease,
     mutations: MutationBuckets,
 }
 
-impl Admin {
+impl AdminService {
     pub(super) fn new(
         log: Arc<dyn MetadataLog>,
         migration: MigrationHandle,
         writer: MetadataWriter,
-        deliveries: Deliveries,
+        deliveries: DeliveryMonitor,
         options: AdminOptions,
         oldest_release: OldestRelease,
     ) -> Self {
@@ -127,10 +127,10 @@ impl Admin {
     }
 
     /// Whether the caller may do this. A refusal is logged.
-    pub(super) fn may(&self, caller: &Caller, action: Action<'_>) -> bool {
+    pub(super) fn may(&self, caller: &RequestCaller, action: AclAction<'_>) -> bool {
         let may = self.allows(caller, &action);
         if !may {
-            let Action { operation, resource_type, name } = action;
+            let AclAction { operation, resource_type, name } = action;
             let (principal, address, name) = (&caller.principal, caller.address.ip(), excerpt(name));
             tracing::warn!(target: SECURITY_LOG, %principal, %address, ?operation, ?resource_type, name, "not allowed");
         }
@@ -138,7 +138,7 @@ impl Admin {
     }
 
     /// As [`Self::may`], for a question whose answer does not refuse a request.
-    pub(super) fn allows(&self, caller: &Caller, action: &Action<'_>) -> bool {
+    pub(super) fn allows(&self, caller: &RequestCaller, action: &AclAction<'_>) -> bool {
         if let Some(allows) = self.options.named_users.allows(&caller.principal, action) {
             return allows;
         }
@@ -148,11 +148,11 @@ impl Admin {
 
     /// What the caller may do with the cluster: a bit for each operation's code. Zero for a caller that may not even
     /// describe it.
-    pub(super) fn operations_on_cluster(&self, caller: &Caller) -> i32 {
+    pub(super) fn operations_on_cluster(&self, caller: &RequestCaller) -> i32 {
         use Operation::{Alter, AlterConfigs, ClusterAction, Create, Describe, DescribeConfigs, IdempotentWrite};
         // The operations that exist for a cluster (`AclEntry.supportedOperations`).
         let all = [Create, ClusterAction, DescribeConfigs, AlterConfigs, IdempotentWrite, Alter, Describe];
-        let may = |operation: &Operation| self.allows(caller, &Action::on_cluster(*operation));
+        let may = |operation: &Operation| self.allows(caller, &AclAction::on_cluster(*operation));
         if !may(&Describe) {
             return 0;
         }
@@ -163,7 +163,7 @@ impl Admin {
     async fn write_settings<A>(
         &self,
         validate_only: bool,
-        decide: impl Fn(&ClusterFitness<'_>) -> Result<Decided<A>, KafkaError>,
+        decide: impl Fn(&ClusterFitness<'_>) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<A, KafkaError> {
         // Validation does not need ZooKeeper.
         let class = if validate_only { WriteClass::Administrative } else { WriteClass::Settings };
@@ -175,7 +175,7 @@ impl Admin {
         &self,
         timeout_ms: i32,
         validate_only: bool,
-        decide: impl Fn(&ClusterFitness<'_>) -> Result<Decided<A>, KafkaError>,
+        decide: impl Fn(&ClusterFitness<'_>) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<A, KafkaError> {
         let written = self.write(WriteClass::Administrative, timeout_ms, validate_only, decide).await?;
         Ok(self.answer_once_told(written).await)
@@ -183,7 +183,7 @@ impl Admin {
 
     /// In ZooKeeper mode the controller answers once it has the change in its own metadata cache, which the other brokers
     /// get at the same moment (`DelayedCreatePartitions`). So clients are used to finding a new topic at once.
-    async fn answer_once_told<A>(&self, written: Written<A>) -> A {
+    async fn answer_once_told<A>(&self, written: CommittedWrite<A>) -> A {
         if written.records > 0 {
             self.deliveries.wait_until_told(written.end.end_offset, TOLD_WITHIN).await;
         }
@@ -195,13 +195,13 @@ impl Admin {
         class: WriteClass,
         timeout_ms: i32,
         validate_only: bool,
-        decide: impl Fn(&ClusterFitness<'_>) -> Result<Decided<A>, KafkaError>,
-    ) -> Result<Written<A>, KafkaError> {
+        decide: impl Fn(&ClusterFitness<'_>) -> Result<ControllerResult<A>, KafkaError>,
+    ) -> Result<CommittedWrite<A>, KafkaError> {
         let decide = |image: &MetadataImage| {
             let there = alive(&self.migration, image);
             let decided = decide(&ClusterFitness { image, in_zookeeper: Some(&there) })?;
             let records = if validate_only { Vec::new() } else { decided.records };
-            Ok(Decided { records, answer: decided.answer })
+            Ok(ControllerResult { records, answer: decided.answer })
         };
         let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or_default());
         self.writer.write_for_client(class, timeout, decide).await
@@ -215,13 +215,13 @@ impl Admin {
         let wanted: Vec<_> = request
             .feature_updates
             .iter()
-            .map(|it| features::Update {
+            .map(|it| features::FeatureUpdate {
                 name: it.feature.to_string(),
                 level: it.max_version_level,
                 direction: match (version, it.upgrade_type) {
-                    (0, _) if it.allow_downgrade => Some(Direction::Down),
-                    (0, _) | (_, 1) => Some(Direction::Up),
-                    (_, 2 | 3) => Some(Direction::Down),
+                    (0, _) if it.allow_downgrade => Some(UpgradeType::Down),
+                    (0, _) | (_, 1) => Some(UpgradeType::Up),
+                    (_, 2 | 3) => Some(UpgradeType::Down),
                     _ => None,
                 },
             })
@@ -231,14 +231,14 @@ impl Admin {
         let decide = |image: &MetadataImage| {
             let decided = features::update(image, MetadataVersionRange::production(), &others, &wanted);
             let records = if request.validate_only { Vec::new() } else { decided.records };
-            Ok(Decided { records, answer: decided.answer })
+            Ok(ControllerResult { records, answer: decided.answer })
         };
         let outcomes = self.writer.write(WriteClass::MetadataVersion, decide).await?;
         let result = |(it, outcome): (
             &kafka_protocol::messages::update_features_request::FeatureUpdateKey,
-            Result<(), Refused>,
+            Result<(), ApiError>,
         )| {
-            let (code, message) = told(&outcome);
+            let (code, message) = code_and_message(&outcome);
             update_features_response::UpdatableFeatureResult::default()
                 .with_feature(it.feature.clone())
                 .with_error_code(code)
@@ -256,7 +256,7 @@ impl Admin {
             let sweep = |image: &MetadataImage| {
                 let records: Vec<MetadataRecord> = sweep(image, now());
                 let answer = records.len();
-                Ok(Decided { records, answer })
+                Ok(ControllerResult { records, answer })
             };
             match self.writer.write(WriteClass::Settings, sweep).await {
                 Ok(0) => {}
@@ -269,7 +269,7 @@ impl Admin {
 }
 
 /// A result as responses contain it: code and message.
-fn told<T>(outcome: &Result<T, Refused>) -> (i16, Option<StrBytes>) {
+fn code_and_message<T>(outcome: &Result<T, ApiError>) -> (i16, Option<StrBytes>) {
     match outcome {
         Ok(_) => (0, None),
         Err(refused) => (refused.error.code(), Some(text(&refused.message))),
@@ -277,8 +277,8 @@ fn told<T>(outcome: &Result<T, Refused>) -> (i16, Option<StrBytes>) {
 }
 
 /// The refusal of an operation on a topic.
-fn topic_denied(operation: Operation, name: &str) -> Refused {
-    Refused::new(KafkaError::TopicAuthorizationFailed, format!("not allowed: {operation:?} on topic {name}"))
+fn topic_denied(operation: Operation, name: &str) -> ApiError {
+    ApiError::new(KafkaError::TopicAuthorizationFailed, format!("not allowed: {operation:?} on topic {name}"))
 }
 
 /// A random, unused id.

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use metadata_core::image::MetadataImage;
 
 use crate::decide::mutation_quota::{MutationBucket, QuotaSharers, mutation_rate};
-use crate::error::{KafkaError, Refused};
-use crate::wire::Caller;
+use crate::error::{ApiError, KafkaError};
+use crate::wire::RequestCaller;
 
 /// Full buckets are removed once there are this many, because they need not be kept.
 const BUCKETS_BEFORE_TIDYING: usize = 1000;
@@ -28,7 +28,7 @@ impl MutationBuckets {
 
     /// The quota for one request. Clients that know the error are refused if they exceed it; all others are served, but
     /// asked to wait.
-    pub(super) fn request(&self, image: &MetadataImage, caller: &Caller, knows_error: bool) -> RequestQuota<'_> {
+    pub(super) fn request(&self, image: &MetadataImage, caller: &RequestCaller, knows_error: bool) -> RequestQuota<'_> {
         let quota = mutation_rate(image, &caller.principal.name, &caller.client_id);
         RequestQuota { buckets: self, quota, knows_error, taken: Mutex::default() }
     }
@@ -41,7 +41,7 @@ impl MutationBuckets {
 
 /// What a request was charged, and how long its client must wait.
 #[derive(Debug, Clone, Copy, Default)]
-struct Taken {
+struct QuotaCharge {
     partitions: usize,
     exhausted_for: Duration,
 }
@@ -51,7 +51,7 @@ pub(super) struct RequestQuota<'a> {
     buckets: &'a MutationBuckets,
     quota: Option<(QuotaSharers, f64)>,
     knows_error: bool,
-    taken: Mutex<Taken>,
+    taken: Mutex<QuotaCharge>,
 }
 
 impl RequestQuota<'_> {
@@ -69,7 +69,7 @@ impl RequestQuota<'_> {
     ///
     /// # Errors
     /// THROTTLING_QUOTA_EXCEEDED: the quota is exhausted, and the client knows the error.
-    pub(super) fn charge(&self, partitions: usize) -> Result<(), Refused> {
+    pub(super) fn charge(&self, partitions: usize) -> Result<(), ApiError> {
         let Some((sharers, rate)) = &self.quota else { return Ok(()) };
         let (burst, now) = (self.buckets.burst, self.buckets.since.elapsed());
         let mut buckets = self.buckets.locked();
@@ -88,7 +88,7 @@ impl RequestQuota<'_> {
                 "{partitions} partitions exceed the quota controller_mutation_rate: try again in {} ms",
                 exhausted_for.as_millis()
             );
-            return Err(Refused::new(KafkaError::ThrottlingQuotaExceeded, why));
+            return Err(ApiError::new(KafkaError::ThrottlingQuotaExceeded, why));
         }
         bucket.take(partitions);
         taken.partitions += partitions;
@@ -103,7 +103,7 @@ impl RequestQuota<'_> {
         i32::try_from(self.taken().exhausted_for.as_millis()).unwrap_or(i32::MAX)
     }
 
-    fn taken(&self) -> MutexGuard<'_, Taken> {
+    fn taken(&self) -> MutexGuard<'_, QuotaCharge> {
         self.taken.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -113,19 +113,24 @@ mod tests {
     use metadata_core::record::ZkMigrationState;
 
     use super::*;
-    use crate::decide::quotas::{Alteration, alter};
+    use crate::decide::quotas::{QuotaAlteration, alter};
     use crate::decide::testkit::{image, then};
-    use crate::principal::Principal;
+    use crate::principal::KafkaPrincipal;
 
-    fn caller(user: &str) -> Caller {
+    fn caller(user: &str) -> RequestCaller {
         let address = "127.0.0.1:1".parse().unwrap();
-        Caller { address, principal: Principal::user(user), token_authenticated: false, client_id: "app".into() }
+        RequestCaller {
+            address,
+            principal: KafkaPrincipal::user(user),
+            token_authenticated: false,
+            client_id: "app".into(),
+        }
     }
 
     /// Two partitions in a hundred thousand seconds, so that no quota fills up during a test.
     fn limited() -> (MetadataImage, MutationBuckets) {
         let empty = image(ZkMigrationState::Migration, []);
-        let slow = Alteration {
+        let slow = QuotaAlteration {
             entity: vec![("user".to_owned(), Some("ann".to_owned()))].into_iter().collect(),
             ops: vec![("controller_mutation_rate".to_owned(), Some(0.00002))],
         };

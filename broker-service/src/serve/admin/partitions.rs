@@ -16,21 +16,21 @@ use kafka_protocol::messages::{
 use metadata_core::id::PartitionId;
 use migration::gate::WriteClass;
 
-use super::{Admin, told};
+use super::{AdminService, code_and_message};
 use crate::convert::{brokers, node, topic_name};
-use crate::decide::elect_leaders::{Wanted, elect_leaders};
+use crate::decide::elect_leaders::{ElectionType, elect_leaders};
 use crate::decide::elections::ClusterFitness;
-use crate::decide::reassign::{Reassignment, reassign};
-use crate::error::{KafkaError, Refused};
+use crate::decide::reassign::{PartitionReassignment, reassign};
+use crate::error::{ApiError, KafkaError};
 
-impl Admin {
+impl AdminService {
     pub(in crate::serve) async fn reassign(
         &self,
         request: &AlterPartitionReassignmentsRequest,
     ) -> Result<AlterPartitionReassignmentsResponse, KafkaError> {
         let mut wanted = Vec::new();
         for topic in &request.topics {
-            wanted.extend(topic.partitions.iter().map(|it| Reassignment {
+            wanted.extend(topic.partitions.iter().map(|it| PartitionReassignment {
                 topic: topic.name.to_string(),
                 partition: PartitionId(it.partition_index),
                 target: it.replicas.as_ref().map(|ids| ids.iter().copied().map(node).collect()),
@@ -41,8 +41,8 @@ impl Admin {
         let mut outcomes = self.write_within(request.timeout_ms, false, decide).await?.into_iter();
         let mut responses = Vec::new();
         for topic in &request.topics {
-            let partition = |(partition, outcome): (i32, Result<(), Refused>)| {
-                let (code, message) = told(&outcome);
+            let partition = |(partition, outcome): (i32, Result<(), ApiError>)| {
+                let (code, message) = code_and_message(&outcome);
                 ReassignablePartitionResponse::default()
                     .with_partition_index(partition)
                     .with_error_code(code)
@@ -56,11 +56,11 @@ impl Admin {
         Ok(AlterPartitionReassignmentsResponse::default().with_error_message(None).with_responses(responses))
     }
 
-    pub(in crate::serve) async fn reassignments(
+    pub(in crate::serve) async fn list_reassignments(
         &self,
         request: &ListPartitionReassignmentsRequest,
     ) -> Result<ListPartitionReassignmentsResponse, KafkaError> {
-        self.writer.leads().await?;
+        self.writer.check_leads().await?;
         let image = self.log.image();
         let wanted: Option<BTreeSet<(&str, i32)>> = request.topics.as_ref().map(|topics| {
             topics.iter().flat_map(|it| it.partition_indexes.iter().map(|index| (it.name.as_str(), *index))).collect()
@@ -95,8 +95,8 @@ impl Admin {
         request: &ElectLeadersRequest,
     ) -> Result<ElectLeadersResponse, KafkaError> {
         let wanted = match request.election_type {
-            0 => Wanted::Preferred,
-            1 => Wanted::Unclean,
+            0 => ElectionType::Preferred,
+            1 => ElectionType::Unclean,
             _ => return Err(KafkaError::InvalidRequest),
         };
         let named: Option<Vec<(String, PartitionId)>> = request.topic_partitions.as_ref().map(|topics| {
@@ -110,7 +110,7 @@ impl Admin {
             self.answer_once_told(self.write(WriteClass::LeaderAndIsr, i32::MAX, false, decide).await?).await;
         let mut results: Vec<ReplicaElectionResult> = Vec::new();
         for (topic, partition, outcome) in outcomes {
-            let (code, message) = told(&outcome);
+            let (code, message) = code_and_message(&outcome);
             let result = PartitionResult::default()
                 .with_partition_id(partition.0)
                 .with_error_code(code)

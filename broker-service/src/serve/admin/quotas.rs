@@ -3,12 +3,12 @@
 use kafka_protocol::messages::alter_client_quotas_response::{EntityData, EntryData};
 use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 
-use super::{Admin, told};
+use super::{AdminService, code_and_message};
 use crate::decide::elections::ClusterFitness;
-use crate::decide::quotas::{Alteration, alter};
+use crate::decide::quotas::{QuotaAlteration, alter};
 use crate::error::KafkaError;
 
-impl Admin {
+impl AdminService {
     pub(in crate::serve) async fn alter_quotas(
         &self,
         request: &AlterClientQuotasRequest,
@@ -16,7 +16,7 @@ impl Admin {
         let wanted: Vec<_> = request
             .entries
             .iter()
-            .map(|entry| Alteration {
+            .map(|entry| QuotaAlteration {
                 entity: entry
                     .entity
                     .iter()
@@ -28,7 +28,7 @@ impl Admin {
         let decide = |fitness: &ClusterFitness<'_>| Ok(alter(fitness.image, &wanted));
         let outcomes = self.write_settings(request.validate_only, decide).await?;
         let entries = request.entries.iter().zip(outcomes).map(|(entry, outcome)| {
-            let (code, message) = told(&outcome);
+            let (code, message) = code_and_message(&outcome);
             let entity = entry.entity.iter().map(|it| {
                 EntityData::default().with_entity_type(it.entity_type.clone()).with_entity_name(it.entity_name.clone())
             });

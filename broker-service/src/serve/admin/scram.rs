@@ -3,24 +3,24 @@
 use kafka_protocol::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 
-use super::{Admin, told};
+use super::{AdminService, code_and_message};
 use crate::convert::text;
 use crate::decide::elections::ClusterFitness;
-use crate::decide::scram::{Deletion, Upsertion, alter};
+use crate::decide::scram::{ScramDeletion, ScramUpsertion, alter};
 use crate::error::KafkaError;
 
-impl Admin {
+impl AdminService {
     pub(in crate::serve) async fn alter_scram(
         &self,
         request: &AlterUserScramCredentialsRequest,
     ) -> Result<AlterUserScramCredentialsResponse, KafkaError> {
         let deletions = request.deletions.iter();
         let deletions: Vec<_> =
-            deletions.map(|it| Deletion { user: it.name.to_string(), mechanism: it.mechanism }).collect();
+            deletions.map(|it| ScramDeletion { user: it.name.to_string(), mechanism: it.mechanism }).collect();
         let upsertions: Vec<_> = request
             .upsertions
             .iter()
-            .map(|it| Upsertion {
+            .map(|it| ScramUpsertion {
                 user: it.name.to_string(),
                 mechanism: it.mechanism,
                 iterations: it.iterations,
@@ -31,7 +31,7 @@ impl Admin {
         let decide = |fitness: &ClusterFitness<'_>| Ok(alter(fitness.image, &deletions, &upsertions));
         let outcomes = self.write_settings(false, decide).await?;
         let results = outcomes.iter().map(|(user, outcome)| {
-            let (code, message) = told(outcome);
+            let (code, message) = code_and_message(outcome);
             AlterUserScramCredentialsResult::default()
                 .with_user(text(user))
                 .with_error_code(code)

@@ -9,33 +9,34 @@ use kafka_protocol::messages::{
     ExpireDelegationTokenResponse, RenewDelegationTokenRequest, RenewDelegationTokenResponse,
 };
 
-use super::{Admin, fresh_id};
+use super::{AdminService, fresh_id};
 use crate::convert::text;
-use crate::decide::authorize::{Action, Operation, ResourceType};
+use crate::decide::authorize::{AclAction, Operation, ResourceType};
 use crate::decide::elections::ClusterFitness;
-use crate::decide::tokens::{self, Wanted};
+use crate::decide::tokens::{self, TokenRequest};
 use crate::error::KafkaError;
-use crate::principal::Principal;
+use crate::principal::KafkaPrincipal;
 use crate::serve::now;
-use crate::wire::Caller;
+use crate::wire::RequestCaller;
 
-impl Admin {
+impl AdminService {
     pub(in crate::serve) async fn create_token(
         &self,
-        caller: &Caller,
+        caller: &RequestCaller,
         request: &CreateDelegationTokenRequest,
         version: i16,
     ) -> Result<CreateDelegationTokenResponse, KafkaError> {
         may_ask(caller)?;
         let requester = caller.principal.clone();
-        let named = |kind: &str, name: &str| Principal { kind: kind.to_owned(), name: name.to_owned() };
+        let named = |kind: &str, name: &str| KafkaPrincipal { kind: kind.to_owned(), name: name.to_owned() };
         let owner = match (&request.owner_principal_type, &request.owner_principal_name) {
             (Some(kind), Some(name)) if !name.is_empty() => named(kind, name),
             _ => requester.clone(),
         };
         if owner != requester {
             let name = owner.to_string();
-            let action = Action { operation: Operation::CreateTokens, resource_type: ResourceType::User, name: &name };
+            let action =
+                AclAction { operation: Operation::CreateTokens, resource_type: ResourceType::User, name: &name };
             if !self.may(caller, action) {
                 return Err(KafkaError::DelegationTokenAuthorizationFailed);
             }
@@ -44,7 +45,7 @@ impl Admin {
                 return Err(KafkaError::UnsupportedVersion);
             }
         }
-        let wanted = Wanted {
+        let wanted = TokenRequest {
             owner,
             requester,
             renewers: request.renewers.iter().map(|it| named(&it.principal_type, &it.principal_name)).collect(),
@@ -74,7 +75,7 @@ impl Admin {
 
     pub(in crate::serve) async fn renew_token(
         &self,
-        caller: &Caller,
+        caller: &RequestCaller,
         request: &RenewDelegationTokenRequest,
     ) -> Result<RenewDelegationTokenResponse, KafkaError> {
         may_ask(caller)?;
@@ -89,7 +90,7 @@ impl Admin {
 
     pub(in crate::serve) async fn expire_token(
         &self,
-        caller: &Caller,
+        caller: &RequestCaller,
         request: &ExpireDelegationTokenRequest,
     ) -> Result<ExpireDelegationTokenResponse, KafkaError> {
         may_ask(caller)?;
@@ -104,8 +105,8 @@ impl Admin {
 }
 
 /// A client that authenticated with a token, or not at all, can't create tokens (`allowTokenRequests`).
-fn may_ask(caller: &Caller) -> Result<(), KafkaError> {
-    let may = !caller.token_authenticated && caller.principal != Principal::anonymous();
+fn may_ask(caller: &RequestCaller) -> Result<(), KafkaError> {
+    let may = !caller.token_authenticated && caller.principal != KafkaPrincipal::anonymous();
     if may { Ok(()) } else { Err(KafkaError::DelegationTokenRequestNotAllowed) }
 }
 

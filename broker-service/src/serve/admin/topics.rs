@@ -15,35 +15,35 @@ use metadata_core::id::{PartitionId, TopicId};
 use metadata_core::image::MetadataImage;
 
 use super::mutations::RequestQuota;
-use super::{Admin, TOLD_WITHIN, fresh_id, told, topic_denied};
+use super::{AdminService, TOLD_WITHIN, code_and_message, fresh_id, topic_denied};
 use crate::convert::{from_kafka, node, text, to_kafka, topic_name};
-use crate::decide::assignment::Assignment;
-use crate::decide::authorize::{Action, Operation};
-use crate::decide::create_partitions::{self, Growth};
+use crate::decide::assignment::ManualAssignment;
+use crate::decide::authorize::{AclAction, Operation};
+use crate::decide::create_partitions::{self, NewPartitions};
 use crate::decide::create_topics::{self, CreatedTopic, NewTopic};
 use crate::decide::elections::ClusterFitness;
-use crate::decide::mutation_quota::Charge;
-use crate::decide::{Decided, delete_topics};
-use crate::error::{KafkaError, Refused};
-use crate::wire::Caller;
+use crate::decide::mutation_quota::MutationCharge;
+use crate::decide::{ControllerResult, delete_topics};
+use crate::error::{ApiError, KafkaError};
+use crate::wire::RequestCaller;
 
-impl Admin {
+impl AdminService {
     pub(in crate::serve) async fn create_topics(
         &self,
-        caller: &Caller,
+        caller: &RequestCaller,
         request: &CreateTopicsRequest,
         version: i16,
     ) -> Result<CreateTopicsResponse, KafkaError> {
-        let every = self.allows(caller, &Action::on_cluster(Operation::Create));
+        let every = self.allows(caller, &AclAction::on_cluster(Operation::Create));
         let allowed =
-            |topic: &&CreatableTopic| every || self.may(caller, Action::on_topic(Operation::Create, &topic.name));
+            |topic: &&CreatableTopic| every || self.may(caller, AclAction::on_topic(Operation::Create, &topic.name));
         let (allowed, denied): (Vec<_>, Vec<_>) = request.topics.iter().partition(allowed);
         let wanted: Vec<NewTopic> = allowed.into_iter().map(new_topic).collect::<Result<_, _>>()?;
         let quota = self.mutations.request(&self.log.image(), caller, version >= 6);
         let (deleted, names) = (self.migration.deleted_topics(), wanted.iter().map(|it| &*it.name).collect::<Vec<_>>());
         // A name that is still taken afterwards is refused below.
         _ = tokio::time::timeout(TOLD_WITHIN, deleted.wait_until_deleted(&names, &self.log.image())).await;
-        let decide = |fitness: &ClusterFitness<'_>, charge: Charge<'_>| {
+        let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
             let is_being_deleted = |name: &str| deleted.is_being_deleted(name, fitness.image);
             create_topics::create_topics(fitness, &self.topic_defaults(), &wanted, charge, is_being_deleted)
         };
@@ -53,8 +53,8 @@ impl Admin {
         let outcomes = wanted.into_iter().map(|topic| topic.name).zip(outcomes).chain(denied);
         let image = self.log.image();
         let inherited = self.options.topics.inherited(&image);
-        let result = |(name, outcome): (String, Result<CreatedTopic, Refused>)| {
-            let (code, message) = told(&outcome);
+        let result = |(name, outcome): (String, Result<CreatedTopic, ApiError>)| {
+            let (code, message) = code_and_message(&outcome);
             let result = CreatableTopicResult::default()
                 .with_name(topic_name(&name))
                 .with_error_code(code)
@@ -66,7 +66,7 @@ impl Admin {
             } else {
                 result.with_topic_id(to_kafka(created.id.0))
             };
-            if !self.allows(caller, &Action::on_topic(Operation::DescribeConfigs, &name)) {
+            if !self.allows(caller, &AclAction::on_topic(Operation::DescribeConfigs, &name)) {
                 let result = result.with_configs(Some(Vec::new()));
                 return result.with_topic_config_error_code(KafkaError::TopicAuthorizationFailed.code());
             }
@@ -81,33 +81,33 @@ impl Admin {
 
     pub(in crate::serve) async fn create_partitions(
         &self,
-        caller: &Caller,
+        caller: &RequestCaller,
         request: &CreatePartitionsRequest,
         version: i16,
     ) -> Result<CreatePartitionsResponse, KafkaError> {
         let (mut wanted, mut results) = (Vec::new(), Vec::new());
-        let result = |name: &str, outcome: &Result<(), Refused>| {
-            let (code, message) = told(outcome);
+        let result = |name: &str, outcome: &Result<(), ApiError>| {
+            let (code, message) = code_and_message(outcome);
             CreatePartitionsTopicResult::default()
                 .with_name(topic_name(name))
                 .with_error_code(code)
                 .with_error_message(message)
         };
         for topic in &request.topics {
-            if !self.may(caller, Action::on_topic(Operation::Alter, &topic.name)) {
+            if !self.may(caller, AclAction::on_topic(Operation::Alter, &topic.name)) {
                 results.push(result(&topic.name, &Err(topic_denied(Operation::Alter, &topic.name))));
                 continue;
             }
             let assignments = topic.assignments.as_ref();
             let nodes = |ids: &[kafka_protocol::messages::BrokerId]| ids.iter().copied().map(node).collect::<Vec<_>>();
-            wanted.push(Growth {
+            wanted.push(NewPartitions {
                 name: topic.name.to_string(),
                 total: topic.count,
                 assignments: assignments.map(|all| all.iter().map(|one| nodes(&one.broker_ids)).collect()),
             });
         }
         let quota = self.mutations.request(&self.log.image(), caller, version >= 3);
-        let decide = |fitness: &ClusterFitness<'_>, charge: Charge<'_>| {
+        let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
             create_partitions::create_partitions(fitness, &wanted, charge)
         };
         let outcomes = self.write_charged(&quota, request.timeout_ms, request.validate_only, decide).await?;
@@ -118,7 +118,7 @@ impl Admin {
 
     pub(in crate::serve) async fn delete_topics(
         &self,
-        caller: &Caller,
+        caller: &RequestCaller,
         request: &DeleteTopicsRequest,
         version: i16,
     ) -> Result<DeleteTopicsResponse, KafkaError> {
@@ -127,17 +127,17 @@ impl Admin {
             return Err(if version < 3 { KafkaError::InvalidRequest } else { KafkaError::TopicDeletionDisabled });
         }
         let image = self.log.image();
-        let every = self.allows(caller, &Action::on_cluster(Operation::Delete));
-        let may = |operation, name: &str| every || self.may(caller, Action::on_topic(operation, name));
+        let every = self.allows(caller, &AclAction::on_cluster(Operation::Delete));
+        let may = |operation, name: &str| every || self.may(caller, AclAction::on_topic(operation, name));
         let asked = TopicsToDelete::of(request, &image, may);
         let ids: Vec<TopicId> = asked.found.keys().copied().collect();
         let quota = self.mutations.request(&image, caller, version >= 5);
-        let decide = |fitness: &ClusterFitness<'_>, charge: Charge<'_>| {
+        let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
             delete_topics::delete_topics(fitness.image, &ids, charge)
         };
         let outcomes = self.write_charged(&quota, request.timeout_ms, false, decide).await?;
-        let result = |name: Option<TopicName>, id: Option<TopicId>, outcome: &Result<(), Refused>| {
-            let (code, message) = told(outcome);
+        let result = |name: Option<TopicName>, id: Option<TopicId>, outcome: &Result<(), ApiError>| {
+            let (code, message) = code_and_message(outcome);
             let id = id.map_or_else(Default::default, |id| to_kafka(id.0));
             DeletableTopicResult::default()
                 .with_name(name)
@@ -164,7 +164,7 @@ impl Admin {
         quota: &RequestQuota<'_>,
         timeout_ms: i32,
         validate_only: bool,
-        decide: impl Fn(&ClusterFitness<'_>, Charge<'_>) -> Decided<A>,
+        decide: impl Fn(&ClusterFitness<'_>, MutationCharge<'_>) -> ControllerResult<A>,
     ) -> Result<A, KafkaError> {
         let decide = |fitness: &ClusterFitness<'_>| {
             quota.begin();
@@ -176,7 +176,7 @@ impl Admin {
 }
 
 fn new_topic(topic: &CreatableTopic) -> Result<NewTopic, KafkaError> {
-    let assignments = topic.assignments.iter().map(|it| Assignment {
+    let assignments = topic.assignments.iter().map(|it| ManualAssignment {
         partition: PartitionId(it.partition_index),
         replicas: it.broker_ids.iter().copied().map(node).collect(),
     });
@@ -209,15 +209,15 @@ fn effective_configs(inherited: InheritedConfigs<'_>, own: &BTreeMap<String, Str
 struct TopicsToDelete {
     /// Names by id.
     found: BTreeMap<TopicId, String>,
-    failed: Vec<(Option<String>, Option<TopicId>, Refused)>,
+    failed: Vec<(Option<String>, Option<TopicId>, ApiError)>,
 }
 
 impl TopicsToDelete {
     fn of(request: &DeleteTopicsRequest, image: &MetadataImage, may: impl Fn(Operation, &str) -> bool) -> Self {
-        let invalid = |why: &str| Refused::new(KafkaError::InvalidRequest, why);
-        let denied = || Refused::new(KafkaError::TopicAuthorizationFailed, "not allowed: Delete");
+        let invalid = |why: &str| ApiError::new(KafkaError::InvalidRequest, why);
+        let denied = || ApiError::new(KafkaError::TopicAuthorizationFailed, "not allowed: Delete");
         let mut asked = Self::default();
-        let (mut names, mut ids) = (Named::default(), Named::default());
+        let (mut names, mut ids) = (DistinctAndRepeated::default(), DistinctAndRepeated::default());
         request.topic_names.iter().for_each(|name| names.add(name.to_string()));
         for topic in &request.topics {
             let id = TopicId(from_kafka(topic.topic_id));
@@ -238,7 +238,7 @@ impl TopicsToDelete {
             match image.topics().name(id) {
                 None => {
                     let why = format!("there is no topic with id {id}");
-                    asked.failed.push((None, Some(id), Refused::new(KafkaError::UnknownTopicId, why)));
+                    asked.failed.push((None, Some(id), ApiError::new(KafkaError::UnknownTopicId, why)));
                 }
                 Some(name) if may(Operation::Delete, name) => {
                     asked.found.insert(id, name.to_string());
@@ -254,7 +254,7 @@ impl TopicsToDelete {
                 denied()
             } else {
                 match image.topics().id(&name) {
-                    None => Refused::new(KafkaError::UnknownTopicOrPartition, format!("there is no topic {name:?}")),
+                    None => ApiError::new(KafkaError::UnknownTopicOrPartition, format!("there is no topic {name:?}")),
                     Some(_) if !may(Operation::Delete, &name) => denied(),
                     Some(id) if ids.twice.contains(&id) || asked.found.contains_key(&id) => {
                         asked.found.remove(&id);
@@ -274,18 +274,18 @@ impl TopicsToDelete {
 }
 
 /// What is listed once, and what is listed more often.
-struct Named<T> {
+struct DistinctAndRepeated<T> {
     once: BTreeSet<T>,
     twice: BTreeSet<T>,
 }
 
-impl<T> Default for Named<T> {
+impl<T> Default for DistinctAndRepeated<T> {
     fn default() -> Self {
         Self { once: BTreeSet::new(), twice: BTreeSet::new() }
     }
 }
 
-impl<T: Ord> Named<T> {
+impl<T: Ord> DistinctAndRepeated<T> {
     fn add(&mut self, it: T) {
         if self.twice.contains(&it) {
             return;

@@ -8,9 +8,9 @@ use tokio::time::Instant;
 
 /// Each broker's last heartbeat with its epoch, because a new leader may hear one before its first look at the sessions.
 #[derive(Debug, Default)]
-pub(super) struct Heartbeats(BTreeMap<NodeId, (KRaftLeaderEpoch, Instant)>);
+pub(super) struct HeartbeatTracker(BTreeMap<NodeId, (KRaftLeaderEpoch, Instant)>);
 
-impl Heartbeats {
+impl HeartbeatTracker {
     pub(super) fn record(&mut self, id: NodeId, epoch: KRaftLeaderEpoch, now: Instant) {
         self.0.insert(id, (epoch, now));
     }
@@ -48,7 +48,7 @@ mod tests {
             ("not expected, and heard only in an earlier leadership", Some(4), false, None),
         ];
         for (what, heard_in, is_expected, expires_at) in cases {
-            let mut heartbeats = Heartbeats::default();
+            let mut heartbeats = HeartbeatTracker::default();
             heard_in.into_iter().for_each(|of| heartbeats.record(id, KRaftLeaderEpoch(of), start));
             let expired = (1..20).find(|second| {
                 let now = start + Duration::from_secs(*second);

@@ -22,8 +22,13 @@ fn stands(fenced: bool, shuts_down: bool, leads: bool) -> (MetadataImage, Broker
     (image, registered)
 }
 
-fn heartbeat(metadata_offset: i64, want_shutdown: bool) -> Heartbeat {
-    Heartbeat { epoch: BrokerEpoch(7), metadata_offset: Offset(metadata_offset), want_fence: false, want_shutdown }
+fn heartbeat(metadata_offset: i64, want_shutdown: bool) -> BrokerHeartbeat {
+    BrokerHeartbeat {
+        epoch: BrokerEpoch(7),
+        metadata_offset: Offset(metadata_offset),
+        want_fence: false,
+        want_shutdown,
+    }
 }
 
 #[test]
@@ -46,7 +51,7 @@ fn a_broker_is_told_how_it_stands() {
 
 #[test]
 fn a_heartbeat_is_answered_when_what_it_asks_for_is_done() {
-    use Departure::{HandsOver, LeadsNothing, MayGo};
+    use ShutdownProgress::{HandsOver, LeadsNothing, MayGo};
     // Offset, progress of the shutdown; fenced, shutting down, leads; expected: whether the change was made.
     let table = [
         (9, None, (true, false, false), false),

@@ -8,16 +8,16 @@ use crate::golden::golden;
 use crate::serve::failed;
 
 /// The golden bodies of the requests that are served. The others are sent.
-fn served(suffix: &str) -> impl Iterator<Item = (&'static Api, i16, Vec<u8>)> {
+fn served(suffix: &str) -> impl Iterator<Item = (&'static ServedApi, i16, Vec<u8>)> {
     golden(suffix).filter_map(|(name, version, body)| Some((api(name)?, version, body)))
 }
 
-fn api(name: &str) -> Option<&'static Api> {
+fn api(name: &str) -> Option<&'static ServedApi> {
     APIS.iter().find(|api| api.name == name)
 }
 
 /// A whole request without its length.
-fn framed(api: &Api, version: i16, body: &[u8]) -> Bytes {
+fn framed(api: &ServedApi, version: i16, body: &[u8]) -> Bytes {
     let header = RequestHeader::default()
         .with_request_api_key(api.key)
         .with_request_api_version(version)
@@ -112,8 +112,9 @@ fn answers_are_kafkas_bytes() {
             continue;
         }
         let (response, header) = read_answer(api.name, version, Bytes::from(body.clone()));
-        let frame =
-            response.frame(&Heading { version, correlation_id: 0x0102_0304, client_id: String::new() }).unwrap();
+        let frame = response
+            .frame(&ResponseContext { version, correlation_id: 0x0102_0304, client_id: String::new() })
+            .unwrap();
         assert_eq!(frame[..4], u32::try_from(frame.len() - 4).unwrap().to_be_bytes());
         assert_eq!(frame[4..8], [1, 2, 3, 4]);
         // The header of an ApiVersions response always has version 0 (KIP-511); others have tags once they are

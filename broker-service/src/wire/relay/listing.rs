@@ -11,7 +11,7 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, HeaderVersion as _};
-use metadata_core::codec::{Reader, put_uvarint};
+use metadata_core::codec::{SliceReader, put_uvarint};
 
 use crate::wire::guard::{CheckedBytes, decode_request};
 
@@ -95,7 +95,7 @@ fn take(bytes: &mut Bytes, count: usize) -> Option<Bytes> {
 }
 
 fn varint(bytes: &mut Bytes) -> Option<u32> {
-    let mut reader = Reader::new(bytes);
+    let mut reader = SliceReader::new(bytes);
     let (value, length) = (reader.uvarint().ok()?, reader.offset());
     bytes.advance(length);
     Some(value)

@@ -7,17 +7,17 @@ use kafka_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse
 use kafka_protocol::protocol::Request as _;
 use tokio::time::Instant;
 
-use super::Neighbours;
-use crate::Principal;
-use crate::channel::{OAUTHBEARER, owner_of_token};
-use crate::wire::{Caller, PLAIN, Request, decode_response};
+use super::RelayTargets;
+use crate::KafkaPrincipal;
+use crate::channel::{OAUTHBEARER, ask_token_owner};
+use crate::wire::{PLAIN, Request, RequestCaller, decode_response};
 
 /// What a client authenticates as.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Identity {
+pub(super) enum ClientIdentity {
     User(String),
     /// The delegation token with this id (KIP-48), and its owner once that is known.
-    Token(String, Option<Principal>),
+    Token(String, Option<KafkaPrincipal>),
 }
 
 /// When a broker stops answering a client that does not authenticate again (KIP-368).
@@ -45,31 +45,31 @@ impl SessionEnd {
 
 /// The progress of a login.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) enum Login {
+pub(super) enum LoginProgress {
     #[default]
     NotYet,
     /// The broker has agreed to this mechanism.
     Agreed(String),
     /// The client is authenticated after this many more responses without an error.
-    Trying(Identity, u8),
+    Trying(ClientIdentity, u8),
     /// It is authenticated.
-    As(Identity, SessionEnd),
+    As(ClientIdentity, SessionEnd),
     /// At most the broker knows the user. This is final: after a step that failed or could not be followed, the broker
     /// may be at another step than it seems here, and its next response could be mistaken for its consent.
     Unknown,
 }
 
-impl Login {
+impl LoginProgress {
     /// The state after the broker has sent `answer` to a SASL `request`.
     ///
     /// # Errors
     /// No broker could be asked whose token it is. The client will connect again.
-    pub(super) async fn after(
+    pub(super) async fn advance(
         self,
         request: &Request,
         version: i16,
         answer: &Bytes,
-        neighbours: &dyn Neighbours,
+        neighbours: &dyn RelayTargets,
     ) -> Result<Self, String> {
         let (message, answer) = match request {
             // The error code follows the correlation id.
@@ -87,10 +87,10 @@ impl Login {
         let trying = match self {
             // A broker refuses a token with a response that has no error code, but is not empty (RFC 7628, 3.2.2).
             Self::Agreed(_) if is_bearer && answer.auth_bytes.is_empty() => {
-                let owner = owner_of_token(neighbours.connect().await?.stream, message).await;
+                let owner = ask_token_owner(neighbours.connect().await?.stream, message).await;
                 owner
                     .map_err(|why| format!("no broker says whose token it has: {why}"))?
-                    .map(|user| (Identity::User(user), 1))
+                    .map(|user| (ClientIdentity::User(user), 1))
             }
             Self::Agreed(mechanism) => claimed_identity(&mechanism, message),
             Self::Trying(identity, answers) => Some((identity, answers)),
@@ -98,7 +98,7 @@ impl Login {
         };
         Ok(match trying {
             Some((identity, 0 | 1)) => {
-                let has_expiry = is_bearer || matches!(identity, Identity::Token(..));
+                let has_expiry = is_bearer || matches!(identity, ClientIdentity::Token(..));
                 Self::As(identity, SessionEnd::of(&answer, version, has_expiry))
             }
             Some((identity, answers)) => Self::Trying(identity, answers - 1),
@@ -120,10 +120,10 @@ impl Login {
     ///
     /// A token that a broker has just created may not be in the log yet, so its owner is looked up again with each request.
     /// Once found, the owner stays, because a broker too keeps a session to its end when the token is removed.
-    pub(super) fn identify(&mut self, caller: &mut Caller, neighbours: &dyn Neighbours) -> bool {
+    pub(super) fn identify(&mut self, caller: &mut RequestCaller, neighbours: &dyn RelayTargets) -> bool {
         (caller.principal, caller.token_authenticated) = match self {
-            Self::As(Identity::User(name), _) => (Principal::user(&*name), false),
-            Self::As(Identity::Token(id, owner), _) => {
+            Self::As(ClientIdentity::User(name), _) => (KafkaPrincipal::user(&*name), false),
+            Self::As(ClientIdentity::Token(id, owner), _) => {
                 *owner = owner.take().or_else(|| neighbours.delegation_token_owner(id));
                 let Some(owner) = owner else { return false };
                 (owner.clone(), true)
@@ -134,7 +134,7 @@ impl Login {
     }
 
     /// Notes a frame that goes to the broker although it can't be read here.
-    pub(super) fn passed_unread(&mut self, frame: &[u8]) {
+    pub(super) fn note_unread_frame(&mut self, frame: &[u8]) {
         let is_sasl = [SaslHandshakeRequest::KEY, SaslAuthenticateRequest::KEY]
             .iter()
             .any(|key| frame.starts_with(&key.to_be_bytes()));
@@ -156,18 +156,18 @@ fn without_error(answer: &Bytes, version: i16) -> Option<SaslAuthenticateRespons
 }
 
 /// The identity in the first message of an authentication, and the number of responses until it is complete.
-fn claimed_identity(mechanism: &str, message: &[u8]) -> Option<(Identity, u8)> {
+fn claimed_identity(mechanism: &str, message: &[u8]) -> Option<(ClientIdentity, u8)> {
     let message = str::from_utf8(message).ok()?;
     if mechanism == PLAIN {
-        return message.split('\0').nth(1).map(|user| (Identity::User(user.to_owned()), 1));
+        return message.split('\0').nth(1).map(|user| (ClientIdentity::User(user.to_owned()), 1));
     }
     // RFC 5802: n,,n=user,r=nonce, and extensions. Kafka's extension marks the name as the id of a delegation token.
     let mut fields = mechanism.starts_with("SCRAM-").then(|| message.split(',').skip(2))?;
     let name = fields.next()?.strip_prefix("n=")?.replace("=2C", ",").replace("=3D", "=");
     let marks: Vec<_> = fields.filter(|field| field.to_ascii_lowercase().contains("tokenauth=")).collect();
     match marks[..] {
-        [] | ["tokenauth=false"] => Some((Identity::User(name), 2)),
-        ["tokenauth=true"] => Some((Identity::Token(name, None), 2)),
+        [] | ["tokenauth=false"] => Some((ClientIdentity::User(name), 2)),
+        ["tokenauth=true"] => Some((ClientIdentity::Token(name, None), 2)),
         // If the broker read it differently, a user would be taken for a token's owner, or the reverse.
         _ => None,
     }

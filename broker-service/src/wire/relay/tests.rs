@@ -13,18 +13,18 @@ use tokio::io::DuplexStream;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::Principal;
+use crate::KafkaPrincipal;
 use crate::convert::text;
-use crate::wire::Service;
-use crate::wire::lanes::Lanes;
+use crate::wire::RequestHandler;
+use crate::wire::lanes::RequestLanes;
 
 /// Records which client sent which request, and answers.
 #[derive(Default)]
 struct Controller(Mutex<Vec<String>>);
 
 #[async_trait]
-impl Service for Controller {
-    async fn answer(&self, caller: &Caller, request: Request, _: i16) -> Response {
+impl RequestHandler for Controller {
+    async fn answer(&self, caller: &RequestCaller, request: Request, _: i16) -> Response {
         let how = if caller.token_authenticated { " with a token" } else { "" };
         self.0.lock().unwrap().push(format!("{} by {}{how}", request.name(), caller.principal));
         match request {
@@ -35,7 +35,7 @@ impl Service for Controller {
         }
     }
 
-    fn has_cluster_action(&self, _: &Caller) -> bool {
+    fn has_cluster_action(&self, _: &RequestCaller) -> bool {
         false
     }
 }
@@ -54,13 +54,13 @@ impl One {
 }
 
 #[async_trait]
-impl Neighbours for One {
-    async fn connect(&self) -> Result<Neighbour, String> {
+impl RelayTargets for One {
+    async fn connect(&self) -> Result<UpstreamConnection, String> {
         let stream = TcpStream::connect(("127.0.0.1", self.port)).await.map_err(|_| "there is no broker")?;
-        Ok(Neighbour { id: NodeId(1), stream: Box::new(stream) })
+        Ok(UpstreamConnection { id: NodeId(1), stream: Box::new(stream) })
     }
 
-    async fn api_versions(&self) -> Result<ApiVersionsResponse, String> {
+    async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, String> {
         Err("it is only asked where certificates count".to_owned())
     }
 
@@ -68,11 +68,11 @@ impl Neighbours for One {
         false
     }
 
-    fn may_authorize_by_host(&self, _: Option<&Principal>) -> bool {
+    fn may_authorize_by_host(&self, _: Option<&KafkaPrincipal>) -> bool {
         self.authorizes_by_host
     }
 
-    fn needs_brokers_classes(&self, request: &Request, _: &Principal) -> bool {
+    fn needs_brokers_classes(&self, request: &Request, _: &KafkaPrincipal) -> bool {
         self.has_foreign_class && matches!(request, Request::IncrementalAlterConfigs(_))
     }
 
@@ -80,12 +80,12 @@ impl Neighbours for One {
         Some(kafka_protocol::messages::MetadataResponse::default().with_controller_id(3000.into()))
     }
 
-    async fn own_entry(&self) -> Option<MetadataResponseBroker> {
+    async fn describe_self(&self) -> Option<MetadataResponseBroker> {
         Some(MetadataResponseBroker::default().with_node_id(3000.into()))
     }
 
-    fn delegation_token_owner(&self, token_id: &str) -> Option<Principal> {
-        (token_id == "id").then(|| Principal::user("owner"))
+    fn delegation_token_owner(&self, token_id: &str) -> Option<KafkaPrincipal> {
+        (token_id == "id").then(|| KafkaPrincipal::user("owner"))
     }
 }
 
@@ -126,9 +126,9 @@ impl Client {
         let service = Arc::clone(&controller);
         let relaying = tokio::spawn(async move {
             let address = "127.0.0.1:9".parse().unwrap();
-            let (slot, _) = connection_slots::Slots::new(1, 1).take([127, 0, 0, 1].into()).unwrap();
-            let (idle_max, lanes) = (Duration::from_secs(9), &Lanes::default());
-            let exchange = Exchange {
+            let (slot, _) = connection_slots::ConnectionSlots::new(1, 1).take([127, 0, 0, 1].into()).unwrap();
+            let (idle_max, lanes) = (Duration::from_secs(9), &RequestLanes::default());
+            let exchange = RequestExchange {
                 stream: there,
                 address,
                 idle_max,
@@ -138,9 +138,9 @@ impl Client {
                 ticket_end: None,
                 ban: None,
             };
-            let caller = Caller {
+            let caller = RequestCaller {
                 address,
-                principal: Principal::anonymous(),
+                principal: KafkaPrincipal::anonymous(),
                 token_authenticated: false,
                 client_id: String::new(),
             };
@@ -184,7 +184,7 @@ async fn a_client_is_not_told_that_the_controller_which_it_has_asked_does_not_ex
     theirs.encode(&mut bytes, 4).unwrap();
     let neighbours = One::at(broker(move |_| Some(bytes.to_vec())).await);
     let expected =
-        theirs.with_controller_id(3000.into()).with_brokers(neighbours.own_entry().await.into_iter().collect());
+        theirs.with_controller_id(3000.into()).with_brokers(neighbours.describe_self().await.into_iter().collect());
     let (mut client, _, _relaying) = Client::of(neighbours, false);
     let answer = client.ask(&MetadataRequest::default(), 4).await.unwrap();
     assert!(MetadataResponse::decode(&mut Bytes::from(answer), 4).unwrap() == expected);
@@ -416,8 +416,8 @@ async fn only_a_login_reaches_a_broker_that_may_authorize_by_host() {
 #[tokio::test(start_paused = true)]
 async fn a_paused_broker_does_not_confirm_a_session() {
     let (here, _paused) = tokio::io::duplex(1 << 16);
-    let mut broker = Neighbour { id: NodeId(1), stream: Box::new(here) };
-    assert_eq!(timeout(Duration::from_secs(3_600), broker.still_answers()).await, Ok(false));
+    let mut broker = UpstreamConnection { id: NodeId(1), stream: Box::new(here) };
+    assert_eq!(timeout(Duration::from_secs(3_600), broker.is_still_answering()).await, Ok(false));
 }
 
 #[tokio::test]

@@ -5,13 +5,13 @@ use broker_service::channel::keys::{KERBEROS_RULES, KERBEROS_SERVICE, MECHANISM,
 use broker_service::channel::{BrokerSettings, key_at};
 use broker_service::kerberos::GSSAPI;
 
-use super::Fault;
+use super::SettingFault;
 use crate::ControllerFacts;
 
 const FILE: &str = "the controllers' configuration file";
 
 /// Cause and remedy of the first difference.
-pub(super) fn differs(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+pub(super) fn differs(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let mut with_sasl = controllers.relays.keys().filter(|it| has_sasl(broker, it));
     with_sasl
         .find_map(|listener| differs_at(listener, broker, controllers))
@@ -27,7 +27,7 @@ fn has_kerberos(broker: &BrokerSettings, listener: &str) -> bool {
     mechanisms.split(',').any(|it| it.trim() == GSSAPI)
 }
 
-fn differs_at(listener: &str, broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+fn differs_at(listener: &str, broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let module = key_at(listener, "gssapi.sasl.jaas.config");
     let ours = controllers.kerberos.get(listener).map(|service| service.name());
     Some(match (has_kerberos(broker, listener), ours) {
@@ -50,14 +50,19 @@ fn differs_at(listener: &str, broker: &BrokerSettings, controllers: &ControllerF
 
 /// The controllers' own listener, which Kafka's controllers inherit, must name users as the one between brokers does. With
 /// the rule `DEFAULT`, for example, `kafka/HOST` of every host in the realm would be the super user `kafka`.
-fn own_differs(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+fn own_differs(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let (between, own) = (broker.inter_broker_listener(), &controllers.own_listener);
     let both = controllers.kerberos.contains_key(own) && has_sasl(broker, &between) && has_kerberos(broker, &between);
     both.then(|| rules_differ(broker, &between, controllers, own)).flatten()
 }
 
 /// Compares the broker's listener `theirs` with the controllers' listener `ours`.
-fn rules_differ(broker: &BrokerSettings, theirs: &str, controllers: &ControllerFacts, ours: &str) -> Option<Fault> {
+fn rules_differ(
+    broker: &BrokerSettings,
+    theirs: &str,
+    controllers: &ControllerFacts,
+    ours: &str,
+) -> Option<SettingFault> {
     let rules = |settings: &BrokerSettings, listener| {
         let rules = settings.at(listener, KERBEROS_RULES).unwrap_or("DEFAULT");
         rules.split(',').map(str::trim).collect::<Vec<_>>().join(",")

@@ -42,8 +42,8 @@ use kafka_config::controller_config::keys::relay;
 use kafka_config::{BrokerRelease, ProtocolVersion, SecurityProtocol};
 use metadata_core::shell_command;
 
-use super::old_releases::judge_message_format;
-use crate::{BrokerMode, Code, ControllerFacts, Facts, Finding, Procedure};
+use super::old_releases::check_message_format;
+use crate::{BrokerMode, ClusterFacts, Code, ControllerFacts, Finding, MigrationProcedure};
 
 /// Enough for three listeners with 1,000 connections each, which is the default, and for the controller itself.
 const RELAYED_CONNECTIONS_MAX: u32 = 4_000;
@@ -52,13 +52,13 @@ const MIGRATION_MODE: &str =
     "remove the keys zk2kraft.relay.*, and restart each broker into migration mode first: see docs/migration-mode.md";
 
 /// A cause, in words that fit one broker as well as many with the same settings, and its remedy.
-type Fault = (String, String);
+type SettingFault = (String, String);
 
-type Rule = fn(&BrokerSettings, &ControllerFacts) -> Option<Fault>;
+type SettingRule = fn(&BrokerSettings, &ControllerFacts) -> Option<SettingFault>;
 
 /// The brokers for which a rule matters.
 #[derive(Clone, Copy)]
-enum Scope {
+enum RuleScope {
     /// Those without migration settings, which take a controller for one of them.
     WithoutMigrationSettings,
     /// Those on ZooKeeper.
@@ -67,8 +67,8 @@ enum Scope {
     WhileRelaying,
 }
 
-const TABLE: [(Code, Scope, Rule); 14] = {
-    use Scope::{OnZooKeeper, WhileRelaying, WithoutMigrationSettings};
+const TABLE: [(Code, RuleScope, SettingRule); 14] = {
+    use RuleScope::{OnZooKeeper, WhileRelaying, WithoutMigrationSettings};
     [
         (Code::BrokerProtocol, WithoutMigrationSettings, protocol_too_old),
         (Code::MessageFormat, WithoutMigrationSettings, message_format_too_old),
@@ -89,17 +89,17 @@ const TABLE: [(Code, Scope, Rule); 14] = {
     ]
 };
 
-pub(super) fn unfit_settings(Facts { controllers, brokers, .. }: &Facts) -> Vec<Finding> {
-    let is_one_restart = controllers.procedure == Procedure::OneRestart;
+pub(super) fn unfit_settings(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
+    let is_one_restart = controllers.procedure == MigrationProcedure::OneRestart;
     let first_mode = if is_one_restart { BrokerMode::ZooKeeper } else { BrokerMode::Migration };
     let is_relaying = brokers.modes.values().any(|mode| *mode == BrokerMode::ZooKeeper);
     let mut found = Vec::new();
     for (subject, id, settings) in brokers.known_settings() {
         let mode = id.and_then(|id| brokers.modes.get(&id).copied()).unwrap_or(first_mode);
-        let matters = |scope: Scope| match scope {
-            Scope::WithoutMigrationSettings => mode == BrokerMode::ZooKeeper,
-            Scope::OnZooKeeper => mode != BrokerMode::KRaft,
-            Scope::WhileRelaying => mode == BrokerMode::ZooKeeper || is_relaying,
+        let matters = |scope: RuleScope| match scope {
+            RuleScope::WithoutMigrationSettings => mode == BrokerMode::ZooKeeper,
+            RuleScope::OnZooKeeper => mode != BrokerMode::KRaft,
+            RuleScope::WhileRelaying => mode == BrokerMode::ZooKeeper || is_relaying,
         };
         let controllers = with_relay_for(&settings, controllers);
         let faults = TABLE
@@ -114,7 +114,7 @@ pub(super) fn unfit_settings(Facts { controllers, brokers, .. }: &Facts) -> Vec<
 /// Controllers whose relays are not known yet will have one where the broker looks for them, unless they have chosen a listener.
 fn with_relay_for(broker: &BrokerSettings, controllers: &ControllerFacts) -> ControllerFacts {
     let mut assumed = controllers.clone();
-    if assumed.relays.is_empty() && assumed.procedure == Procedure::OneRestart {
+    if assumed.relays.is_empty() && assumed.procedure == MigrationProcedure::OneRestart {
         let between = controllers.inter_broker_listener.clone().unwrap_or_else(|| broker.inter_broker_listener());
         let listeners = [between].into_iter().chain(broker.get(CONTROL_PLANE).map(str::to_uppercase));
         assumed.relays.extend(listeners.map(|name| (name.clone(), controllers.protocol_at(&name))));
@@ -123,7 +123,7 @@ fn with_relay_for(broker: &BrokerSettings, controllers: &ControllerFacts) -> Con
 }
 
 /// A release before 2.8 has its own finding.
-fn protocol_too_old(broker: &BrokerSettings, _: &ControllerFacts) -> Option<Fault> {
+fn protocol_too_old(broker: &BrokerSettings, _: &ControllerFacts) -> Option<SettingFault> {
     let is_supported = broker.release.is_none_or(|release| release >= BrokerRelease::OLDEST_SUPPORTED);
     let version = broker.protocol().filter(|it| is_supported && *it < ProtocolVersion::OLDEST_SUPPORTED)?;
     let cause = format!(
@@ -135,12 +135,12 @@ fn protocol_too_old(broker: &BrokerSettings, _: &ControllerFacts) -> Option<Faul
     Some((cause, remedy))
 }
 
-fn message_format_too_old(broker: &BrokerSettings, _: &ControllerFacts) -> Option<Fault> {
+fn message_format_too_old(broker: &BrokerSettings, _: &ControllerFacts) -> Option<SettingFault> {
     broker.protocol().filter(|protocol| protocol.is_before_3_0())?;
-    judge_message_format(MESSAGE_FORMAT, broker.get(MESSAGE_FORMAT)?)
+    check_message_format(MESSAGE_FORMAT, broker.get(MESSAGE_FORMAT)?)
 }
 
-fn control_plane_listener(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+fn control_plane_listener(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let listener =
         broker.get(CONTROL_PLANE).map(str::to_uppercase).filter(|it| !controllers.relays.contains_key(it))?;
     let cause = format!("{CONTROL_PLANE} is {listener}, and there is no controller at that listener");
@@ -151,7 +151,7 @@ fn control_plane_listener(broker: &BrokerSettings, controllers: &ControllerFacts
     Some((cause, remedy))
 }
 
-fn other_listener(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+fn other_listener(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let (theirs, ours) = (broker.inter_broker_listener(), controllers.inter_broker_listener.as_ref()?);
     (theirs != *ours).then(|| {
         let cause = format!("the listener between brokers is {theirs}, but the controllers are at {ours}");
@@ -162,7 +162,7 @@ fn other_listener(broker: &BrokerSettings, controllers: &ControllerFacts) -> Opt
     })
 }
 
-fn other_protocol(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+fn other_protocol(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     controllers
         .relays
         .iter()
@@ -171,7 +171,11 @@ fn other_protocol(broker: &BrokerSettings, controllers: &ControllerFacts) -> Opt
 
 /// Cause and remedy if a controller's listener uses `ours`, but the broker's listener that it stands in for uses
 /// `theirs`.
-pub(super) fn other_protocol_at(listener: &str, ours: SecurityProtocol, theirs: SecurityProtocol) -> Option<Fault> {
+pub(super) fn other_protocol_at(
+    listener: &str,
+    ours: SecurityProtocol,
+    theirs: SecurityProtocol,
+) -> Option<SettingFault> {
     (ours != theirs).then(|| {
         let cause = format!("listener {listener} uses {theirs}, but the controllers would use {ours} there");
         let remedy = format!("write {listener}:{theirs} into {PROTOCOL_MAP} in the controllers' configuration file");
@@ -180,7 +184,7 @@ pub(super) fn other_protocol_at(listener: &str, ours: SecurityProtocol, theirs: 
 }
 
 /// Where brokers look for it, a controller can check certificates itself, if it does so as the brokers do.
-fn certificates_alone(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+fn certificates_alone(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let for_brokers: Vec<_> = broker.listeners_for_controller().collect();
     let for_clients = || {
         let listener = controllers.relays.keys().find(|it| !for_brokers.contains(it) && broker.has_mtls_at(it))?;
@@ -192,7 +196,11 @@ fn certificates_alone(broker: &BrokerSettings, controllers: &ControllerFacts) ->
     for_brokers.iter().find_map(|listener| other_certificates_at(listener, broker, controllers)).or_else(for_clients)
 }
 
-fn other_certificates_at(listener: &str, broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+fn other_certificates_at(
+    listener: &str,
+    broker: &BrokerSettings,
+    controllers: &ControllerFacts,
+) -> Option<SettingFault> {
     let [auth_key, rules_key] = [CLIENT_AUTH, PRINCIPAL_RULES].map(|setting| key_at(listener, setting));
     match (broker.certificates(listener), controllers.file.certificates(listener)) {
         (Some((auth, rules)), ours) if ours != Some((auth.clone(), rules)) => Some((
@@ -213,7 +221,7 @@ fn other_certificates_at(listener: &str, broker: &BrokerSettings, controllers: &
 }
 
 /// A controller shows its own certificate to the broker that checks a client's SASL login, so it must check the client's.
-fn certificates_beside_sasl(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+fn certificates_beside_sasl(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let has_both = |it: &&String| broker.protocol_of(it) == Some(SecurityProtocol { tls: true, sasl: true });
     controllers.relays.keys().filter(has_both).find_map(|listener| {
         let [theirs, ours] = [broker, &controllers.file].map(|it| it.certificates_beside_sasl(listener));
@@ -228,7 +236,7 @@ fn certificates_beside_sasl(broker: &BrokerSettings, controllers: &ControllerFac
     })
 }
 
-fn mechanism_unknown(broker: &BrokerSettings) -> Option<Fault> {
+fn mechanism_unknown(broker: &BrokerSettings) -> Option<SettingFault> {
     broker.protocol_of(&broker.inter_broker_listener()).filter(|protocol| protocol.sasl)?;
     let is_known = |name: &str| [GSSAPI, OAUTHBEARER].contains(&name) || name.parse::<SaslMechanism>().is_ok();
     let other = broker.get(MECHANISM).filter(|name| !is_known(name))?;
@@ -238,7 +246,7 @@ fn mechanism_unknown(broker: &BrokerSettings) -> Option<Fault> {
 }
 
 /// A controller would take a client for the user with the name of its login, who may be another one, with other rights.
-fn builder_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+fn builder_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     controllers.relays.keys().find_map(|listener| {
         let class = broker.foreign_builder_at(listener).filter(|it| controllers.file.at(listener, PRINCIPAL_BUILDER) != Some(it))?;
         let cause = format!("{PRINCIPAL_BUILDER} is {class} at listener {listener}, but not at the controllers");
@@ -246,7 +254,7 @@ fn builder_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Op
     })
 }
 
-fn authorizer_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+fn authorizer_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let class = broker.foreign_authorizer().filter(|class| controllers.file.foreign_authorizer() != Some(class))?;
     let cause = format!("{AUTHORIZER} is {class}, and the controllers would let clients do what it may refuse");
     Some((
@@ -255,7 +263,7 @@ fn authorizer_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) ->
     ))
 }
 
-fn znodes_open(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+fn znodes_open(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     (broker.secures_znodes() && !controllers.file.secures_znodes()).then(|| {
         let cause =
             format!("{SET_ACL} is true, but every client of ZooKeeper could change what the controllers create there");
@@ -265,7 +273,7 @@ fn znodes_open(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option
 
 /// The controllers follow a dynamic ban by themselves, but not for the requests of brokers, because they must not lock a broker
 /// out. Where ACLs don't protect those requests, their file needs that ban too.
-fn bans_not_shared(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+fn bans_not_shared(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let ours = AddressLimits::read(BROKERS_PREFIX, |key| controllers.file.get(key));
     let is_protected = broker.protects_requests_of_brokers();
     let in_effect = (!is_protected).then(|| broker.address_limits());
@@ -283,7 +291,7 @@ fn bans_not_shared(broker: &BrokerSettings, controllers: &ControllerFacts) -> Op
 }
 
 /// While the controllers' hosts are not known, any host with a high limit is taken for one of them.
-fn few_connections(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<Fault> {
+fn few_connections(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let limits = broker.address_limits();
     let mut hosts: BTreeMap<_, _> =
         controllers.hosts.iter().map(|(name, addresses)| (name.as_str(), limits.limit_of(name, addresses))).collect();
@@ -317,7 +325,7 @@ fn few_connections(broker: &BrokerSettings, controllers: &ControllerFacts) -> Op
     })
 }
 
-fn tiered_storage(broker: &BrokerSettings, _: &ControllerFacts) -> Option<Fault> {
+fn tiered_storage(broker: &BrokerSettings, _: &ControllerFacts) -> Option<SettingFault> {
     broker.get(TIERED).filter(|value| value.eq_ignore_ascii_case("true"))?;
     let cause = format!(
         "{TIERED} is true, so older messages may be in an object store, where Apache Kafka's brokers can't read \

@@ -19,7 +19,7 @@ fn controllers(listeners: &[(&str, SecurityProtocol)]) -> ControllerFacts {
 
 /// In the order of the table.
 fn objections(broker: &BrokerSettings, controllers: &ControllerFacts) -> Vec<Finding> {
-    let mut facts = Facts { controllers: controllers.clone(), ..Facts::default() };
+    let mut facts = ClusterFacts { controllers: controllers.clone(), ..ClusterFacts::default() };
     facts.brokers.settings.insert(NodeId(1), broker.clone());
     unfit_settings(&facts)
 }
@@ -28,7 +28,7 @@ fn objections(broker: &BrokerSettings, controllers: &ControllerFacts) -> Vec<Fin
 fn a_fault_is_shown_for_as_long_as_it_matters_in_the_brokers_mode() {
     use BrokerMode::{KRaft, Migration, ZooKeeper};
     use Code::{BrokerProtocol, ConnectionLimits, ZnodesOpen};
-    let mut facts = Facts::default();
+    let mut facts = ClusterFacts::default();
     facts
         .brokers
         .settings

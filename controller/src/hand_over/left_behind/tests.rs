@@ -17,7 +17,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::failure::Exit;
+use crate::failure::ExitStatus;
 
 fn ids(ids: &[i32]) -> BTreeSet<NodeId> {
     ids.iter().copied().map(NodeId).collect()
@@ -26,30 +26,38 @@ fn ids(ids: &[i32]) -> BTreeSet<NodeId> {
 #[test]
 fn a_directory_follows_once_kafkas_controllers_lead_and_have_what_is_in_it() {
     use ZkMigrationState::{Migration, PostMigration};
-    let silent = || Answer::None("connection refused".to_owned());
-    let leads = |log| Answer::Leads(ids(&[1, 2, 3]), log);
+    let silent = || ControllerProbe::None("connection refused".to_owned());
+    let leads = |log| ControllerProbe::Leads(ids(&[1, 2, 3]), log);
     let rows = [
         (PostMigration, vec![], Ok(())),
         (Migration, vec![], Err("nothing was handed over")),
         // It may have been unreachable since before the end, so what Kafka's log has counts.
-        (PostMigration, vec![leads(KafkasLog::GoesOn), Answer::Kafkas], Ok(())),
-        (Migration, vec![Answer::Kafkas, leads(KafkasLog::GoesOn)], Ok(())),
+        (PostMigration, vec![leads(KafkasLog::GoesOn), ControllerProbe::Kafkas], Ok(())),
+        (Migration, vec![ControllerProbe::Kafkas, leads(KafkasLog::GoesOn)], Ok(())),
         (Migration, vec![leads(KafkasLog::GoesOn), silent()], Ok(())),
-        (PostMigration, vec![leads(KafkasLog::GoesOn), Answer::Ours], Ok(())),
-        (PostMigration, vec![leads(KafkasLog::LacksTheEnd), Answer::Kafkas], Err("lacks what is here")),
-        (Migration, vec![leads(KafkasLog::LacksTheEnd), Answer::Kafkas], Err("lacks what is here")),
-        (PostMigration, vec![leads(KafkasLog::OfAnotherCluster), Answer::Kafkas], Err("leads another cluster")),
-        (PostMigration, vec![Answer::Leads(ids(&[2]), KafkasLog::GoesOn), silent()], Err("by other voters")),
+        (PostMigration, vec![leads(KafkasLog::GoesOn), ControllerProbe::Ours], Ok(())),
+        (PostMigration, vec![leads(KafkasLog::LacksTheEnd), ControllerProbe::Kafkas], Err("lacks what is here")),
+        (Migration, vec![leads(KafkasLog::LacksTheEnd), ControllerProbe::Kafkas], Err("lacks what is here")),
+        (
+            PostMigration,
+            vec![leads(KafkasLog::OfAnotherCluster), ControllerProbe::Kafkas],
+            Err("leads another cluster"),
+        ),
+        (PostMigration, vec![ControllerProbe::Leads(ids(&[2]), KafkasLog::GoesOn), silent()], Err("by other voters")),
         // In the middle of dual-write, and of a hand-over.
-        (Migration, vec![Answer::Ours, Answer::Ours], Err("none of Kafka's controllers leads")),
-        (PostMigration, vec![Answer::Ours, Answer::Ours], Err("none of Kafka's controllers leads")),
-        (Migration, vec![Answer::Kafkas, Answer::Ours], Err("none of Kafka's controllers leads")),
-        (PostMigration, vec![Answer::Kafkas, Answer::Kafkas], Err("none of Kafka's controllers leads")),
+        (Migration, vec![ControllerProbe::Ours, ControllerProbe::Ours], Err("none of Kafka's controllers leads")),
+        (PostMigration, vec![ControllerProbe::Ours, ControllerProbe::Ours], Err("none of Kafka's controllers leads")),
+        (Migration, vec![ControllerProbe::Kafkas, ControllerProbe::Ours], Err("none of Kafka's controllers leads")),
+        (
+            PostMigration,
+            vec![ControllerProbe::Kafkas, ControllerProbe::Kafkas],
+            Err("none of Kafka's controllers leads"),
+        ),
         (PostMigration, vec![silent(), silent()], Err("none of Kafka's controllers leads")),
         (Migration, vec![silent(), silent()], Err("none of Kafka's controllers leads")),
     ];
     for (state, answers, expected) in rows {
-        let here = LeftBehind {
+        let here = LeftBehindDirectory {
             path: "/data".into(),
             node_id: NodeId(1),
             cluster_id: "c".to_owned(),
@@ -58,14 +66,14 @@ fn a_directory_follows_once_kafkas_controllers_lead_and_have_what_is_in_it() {
             voters: ids(&[1, 2, 3]),
         };
         let answers: BTreeMap<_, _> = (2..).map(NodeId).zip(answers).collect();
-        match (judge(&here, &answers), expected) {
+        match (assess_directory(&here, &answers), expected) {
             (Ok(()), Ok(())) => {}
             (Err(refused), Err(part)) => {
-                assert_eq!(refused.exit(), Exit::Blocked);
+                assert_eq!(refused.exit(), ExitStatus::Blocked);
                 let said = format!("{refused:#}");
                 assert!(said.contains(part), "{state} {answers:?}: {said}");
                 let started_as_before = said.contains("start the controller there as before");
-                let may_be_ours = answers.is_empty() || answers.values().any(|answer| *answer == Answer::Ours);
+                let may_be_ours = answers.is_empty() || answers.values().any(|answer| *answer == ControllerProbe::Ours);
                 if part.starts_with("none") {
                     assert_eq!(started_as_before, may_be_ours || state == Migration, "{said}");
                     assert_eq!(said.contains("start Kafka's controllers"), !may_be_ours, "{said}");
@@ -203,6 +211,6 @@ async fn what_listens_at_the_others_addresses_must_be_kafkas_controllers_and_lea
     assert!(refused.to_string().contains("controller 3: 127.0.0.1:1: "), "{refused}");
 
     // After a hand-over nothing is asked any more.
-    HandedOver::give(&path).unwrap();
+    HandOverRecord::give(&path).unwrap();
     may_follow(&dir).await.unwrap();
 }

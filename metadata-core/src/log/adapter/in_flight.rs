@@ -8,17 +8,17 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use crate::error::Result;
 use crate::id::Position;
-use crate::store::Receipt;
+use crate::store::WriteReceipt;
 
 /// An append: under way, answered, or with its answer taken.
-enum Append {
-    UnderWay(Receipt),
+enum AppendState {
+    UnderWay(WriteReceipt),
     Answered(Option<Result<Position>>),
 }
 
 /// One append, which both the caller's receipt and the writer may wait for. Either of them drives it.
-struct Shared {
-    append: Mutex<Append>,
+struct SharedAppend {
+    append: Mutex<AppendState>,
     waiting: Mutex<Vec<Waker>>,
 }
 
@@ -26,14 +26,14 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Wake for Shared {
+impl Wake for SharedAppend {
     fn wake(self: Arc<Self>) {
         let waiting = std::mem::take(&mut *lock(&self.waiting));
         waiting.into_iter().for_each(Waker::wake);
     }
 }
 
-impl Shared {
+impl SharedAppend {
     /// Ready once the append is answered. The answer is kept for [`Self::take`].
     fn poll(self: &Arc<Self>, cx: &mut Context<'_>) -> Poll<()> {
         {
@@ -43,12 +43,12 @@ impl Shared {
             }
         }
         let mut append = lock(&self.append);
-        if let Append::UnderWay(receipt) = &mut *append {
+        if let AppendState::UnderWay(receipt) = &mut *append {
             let all = Waker::from(Arc::clone(self));
             let Poll::Ready(answer) = Pin::new(receipt).poll(&mut Context::from_waker(&all)) else {
                 return Poll::Pending;
             };
-            *append = Append::Answered(Some(answer));
+            *append = AppendState::Answered(Some(answer));
             drop(append);
             Arc::clone(self).wake();
         }
@@ -58,24 +58,25 @@ impl Shared {
     /// Takes the answer, which is there only once.
     fn take(&self) -> Option<Result<Position>> {
         match &mut *lock(&self.append) {
-            Append::UnderWay(_) => None,
-            Append::Answered(answer) => answer.take(),
+            AppendState::UnderWay(_) => None,
+            AppendState::Answered(answer) => answer.take(),
         }
     }
 }
 
 /// The appends of one writer that may still be unresolved.
 #[derive(Default)]
-pub(super) struct InFlight {
-    appends: VecDeque<Arc<Shared>>,
+pub(super) struct InFlightAppends {
+    appends: VecDeque<Arc<SharedAppend>>,
 }
 
-impl InFlight {
+impl InFlightAppends {
     /// Counts an append until it is answered, and returns the receipt for the caller.
-    pub(super) fn add(&mut self, receipt: Receipt) -> Receipt {
-        let shared = Arc::new(Shared { append: Mutex::new(Append::UnderWay(receipt)), waiting: Mutex::default() });
+    pub(super) fn add(&mut self, receipt: WriteReceipt) -> WriteReceipt {
+        let shared =
+            Arc::new(SharedAppend { append: Mutex::new(AppendState::UnderWay(receipt)), waiting: Mutex::default() });
         self.appends.push_back(Arc::clone(&shared));
-        Receipt::new(poll_fn(move |cx| match shared.poll(cx) {
+        WriteReceipt::new(poll_fn(move |cx| match shared.poll(cx) {
             // Polling after the answer never resolves; futures must not be polled again after they are ready.
             Poll::Ready(()) => shared.take().map_or(Poll::Pending, Poll::Ready),
             Poll::Pending => Poll::Pending,
@@ -83,7 +84,7 @@ impl InFlight {
     }
 
     /// Waits until fewer than `max` are unresolved.
-    pub(super) async fn fewer_than(&mut self, max: usize) {
+    pub(super) async fn wait_for_fewer_than(&mut self, max: usize) {
         poll_fn(|cx| {
             if self.appends.len() >= max {
                 self.appends.retain(|append| append.poll(cx).is_pending());

@@ -6,7 +6,7 @@ use tokio::sync::oneshot;
 
 use super::*;
 use crate::contract::{MemLog, leadership};
-use crate::error::Outcome;
+use crate::error::WriteOutcome;
 use crate::id::{KRaftLeaderEpoch, NodeId, Offset, TimestampMs};
 use crate::leadership::LogExtent;
 use crate::log::{LeaderAndEpoch, LogBatch};
@@ -21,15 +21,15 @@ struct SlowLog {
 
 #[async_trait]
 impl MetadataLog for SlowLog {
-    async fn leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
-        self.log.leadership(known).await
+    async fn wait_for_leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
+        self.log.wait_for_leadership(known).await
     }
 
-    fn append(&self, append: Append) -> Receipt {
+    fn append(&self, append: AppendRequest) -> WriteReceipt {
         let (answer, answered) = oneshot::channel();
         self.answers.lock().unwrap().push(answer);
         let receipt = self.log.append(append);
-        Receipt::new(async move {
+        WriteReceipt::new(async move {
             answered.await.unwrap();
             receipt.await
         })
@@ -43,16 +43,16 @@ impl MetadataLog for SlowLog {
         self.log.extent()
     }
 
-    async fn committed(&self, end_offset: Offset) -> Result<Offset> {
-        self.log.committed(end_offset).await
+    async fn wait_for_commit(&self, end_offset: Offset) -> Result<Offset> {
+        self.log.wait_for_commit(end_offset).await
     }
 
     async fn read(&self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>> {
         self.log.read(from, records_max).await
     }
 
-    async fn image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
-        self.log.image_at_most(end_offset).await
+    async fn read_image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
+        self.log.read_image_at_most(end_offset).await
     }
 
     fn image(&self) -> MetadataImage {
@@ -66,8 +66,8 @@ impl MetadataLog for SlowLog {
 
 async fn claimed<L: MetadataLog + 'static>(log: Arc<L>, epoch: i32) -> Box<dyn StoreWriter> {
     let store = LogStore::new(log);
-    let claimed = store.claim(&leadership(3000, epoch), &Expected::Nothing).await.unwrap();
-    store.writer(claimed).await.unwrap()
+    let claimed = store.claim(&leadership(3000, epoch), &ExpectedContent::Nothing).await.unwrap();
+    store.open_writer(claimed).await.unwrap()
 }
 
 fn batch(log: &impl MetadataLog) -> MetadataBatch {
@@ -75,12 +75,12 @@ fn batch(log: &impl MetadataLog) -> MetadataBatch {
     let end = Position { end_offset: before.position().end_offset.plus(1), ..before.position() };
     let after = before.at(end, TimestampMs(0));
     let record = VersionedRecord::new(NoOpRecord::default(), 0);
-    MetadataBatch { txn: Txn::None, records: [record].into(), before, after }
+    MetadataBatch { txn: TransactionPart::None, records: [record].into(), before, after }
 }
 
 /// Whether `ready` returns at once.
 async fn is_ready(writer: &mut Box<dyn StoreWriter>) -> bool {
-    let mut ready = writer.ready();
+    let mut ready = writer.wait_until_ready();
     let polled = poll_fn(|cx| Poll::Ready(ready.as_mut().poll(cx)));
     match polled.await {
         Poll::Ready(result) => result.is_ok(),
@@ -88,7 +88,7 @@ async fn is_ready(writer: &mut Box<dyn StoreWriter>) -> bool {
     }
 }
 
-fn full(log: &Arc<SlowLog>, writer: &mut Box<dyn StoreWriter>) -> Vec<Receipt> {
+fn full(log: &Arc<SlowLog>, writer: &mut Box<dyn StoreWriter>) -> Vec<WriteReceipt> {
     (0..BATCHES_IN_FLIGHT_MAX).map(|_| writer.submit(batch(&log.log))).collect()
 }
 
@@ -120,7 +120,7 @@ async fn who_waits_for_room_is_woken_and_the_receipts_have_their_answers_all_the
     let answers = std::mem::take(&mut *log.answers.lock().unwrap());
     // Each waits on its own; none may swallow the other's wake.
     let (room, ends, ()) = tokio::join!(
-        writer.ready(),
+        writer.wait_until_ready(),
         async {
             let mut ends = Vec::new();
             for receipt in receipts.into_iter().rev() {
@@ -150,7 +150,7 @@ async fn a_leader_that_resigned_has_no_barrier() {
     assert_eq!(writer.barrier().await.unwrap(), end);
     log.resign();
     let error = writer.barrier().await.unwrap_err();
-    assert_eq!((error.kind(), error.outcome()), (ErrorKind::ControllerFenced, Outcome::NotApplied));
+    assert_eq!((error.kind(), error.outcome()), (ErrorKind::ControllerFenced, WriteOutcome::NotApplied));
     assert!(error.to_string().contains("led by no node"), "{error}");
     log.elect(NodeId(3000));
     assert_eq!(
@@ -168,7 +168,9 @@ async fn what_the_log_can_not_write_ends_the_load_with_its_name() {
     let token = DelegationTokenRecord { token_id: "t1".into(), ..Default::default() };
     let records = vec![VersionedRecord::new(level, 0), VersionedRecord::new(token, 0)];
     let expected = Some(log.image().position().end_offset);
-    log.append(Append { epoch: KRaftLeaderEpoch(1), expected, txn: Txn::None, records }).await.unwrap();
+    log.append(AppendRequest { epoch: KRaftLeaderEpoch(1), expected, txn: TransactionPart::None, records })
+        .await
+        .unwrap();
     let mut loaded = Vec::new();
     let error = LogStore::new(log).load(&mut loaded).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Invalid);

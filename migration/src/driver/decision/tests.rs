@@ -3,29 +3,29 @@
 use super::*;
 
 /// An example for every row: the facts, and the decision. Rows are matched by their position.
-const EXAMPLES: &[(LogFinding, bool, PeerFlags, MarkerFinding, Decision)] = &[
-    (Post, true, Everywhere, Written, Decision::Finalized),
-    (Born, false, Mixed, NotAsked, Decision::PlainKRaft),
-    (Born, true, Everywhere, Absent, Decision::RefuseBornInKRaft),
-    (Empty, false, Nowhere, NotAsked, Decision::BootstrapKRaft),
-    (Empty, false, Mixed, NotAsked, Decision::WaitForControllers),
-    (Pre, false, Everywhere, Absent, Decision::RefuseFrozen),
-    (PreFilled, true, Everywhere, Absent, Decision::RefuseFilledLog),
-    (Pre, true, Everywhere, NotAsked, Decision::LookAtZooKeeper),
-    (Migration, true, Everywhere, Governed, Decision::ZkGoverned),
-    (Migration, true, Everywhere, Ahead, Decision::RefuseOldCopy),
-    (Empty, true, Everywhere, Refused, Decision::RefuseMarker),
-    (Migration, false, Nowhere, Newer, Decision::Deposed),
-    (Pre, true, Everywhere, Written, Decision::RefuseOldCopy),
-    (Empty, true, Mixed, Unwritten, Decision::BootstrapMigration),
-    (Pre, true, Mixed, Unwritten, Decision::ResumeCopy),
-    (Pre, true, Mixed, Absent, Decision::WaitForControllers),
-    (Pre, true, OutOfReach, Absent, Decision::WaitForControllers),
-    (Pre, true, Everywhere, Absent, Decision::WaitForBrokers),
-    (Migration, true, Everywhere, Unwritten, Decision::DualWrite),
-    (Migration, true, Mixed, Written, Decision::DualWriteDisagreed),
-    (Migration, false, Everywhere, Absent, Decision::DualWriteDisagreed),
-    (Migration, false, Nowhere, Written, Decision::DualWriteToFinalize),
+const EXAMPLES: &[(LogFinding, bool, PeerFlags, MarkerFinding, DriverDecision)] = &[
+    (Post, true, Everywhere, Written, DriverDecision::Finalized),
+    (Born, false, Mixed, NotAsked, DriverDecision::PlainKRaft),
+    (Born, true, Everywhere, Absent, DriverDecision::RefuseBornInKRaft),
+    (Empty, false, Nowhere, NotAsked, DriverDecision::BootstrapKRaft),
+    (Empty, false, Mixed, NotAsked, DriverDecision::WaitForControllers),
+    (Pre, false, Everywhere, Absent, DriverDecision::RefuseFrozen),
+    (PreFilled, true, Everywhere, Absent, DriverDecision::RefuseFilledLog),
+    (Pre, true, Everywhere, NotAsked, DriverDecision::LookAtZooKeeper),
+    (Migration, true, Everywhere, Governed, DriverDecision::ZkGoverned),
+    (Migration, true, Everywhere, Ahead, DriverDecision::RefuseOldCopy),
+    (Empty, true, Everywhere, Refused, DriverDecision::RefuseMarker),
+    (Migration, false, Nowhere, Newer, DriverDecision::Deposed),
+    (Pre, true, Everywhere, Written, DriverDecision::RefuseOldCopy),
+    (Empty, true, Mixed, Unwritten, DriverDecision::BootstrapMigration),
+    (Pre, true, Mixed, Unwritten, DriverDecision::ResumeCopy),
+    (Pre, true, Mixed, Absent, DriverDecision::WaitForControllers),
+    (Pre, true, OutOfReach, Absent, DriverDecision::WaitForControllers),
+    (Pre, true, Everywhere, Absent, DriverDecision::WaitForBrokers),
+    (Migration, true, Everywhere, Unwritten, DriverDecision::DualWrite),
+    (Migration, true, Mixed, Written, DriverDecision::DualWriteDisagreed),
+    (Migration, false, Everywhere, Absent, DriverDecision::DualWriteDisagreed),
+    (Migration, false, Nowhere, Written, DriverDecision::DualWriteToFinalize),
 ];
 
 #[test]
@@ -43,7 +43,7 @@ fn each_row_of_the_table_decides_its_example() {
     }
 }
 
-fn all() -> impl Iterator<Item = (LogFinding, bool, PeerFlags, MarkerFinding, Decision)> {
+fn all() -> impl Iterator<Item = (LogFinding, bool, PeerFlags, MarkerFinding, DriverDecision)> {
     LogFinding::ALL.into_iter().flat_map(|log| {
         [false, true].into_iter().flat_map(move |own| {
             PeerFlags::ALL.into_iter().flat_map(move |peers| {
@@ -55,21 +55,24 @@ fn all() -> impl Iterator<Item = (LogFinding, bool, PeerFlags, MarkerFinding, De
     })
 }
 
-fn dual_writes(decision: Decision) -> bool {
-    matches!(decision, Decision::DualWrite | Decision::DualWriteDisagreed | Decision::DualWriteToFinalize)
+fn dual_writes(decision: DriverDecision) -> bool {
+    matches!(
+        decision,
+        DriverDecision::DualWrite | DriverDecision::DualWriteDisagreed | DriverDecision::DualWriteToFinalize
+    )
 }
 
 #[test]
 fn nothing_leads_back_to_dual_write_after_finalization() {
     for (log, own, peers, marker, decision) in all().filter(|(log, ..)| *log == Post) {
-        assert_eq!(decision, Decision::Finalized, "{log:?} {own} {peers:?} {marker:?}");
+        assert_eq!(decision, DriverDecision::Finalized, "{log:?} {own} {peers:?} {marker:?}");
     }
 }
 
 #[test]
 fn a_cluster_born_in_kraft_is_never_touched_whatever_zookeeper_says() {
     for (_, own, peers, marker, decision) in all().filter(|(log, ..)| *log == Born) {
-        let expected = if own { Decision::RefuseBornInKRaft } else { Decision::PlainKRaft };
+        let expected = if own { DriverDecision::RefuseBornInKRaft } else { DriverDecision::PlainKRaft };
         assert_eq!(decision, expected, "{own} {peers:?} {marker:?}");
     }
 }
@@ -78,14 +81,14 @@ fn a_cluster_born_in_kraft_is_never_touched_whatever_zookeeper_says() {
 fn entering_needs_every_flag_and_leaving_needs_every_flag_gone() {
     for (log, own, peers, marker, decision) in all() {
         let shown = format!("{log:?} {own} {peers:?} {marker:?}");
-        if decision == Decision::WaitForBrokers {
+        if decision == DriverDecision::WaitForBrokers {
             assert!(own && peers == Everywhere, "{shown}");
         }
-        assert_eq!(decision == Decision::ResumeCopy, (log, own, marker) == (Pre, true, Unwritten), "{shown}");
-        if decision == Decision::DualWriteToFinalize {
+        assert_eq!(decision == DriverDecision::ResumeCopy, (log, own, marker) == (Pre, true, Unwritten), "{shown}");
+        if decision == DriverDecision::DualWriteToFinalize {
             assert!(!own && peers == Nowhere, "{shown}");
         }
-        if decision == Decision::BootstrapKRaft {
+        if decision == DriverDecision::BootstrapKRaft {
             assert!(!own && peers == Nowhere, "a log of state NONE can never be migrated into: {shown}");
         }
     }
@@ -95,13 +98,17 @@ fn entering_needs_every_flag_and_leaving_needs_every_flag_gone() {
 fn zookeeper_is_asked_once_and_its_refusals_come_before_everything_that_would_write_there() {
     for (log, own, peers, marker, decision) in all() {
         let shown = format!("{log:?} {own} {peers:?} {marker:?}");
-        assert_eq!(decision == Decision::LookAtZooKeeper, marker == NotAsked && writes_or_waits(log, own), "{shown}");
+        assert_eq!(
+            decision == DriverDecision::LookAtZooKeeper,
+            marker == NotAsked && writes_or_waits(log, own),
+            "{shown}"
+        );
         if matches!(marker, Refused | Ahead | Governed | Newer | NotAsked) {
-            assert!(!dual_writes(decision) && decision != Decision::WaitForBrokers, "{shown}");
+            assert!(!dual_writes(decision) && decision != DriverDecision::WaitForBrokers, "{shown}");
         }
         if marker == Written {
             assert!(
-                decision != Decision::WaitForBrokers && decision != Decision::BootstrapMigration,
+                decision != DriverDecision::WaitForBrokers && decision != DriverDecision::BootstrapMigration,
                 "a copy that exists is never made again: {shown}"
             );
         }

@@ -29,7 +29,7 @@ pub(super) const TLS_MISSING: &str = "TLS to ZooKeeper is not compiled in: build
 
 /// A user and a password.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Credentials {
+pub struct ZkCredentials {
     /// The user's name.
     pub user: String,
     /// The user's password.
@@ -58,9 +58,9 @@ pub struct ZkClientConfig {
     /// How long an answer may take before the connection counts as lost.
     pub request_timeout: Duration,
     /// Digest authentication (ZooKeeper's `addauth digest`).
-    pub digest: Option<Credentials>,
+    pub digest: Option<ZkCredentials>,
     /// SASL authentication, mechanism DIGEST-MD5.
-    pub sasl: Option<Credentials>,
+    pub sasl: Option<ZkCredentials>,
     /// TLS, if the servers' client port uses it.
     pub tls: Option<TlsFiles>,
 }

@@ -14,7 +14,7 @@ use kafka_config::{ConfigError, Properties};
 
 use crate::znode::password::{PasswordEncoding, PasswordSecret};
 
-use super::{ConnectString, Credentials, SESSION_TIMEOUT_DEFAULT, Secret, TlsFiles, ZkClientConfig};
+use super::{ConnectString, SESSION_TIMEOUT_DEFAULT, Secret, TlsFiles, ZkClientConfig, ZkCredentials};
 
 /// Kafka's default of `zookeeper.max.in.flight.requests`.
 pub const MAX_IN_FLIGHT_DEFAULT: u32 = 10;
@@ -125,7 +125,7 @@ impl ZkSettings {
         properties: &Properties,
         read: &dyn Fn(&Path) -> Result<String, ConfigError>,
     ) -> Result<Self, ConfigError> {
-        let keys = Keys(properties);
+        let keys = SettingsReader(properties);
         let connect: ConnectString =
             keys.required("zookeeper.connect", "HOST:PORT[,HOST:PORT][/chroot] of the brokers' ZooKeeper")?.parse()?;
         let session_timeout = keys.millis("zookeeper.session.timeout.ms")?.unwrap_or(SESSION_TIMEOUT_DEFAULT);
@@ -165,9 +165,9 @@ fn read_text(file: &Path) -> Result<String, ConfigError> {
 }
 
 /// Typed access that names the key in every error. Values are not shown, because the wrong one may be a secret.
-struct Keys<'a>(&'a Properties);
+struct SettingsReader<'a>(&'a Properties);
 
-impl<'a> Keys<'a> {
+impl<'a> SettingsReader<'a> {
     /// The value, trimmed; `None` if it is absent or empty.
     fn text(&self, key: &str) -> Result<Option<&'a str>, ConfigError> {
         self.0.known(key)
@@ -225,7 +225,7 @@ fn read_credentials(
     key: &str,
     file: &Path,
     read: &dyn Fn(&Path) -> Result<String, ConfigError>,
-) -> Result<Credentials, ConfigError> {
+) -> Result<ZkCredentials, ConfigError> {
     let in_file = |reason: &str| ConfigError::new(format!("{key}: {}: {reason}", file.display()));
     let text = read(file).map_err(|error| in_file(&error.to_string()))?;
     if text.contains("LoginModule") {
@@ -239,10 +239,10 @@ fn read_credentials(
         Some(value) if !value.is_empty() => Ok(value.to_owned()),
         _ => Err(in_file(&format!("the line {name}=... is missing"))),
     };
-    Ok(Credentials { user: field("username")?, password: Secret::new(field("password")?) })
+    Ok(ZkCredentials { user: field("username")?, password: Secret::new(field("password")?) })
 }
 
-fn tls(keys: &Keys<'_>) -> Result<Option<TlsFiles>, ConfigError> {
+fn tls(keys: &SettingsReader<'_>) -> Result<Option<TlsFiles>, ConfigError> {
     if !keys.flag("zookeeper.ssl.client.enable")?.unwrap_or(false) {
         return Ok(None);
     }
@@ -282,7 +282,7 @@ fn tls(keys: &Keys<'_>) -> Result<Option<TlsFiles>, ConfigError> {
 }
 
 /// The location of a store, if its type is PEM. Java's own formats are refused with a message on how to convert them.
-fn pem_store(keys: &Keys<'_>, store: &str, export: &str) -> Result<Option<PathBuf>, ConfigError> {
+fn pem_store(keys: &SettingsReader<'_>, store: &str, export: &str) -> Result<Option<PathBuf>, ConfigError> {
     let key = format!("zookeeper.ssl.{store}.location");
     let Some(location) = keys.text(&key)? else { return Ok(None) };
     let file = PathBuf::from(location);
@@ -307,7 +307,7 @@ fn pem_store(keys: &Keys<'_>, store: &str, export: &str) -> Result<Option<PathBu
     Err(ConfigError::new(format!("{key} is a {kind} store, which can't be read here: convert to PEM with `{command}`")))
 }
 
-fn password_encoder(keys: &Keys<'_>) -> Result<Option<PasswordEncoderSettings>, ConfigError> {
+fn password_encoder(keys: &SettingsReader<'_>) -> Result<Option<PasswordEncoderSettings>, ConfigError> {
     let secret = |key| Ok::<_, ConfigError>(keys.spelt_right(key)?.map(Secret::new));
     let Some(current) = secret(ENCODER_SECRET)? else { return Ok(None) };
     let encoding = PasswordEncoding::new(
@@ -333,7 +333,7 @@ fn describe_unknown(key: &str) -> String {
     }
 }
 
-fn notes(keys: &Keys<'_>) -> Result<Vec<String>, ConfigError> {
+fn notes(keys: &SettingsReader<'_>) -> Result<Vec<String>, ConfigError> {
     let mut notes = Vec::new();
     for key in keys.0.keys().filter(|key| key.starts_with("zookeeper.") && !KNOWN_KEYS.contains(key)) {
         match IGNORED_KEYS.iter().find(|(ignored, _)| *ignored == key) {

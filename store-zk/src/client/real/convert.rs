@@ -7,13 +7,13 @@ use metadata_core::id::ZkVersion;
 use zookeeper_client as zk;
 
 use crate::client::{
-    AclEntry, CreateMode, NodeData, OpResult, Permissions, ReadOutcome, Stat, UnknownCause, WatchEvent, ZkAcl, ZkCode,
-    ZkError,
+    CreateMode, NodeData, OpResult, ReadOutcome, Stat, UnknownCause, WatchEvent, ZkAcl, ZkAclEntry, ZkCode, ZkError,
+    ZkPermissions,
 };
 
 /// What an error of the crate means for the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum ErrorClass {
     /// The request was certainly not applied.
     Definite(ZkCode),
     /// The request may or may not be applied.
@@ -33,48 +33,48 @@ const SESSION_CODES: [i32; 5] = [
 /// definite; every error that is not listed here is unknown. The crate reports a lost connection in several ways
 /// (`ConnectionLoss`, an IO error, an internal error when its task is gone), so a list of the unknown ones would never
 /// be complete.
-pub(super) fn classify(error: &zk::Error) -> Verdict {
+pub(super) fn classify(error: &zk::Error) -> ErrorClass {
     match error {
-        zk::Error::NoNode => Verdict::Definite(ZkCode::NoNode),
-        zk::Error::NodeExists => Verdict::Definite(ZkCode::NodeExists),
-        zk::Error::BadVersion => Verdict::Definite(ZkCode::BadVersion),
-        zk::Error::NotEmpty => Verdict::Definite(ZkCode::NotEmpty),
-        zk::Error::NoAuth => Verdict::Definite(ZkCode::NoAuth),
-        zk::Error::NoChildrenForEphemerals => Verdict::Definite(ZkCode::NoChildrenForEphemerals),
-        zk::Error::InvalidAcl => Verdict::Definite(ZkCode::InvalidAcl),
-        zk::Error::BadArguments(_) => Verdict::Definite(ZkCode::BadArguments),
-        zk::Error::Unimplemented => Verdict::Definite(ZkCode::Unimplemented),
-        zk::Error::MarshallingError => Verdict::Definite(ZkCode::MarshallingError),
-        zk::Error::NotReadOnly => Verdict::Definite(ZkCode::NotReadOnly),
-        zk::Error::QuotaExceeded => Verdict::Definite(ZkCode::QuotaExceeded),
-        zk::Error::Throttled => Verdict::Definite(ZkCode::Throttled),
-        zk::Error::ReconfigDisabled => Verdict::Definite(ZkCode::Other(-123)),
+        zk::Error::NoNode => ErrorClass::Definite(ZkCode::NoNode),
+        zk::Error::NodeExists => ErrorClass::Definite(ZkCode::NodeExists),
+        zk::Error::BadVersion => ErrorClass::Definite(ZkCode::BadVersion),
+        zk::Error::NotEmpty => ErrorClass::Definite(ZkCode::NotEmpty),
+        zk::Error::NoAuth => ErrorClass::Definite(ZkCode::NoAuth),
+        zk::Error::NoChildrenForEphemerals => ErrorClass::Definite(ZkCode::NoChildrenForEphemerals),
+        zk::Error::InvalidAcl => ErrorClass::Definite(ZkCode::InvalidAcl),
+        zk::Error::BadArguments(_) => ErrorClass::Definite(ZkCode::BadArguments),
+        zk::Error::Unimplemented => ErrorClass::Definite(ZkCode::Unimplemented),
+        zk::Error::MarshallingError => ErrorClass::Definite(ZkCode::MarshallingError),
+        zk::Error::NotReadOnly => ErrorClass::Definite(ZkCode::NotReadOnly),
+        zk::Error::QuotaExceeded => ErrorClass::Definite(ZkCode::QuotaExceeded),
+        zk::Error::Throttled => ErrorClass::Definite(ZkCode::Throttled),
+        zk::Error::ReconfigDisabled => ErrorClass::Definite(ZkCode::Other(-123)),
         zk::Error::UnexpectedErrorCode(code) if *code < -100 && !SESSION_CODES.contains(code) => {
-            Verdict::Definite(ZkCode::Other(*code))
+            ErrorClass::Definite(ZkCode::Other(*code))
         }
-        zk::Error::SessionExpired => Verdict::Unknown(UnknownCause::SessionExpired),
-        zk::Error::AuthFailed => Verdict::Unknown(UnknownCause::AuthFailed),
-        zk::Error::ClientClosed => Verdict::Unknown(UnknownCause::Closed),
-        _ => Verdict::Unknown(UnknownCause::ConnectionLost),
+        zk::Error::SessionExpired => ErrorClass::Unknown(UnknownCause::SessionExpired),
+        zk::Error::AuthFailed => ErrorClass::Unknown(UnknownCause::AuthFailed),
+        zk::Error::ClientClosed => ErrorClass::Unknown(UnknownCause::Closed),
+        _ => ErrorClass::Unknown(UnknownCause::ConnectionLost),
     }
 }
 
 /// The error of a request about one node.
 pub(super) fn request_error(error: &zk::Error, path: &str) -> ZkError {
     match classify(error) {
-        Verdict::Definite(code) => ZkError::definite(code, path),
-        Verdict::Unknown(cause) => ZkError::unknown(cause, error.to_string()),
+        ErrorClass::Definite(code) => ZkError::definite(code, path),
+        ErrorClass::Unknown(cause) => ZkError::unknown(cause, error.to_string()),
     }
 }
 
 /// The error of op `index` of a multi that the server answered: whatever the code, nothing of the multi is applied.
 pub(super) fn op_error(error: &zk::Error, index: usize, path: &str) -> ZkError {
     match (classify(error), error) {
-        (Verdict::Definite(code), _) => ZkError::definite_op(code, index, path),
-        (Verdict::Unknown(_), zk::Error::UnexpectedErrorCode(code)) if !SESSION_CODES.contains(code) => {
+        (ErrorClass::Definite(code), _) => ZkError::definite_op(code, index, path),
+        (ErrorClass::Unknown(_), zk::Error::UnexpectedErrorCode(code)) if !SESSION_CODES.contains(code) => {
             ZkError::definite_op(ZkCode::Other(*code), index, path)
         }
-        (Verdict::Unknown(cause), _) => ZkError::unknown(cause, error.to_string()),
+        (ErrorClass::Unknown(cause), _) => ZkError::unknown(cause, error.to_string()),
     }
 }
 
@@ -110,17 +110,17 @@ pub(super) fn create_mode(mode: CreateMode) -> zk::CreateMode {
     }
 }
 
-const PERMISSIONS: [(Permissions, zk::Permission); 5] = [
-    (Permissions::READ, zk::Permission::READ),
-    (Permissions::WRITE, zk::Permission::WRITE),
-    (Permissions::CREATE, zk::Permission::CREATE),
-    (Permissions::DELETE, zk::Permission::DELETE),
-    (Permissions::ADMIN, zk::Permission::ADMIN),
+const PERMISSIONS: [(ZkPermissions, zk::Permission); 5] = [
+    (ZkPermissions::READ, zk::Permission::READ),
+    (ZkPermissions::WRITE, zk::Permission::WRITE),
+    (ZkPermissions::CREATE, zk::Permission::CREATE),
+    (ZkPermissions::DELETE, zk::Permission::DELETE),
+    (ZkPermissions::ADMIN, zk::Permission::ADMIN),
 ];
 
 /// Converts an access list to the crate's type.
 pub(super) fn acls(acl: &ZkAcl) -> Vec<zk::Acl> {
-    let permission = |permissions: Permissions| {
+    let permission = |permissions: ZkPermissions| {
         PERMISSIONS
             .iter()
             .filter(|(ours, _)| permissions.contains(*ours))
@@ -135,9 +135,9 @@ pub(super) fn acls(acl: &ZkAcl) -> Vec<zk::Acl> {
 pub(super) fn acl(acls: &[zk::Acl]) -> ZkAcl {
     let permissions = |permission: zk::Permission| {
         let held = PERMISSIONS.iter().filter(|(_, theirs)| permission.has(*theirs));
-        held.fold(Permissions::from_bits(0), |all, (ours, _)| all | *ours)
+        held.fold(ZkPermissions::from_bits(0), |all, (ours, _)| all | *ours)
     };
-    let entries = acls.iter().map(|acl| AclEntry {
+    let entries = acls.iter().map(|acl| ZkAclEntry {
         permissions: permissions(acl.permission()),
         scheme: Cow::Owned(acl.scheme().to_owned()),
         id: Cow::Owned(acl.id().to_owned()),
@@ -161,8 +161,8 @@ pub(super) fn read_outcome(result: zk::MultiReadResult) -> Option<ReadOutcome> {
         zk::MultiReadResult::Data { data, stat } => Some(ReadOutcome::Data(node_data(data, &stat))),
         zk::MultiReadResult::Children { children } => Some(ReadOutcome::Children(sorted(children))),
         zk::MultiReadResult::Error { err } => match classify(&err) {
-            Verdict::Definite(code) => Some(ReadOutcome::Failed(code)),
-            Verdict::Unknown(_) => None,
+            ErrorClass::Definite(code) => Some(ReadOutcome::Failed(code)),
+            ErrorClass::Unknown(_) => None,
         },
         _ => None,
     }
@@ -186,32 +186,32 @@ mod tests {
     fn only_the_servers_word_about_the_request_is_definite() {
         use UnknownCause::*;
         for (error, expected) in [
-            (zk::Error::NoNode, Verdict::Definite(ZkCode::NoNode)),
-            (zk::Error::NodeExists, Verdict::Definite(ZkCode::NodeExists)),
-            (zk::Error::BadVersion, Verdict::Definite(ZkCode::BadVersion)),
-            (zk::Error::NotEmpty, Verdict::Definite(ZkCode::NotEmpty)),
-            (zk::Error::NoAuth, Verdict::Definite(ZkCode::NoAuth)),
-            (zk::Error::NoChildrenForEphemerals, Verdict::Definite(ZkCode::NoChildrenForEphemerals)),
-            (zk::Error::InvalidAcl, Verdict::Definite(ZkCode::InvalidAcl)),
-            (zk::Error::BadArguments(&"x"), Verdict::Definite(ZkCode::BadArguments)),
-            (zk::Error::Unimplemented, Verdict::Definite(ZkCode::Unimplemented)),
-            (zk::Error::UnexpectedErrorCode(-120), Verdict::Definite(ZkCode::Other(-120))),
+            (zk::Error::NoNode, ErrorClass::Definite(ZkCode::NoNode)),
+            (zk::Error::NodeExists, ErrorClass::Definite(ZkCode::NodeExists)),
+            (zk::Error::BadVersion, ErrorClass::Definite(ZkCode::BadVersion)),
+            (zk::Error::NotEmpty, ErrorClass::Definite(ZkCode::NotEmpty)),
+            (zk::Error::NoAuth, ErrorClass::Definite(ZkCode::NoAuth)),
+            (zk::Error::NoChildrenForEphemerals, ErrorClass::Definite(ZkCode::NoChildrenForEphemerals)),
+            (zk::Error::InvalidAcl, ErrorClass::Definite(ZkCode::InvalidAcl)),
+            (zk::Error::BadArguments(&"x"), ErrorClass::Definite(ZkCode::BadArguments)),
+            (zk::Error::Unimplemented, ErrorClass::Definite(ZkCode::Unimplemented)),
+            (zk::Error::UnexpectedErrorCode(-120), ErrorClass::Definite(ZkCode::Other(-120))),
             // System errors, and codes about the session.
-            (zk::Error::UnexpectedErrorCode(0), Verdict::Unknown(ConnectionLost)),
-            (zk::Error::UnexpectedErrorCode(-1), Verdict::Unknown(ConnectionLost)),
-            (zk::Error::UnexpectedErrorCode(-4), Verdict::Unknown(ConnectionLost)),
-            (zk::Error::UnexpectedErrorCode(-7), Verdict::Unknown(ConnectionLost)),
-            (zk::Error::UnexpectedErrorCode(-100), Verdict::Unknown(ConnectionLost)),
-            (zk::Error::UnexpectedErrorCode(-122), Verdict::Unknown(ConnectionLost)),
-            (zk::Error::SessionMoved, Verdict::Unknown(ConnectionLost)),
-            (zk::Error::ConnectionLoss, Verdict::Unknown(ConnectionLost)),
-            (zk::Error::Timeout, Verdict::Unknown(ConnectionLost)),
-            (zk::Error::NoHosts, Verdict::Unknown(ConnectionLost)),
-            (zk::Error::RuntimeInconsistent, Verdict::Unknown(ConnectionLost)),
-            (zk::Error::UnexpectedError("x".to_owned()), Verdict::Unknown(ConnectionLost)),
-            (zk::Error::SessionExpired, Verdict::Unknown(SessionExpired)),
-            (zk::Error::AuthFailed, Verdict::Unknown(AuthFailed)),
-            (zk::Error::ClientClosed, Verdict::Unknown(Closed)),
+            (zk::Error::UnexpectedErrorCode(0), ErrorClass::Unknown(ConnectionLost)),
+            (zk::Error::UnexpectedErrorCode(-1), ErrorClass::Unknown(ConnectionLost)),
+            (zk::Error::UnexpectedErrorCode(-4), ErrorClass::Unknown(ConnectionLost)),
+            (zk::Error::UnexpectedErrorCode(-7), ErrorClass::Unknown(ConnectionLost)),
+            (zk::Error::UnexpectedErrorCode(-100), ErrorClass::Unknown(ConnectionLost)),
+            (zk::Error::UnexpectedErrorCode(-122), ErrorClass::Unknown(ConnectionLost)),
+            (zk::Error::SessionMoved, ErrorClass::Unknown(ConnectionLost)),
+            (zk::Error::ConnectionLoss, ErrorClass::Unknown(ConnectionLost)),
+            (zk::Error::Timeout, ErrorClass::Unknown(ConnectionLost)),
+            (zk::Error::NoHosts, ErrorClass::Unknown(ConnectionLost)),
+            (zk::Error::RuntimeInconsistent, ErrorClass::Unknown(ConnectionLost)),
+            (zk::Error::UnexpectedError("x".to_owned()), ErrorClass::Unknown(ConnectionLost)),
+            (zk::Error::SessionExpired, ErrorClass::Unknown(SessionExpired)),
+            (zk::Error::AuthFailed, ErrorClass::Unknown(AuthFailed)),
+            (zk::Error::ClientClosed, ErrorClass::Unknown(Closed)),
         ] {
             assert_eq!(classify(&error), expected, "{error:?}");
         }
@@ -235,8 +235,8 @@ mod tests {
         for list in [
             ZkAcl::world_all(),
             ZkAcl::creator_all_world_read(),
-            ZkAcl::new(vec![AclEntry {
-                permissions: Permissions::READ | Permissions::ADMIN,
+            ZkAcl::new(vec![ZkAclEntry {
+                permissions: ZkPermissions::READ | ZkPermissions::ADMIN,
                 scheme: "digest".into(),
                 id: "user:hash".into(),
             }]),

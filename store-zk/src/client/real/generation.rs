@@ -7,7 +7,7 @@ use zookeeper_client as zk;
 
 /// The releases of ZooKeeper that have the same requests, as far as we use them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Generation {
+pub(super) enum ServerGeneration {
     /// 3.6 and later.
     Current = 0,
     /// It has no multi-read (ZOOKEEPER-3402).
@@ -16,7 +16,7 @@ pub(super) enum Generation {
     V3_4 = 2,
 }
 
-impl Generation {
+impl ServerGeneration {
     /// Returns the next older generation if the server lacks a request of this one. It only reads.
     pub(super) async fn find_older(self, client: &zk::Client) -> Option<Self> {
         let (answer, older) = match self {
@@ -46,15 +46,15 @@ async fn try_watch_removal(client: &zk::Client) -> Result<(), zk::Error> {
 pub(super) struct OldestGeneration(AtomicU8);
 
 impl OldestGeneration {
-    pub(super) fn get(&self) -> Generation {
+    pub(super) fn get(&self) -> ServerGeneration {
         match self.0.load(Ordering::Relaxed) {
-            0 => Generation::Current,
-            1 => Generation::V3_5,
-            _ => Generation::V3_4,
+            0 => ServerGeneration::Current,
+            1 => ServerGeneration::V3_5,
+            _ => ServerGeneration::V3_4,
         }
     }
 
-    pub(super) fn lower_to(&self, generation: Generation) {
+    pub(super) fn lower_to(&self, generation: ServerGeneration) {
         self.0.fetch_max(generation as u8, Ordering::Relaxed);
     }
 }

@@ -17,7 +17,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use zookeeper_client as zk;
 
-use super::generation::{Generation, OldestGeneration};
+use super::generation::{OldestGeneration, ServerGeneration};
 use super::{diagnose, translator};
 #[cfg(not(feature = "tls"))]
 use crate::client::config::TLS_MISSING;
@@ -35,7 +35,7 @@ const GOODBYE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What the owner requests from the connection's thread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Control {
+enum LinkCommand {
     Serve,
     /// Let the crate end the session after everything that is queued.
     Close,
@@ -44,10 +44,10 @@ enum Control {
 }
 
 /// A connection, as seen by its owner and by the futures of its requests.
-pub(super) struct Link {
-    client: Mutex<Slot>,
+pub(super) struct ServerLink {
+    client: Mutex<ClientSlot>,
     state: watch::Sender<SessionState>,
-    control: watch::Sender<Control>,
+    control: watch::Sender<LinkCommand>,
     /// How the thread ended. After that, nothing is sent.
     finished: watch::Sender<Option<SessionState>>,
     servers: String,
@@ -55,7 +55,7 @@ pub(super) struct Link {
 
 /// The link's own reference to the client. When the last reference is dropped, the crate ends the session in ZooKeeper.
 /// So it is dropped to close the session, and kept if the session is to be resumed.
-enum Slot {
+enum ClientSlot {
     /// Requests can be issued.
     Open(Arc<zk::Client>),
     /// No more requests can be issued, but the session continues.
@@ -66,13 +66,13 @@ enum Slot {
 }
 
 /// A link that was just opened.
-pub(super) struct Opened {
-    pub(super) link: Arc<Link>,
+pub(super) struct OpenedLink {
+    pub(super) link: Arc<ServerLink>,
     /// The connection's own runtime, for tasks that must not outlive it.
     pub(super) runtime: Handle,
     pub(super) session: zk::SessionInfo,
     pub(super) session_timeout: Duration,
-    pub(super) generation: Generation,
+    pub(super) generation: ServerGeneration,
 }
 
 /// Why no link could be opened.
@@ -83,18 +83,18 @@ pub(super) enum OpenError {
     Connect(ConnectError),
 }
 
-impl Link {
+impl ServerLink {
     fn new(client: Arc<zk::Client>, servers: String) -> Self {
         Self {
-            client: Mutex::new(Slot::Open(client)),
+            client: Mutex::new(ClientSlot::Open(client)),
             state: watch::Sender::new(SessionState::Connected),
-            control: watch::Sender::new(Control::Serve),
+            control: watch::Sender::new(LinkCommand::Serve),
             finished: watch::Sender::new(None),
             servers,
         }
     }
 
-    fn slot(&self) -> MutexGuard<'_, Slot> {
+    fn slot(&self) -> MutexGuard<'_, ClientSlot> {
         // No code panics while it holds the slot, so a poisoned one is still valid.
         self.client.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -102,8 +102,8 @@ impl Link {
     /// The client, while the link is connected.
     pub(super) fn client(&self) -> Option<Arc<zk::Client>> {
         match &*self.slot() {
-            Slot::Open(client) => Some(Arc::clone(client)),
-            Slot::Kept { .. } | Slot::Gone => None,
+            ClientSlot::Open(client) => Some(Arc::clone(client)),
+            ClientSlot::Kept { .. } | ClientSlot::Gone => None,
         }
     }
 
@@ -129,32 +129,32 @@ impl Link {
     /// Ends without sending anything more, so that the session can be resumed.
     fn abandon(&self, end: SessionState) {
         let mut slot = self.slot();
-        if let Slot::Open(client) = &*slot {
-            *slot = Slot::Kept { _client: Arc::clone(client) };
+        if let ClientSlot::Open(client) = &*slot {
+            *slot = ClientSlot::Kept { _client: Arc::clone(client) };
         }
         drop(slot);
         self.end(end);
-        self.control.send_replace(Control::Abandon);
+        self.control.send_replace(LinkCommand::Abandon);
     }
 
     /// Ends the session in ZooKeeper too, if connected.
     pub(super) fn close(&self) {
         if self.end(SessionState::Closed) {
             self.control.send_if_modified(|control| {
-                let serving = *control == Control::Serve;
+                let serving = *control == LinkCommand::Serve;
                 if serving {
-                    *control = Control::Close;
+                    *control = LinkCommand::Close;
                 }
                 serving
             });
-            let client = std::mem::replace(&mut *self.slot(), Slot::Gone);
+            let client = std::mem::replace(&mut *self.slot(), ClientSlot::Gone);
             drop(client);
         }
     }
 
     /// Waits until the thread has ended, so that nothing more is sent. Returns how it ended; `Closed` only if the
     /// server confirmed the end of the session.
-    pub(super) async fn finished(&self) -> SessionState {
+    pub(super) async fn wait_until_finished(&self) -> SessionState {
         let mut finished = self.finished.subscribe();
         match finished.wait_for(Option::is_some).await.map(|end| *end) {
             Ok(Some(end)) => end,
@@ -204,7 +204,7 @@ pub(super) async fn open(
     config: Arc<ZkClientConfig>,
     oldest: Arc<OldestGeneration>,
     session: Option<zk::SessionInfo>,
-) -> Result<Opened, OpenError> {
+) -> Result<OpenedLink, OpenError> {
     let (opened, answer) = oneshot::channel();
     let failed = |reason: String| OpenError::Connect(ConnectError::Config(reason));
     std::thread::Builder::new()
@@ -220,7 +220,7 @@ fn connect_in_its_generation(
     config: &ZkClientConfig,
     oldest: &OldestGeneration,
     session: Option<&zk::SessionInfo>,
-) -> Result<(Runtime, zk::Client, Generation), EstablishError> {
+) -> Result<(Runtime, zk::Client, ServerGeneration), EstablishError> {
     loop {
         let runtime = runtime::Builder::new_current_thread().enable_all().event_interval(1).build();
         let runtime =
@@ -245,7 +245,7 @@ fn run(
     config: &ZkClientConfig,
     oldest: &OldestGeneration,
     session: Option<zk::SessionInfo>,
-    opened: oneshot::Sender<Result<Opened, OpenError>>,
+    opened: oneshot::Sender<Result<OpenedLink, OpenError>>,
 ) {
     let (runtime, client, generation) = match connect_in_its_generation(config, oldest, session.as_ref()) {
         Ok((runtime, client, generation)) => (runtime, Arc::new(client), generation),
@@ -255,9 +255,9 @@ fn run(
             return;
         }
     };
-    let link = Arc::new(Link::new(Arc::clone(&client), config.connect.to_string()));
+    let link = Arc::new(ServerLink::new(Arc::clone(&client), config.connect.to_string()));
     let states = client.state_watcher();
-    let answer = Opened {
+    let answer = OpenedLink {
         link: Arc::clone(&link),
         runtime: runtime.handle().clone(),
         session: client.session().clone(),
@@ -274,14 +274,14 @@ fn run(
     // dropped when no task is left that would end the session.
     link.end(end);
     drop(runtime);
-    let client = std::mem::replace(&mut *link.slot(), Slot::Gone);
+    let client = std::mem::replace(&mut *link.slot(), ClientSlot::Gone);
     drop(client);
     link.finished.send_replace(Some(end));
     tracing::debug!(servers = %config.connect, ?end, "ZooKeeper connection ended");
 }
 
 /// Waits for the end of the connection and returns its reason. The crate's tasks run meanwhile.
-async fn serve(link: &Link, mut states: zk::StateWatcher, close_timeout: Duration) -> SessionState {
+async fn serve(link: &ServerLink, mut states: zk::StateWatcher, close_timeout: Duration) -> SessionState {
     if states.peek_state() != zk::SessionState::SyncConnected {
         return SessionState::Lost;
     }
@@ -299,9 +299,9 @@ async fn serve(link: &Link, mut states: zk::StateWatcher, close_timeout: Duratio
                 _ => SessionState::Lost,
             },
             changed = control.changed() => match (changed.is_ok(), *control.borrow()) {
-                (true, Control::Serve) => {}
-                (true, Control::Close) => close_deadline = Some(Instant::now() + close_timeout),
-                (true, Control::Abandon) | (false, _) => return SessionState::Lost,
+                (true, LinkCommand::Serve) => {}
+                (true, LinkCommand::Close) => close_deadline = Some(Instant::now() + close_timeout),
+                (true, LinkCommand::Abandon) | (false, _) => return SessionState::Lost,
             },
             () = sleep_until(close_deadline.unwrap_or_else(Instant::now)), if close_deadline.is_some() => {
                 return SessionState::Lost;
@@ -321,12 +321,12 @@ enum EstablishError {
 
 async fn establish(
     config: &ZkClientConfig,
-    generation: Generation,
+    generation: ServerGeneration,
     session: Option<zk::SessionInfo>,
 ) -> Result<zk::Client, EstablishError> {
     let servers = match generation {
-        Generation::Current | Generation::V3_5 => config.connect.to_string(),
-        Generation::V3_4 => translator::listen(&config.connect).await.map_err(|error| {
+        ServerGeneration::Current | ServerGeneration::V3_5 => config.connect.to_string(),
+        ServerGeneration::V3_4 => translator::listen(&config.connect).await.map_err(|error| {
             EstablishError::Config(format!("ZooKeeper 3.4 needs a port of the loopback interface: {error}"))
         })?,
     };

@@ -20,11 +20,11 @@ use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 use zookeeper_client as zk;
 
-use self::generation::{Generation, OldestGeneration};
-use self::link::{Link, OpenError, Opened};
+use self::generation::{OldestGeneration, ServerGeneration};
+use self::link::{OpenError, OpenedLink, ServerLink};
 use super::config::ZkClientConfig;
 use super::{
-    Children, ConnectError, NodeData, OpResult, ReadOutcome, SessionId, SessionState, Stat, UnknownCause, WatchEvent,
+    ChildList, ConnectError, NodeData, OpResult, ReadOutcome, SessionId, SessionState, Stat, UnknownCause, WatchEvent,
     WatchFuture, ZkAcl, ZkCode, ZkConnector, ZkError, ZkFuture, ZkOp, ZkRead, ZkSession, check,
 };
 
@@ -49,7 +49,7 @@ impl ZooKeeperConnector {
 impl ZkConnector for ZooKeeperConnector {
     async fn connect(&self) -> Result<Arc<dyn ZkSession>, ConnectError> {
         match link::open(Arc::clone(&self.config), Arc::clone(&self.oldest), None).await {
-            Ok(opened) => Ok(RealSession::first(self, opened).await),
+            Ok(opened) => Ok(RealSession::open_first(self, opened).await),
             Err(OpenError::Connect(error)) => Err(error),
             // Only a session that is resumed can be expired; the server never answers this to a new one.
             Err(OpenError::Expired) => Err(ConnectError::Unreachable {
@@ -66,7 +66,7 @@ impl ZkConnector for ZooKeeperConnector {
 }
 
 /// What all connections of one session share.
-struct Core {
+struct SessionCore {
     config: Arc<ZkClientConfig>,
     oldest: Arc<OldestGeneration>,
     /// The id and password that are needed to resume the session.
@@ -74,15 +74,15 @@ struct Core {
     /// Set once the session can't be resumed any more.
     over: Mutex<Option<UnknownCause>>,
     /// The newest connection; locked while a newer one is opened.
-    newest: AsyncMutex<Newest>,
+    newest: AsyncMutex<NewestConnection>,
 }
 
-struct Newest {
+struct NewestConnection {
     session: Weak<RealSession>,
-    link: Arc<Link>,
+    link: Arc<ServerLink>,
 }
 
-impl Core {
+impl SessionCore {
     fn over(&self) -> Option<UnknownCause> {
         *self.over.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -94,29 +94,29 @@ impl Core {
 }
 
 struct RealSession {
-    core: Arc<Core>,
-    link: Arc<Link>,
+    core: Arc<SessionCore>,
+    link: Arc<ServerLink>,
     runtime: Handle,
     session_timeout: Duration,
-    generation: Generation,
+    generation: ServerGeneration,
 }
 
 impl RealSession {
-    async fn first(connector: &ZooKeeperConnector, opened: Opened) -> Arc<dyn ZkSession> {
-        let core = Arc::new(Core {
+    async fn open_first(connector: &ZooKeeperConnector, opened: OpenedLink) -> Arc<dyn ZkSession> {
+        let core = Arc::new(SessionCore {
             config: Arc::clone(&connector.config),
             oldest: Arc::clone(&connector.oldest),
             session: opened.session.clone(),
             over: Mutex::new(None),
-            newest: AsyncMutex::new(Newest { session: Weak::new(), link: Arc::clone(&opened.link) }),
+            newest: AsyncMutex::new(NewestConnection { session: Weak::new(), link: Arc::clone(&opened.link) }),
         });
         let session = Self::new(Arc::clone(&core), opened);
         core.newest.lock().await.session = Arc::downgrade(&session);
         session
     }
 
-    fn new(core: Arc<Core>, opened: Opened) -> Arc<Self> {
-        let Opened { link, runtime, session: _, session_timeout, generation } = opened;
+    fn new(core: Arc<SessionCore>, opened: OpenedLink) -> Arc<Self> {
+        let OpenedLink { link, runtime, session: _, session_timeout, generation } = opened;
         Arc::new(Self { core, link, runtime, session_timeout, generation })
     }
 
@@ -306,8 +306,8 @@ impl ZkSession for RealSession {
             return Box::pin(ready(Err(ZkError::definite(ZkCode::BadArguments, read.path()))));
         }
         match self.generation {
-            Generation::Current => self.request(|client| multi_read(client, reads)),
-            Generation::V3_5 | Generation::V3_4 => self.request(|client| read_singly(client, reads)),
+            ServerGeneration::Current => self.request(|client| multi_read(client, reads)),
+            ServerGeneration::V3_5 | ServerGeneration::V3_4 => self.request(|client| read_singly(client, reads)),
         }
     }
 
@@ -318,10 +318,10 @@ impl ZkSession for RealSession {
         })
     }
 
-    fn get_children(&self, path: &str) -> ZkFuture<Children> {
+    fn get_children(&self, path: &str) -> ZkFuture<ChildList> {
         self.node_request(path, |client, path| async move {
             let (names, stat) = client.get_children(&path).await?;
-            Ok(Children { names: convert::sorted(names), stat: convert::stat(&stat) })
+            Ok(ChildList { names: convert::sorted(names), stat: convert::stat(&stat) })
         })
     }
 
@@ -351,11 +351,11 @@ impl ZkSession for RealSession {
         })
     }
 
-    fn watch_children(&self, path: &str) -> ZkFuture<(Children, WatchFuture)> {
+    fn watch_children(&self, path: &str) -> ZkFuture<(ChildList, WatchFuture)> {
         let runtime = self.runtime.clone();
         self.node_request(path, |client, path| async move {
             let (names, stat, watcher) = client.get_and_watch_children(&path).await?;
-            let children = Children { names: convert::sorted(names), stat: convert::stat(&stat) };
+            let children = ChildList { names: convert::sorted(names), stat: convert::stat(&stat) };
             Ok((children, watch_future(&runtime, watcher)))
         })
     }
@@ -382,7 +382,7 @@ impl ZkSession for RealSession {
                     |cause| ZkError::unknown(cause, "this session can't be resumed"),
                 ));
             }
-            newest.link.finished().await;
+            newest.link.wait_until_finished().await;
             let opened = match link::open(
                 Arc::clone(&core.config),
                 Arc::clone(&core.oldest),
@@ -420,7 +420,7 @@ impl ZkSession for RealSession {
         link.close();
         self.core.set_over(UnknownCause::Closed);
         Box::pin(async move {
-            match link.finished().await {
+            match link.wait_until_finished().await {
                 SessionState::Closed => Ok(()),
                 _ => Err(ZkError::unknown(
                     UnknownCause::ConnectionLost,

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 
 use controller::failure::Failure;
 
-use super::workload::Encoded;
+use super::workload::EncodedBatches;
 use crate::bench::not_written;
 
 /// Writes all batches to a new file in `folder`, with one write and one fdatasync for every `together` batches.
-pub(super) async fn write(folder: &Path, batches: Encoded, together: usize) -> Result<Duration, Failure> {
+pub(super) async fn write(folder: &Path, batches: EncodedBatches, together: usize) -> Result<Duration, Failure> {
     let path = folder.join("batches");
     let file = path.clone();
     let written = tokio::task::spawn_blocking(move || write_file(&file, &batches, together)).await;
@@ -19,7 +19,7 @@ pub(super) async fn write(folder: &Path, batches: Encoded, together: usize) -> R
     written.map_err(|error| not_written(&path, &error))
 }
 
-fn write_file(path: &Path, batches: &Encoded, together: usize) -> io::Result<Duration> {
+fn write_file(path: &Path, batches: &EncodedBatches, together: usize) -> io::Result<Duration> {
     let mut file = OpenOptions::new().create_new(true).append(true).open(path)?;
     // The file exists and has its first block before the clock starts, as a log's file does.
     file.write_all(b"batches\n")?;

@@ -12,14 +12,14 @@ mod workload;
 
 use std::time::Duration;
 
-use self::quorum::Quorum;
+use self::quorum::InProcessQuorum;
 pub(crate) use self::report::AppendReport;
 use controller::failure::Failure;
 use zk2kraft::cli::Shell;
 
-use self::workload::Batches;
-use super::folder;
-use super::machine::Machine;
+use self::workload::BatchGenerator;
+use super::create_folder;
+use super::machine::MachineProfile;
 
 /// Maximum number of records in a run. They take about a gigabyte of memory.
 const RECORDS_MAX: u64 = 2_000_000;
@@ -70,7 +70,7 @@ impl AppendArgs {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Contestant {
+enum AppendContestant {
     /// The bare disk, with a sync for each batch.
     Disk,
     /// The bare disk, with a sync for as many batches as are in flight.
@@ -81,7 +81,7 @@ enum Contestant {
     Three,
 }
 
-impl Contestant {
+impl AppendContestant {
     const ALL: [Self; 4] = [Self::Disk, Self::DiskInGroups, Self::One, Self::Three];
 
     /// The name in reports.
@@ -117,13 +117,13 @@ impl Contestant {
 /// A usage error if there are too many records. Otherwise, the disk can't be written, or a quorum lost its leader.
 pub(crate) async fn run(args: AppendArgs, shell: &Shell) -> Result<AppendReport, Failure> {
     args.check()?;
-    let machine = Machine::of(folder()?.path());
-    let batches = Batches::new(args.batches, args.records_per_batch);
-    let encoded = batches.encoded()?;
-    let mut seconds = vec![Vec::new(); Contestant::ALL.len()];
-    let progress = shell.progress("bench append", "turns", u64::from(args.rounds) * Contestant::ALL.len() as u64);
+    let machine = MachineProfile::of(create_folder()?.path());
+    let batches = BatchGenerator::new(args.batches, args.records_per_batch);
+    let encoded = batches.encode()?;
+    let mut seconds = vec![Vec::new(); AppendContestant::ALL.len()];
+    let progress = shell.progress("bench append", "turns", u64::from(args.rounds) * AppendContestant::ALL.len() as u64);
     for round in 0..args.rounds {
-        for contestant in Contestant::order(round) {
+        for contestant in AppendContestant::order(round) {
             let took = turn(contestant, args, &batches, &encoded).await.map_err(|failure| {
                 failure.while_doing(format!("round {} of {}, {}", round + 1, args.rounds, contestant.text()))
             })?;
@@ -139,18 +139,22 @@ pub(crate) async fn run(args: AppendArgs, shell: &Shell) -> Result<AppendReport,
 
 /// Runs one contestant. Returns the time from the first append to the last acknowledgement.
 async fn turn(
-    contestant: Contestant,
+    contestant: AppendContestant,
     args: AppendArgs,
-    batches: &Batches,
-    encoded: &workload::Encoded,
+    batches: &BatchGenerator,
+    encoded: &workload::EncodedBatches,
 ) -> Result<Duration, Failure> {
-    let folder = folder()?;
+    let folder = create_folder()?;
     let in_flight = args.in_flight as usize;
     match contestant {
-        Contestant::Disk => disk::write(folder.path(), encoded.clone(), 1).await,
-        Contestant::DiskInGroups => disk::write(folder.path(), encoded.clone(), in_flight).await,
-        Contestant::One => Quorum::of_one(folder.path()).await?.write(batches.records(), in_flight).await,
-        Contestant::Three => Quorum::of_three(folder.path()).await?.write(batches.records(), in_flight).await,
+        AppendContestant::Disk => disk::write(folder.path(), encoded.clone(), 1).await,
+        AppendContestant::DiskInGroups => disk::write(folder.path(), encoded.clone(), in_flight).await,
+        AppendContestant::One => {
+            InProcessQuorum::start_one(folder.path()).await?.write(batches.records(), in_flight).await
+        }
+        AppendContestant::Three => {
+            InProcessQuorum::start_three(folder.path()).await?.write(batches.records(), in_flight).await
+        }
     }
 }
 
@@ -160,16 +164,16 @@ mod tests {
 
     #[test]
     fn each_round_begins_with_another_contestant() {
-        let firsts: Vec<_> = (0..5).map(|round| Contestant::order(round)[0]).collect();
-        assert_eq!(firsts[..4], Contestant::ALL);
-        assert_eq!(firsts[4], Contestant::ALL[0]);
+        let firsts: Vec<_> = (0..5).map(|round| AppendContestant::order(round)[0]).collect();
+        assert_eq!(firsts[..4], AppendContestant::ALL);
+        assert_eq!(firsts[4], AppendContestant::ALL[0]);
     }
 
     #[test]
     fn more_records_than_memory_holds_are_refused() {
         assert!(AppendArgs::default().check().is_ok());
         let args = AppendArgs { batches: 20_001, ..AppendArgs::default() };
-        assert_eq!(args.check().unwrap_err().exit(), controller::failure::Exit::Usage);
+        assert_eq!(args.check().unwrap_err().exit(), controller::failure::ExitStatus::Usage);
     }
 
     mod on_files {
@@ -180,7 +184,7 @@ mod tests {
             let args = AppendArgs { batches: 5, records_per_batch: 3, in_flight: 2, rounds: 1 };
             let report = run(args, &Shell::new("test", false)).await.unwrap();
             let names: Vec<_> = report.contestants.iter().map(|it| it.contestant).collect();
-            assert_eq!(names, Contestant::ALL.map(Contestant::name), "each has a throughput");
+            assert_eq!(names, AppendContestant::ALL.map(AppendContestant::name), "each has a throughput");
             assert_eq!(report.ratios.len(), 5);
         }
     }

@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 use controller::failure::Failure;
 use metadata_core::error::Error;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset};
-use metadata_core::log::{Append, MetadataLog as _};
+use metadata_core::log::{AppendRequest, MetadataLog as _};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{VersionedRecord, ZkMigrationState};
-use metadata_core::store::{Receipt, Txn};
+use metadata_core::store::{TransactionPart, WriteReceipt};
 use store_kraft::{KraftLog, KraftLogOptions, PeerOptions};
 use tokio::time::{sleep, timeout};
 
@@ -27,20 +27,20 @@ const LEADER_WITHIN: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// Voters that all run in this process, with the limits and timeouts of a real controller.
-pub(super) struct Quorum {
+pub(super) struct InProcessQuorum {
     logs: Vec<KraftLog>,
 }
 
-impl Quorum {
+impl InProcessQuorum {
     /// A single voter, which is the leader.
-    pub(super) async fn of_one(folder: &Path) -> Result<Self, Failure> {
+    pub(super) async fn start_one(folder: &Path) -> Result<Self, Failure> {
         let [id, ..] = IDS;
         Ok(Self { logs: vec![open(folder, id, None).await?] })
     }
 
     /// Three voters that communicate over TCP on the loopback.
-    pub(super) async fn of_three(folder: &Path) -> Result<Self, Failure> {
-        let voters = addresses()?;
+    pub(super) async fn start_three(folder: &Path) -> Result<Self, Failure> {
+        let voters = reserve_addresses()?;
         let mut logs = Vec::new();
         for (id, address) in &voters {
             logs.push(open(folder, *id, Some(PeerOptions::new(address, voters.clone()))).await?);
@@ -51,7 +51,7 @@ impl Quorum {
     /// Appends all batches at the leader, with this many in flight, and then shuts the quorum down. Returns the time
     /// from the first append to the last acknowledgement.
     pub(super) async fn write(self, batches: Vec<Vec<VersionedRecord>>, in_flight: usize) -> Result<Duration, Failure> {
-        let (leader, epoch) = self.leader().await?;
+        let (leader, epoch) = self.wait_for_leader().await?;
         let start = leader.bootstrap(VERSION, ZkMigrationState::None).await?;
         let first = append(leader, epoch, start.end_offset, topics()).await?;
         let took = pour(leader, epoch, first.end_offset, batches, in_flight).await?;
@@ -61,11 +61,11 @@ impl Quorum {
         Ok(took)
     }
 
-    async fn leader(&self) -> Result<(&KraftLog, KRaftLeaderEpoch), Failure> {
+    async fn wait_for_leader(&self) -> Result<(&KraftLog, KRaftLeaderEpoch), Failure> {
         let looking = async {
             loop {
                 for log in &self.logs {
-                    let now = log.leadership(None).await?;
+                    let now = log.wait_for_leadership(None).await?;
                     if now.active {
                         return Ok::<_, Error>((log, now.epoch));
                     }
@@ -83,7 +83,7 @@ impl Quorum {
 }
 
 /// A free port for each voter. All ports are held until each voter has one, so that no two get the same.
-fn addresses() -> Result<BTreeMap<NodeId, String>, Failure> {
+fn reserve_addresses() -> Result<BTreeMap<NodeId, String>, Failure> {
     let no_port = |error: std::io::Error| Failure::failed("there is no free port").because(&error);
     let mut held = Vec::new();
     let mut addresses = BTreeMap::new();
@@ -103,8 +103,8 @@ async fn open(folder: &Path, id: NodeId, peers: Option<PeerOptions>) -> Result<K
     Ok(KraftLog::open(options).await?)
 }
 
-fn append(log: &KraftLog, epoch: KRaftLeaderEpoch, at: Offset, records: Vec<VersionedRecord>) -> Receipt {
-    log.append(Append { epoch, expected: Some(at), txn: Txn::None, records })
+fn append(log: &KraftLog, epoch: KRaftLeaderEpoch, at: Offset, records: Vec<VersionedRecord>) -> WriteReceipt {
+    log.append(AppendRequest { epoch, expected: Some(at), txn: TransactionPart::None, records })
 }
 
 async fn pour(
@@ -114,7 +114,7 @@ async fn pour(
     batches: Vec<Vec<VersionedRecord>>,
     in_flight: usize,
 ) -> Result<Duration, Failure> {
-    let mut receipts: VecDeque<Receipt> = VecDeque::with_capacity(in_flight);
+    let mut receipts: VecDeque<WriteReceipt> = VecDeque::with_capacity(in_flight);
     let start = Instant::now();
     for records in batches {
         if receipts.len() >= in_flight

@@ -3,28 +3,28 @@
 use serde::Serialize;
 use zk2kraft::cli::columns;
 
-use super::workload::Encoded;
-use super::{AppendArgs, Contestant};
-use crate::bench::figures::{Spread, ratios};
-use crate::bench::machine::{Machine, is_noisy};
+use super::workload::EncodedBatches;
+use super::{AppendArgs, AppendContestant};
+use crate::bench::figures::{SampleSpread, ratios};
+use crate::bench::machine::{MachineProfile, is_noisy};
 
 /// Bytes in a MiB.
 const MIB: f64 = 1_048_576.0;
 
 /// The pairs of contestants whose throughput is compared.
-const RATIOS: [(Contestant, Contestant); 5] = [
-    (Contestant::Three, Contestant::One),
-    (Contestant::One, Contestant::Disk),
-    (Contestant::Three, Contestant::Disk),
-    (Contestant::One, Contestant::DiskInGroups),
-    (Contestant::Three, Contestant::DiskInGroups),
+const RATIOS: [(AppendContestant, AppendContestant); 5] = [
+    (AppendContestant::Three, AppendContestant::One),
+    (AppendContestant::One, AppendContestant::Disk),
+    (AppendContestant::Three, AppendContestant::Disk),
+    (AppendContestant::One, AppendContestant::DiskInGroups),
+    (AppendContestant::Three, AppendContestant::DiskInGroups),
 ];
 
 /// All measurements, and their conditions.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(crate) struct AppendReport {
     /// The machine that it ran on.
-    pub(crate) machine: Machine,
+    pub(crate) machine: MachineProfile,
     /// Whether fdatasync returns before an acknowledgement. It always does.
     pub(crate) fsync: bool,
     pub(crate) rounds: u32,
@@ -38,52 +38,57 @@ pub(crate) struct AppendReport {
     /// Bytes of a batch.
     pub(crate) batch_bytes: f64,
     /// The throughput of each contestant.
-    pub(crate) contestants: Vec<Throughput>,
+    pub(crate) contestants: Vec<AppendThroughput>,
     /// The comparisons between contestants.
-    pub(crate) ratios: Vec<Ratio>,
+    pub(crate) ratios: Vec<ThroughputRatio>,
 }
 
 /// The throughput of one contestant.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub(crate) struct Throughput {
+pub(crate) struct AppendThroughput {
     pub(crate) contestant: &'static str,
     /// Acknowledged records per second.
-    pub(crate) records_per_second: Spread,
+    pub(crate) records_per_second: SampleSpread,
     /// Written MiB per second; each batch is counted once.
-    pub(crate) mib_per_second: Spread,
+    pub(crate) mib_per_second: SampleSpread,
     #[serde(skip)]
     text: &'static str,
 }
 
 /// One contestant's throughput divided by another's, round by round.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub(crate) struct Ratio {
+pub(crate) struct ThroughputRatio {
     pub(crate) of: &'static str,
     pub(crate) to: &'static str,
-    pub(crate) ratio: Spread,
+    pub(crate) ratio: SampleSpread,
 }
 
 impl AppendReport {
     /// The report of a run. `took` has the seconds of each contestant in each round.
-    pub(super) fn of(args: AppendArgs, machine: Machine, encoded: &Encoded, seconds: &[Vec<f64>]) -> Self {
+    pub(super) fn of(
+        args: AppendArgs,
+        machine: MachineProfile,
+        encoded: &EncodedBatches,
+        seconds: &[Vec<f64>],
+    ) -> Self {
         let AppendArgs { batches, records_per_batch, in_flight, rounds } = args;
         let records = f64::from(batches) * f64::from(records_per_batch);
         let bytes = encoded.bytes() as f64;
-        let per_second = |contestant: Contestant, amount: f64| -> Vec<f64> {
+        let per_second = |contestant: AppendContestant, amount: f64| -> Vec<f64> {
             let taken = seconds.get(contestant as usize).map(Vec::as_slice).unwrap_or_default();
             taken.iter().filter(|seconds| **seconds > 0.0).map(|seconds| amount / seconds).collect()
         };
-        let throughput = |contestant: Contestant| {
-            Some(Throughput {
+        let throughput = |contestant: AppendContestant| {
+            Some(AppendThroughput {
                 contestant: contestant.name(),
                 text: contestant.text(),
-                records_per_second: Spread::of(&per_second(contestant, records))?,
-                mib_per_second: Spread::of(&per_second(contestant, bytes / MIB))?,
+                records_per_second: SampleSpread::of(&per_second(contestant, records))?,
+                mib_per_second: SampleSpread::of(&per_second(contestant, bytes / MIB))?,
             })
         };
-        let ratio = |(of, to): (Contestant, Contestant)| {
-            let ratio = Spread::of(&ratios(&per_second(of, records), &per_second(to, records)))?;
-            Some(Ratio { of: of.name(), to: to.name(), ratio })
+        let ratio = |(of, to): (AppendContestant, AppendContestant)| {
+            let ratio = SampleSpread::of(&ratios(&per_second(of, records), &per_second(to, records)))?;
+            Some(ThroughputRatio { of: of.name(), to: to.name(), ratio })
         };
         Self {
             machine,
@@ -94,7 +99,7 @@ impl AppendReport {
             in_flight,
             record_bytes: bytes / records,
             batch_bytes: bytes / f64::from(batches),
-            contestants: Contestant::ALL.into_iter().filter_map(throughput).collect(),
+            contestants: AppendContestant::ALL.into_iter().filter_map(throughput).collect(),
             ratios: RATIOS.into_iter().filter_map(ratio).collect(),
         }
     }
@@ -111,7 +116,7 @@ impl AppendReport {
         ];
         let mut rows = vec![["  ", "records/s", "(least to most)", "MiB/s"].map(str::to_owned)];
         rows.extend(self.contestants.iter().map(|it| {
-            let Spread { median, least, most } = it.records_per_second;
+            let SampleSpread { median, least, most } = it.records_per_second;
             let mib = format!("{:.1}", it.mib_per_second.median);
             [format!("  {}", it.text), format!("{median:.0}"), format!("({least:.0} to {most:.0})"), mib]
         }));
@@ -119,7 +124,7 @@ impl AppendReport {
         lines.push(String::new());
         let mut rows = vec![["  ratio", "to", "", "(least to most)"].map(str::to_owned)];
         rows.extend(self.ratios.iter().map(|it| {
-            let Spread { median, least, most } = it.ratio;
+            let SampleSpread { median, least, most } = it.ratio;
             [format!("  {}", it.of), it.to.to_owned(), format!("{median:.3}"), format!("({least:.3} to {most:.3})")]
         }));
         lines.extend(columns(&rows, 2));
@@ -145,9 +150,9 @@ pub(crate) mod tests {
     /// A run whose second round was slow for every contestant.
     pub(crate) fn a_report() -> AppendReport {
         let args = AppendArgs { batches: 2, records_per_batch: 10, in_flight: 2, rounds: 2 };
-        let machine = Machine { build: "release", cores: 2, filesystem: Some("ext4".to_owned()) };
+        let machine = MachineProfile { build: "release", cores: 2, filesystem: Some("ext4".to_owned()) };
         let seconds = [vec![1.0, 4.0], vec![0.5, 2.0], vec![2.0, 8.0], vec![4.0, 16.0]];
-        AppendReport::of(args, machine, &Encoded(Arc::from([vec![0; 1024], vec![0; 1024]])), &seconds)
+        AppendReport::of(args, machine, &EncodedBatches(Arc::from([vec![0; 1024], vec![0; 1024]])), &seconds)
     }
 
     #[test]
@@ -155,7 +160,7 @@ pub(crate) mod tests {
         let report = a_report();
         assert_eq!((report.record_bytes, report.batch_bytes), (102.4, 1024.0));
         let found: Vec<_> = report.ratios.iter().map(|it| (it.of, it.to, it.ratio)).collect();
-        let always = |ratio| Spread { median: ratio, least: ratio, most: ratio };
+        let always = |ratio| SampleSpread { median: ratio, least: ratio, most: ratio };
         assert_eq!(
             found,
             [
@@ -167,7 +172,7 @@ pub(crate) mod tests {
             ]
         );
         let disk = report.contestants.first().unwrap();
-        assert_eq!(disk.records_per_second, Spread { median: 12.5, least: 5.0, most: 20.0 });
+        assert_eq!(disk.records_per_second, SampleSpread { median: 12.5, least: 5.0, most: 20.0 });
         let text = report.lines().join("\n");
         for part in ["2 batches of 10 records", "release build, 2 cores, ext4", "0.125", "--in-flight 2 --rounds 2"] {
             assert!(text.contains(part), "{text}");

@@ -18,9 +18,9 @@ const CONFIG: &str = "leader.replication.throttled.replicas";
 
 /// Encoded batches, as in a log. Clones share the bytes.
 #[derive(Debug, Clone)]
-pub(super) struct Encoded(pub(super) Arc<[Vec<u8>]>);
+pub(super) struct EncodedBatches(pub(super) Arc<[Vec<u8>]>);
 
-impl Encoded {
+impl EncodedBatches {
     pub(super) fn bytes(&self) -> u64 {
         self.0.iter().map(|batch| batch.len() as u64).sum()
     }
@@ -28,12 +28,12 @@ impl Encoded {
 
 /// Batches of records that are the same each time they are generated.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Batches {
+pub(super) struct BatchGenerator {
     batches: u32,
     records_per_batch: u32,
 }
 
-impl Batches {
+impl BatchGenerator {
     pub(super) fn new(batches: u32, records_per_batch: u32) -> Self {
         Self { batches, records_per_batch }
     }
@@ -46,9 +46,9 @@ impl Batches {
     }
 
     /// The same batches, encoded as the log writes them.
-    pub(super) fn encoded(&self) -> Result<Encoded, Failure> {
+    pub(super) fn encode(&self) -> Result<EncodedBatches, Failure> {
         let encoded: Result<Vec<_>, Failure> = self.records().iter().map(|batch| encode(batch)).collect();
-        Ok(Encoded(encoded?.into()))
+        Ok(EncodedBatches(encoded?.into()))
     }
 }
 
@@ -96,8 +96,8 @@ mod tests {
 
     #[test]
     fn records_have_about_100_bytes_and_the_image_stays_small() {
-        let batches = Batches::new(30, 100);
-        let encoded = batches.encoded().unwrap();
+        let batches = BatchGenerator::new(30, 100);
+        let encoded = batches.encode().unwrap();
         assert_eq!(encoded.0.len(), 30);
         let each = encoded.bytes() / 3000;
         assert!((90..=120).contains(&each), "{each}");

@@ -5,14 +5,14 @@ use std::path::Path;
 use controller::failure::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
-use zk2kraft::cli::{Interrupt, Shell, ZooKeeper};
+use zk2kraft::cli::{InterruptSignal, Shell, ZooKeeperTarget};
 
-use super::report::Size;
-use super::takeover::{Takeover, kill_leader};
+use super::report::FailoverResult;
+use super::takeover::{MeasuredFailover, kill_leader};
 use super::{CHANGES, CONTROLLERS};
 use crate::local_quorum::{LocalQuorum, LocalQuorumSpec};
-use crate::own;
-use crate::seed::{Blueprint, HeldBrokers, SeedOptions};
+use crate::seed::{ClusterBlueprint, HeldBrokers, SeedOptions};
+use crate::subprocess;
 use crate::verb::seed::{properties, write_seed};
 
 /// Number of partitions per topic.
@@ -24,18 +24,18 @@ const FIRST_ID: i32 = 3000;
 pub(super) async fn measure(
     partitions: u32,
     rounds: u32,
-    zookeeper: &ZooKeeper,
+    zookeeper: &ZooKeeperTarget,
     folder: &Path,
-    interrupt: &Interrupt,
+    interrupt: &InterruptSignal,
     shell: &Shell,
-) -> Result<Size, Failure> {
+) -> Result<FailoverResult, Failure> {
     let options = SeedOptions {
         topics: partitions.div_ceil(PARTITIONS_PER_TOPIC),
         partitions_per_topic: PARTITIONS_PER_TOPIC,
         awkward: false,
         ..SeedOptions::default()
     };
-    let blueprint = Blueprint::new(options).map_err(|error| Failure::usage(error.to_string()))?;
+    let blueprint = ClusterBlueprint::new(options).map_err(|error| Failure::usage(error.to_string()))?;
     let seeded = write_seed(&blueprint, zookeeper, interrupt, shell).await?;
     shell.note(format_args!("seeded {} partitions of {} topics", seeded.partitions, seeded.topics));
     let brokers = blueprint.brokers().collect();
@@ -43,16 +43,16 @@ pub(super) async fn measure(
     let mut held = HeldBrokers::register(connector, brokers, zookeeper.settings.secure_acls).await?;
     let mut fleet = start(zookeeper, folder)?;
     let killed = tokio::select! {
-        killed = kills(&mut fleet, rounds, shell) => killed,
+        killed = kill_repeatedly(&mut fleet, rounds, shell) => killed,
         failure = held.keep(connector) => Err(failure),
     };
     fleet.stop().await;
     held.release().await;
-    Ok(Size::of(seeded.partitions, seeded.topics, CHANGES, killed?))
+    Ok(FailoverResult::of(seeded.partitions, seeded.topics, CHANGES, killed?))
 }
 
-fn start(zookeeper: &ZooKeeper, folder: &Path) -> Result<LocalQuorum, Failure> {
-    let program = own::program()?;
+fn start(zookeeper: &ZooKeeperTarget, folder: &Path) -> Result<LocalQuorum, Failure> {
+    let program = subprocess::find_own_program()?;
     LocalQuorum::start(LocalQuorumSpec {
         program,
         folder: folder.to_owned(),
@@ -63,7 +63,11 @@ fn start(zookeeper: &ZooKeeper, folder: &Path) -> Result<LocalQuorum, Failure> {
     })
 }
 
-async fn kills(fleet: &mut LocalQuorum, rounds: u32, shell: &Shell) -> Result<Vec<Takeover>, Failure> {
+async fn kill_repeatedly(
+    fleet: &mut LocalQuorum,
+    rounds: u32,
+    shell: &Shell,
+) -> Result<Vec<MeasuredFailover>, Failure> {
     let mut kills = Vec::new();
     for round in 1..=rounds {
         let kill = kill_leader(fleet, round).await;

@@ -11,14 +11,14 @@ pub(crate) mod watch;
 
 use std::collections::BTreeSet;
 
-use crate::zookeeper::{for_large_work, named_or_started, within};
+use crate::zookeeper::{for_large_work, open_or_start, within};
 
 pub(crate) use self::report::FailoverReport;
 use controller::failure::Failure;
-use zk2kraft::cli::{Interrupt, Shell, ZooKeeperArgs};
+use zk2kraft::cli::{InterruptSignal, Shell, ZooKeeperArgs};
 
-use super::folder;
-use super::machine::Machine;
+use super::create_folder;
+use super::machine::MachineProfile;
 
 /// Number of controllers in each cluster.
 const CONTROLLERS: i32 = 3;
@@ -67,11 +67,15 @@ impl Default for FailoverArgs {
 ///
 /// # Errors
 /// There is no ZooKeeper, its path is not empty, or the controllers did not reach an expected state.
-pub(crate) async fn run(args: &FailoverArgs, interrupt: &Interrupt, shell: &Shell) -> Result<FailoverReport, Failure> {
-    let (zookeeper, _server) = named_or_started(&args.zookeeper, shell).await?;
+pub(crate) async fn run(
+    args: &FailoverArgs,
+    interrupt: &InterruptSignal,
+    shell: &Shell,
+) -> Result<FailoverReport, Failure> {
+    let (zookeeper, _server) = open_or_start(&args.zookeeper, shell).await?;
     let zookeeper = for_large_work(zookeeper)?;
-    let folder = folder()?;
-    let machine = Machine::of(folder.path());
+    let folder = create_folder()?;
+    let machine = MachineProfile::of(folder.path());
     let mut sizes = Vec::new();
     for partitions in args.partitions.iter().copied().collect::<BTreeSet<_>>() {
         let place = within(&zookeeper, &format!("bench-{partitions}"))?;

@@ -3,16 +3,16 @@
 use serde::Serialize;
 use zk2kraft::cli::columns;
 
-use super::takeover::Takeover;
+use super::takeover::MeasuredFailover;
 use super::{CONTROLLERS, FailoverArgs};
-use crate::bench::figures::{Spread, growth};
-use crate::bench::machine::Machine;
+use crate::bench::figures::{SampleSpread, growth};
+use crate::bench::machine::MachineProfile;
 
 /// All measurements, and their conditions.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(crate) struct FailoverReport {
     /// The machine that it ran on.
-    pub(crate) machine: Machine,
+    pub(crate) machine: MachineProfile,
     /// Whether fdatasync returns before an acknowledgement. It always does.
     pub(crate) fsync: bool,
     /// Number of controllers in each cluster, each a process.
@@ -20,7 +20,7 @@ pub(crate) struct FailoverReport {
     /// Number of kills in each cluster.
     pub(crate) rounds: u32,
     /// The clusters, the smallest first.
-    pub(crate) sizes: Vec<Size>,
+    pub(crate) sizes: Vec<FailoverResult>,
     /// The median takeover of the largest cluster divided by that of the smallest; `None` if there is only one size.
     pub(crate) growth: Option<f64>,
     /// The largest acceptable growth.
@@ -31,26 +31,26 @@ pub(crate) struct FailoverReport {
 
 /// A cluster, and its failovers.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub(crate) struct Size {
+pub(crate) struct FailoverResult {
     pub(crate) partitions: u64,
     pub(crate) topics: u64,
     /// Number of random changes before each kill.
     pub(crate) changes: u64,
     /// From the kill until another controller reported that it leads, in milliseconds.
-    pub(crate) elected_ms: Option<Spread>,
+    pub(crate) elected_ms: Option<SampleSpread>,
     /// From then until ZooKeeper had a change that was made there, in milliseconds.
-    pub(crate) takeover_ms: Option<Spread>,
+    pub(crate) takeover_ms: Option<SampleSpread>,
     /// How long the leader took to answer a status request, in milliseconds.
-    pub(crate) status_ms: Option<Spread>,
-    pub(crate) kills: Vec<Takeover>,
+    pub(crate) status_ms: Option<SampleSpread>,
+    pub(crate) kills: Vec<MeasuredFailover>,
 }
 
-impl Size {
+impl FailoverResult {
     /// The figures of a cluster with at least one kill.
-    pub(super) fn of(partitions: u64, topics: u64, changes: u64, kills: Vec<Takeover>) -> Self {
-        let spread = |of: fn(&Takeover) -> u64| {
+    pub(super) fn of(partitions: u64, topics: u64, changes: u64, kills: Vec<MeasuredFailover>) -> Self {
+        let spread = |of: fn(&MeasuredFailover) -> u64| {
             let values: Vec<f64> = kills.iter().map(|kill| of(kill) as f64).collect();
-            Spread::of(&values)
+            SampleSpread::of(&values)
         };
         Self {
             partitions,
@@ -65,7 +65,7 @@ impl Size {
 }
 
 impl FailoverReport {
-    pub(super) fn of(args: &FailoverArgs, machine: Machine, sizes: Vec<Size>) -> Self {
+    pub(super) fn of(args: &FailoverArgs, machine: MachineProfile, sizes: Vec<FailoverResult>) -> Self {
         let medians: Vec<_> =
             sizes.iter().filter_map(|size| Some((size.partitions, size.takeover_ms?.median))).collect();
         Self {
@@ -112,14 +112,14 @@ impl FailoverReport {
         ];
         let mut rows = vec![["  partitions", "elected ms", "takeover ms", "status ms", "behind"].map(str::to_owned)];
         rows.extend(self.sizes.iter().map(|size| {
-            let text = |spread: Option<Spread>| spread.map_or_else(String::new, |spread| spread.text(0));
+            let text = |spread: Option<SampleSpread>| spread.map_or_else(String::new, |spread| spread.text(0));
             let behind: Vec<f64> = size.kills.iter().map(|kill| kill.records_behind as f64).collect();
             [
                 format!("  {}", size.partitions),
                 text(size.elected_ms),
                 text(size.takeover_ms),
                 text(size.status_ms),
-                text(Spread::of(&behind)),
+                text(SampleSpread::of(&behind)),
             ]
         }));
         lines.extend(columns(&rows, 1));
@@ -145,8 +145,8 @@ impl FailoverReport {
 pub(crate) mod tests {
     use super::*;
 
-    fn kill(takeover_ms: u64, full_sync: bool) -> Takeover {
-        Takeover {
+    fn kill(takeover_ms: u64, full_sync: bool) -> MeasuredFailover {
+        MeasuredFailover {
             killed: 3000,
             next: 3001,
             epoch: 2,
@@ -161,9 +161,9 @@ pub(crate) mod tests {
     /// A run with one kill in each cluster, and these takeover times.
     pub(crate) fn a_report(small: u64, large: u64, full_sync: bool) -> FailoverReport {
         let size = |partitions, took, full| {
-            Size::of(partitions, partitions / 10, 100, vec![kill(took, full), kill(took, full)])
+            FailoverResult::of(partitions, partitions / 10, 100, vec![kill(took, full), kill(took, full)])
         };
-        let machine = Machine { build: "release", cores: 2, filesystem: Some("ext4".to_owned()) };
+        let machine = MachineProfile { build: "release", cores: 2, filesystem: Some("ext4".to_owned()) };
         let sizes = vec![size(1_050, small, false), size(100_050, large, full_sync)];
         FailoverReport::of(&FailoverArgs::default(), machine, sizes)
     }

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use controller::StatusReport;
-use controller::change::{Change, Resource, Secret};
-use controller::control::{ChangesMade, Request, ask};
+use controller::change::{ConfigTarget, MetadataChange, Secret};
+use controller::control::{ChangeReport, ControlRequest, ask};
 use controller::failure::Failure;
 use metadata_core::id::NodeId;
 use serde::Serialize;
 
 use super::CHANGES;
-use super::watch::{Seen, look, look_at, wait};
+use super::watch::{HealthSnapshot, look_at, poll, wait};
 use crate::local_quorum::LocalQuorum;
 
 /// A config that every broker has. Changing it is a small change, and the same in every round.
@@ -19,7 +19,7 @@ const CONFIG: &str = "log.cleaner.threads";
 
 /// A kill of the leader, and the failover.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub(crate) struct Takeover {
+pub(crate) struct MeasuredFailover {
     pub(crate) killed: i32,
     pub(crate) next: i32,
     pub(crate) epoch: i32,
@@ -41,36 +41,37 @@ pub(crate) struct Takeover {
 ///
 /// # Errors
 /// The controllers don't reach this state, or there was a second election meanwhile.
-pub(super) async fn kill_leader(fleet: &mut LocalQuorum, round: u32) -> Result<Takeover, Failure> {
-    let leads = |seen: &Seen| seen.settled().map(|(id, health)| (id, health.epoch));
+pub(super) async fn kill_leader(fleet: &mut LocalQuorum, round: u32) -> Result<MeasuredFailover, Failure> {
+    let leads = |seen: &HealthSnapshot| seen.settled().map(|(id, health)| (id, health.epoch));
     let (killed, epoch) = wait(fleet, "a leader is in dual-write, and all have the whole log", leads).await?;
-    let status_ms = time_of_a_status(fleet, killed).await?;
+    let status_ms = time_status(fleet, killed).await?;
     let synced: BTreeMap<_, _> =
-        look(fleet).await.healths.into_iter().map(|(id, health)| (id, health.sync_seconds)).collect();
-    let random = Request::Random { count: CHANGES, seed: u64::from(round) };
-    let made: ChangesMade = asked(fleet, killed, &random).await?;
+        poll(fleet).await.healths.into_iter().map(|(id, health)| (id, health.sync_seconds)).collect();
+    let random = ControlRequest::Random { count: CHANGES, seed: u64::from(round) };
+    let made: ChangeReport = ask_controller(fleet, killed, &random).await?;
     let zookeeper_at = look_at(fleet, killed).await.and_then(|health| health.zookeeper_end_offset);
     let records_behind = zookeeper_at.map_or(0, |at| (made.last_offset + 1 - at).max(0));
 
     let at = Instant::now();
     fleet.kill(killed);
-    let leads_anew = |seen: &Seen| seen.leader().filter(|(_, now)| now.epoch > epoch).map(|(id, now)| (id, now.epoch));
+    let leads_anew =
+        |seen: &HealthSnapshot| seen.leader().filter(|(_, now)| now.epoch > epoch).map(|(id, now)| (id, now.epoch));
     let (next, epoch) = wait(fleet, "another leads", leads_anew).await?;
     let elected = at.elapsed();
 
     let made = change(fleet, next, round).await?;
-    let arrived = move |seen: &Seen| {
+    let arrived = move |seen: &HealthSnapshot| {
         let (id, now) = seen.leader()?;
         if (id, now.epoch) != (next, epoch) {
             return Some(Err(moved_on(next, epoch, id, now.epoch)));
         }
         let has_it = now.zookeeper_end_offset.is_some_and(|end| end > made.last_offset);
-        (has_it && now.driver_state == migration::State::DualWrite).then_some(Ok(now.sync_seconds))
+        (has_it && now.driver_state == migration::DriverState::DualWrite).then_some(Ok(now.sync_seconds))
     };
     let sync_seconds = wait(fleet, "the next leader is in dual-write", arrived).await??;
     let takeover = at.elapsed() - elected;
     fleet.start_member(killed)?;
-    Ok(Takeover {
+    Ok(MeasuredFailover {
         killed: killed.0,
         next: next.0,
         epoch,
@@ -89,22 +90,22 @@ fn moved_on(next: NodeId, epoch: i32, id: NodeId, now: i32) -> Failure {
 }
 
 /// Makes a small change, which waits at the gate until the leader has claimed ZooKeeper.
-async fn change(fleet: &LocalQuorum, leader: NodeId, round: u32) -> Result<ChangesMade, Failure> {
+async fn change(fleet: &LocalQuorum, leader: NodeId, round: u32) -> Result<ChangeReport, Failure> {
     let values = BTreeMap::from([(CONFIG.to_owned(), Secret::new(round.to_string()))]);
-    let change = Change::SetConfigs { resource: Resource::AllBrokers, values };
-    asked(fleet, leader, &Request::Change { change }).await
+    let change = MetadataChange::SetConfigs { resource: ConfigTarget::AllBrokers, values };
+    ask_controller(fleet, leader, &ControlRequest::Change { change }).await
 }
 
-async fn time_of_a_status(fleet: &LocalQuorum, id: NodeId) -> Result<u64, Failure> {
+async fn time_status(fleet: &LocalQuorum, id: NodeId) -> Result<u64, Failure> {
     let start = Instant::now();
-    let _: StatusReport = asked(fleet, id, &Request::Status).await?;
+    let _: StatusReport = ask_controller(fleet, id, &ControlRequest::Status).await?;
     Ok(millis(start.elapsed()))
 }
 
-async fn asked<T: serde::de::DeserializeOwned>(
+async fn ask_controller<T: serde::de::DeserializeOwned>(
     fleet: &LocalQuorum,
     id: NodeId,
-    request: &Request,
+    request: &ControlRequest,
 ) -> Result<T, Failure> {
     let answer = ask(&fleet.data_dir(id), request, |_| {}).await?;
     answer.ok_or_else(|| Failure::failed(format!("controller {id} does not listen")))

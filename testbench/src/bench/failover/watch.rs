@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use controller::HealthReport;
-use controller::control::{Request, ask};
+use controller::control::{ControlRequest, ask};
 use controller::failure::Failure;
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep, timeout};
@@ -21,13 +21,13 @@ const PATIENCE: Duration = Duration::from_secs(900);
 
 /// The health of the controllers that answer.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Seen {
+pub(crate) struct HealthSnapshot {
     pub(crate) healths: BTreeMap<NodeId, HealthReport>,
     /// Number of running controllers, whether or not they answer.
     pub(crate) running: usize,
 }
 
-impl Seen {
+impl HealthSnapshot {
     /// The leader: if several controllers believe that they lead, the one with the newest epoch.
     pub(crate) fn leader(&self) -> Option<(NodeId, &HealthReport)> {
         let leads = |(id, health): &(&NodeId, &HealthReport)| health.leader == Some(id.0);
@@ -40,7 +40,7 @@ impl Seen {
         let (id, health) = self.leader()?;
         let all_there = self.healths.len() == self.running;
         let all_follow = self.healths.values().all(|other| other.log_end_offset == health.log_end_offset);
-        let dual_writes = health.driver_state == migration::State::DualWrite && health.lag_records == Some(0);
+        let dual_writes = health.driver_state == migration::DriverState::DualWrite && health.lag_records == Some(0);
         (all_there && all_follow && dual_writes).then_some((id, health))
     }
 
@@ -57,8 +57,8 @@ impl Seen {
 }
 
 /// Polls all running controllers.
-pub(crate) async fn look(fleet: &LocalQuorum) -> Seen {
-    let mut seen = Seen { running: fleet.members().len(), ..Seen::default() };
+pub(crate) async fn poll(fleet: &LocalQuorum) -> HealthSnapshot {
+    let mut seen = HealthSnapshot { running: fleet.members().len(), ..HealthSnapshot::default() };
     for id in fleet.members().keys() {
         if let Some(health) = look_at(fleet, *id).await {
             seen.healths.insert(*id, health);
@@ -70,7 +70,7 @@ pub(crate) async fn look(fleet: &LocalQuorum) -> Seen {
 /// Polls one controller; `None` if it does not answer.
 pub(crate) async fn look_at(fleet: &LocalQuorum, id: NodeId) -> Option<HealthReport> {
     let dir = fleet.data_dir(id);
-    timeout(ANSWER_WITHIN, ask(&dir, &Request::Health, |_| {})).await.ok()?.ok()?
+    timeout(ANSWER_WITHIN, ask(&dir, &ControlRequest::Health, |_| {})).await.ok()?.ok()?
 }
 
 /// Waits until `found` returns something; `what` describes it.
@@ -80,11 +80,11 @@ pub(crate) async fn look_at(fleet: &LocalQuorum, id: NodeId) -> Option<HealthRep
 pub(crate) async fn wait<T>(
     fleet: &LocalQuorum,
     what: &str,
-    mut found: impl FnMut(&Seen) -> Option<T>,
+    mut found: impl FnMut(&HealthSnapshot) -> Option<T>,
 ) -> Result<T, Failure> {
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let seen = look(fleet).await;
+        let seen = poll(fleet).await;
         if let Some(found) = found(&seen) {
             return Ok(found);
         }
@@ -111,7 +111,11 @@ mod tests {
     fn health(leader: i32, epoch: i32, end: i64, lag: Option<i64>) -> HealthReport {
         HealthReport {
             unfit: None,
-            driver_state: if lag.is_some() { migration::State::DualWrite } else { migration::State::Inactive },
+            driver_state: if lag.is_some() {
+                migration::DriverState::DualWrite
+            } else {
+                migration::DriverState::Inactive
+            },
             leader: Some(leader),
             epoch,
             log_end_offset: end,
@@ -126,7 +130,7 @@ mod tests {
         let all = |one, two, three| {
             let healths = [one, two, three].into_iter().enumerate();
             let healths = healths.filter_map(|(n, health)| Some((NodeId(i32::try_from(n).unwrap() + 1), health?)));
-            Seen { healths: healths.collect(), running: 3 }
+            HealthSnapshot { healths: healths.collect(), running: 3 }
         };
         let follows = |end| Some(health(1, 4, end, None));
         for (name, seen, settled) in [

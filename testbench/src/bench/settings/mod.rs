@@ -16,9 +16,9 @@ use metadata_core::record::{ClientQuotaRecord, MetadataRecord, QuotaEntityData};
 use store_zk::client::ZkOp;
 use zk2kraft::cli::Shell;
 
-use self::report::{SettingsReport, Size};
-use super::machine::Machine;
-use crate::governed::{Governed, announce, create};
+use self::report::{SettingsReport, SettingsResult};
+use super::machine::MachineProfile;
+use crate::in_memory_cluster::{InMemoryCluster, announce, create};
 
 /// Number of users with a quota, in the small and in the large cluster.
 const QUOTAS: [u32; 2] = [1_000, 50_000];
@@ -70,16 +70,16 @@ pub(crate) async fn run(args: SettingsArgs, shell: &Shell) -> Result<SettingsRep
     let sizes = args.quotas.iter().copied().collect::<BTreeSet<_>>();
     let mut measured = Vec::new();
     for quotas in sizes {
-        shell.say(format!("{quotas} quotas"));
+        shell.print_line(format!("{quotas} quotas"));
         let (changes, rounds) = (args.changes, args.rounds);
         // Its runtime has its own time.
-        let size = tokio::task::spawn_blocking(move || in_stopped_time(measure(quotas, changes, rounds))).await;
+        let size = tokio::task::spawn_blocking(move || run_in_paused_time(measure(quotas, changes, rounds))).await;
         measured.push(size.map_err(|error| Failure::failed("the measurement has ended").because(&error))??);
     }
-    Ok(SettingsReport::of(&args, Machine::of(&std::env::temp_dir()), measured))
+    Ok(SettingsReport::of(&args, MachineProfile::of(&std::env::temp_dir()), measured))
 }
 
-fn in_stopped_time(work: impl Future<Output = Result<Size, Failure>>) -> Result<Size, Failure> {
+fn run_in_paused_time(work: impl Future<Output = Result<SettingsResult, Failure>>) -> Result<SettingsResult, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     runtime.map_err(|error| Failure::failed("no runtime can be built").because(&error))?.block_on(work)
 }
@@ -97,8 +97,8 @@ fn is_in(image: &MetadataImage, number: u32, bytes: u32) -> bool {
     quotas.and_then(|quotas| quotas.get("producer_byte_rate")).is_some_and(|value| value.0 == f64::from(bytes))
 }
 
-async fn measure(quotas: u32, changes: u32, rounds: u32) -> Result<Size, Failure> {
-    let cluster = Governed::with(Vec::new(), true).await?;
+async fn measure(quotas: u32, changes: u32, rounds: u32) -> Result<SettingsResult, Failure> {
+    let cluster = InMemoryCluster::with(Vec::new(), true).await?;
     let path = |number| format!("/config/users/{}", user(number));
     let made: Vec<ZkOp> = (0..quotas).map(|number| create(&path(number), &quota(1))).collect();
     let refused = |error| Failure::failed("the in-memory ZooKeeper refuses a change").because(&error);
@@ -106,7 +106,7 @@ async fn measure(quotas: u32, changes: u32, rounds: u32) -> Result<Size, Failure
         cluster.zookeeper.foreign(ops.to_vec()).map_err(refused)?;
     }
     // After this the log has all quotas, and what follows is measured from here.
-    cluster.image().await?;
+    cluster.read_image().await?;
     let (mut by_brokers, mut by_clients) = (Vec::new(), Vec::new());
     for bytes in (2..).take(usize::try_from(rounds).unwrap_or_default()) {
         let changed = (0..changes).map(|number| number * (quotas / changes));
@@ -117,7 +117,7 @@ async fn measure(quotas: u32, changes: u32, rounds: u32) -> Result<Size, Failure
         }
         let began = Instant::now();
         while !changed.clone().all(|number| is_in(&cluster.log.image(), number, bytes)) {
-            cluster.in_step().await?;
+            cluster.wait_until_in_step().await?;
         }
         by_brokers.push(began.elapsed().as_secs_f64() * 1000.0);
 
@@ -131,7 +131,7 @@ async fn measure(quotas: u32, changes: u32, rounds: u32) -> Result<Size, Failure
             return Err(Failure::failed("a change was acknowledged, and the log does not have it"));
         }
     }
-    Ok(Size::of(quotas, changes, changes.div_ceil(BY_CLIENTS), &by_brokers, &by_clients))
+    Ok(SettingsResult::of(quotas, changes, changes.div_ceil(BY_CLIENTS), &by_brokers, &by_clients))
 }
 
 fn change(number: u32, bytes: u32) -> MetadataRecord {

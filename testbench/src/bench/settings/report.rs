@@ -4,18 +4,18 @@ use serde::Serialize;
 use zk2kraft::cli::columns;
 
 use super::SettingsArgs;
-use crate::bench::figures::{Spread, growth};
-use crate::bench::machine::Machine;
+use crate::bench::figures::{SampleSpread, growth};
+use crate::bench::machine::MachineProfile;
 
 /// All measurements, and their conditions.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub(crate) struct SettingsReport {
     /// The machine that it ran on.
-    pub(crate) machine: Machine,
+    pub(crate) machine: MachineProfile,
     /// Number of rounds in each cluster.
     pub(crate) rounds: u32,
     /// The clusters, the smallest first.
-    pub(crate) sizes: Vec<Size>,
+    pub(crate) sizes: Vec<SettingsResult>,
     /// The median cost of a change in the largest cluster divided by that in the smallest, for brokers or clients,
     /// whichever is larger; `None` if there is only one size.
     pub(crate) growth: Option<f64>,
@@ -27,19 +27,19 @@ pub(crate) struct SettingsReport {
 
 /// A cluster, and the cost of changes there.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub(crate) struct Size {
+pub(crate) struct SettingsResult {
     /// Number of users with a quota.
     pub(crate) quotas: u32,
     /// Number of changes by brokers in each round.
     pub(crate) changes_by_brokers: u32,
     pub(crate) changes_by_clients: u32,
     /// Computing time until the log had the brokers' changes, in milliseconds.
-    pub(crate) by_brokers_ms: Option<Spread>,
+    pub(crate) by_brokers_ms: Option<SampleSpread>,
     /// Computing time until the clients' changes were acknowledged, in milliseconds.
-    pub(crate) by_clients_ms: Option<Spread>,
+    pub(crate) by_clients_ms: Option<SampleSpread>,
 }
 
-impl Size {
+impl SettingsResult {
     pub(super) fn of(
         quotas: u32,
         changes_by_brokers: u32,
@@ -47,14 +47,14 @@ impl Size {
         by_brokers: &[f64],
         by_clients: &[f64],
     ) -> Self {
-        let (by_brokers_ms, by_clients_ms) = (Spread::of(by_brokers), Spread::of(by_clients));
+        let (by_brokers_ms, by_clients_ms) = (SampleSpread::of(by_brokers), SampleSpread::of(by_clients));
         Self { quotas, changes_by_brokers, changes_by_clients, by_brokers_ms, by_clients_ms }
     }
 }
 
 impl SettingsReport {
-    pub(super) fn of(args: &SettingsArgs, machine: Machine, sizes: Vec<Size>) -> Self {
-        let grown = |of: fn(&Size) -> Option<Spread>| {
+    pub(super) fn of(args: &SettingsArgs, machine: MachineProfile, sizes: Vec<SettingsResult>) -> Self {
+        let grown = |of: fn(&SettingsResult) -> Option<SampleSpread>| {
             let medians: Vec<_> =
                 sizes.iter().filter_map(|size| Some((size.quotas.into(), of(size)?.median))).collect();
             growth(&medians)
@@ -91,7 +91,7 @@ impl SettingsReport {
             String::new(),
         ];
         let mut rows = vec![["  quotas", "changes by brokers", "ms", "by clients", "ms"].map(str::to_owned)];
-        let text = |spread: Option<Spread>| spread.map_or_else(String::new, |spread| spread.text(0));
+        let text = |spread: Option<SampleSpread>| spread.map_or_else(String::new, |spread| spread.text(0));
         rows.extend(self.sizes.iter().map(|size| {
             [
                 format!("  {}", size.quotas),
@@ -124,8 +124,8 @@ pub(crate) mod tests {
 
     /// A run of two clusters, with these times for changes by brokers.
     pub(crate) fn a_report(small: f64, large: f64) -> SettingsReport {
-        let machine = Machine { build: "release", cores: 2, filesystem: Some("ext4".to_owned()) };
-        let size = |quotas, ms| Size::of(quotas, 1000, 100, &[ms], &[10.0]);
+        let machine = MachineProfile { build: "release", cores: 2, filesystem: Some("ext4".to_owned()) };
+        let size = |quotas, ms| SettingsResult::of(quotas, 1000, 100, &[ms], &[10.0]);
         SettingsReport::of(&SettingsArgs::default(), machine, vec![size(1_000, small), size(50_000, large)])
     }
 

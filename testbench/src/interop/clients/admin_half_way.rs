@@ -12,9 +12,11 @@ use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment
 use store_zk::client::{ZkAcl, ZkOp};
 
 use super::programs::ClientPrograms;
-use crate::harness::{Cluster, FIRST_CONTROLLER, REACTION_MAX, Run, Setup, accepted, eventually, topic_name};
-use crate::interop::broker_mode::in_kraft_mode;
-use crate::kafka::{KafkaServer, Program, Properties, Release, ServerSpec};
+use crate::harness::{
+    ClusterSetup, FIRST_CONTROLLER, REACTION_MAX, ScenarioRun, TestCluster, check_code, holds_within, topic_name,
+};
+use crate::interop::broker_mode::set_kraft_mode;
+use crate::kafka::{KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease};
 
 const CLIENTS: [&str; 4] = ["librdkafka", "franz-go", "sarama@2.1.0", "kafka-python"];
 
@@ -30,12 +32,12 @@ const SETTLED_AFTER: Duration = Duration::from_secs(2);
 const ANNOUNCED: [&str; 3] = ["NOT_CONTROLLER", "not the correct controller", "NotControllerError"];
 
 /// A client drops its connection to a node that one of the brokers does not list.
-pub(super) async fn compare_nodes(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2).controllers(3)).await?;
+pub(super) async fn compare_nodes(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).controllers(3)).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     cluster.take_over().await?;
     cluster.move_to_kraft_mode(0, &[]).await?;
-    let first = cluster.leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
+    let first = cluster.find_leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
     check_nodes(&cluster, "half-way both kinds of brokers list the controller", |ids| ids == [0, 1, first.0]).await;
     let replicas = CreatableReplicaAssignment::default().with_broker_ids(vec![first.0.into()]);
     let topic = CreatableTopic::default()
@@ -61,11 +63,11 @@ pub(super) async fn compare_nodes(run: &Run) -> Result<(), Failure> {
     cluster.check_works().await
 }
 
-async fn check_nodes(cluster: &Cluster<'_>, promise: &str, are_expected: impl Fn(&[i32]) -> bool) {
+async fn check_nodes(cluster: &TestCluster<'_>, promise: &str, are_expected: impl Fn(&[i32]) -> bool) {
     let mut lists = [BTreeMap::new(), BTreeMap::new()];
-    let holds = eventually(REACTION_MAX, async || {
+    let holds = holds_within(REACTION_MAX, async || {
         for (id, list) in (0..).zip(&mut lists) {
-            *list = cluster.client.metadata(id).await.map(|it| it.brokers).unwrap_or_default();
+            *list = cluster.client.read_metadata(id).await.map(|it| it.brokers).unwrap_or_default();
         }
         lists[0] == lists[1] && are_expected(&lists[0].keys().copied().collect::<Vec<_>>())
     })
@@ -74,8 +76,8 @@ async fn check_nodes(cluster: &Cluster<'_>, promise: &str, are_expected: impl Fn
 }
 
 /// Measures whenever one of `stops` of these many brokers run in KRaft mode.
-pub(super) async fn run(run: &Run, brokers: u8, stops: &[usize]) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(brokers.into())).await?;
+pub(super) async fn run(run: &ScenarioRun, brokers: u8, stops: &[usize]) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(brokers.into())).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 2]], 10).await?;
     cluster.take_over().await?;
     let programs = ClientPrograms::install(&cluster).await?;
@@ -90,10 +92,11 @@ pub(super) async fn run(run: &Run, brokers: u8, stops: &[usize]) -> Result<(), F
 }
 
 /// The same for Kafka's own migration, with one of three brokers. Its brokers have migration settings, and forward these requests.
-pub(super) async fn run_with_kafkas_controller(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run_with_kafkas_controller(run: &ScenarioRun) -> Result<(), Failure> {
     const CLUSTER_ID: &str = "px2T8tQaQtyku9b1moS7dQ";
     let mut cluster =
-        Cluster::prepare(run, Setup::brokers(3).broker_setting("inter.broker.protocol.version", "3.9")).await?;
+        TestCluster::prepare(run, ClusterSetup::brokers(3).broker_setting("inter.broker.protocol.version", "3.9"))
+            .await?;
     cluster.use_migration_settings();
     let id = format!(r#"{{"version":"1","id":"{CLUSTER_ID}"}}"#);
     let znodes = [("/cluster", String::new()), ("/cluster/id", id)];
@@ -109,10 +112,10 @@ pub(super) async fn run_with_kafkas_controller(run: &Run) -> Result<(), Failure>
         .with("log.dirs", run.folder.join("kafkas-log").display())
         .with("zookeeper.connect", cluster.zookeeper.server.address())
         .with("zookeeper.metadata.migration.enable", true);
-    let (kafka, file) = (run.lab.kafka(Release::V3_9).await?, run.folder.join("format.properties"));
+    let (kafka, file) = (run.lab.install_kafka(TestedRelease::V3_9).await?, run.folder.join("format.properties"));
     settings.write(&file).map_err(Failure::unwritten(&file))?;
     let format = ["format", "--cluster-id", CLUSTER_ID, "--config", &file.display().to_string()];
-    kafka.run(Program::Storage, &format, "").await.map_err(Failure::failed)?;
+    kafka.run(KafkaProgram::Storage, &format, "").await.map_err(Failure::failed)?;
     let controller = KafkaServer::start(ServerSpec::new(&kafka, "controller", &run.folder, settings)).await;
     let mut controller = controller.map_err(Failure::failed)?;
     cluster.start_brokers().await?;
@@ -120,7 +123,7 @@ pub(super) async fn run_with_kafkas_controller(run: &Run) -> Result<(), Failure>
     controller.wait_for(has_migrated, 4 * REACTION_MAX, "migrate").await.map_err(Failure::failed)?;
     let first = &mut cluster.brokers[0];
     first.stop().await?;
-    in_kraft_mode(&mut first.settings, 0);
+    set_kraft_mode(&mut first.settings, 0);
     first.settings.remove("authorizer.class.name");
     first.start().await?;
     cluster.wait_until_in_sync().await?;
@@ -129,7 +132,7 @@ pub(super) async fn run_with_kafkas_controller(run: &Run) -> Result<(), Failure>
 
 /// The rates are only reported, because they depend on which broker a client happens to ask.
 async fn check_all_clients(
-    cluster: &Cluster<'_>,
+    cluster: &TestCluster<'_>,
     programs: &ClientPrograms<'_>,
     restarted: usize,
     announced: &[&str],
@@ -147,13 +150,13 @@ async fn check_all_clients(
 }
 
 #[derive(Default)]
-struct Tally {
+struct ChangeTally {
     succeeded: usize,
     /// How often each error came, and whether the change was carried out all the same.
     failures: BTreeMap<(String, bool), usize>,
 }
 
-impl fmt::Display for Tally {
+impl fmt::Display for ChangeTally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} of {}", self.succeeded, self.succeeded + self.failures.values().sum::<usize>())?;
         self.failures.iter().try_for_each(|((error, is_done), count)| {
@@ -164,23 +167,23 @@ impl fmt::Display for Tally {
 
 /// The changes of one client that lasts, and the creations of new ones.
 async fn measure(
-    cluster: &Cluster<'_>,
+    cluster: &TestCluster<'_>,
     programs: &ClientPrograms<'_>,
     client: &str,
     stop: usize,
-) -> Result<[Tally; 2], Failure> {
+) -> Result<[ChangeTally; 2], Failure> {
     // It runs in ZooKeeper mode, and so names a node that takes these requests.
     let last = cluster.brokers.last().map_or(0, |it| it.id);
     let names = |kind: &str| -> Vec<_> {
         (0..ROUNDS).map(|it| format!("{}-{stop}-{kind}-{it}", client.replace('@', "-"))).collect()
     };
-    let (new, old, single, mut tallies) = (names("new"), names("old"), names("single"), <[Tally; 2]>::default());
+    let (new, old, single, mut tallies) = (names("new"), names("old"), names("single"), <[ChangeTally; 2]>::default());
     let topic = |name: &String| {
         CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(1).with_replication_factor(1)
     };
     let create = CreateTopicsRequest::default().with_topics(old.iter().map(topic).collect()).with_timeout_ms(30_000);
     let created = cluster.client.ask_controller(last, &create, 5).await;
-    created.and_then(|it| it.topics.iter().try_for_each(|it| accepted(it.error_code))).map_err(Failure::failed)?;
+    created.and_then(|it| it.topics.iter().try_for_each(|it| check_code(it.error_code))).map_err(Failure::failed)?;
     for (action, topics, partitions_afterwards, per_client) in
         [("create", &new, 1, ROUNDS), ("grow", &old, 2, ROUNDS), ("delete", &old, 0, ROUNDS), ("create", &single, 1, 1)]
     {
@@ -189,7 +192,7 @@ async fn measure(
         if errors.iter().any(Option::is_some) {
             tokio::time::sleep(SETTLED_AFTER).await;
         }
-        let partitions = cluster.client.metadata(last).await.map_err(Failure::failed)?.partitions;
+        let partitions = cluster.client.read_metadata(last).await.map_err(Failure::failed)?.partitions;
         let tally = &mut tallies[usize::from(per_client == 1)];
         for (topic, error) in topics.iter().zip(errors) {
             let is_done = partitions.iter().filter(|it| it.topic == *topic).count() == partitions_afterwards;

@@ -2,16 +2,16 @@
 
 use controller::failure::Failure;
 
-use crate::harness::{Cluster, FIRST_CONTROLLER, Run, Setup};
-use crate::kafka::{KafkaServer, Program, Properties, Release, ServerSpec};
+use crate::harness::{ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster};
+use crate::kafka::{KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease};
 
 const VOTERS: &str = "controller.quorum.voters";
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2).controllers(1)).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).controllers(1)).await?;
     cluster.fill_topic("orders", &[&[0]], 10).await?;
     cluster.take_over().await?;
-    cluster.brokers[1].kraft_mode_release = run.lab.kafka(Release::V3_9).await?;
+    cluster.brokers[1].kraft_mode_release = run.lab.install_kafka(TestedRelease::V3_9).await?;
     for id in 0..2 {
         cluster.move_to_kraft_mode(id, &["--despite-partitions"]).await?;
     }
@@ -23,15 +23,15 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     run.check("the hand-over names it, with the way to remove it", is_named, output);
     let _controller = start_without_voters_first(&cluster).await?;
 
-    let (kafka, address) = (run.lab.kafka(Release::V4).await?, &cluster.brokers[0].address);
+    let (kafka, address) = (run.lab.install_kafka(TestedRelease::V4).await?, &cluster.brokers[0].address);
     let refusal = kafka
-        .run(Program::Features, &["--bootstrap-server", address, "upgrade", "--release-version", "4.4"], "")
+        .run(KafkaProgram::Features, &["--bootstrap-server", address, "upgrade", "--release-version", "4.4"], "")
         .await
         .err();
     let is_blocked = refusal.as_ref().is_some_and(|it| it.contains("Broker 1"));
     run.check("it holds metadata.version back", is_blocked, refusal.as_deref().unwrap_or("it does not"));
     kafka
-        .run(Program::Cluster, &["unregister", "--bootstrap-server", address, "--id", "1"], "")
+        .run(KafkaProgram::Cluster, &["unregister", "--bootstrap-server", address, "--id", "1"], "")
         .await
         .map_err(Failure::failed)?;
     let raised = cluster.raise_metadata_version().await;
@@ -44,8 +44,8 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 }
 
 /// Charts for Kafka 4 name the controllers only in `controller.quorum.bootstrap.servers`.
-async fn start_without_voters_first(cluster: &Cluster<'_>) -> Result<KafkaServer, Failure> {
-    let Cluster { run, controllers, operator, .. } = cluster;
+async fn start_without_voters_first(cluster: &TestCluster<'_>) -> Result<KafkaServer, Failure> {
+    let TestCluster { run, controllers, operator, .. } = cluster;
     let (given, own) = (
         controllers.folder.join(format!("controller-{FIRST_CONTROLLER}/kafka.properties")),
         run.folder.join("own.properties"),
@@ -54,7 +54,8 @@ async fn start_without_voters_first(cluster: &Cluster<'_>) -> Result<KafkaServer
     settings.remove(VOTERS);
     settings.set("controller.quorum.bootstrap.servers", controllers.voters.0.values().cloned().collect::<String>());
     settings.write(&own).map_err(Failure::unwritten(&own))?;
-    let spec = ServerSpec::new(&run.lab.kafka(Release::V4).await?, "controller", &run.folder, Properties::new());
+    let spec =
+        ServerSpec::new(&run.lab.install_kafka(TestedRelease::V4).await?, "controller", &run.folder, Properties::new());
     let without = KafkaServer::launch(ServerSpec { file: Some(own), ..spec.clone() }).map_err(Failure::failed)?;
     let output = operator.run(&["hand-over", "--to", "4.4", "--wait", "15"]).await?;
     run.check(

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use controller::control::{self, Request};
+use controller::control::{self, ControlRequest};
 use controller::failure::Failure;
 use controller::roll::RollQuestion;
 use kafka_protocol::ResponseError;
@@ -17,17 +17,21 @@ use serde_json::Value;
 use store_zk::client::{ZkAcl, ZkOp};
 
 use super::programs::ClientPrograms;
-use crate::harness::{Cluster, Machines, REACTION_MAX, Run, Setup, accepted, eventually, topic_name, until};
+use crate::harness::{
+    ClusterSetup, LocalMachines, REACTION_MAX, ScenarioRun, TestCluster, check_code, holds_within, topic_name,
+    wait_until,
+};
 
 const RESERVED: &str = "__cluster_metadata";
 const CHECK: [&str; 2] = ["check", "--rehearse=false"];
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     // With any list of reporters, even an empty one, Kafka 4 has no JmxReporter.
-    let mut cluster = Cluster::start(run, Setup::brokers(2).with_jmx().broker_setting("metric.reporters", "")).await?;
+    let mut cluster =
+        TestCluster::start(run, ClusterSetup::brokers(2).with_jmx().broker_setting("metric.reporters", "")).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     cluster.client.create_topic(0, "clients", &[&[0, 1]]).await?;
-    let (mut machines, file) = (Machines::new(run).await?, cluster.brokers[0].zookeeper_mode_file());
+    let (mut machines, file) = (LocalMachines::new(run).await?, cluster.brokers[0].zookeeper_mode_file());
     machines.init(&mut cluster, &file).await?;
     check_before_takeover(&cluster, &machines).await?;
     machines.require(&mut cluster, &["migrate", "--until", "takeover", "--yes"]).await?;
@@ -45,7 +49,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     run.step("the controller that was killed is started again");
     machines.require(&mut cluster, &["migrate", "--until", "takeover", "--yes"]).await?;
     set_segment_bytes(&cluster, "100000").await?;
-    until("the controllers see that", async || names_tiny_segments(&machines).await).await?;
+    wait_until("the controllers see that", async || reports_tiny_segments(&machines).await).await?;
     let back = machines.run(&mut cluster, &["rollback", "--yes"]).await?;
     let is_back = back.succeeded() && cluster.is_governed_by_broker().await;
     run.check("one command goes back from there, whatever Kafka 4 could not start with", is_back, back);
@@ -59,19 +63,20 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 }
 
 /// The brokers' session in ZooKeeper lasted 40 s, and Kafka's default in KRaft mode is 9 s.
-async fn check_freeze(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
-    let sessions = cluster.run.shell("cat etc/controller-*.properties | grep '^broker.session.timeout.ms=' | xargs")?;
+async fn check_freeze(cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
+    let sessions =
+        cluster.run.run_shell("cat etc/controller-*.properties | grep '^broker.session.timeout.ms=' | xargs")?;
     cluster.run.check("Kafka's controllers get the session", sessions.matches("=40000").count() == 3, &sessions);
     cluster.wait_until_in_sync().await?;
     cluster.brokers[1].signal("STOP")?;
-    let is_missing = async || !cluster.client.metadata(0).await.is_ok_and(|it| it.brokers.contains_key(&1));
-    let was_fenced = eventually(Duration::from_secs(15), is_missing).await;
+    let is_missing = async || !cluster.client.read_metadata(0).await.is_ok_and(|it| it.brokers.contains_key(&1));
+    let was_fenced = holds_within(Duration::from_secs(15), is_missing).await;
     cluster.run.check("a broker may freeze for as long as before", !was_fenced, "for 15 s");
     cluster.brokers[1].signal("CONT")
 }
 
-async fn check_before_takeover(cluster: &Cluster<'_>, machines: &Machines<'_>) -> Result<(), Failure> {
-    let Cluster { run, zookeeper, client, .. } = cluster;
+async fn check_before_takeover(cluster: &TestCluster<'_>, machines: &LocalMachines<'_>) -> Result<(), Failure> {
+    let TestCluster { run, zookeeper, client, .. } = cluster;
     // Brokers have refused to create a topic of that name only since Kafka 3.4.
     let assignment = r#"{"version":3,"partitions":{"0":[0,1]},"adding_replicas":{},"removing_replicas":{}}"#;
     let create = |path: &str, data: &str| ZkOp::create(path, data.to_owned(), ZkAcl::world_all());
@@ -79,12 +84,12 @@ async fn check_before_takeover(cluster: &Cluster<'_>, machines: &Machines<'_>) -
         .write(vec![create(&format!("/brokers/topics/{RESERVED}"), assignment), create("/CruiseControlBrokerList", "")])
         .await?;
     let directory = cluster.brokers[0].log_dirs[0].join(format!("{RESERVED}-0"));
-    until("the topic has a directory", async || directory.join("partition.metadata").exists()).await?;
-    run.shell(
+    wait_until("the topic has a directory", async || directory.join("partition.metadata").exists()).await?;
+    run.run_shell(
         "cp broker-1.properties original && echo replica.selector.class=com.example.Selector >> broker-1.properties",
     )?;
     let check = machines.operator.run(&CHECK).await?;
-    run.shell("cp original broker-1.properties")?;
+    run.run_shell("cp original broker-1.properties")?;
     for (promise, expected) in [
         ("a class that the new release lacks is a blocker", "CLASS_MISSING  broker 1"),
         ("so is a topic with the name of the metadata log", "TOPIC_NAME_RESERVED"),
@@ -97,11 +102,11 @@ async fn check_before_takeover(cluster: &Cluster<'_>, machines: &Machines<'_>) -
 
     let delete = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(RESERVED)]).with_timeout_ms(30_000);
     let deleted = client.ask_controller(0, &delete, 4).await;
-    deleted.and_then(|it| it.responses.iter().try_for_each(|it| accepted(it.error_code))).map_err(Failure::failed)?;
-    until("its directory is gone", async || !directory.exists()).await
+    deleted.and_then(|it| it.responses.iter().try_for_each(|it| check_code(it.error_code))).map_err(Failure::failed)?;
+    wait_until("its directory is gone", async || !directory.exists()).await
 }
 
-async fn check_tiny_segments(cluster: &mut Cluster<'_>, machines: &mut Machines<'_>) -> Result<(), Failure> {
+async fn check_tiny_segments(cluster: &mut TestCluster<'_>, machines: &mut LocalMachines<'_>) -> Result<(), Failure> {
     let run = cluster.run;
     let config = CreatableTopicConfig::default().with_name("segment.bytes".into()).with_value(Some("100000".into()));
     let topic =
@@ -114,10 +119,10 @@ async fn check_tiny_segments(cluster: &mut Cluster<'_>, machines: &mut Machines<
     run.check("the controllers refuse segments that Kafka 4 refuses", is_refused, format_args!("error {codes:?}"));
 
     set_segment_bytes(cluster, "100000").await?;
-    let is_named = async || names_tiny_segments(machines).await;
+    let is_named = async || reports_tiny_segments(machines).await;
     run.check(
         "`status` names those that a broker has written",
-        eventually(REACTION_MAX, is_named).await,
+        holds_within(REACTION_MAX, is_named).await,
         "topic orders",
     );
     let migrate = machines.run(cluster, &["migrate", "--within", "3"]).await?;
@@ -128,7 +133,7 @@ async fn check_tiny_segments(cluster: &mut Cluster<'_>, machines: &mut Machines<
 }
 
 /// Kafka 4 would ignore that default, and delete the messages of compacted topics.
-async fn check_repeated_entry(cluster: &Cluster<'_>, machines: &mut Machines<'_>) -> Result<(), Failure> {
+async fn check_repeated_entry(cluster: &TestCluster<'_>, machines: &mut LocalMachines<'_>) -> Result<(), Failure> {
     let set = async |value| set_config(cluster, (ConfigResourceType::Broker, ""), "log.cleanup.policy", value).await;
     let resource = DescribeConfigsResource::default().with_resource_type(ConfigResourceType::Topic.code());
     let resource =
@@ -140,10 +145,10 @@ async fn check_repeated_entry(cluster: &Cluster<'_>, machines: &mut Machines<'_>
             .is_ok_and(|it| it.results.iter().flat_map(|it| &it.configs).any(|it| it.value.as_deref() == Some(policy)))
     };
     set("compact").await?;
-    until("broker 0 compacts", async || has_policy("compact").await).await?;
+    wait_until("broker 0 compacts", async || has_policy("compact").await).await?;
     set("compact,compact").await?;
-    let is_named = async || machines.operator.status().await["held_back"].to_string().contains("to [compact]");
-    let holds = eventually(REACTION_MAX, is_named).await && has_policy("compact").await;
+    let is_named = async || machines.operator.read_status().await["held_back"].to_string().contains("to [compact]");
+    let holds = holds_within(REACTION_MAX, is_named).await && has_policy("compact").await;
     cluster.run.check("a default that Kafka 4 would ignore is named, and the previous one stays", holds, "compact");
     let dry_run = machines.operator.run(&["migrate", "--dry-run"]).await?;
     let is_awaited = dry_run.text.lines().any(|it| it.contains("would wait") && it.contains("log.cleanup.policy"));
@@ -153,15 +158,15 @@ async fn check_repeated_entry(cluster: &Cluster<'_>, machines: &mut Machines<'_>
     cluster.run.check("it holds the finalization back too", is_refused, finalize);
     check_new_leader(cluster.run, machines).await?;
     set("delete").await?;
-    until("the next one arrives", async || has_policy("delete").await).await
+    wait_until("the next one arrives", async || has_policy("delete").await).await
 }
 
 /// A new leader is in DUAL_WRITE some milliseconds before it has read what brokers wrote, so it is asked without a pause.
-async fn check_new_leader(run: &Run, machines: &mut Machines<'_>) -> Result<(), Failure> {
-    let leader = machines.operator.status().await["quorum"]["leader"].as_u64();
+async fn check_new_leader(run: &ScenarioRun, machines: &mut LocalMachines<'_>) -> Result<(), Failure> {
+    let leader = machines.operator.read_status().await["quorum"]["leader"].as_u64();
     let leader = leader.ok_or_else(|| Failure::failed("no controller leads"))? as usize;
     machines.kill_controller(leader);
-    let ask_until_answered = async |request: Request| {
+    let ask_until_answered = async |request: ControlRequest| {
         let deadline = Instant::now() + REACTION_MAX;
         for id in (3000..3003).filter(|id| *id != leader).cycle().take_while(|_| Instant::now() < deadline) {
             match control::ask::<Value>(&run.folder.join(format!("data/{id}")), &request, drop).await {
@@ -176,8 +181,8 @@ async fn check_new_leader(run: &Run, machines: &mut Machines<'_>) -> Result<(), 
     };
     let question = RollQuestion { among: [1].into(), despite_partitions: true, ..RollQuestion::default() };
     let (permit, finalization) = tokio::join!(
-        ask_until_answered(Request::AllowRestart { question, by: "an operator".to_owned(), valid_for: None }),
-        ask_until_answered(Request::CheckFinalize { despite_brokers: true }),
+        ask_until_answered(ControlRequest::AllowRestart { question, by: "an operator".to_owned(), valid_for: None }),
+        ask_until_answered(ControlRequest::CheckFinalize { despite_brokers: true }),
     );
     for (promise, answer) in [("a new leader allows no restart either", permit), ("nor the finalization", finalization)]
     {
@@ -186,17 +191,17 @@ async fn check_new_leader(run: &Run, machines: &mut Machines<'_>) -> Result<(), 
     Ok(())
 }
 
-async fn names_tiny_segments(machines: &Machines<'_>) -> bool {
-    machines.operator.status().await["warnings"].to_string().contains("segment.bytes")
+async fn reports_tiny_segments(machines: &LocalMachines<'_>) -> bool {
+    machines.operator.read_status().await["warnings"].to_string().contains("segment.bytes")
 }
 
-async fn set_segment_bytes(cluster: &Cluster<'_>, bytes: &'static str) -> Result<(), Failure> {
+async fn set_segment_bytes(cluster: &TestCluster<'_>, bytes: &'static str) -> Result<(), Failure> {
     set_config(cluster, (ConfigResourceType::Topic, "orders"), "segment.bytes", bytes).await
 }
 
 /// Asks broker 1, which writes that itself while it is in ZooKeeper mode.
 pub(super) async fn set_config(
-    cluster: &Cluster<'_>,
+    cluster: &TestCluster<'_>,
     (kind, resource_name): (ConfigResourceType, &'static str),
     name: &'static str,
     value: &'static str,
@@ -206,5 +211,5 @@ pub(super) async fn set_config(
     let resource = resource.with_resource_name(resource_name.into()).with_configs(vec![config]);
     let answer =
         cluster.client.ask(1, &IncrementalAlterConfigsRequest::default().with_resources(vec![resource]), 1).await;
-    answer.and_then(|it| it.responses.iter().try_for_each(|it| accepted(it.error_code))).map_err(Failure::failed)
+    answer.and_then(|it| it.responses.iter().try_for_each(|it| check_code(it.error_code))).map_err(Failure::failed)
 }

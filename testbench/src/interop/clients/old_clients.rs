@@ -4,8 +4,8 @@ use controller::failure::Failure;
 use futures::future::try_join_all;
 
 use super::programs::ClientPrograms;
-use crate::harness::{Cluster, Machines, Run, Setup};
-use crate::kafka::Release;
+use crate::harness::{ClusterSetup, LocalMachines, ScenarioRun, TestCluster};
+use crate::kafka::TestedRelease;
 
 /// The old ones come last, because a broker's counts only grow. Telegraf sets sarama to 0.10.2 by default. With its own
 /// default, 1.0.0, sarama writes and reads, but can't list topics.
@@ -20,18 +20,22 @@ const CLIENTS: [&str; 8] = [
     "librdkafka@0.9.0",
 ];
 
-async fn start(run: &Run, release: Release) -> Result<(Cluster<'_>, Machines<'_>, ClientPrograms<'_>), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2).with_jmx()).await?;
+async fn start(
+    run: &ScenarioRun,
+    release: TestedRelease,
+) -> Result<(TestCluster<'_>, LocalMachines<'_>, ClientPrograms<'_>), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).with_jmx()).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     cluster.client.create_topic(0, "clients", &[&[0, 1]]).await?;
-    let (mut machines, file) = (Machines::with_release(run, release).await?, cluster.brokers[0].zookeeper_mode_file());
+    let (mut machines, file) =
+        (LocalMachines::with_release(run, release).await?, cluster.brokers[0].zookeeper_mode_file());
     machines.init(&mut cluster, &file).await?;
     let programs = ClientPrograms::install(&cluster).await?;
     Ok((cluster, machines, programs))
 }
 
 /// The lines of `check` with the requests that Kafka 4 would refuse, and their counts.
-async fn find_refused_requests(machines: &Machines<'_>) -> Result<Vec<String>, Failure> {
+async fn find_refused_requests(machines: &LocalMachines<'_>) -> Result<Vec<String>, Failure> {
     let check = machines.operator.run(&["check", "--rehearse=false", "--json"]).await?;
     let findings = check.object()["findings"].as_array().cloned().unwrap_or_default();
     let find = |code: &str| findings.iter().find(|it| it["code"] == code).and_then(|it| it["cause"].as_str());
@@ -40,8 +44,8 @@ async fn find_refused_requests(machines: &Machines<'_>) -> Result<Vec<String>, F
     Ok(cause.lines().skip(1).map(|line| line.trim().to_owned()).collect())
 }
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let (mut cluster, mut machines, programs) = start(run, Release::V4).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let (mut cluster, mut machines, programs) = start(run, TestedRelease::V4).await?;
     let (mut known, mut predictions) = (find_refused_requests(&machines).await?, Vec::new());
     run.check("our own requests are not taken for an old client's", known.is_empty(), known.join("; "));
     for client in CLIENTS {
@@ -73,7 +77,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 
 /// A client with an empty prediction must work, and any other must fail.
 async fn check_clients(
-    run: &Run,
+    run: &ScenarioRun,
     programs: &ClientPrograms<'_>,
     when: &str,
     predictions: &[String],
@@ -89,8 +93,8 @@ async fn check_clients(
 }
 
 /// The other way out for a cluster with old clients.
-pub(super) async fn run_to_3_9(run: &Run) -> Result<(), Failure> {
-    let (mut cluster, mut machines, programs) = start(run, Release::V3_9).await?;
+pub(super) async fn run_to_3_9(run: &ScenarioRun) -> Result<(), Failure> {
+    let (mut cluster, mut machines, programs) = start(run, TestedRelease::V3_9).await?;
     let all_work = vec![String::new(); CLIENTS.len()];
     check_clients(run, &programs, "on ZooKeeper", &all_work).await?;
     let migrate = machines.require(&mut cluster, &["migrate", "--yes", "--json"]).await?;

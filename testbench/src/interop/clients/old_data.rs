@@ -6,7 +6,7 @@ use metadata_core::image::ConfigResourceType;
 
 use super::new_release::set_config;
 use super::programs::ClientPrograms;
-use crate::harness::{Cluster, Machines, Run, Setup, topic_name, until};
+use crate::harness::{ClusterSetup, LocalMachines, ScenarioRun, TestCluster, topic_name, wait_until};
 
 const PROTOCOL: &str = "inter.broker.protocol.version";
 
@@ -16,8 +16,8 @@ const FORMATS: [(&str, &str, u8); 2] = [("format-0", "0.9.0", 0), ("format-1", "
 /// Where a message has that number: after its offset, its size and its checksum.
 const MAGIC_AT: usize = 16;
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let setup = Setup::brokers(2).with_jmx().broker_setting(PROTOCOL, "2.0");
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let setup = ClusterSetup::brokers(2).with_jmx().broker_setting(PROTOCOL, "2.0");
     let setup = [
         ("offsets.topic.num.partitions", "1"),
         ("offsets.topic.replication.factor", "2"),
@@ -27,7 +27,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     ]
     .into_iter()
     .fold(setup, |setup, (key, value)| setup.setting(key, value));
-    let mut cluster = Cluster::start(run, setup).await?;
+    let mut cluster = TestCluster::start(run, setup).await?;
     let (programs, topics) = (ClientPrograms::install(&cluster).await?, FORMATS.map(|(topic, ..)| topic.to_owned()));
     for (topic, release, magic) in FORMATS {
         cluster.client.create_topic(0, topic, &[&[0, 1]]).await?;
@@ -35,9 +35,9 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         set_config(&cluster, (ConfigResourceType::Topic, topic), "message.timestamp.difference.max.ms", "86400000")
             .await?;
         let has_applied = async || cluster.brokers[0].log().contains(&format!("message.format.version -> {release}"));
-        until("its leader has that format", has_applied).await?;
+        wait_until("its leader has that format", has_applied).await?;
         let errors = programs.act("librdkafka", "write-and-commit", &[topic.to_owned()]).await?;
-        let segment = cluster.brokers[0].replica_dir(&format!("{topic}-0"))?.join(format!("{:020}.log", 0));
+        let segment = cluster.brokers[0].find_replica_dir(&format!("{topic}-0"))?.join(format!("{:020}.log", 0));
         let found = std::fs::read(&segment).map_err(Failure::unwritten(&segment))?.get(MAGIC_AT).copied();
         if errors != [None] || found != Some(magic) {
             return Err(Failure::failed(format!("{topic} has messages in format {found:?}, after {errors:?}")));
@@ -51,7 +51,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     }
     cluster.client.create_topic(0, "clients", &[&[0, 1]]).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
-    let (mut machines, file) = (Machines::new(run).await?, cluster.brokers[0].zookeeper_mode_file());
+    let (mut machines, file) = (LocalMachines::new(run).await?, cluster.brokers[0].zookeeper_mode_file());
     machines.init(&mut cluster, &file).await?;
     let check = machines.operator.run(&["check", "--rehearse=false"]).await?;
     let is_told = ["ignores message.format.version", "set message.timestamp.before.max.ms"]
@@ -61,7 +61,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 
     let open = run.folder.join("open");
     let migrate = async {
-        until("a transaction is open", async || open.exists()).await?;
+        wait_until("a transaction is open", async || open.exists()).await?;
         machines.require(&mut cluster, &["migrate", "--yes"]).await?;
         std::fs::remove_file(&open).map_err(Failure::unwritten(&open))
     };
@@ -75,8 +75,8 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let delete = DeleteTopicsRequest::default().with_topic_names(topics.iter().map(|it| topic_name(it)).collect());
     cluster.client.ask(0, &delete.with_timeout_ms(30_000), 4).await.map_err(Failure::failed)?;
     let are_gone = async || {
-        cluster.client.metadata(0).await.is_ok_and(|it| it.partitions.iter().all(|it| !topics.contains(&it.topic)))
+        cluster.client.read_metadata(0).await.is_ok_and(|it| it.partitions.iter().all(|it| !topics.contains(&it.topic)))
     };
-    until("those topics are deleted", are_gone).await?;
+    wait_until("those topics are deleted", are_gone).await?;
     cluster.check_works().await
 }

@@ -4,15 +4,15 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
-use controller::failure::{Failure, blocking};
+use controller::failure::{Failure, run_blocking};
 use tokio::process::Command;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
-use crate::harness::{Cluster, Run};
+use crate::harness::{ScenarioRun, TestCluster};
 use crate::interop::lab::failed;
 use crate::kafka::packages::{FRANZ_GO_VERSION, LIBRDKAFKA, install_python_package, run_go};
-use crate::kafka::{Release, tail};
+use crate::kafka::{TestedRelease, tail};
 
 /// The releases that most installations from before Kafka 4 have.
 const KAFKA_PYTHON: &str = "kafka-python==2.0.2";
@@ -22,7 +22,7 @@ const SARAMA: &str = "github.com/Shopify/sarama@v1.30.0";
 const RUN_MAX: Duration = Duration::from_secs(600);
 
 pub(super) struct ClientPrograms<'a> {
-    run: &'a Run,
+    run: &'a ScenarioRun,
     bootstrap: String,
     python_path: String,
     /// It is compiled when it is first needed.
@@ -30,22 +30,22 @@ pub(super) struct ClientPrograms<'a> {
 }
 
 impl<'a> ClientPrograms<'a> {
-    pub(super) async fn install(cluster: &Cluster<'a>) -> Result<Self, Failure> {
+    pub(super) async fn install(cluster: &TestCluster<'a>) -> Result<Self, Failure> {
         let (run, shell) = (cluster.run, cluster.run.lab.shell().clone());
-        let cache = run.lab.kafka(Release::V3_9).await?.folder().to_owned();
+        let cache = run.lab.install_kafka(TestedRelease::V3_9).await?.folder().to_owned();
         let install = move || {
             let folders =
                 [LIBRDKAFKA, KAFKA_PYTHON].map(|it| install_python_package(it, &cache, &|line| shell.note(line)));
             let folders = folders.into_iter().map(|it| it.map(|folder| folder.display().to_string()));
             folders.collect::<Result<Vec<_>, _>>().map_err(failed("Python's clients are missing"))
         };
-        let python_path = blocking("Python's clients are missing", install).await?.join(":");
+        let python_path = run_blocking("Python's clients are missing", install).await?.join(":");
         let addresses: Vec<_> = cluster.brokers.iter().map(|it| it.address.as_str()).collect();
         Ok(Self { run, bootstrap: addresses.join(","), python_path, go_program: OnceCell::new() })
     }
 
     async fn compile_go_program(&self) -> Result<PathBuf, Failure> {
-        let folder = self.run.lab.folder("go-clients")?;
+        let folder = self.run.lab.create_folder("go-clients")?;
         let source = folder.join("main.go");
         std::fs::write(&source, include_str!("../../../go/main.go")).map_err(Failure::unwritten(&source))?;
         let franz_go = format!("github.com/twmb/franz-go@{FRANZ_GO_VERSION}");

@@ -13,11 +13,13 @@ use serde::Serialize;
 use serde_json::Value;
 use tokio::process::{Child, Command};
 
-use super::shape::{Places, Shape};
-use crate::interop::Lab;
-use crate::interop::lab::{failed, port};
-use crate::kafka::{Kafka, KafkaServer, Program, ServerSpec, tail, write_private};
-use crate::own::{controller_command, end, finished, output, program, this_program, wait_for_status};
+use super::shape::{PlaceholderValues, SampleConfiguration};
+use crate::interop::InteropLab;
+use crate::interop::lab::{failed, reserve_port};
+use crate::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, ServerSpec, tail, write_private};
+use crate::subprocess::{
+    controller_command, end, find_own_program, run_for_output, run_to_success, this_program, wait_for_status,
+};
 
 const CONTROLLER: &str = "3000";
 
@@ -39,16 +41,16 @@ const SHARED: [&str; 9] = [
 ];
 
 /// What everything needs.
-pub(super) struct Tools {
-    pub(super) old: Kafka,
-    pub(super) new: Kafka,
+pub(super) struct CrossingTools {
+    pub(super) old: KafkaInstallation,
+    pub(super) new: KafkaInstallation,
     /// The folder of the certificates.
     pub(super) tls: PathBuf,
 }
 
 /// How a configuration fared.
 #[derive(Debug, Clone, Default, Serialize)]
-pub(super) struct Crossed {
+pub(super) struct CrossingResult {
     /// Its name.
     pub(super) configuration: String,
     /// Where it is in use.
@@ -62,7 +64,7 @@ pub(super) struct Crossed {
 }
 
 /// How the broker's settings differ from its file.
-struct Changed {
+struct SettingOverrides {
     /// Settings on its command line.
     on_command_line: Vec<String>,
     /// Settings that are written into the file after its start.
@@ -86,7 +88,7 @@ fn tls_of_client(folder: &Path) -> Properties {
 }
 
 /// Has Kafka's tools use the listener between brokers while our controller passes for one of them.
-async fn clients(tools: &Tools, address: &str, file: &Path) -> Result<(), Failure> {
+async fn configure_clients(tools: &CrossingTools, address: &str, file: &Path) -> Result<(), Failure> {
     let client = file.with_file_name("tool.properties");
     let settings = tls_of_client(&tools.tls).with("security.protocol", "SSL");
     settings.write(&client).map_err(Failure::unwritten(&client))?;
@@ -96,8 +98,8 @@ async fn clients(tools: &Tools, address: &str, file: &Path) -> Result<(), Failur
         for number in 0..CLIENTS {
             let topic = format!("made-{}-{number}", kafka.release());
             let create = [&to[..], &["--create", "--topic", &topic]].concat();
-            kafka.run(Program::Topics, &create, "").await.map_err(failed("a client can't create a topic"))?;
-            let listed = kafka.run(Program::Topics, &[&to[..], &["--list"]].concat(), "").await;
+            kafka.run(KafkaProgram::Topics, &create, "").await.map_err(failed("a client can't create a topic"))?;
+            let listed = kafka.run(KafkaProgram::Topics, &[&to[..], &["--list"]].concat(), "").await;
             if !listed.map_err(failed("a client can't list topics"))?.contains(&topic) {
                 return Err(Failure::failed(format!("{topic} was created, and is not listed")));
             }
@@ -116,41 +118,52 @@ fn add(file: &Path, settings: &[String]) -> Result<(), Failure> {
 }
 
 /// What `next` is asked.
-struct Asked<'a> {
+struct NextArguments<'a> {
     file: &'a Path,
     new: &'a Path,
     flags: Vec<&'static str>,
 }
 
 /// A `controller` process, and its files.
-struct Controller {
+struct ControllerProcess {
     child: Child,
     data_dir: PathBuf,
     said: PathBuf,
 }
 
 /// Takes the broker all the way, and notes how far it came.
-pub(super) async fn cross(lab: &Lab, tools: &Tools, shape: &Shape) -> Crossed {
-    let mut crossed = Crossed { configuration: shape.name.clone(), source: shape.source.clone(), ..Crossed::default() };
-    if let Err(failure) = all_the_way(lab, tools, shape, &mut crossed).await {
+pub(super) async fn cross(lab: &InteropLab, tools: &CrossingTools, shape: &SampleConfiguration) -> CrossingResult {
+    let mut crossed =
+        CrossingResult { configuration: shape.name.clone(), source: shape.source.clone(), ..CrossingResult::default() };
+    if let Err(failure) = migrate_fully(lab, tools, shape, &mut crossed).await {
         let reasons = failure.reasons().iter().map(String::as_str);
         crossed.problems.push(std::iter::once(failure.what()).chain(reasons).collect::<Vec<_>>().join("; "));
     }
     crossed
 }
 
-async fn all_the_way(lab: &Lab, tools: &Tools, shape: &Shape, crossed: &mut Crossed) -> Result<(), Failure> {
-    let folder = lab.folder(&shape.name)?;
-    let zookeeper = lab.zookeeper().await?;
+async fn migrate_fully(
+    lab: &InteropLab,
+    tools: &CrossingTools,
+    shape: &SampleConfiguration,
+    crossed: &mut CrossingResult,
+) -> Result<(), Failure> {
+    let folder = lab.create_folder(&shape.name)?;
+    let zookeeper = lab.start_zookeeper().await?;
     let data = folder.join("data");
     fs::create_dir(&data).map_err(Failure::unwritten(&data))?;
-    let free_port = || port().map_err(|failure| failure.to_string());
+    let free_port = || reserve_port().map_err(|failure| failure.to_string());
     let address = zookeeper.address().to_string();
-    let mut places =
-        Places { zookeeper: &address, data: &data, tls: &tools.tls, ports: Vec::new(), free_port: &free_port };
+    let mut places = PlaceholderValues {
+        zookeeper: &address,
+        data: &data,
+        tls: &tools.tls,
+        ports: Vec::new(),
+        free_port: &free_port,
+    };
     let unusable = failed("the configuration can't be used");
     let file = folder.join("broker.properties");
-    let written = shape.file(&mut places).map_err(&unusable)?;
+    let written = shape.render_file(&mut places).map_err(&unusable)?;
     write_private(&file, written).map_err(Failure::unwritten(&file))?;
     let config = BrokerConfig::read(&file)?;
     for dynamic in &shape.dynamic {
@@ -160,12 +173,12 @@ async fn all_the_way(lab: &Lab, tools: &Tools, shape: &Shape, crossed: &mut Cros
     let mut spec = ServerSpec::new(&tools.old, "broker", &folder, Properties::new());
     spec.environment.clone_from(&shape.environment);
     spec.file = Some(file.clone());
-    let fill = |places: &mut Places<'_>, settings: &[String]| -> Result<Vec<String>, Failure> {
+    let fill = |places: &mut PlaceholderValues<'_>, settings: &[String]| -> Result<Vec<String>, Failure> {
         settings.iter().map(|setting| places.fill(setting).map_err(&unusable)).collect()
     };
     spec.overrides = fill(&mut places, &shape.overrides)?;
-    let between = Between::of(&config)?;
-    let changed = Changed {
+    let between = InterBrokerListener::prepare(&config)?;
+    let changed = SettingOverrides {
         on_command_line: spec.overrides.clone(),
         later: fill(&mut places, &shape.later)?,
         dynamic_map: shape.dynamic.iter().any(|it| it.setting.starts_with("listener.security.protocol.map=")),
@@ -179,7 +192,7 @@ async fn all_the_way(lab: &Lab, tools: &Tools, shape: &Shape, crossed: &mut Cros
     settings.write(&controllers).map_err(Failure::unwritten(&controllers))?;
     add_advised_lines(&file, &controllers).await?;
     require_no_blocker(&file, &controllers).await?;
-    let mut controller = Controller::start(&folder, &controllers, &BrokerSettings::of(config.all()))?;
+    let mut controller = ControllerProcess::start(&folder, &controllers, &BrokerSettings::of(config.all()))?;
     let crossing = controller.roll(tools, (&file, &changed), &mut broker, crossed).await;
     end(&mut controller.child).await;
     crossing.map_err(|failure| failure.why(tail(&fs::read_to_string(&controller.said).unwrap_or_default(), 5)))
@@ -187,7 +200,7 @@ async fn all_the_way(lab: &Lab, tools: &Tools, shape: &Shape, crossed: &mut Cros
 
 /// Sets a dynamic config before the broker starts, as `kafka-configs` does it for a stopped cluster.
 async fn set(
-    tools: &Tools,
+    tools: &CrossingTools,
     zookeeper: &str,
     config: &BrokerConfig,
     is_default: bool,
@@ -199,25 +212,25 @@ async fn set(
     let whose = if is_default { vec!["--entity-default"] } else { vec!["--entity-name", &id] };
     let mut arguments = vec!["--zookeeper", zookeeper, "--alter", "--entity-type", "brokers"];
     arguments.extend(whose.into_iter().chain(["--add-config", &setting]));
-    tools.old.run(Program::Configs, &arguments, "").await.map(drop).map_err(failed("a dynamic config is not set"))
+    tools.old.run(KafkaProgram::Configs, &arguments, "").await.map(drop).map_err(failed("a dynamic config is not set"))
 }
 
-async fn preflight(file: &Path, controllers: &Path) -> Result<Value, Failure> {
+async fn run_check(file: &Path, controllers: &Path) -> Result<Value, Failure> {
     let mut command = this_program("check")?;
     command.arg("--zookeeper-config").arg(controllers).arg("--broker-config").arg(file);
-    Ok(output(command).await?.1)
+    Ok(run_for_output(command).await?.1)
 }
 
 /// Adds the lines that `check` shows to the controllers' file, as an operator would.
 async fn add_advised_lines(file: &Path, controllers: &Path) -> Result<(), Failure> {
-    let object = preflight(file, controllers).await?;
+    let object = run_check(file, controllers).await?;
     let remedies = object["findings"].as_array().into_iter().flatten().filter_map(|finding| finding["remedy"].as_str());
     let lines: Vec<String> = remedies.flat_map(|remedy| remedy.lines().skip(1)).map(str::to_owned).collect();
     add(controllers, &lines)
 }
 
 async fn require_no_blocker(file: &Path, controllers: &Path) -> Result<(), Failure> {
-    let object = preflight(file, controllers).await?;
+    let object = run_check(file, controllers).await?;
     match object["blockers"] == 0 {
         true => Ok(()),
         false => Err(Failure::failed("`check` should have found no blocker").why(object.to_string())),
@@ -225,13 +238,13 @@ async fn require_no_blocker(file: &Path, controllers: &Path) -> Result<(), Failu
 }
 
 /// The listener between brokers.
-struct Between {
+struct InterBrokerListener {
     listener: String,
     protocol: SecurityProtocol,
 }
 
-impl Between {
-    fn of(config: &BrokerConfig) -> Result<Self, Failure> {
+impl InterBrokerListener {
+    fn prepare(config: &BrokerConfig) -> Result<Self, Failure> {
         let listener = BrokerSettings::of(config.all()).inter_broker_listener();
         let protocol = SecurityProtocol::in_map(config.get("listener.security.protocol.map"), &listener);
         let protocol = protocol.ok().flatten().or_else(|| listener.parse().ok());
@@ -299,7 +312,7 @@ impl Between {
     }
 }
 
-impl Controller {
+impl ControllerProcess {
     fn start(folder: &Path, config: &Path, broker: &BrokerSettings) -> Result<Self, Failure> {
         let (data_dir, said) = (folder.join("controller"), folder.join("controller.log"));
         let log = File::create(&said).map_err(Failure::unwritten(&said))?;
@@ -308,11 +321,11 @@ impl Controller {
             format!(
                 "{}://localhost:{}",
                 Properties::read(config)?.get(keys::LISTENER_NAMES).unwrap_or_default(),
-                port()?
+                reserve_port()?
             ),
         );
         for listener in broker.listeners_for_controller() {
-            settings.set(&keys::relay(&listener), format!("{CONTROLLER}@localhost:{}", port()?));
+            settings.set(&keys::relay(&listener), format!("{CONTROLLER}@localhost:{}", reserve_port()?));
         }
         let mut command = controller_command(config, &settings, &data_dir)?;
         let child = command.stdout(Stdio::null()).stderr(log).spawn();
@@ -320,14 +333,14 @@ impl Controller {
         Ok(Self { child, data_dir, said })
     }
 
-    fn command(&self, verb: &str) -> Result<Command, Failure> {
+    fn build_command(&self, verb: &str) -> Result<Command, Failure> {
         let mut command = this_program(verb)?;
         command.arg("--data-dir").arg(&self.data_dir);
         Ok(command)
     }
 
-    fn next(&self, asked: &Asked<'_>, kafka: &Kafka) -> Result<Command, Failure> {
-        let mut next = self.command("next")?;
+    fn build_next_command(&self, asked: &NextArguments<'_>, kafka: &KafkaInstallation) -> Result<Command, Failure> {
+        let mut next = self.build_command("next")?;
         next.arg("--broker-config").arg(asked.file).arg("--write").arg(asked.new);
         // There is only one broker.
         next.arg("--kafka").arg(kafka.folder()).arg("--despite-partitions").args(&asked.flags);
@@ -335,8 +348,8 @@ impl Controller {
     }
 
     /// Has `next` print the configuration that it has written: with nothing else, because it may be piped into a file.
-    async fn is_the_same_on_stdout(&self, asked: &Asked<'_>, kafka: &Kafka) -> Result<(), Failure> {
-        let mut next = Command::new(program()?);
+    async fn is_the_same_on_stdout(&self, asked: &NextArguments<'_>, kafka: &KafkaInstallation) -> Result<(), Failure> {
+        let mut next = Command::new(find_own_program()?);
         next.args(["step", "next"]).arg("--data-dir").arg(&self.data_dir).arg("--broker-config").arg(asked.file);
         next.args(["--write", "-"]).arg("--kafka").arg(kafka.folder()).arg("--despite-partitions").args(&asked.flags);
         let ended = next.output().await.map_err(|error| Failure::failed("can't run `next`").because(&error))?;
@@ -350,8 +363,13 @@ impl Controller {
     }
 
     /// Has `next` refuse the file for this reason, and returns what it printed.
-    async fn refused(&self, asked: &Asked<'_>, tools: &Tools, reason: &str) -> Result<Value, Failure> {
-        let (status, object) = output(self.next(asked, &tools.old)?).await?;
+    async fn expect_refusal(
+        &self,
+        asked: &NextArguments<'_>,
+        tools: &CrossingTools,
+        reason: &str,
+    ) -> Result<Value, Failure> {
+        let (status, object) = run_for_output(self.build_next_command(asked, &tools.old)?).await?;
         if matches!(status.code(), Some(1 | 3)) && object["error"].as_str().is_some_and(|error| error.contains(reason))
         {
             return Ok(object);
@@ -362,24 +380,24 @@ impl Controller {
     /// Takes the broker over, and restarts it in KRaft mode: first with its release, then with Kafka 4.
     async fn roll(
         &mut self,
-        tools: &Tools,
-        (file, changed): (&Path, &Changed),
+        tools: &CrossingTools,
+        (file, changed): (&Path, &SettingOverrides),
         broker: &mut KafkaServer,
-        crossed: &mut Crossed,
+        crossed: &mut CrossingResult,
     ) -> Result<(), Failure> {
         let answers = |status: &Value| status["process"].is_u64();
         wait_for_status(&self.data_dir, &mut self.child, "an answer", answers).await?;
-        finished("go", self.command("go")?).await?;
+        run_to_success("go", self.build_command("go")?).await?;
         if let Some(address) = &changed.clients {
-            clients(tools, address, file).await?;
+            configure_clients(tools, address, file).await?;
         }
         let new = file.with_extension("kraft");
-        let mut asked = Asked { file, new: &new, flags: Vec::new() };
+        let mut asked = NextArguments { file, new: &new, flags: Vec::new() };
         add(file, &changed.later)?;
         let added: Vec<&String> = changed.later.iter().chain(&changed.on_command_line).collect();
         if !added.is_empty() {
             // The file is not the one that the broker was started with: follow what `next` says about it.
-            let object = self.refused(&asked, tools, "was started with other settings").await?;
+            let object = self.expect_refusal(&asked, tools, "was started with other settings").await?;
             let named = |setting: &&String| {
                 let key = setting.split('=').next().unwrap_or_default();
                 object["reasons"].to_string().contains(key)
@@ -390,7 +408,7 @@ impl Controller {
             add(file, &changed.on_command_line)?;
             asked.flags.push("--despite-differences");
             if added.iter().any(|setting| setting.starts_with("log.dirs=")) {
-                let object = self.refused(&asked, tools, "would not start").await?;
+                let object = self.expect_refusal(&asked, tools, "would not start").await?;
                 let step = object["next"][0].as_str().and_then(|step| step.split_once("user: ")).unwrap_or_default().1;
                 let followed = Command::new("sh").args(["-c", step]).status().await;
                 if !followed.is_ok_and(|status| status.success()) {
@@ -399,7 +417,7 @@ impl Controller {
             }
         }
         if changed.dynamic_map {
-            let object = self.refused(&asked, tools, "would ignore its dynamic configs").await?;
+            let object = self.expect_refusal(&asked, tools, "would ignore its dynamic configs").await?;
             let step = object["next"][0].as_str().unwrap_or_default();
             let between = |start, end| Some(step.split_once(start)?.1.split_once(end)?.0.to_owned());
             let setting = between("--add-config '", "'").ok_or_else(|| Failure::failed("`next` shows no command"))?;
@@ -410,12 +428,12 @@ impl Controller {
             let change = whose.into_iter().chain(["--alter", "--add-config", &setting]).collect::<Vec<_>>();
             tools
                 .old
-                .run(Program::Configs, &change, "")
+                .run(KafkaProgram::Configs, &change, "")
                 .await
                 .map_err(failed("the command that `next` shows fails"))?;
         }
         for kafka in [&tools.old, &tools.new] {
-            let (status, object) = output(self.next(&asked, kafka)?).await?;
+            let (status, object) = run_for_output(self.build_next_command(&asked, kafka)?).await?;
             if !status.success() {
                 return Err(Failure::failed("`next` writes no configuration").why(object.to_string()));
             }
@@ -434,9 +452,9 @@ impl Controller {
             let started = KafkaServer::start(spec.clone()).await;
             let mut broker = started.map_err(failed("the broker does not start in KRaft mode"))?;
             crossed.started.push(release);
-            let mut wait = self.command("wait")?;
+            let mut wait = self.build_command("wait")?;
             wait.args(["--broker", &id, "--within", "30"]);
-            let (status, object) = output(wait).await?;
+            let (status, object) = run_for_output(wait).await?;
             if !status.success() {
                 return Err(Failure::failed(format!("`wait` does not let go of {release}")).why(object.to_string()));
             }

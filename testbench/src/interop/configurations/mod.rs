@@ -10,11 +10,11 @@ use std::path::Path;
 use controller::failure::Failure;
 use futures::{StreamExt as _, stream};
 
-use self::crossing::{Crossed, Tools, cross};
-pub(crate) use self::shape::Shape;
+use self::crossing::{CrossingResult, CrossingTools, cross};
+pub(crate) use self::shape::SampleConfiguration;
 use super::controllers_login::ControllersLogin;
-use super::{Findings, Lab, PartOptions};
-use crate::kafka::Release;
+use super::{InteropLab, PartFindings, PartOptions};
+use crate::kafka::TestedRelease;
 use crate::repository_root;
 
 /// How many brokers cross at the same time. Each is a Java process with a ZooKeeper and a controller.
@@ -25,7 +25,7 @@ const QUICK: [&str; 4] =
     ["client-listener-named-controller", "koperator-control-plane", "latin-1-password", "tls-keystore-in-zookeeper"];
 
 /// All configurations, by name.
-pub(crate) fn shapes() -> Result<Vec<Shape>, Failure> {
+pub(crate) fn load_configurations() -> Result<Vec<SampleConfiguration>, Failure> {
     let folder = repository_root().join("testbench/configurations");
     let unread = |error: std::io::Error| Failure::failed(format!("can't read {}", folder.display())).because(&error);
     let mut files: Vec<_> = Vec::new();
@@ -36,27 +36,31 @@ pub(crate) fn shapes() -> Result<Vec<Shape>, Failure> {
     let parse = |file: &Path| {
         let name = file.file_stem().unwrap_or_default().to_string_lossy();
         let text = std::fs::read_to_string(file).map_err(unread)?;
-        Shape::parse(&name, &text).map_err(Failure::failed)
+        SampleConfiguration::parse(&name, &text).map_err(Failure::failed)
     };
     files.iter().map(|file| parse(file)).collect()
 }
 
-pub(super) async fn run(lab: &Lab, options: &PartOptions) -> Result<Findings, Failure> {
-    let mut shapes = shapes()?;
+pub(super) async fn run(lab: &InteropLab, options: &PartOptions) -> Result<PartFindings, Failure> {
+    let mut shapes = load_configurations()?;
     let named = &options.configurations;
     if !named.is_empty() {
         shapes.retain(|shape| named.contains(&shape.name));
     } else if options.quick {
         shapes.retain(|shape| QUICK.contains(&shape.name.as_str()));
     }
-    let tls = lab.folder("tls")?;
-    ControllersLogin::over_tls(&tls)?;
+    let tls = lab.create_folder("tls")?;
+    ControllersLogin::set_up_tls(&tls)?;
     stores::write(&tls)?;
-    let tools = Tools { old: lab.kafka(Release::V3_9).await?, new: lab.kafka(Release::V4).await?, tls };
-    let mut findings = Findings::new();
+    let tools = CrossingTools {
+        old: lab.install_kafka(TestedRelease::V3_9).await?,
+        new: lab.install_kafka(TestedRelease::V4).await?,
+        tls,
+    };
+    let mut findings = PartFindings::new();
     if !cfg!(feature = "tls") {
         for shape in shapes.extract_if(.., |shape| shape.uses_tls()) {
-            findings.not_run(format!("{}: this program was built without TLS", shape.name));
+            findings.add_not_run(format!("{}: this program was built without TLS", shape.name));
         }
     }
     let crossing = stream::iter(&shapes).map(|shape| cross(lab, &tools, shape)).buffered(AT_ONCE);
@@ -65,21 +69,21 @@ pub(super) async fn run(lab: &Lab, options: &PartOptions) -> Result<Findings, Fa
     while let Some(crossed) = crossing.next().await {
         lab.note(line(&crossed));
         for problem in &crossed.problems {
-            findings.broken(format!("{}: {problem}", crossed.configuration));
+            findings.add_problem(format!("{}: {problem}", crossed.configuration));
         }
         all.push(crossed);
     }
     let well = all.iter().filter(|crossed| crossed.problems.is_empty()).count();
-    findings.say(format!(
+    findings.add_line(format!(
         "{well} of {} configurations start in KRaft mode, and their listeners answer as before",
         all.len()
     ));
-    findings.field("configurations", all);
+    findings.add_field("configurations", all);
     Ok(findings)
 }
 
-fn line(crossed: &Crossed) -> String {
-    let Crossed { configuration, started, as_before, problems, .. } = crossed;
+fn line(crossed: &CrossingResult) -> String {
+    let CrossingResult { configuration, started, as_before, problems, .. } = crossed;
     match problems.first() {
         Some(problem) => format!("{configuration}: {problem}"),
         None => format!(

@@ -19,7 +19,7 @@ use crate::kafka::Properties;
 
 /// A dynamic config.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Dynamic {
+pub(super) struct DynamicConfig {
     /// Whether it is set for all brokers.
     pub(super) is_default: bool,
     /// `KEY=VALUE`.
@@ -27,14 +27,14 @@ pub(super) struct Dynamic {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Shape {
+pub(crate) struct SampleConfiguration {
     /// The file's name without its ending.
     pub(crate) name: String,
     /// What is special about it.
     pub(crate) what: String,
     /// Where it is in use.
     pub(crate) source: String,
-    pub(super) dynamic: Vec<Dynamic>,
+    pub(super) dynamic: Vec<DynamicConfig>,
     pub(super) environment: Vec<(String, String)>,
     /// Settings on the command line, as `KEY=VALUE`.
     pub(super) overrides: Vec<String>,
@@ -44,7 +44,7 @@ pub(crate) struct Shape {
     text: String,
 }
 
-impl Shape {
+impl SampleConfiguration {
     /// Parses a file.
     ///
     /// # Errors
@@ -62,7 +62,7 @@ impl Shape {
                 ("zookeeper", rest) => {
                     let (whose, setting) = rest.split_once(' ').ok_or_else(unknown)?;
                     let is_default = whose == "default";
-                    shape.dynamic.push(Dynamic { is_default, setting: setting.to_owned() });
+                    shape.dynamic.push(DynamicConfig { is_default, setting: setting.to_owned() });
                 }
                 ("env", rest) => shape.environment.push(pair(rest).ok_or_else(unknown)?),
                 ("override", setting) => shape.overrides.push(setting.to_owned()),
@@ -85,7 +85,7 @@ impl Shape {
     }
 
     /// The broker's file, with places instead of their placeholders.
-    pub(super) fn file(&self, places: &mut Places<'_>) -> Result<Vec<u8>, String> {
+    pub(super) fn render_file(&self, places: &mut PlaceholderValues<'_>) -> Result<Vec<u8>, String> {
         let text = places.fill(&self.text)?;
         if !self.is_latin1 {
             return Ok(text.into_bytes());
@@ -96,7 +96,7 @@ impl Shape {
 }
 
 /// The places that placeholders stand for.
-pub(super) struct Places<'a> {
+pub(super) struct PlaceholderValues<'a> {
     pub(super) zookeeper: &'a str,
     pub(super) data: &'a Path,
     pub(super) tls: &'a Path,
@@ -106,7 +106,7 @@ pub(super) struct Places<'a> {
     pub(super) free_port: &'a dyn Fn() -> Result<u16, String>,
 }
 
-impl Places<'_> {
+impl PlaceholderValues<'_> {
     /// Replaces every placeholder.
     pub(super) fn fill(&mut self, text: &str) -> Result<String, String> {
         let place = |path: &Path| path.display().to_string();
@@ -137,27 +137,27 @@ mod tests {
     use std::cell::Cell;
 
     use super::*;
-    use crate::interop::configurations::shapes;
+    use crate::interop::configurations::load_configurations;
 
     #[test]
     fn a_file_says_what_it_needs_and_its_placeholders_are_filled() {
         let text = "# Umlauts.\n#: source a forum\n#: zookeeper default a.b=1\n#: env NAME=v=w\n\
                     #: encoding ISO-8859-1\nlisteners=A://:@port:a@,B://:@port:b@\nx=ü @port:a@ @data@/1\n";
-        let shape = Shape::parse("it", text).unwrap();
+        let shape = SampleConfiguration::parse("it", text).unwrap();
         assert_eq!((shape.what.as_str(), shape.source.as_str()), ("Umlauts.", "a forum"));
-        assert_eq!(shape.dynamic, [Dynamic { is_default: true, setting: "a.b=1".to_owned() }]);
+        assert_eq!(shape.dynamic, [DynamicConfig { is_default: true, setting: "a.b=1".to_owned() }]);
         assert_eq!(shape.environment, [("NAME".to_owned(), "v=w".to_owned())]);
         let next = Cell::new(7);
         let free_port = || Ok(next.replace(next.get() + 1));
         let (data, tls) = (Path::new("/d"), Path::new("/t"));
-        let mut places = Places { zookeeper: "z:1", data, tls, ports: Vec::new(), free_port: &free_port };
-        let file = shape.file(&mut places).unwrap();
+        let mut places = PlaceholderValues { zookeeper: "z:1", data, tls, ports: Vec::new(), free_port: &free_port };
+        let file = shape.render_file(&mut places).unwrap();
         assert!(file.ends_with(b"listeners=A://:7,B://:8\nx=\xfc 7 /d/1\n"));
     }
 
     #[test]
     fn every_file_is_understood() {
-        let all = shapes().unwrap();
+        let all = load_configurations().unwrap();
         assert!(all.len() >= 60, "{}", all.len());
     }
 
@@ -166,7 +166,7 @@ mod tests {
         for (text, part) in
             [("x=1\n", "special"), ("# A.\n", "no source"), ("# A.\n#: source b\n#: encoding UTF-16\n", "UTF-16")]
         {
-            assert!(Shape::parse("it", text).unwrap_err().contains(part), "{text}");
+            assert!(SampleConfiguration::parse("it", text).unwrap_err().contains(part), "{text}");
         }
     }
 }

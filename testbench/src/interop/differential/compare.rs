@@ -4,27 +4,27 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::entry::{Entry, same, same_fields};
+use super::entry::{ComparableRecord, same, same_fields};
 
 /// The comparison of the records that Kafka and we created from the same znodes.
 #[derive(Debug, Default)]
-pub(super) struct Comparison {
+pub(super) struct RecordComparison {
     /// Number of records that are identical on both sides.
     pub(super) equal: u64,
-    pub(super) differences: Vec<Difference>,
+    pub(super) differences: Vec<RecordDifference>,
 }
 
 /// A single difference: records that differ in two fields have two.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Difference {
+pub(super) struct RecordDifference {
     /// What differs.
-    pub(super) what: What,
-    pub(super) kafka: Option<Entry>,
-    pub(super) ours: Option<Entry>,
+    pub(super) what: DifferenceKind,
+    pub(super) kafka: Option<ComparableRecord>,
+    pub(super) ours: Option<ComparableRecord>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum What {
+pub(super) enum DifferenceKind {
     /// Our log lacks the record.
     Missing,
     /// Kafka's log lacks the record.
@@ -37,39 +37,39 @@ pub(super) enum What {
     Bytes,
 }
 
-impl Difference {
+impl RecordDifference {
     /// The difference as JSON, with redacted secrets.
     pub(super) fn object(&self) -> Value {
         let what = match self.what {
-            What::Missing => "we lack it".to_owned(),
-            What::Extra => "Kafka lacks it".to_owned(),
-            What::Version => "version".to_owned(),
-            What::Field(name) => format!("field {name}"),
-            What::Bytes => "bytes".to_owned(),
+            DifferenceKind::Missing => "we lack it".to_owned(),
+            DifferenceKind::Extra => "Kafka lacks it".to_owned(),
+            DifferenceKind::Version => "version".to_owned(),
+            DifferenceKind::Field(name) => format!("field {name}"),
+            DifferenceKind::Bytes => "bytes".to_owned(),
         };
-        let of = |entry: &Option<Entry>| entry.as_ref().map(Entry::object);
+        let of = |entry: &Option<ComparableRecord>| entry.as_ref().map(ComparableRecord::object);
         json!({"difference": what, "kafka": of(&self.kafka), "ours": of(&self.ours)})
     }
 }
 
 /// Compares as multisets: a record that exists twice on one side and once on the other is a difference.
-pub(super) fn compare(kafka: &[Entry], ours: &[Entry]) -> Comparison {
-    let mut groups: BTreeMap<String, (Vec<&Entry>, Vec<&Entry>)> = BTreeMap::new();
+pub(super) fn compare(kafka: &[ComparableRecord], ours: &[ComparableRecord]) -> RecordComparison {
+    let mut groups: BTreeMap<String, (Vec<&ComparableRecord>, Vec<&ComparableRecord>)> = BTreeMap::new();
     for entry in kafka {
         groups.entry(entry.identity()).or_default().0.push(entry);
     }
     for entry in ours {
         groups.entry(entry.identity()).or_default().1.push(entry);
     }
-    let mut comparison = Comparison::default();
-    groups.into_values().for_each(|(kafka, ours)| comparison.group(kafka, ours));
+    let mut comparison = RecordComparison::default();
+    groups.into_values().for_each(|(kafka, ours)| comparison.compare_group(kafka, ours));
     comparison
 }
 
-impl Comparison {
+impl RecordComparison {
     /// Compares records with the same identity. Equal ones are removed first, so that the number of differences is as
     /// small as possible.
-    fn group(&mut self, kafka: Vec<&Entry>, mut ours: Vec<&Entry>) {
+    fn compare_group(&mut self, kafka: Vec<&ComparableRecord>, mut ours: Vec<&ComparableRecord>) {
         let mut rest = Vec::new();
         for entry in kafka {
             match ours.iter().position(|other| differing(entry, other).is_empty()) {
@@ -88,39 +88,39 @@ impl Comparison {
                         self.add(what, Some(entry), Some(other));
                     }
                 }
-                None => self.add(What::Missing, Some(entry), None),
+                None => self.add(DifferenceKind::Missing, Some(entry), None),
             }
         }
         for other in ours {
-            self.add(What::Extra, None, Some(other));
+            self.add(DifferenceKind::Extra, None, Some(other));
         }
     }
 
-    fn add(&mut self, what: What, kafka: Option<&Entry>, ours: Option<&Entry>) {
-        self.differences.push(Difference { what, kafka: kafka.cloned(), ours: ours.cloned() });
+    fn add(&mut self, what: DifferenceKind, kafka: Option<&ComparableRecord>, ours: Option<&ComparableRecord>) {
+        self.differences.push(RecordDifference { what, kafka: kafka.cloned(), ours: ours.cloned() });
     }
 }
 
 /// All differences between two records.
-fn differing(kafka: &Entry, ours: &Entry) -> Vec<What> {
+fn differing(kafka: &ComparableRecord, ours: &ComparableRecord) -> Vec<DifferenceKind> {
     let mut found = Vec::new();
     if kafka.record.version != ours.record.version {
-        found.push(What::Version);
+        found.push(DifferenceKind::Version);
     }
     let (theirs, own) = (kafka.record.fields(), ours.record.fields());
     if !same_fields(&theirs, &own) {
         for (name, value) in &theirs {
             let other = own.iter().find_map(|(known, value)| (known == name).then_some(value));
             if !other.is_some_and(|other| same(value, other)) {
-                found.push(What::Field(name));
+                found.push(DifferenceKind::Field(name));
             }
         }
         let only_ours = own.iter().filter(|(name, _)| theirs.iter().all(|(known, _)| known != name));
-        found.extend(only_ours.map(|(name, _)| What::Field(name)));
+        found.extend(only_ours.map(|(name, _)| DifferenceKind::Field(name)));
     }
     // Fields that are not in the schema only show in the bytes.
     if found.is_empty() && kafka.size != ours.size {
-        found.push(What::Bytes);
+        found.push(DifferenceKind::Bytes);
     }
     found
 }
@@ -133,12 +133,12 @@ mod tests {
     use super::super::entry::tests::{acl, entry, partition, topic};
     use super::*;
 
-    fn whats(kafka: &[Entry], ours: &[Entry]) -> (u64, Vec<What>) {
+    fn whats(kafka: &[ComparableRecord], ours: &[ComparableRecord]) -> (u64, Vec<DifferenceKind>) {
         let comparison = compare(kafka, ours);
         (comparison.equal, comparison.differences.iter().map(|difference| difference.what).collect())
     }
 
-    fn log() -> Vec<Entry> {
+    fn log() -> Vec<ComparableRecord> {
         vec![entry(topic("a", 1)), entry(partition(1, 0)), entry(partition(1, 1)), entry(acl("User:a", 1))]
     }
 
@@ -154,8 +154,8 @@ mod tests {
         for at in 0..log().len() {
             let mut fewer = log();
             let gone = fewer.remove(at);
-            assert_eq!(whats(&log(), &fewer), (3, vec![What::Missing]), "{at}");
-            assert_eq!(whats(&fewer, &log()), (3, vec![What::Extra]), "{at}");
+            assert_eq!(whats(&log(), &fewer), (3, vec![DifferenceKind::Missing]), "{at}");
+            assert_eq!(whats(&fewer, &log()), (3, vec![DifferenceKind::Extra]), "{at}");
             let found = compare(&log(), &fewer).differences;
             assert_eq!((found[0].kafka.as_ref(), found[0].ours.as_ref()), (Some(&gone), None));
         }
@@ -166,8 +166,8 @@ mod tests {
         for at in 0..log().len() {
             let mut more = log();
             more.push(more[at].clone());
-            assert_eq!(whats(&more, &log()), (4, vec![What::Missing]), "{at}");
-            assert_eq!(whats(&log(), &more), (4, vec![What::Extra]), "{at}");
+            assert_eq!(whats(&more, &log()), (4, vec![DifferenceKind::Missing]), "{at}");
+            assert_eq!(whats(&log(), &more), (4, vec![DifferenceKind::Extra]), "{at}");
         }
     }
 
@@ -176,27 +176,33 @@ mod tests {
         let mut changed = partition(1, 0);
         changed.leader = NodeId(2);
         changed.partition_epoch = PartitionEpoch(7);
-        let expected = (0, vec![What::Field("leader"), What::Field("partitionEpoch")]);
+        let expected = (0, vec![DifferenceKind::Field("leader"), DifferenceKind::Field("partitionEpoch")]);
         assert_eq!(whats(&[entry(partition(1, 0))], &[entry(changed)]), expected);
         // The order of replicas determines the preferred leader.
         let mut reordered = partition(1, 0);
         reordered.replicas.reverse();
-        assert_eq!(whats(&[entry(partition(1, 0))], &[entry(reordered)]).1, [What::Field("replicas")]);
+        assert_eq!(whats(&[entry(partition(1, 0))], &[entry(reordered)]).1, [DifferenceKind::Field("replicas")]);
     }
 
     #[test]
     fn another_version_is_found_with_the_fields_that_only_one_has() {
         let mut newer = entry(partition(1, 0));
         newer.record.version = 1;
-        assert_eq!(whats(&[entry(partition(1, 0))], &[newer.clone()]).1, [What::Version, What::Field("directories")]);
-        assert_eq!(whats(&[newer], &[entry(partition(1, 0))]).1, [What::Version, What::Field("directories")]);
+        assert_eq!(
+            whats(&[entry(partition(1, 0))], &[newer.clone()]).1,
+            [DifferenceKind::Version, DifferenceKind::Field("directories")]
+        );
+        assert_eq!(
+            whats(&[newer], &[entry(partition(1, 0))]).1,
+            [DifferenceKind::Version, DifferenceKind::Field("directories")]
+        );
     }
 
     #[test]
     fn bytes_that_no_field_shows_are_found() {
         let mut longer = entry(topic("a", 1));
         longer.size += 2;
-        assert_eq!(whats(&[entry(topic("a", 1))], &[longer]).1, [What::Bytes]);
+        assert_eq!(whats(&[entry(topic("a", 1))], &[longer]).1, [DifferenceKind::Bytes]);
     }
 
     #[test]
@@ -206,7 +212,7 @@ mod tests {
         let comparison = compare(&kafka, &ours);
         assert_eq!(comparison.equal, 1);
         let (first, last) = (quota(1.0), quota(3.0));
-        let expected = Difference { what: What::Field("value"), kafka: Some(first), ours: Some(last) };
+        let expected = RecordDifference { what: DifferenceKind::Field("value"), kafka: Some(first), ours: Some(last) };
         assert_eq!(comparison.differences, [expected]);
     }
 }

@@ -10,12 +10,12 @@ use store_zk::client::{ZkAcl, ZkCode, ZkOp};
 use store_zk::testkit::server::{ServerOptions, ZkServer};
 use tokio::time::{Instant, sleep};
 
-use super::super::lab::{Lab, failed};
+use super::super::lab::{InteropLab, failed};
 use super::super::populate::{PopulateOptions, leave_half_done, populate};
 use super::super::{ClusterSpec, PASSWORD_ENCODER_SECRET, ZkModeCluster};
-use super::odd::ODD;
-use crate::kafka::{Kafka, Properties};
-use crate::own;
+use super::odd_znodes::ODD;
+use crate::kafka::{KafkaInstallation, Properties};
+use crate::subprocess;
 use crate::zookeeper::start_zookeeper;
 
 /// The data folder of a ZooKeeper server, below its own folder.
@@ -35,7 +35,7 @@ const LARGE: u64 = 5_000;
 
 /// How to generate the content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Seeded {
+pub(super) struct SeedRecipe {
     /// The name in reports.
     pub(super) name: &'static str,
     pub(super) topics: u32,
@@ -43,17 +43,17 @@ pub(super) struct Seeded {
     /// Whether to add [`ODD`] znodes.
     pub(super) odd: bool,
     /// Additional znodes. Existing ones are overwritten.
-    pub(super) extra: &'static [Znode],
+    pub(super) extra: &'static [OddZnode],
     /// Whether the controllers have the secret that encrypts the brokers' passwords.
     pub(super) secret: bool,
 }
 
 /// Path, data, and purpose.
-pub(super) type Znode = (&'static str, &'static str, &'static str);
+pub(super) type OddZnode = (&'static str, &'static str, &'static str);
 
 /// The data of a ZooKeeper server that is no longer running.
 #[derive(Debug)]
-pub(super) struct Content {
+pub(super) struct ZooKeeperContent {
     /// The name in reports.
     pub(super) name: String,
     /// The folder of that server.
@@ -63,17 +63,17 @@ pub(super) struct Content {
     /// Settings that both controllers need: the brokers' secrets.
     pub(super) settings: Properties,
     /// The size, which determines the servers' resources.
-    size: Size,
+    size: ContentSize,
 }
 
 /// What servers need for this content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Size {
+pub(super) enum ContentSize {
     Small,
     Large,
 }
 
-impl Size {
+impl ContentSize {
     fn of(partitions: u64) -> Self {
         if partitions < LARGE { Self::Small } else { Self::Large }
     }
@@ -86,19 +86,19 @@ impl Size {
     }
 }
 
-impl Content {
+impl ZooKeeperContent {
     /// Generates a cluster.
-    pub(super) async fn seed(lab: &Lab, seeded: Seeded) -> Result<Self, Failure> {
-        let Seeded { name, topics, partitions_per_topic, odd, extra, secret } = seeded;
-        let folder = lab.folder(&format!("{name}-content"))?;
+    pub(super) async fn seed(lab: &InteropLab, seeded: SeedRecipe) -> Result<Self, Failure> {
+        let SeedRecipe { name, topics, partitions_per_topic, odd, extra, secret } = seeded;
+        let folder = lab.create_folder(&format!("{name}-content"))?;
         let partitions = u64::from(topics) * u64::from(partitions_per_topic);
-        let size = Size::of(partitions);
+        let size = ContentSize::of(partitions);
         let mut server = serve(lab, &folder, size).await?;
-        let mut command = own::this_program("seed")?;
+        let mut command = subprocess::this_program("seed")?;
         command.args(["--zookeeper", &server.address(), "--topics", &topics.to_string()]);
         command.args(["--partitions-per-topic", &partitions_per_topic.to_string()]);
         command.arg("--manifest").arg(folder.join("manifest.json"));
-        let object = own::finished("the seed", command).await?;
+        let object = subprocess::run_to_success("the seed", command).await?;
         let not_told = |what| Failure::failed(format!("the seed's output lacks {what}"));
         let brokers = object.pointer("/manifest/brokers").and_then(|brokers| brokers.as_array());
         let brokers = brokers.into_iter().flatten().filter_map(|id| i32::try_from(id.as_i64()?).ok());
@@ -120,7 +120,12 @@ impl Content {
     /// Creates the content with real brokers of a release, with every kind of metadata, and an unfinished reassignment
     /// and deletion. If `upgraded` is another release, the brokers are then restarted with it, except for the one that
     /// the reassignment and the deletion wait for.
-    pub(super) async fn real(lab: &Lab, name: &str, first: &Kafka, upgraded: &Kafka) -> Result<Self, Failure> {
+    pub(super) async fn create_with_brokers(
+        lab: &InteropLab,
+        name: &str,
+        first: &KafkaInstallation,
+        upgraded: &KafkaInstallation,
+    ) -> Result<Self, Failure> {
         let mut cluster = ZkModeCluster::start(lab, &format!("{name}-cluster"), ClusterSpec::new(first, 3)).await?;
         populate(lab, &cluster, &PopulateOptions { absent_broker: false, ..PopulateOptions::default() }).await?;
         let half_done = leave_half_done(lab, &mut cluster).await?;
@@ -137,22 +142,22 @@ impl Content {
             cluster.stop_brokers().await?;
         }
         cluster.zookeeper.kill();
-        let folder = lab.folder(&format!("{name}-content"))?;
+        let folder = lab.create_folder(&format!("{name}-content"))?;
         copy_data(cluster.zookeeper.folder(), &folder).await?;
         let brokers =
             cluster.brokers.iter().filter_map(|broker| broker.spec().properties.get("broker.id")?.parse().ok());
         let settings = Properties::new().with("password.encoder.secret", PASSWORD_ENCODER_SECRET);
-        Ok(Self { name: name.to_owned(), folder, brokers: brokers.collect(), settings, size: Size::Small })
+        Ok(Self { name: name.to_owned(), folder, brokers: brokers.collect(), settings, size: ContentSize::Small })
     }
 
     /// The size of the content.
-    pub(super) fn size(&self) -> Size {
+    pub(super) fn size(&self) -> ContentSize {
         self.size
     }
 
     /// Starts a server with a copy: the same znodes with the same versions.
-    pub(super) async fn thaw(&self, lab: &Lab, copy: &str) -> Result<ZkServer, Failure> {
-        let folder = lab.folder(&format!("{}-{copy}-zookeeper", self.name))?;
+    pub(super) async fn thaw(&self, lab: &InteropLab, copy: &str) -> Result<ZkServer, Failure> {
+        let folder = lab.create_folder(&format!("{}-{copy}-zookeeper", self.name))?;
         copy_data(&self.folder, &folder).await?;
         let server = serve(lab, &folder, self.size).await?;
         warm_up(&server).await?;
@@ -219,20 +224,20 @@ async fn warm_up(server: &ZkServer) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn serve(lab: &Lab, folder: &Path, size: Size) -> Result<ZkServer, Failure> {
+async fn serve(lab: &InteropLab, folder: &Path, size: ContentSize) -> Result<ZkServer, Failure> {
     let options = ServerOptions {
         folder: Some(folder.to_owned()),
         heap: size.heap().to_owned(),
         // Sessions of up to 60 s are needed to survive on a busy machine.
         tick: Duration::from_secs(3),
         // Both controllers are measured with it, in the same way.
-        quick_start: size == Size::Small,
+        quick_start: size == ContentSize::Small,
         ..ServerOptions::default()
     };
     start_zookeeper(options, lab.shell()).await
 }
 
-async fn write(server: &ZkServer, znodes: impl Iterator<Item = &Znode>) -> Result<(), Failure> {
+async fn write(server: &ZkServer, znodes: impl Iterator<Item = &OddZnode>) -> Result<(), Failure> {
     let session = client(server)?.connector()?.connect().await?;
     for &(path, data, _) in znodes {
         let create = session.multi(vec![ZkOp::create(path, data, ZkAcl::world_all())]).await;

@@ -1,19 +1,19 @@
 //! A record in a form that can be compared: its identity and its content.
 
-use metadata_core::record::{FieldValue, Fields, VersionedRecord};
+use metadata_core::record::{FieldValue, NamedFields, VersionedRecord};
 use serde_json::{Value, json};
 use zk2kraft::record_fields;
 
 /// A record in a log.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Entry {
+pub(super) struct ComparableRecord {
     /// The record, with the version in which it was written.
     pub(super) record: VersionedRecord,
     /// The size of its value in the log, in bytes.
     pub(super) size: usize,
 }
 
-impl Entry {
+impl ComparableRecord {
     /// Kafka's name for its type.
     pub(super) fn name(&self) -> &'static str {
         self.record.record.name()
@@ -24,8 +24,8 @@ impl Entry {
     pub(super) fn identity(&self) -> String {
         let fields = self.record.fields();
         let identity: Vec<_> = match identifying(self.name()) {
-            Identity::Fields(names) => fields.into_iter().filter(|(name, _)| names.contains(name)).collect(),
-            Identity::AllBut(but) => fields.into_iter().filter(|(name, _)| *name != but).collect(),
+            RecordIdentity::Fields(names) => fields.into_iter().filter(|(name, _)| names.contains(name)).collect(),
+            RecordIdentity::AllBut(but) => fields.into_iter().filter(|(name, _)| *name != but).collect(),
         };
         let identity: Vec<_> = identity.into_iter().map(|(name, value)| (name, without_order(value))).collect();
         // Secrets are redacted here, and are not part of any identity.
@@ -39,22 +39,22 @@ impl Entry {
     }
 }
 
-enum Identity {
+enum RecordIdentity {
     Fields(&'static [&'static str]),
     AllBut(&'static str),
 }
 
 /// Types that are not listed here have at most one record in a log.
-fn identifying(name: &str) -> Identity {
+fn identifying(name: &str) -> RecordIdentity {
     match name {
-        "TOPIC_RECORD" | "FEATURE_LEVEL_RECORD" => Identity::Fields(&["name"]),
-        "PARTITION_RECORD" => Identity::Fields(&["topicId", "partitionId"]),
-        "CONFIG_RECORD" => Identity::Fields(&["resourceType", "resourceName", "name"]),
-        "CLIENT_QUOTA_RECORD" => Identity::Fields(&["entity", "key"]),
-        "USER_SCRAM_CREDENTIAL_RECORD" => Identity::Fields(&["name", "mechanism"]),
-        "DELEGATION_TOKEN_RECORD" => Identity::Fields(&["tokenId"]),
-        "ACCESS_CONTROL_ENTRY_RECORD" => Identity::AllBut("id"),
-        _ => Identity::Fields(&[]),
+        "TOPIC_RECORD" | "FEATURE_LEVEL_RECORD" => RecordIdentity::Fields(&["name"]),
+        "PARTITION_RECORD" => RecordIdentity::Fields(&["topicId", "partitionId"]),
+        "CONFIG_RECORD" => RecordIdentity::Fields(&["resourceType", "resourceName", "name"]),
+        "CLIENT_QUOTA_RECORD" => RecordIdentity::Fields(&["entity", "key"]),
+        "USER_SCRAM_CREDENTIAL_RECORD" => RecordIdentity::Fields(&["name", "mechanism"]),
+        "DELEGATION_TOKEN_RECORD" => RecordIdentity::Fields(&["tokenId"]),
+        "ACCESS_CONTROL_ENTRY_RECORD" => RecordIdentity::AllBut("id"),
+        _ => RecordIdentity::Fields(&[]),
     }
 }
 
@@ -81,7 +81,7 @@ pub(super) fn same(one: &FieldValue, other: &FieldValue) -> bool {
     }
 }
 
-pub(super) fn same_fields(one: &Fields, other: &Fields) -> bool {
+pub(super) fn same_fields(one: &NamedFields, other: &NamedFields) -> bool {
     one.len() == other.len() && one.iter().zip(other).all(|((a, x), (b, y))| a == b && same(x, y))
 }
 
@@ -96,11 +96,11 @@ pub(super) mod tests {
 
     use super::*;
 
-    pub(crate) fn entry(record: impl Into<MetadataRecord>) -> Entry {
+    pub(crate) fn entry(record: impl Into<MetadataRecord>) -> ComparableRecord {
         let record = VersionedRecord::new(record, 0);
         let mut bytes = Vec::new();
         record.encode(&mut bytes).unwrap();
-        Entry { record, size: bytes.len() }
+        ComparableRecord { record, size: bytes.len() }
     }
 
     pub(crate) fn topic(name: &str, id: u64) -> TopicRecord {

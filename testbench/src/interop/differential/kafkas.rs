@@ -10,12 +10,12 @@ use metadata_core::metadata_version::MetadataVersion;
 use store_zk::testkit::server::ZkServer;
 
 use super::super::cluster::TOKEN_SECRET;
-use super::super::lab::{Lab, failed, port};
-use super::content::{Content, Size, client};
+use super::super::lab::{InteropLab, failed, reserve_port};
+use super::content::{ContentSize, ZooKeeperContent, client};
 use super::log::MigrationLog;
 use super::manifest::{FINISHED, KafkaManifest};
 use super::ours;
-use crate::kafka::{Kafka, KafkaServer, Program, Properties, ServerSpec, StandIn};
+use crate::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec, StandIn};
 use crate::seed::{HeldBrokers, SeedBroker};
 
 /// The controller's id, well above those of the brokers.
@@ -51,17 +51,17 @@ pub(super) struct KafkaAttempt {
 /// Starts one of Kafka's controllers with a copy of the content, and registers the brokers that it waits for: those of
 /// the cluster and all `replicas`.
 pub(super) async fn start(
-    lab: &Lab,
-    kafka: &Kafka,
-    content: &Content,
+    lab: &InteropLab,
+    kafka: &KafkaInstallation,
+    content: &ZooKeeperContent,
     replicas: BTreeSet<i32>,
 ) -> Result<KafkaAttempt, Failure> {
     let server = content.thaw(lab, "kafkas").await?;
     let connector = client(&server)?.connector()?;
     let cluster_id = look_first(connector.as_ref()).await?.cluster_id;
-    let folder = lab.folder(&format!("{}-kafkas", content.name))?;
+    let folder = lab.create_folder(&format!("{}-kafkas", content.name))?;
     let data_dir = folder.join("controller");
-    let port = port()?;
+    let port = reserve_port()?;
     let properties = properties(content, &server, port).with("log.dirs", data_dir.display());
     format(kafka, &folder, &properties, &cluster_id).await?;
 
@@ -71,7 +71,7 @@ pub(super) async fn start(
 
     let mut spec = ServerSpec::new(kafka, "controller", &folder, properties);
     spec.heap = content.size().heap().to_owned();
-    if content.size() == Size::Large {
+    if content.size() == ContentSize::Large {
         // Use all of Java's compilers, because the time is measured.
         spec.java = vec!["-XX:TieredStopAtLevel=4".to_owned()];
     }
@@ -113,7 +113,7 @@ impl KafkaAttempt {
     }
 }
 
-fn properties(content: &Content, server: &ZkServer, port: u16) -> Properties {
+fn properties(content: &ZooKeeperContent, server: &ZkServer, port: u16) -> Properties {
     let mut properties = Properties::new()
         .with("process.roles", "controller")
         .with("node.id", NODE_ID)
@@ -133,7 +133,12 @@ fn properties(content: &Content, server: &ZkServer, port: u16) -> Properties {
     properties
 }
 
-async fn format(kafka: &Kafka, folder: &Path, properties: &Properties, cluster_id: &str) -> Result<(), Failure> {
+async fn format(
+    kafka: &KafkaInstallation,
+    folder: &Path,
+    properties: &Properties,
+    cluster_id: &str,
+) -> Result<(), Failure> {
     let config = folder.join("format.properties");
     properties
         .write(&config)
@@ -142,7 +147,7 @@ async fn format(kafka: &Kafka, folder: &Path, properties: &Properties, cluster_i
     // As a single argument, because ids from before 2.5 may begin with a dash.
     let cluster_id = format!("--cluster-id={cluster_id}");
     let arguments = ["format", &cluster_id, "--config", &config];
-    let formatted = kafka.run(Program::Storage, &arguments, "").await;
+    let formatted = kafka.run(KafkaProgram::Storage, &arguments, "").await;
     formatted.map(drop).map_err(failed("Kafka does not format the controller's directory"))
 }
 

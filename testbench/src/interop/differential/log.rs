@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use metadata_core::record::MetadataRecord;
-use store_kraft::log::{Dump, DumpItem, RecordContent};
+use store_kraft::log::{DumpItem, LogDump, RecordContent};
 
-use super::entry::Entry;
+use super::entry::ComparableRecord;
 
 /// The name of the copy's transaction (`QuorumController.java`, `MigrationRecordConsumer`).
 const COPY: &str = "ZK Migration";
@@ -19,9 +19,9 @@ const OF_LIVE_NODES: [&str; 4] =
 /// The records of a completed migration.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct MigrationLog {
-    pub(super) bootstrap: Vec<Entry>,
+    pub(super) bootstrap: Vec<ComparableRecord>,
     /// The copy, from the record that begins its transaction to the one that ends it (inclusive).
-    pub(super) copy: Vec<Entry>,
+    pub(super) copy: Vec<ComparableRecord>,
     /// Number of records about live nodes up to the end of the copy, by type. They are not compared.
     pub(super) of_live_nodes: BTreeMap<&'static str, u64>,
     /// Number of records after the copy. They are not compared.
@@ -29,7 +29,7 @@ pub(super) struct MigrationLog {
 }
 
 /// The current part of the log.
-enum Part {
+enum LogSection {
     Bootstrap,
     Copy,
     Later,
@@ -43,7 +43,7 @@ impl MigrationLog {
     pub(super) fn read(data_dir: &Path) -> Result<Self, String> {
         let in_dir = |reason: &dyn std::fmt::Display| format!("the log in {}: {reason}", data_dir.display());
         let mut entries = Vec::new();
-        for item in Dump::open(data_dir).map_err(|error| in_dir(&error))? {
+        for item in LogDump::open(data_dir).map_err(|error| in_dir(&error))? {
             let batch = match item.map_err(|error| in_dir(&error))? {
                 DumpItem::Batch(batch) => batch,
                 DumpItem::Damage(damage) => {
@@ -53,17 +53,17 @@ impl MigrationLog {
             for record in batch.records {
                 let unknown = |error| in_dir(&format_args!("the record at offset {}: {error}", record.offset));
                 if let RecordContent::Metadata(content) = record.content.map_err(unknown)? {
-                    entries.push(Entry { record: content, size: record.value_len });
+                    entries.push(ComparableRecord { record: content, size: record.value_len });
                 }
             }
         }
         Self::of(entries).map_err(|reason| in_dir(&reason))
     }
 
-    fn of(entries: impl IntoIterator<Item = Entry>) -> Result<Self, String> {
-        let (mut log, mut part) = (Self::default(), Part::Bootstrap);
+    fn of(entries: impl IntoIterator<Item = ComparableRecord>) -> Result<Self, String> {
+        let (mut log, mut part) = (Self::default(), LogSection::Bootstrap);
         for entry in entries {
-            if matches!(part, Part::Later) {
+            if matches!(part, LogSection::Later) {
                 log.later += 1;
                 continue;
             }
@@ -72,23 +72,27 @@ impl MigrationLog {
                 continue;
             }
             match (&part, &entry.record.record) {
-                (Part::Bootstrap, MetadataRecord::BeginTransaction(begin)) if begin.name.as_deref() == Some(COPY) => {
-                    part = Part::Copy;
+                (LogSection::Bootstrap, MetadataRecord::BeginTransaction(begin))
+                    if begin.name.as_deref() == Some(COPY) =>
+                {
+                    part = LogSection::Copy;
                     log.copy.push(entry);
                 }
-                (Part::Copy, MetadataRecord::AbortTransaction(_)) => return Err("its copy was aborted".to_owned()),
-                (Part::Copy, MetadataRecord::EndTransaction(_)) => {
-                    part = Part::Later;
+                (LogSection::Copy, MetadataRecord::AbortTransaction(_)) => {
+                    return Err("its copy was aborted".to_owned());
+                }
+                (LogSection::Copy, MetadataRecord::EndTransaction(_)) => {
+                    part = LogSection::Later;
                     log.copy.push(entry);
                 }
-                (Part::Copy, _) => log.copy.push(entry),
+                (LogSection::Copy, _) => log.copy.push(entry),
                 _ => log.bootstrap.push(entry),
             }
         }
         match part {
-            Part::Bootstrap => Err("it has no copy".to_owned()),
-            Part::Copy => Err("its copy has no end".to_owned()),
-            Part::Later => Ok(log),
+            LogSection::Bootstrap => Err("it has no copy".to_owned()),
+            LogSection::Copy => Err("its copy has no end".to_owned()),
+            LogSection::Later => Ok(log),
         }
     }
 
@@ -118,7 +122,7 @@ impl MigrationLog {
     }
 
     /// The first record that refers to a topic before the topic's own record, which a reader could not interpret.
-    pub(super) fn before_its_topic(&self) -> Option<&Entry> {
+    pub(super) fn before_its_topic(&self) -> Option<&ComparableRecord> {
         let mut known = BTreeSet::new();
         self.copy.iter().find(|entry| match &entry.record.record {
             MetadataRecord::Topic(topic) => {
@@ -143,7 +147,7 @@ impl MigrationLog {
 /// Kafka's resource type for a topic's config (`ConfigResource.java`).
 const TOPIC_CONFIG: i8 = 2;
 
-fn family(entry: &Entry) -> &'static str {
+fn family(entry: &ComparableRecord) -> &'static str {
     match &entry.record.record {
         MetadataRecord::Topic(_) | MetadataRecord::Partition(_) => "topics",
         MetadataRecord::Config(config) if config.resource_type == TOPIC_CONFIG => "topics",
@@ -162,15 +166,15 @@ mod tests {
     use super::super::entry::tests::{acl, entry, partition, topic};
     use super::*;
 
-    fn begin(name: &str) -> Entry {
+    fn begin(name: &str) -> ComparableRecord {
         entry(BeginTransactionRecord { name: Some(name.into()), ..Default::default() })
     }
 
-    fn end() -> Entry {
+    fn end() -> ComparableRecord {
         entry(EndTransactionRecord::default())
     }
 
-    fn no_op() -> Entry {
+    fn no_op() -> ComparableRecord {
         entry(NoOpRecord::default())
     }
 
@@ -210,7 +214,7 @@ mod tests {
 
     #[test]
     fn the_order_that_matters_is_seen() {
-        let log = |records: Vec<Entry>| MigrationLog { copy: records, ..Default::default() };
+        let log = |records: Vec<ComparableRecord>| MigrationLog { copy: records, ..Default::default() };
         let broker = entry(ConfigRecord { resource_type: 4, ..Default::default() });
         let of_topic = entry(ConfigRecord { resource_type: TOPIC_CONFIG, ..Default::default() });
         let ordered = log(vec![

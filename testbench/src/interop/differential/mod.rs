@@ -8,11 +8,11 @@
 mod compare;
 mod content;
 mod entry;
-mod explained;
 mod kafkas;
+mod known_differences;
 mod log;
 mod manifest;
-mod odd;
+mod odd_znodes;
 mod one_sided;
 mod ours;
 
@@ -23,52 +23,56 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use zk2kraft::wording::FailureText as _;
 
-use self::compare::{Difference, compare};
-use self::content::{Content, Seeded};
-use self::explained::{EXPLANATIONS, explain};
+use self::compare::{RecordDifference, compare};
+use self::content::{SeedRecipe, ZooKeeperContent};
 use self::kafkas::KafkaMigration;
+use self::known_differences::{EXPLANATIONS, explain};
 use self::log::MigrationLog;
 #[cfg(test)]
 use self::manifest::KafkaManifest;
 use self::one_sided::ONE_SIDED;
 use self::ours::OurMigration;
-use super::{Findings, Lab, PartOptions};
-use crate::kafka::{Kafka, Release};
+use super::{InteropLab, PartFindings, PartOptions};
+use crate::kafka::{KafkaInstallation, TestedRelease};
 
 /// Number of differences to show; all are counted.
 const SHOWN_MAX: usize = 10;
 
-const SMALL: Seeded =
-    Seeded { name: "small", topics: 10, partitions_per_topic: 10, odd: true, extra: &[], secret: true };
+const SMALL: SeedRecipe =
+    SeedRecipe { name: "small", topics: 10, partitions_per_topic: 10, odd: true, extra: &[], secret: true };
 
-const LARGE: [Seeded; 2] = [
-    Seeded { name: "seed-1000", topics: 100, odd: false, ..SMALL },
-    Seeded { name: "seed-20000", topics: 2000, odd: false, ..SMALL },
+const LARGE: [SeedRecipe; 2] = [
+    SeedRecipe { name: "seed-1000", topics: 100, odd: false, ..SMALL },
+    SeedRecipe { name: "seed-20000", topics: 2000, odd: false, ..SMALL },
 ];
 
-pub(super) async fn run(lab: &Lab, options: PartOptions) -> Result<Findings, Failure> {
-    let kafka = lab.kafka(Release::V3_9).await?;
-    let mut findings = Findings::new();
-    findings.field("kafka", Release::V3_9.version());
-    findings.field("our_build", OUR_BUILD);
-    findings.say(format!("Kafka {} and our controller (a {OUR_BUILD} build) migrate the same znodes:", Release::V3_9));
-    let small = judge_seed(lab, &kafka, SMALL, &mut findings).await;
-    let (small, verdict) = ran(SMALL.name, small, &mut findings).unzip();
+pub(super) async fn run(lab: &InteropLab, options: PartOptions) -> Result<PartFindings, Failure> {
+    let kafka = lab.install_kafka(TestedRelease::V3_9).await?;
+    let mut findings = PartFindings::new();
+    findings.add_field("kafka", TestedRelease::V3_9.version());
+    findings.add_field("our_build", OUR_BUILD);
+    findings.add_line(format!(
+        "Kafka {} and our controller (a {OUR_BUILD} build) migrate the same znodes:",
+        TestedRelease::V3_9
+    ));
+    let small = compare_seed(lab, &kafka, SMALL, &mut findings).await;
+    let (small, verdict) = report_failure(SMALL.name, small, &mut findings).unzip();
     let mut verdicts = Vec::from_iter(verdict);
     if options.quick {
-        findings.say("  not tested on a small cluster: how both handle what only one of them migrates, or neither");
+        findings
+            .add_line("  not tested on a small cluster: how both handle what only one of them migrates, or neither");
     } else {
         for seeded in LARGE {
-            let judged = judge_seed(lab, &kafka, seeded, &mut findings).await;
-            verdicts.extend(ran(seeded.name, judged, &mut findings).map(|(_, verdict)| verdict));
+            let judged = compare_seed(lab, &kafka, seeded, &mut findings).await;
+            verdicts.extend(report_failure(seeded.name, judged, &mut findings).map(|(_, verdict)| verdict));
         }
         if let Some(small) = small {
-            let judged = one_sided::judge(lab, &kafka, SMALL, &small.log, &mut findings).await;
-            ran("what only one of us migrates", judged, &mut findings);
+            let judged = one_sided::check_cases(lab, &kafka, SMALL, &small.log, &mut findings).await;
+            report_failure("what only one of us migrates", judged, &mut findings);
         }
-        for (name, release) in [("real-3.9", Release::V3_9), ("real-2.4-upgraded", Release::V2_4)] {
-            let judged = judge_real(lab, &kafka, name, release, &mut findings).await;
-            verdicts.extend(ran(name, judged, &mut findings).map(|(_, verdict)| verdict));
+        for (name, release) in [("real-3.9", TestedRelease::V3_9), ("real-2.4-upgraded", TestedRelease::V2_4)] {
+            let judged = compare_real(lab, &kafka, name, release, &mut findings).await;
+            verdicts.extend(report_failure(name, judged, &mut findings).map(|(_, verdict)| verdict));
         }
     }
     conclude(&verdicts, &mut findings);
@@ -76,8 +80,8 @@ pub(super) async fn run(lab: &Lab, options: PartOptions) -> Result<Findings, Fai
 }
 
 /// Reports a trial that failed before it could show anything.
-fn ran<T>(what: &str, result: Result<T, Failure>, findings: &mut Findings) -> Option<T> {
-    result.map_err(|failure| findings.not_run(format!("{what}: {}", failure.lines().join("; ")))).ok()
+fn report_failure<T>(what: &str, result: Result<T, Failure>, findings: &mut PartFindings) -> Option<T> {
+    result.map_err(|failure| findings.add_not_run(format!("{what}: {}", failure.lines().join("; ")))).ok()
 }
 
 /// The build of our controller. Times of an unoptimized build are not meaningful.
@@ -85,7 +89,7 @@ const OUR_BUILD: &str = if cfg!(debug_assertions) { "debug" } else { "release" }
 
 /// The results for one content, for programs.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-struct Verdict {
+struct ContentVerdict {
     content: String,
     partitions: u64,
     kafka_records: u64,
@@ -102,47 +106,47 @@ struct Verdict {
     our_records_of_live_nodes: BTreeMap<&'static str, u64>,
 }
 
-async fn judge_seed(
-    lab: &Lab,
-    kafka: &Kafka,
-    seeded: Seeded,
-    findings: &mut Findings,
-) -> Result<(OurMigration, Verdict), Failure> {
+async fn compare_seed(
+    lab: &InteropLab,
+    kafka: &KafkaInstallation,
+    seeded: SeedRecipe,
+    findings: &mut PartFindings,
+) -> Result<(OurMigration, ContentVerdict), Failure> {
     lab.note(format_args!("content {}", seeded.name));
-    judge_content(lab, kafka, Content::seed(lab, seeded).await?, findings).await
+    compare_content(lab, kafka, ZooKeeperContent::seed(lab, seeded).await?, findings).await
 }
 
 /// Compares migrations of what real brokers of a release write. Brokers of an old release are upgraded before the
 /// migration.
-async fn judge_real(
-    lab: &Lab,
-    kafka: &Kafka,
+async fn compare_real(
+    lab: &InteropLab,
+    kafka: &KafkaInstallation,
     name: &str,
-    release: Release,
-    findings: &mut Findings,
-) -> Result<(OurMigration, Verdict), Failure> {
+    release: TestedRelease,
+    findings: &mut PartFindings,
+) -> Result<(OurMigration, ContentVerdict), Failure> {
     lab.note(format_args!("content {name}"));
-    let first = lab.kafka(release).await?;
-    judge_content(lab, kafka, Content::real(lab, name, &first, kafka).await?, findings).await
+    let first = lab.install_kafka(release).await?;
+    compare_content(lab, kafka, ZooKeeperContent::create_with_brokers(lab, name, &first, kafka).await?, findings).await
 }
 
-async fn judge_content(
-    lab: &Lab,
-    kafka: &Kafka,
-    content: Content,
-    findings: &mut Findings,
-) -> Result<(OurMigration, Verdict), Failure> {
+async fn compare_content(
+    lab: &InteropLab,
+    kafka: &KafkaInstallation,
+    content: ZooKeeperContent,
+    findings: &mut PartFindings,
+) -> Result<(OurMigration, ContentVerdict), Failure> {
     // One after the other, because both are measured.
     let ours = ours::migrate(lab, &content).await?;
     let kafkas = kafkas::start(lab, kafka, &content, ours.log.replicas()).await?.finish().await?;
-    let (verdict, broken) = judge(&content.name, &kafkas, &ours);
-    findings.say(line(&verdict));
-    broken.into_iter().for_each(|what| findings.broken(what));
+    let (verdict, broken) = compare_migrations(&content.name, &kafkas, &ours);
+    findings.add_line(line(&verdict));
+    broken.into_iter().for_each(|what| findings.add_problem(what));
     Ok((ours, verdict))
 }
 
 /// The report about two migrations of the same content, and everything that is wrong with them.
-fn judge(content: &str, kafkas: &KafkaMigration, ours: &OurMigration) -> (Verdict, Vec<String>) {
+fn compare_migrations(content: &str, kafkas: &KafkaMigration, ours: &OurMigration) -> (ContentVerdict, Vec<String>) {
     let mut broken = Vec::new();
     let (bootstrap, copy) =
         (compare(&kafkas.log.bootstrap, &ours.log.bootstrap), compare(&kafkas.log.copy, &ours.log.copy));
@@ -161,7 +165,7 @@ fn judge(content: &str, kafkas: &KafkaMigration, ours: &OurMigration) -> (Verdic
     broken.extend(miscounted(content, "Kafka", &kafkas.manifest.by_type, &kafkas.log));
     broken.extend(miscounted(content, "our controller", &ours.by_type, &ours.log));
     let count = |log: &MigrationLog| (log.bootstrap.len() + log.copy.len()) as u64;
-    let verdict = Verdict {
+    let verdict = ContentVerdict {
         content: content.to_owned(),
         partitions: kafkas.log.versions("PARTITION_RECORD").values().sum(),
         kafka_records: count(&kafkas.log),
@@ -178,11 +182,11 @@ fn judge(content: &str, kafkas: &KafkaMigration, ours: &OurMigration) -> (Verdic
     (verdict, broken)
 }
 
-fn unexplained(content: &str, differences: &[Difference]) -> Option<String> {
+fn unexplained(content: &str, differences: &[RecordDifference]) -> Option<String> {
     if differences.is_empty() {
         return None;
     }
-    let shown: Vec<Value> = differences.iter().take(SHOWN_MAX).map(Difference::object).collect();
+    let shown: Vec<Value> = differences.iter().take(SHOWN_MAX).map(RecordDifference::object).collect();
     let (count, shown) = (differences.len(), json!(shown));
     Some(format!("{content}: {count} differences that nothing explains, the first: {shown}"))
 }
@@ -201,8 +205,8 @@ fn miscounted(content: &str, whose: &str, said: &BTreeMap<String, u64>, log: &Mi
     (said != read).then(|| format!("{content}: {whose} reports that it copied {said:?}, but its log has {read:?}"))
 }
 
-fn line(verdict: &Verdict) -> String {
-    let Verdict { content, partitions, kafka_records, our_records, equal, unexplained, explained, .. } = verdict;
+fn line(verdict: &ContentVerdict) -> String {
+    let ContentVerdict { content, partitions, kafka_records, our_records, equal, unexplained, explained, .. } = verdict;
     let explained: u64 = explained.values().sum();
     format!(
         "  {content}: {partitions} partitions; records: Kafka {kafka_records}, we {our_records}, {equal} equal, \
@@ -212,27 +216,27 @@ fn line(verdict: &Verdict) -> String {
     )
 }
 
-fn conclude(verdicts: &[Verdict], findings: &mut Findings) {
-    findings.field("contents", verdicts);
+fn conclude(verdicts: &[ContentVerdict], findings: &mut PartFindings) {
+    findings.add_field("contents", verdicts);
     let mut explanations = Vec::new();
     for explanation in EXPLANATIONS {
         let count: u64 = verdicts.iter().filter_map(|verdict| verdict.explained.get(explanation.name)).sum();
-        findings.say(format!("  explained: {} ({count}): {}", explanation.name, explanation.reason));
+        findings.add_line(format!("  explained: {} ({count}): {}", explanation.name, explanation.reason));
         explanations.push(json!({"name": explanation.name, "count": count, "reason": explanation.reason}));
     }
-    findings.field("explanations", explanations);
+    findings.add_field("explanations", explanations);
     let mut live: BTreeMap<&str, u64> = BTreeMap::new();
     for (name, count) in verdicts.iter().flat_map(|verdict| &verdict.kafka_records_of_live_nodes) {
         *live.entry(name).or_default() += count;
     }
     let live: Vec<String> = live.iter().map(|(name, count)| format!("{name} ({count})")).collect();
-    findings.say(format!("  not compared: what Kafka writes about live nodes: {}", live.join(", ")));
+    findings.add_line(format!("  not compared: what Kafka writes about live nodes: {}", live.join(", ")));
     for case in ONE_SIDED {
-        findings.say(format!("  left out: {}: Kafka {}; we {}", case.what, case.kafka_does, case.we_do()));
+        findings.add_line(format!("  left out: {}: Kafka {}; we {}", case.what, case.kafka_does, case.we_do()));
     }
     let left_out =
         ONE_SIDED.iter().map(|case| json!({"what": case.what, "kafka": case.kafka_does, "we": case.we_do()}));
-    findings.field("left_out", left_out.collect::<Vec<_>>());
+    findings.add_field("left_out", left_out.collect::<Vec<_>>());
 }
 
 #[cfg(test)]
@@ -240,11 +244,11 @@ mod tests {
     use metadata_core::id::NodeId;
     use metadata_core::record::{ConfigRecord, MetadataRecord};
 
-    use super::entry::Entry;
+    use super::entry::ComparableRecord;
     use super::entry::tests::{entry, partition, topic};
     use super::*;
 
-    fn records() -> Vec<Entry> {
+    fn records() -> Vec<ComparableRecord> {
         let config = ConfigRecord {
             resource_type: 4,
             name: "ssl.key.password".into(),
@@ -255,33 +259,33 @@ mod tests {
     }
 
     /// A log whose copy has these records, and whose controller counted correctly.
-    fn ours(copy: Vec<Entry>) -> OurMigration {
+    fn ours(copy: Vec<ComparableRecord>) -> OurMigration {
         let log = MigrationLog { copy, ..Default::default() };
         OurMigration { by_type: log.by_type(), log, seconds: 0.5 }
     }
 
-    fn kafkas(copy: Vec<Entry>) -> KafkaMigration {
+    fn kafkas(copy: Vec<ComparableRecord>) -> KafkaMigration {
         let log = MigrationLog { copy, ..Default::default() };
         let manifest = KafkaManifest { records: 0, seconds: 2.0, batches: 1, by_type: log.by_type() };
         KafkaMigration { log, manifest }
     }
 
-    fn broken(kafka: Vec<Entry>, our: Vec<Entry>) -> Vec<String> {
-        judge("x", &kafkas(kafka), &ours(our)).1
+    fn broken(kafka: Vec<ComparableRecord>, our: Vec<ComparableRecord>) -> Vec<String> {
+        compare_migrations("x", &kafkas(kafka), &ours(our)).1
     }
 
     #[test]
     fn what_failed_on_its_way_did_not_run() {
-        let mut findings = Findings::new();
-        assert_eq!(ran("a", Ok(1), &mut findings), Some(1));
+        let mut findings = PartFindings::new();
+        assert_eq!(report_failure("a", Ok(1), &mut findings), Some(1));
         assert!(findings.holds());
-        assert_eq!(ran::<i32>("b", Err(Failure::failed("no Java")), &mut findings), None);
+        assert_eq!(report_failure::<i32>("b", Err(Failure::failed("no Java")), &mut findings), None);
         assert!(findings.what_did_not_run()[0].starts_with("b: ") && !findings.holds());
     }
 
     #[test]
     fn two_equal_logs_hold_and_are_timed() {
-        let (verdict, broken) = judge("x", &kafkas(records()), &ours(records()));
+        let (verdict, broken) = compare_migrations("x", &kafkas(records()), &ours(records()));
         assert_eq!(broken, Vec::<String>::new());
         assert_eq!((verdict.equal, verdict.unexplained, verdict.partitions), (3, 0, 1));
         assert_eq!(verdict.ratio, 4.0);
@@ -326,10 +330,10 @@ mod tests {
 
         let mut kafkas = kafkas(records());
         kafkas.manifest.by_type.insert("TOPIC_RECORD".to_owned(), 2);
-        assert!(judge("x", &kafkas, &ours(records())).1[0].contains("Kafka reports that it copied"));
+        assert!(compare_migrations("x", &kafkas, &ours(records())).1[0].contains("Kafka reports that it copied"));
         let mut ours = ours(records());
         ours.by_type.remove("PARTITION_RECORD");
         let kafkas = self::kafkas(records());
-        assert!(judge("x", &kafkas, &ours).1[0].contains("our controller reports that it copied"));
+        assert!(compare_migrations("x", &kafkas, &ours).1[0].contains("our controller reports that it copied"));
     }
 }

@@ -5,43 +5,43 @@ use std::collections::BTreeMap;
 use controller::failure::Failure;
 use metadata_core::record::MetadataRecord;
 
-use super::super::{Findings, Lab};
-use super::compare::{Difference, What, compare};
-use super::content::{Content, Seeded, Znode};
-use super::explained::explain;
+use super::super::{InteropLab, PartFindings};
+use super::compare::{DifferenceKind, RecordDifference, compare};
+use super::content::{OddZnode, SeedRecipe, ZooKeeperContent};
+use super::known_differences::explain;
 use super::log::MigrationLog;
 use super::{kafkas, ours, unexplained};
-use crate::kafka::Kafka;
+use crate::kafka::KafkaInstallation;
 
 /// Something that one of the two does not migrate.
-pub(super) struct OneSided {
+pub(super) struct OneSidedCase {
     pub(super) what: &'static str,
     /// What Kafka does with it, as in "Kafka ...".
     pub(super) kafka_does: &'static str,
     /// How this changes Kafka's log.
-    outcome: Outcome,
-    ours: Ours,
+    outcome: KafkaBehaviour,
+    ours: OwnBehaviour,
 }
 
-enum Outcome {
+enum KafkaBehaviour {
     /// There is no log, because the controller fails with these words. These znodes on top of the seed cause it.
-    Fails { content: &'static str, znodes: &'static [Znode], words: &'static [&'static str] },
+    Fails { content: &'static str, znodes: &'static [OddZnode], words: &'static [&'static str] },
     /// This many differences, each of this kind. [`BAD`] causes all of them at once.
-    Differs(u64, fn(&Difference) -> bool),
+    Differs(u64, fn(&RecordDifference) -> bool),
 }
 
-enum Ours {
+enum OwnBehaviour {
     /// We refuse, and the message names this path.
     Refuse(&'static str),
     Migrate,
 }
 
-impl OneSided {
+impl OneSidedCase {
     /// What our controller does with it.
     pub(super) fn we_do(&self) -> &'static str {
         match self.ours {
-            Ours::Refuse(_) => "refuse it by name",
-            Ours::Migrate => "migrate it",
+            OwnBehaviour::Refuse(_) => "refuse it by name",
+            OwnBehaviour::Migrate => "migrate it",
         }
     }
 }
@@ -54,32 +54,32 @@ const TWINS: &str = "dHdpbi10b3BpY3MtaWQtMQ";
 /// A user whose settings apply to every user without its own.
 const DEFAULT: &str = "<default>";
 
-pub(super) const ONE_SIDED: &[OneSided] = &[
-    OneSided {
+pub(super) const ONE_SIDED: &[OneSidedCase] = &[
+    OneSidedCase {
         what: "a topic without an id",
         kafka_does: "fails before its copy",
-        ours: Ours::Refuse("/brokers/topics/no-id"),
-        outcome: Outcome::Fails {
+        ours: OwnBehaviour::Refuse("/brokers/topics/no-id"),
+        outcome: KafkaBehaviour::Fails {
             content: "no-id",
             znodes: NO_ID,
             words: &["Error in topic consumer. Topic was no-id", "Encountered zk migration fault"],
         },
     },
-    OneSided {
+    OneSidedCase {
         what: "a password in another cipher than the controller's password.encoder.cipher.algorithm",
         kafka_does: "ends its process",
-        ours: Ours::Migrate,
-        outcome: Outcome::Fails {
+        ours: OwnBehaviour::Migrate,
+        outcome: KafkaBehaviour::Fails {
             content: "cipher",
             znodes: GCM,
             words: &["AlgorithmParameterSpec not of GCMParameterSpec", "Aborting the ZK migration"],
         },
     },
-    OneSided {
+    OneSidedCase {
         what: "two topics with one id",
         kafka_does: "copies both, so that the second takes the place of the first",
-        ours: Ours::Refuse("/brokers/topics/twin-"),
-        outcome: Outcome::Differs(4, |difference| {
+        ours: OwnBehaviour::Refuse("/brokers/topics/twin-"),
+        outcome: KafkaBehaviour::Differs(4, |difference| {
             missing(difference).is_some_and(|record| match record {
                 MetadataRecord::Topic(topic) => topic.topic_id.0.to_string() == TWINS,
                 MetadataRecord::Partition(partition) => partition.topic_id.0.to_string() == TWINS,
@@ -87,17 +87,17 @@ pub(super) const ONE_SIDED: &[OneSided] = &[
             })
         }),
     },
-    OneSided {
+    OneSidedCase {
         what: "configs that are not JSON",
         kafka_does: "takes them as if there were none",
-        ours: Ours::Refuse("/config/topics/no-partitions"),
-        outcome: Outcome::Differs(0, |_| false),
+        ours: OwnBehaviour::Refuse("/config/topics/no-partitions"),
+        outcome: KafkaBehaviour::Differs(0, |_| false),
     },
-    OneSided {
+    OneSidedCase {
         what: "a partition that has lost its state",
         kafka_does: "begins it again at leader epoch 0, with its first replica as leader and all in sync",
-        ours: Ours::Refuse("/brokers/topics/lost-state/partitions/1/state"),
-        outcome: Outcome::Differs(3, |difference| {
+        ours: OwnBehaviour::Refuse("/brokers/topics/lost-state/partitions/1/state"),
+        outcome: KafkaBehaviour::Differs(3, |difference| {
             missing(difference).is_some_and(|record| match record {
                 MetadataRecord::Topic(topic) => topic.topic_id.0.to_string() == LOST,
                 MetadataRecord::Partition(partition) => {
@@ -110,23 +110,23 @@ pub(super) const ONE_SIDED: &[OneSided] = &[
             })
         }),
     },
-    OneSided {
+    OneSidedCase {
         what: "encoded passwords without password.encoder.secret",
         kafka_does: "copies the encoded text as if it were the password",
-        ours: Ours::Refuse("/config/brokers/1"),
-        outcome: Outcome::Differs(2, |difference| {
+        ours: OwnBehaviour::Refuse("/config/brokers/1"),
+        outcome: KafkaBehaviour::Differs(2, |difference| {
             let value = match difference.kafka.as_ref().map(|entry| &entry.record.record) {
                 Some(MetadataRecord::Config(config)) => config.value.as_deref().unwrap_or_default(),
                 _ => return false,
             };
-            difference.what == What::Field("value") && value.starts_with("keyFactoryAlgorithm:")
+            difference.what == DifferenceKind::Field("value") && value.starts_with("keyFactoryAlgorithm:")
         }),
     },
-    OneSided {
+    OneSidedCase {
         what: "credentials of the default user",
         kafka_does: "gives them to a user who is called <default>",
-        ours: Ours::Refuse("/config/users/<default>"),
-        outcome: Outcome::Differs(
+        ours: OwnBehaviour::Refuse("/config/users/<default>"),
+        outcome: KafkaBehaviour::Differs(
             1,
             |difference| matches!(missing(difference), Some(MetadataRecord::UserScramCredential(scram)) if scram.name == DEFAULT),
         ),
@@ -134,7 +134,7 @@ pub(super) const ONE_SIDED: &[OneSided] = &[
 ];
 
 /// Added to the seed and the unusual znodes.
-const BAD: &[Znode] = &[
+const BAD: &[OddZnode] = &[
     (
         "/brokers/topics/twin-a",
         r#"{"version":3,"topic_id":"dHdpbi10b3BpY3MtaWQtMQ","partitions":{"0":[1]},"adding_replicas":{},"removing_replicas":{}}"#,
@@ -167,52 +167,53 @@ const BAD: &[Znode] = &[
 ];
 
 /// The only znode that makes Kafka fail.
-const NO_ID: &[Znode] = &[("/brokers/topics/no-id", r#"{"version":2,"partitions":{"0":[1]}}"#, "a topic of Kafka 2.7")];
+const NO_ID: &[OddZnode] =
+    &[("/brokers/topics/no-id", r#"{"version":2,"partitions":{"0":[1]}}"#, "a topic of Kafka 2.7")];
 
 /// `key-demo-password`, as Kafka 3.9.2's `kafka-configs` writes it with the seed's secret and
 /// `password.encoder.cipher.algorithm=AES/GCM/NoPadding`.
-const GCM: &[Znode] = &[(
+const GCM: &[OddZnode] = &[(
     "/config/brokers/7",
     r#"{"version":1,"config":{"listener.name.external.ssl.key.password":"initializationVector:JlkGx8J38rKOdqN4,keyLength:128,salt:McHbDpDxg/crq6/IMbznnafhQ0/aHMts3US7rfwp2ecRdB9sfDz0OQwNovt3k2eJDxlMQzN4r3XUaO65wnPyxyjBoKamtYun6jQ9Dzb6E59Opf9/wmHEBf2luwdpowqaxc05/RYnzrIRti2bt5TG3/qZxQGdeIElWkQ8OS8jYKkRCX+6J+7E4rFxBlvayzFKyHOHD9t9KwLP1VGqWF5ClZNCvhQrrTsyHAw7m3SN929ogDI7CvqsU+R3wrshONgQpg62K552fGQWgA0jEw9YbY9/yrxraNQf55gOIaHtvksn3iFl1oWVxPVVub5igatn/QaiYkrYlooqV+v44peVZg==,keyFactoryAlgorithm:PBKDF2WithHmacSHA512,cipherAlgorithm:AES/GCM/NoPadding,authenticationTagLength:128,iterations:4096,passwordLength:17,encryptedPassword:TGBr4vRQO1oWc08Zyv1zW7h9cJHDrbths2H2RKuyvRtu"}}"#,
     "beside the seed's passwords in AES/CBC: no controller of Kafka's reads both",
 )];
 
 /// A record that only Kafka's log has.
-fn missing(difference: &Difference) -> Option<&MetadataRecord> {
-    let kafka = difference.kafka.as_ref().filter(|_| difference.what == What::Missing)?;
+fn missing(difference: &RecordDifference) -> Option<&MetadataRecord> {
+    let kafka = difference.kafka.as_ref().filter(|_| difference.what == DifferenceKind::Missing)?;
     Some(&kafka.record.record)
 }
 
 /// Tests all cases: both controllers must behave as described here. `ours` is our log of the same seed without them.
-pub(super) async fn judge(
-    lab: &Lab,
-    kafka: &Kafka,
-    seeded: Seeded,
+pub(super) async fn check_cases(
+    lab: &InteropLab,
+    kafka: &KafkaInstallation,
+    seeded: SeedRecipe,
     ours: &MigrationLog,
-    findings: &mut Findings,
+    findings: &mut PartFindings,
 ) -> Result<(), Failure> {
     lab.note("content refused: much that we refuse, all at once");
-    let bad = Seeded { name: "refused", extra: BAD, secret: false, ..seeded };
-    let content = Content::seed(lab, bad).await?;
+    let bad = SeedRecipe { name: "refused", extra: BAD, secret: false, ..seeded };
+    let content = ZooKeeperContent::seed(lab, bad).await?;
     let mut reasons = ours::refuse(lab, &content).await?;
     let kafkas = kafkas::start(lab, kafka, &content, ours.replicas()).await?.finish().await?;
     let differences = compare(&kafkas.log.copy, &ours.copy).differences;
-    broken_outcomes(differences).into_iter().for_each(|what| findings.broken(what));
+    broken_outcomes(differences).into_iter().for_each(|what| findings.add_problem(what));
 
     for case in ONE_SIDED {
-        let Outcome::Fails { content: name, znodes, words } = case.outcome else { continue };
+        let KafkaBehaviour::Fails { content: name, znodes, words } = case.outcome else { continue };
         lab.note(format_args!("content {name}: {}", case.what));
-        let content = Content::seed(lab, Seeded { name, extra: znodes, ..seeded }).await?;
+        let content = ZooKeeperContent::seed(lab, SeedRecipe { name, extra: znodes, ..seeded }).await?;
         match case.ours {
-            Ours::Refuse(_) => reasons.extend(ours::refuse(lab, &content).await?),
-            Ours::Migrate => drop(ours::migrate(lab, &content).await?),
+            OwnBehaviour::Refuse(_) => reasons.extend(ours::refuse(lab, &content).await?),
+            OwnBehaviour::Migrate => drop(ours::migrate(lab, &content).await?),
         }
         if kafkas::start(lab, kafka, &content, ours.replicas()).await?.fail(words).await? {
-            findings.broken(format!("Kafka was to fail at {}, and copied it", case.what));
+            findings.add_problem(format!("Kafka was to fail at {}, and copied it", case.what));
         }
     }
-    broken_reasons(&reasons).into_iter().for_each(|what| findings.broken(what));
-    findings.say(format!(
+    broken_reasons(&reasons).into_iter().for_each(|what| findings.add_problem(what));
+    findings.add_line(format!(
         "  tested: how both handle {} things that only one of them migrates, or neither",
         ONE_SIDED.len()
     ));
@@ -220,11 +221,11 @@ pub(super) async fn judge(
 }
 
 /// Differences that don't match Kafka's behaviour as described here.
-fn broken_outcomes(differences: Vec<Difference>) -> Vec<String> {
+fn broken_outcomes(differences: Vec<RecordDifference>) -> Vec<String> {
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
     let mut rest = Vec::new();
     for difference in explain(differences).unexplained {
-        let of = |case: &&OneSided| matches!(case.outcome, Outcome::Differs(_, is) if is(&difference));
+        let of = |case: &&OneSidedCase| matches!(case.outcome, KafkaBehaviour::Differs(_, is) if is(&difference));
         match ONE_SIDED.iter().find(of) {
             Some(case) => *counts.entry(case.what).or_default() += 1,
             None => rest.push(difference),
@@ -232,10 +233,10 @@ fn broken_outcomes(differences: Vec<Difference>) -> Vec<String> {
     }
     let mut broken: Vec<String> = unexplained("refused", &rest).into_iter().collect();
     for case in ONE_SIDED {
-        let Outcome::Differs(expected, _) = case.outcome else { continue };
+        let KafkaBehaviour::Differs(expected, _) = case.outcome else { continue };
         let found = counts.get(case.what).copied().unwrap_or_default();
         if found != expected {
-            let OneSided { what, kafka_does, .. } = case;
+            let OneSidedCase { what, kafka_does, .. } = case;
             broken.push(format!("{what}: Kafka was seen {found} times instead of {expected} where it {kafka_does}"));
         }
     }
@@ -245,7 +246,7 @@ fn broken_outcomes(differences: Vec<Difference>) -> Vec<String> {
 /// Paths that we did not refuse by name.
 fn broken_reasons(reasons: &[String]) -> Vec<String> {
     let unnamed = ONE_SIDED.iter().filter_map(|case| match case.ours {
-        Ours::Refuse(path) if !reasons.iter().any(|reason| reason.contains(path)) => Some((case.what, path)),
+        OwnBehaviour::Refuse(path) if !reasons.iter().any(|reason| reason.contains(path)) => Some((case.what, path)),
         _ => None,
     });
     unnamed.map(|(what, path)| format!("we do not name {what} at {path}: {reasons:?}")).collect()
@@ -256,7 +257,7 @@ mod tests {
     use metadata_core::id::{LeaderEpoch, NodeId, TopicId};
     use metadata_core::record::{ConfigRecord, PartitionRecord, TopicRecord, UserScramCredentialRecord};
 
-    use super::super::entry::Entry;
+    use super::super::entry::ComparableRecord;
     use super::super::entry::tests::{entry, partition};
     use super::*;
 
@@ -264,27 +265,27 @@ mod tests {
         TopicId(id.parse().unwrap())
     }
 
-    fn topic(name: &str, id: &str) -> Entry {
+    fn topic(name: &str, id: &str) -> ComparableRecord {
         entry(TopicRecord { name: name.into(), topic_id: of(id), ..Default::default() })
     }
 
-    fn lost(id: i32, leader_epoch: i32) -> Entry {
+    fn lost(id: i32, leader_epoch: i32) -> ComparableRecord {
         let isr = if leader_epoch == 0 { vec![NodeId(1), NodeId(2)] } else { vec![NodeId(2)] };
         let leader_epoch = LeaderEpoch(leader_epoch);
         entry(PartitionRecord { topic_id: of(LOST), isr, leader_epoch, ..partition(0, id) })
     }
 
-    fn password(value: &str) -> Entry {
+    fn password(value: &str) -> ComparableRecord {
         let name = value.len().to_string();
         entry(ConfigRecord { resource_type: 4, name, value: Some(value.into()), ..Default::default() })
     }
 
-    fn scram(name: &str) -> Entry {
+    fn scram(name: &str) -> ComparableRecord {
         entry(UserScramCredentialRecord { name: name.into(), ..Default::default() })
     }
 
     /// The records that Kafka creates from everything that we refuse.
-    fn kafkas() -> Vec<Entry> {
+    fn kafkas() -> Vec<ComparableRecord> {
         let twin = |id| entry(PartitionRecord { topic_id: of(TWINS), ..partition(0, id) });
         vec![
             topic("twin-a", TWINS),
@@ -299,7 +300,7 @@ mod tests {
     }
 
     /// The passwords, which both have, in Kafka's encoding and in ours.
-    fn differences(mut kafka: Vec<Entry>) -> Vec<Difference> {
+    fn differences(mut kafka: Vec<ComparableRecord>) -> Vec<RecordDifference> {
         let mut ours = Vec::new();
         for text in ["keyFactoryAlgorithm:1", "keyFactoryAlgorithm:12"] {
             kafka.push(password(text));
@@ -332,8 +333,8 @@ mod tests {
             more.push(stranger);
             assert!(broken_outcomes(differences(more))[0].contains("nothing explains"));
         }
-        let clear = vec![Difference {
-            what: What::Field("value"),
+        let clear = vec![RecordDifference {
+            what: DifferenceKind::Field("value"),
             kafka: Some(password("clear")),
             ours: Some(password("other")),
         }];
@@ -344,8 +345,8 @@ mod tests {
     #[test]
     fn each_case_must_name_its_path() {
         let paths = ONE_SIDED.iter().filter_map(|case| match case.ours {
-            Ours::Refuse(path) => Some(path),
-            Ours::Migrate => None,
+            OwnBehaviour::Refuse(path) => Some(path),
+            OwnBehaviour::Migrate => None,
         });
         let all: Vec<String> = paths.map(|path| format!("{path}: why")).collect();
         assert_eq!(broken_reasons(&all), Vec::<String>::new());

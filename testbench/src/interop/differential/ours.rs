@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use controller::failure::{Failure, blocking};
+use controller::failure::{Failure, run_blocking};
 use kafka_config::Properties;
 use serde_json::Value;
 use store_zk::testkit::server::ZkServer;
 use tokio::process::Command;
 
-use super::super::lab::{Lab, failed};
-use super::content::Content;
+use super::super::lab::{InteropLab, failed};
+use super::content::ZooKeeperContent;
 use super::log::MigrationLog;
-use crate::own;
+use crate::subprocess;
 
 /// The exit code of `controller` if it must not continue.
 const BLOCKED: i32 = 3;
@@ -28,18 +28,18 @@ pub(super) struct OurMigration {
 }
 
 /// Runs `controller` on a copy of the content until both sides are equal.
-pub(super) async fn migrate(lab: &Lab, content: &Content) -> Result<OurMigration, Failure> {
+pub(super) async fn migrate(lab: &InteropLab, content: &ZooKeeperContent) -> Result<OurMigration, Failure> {
     let (_server, data_dir, command) = prepare(lab, content).await?;
-    let object = own::finished("our migration", command).await?;
+    let object = subprocess::run_to_success("our migration", command).await?;
     let (seconds, by_type) = account(&object)
         .ok_or_else(|| Failure::failed("our migration did not report what it copied").why(object.to_string()))?;
     Ok(OurMigration { log: read(data_dir).await?, seconds, by_type })
 }
 
 /// Runs `controller` on a copy of content that it must refuse, and returns its reasons.
-pub(super) async fn refuse(lab: &Lab, content: &Content) -> Result<Vec<String>, Failure> {
+pub(super) async fn refuse(lab: &InteropLab, content: &ZooKeeperContent) -> Result<Vec<String>, Failure> {
     let (_server, _, command) = prepare(lab, content).await?;
-    let (status, object) = own::output(command).await?;
+    let (status, object) = subprocess::run_for_output(command).await?;
     if status.code() != Some(BLOCKED) {
         return Err(Failure::failed(format!("our migration of {} was to be refused", content.name))
             .why(format!("it ended with {status}: {object}")));
@@ -49,9 +49,9 @@ pub(super) async fn refuse(lab: &Lab, content: &Content) -> Result<Vec<String>, 
 }
 
 /// Starts a ZooKeeper with the content, and returns it with a new data directory and the command for the migration.
-async fn prepare(lab: &Lab, content: &Content) -> Result<(ZkServer, PathBuf, Command), Failure> {
+async fn prepare(lab: &InteropLab, content: &ZooKeeperContent) -> Result<(ZkServer, PathBuf, Command), Failure> {
     let server = content.thaw(lab, "our").await?;
-    let folder = lab.folder(&format!("{}-our", content.name))?;
+    let folder = lab.create_folder(&format!("{}-our", content.name))?;
     let config = folder.join("zookeeper.properties");
     let settings = content.settings.clone();
     let settings = settings.with("zookeeper.connect", server.address()).with("zookeeper.session.timeout.ms", 60_000);
@@ -59,7 +59,7 @@ async fn prepare(lab: &Lab, content: &Content) -> Result<(ZkServer, PathBuf, Com
         .write(&config)
         .map_err(|error| Failure::failed(format!("can't write {}", config.display())).because(&error))?;
     let data_dir = folder.join("controller");
-    let mut command = own::controller_command(&config, &Properties::new(), &data_dir)?;
+    let mut command = subprocess::controller_command(&config, &Properties::new(), &data_dir)?;
     command.args(["--unserved-brokers", "--until", "dual-write"]);
     Ok((server, data_dir, command))
 }
@@ -74,7 +74,7 @@ fn account(object: &Value) -> Option<(f64, BTreeMap<String, u64>)> {
 /// Reads the log of a migration, outside the async threads.
 pub(super) async fn read(data_dir: PathBuf) -> Result<MigrationLog, Failure> {
     let reading = move || MigrationLog::read(&data_dir).map_err(failed("the log of a migration can't be compared"));
-    blocking("the log was not read", reading).await
+    run_blocking("the log was not read", reading).await
 }
 
 #[cfg(test)]

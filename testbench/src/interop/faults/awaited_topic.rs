@@ -14,7 +14,7 @@ use kafka_protocol::messages::{CreateTopicsRequest, DescribeConfigsRequest};
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::sleep;
 
-use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, topic_name};
+use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, topic_name};
 use crate::interop::lab::failed;
 use crate::kafka::acl::TOPIC;
 
@@ -23,14 +23,14 @@ const TOPICS: u64 = 200;
 /// The client's request follows the creation by up to this many milliseconds, which covers the time that it takes.
 const DELAY_MAX_MS: u64 = 20;
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     let before = race(&cluster, "before").await?;
     let emptied_before = count_emptied(&cluster, &before).await?;
     cluster.take_over().await?;
     let created = race(&cluster, "after").await?;
     let mut emptied = Ok(0);
-    eventually(REACTION_MAX, async || {
+    holds_within(REACTION_MAX, async || {
         emptied = count_emptied(&cluster, &created).await;
         matches!(emptied, Ok(0))
     })
@@ -53,8 +53,8 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 }
 
 /// Returns the topics whose creation was acknowledged.
-async fn race(cluster: &Cluster<'_>, prefix: &str) -> Result<Vec<String>, Failure> {
-    let asked = i32::from(cluster.zookeeper.controller().await == Some(0));
+async fn race(cluster: &TestCluster<'_>, prefix: &str) -> Result<Vec<String>, Failure> {
+    let asked = i32::from(cluster.zookeeper.read_controller().await == Some(0));
     let mut created = Vec::new();
     for number in 0..TOPICS {
         let name = format!("{prefix}-{number}");
@@ -73,7 +73,7 @@ async fn race(cluster: &Cluster<'_>, prefix: &str) -> Result<Vec<String>, Failur
 }
 
 /// How many of these topics lack their config in ZooKeeper, or on a broker.
-async fn count_emptied(cluster: &Cluster<'_>, topics: &[String]) -> Result<usize, Failure> {
+async fn count_emptied(cluster: &TestCluster<'_>, topics: &[String]) -> Result<usize, Failure> {
     let mut emptied = BTreeSet::new();
     for name in topics {
         let znode = cluster.zookeeper.get(&format!("/config/topics/{name}")).await?.unwrap_or_default();

@@ -6,7 +6,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsRe
 use kafka_protocol::protocol::StrBytes;
 use metadata_core::image::ConfigResourceType;
 
-use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually};
+use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within};
 
 /// A config of single brokers, one that is not dynamic, a step that is too large for a thread pool, and a valid change.
 const CHANGES: [(&str, &str); 4] = [
@@ -16,20 +16,20 @@ const CHANGES: [(&str, &str); 4] = [
     ("log.retention.ms", "172800000"),
 ];
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2).controllers(1)).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).controllers(1)).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
     let before = ask_controller(&cluster).await?;
     cluster.take_over().await?;
     let after = ask_controller(&cluster).await?;
     run.check("each change is answered as before", after == before, format_args!("codes {before:?}, then {after:?}"));
     let agrees = async || cluster.operator.run(&["verify"]).await.is_ok_and(|it| it.succeeded());
-    run.check("ZooKeeper and the log agree", eventually(REACTION_MAX, agrees).await, "according to `verify`");
+    run.check("ZooKeeper and the log agree", holds_within(REACTION_MAX, agrees).await, "according to `verify`");
     cluster.check_works().await
 }
 
 /// The error code for each change.
-async fn ask_controller(cluster: &Cluster<'_>) -> Result<Vec<i16>, Failure> {
+async fn ask_controller(cluster: &TestCluster<'_>) -> Result<Vec<i16>, Failure> {
     let mut codes = Vec::new();
     for (name, value) in CHANGES {
         let request = change_of_all_brokers(name, value);

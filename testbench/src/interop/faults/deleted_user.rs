@@ -10,7 +10,7 @@ use kafka_protocol::messages::alter_user_scram_credentials_request::{
 use kafka_protocol::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::harness::{Cluster, Run, Setup, accepted, until};
+use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, check_code, wait_until};
 use crate::interop::lab::failed;
 
 const KEPT: [&str; 5] = ["alice", "bob", "carol", "dave", "erin"];
@@ -18,7 +18,7 @@ const DELETED: &str = "frank";
 const SHA_256: i8 = 1;
 
 /// The user is deleted before the brokers' restarts, so the removal comes from ZooKeeper.
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = prepare(run).await?;
     delete_user(&cluster).await?;
     cluster.move_to_kraft_mode(0, &[]).await?;
@@ -26,7 +26,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 }
 
 /// It is deleted by Kafka's controller, before a broker has written a snapshot.
-pub(super) async fn run_after_hand_over(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run_after_hand_over(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = prepare(run).await?;
     for id in 0..2 {
         cluster.move_to_kraft_mode(id, &[]).await?;
@@ -39,8 +39,8 @@ pub(super) async fn run_after_hand_over(run: &Run) -> Result<(), Failure> {
     check_users(run, &cluster).await
 }
 
-async fn prepare(run: &Run) -> Result<Cluster<'_>, Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+async fn prepare(run: &ScenarioRun) -> Result<TestCluster<'_>, Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     let upsertion = |name| {
         let credential = ScramCredentialUpsertion::default().with_name(StrBytes::from_static_str(name));
@@ -55,30 +55,30 @@ async fn prepare(run: &Run) -> Result<Cluster<'_>, Failure> {
     cluster.take_over().await.map(|()| cluster)
 }
 
-async fn delete_user(cluster: &Cluster<'_>) -> Result<(), Failure> {
+async fn delete_user(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     let deletion =
         ScramCredentialDeletion::default().with_name(StrBytes::from_static_str(DELETED)).with_mechanism(SHA_256);
     alter(cluster, AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion])).await?;
-    until("the user is gone", async || users(cluster).await.is_ok_and(|users| users == KEPT)).await
+    wait_until("the user is gone", async || list_users(cluster).await.is_ok_and(|users| users == KEPT)).await
 }
 
-async fn alter(cluster: &Cluster<'_>, request: AlterUserScramCredentialsRequest) -> Result<(), Failure> {
+async fn alter(cluster: &TestCluster<'_>, request: AlterUserScramCredentialsRequest) -> Result<(), Failure> {
     let response = cluster.client.ask_controller(0, &request, 0).await;
     response
-        .and_then(|it| it.results.iter().try_for_each(|it| accepted(it.error_code)))
+        .and_then(|it| it.results.iter().try_for_each(|it| check_code(it.error_code)))
         .map_err(failed("users can't be changed"))
 }
 
 /// The users that broker 0 knows, sorted.
-async fn users(cluster: &Cluster<'_>) -> Result<Vec<String>, String> {
+async fn list_users(cluster: &TestCluster<'_>) -> Result<Vec<String>, String> {
     let response = cluster.client.ask(0, &DescribeUserScramCredentialsRequest::default().with_users(None), 0).await?;
     let mut users: Vec<_> = response.results.iter().map(|it| it.user.to_string()).collect();
     users.sort();
     Ok(users)
 }
 
-async fn check_users(run: &Run, cluster: &Cluster<'_>) -> Result<(), Failure> {
-    let users = users(cluster).await.map_err(Failure::failed)?;
+async fn check_users(run: &ScenarioRun, cluster: &TestCluster<'_>) -> Result<(), Failure> {
+    let users = list_users(cluster).await.map_err(Failure::failed)?;
     run.check("the broker knows every user but the deleted one", users == KEPT, format_args!("it knows {users:?}"));
     cluster.check_works().await
 }

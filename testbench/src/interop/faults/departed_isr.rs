@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 
-use crate::harness::{Cluster, Run, Setup, eventually};
+use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, holds_within};
 
 const REPLICAS: [usize; 2] = [1, 2];
 
@@ -24,21 +24,21 @@ const HEAD_START: Duration = Duration::from_secs(5);
 
 /// The messages that one history has lost.
 #[derive(Debug, PartialEq, Eq)]
-struct Losses {
+struct LostMessages {
     /// In the topic in which the replica that is back first has lost power.
     by_first: usize,
     by_second: usize,
 }
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::prepare(run, Setup::brokers(3)).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::prepare(run, ClusterSetup::brokers(3)).await?;
     cluster.brokers[0].start().await?;
     cluster.start_together(&REPLICAS).await?;
     let kafkas = depart_in_each_way(run, &mut cluster, "before").await?;
     cluster.take_over().await?;
     let ours = depart_in_each_way(run, &mut cluster, "after").await?;
 
-    let is_unlucky_once = |it: &Losses| (it.by_first > 0) != (it.by_second > 0);
+    let is_unlucky_once = |it: &LostMessages| (it.by_first > 0) != (it.by_second > 0);
     let promise = "Kafka's controller loses messages if one of the two replicas has lost power, and none for the other";
     run.check(promise, kafkas.iter().all(is_unlucky_once), format_args!("{kafkas:?}"));
     let promise = "ours loses none unless the replica that has lost power is back first";
@@ -50,7 +50,11 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn depart_in_each_way(run: &Run, cluster: &mut Cluster<'_>, prefix: &str) -> Result<Vec<Losses>, Failure> {
+async fn depart_in_each_way(
+    run: &ScenarioRun,
+    cluster: &mut TestCluster<'_>,
+    prefix: &str,
+) -> Result<Vec<LostMessages>, Failure> {
     let mut losses = Vec::new();
     for (round, brokers) in DEPARTURES.into_iter().enumerate() {
         losses.push(depart(run, cluster, &format!("{prefix}-{round}"), brokers).await?);
@@ -59,12 +63,17 @@ async fn depart_in_each_way(run: &Run, cluster: &mut Cluster<'_>, prefix: &str) 
 }
 
 /// Runs two histories at once, each in its own topic: a controller can't tell a restart from a lost session.
-async fn depart(run: &Run, cluster: &mut Cluster<'_>, prefix: &str, brokers: &[usize]) -> Result<Losses, Failure> {
+async fn depart(
+    run: &ScenarioRun,
+    cluster: &mut TestCluster<'_>,
+    prefix: &str,
+    brokers: &[usize],
+) -> Result<LostMessages, Failure> {
     let (first, topics) = (brokers[0], ["first", "second"].map(|victim| format!("{prefix}-{victim}")));
     let mut synced_ends = Vec::new();
     for (topic, victim) in topics.iter().zip(brokers) {
         cluster.fill_topic(topic, &[&REPLICAS.map(|id| cluster.brokers[id].id)], 100).await?;
-        synced_ends.push(cluster.brokers[*victim].synced_end(&format!("{topic}-0"))?);
+        synced_ends.push(cluster.brokers[*victim].read_synced_end(&format!("{topic}-0"))?);
         cluster.client.write(0, topic, 0, 100).await?;
     }
     run.step(format_args!("brokers {brokers:?} leave ZooKeeper together, and come back in that order"));
@@ -72,9 +81,9 @@ async fn depart(run: &Run, cluster: &mut Cluster<'_>, prefix: &str, brokers: &[u
     synced_ends.iter().try_for_each(|end| end.truncate())?;
     cluster.brokers[first].start().await?;
     let id = cluster.brokers[first].id;
-    let leads = async || cluster.client.partition(id, &topics[0], 0).await.is_ok_and(|it| it.leader == Some(id));
-    eventually(HEAD_START, leads).await;
+    let leads = async || cluster.client.read_partition(id, &topics[0], 0).await.is_ok_and(|it| it.leader == Some(id));
+    holds_within(HEAD_START, leads).await;
     cluster.start_together(&brokers[1..]).await?;
     let [by_first, by_second] = topics.each_ref().map(|topic| cluster.client.write_off_losses(0, topic, 0));
-    Ok(Losses { by_first: by_first.await?, by_second: by_second.await? })
+    Ok(LostMessages { by_first: by_first.await?, by_second: by_second.await? })
 }

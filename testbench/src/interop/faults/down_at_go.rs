@@ -7,23 +7,23 @@ use controller::failure::Failure;
 use serde_json::{Value, json};
 use store_zk::client::ZkOp;
 
-use crate::harness::{Cluster, REACTION_MAX, Roll, Run, Setup, eventually, until};
-use crate::kafka::Release;
+use crate::harness::{ClusterSetup, REACTION_MAX, RunningRoll, ScenarioRun, TestCluster, holds_within, wait_until};
+use crate::kafka::TestedRelease;
 
 const ZNODE: &str = "/brokers/topics/single";
 
 /// Returns a cluster with running controllers, in which broker 1 is down and has the topic with another id than
 /// ZooKeeper; and the topic's znode as it was.
-async fn prepare(run: &Run) -> Result<(Cluster<'_>, Value), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+async fn prepare(run: &ScenarioRun) -> Result<(TestCluster<'_>, Value), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("single", &[&[1]], 100).await?;
     cluster.fill_topic("shared", &[&[0, 1]], 100).await?;
     run.step("an old tool writes the topic without its id, and the next controller generates another");
     let original = cluster.zookeeper.get(ZNODE).await?.unwrap_or_default();
     write_and_elect(&cluster, &json!({ "version": 1, "partitions": original["partitions"] })).await?;
     cluster.start_controllers().await?;
-    let names_the_topic = async || cluster.operator.status().await.to_string().contains("single");
-    until("the controllers notice the other id", names_the_topic).await?;
+    let names_the_topic = async || cluster.operator.read_status().await.to_string().contains("single");
+    wait_until("the controllers notice the other id", names_the_topic).await?;
 
     run.step("broker 1 is stopped");
     cluster.brokers[1].stop().await?;
@@ -31,7 +31,7 @@ async fn prepare(run: &Run) -> Result<(Cluster<'_>, Value), Failure> {
 }
 
 /// The operator does without `next` and `roll`, and starts the broker with a file of their own.
-pub(super) async fn run_started_by_hand(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run_started_by_hand(run: &ScenarioRun) -> Result<(), Failure> {
     let (mut cluster, original) = prepare(run).await?;
     cluster.operator.require(&["go", "--without-broker", "1"]).await?;
 
@@ -48,28 +48,29 @@ pub(super) async fn run_started_by_hand(run: &Run) -> Result<(), Failure> {
     repair_and_cross(run, &mut cluster, &original).await
 }
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let (mut cluster, original) = prepare(run).await?;
     // `go` waits a minute for the broker before it refuses, which is too long for CI.
     let go = cluster.operator.run(if run.quick { &["go", "--dry-run"] } else { &["go"] }).await?;
     let is_refused = go.was_refused() && cluster.zookeeper.lacks("/migration").await;
     run.check("`go` refuses while a broker with replicas is down", is_refused, &go);
-    if !cluster.dual_writes().await {
+    if !cluster.is_dual_writing().await {
         run.step("the operator insists, with --without-broker");
         cluster.operator.run(&["go", "--without-broker", "1"]).await?;
     }
 
-    if cluster.dual_writes().await {
-        let roll = Roll::start(&cluster, &["--brokers", "1", "--despite-partitions"])?.finish(&mut cluster).await?;
+    if cluster.is_dual_writing().await {
+        let roll =
+            RunningRoll::start(&cluster, &["--brokers", "1", "--despite-partitions"])?.finish(&mut cluster).await?;
         let is_refused = roll.was_refused() && !cluster.brokers[1].is_started();
         if !run.check("`roll` does not start a broker whose topic ids were never compared", is_refused, &roll) {
             return cluster.check_works().await;
         }
         run.step("broker 1 starts in ZooKeeper mode, as the refusal advises");
         cluster.brokers[1].start().await?;
-        let names_the_topic = async || cluster.operator.status().await.to_string().contains("single");
-        until("the controllers notice the other id again", names_the_topic).await?;
-        let next = cluster.next(1, &["--despite-partitions"]).await?;
+        let names_the_topic = async || cluster.operator.read_status().await.to_string().contains("single");
+        wait_until("the controllers notice the other id again", names_the_topic).await?;
+        let next = cluster.run_next(1, &["--despite-partitions"]).await?;
         run.check("`next` refuses a broker that has a topic with another id", next.was_refused(), &next);
         cluster.operator.require(&["rollback"]).await?;
     } else {
@@ -79,26 +80,26 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 }
 
 /// Before Kafka 3.1 only a controller's own requests compare ids, so the proof must find the other one.
-pub(super) async fn run_on_old_release(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2).release(Release::V2_8)).await?;
+pub(super) async fn run_on_old_release(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).release(TestedRelease::V2_8)).await?;
     cluster.fill_topic("single", &[&[1]], 100).await?;
     cluster.fill_topic("shared", &[&[0, 1]], 100).await?;
     let original = cluster.zookeeper.get(ZNODE).await?.unwrap_or_default();
     // Kafka 2.8 stores an id only at the second request about a replica.
     write_and_elect(&cluster, &original).await?;
-    let file = cluster.brokers[1].replica_dir("single-0")?.join("partition.metadata");
-    until("the replica has its id", async || file.exists()).await?;
+    let file = cluster.brokers[1].find_replica_dir("single-0")?.join("partition.metadata");
+    wait_until("the replica has its id", async || file.exists()).await?;
     run.step("an old tool writes the topic without its id, and the next controller generates another");
     write_and_elect(&cluster, &json!({ "version": 1, "partitions": original["partitions"] })).await?;
     cluster.start_controllers().await?;
     let go = cluster.operator.run(&["go"]).await?;
     run.check("`go` fails, and names the topic", !go.succeeded() && go.text.contains("single"), &go);
-    let is_back = eventually(REACTION_MAX, async || cluster.is_governed_by_broker().await).await;
+    let is_back = holds_within(REACTION_MAX, async || cluster.is_governed_by_broker().await).await;
     run.check("a broker is the controller again", is_back, "by /controller");
     repair_and_cross(run, &mut cluster, &original).await
 }
 
-async fn repair_and_cross(run: &Run, cluster: &mut Cluster<'_>, original: &Value) -> Result<(), Failure> {
+async fn repair_and_cross(run: &ScenarioRun, cluster: &mut TestCluster<'_>, original: &Value) -> Result<(), Failure> {
     run.step("the id is put back, as docs/one-restart.md describes");
     write_and_elect(cluster, original).await?;
     cluster.wait_until_in_sync().await?;
@@ -108,10 +109,10 @@ async fn repair_and_cross(run: &Run, cluster: &mut Cluster<'_>, original: &Value
 }
 
 /// Writes the topic's znode, and has the brokers elect another controller, which reads it and adds an id if it has none.
-async fn write_and_elect(cluster: &Cluster<'_>, topic: &Value) -> Result<(), Failure> {
+async fn write_and_elect(cluster: &TestCluster<'_>, topic: &Value) -> Result<(), Failure> {
     let zookeeper = &cluster.zookeeper;
     zookeeper.write(vec![ZkOp::set_data(ZNODE, topic.to_string(), None), ZkOp::delete("/controller", None)]).await?;
-    until("a broker is the controller, and the topic has an id", async || {
+    wait_until("a broker is the controller, and the topic has an id", async || {
         let has_id = matches!(zookeeper.get(ZNODE).await, Ok(Some(topic)) if topic["topic_id"].is_string());
         has_id && zookeeper.has("/controller").await
     })

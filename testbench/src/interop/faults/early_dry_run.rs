@@ -5,17 +5,19 @@
 
 use controller::failure::Failure;
 
-use crate::harness::{Cluster, Run, Setup, until};
+use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, wait_until};
 
 const PROTOCOL: &str = "inter.broker.protocol.version";
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(1).broker_setting(PROTOCOL, "2.8")).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1).broker_setting(PROTOCOL, "2.8")).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
     cluster.brokers[0].stop().await?;
     cluster.start_controllers().await?;
-    until("the controllers wait for the broker", async || cluster.operator.status().await["reason"].is_string())
-        .await?;
+    wait_until("the controllers wait for the broker", async || {
+        cluster.operator.read_status().await["reason"].is_string()
+    })
+    .await?;
 
     run.step("the broker starts, and is paused before the controllers hear of it");
     cluster.controllers.link.proxy.set_frozen(true);
@@ -26,8 +28,8 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     run.check("the dry run refuses a broker that has not answered", dry_run.was_refused(), &dry_run);
 
     cluster.brokers[0].signal("CONT")?;
-    let names_the_protocol = async || cluster.operator.status().await.to_string().contains(PROTOCOL);
-    until("the controllers have the broker's answer", names_the_protocol).await?;
+    let names_the_protocol = async || cluster.operator.read_status().await.to_string().contains(PROTOCOL);
+    wait_until("the controllers have the broker's answer", names_the_protocol).await?;
     let dry_run = cluster.operator.run(&["go", "--dry-run"]).await?;
     run.check("it then refuses its protocol", dry_run.was_refused() && dry_run.text.contains(PROTOCOL), &dry_run);
 

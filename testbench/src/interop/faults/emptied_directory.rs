@@ -10,24 +10,24 @@ use std::time::Duration;
 use controller::failure::Failure;
 use tokio::time::sleep;
 
-use crate::harness::{Cluster, Roll, Run, Setup};
+use crate::harness::{ClusterSetup, RunningRoll, ScenarioRun, TestCluster};
 use crate::kafka::Properties;
 
 /// Far less than the time between two rounds in which controllers ask for all end offsets.
 const NOTED_WITHIN: Duration = Duration::from_secs(5);
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2).controllers(3)).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).controllers(3)).await?;
     cluster.fill_topic("shared", &[&[0, 1]], 200).await?;
     cluster.take_over().await?;
     cluster.fill_topic("single", &[&[0]], 200).await?;
     sleep(NOTED_WITHIN).await;
 
-    let mut roll = Roll::start(&cluster, &["--brokers", "0", "--despite-partitions"])?;
-    roll.next_request().await?.ok_or_else(|| Failure::failed("`roll` has restarted no broker"))?;
+    let mut roll = RunningRoll::start(&cluster, &["--brokers", "0", "--despite-partitions"])?;
+    roll.wait_for_request().await?.ok_or_else(|| Failure::failed("`roll` has restarted no broker"))?;
     run.step("`roll` restarts broker 0, which finds an empty directory");
     cluster.brokers[0].stop().await?;
-    let leader = cluster.leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
+    let leader = cluster.find_leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
     cluster.controllers.launch(&[])?;
     cluster.controllers.signal(leader, "KILL")?;
     let (log_dir, volume) = (cluster.brokers[0].log_dirs[0].clone(), run.folder.join("unmounted-volume"));
@@ -47,7 +47,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     if !run.check("`roll` stops, and names the partition that has lost its messages", names_the_loss, &roll) {
         return cluster.check_works().await;
     }
-    let next = cluster.next(1, &["--despite-partitions"]).await?;
+    let next = cluster.run_next(1, &["--despite-partitions"]).await?;
     run.check("`next` allows no other restart", next.was_refused(), &next);
 
     let finalize = cluster.operator.run(&["finalize", "--dry-run"]).await?;
@@ -58,7 +58,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     fs::remove_dir_all(&log_dir).and_then(|()| fs::rename(&volume, &log_dir)).map_err(Failure::unwritten(&log_dir))?;
     cluster.brokers[0].start_in_kraft_mode().await?;
     cluster.check_works().await?;
-    let next = cluster.next_with_patience(1, &[]).await?;
+    let next = cluster.run_next_with_patience(1, &[]).await?;
     run.check("the roll can go on", next.succeeded(), &next);
     Ok(())
 }

@@ -8,15 +8,16 @@ use std::fs;
 
 use controller::failure::Failure;
 
-use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually};
+use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within};
 
 /// What a broker logs once it has given up a log directory (`LogManager.handleLogDirFailure`).
 const GIVEN_UP: &str = "Stopping serving logs in dir";
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     // A broker notices the failure when it next writes this checkpoint.
-    let setup = Setup::brokers(2).log_dirs(2).broker_setting("replica.high.watermark.checkpoint.interval.ms", "500");
-    let mut cluster = Cluster::start(run, setup).await?;
+    let setup =
+        ClusterSetup::brokers(2).log_dirs(2).broker_setting("replica.high.watermark.checkpoint.interval.ms", "500");
+    let mut cluster = TestCluster::start(run, setup).await?;
     // Each replica goes to the disk that has fewer, so `spared` is alone on its disk.
     cluster.fill_topic("led", &[&[1, 0]], 1000).await?;
     cluster.fill_topic("spared", &[&[1, 0]], 1000).await?;
@@ -24,7 +25,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     cluster.take_over().await?;
 
     run.step("a disk of broker 1 fails");
-    let mut disk = cluster.brokers[1].replica_dir("led-0")?;
+    let mut disk = cluster.brokers[1].find_replica_dir("led-0")?;
     disk.pop();
     let is_affected = |topic: &&str| disk.join(format!("{topic}-0")).exists();
     let (affected, spared): (Vec<_>, Vec<_>) = ["led", "spared", "followed"].into_iter().partition(is_affected);
@@ -33,8 +34,8 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     cluster.brokers[1].wait_for_log(GIVEN_UP).await?;
 
     let mut shown = Vec::new();
-    let have_left = eventually(REACTION_MAX, async || {
-        shown = cluster.client.metadata(0).await.map(|seen| seen.partitions).unwrap_or_default();
+    let have_left = holds_within(REACTION_MAX, async || {
+        shown = cluster.client.read_metadata(0).await.map(|seen| seen.partitions).unwrap_or_default();
         let without_broker_1 = shown.iter().filter(|it| it.leader == Some(0) && it.isr == [0]);
         without_broker_1.filter(|it| affected.contains(&it.topic.as_str())).count() == affected.len()
     })
@@ -46,7 +47,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let status = cluster.operator.run(&["status"]).await?;
     run.check("`status` names a partition on that disk", status.text.contains("led-0"), &status);
 
-    let next = cluster.next(0, &[]).await?;
+    let next = cluster.run_next(0, &[]).await?;
     run.check("`next` refuses to restart the broker with the only good copies", next.was_refused(), &next);
     if next.succeeded() {
         run.step("broker 0 is restarted in KRaft mode, as `next` allows");
@@ -58,9 +59,9 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         run.check("clients can write while the disk is broken", written.is_ok(), seen);
         cluster.controllers.kill();
         cluster.start_controllers().await?;
-        let names_it = async || cluster.operator.status().await.to_string().contains("led-0");
-        let is_known = eventually(REACTION_MAX, names_it).await;
-        let next = cluster.next(0, &[]).await?;
+        let names_it = async || cluster.operator.read_status().await.to_string().contains("led-0");
+        let is_known = holds_within(REACTION_MAX, names_it).await;
+        let next = cluster.run_next(0, &[]).await?;
         run.check("the next controller knows of the disk too", is_known && next.was_refused(), &next);
     }
 
@@ -69,7 +70,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     fs::remove_file(&disk).map_err(Failure::unwritten(&disk))?;
     cluster.brokers[1].start().await?;
     cluster.check_works().await?;
-    let next = cluster.next_with_patience(1, &[]).await?;
+    let next = cluster.run_next_with_patience(1, &[]).await?;
     run.check("the roll can go on", next.succeeded(), &next);
     cluster.check_health().await;
     Ok(())

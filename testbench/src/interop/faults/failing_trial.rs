@@ -10,7 +10,7 @@ use std::time::Duration;
 use controller::failure::Failure;
 use tokio::time::sleep;
 
-use crate::harness::{Cluster, Firewall, Run, Setup};
+use crate::harness::{ClusterSetup, NameFirewall, ScenarioRun, TestCluster};
 
 const REPLICAS: [&[i32]; 3] = [&[0, 1, 2], &[1, 2, 0], &[2, 0, 1]];
 const MIN_INSYNC_REPLICAS: usize = 2;
@@ -32,10 +32,10 @@ struct WriterExperience {
     moved: BTreeSet<(i32, i32)>,
 }
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let setup = Setup::brokers(3).setting("min.insync.replicas", &MIN_INSYNC_REPLICAS.to_string());
-    let mut cluster = Cluster::prepare(run, setup).await?;
-    let firewall = Firewall::block(run, &mut cluster.brokers[2])?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let setup = ClusterSetup::brokers(3).setting("min.insync.replicas", &MIN_INSYNC_REPLICAS.to_string());
+    let mut cluster = TestCluster::prepare(run, setup).await?;
+    let firewall = NameFirewall::block(run, &mut cluster.brokers[2])?;
     cluster.start_brokers().await?;
     cluster.fill_topic("orders", &REPLICAS, 100).await?;
     cluster.start_controllers().await?;
@@ -62,15 +62,15 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     cluster.wait_until_controllers_wait_again().await?;
     let trial = cluster.operator.run(&["go", "--trial", "1"]).await?;
     run.check("the second trial passes", trial.succeeded(), &trial);
-    let topics = cluster.zookeeper.children("/brokers/topics").await?;
+    let topics = cluster.zookeeper.list_children("/brokers/topics").await?;
     run.check("the trials leave no topic behind", topics == ["orders"], topics.join(", "));
     cluster.check_works().await
 }
 
-async fn keep_writing(cluster: &Cluster<'_>, seen: &mut WriterExperience) -> Infallible {
+async fn keep_writing(cluster: &TestCluster<'_>, seen: &mut WriterExperience) -> Infallible {
     loop {
         for (partition, replicas) in (0..).zip(REPLICAS) {
-            if let Ok(now) = cluster.client.partition(0, "orders", partition).await {
+            if let Ok(now) = cluster.client.read_partition(0, "orders", partition).await {
                 seen.isr_sizes.insert(now.isr.len());
                 seen.moved.extend(now.leader.filter(|leader| *leader != replicas[0]).map(|leader| (partition, leader)));
             }

@@ -1,12 +1,12 @@
 //! `rollback` runs while a restarted broker proves itself with a topic of the controllers.
 
-use broker_service::decide::prompt::PROOF_TOPIC_PREFIX;
+use broker_service::decide::trigger_alter_partition::PROOF_TOPIC_PREFIX;
 use controller::failure::Failure;
 
-use crate::harness::{Cluster, Run, Setup, until};
+use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, wait_until};
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
     cluster.take_over().await?;
 
@@ -14,10 +14,10 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     cluster.brokers[1].stop().await?;
     cluster.brokers[1].launch()?;
     let find_topic = async || {
-        let topics = cluster.zookeeper.children("/brokers/topics").await?;
+        let topics = cluster.zookeeper.list_children("/brokers/topics").await?;
         Ok::<_, Failure>(topics.into_iter().find(|name| name.starts_with(PROOF_TOPIC_PREFIX)))
     };
-    until("the proof has a topic", async || matches!(find_topic().await, Ok(Some(_)))).await?;
+    wait_until("the proof has a topic", async || matches!(find_topic().await, Ok(Some(_)))).await?;
     cluster.operator.require(&["rollback"]).await?;
     let left = find_topic().await?;
     run.check("no topic of ours is left", left.is_none(), left.as_deref().unwrap_or("none is"));

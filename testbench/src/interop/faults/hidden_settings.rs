@@ -5,19 +5,19 @@ use controller::failure::Failure;
 use kafka_config::controller_config::keys::BROKER_FILE;
 use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
 
-use crate::harness::{Cluster, Run, Setup};
+use crate::harness::{ClusterSetup, ScenarioRun, TestCluster};
 
 const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let setup = Setup::brokers(1)
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let setup = ClusterSetup::brokers(1)
         .broker_setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
         .controller_setting("authorizer.class.name", STANDARD_AUTHORIZER)
         .setting("super.users", "User:ANONYMOUS")
         .controller_setting("zk2kraft.accept.super.users", "true")
         .broker_setting(ALLOW_EVERYONE, "false")
         .controller_setting(ALLOW_EVERYONE, "true");
-    let mut cluster = Cluster::start(run, setup).await?;
+    let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("payments", &[&[0]], 100).await?;
     cluster.start_controllers().await?;
     let go = cluster.operator.run(&["go"]).await?;

@@ -9,7 +9,9 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
 use store_zk::znode::path;
 
-use crate::harness::{Cluster, Run, SHORT_SESSION_MS, Setup, accepted, eventually, topic_name, until};
+use crate::harness::{
+    ClusterSetup, SHORT_SESSION_MS, ScenarioRun, TestCluster, check_code, holds_within, topic_name, wait_until,
+};
 
 /// A client creates the first again, and a broker the second.
 const TOPICS: [&str; 2] = ["orders", "clicks"];
@@ -24,32 +26,35 @@ const BUSY_PARTITIONS: usize = 1_500;
 /// Much longer than a broker's topic takes to reach clients otherwise.
 const WATCHED_FOR: Duration = Duration::from_secs(2);
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = start(run).await?;
     pause_leader_and_delete(run, &mut cluster, &TOPICS).await?;
     check_names_are_kept(run, &mut cluster).await
 }
 
 /// The deletion has not left the controller's queue when that controller is killed, and its successor has never seen the topics.
-pub(super) async fn run_with_restart(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run_with_restart(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = start(run).await?;
     pause_leader_and_delete(run, &mut cluster, &TOPICS).await?;
     cluster.controllers.kill();
     cluster.start_controllers().await?;
-    until("the controller writes to ZooKeeper again", async || cluster.dual_writes().await).await?;
+    wait_until("the controller writes to ZooKeeper again", async || cluster.is_dual_writing().await).await?;
     check_names_are_kept(run, &mut cluster).await
 }
 
 /// The paused broker is taken for dead, and still needs no other broker to acknowledge messages.
-pub(super) async fn run_with_lost_session(run: &Run) -> Result<(), Failure> {
-    let mut cluster =
-        Cluster::start(run, Setup::brokers(3).broker_setting("zookeeper.session.timeout.ms", SHORT_SESSION_MS)).await?;
+pub(super) async fn run_with_lost_session(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(
+        run,
+        ClusterSetup::brokers(3).broker_setting("zookeeper.session.timeout.ms", SHORT_SESSION_MS),
+    )
+    .await?;
     cluster.take_over().await?;
     cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
     cluster.client.create_topic(1, TOPICS[0], &[&[0, 1]]).await?;
     pause_leader_and_delete(run, &mut cluster, &[TOPICS[0], SINGLE]).await?;
     run.step("the leader loses its session");
-    until("ZooKeeper has dropped the leader", async || cluster.zookeeper.lacks(&cluster.brokers[0].znode()).await)
+    wait_until("ZooKeeper has dropped the leader", async || cluster.zookeeper.lacks(&cluster.brokers[0].znode()).await)
         .await?;
     cluster.client.create_topic(1, TOPICS[0], &[&[1, 2]]).await?;
     cluster.client.write(1, TOPICS[0], 0, 100).await?;
@@ -62,13 +67,13 @@ pub(super) async fn run_with_lost_session(run: &Run) -> Result<(), Failure> {
 }
 
 /// No broker is paused: the leader lags because it has just been given many replicas.
-pub(super) async fn run_with_busy_leader(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run_with_busy_leader(run: &ScenarioRun) -> Result<(), Failure> {
     let cluster = start(run).await?;
     for round in 0..BUSY_ROUNDS {
         let name = format!("again-{round}");
         run.step(format_args!("{name} is deleted and created again right after a large topic"));
         cluster.client.create_topic(0, &name, &[&[0]]).await?;
-        until("both brokers know it", async || cluster.client.partition(1, &name, 0).await.is_ok()).await?;
+        wait_until("both brokers know it", async || cluster.client.read_partition(1, &name, 0).await.is_ok()).await?;
         cluster.client.create_topic(1, &format!("large-{round}"), &vec![&[0][..]; BUSY_PARTITIONS]).await?;
         delete(&cluster, &[&name]).await?;
         cluster.client.create_topic(1, &name, &[&[0]]).await?;
@@ -77,8 +82,8 @@ pub(super) async fn run_with_busy_leader(run: &Run) -> Result<(), Failure> {
     cluster.check_works().await
 }
 
-async fn start(run: &Run) -> Result<Cluster<'_>, Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+async fn start(run: &ScenarioRun) -> Result<TestCluster<'_>, Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("kept", &[&[0, 1], &[1, 0]], 100).await?;
     cluster.take_over().await?;
     for topic in TOPICS {
@@ -87,49 +92,54 @@ async fn start(run: &Run) -> Result<Cluster<'_>, Failure> {
     Ok(cluster)
 }
 
-async fn pause_leader_and_delete(run: &Run, cluster: &mut Cluster<'_>, topics: &[&str]) -> Result<(), Failure> {
+async fn pause_leader_and_delete(
+    run: &ScenarioRun,
+    cluster: &mut TestCluster<'_>,
+    topics: &[&str],
+) -> Result<(), Failure> {
     run.step("the leader is paused, and the topics are deleted");
     cluster.brokers[0].signal("STOP")?;
     delete(cluster, topics).await
 }
 
-async fn delete(cluster: &Cluster<'_>, topics: &[&str]) -> Result<(), Failure> {
+async fn delete(cluster: &TestCluster<'_>, topics: &[&str]) -> Result<(), Failure> {
     let names = topics.iter().copied().map(topic_name).collect();
     let deletion = DeleteTopicsRequest::default().with_topic_names(names).with_timeout_ms(10_000);
     cluster.client.ask_controller(1, &deletion, 5).await.map_err(Failure::failed)?;
-    until("the other broker knows that", async || cluster.client.partition(1, topics[0], 0).await.is_err()).await
+    wait_until("the other broker knows that", async || cluster.client.read_partition(1, topics[0], 0).await.is_err())
+        .await
 }
 
 async fn check_creation(
-    run: &Run,
-    cluster: &Cluster<'_>,
+    run: &ScenarioRun,
+    cluster: &TestCluster<'_>,
     name: &str,
     expected: Result<(), &str>,
 ) -> Result<(), Failure> {
     let topic = CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(1).with_replication_factor(2);
     let creation = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
     let response = cluster.client.ask_controller(1, &creation, 5).await.map_err(Failure::failed)?;
-    let answer = response.topics.iter().try_for_each(|it| accepted(it.error_code));
+    let answer = response.topics.iter().try_for_each(|it| check_code(it.error_code));
     let holds = answer == expected.map_err(str::to_owned);
     run.check(&format!("the creation of {name} gets {expected:?}"), holds, format_args!("{answer:?}"));
     Ok(())
 }
 
-async fn check_names_are_kept(run: &Run, cluster: &mut Cluster<'_>) -> Result<(), Failure> {
+async fn check_names_are_kept(run: &ScenarioRun, cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
     check_creation(run, cluster, TOPICS[0], Err("TopicAlreadyExists")).await?;
     check_creation(run, cluster, "other", Ok(())).await?;
-    until("a broker has written the other one into ZooKeeper", async || {
+    wait_until("a broker has written the other one into ZooKeeper", async || {
         cluster.client.ask_for_topic(1, TOPICS[1]).await.is_ok() && cluster.zookeeper.has(&path::topic(TOPICS[1])).await
     })
     .await?;
-    let is_served = async || cluster.client.partition(1, TOPICS[1], 0).await.is_ok();
-    let is_early = eventually(WATCHED_FOR, is_served).await;
+    let is_served = async || cluster.client.read_partition(1, TOPICS[1], 0).await.is_ok();
+    let is_early = holds_within(WATCHED_FOR, is_served).await;
     run.check("clients don't get that one yet", !is_early, if is_early { "they do" } else { "they don't" });
 
     run.step("the leader goes on");
     cluster.brokers[0].signal("CONT")?;
-    until("clients get the topic that the broker has created", async || {
-        cluster.client.partition(1, TOPICS[1], 0).await.is_ok()
+    wait_until("clients get the topic that the broker has created", async || {
+        cluster.client.read_partition(1, TOPICS[1], 0).await.is_ok()
     })
     .await?;
     cluster.fill_topic(TOPICS[0], &[&[0, 1]], 100).await?;

@@ -7,7 +7,7 @@ use store_zk::znode::path;
 use store_zk::znode::topic::TopicZnode;
 use tokio::time::sleep;
 
-use crate::harness::{Cluster, Run, Setup};
+use crate::harness::{ClusterSetup, ScenarioRun, TestCluster};
 
 const BROKERS: i32 = 3;
 const TOPIC_EVERY: Duration = Duration::from_millis(100);
@@ -17,7 +17,7 @@ const TOPICS: usize = 40;
 const PAUSE: Duration = Duration::from_secs(4);
 
 /// With one replica, a partition on the controller never gets a leader.
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let cluster = take_over(run, 1).await?;
     run.step("a client asks for new topics while `rollback` runs");
     tokio::try_join!(ask_for_topics(&cluster), cluster.operator.require(&["rollback"]))?;
@@ -26,7 +26,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 }
 
 /// With two replicas it lacks a copy. The controller is dead, so its log does not show that a broker has died too.
-pub(super) async fn run_unseen(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run_unseen(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = take_over(run, 2).await?;
     run.step("the controller is killed, and then broker 2");
     cluster.controllers.kill();
@@ -52,13 +52,13 @@ pub(super) async fn run_unseen(run: &Run) -> Result<(), Failure> {
 }
 
 /// The brokers' controller needs long to start, as in a large cluster, and the topics are only created near the end of that.
-pub(super) async fn run_slow_election(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run_slow_election(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = take_over(run, 1).await?;
     run.step("the broker that is elected during `rollback` is paused at once");
-    let Cluster { operator, brokers, zookeeper, client, .. } = &mut cluster;
+    let TestCluster { operator, brokers, zookeeper, client, .. } = &mut cluster;
     let pause = async {
         let elected = loop {
-            if let Some(id) = zookeeper.controller().await.filter(|id| *id < BROKERS) {
+            if let Some(id) = zookeeper.read_controller().await.filter(|id| *id < BROKERS) {
                 break id;
             }
         };
@@ -75,15 +75,16 @@ pub(super) async fn run_slow_election(run: &Run) -> Result<(), Failure> {
     cluster.check_works().await
 }
 
-async fn take_over(run: &Run, replicas: usize) -> Result<Cluster<'_>, Failure> {
-    let setup = Setup::brokers(BROKERS).controllers(1).setting("num.partitions", "4");
-    let mut cluster = Cluster::start(run, setup.setting("default.replication.factor", &replicas.to_string())).await?;
+async fn take_over(run: &ScenarioRun, replicas: usize) -> Result<TestCluster<'_>, Failure> {
+    let setup = ClusterSetup::brokers(BROKERS).controllers(1).setting("num.partitions", "4");
+    let mut cluster =
+        TestCluster::start(run, setup.setting("default.replication.factor", &replicas.to_string())).await?;
     cluster.fill_topic("orders", &[&[0, 1, 2]], 100).await?;
     cluster.take_over().await?;
     Ok(cluster)
 }
 
-async fn ask_for_topics(cluster: &Cluster<'_>) -> Result<(), Failure> {
+async fn ask_for_topics(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     for number in 0..TOPICS {
         cluster.client.ask_for_topic(0, &format!("late-{number}")).await.map_err(Failure::failed)?;
         sleep(TOPIC_EVERY).await;
@@ -91,8 +92,8 @@ async fn ask_for_topics(cluster: &Cluster<'_>) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn check_topics(cluster: &Cluster<'_>, replicas: usize) -> Result<(), Failure> {
-    let mut names = cluster.zookeeper.children(path::TOPICS).await?;
+async fn check_topics(cluster: &TestCluster<'_>, replicas: usize) -> Result<(), Failure> {
+    let mut names = cluster.zookeeper.list_children(path::TOPICS).await?;
     names.retain(|name| name.starts_with("late-"));
     let mut wrong = 0;
     for name in &names {

@@ -5,11 +5,11 @@
 
 use controller::failure::Failure;
 
-use crate::harness::{Cluster, Firewall, REACTION_MAX, Run, Setup};
+use crate::harness::{ClusterSetup, NameFirewall, REACTION_MAX, ScenarioRun, TestCluster};
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::prepare(run, Setup::brokers(3).setting("min.insync.replicas", "2")).await?;
-    let firewall = Firewall::block(run, &mut cluster.brokers[2])?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::prepare(run, ClusterSetup::brokers(3).setting("min.insync.replicas", "2")).await?;
+    let firewall = NameFirewall::block(run, &mut cluster.brokers[2])?;
     cluster.start_brokers().await?;
     cluster.fill_topic("orders", &[&[0, 1, 2], &[1, 2, 0], &[2, 0, 1]], 100).await?;
     cluster.start_controllers().await?;
@@ -18,7 +18,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let go = cluster.operator.require(&["go", "--without-broker", "2"]).await?;
     let is_honest = !go.text.contains("3 brokers") && go.text.contains("broker 2");
     run.check("`go` names the broker that was left out, and does not count it", is_honest, &go);
-    let in_sync = cluster.in_sync_within(REACTION_MAX).await;
+    let in_sync = cluster.wait_for_sync_within(REACTION_MAX).await;
     run.check("no ISR stays shrunk", in_sync.is_ok(), in_sync.err().as_deref().unwrap_or("all are complete"));
 
     run.step("the firewall is opened, and broker 2 is restarted as it was");
@@ -27,7 +27,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     cluster.brokers[2].start().await?;
     cluster.check_works().await?;
     cluster.check_health().await;
-    let next = cluster.next_with_patience(2, &[]).await?;
+    let next = cluster.run_next_with_patience(2, &[]).await?;
     run.check("the broker may then be restarted in KRaft mode", next.succeeded(), &next);
     Ok(())
 }

@@ -6,39 +6,39 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 use futures::future::try_join_all;
-use store_zk::client::{AclEntry, Permissions, ZkAcl, ZkOp};
+use store_zk::client::{ZkAcl, ZkAclEntry, ZkOp, ZkPermissions};
 
-use crate::harness::{Cluster, Run, Setup, until};
+use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, wait_until};
 
 const STATE: &str = "/brokers/topics/orders/partitions/1/state";
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("orders", &[&[1, 0], &[1, 0], &[1, 0]], 100).await?;
     cluster.take_over().await?;
 
     run.step("a partition is locked, and its leader is killed");
-    let read_only = AclEntry { permissions: Permissions::READ, scheme: "world".into(), id: "anyone".into() };
+    let read_only = ZkAclEntry { permissions: ZkPermissions::READ, scheme: "world".into(), id: "anyone".into() };
     replace_access_list(&cluster, ZkAcl::new(vec![read_only])).await?;
     cluster.kill_together(&[1]).await?;
     let shows_it = async || cluster.operator.run(&["status"]).await.is_ok_and(|it| it.text.contains(STATE));
-    let is_named = until("`status` names the znode", shows_it).await.is_ok();
+    let is_named = wait_until("`status` names the znode", shows_it).await.is_ok();
     run.check("`status` names the znode", is_named, cluster.operator.run(&["status"]).await?);
     check_writes(&cluster, 0).await;
 
-    let is_at_longest_pause = async || cluster.operator.status().await["attempt"].as_u64() > Some(8);
-    until("the controller tries only every ten seconds", is_at_longest_pause).await?;
+    let is_at_longest_pause = async || cluster.operator.read_status().await["attempt"].as_u64() > Some(8);
+    wait_until("the controller tries only every ten seconds", is_at_longest_pause).await?;
 
     run.step("it returns, and the other broker is killed");
     cluster.start_together(&[1]).await?;
-    let in_sync = cluster.in_sync_within(Duration::from_secs(60)).await;
+    let in_sync = cluster.wait_for_sync_within(Duration::from_secs(60)).await;
     run.check("it catches up meanwhile", in_sync.is_ok(), in_sync.err().unwrap_or_else(|| "it does".to_owned()));
     cluster.kill_together(&[0]).await?;
     check_writes(&cluster, 1).await;
 
     run.step("the access list is corrected");
     replace_access_list(&cluster, ZkAcl::world_all()).await?;
-    until("dual-write goes on by itself", async || cluster.dual_writes().await).await?;
+    wait_until("dual-write goes on by itself", async || cluster.is_dual_writing().await).await?;
     cluster.start_together(&[0]).await?;
     cluster.wait_until_in_sync().await?;
     let verify = cluster.operator.run(&["verify"]).await?;
@@ -46,14 +46,14 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     cluster.check_works().await
 }
 
-async fn check_writes(cluster: &Cluster<'_>, broker: i32) {
+async fn check_writes(cluster: &TestCluster<'_>, broker: i32) {
     let written = try_join_all((0..3).map(|partition| cluster.client.write(broker, "orders", partition, 10))).await;
     let seen = written.as_ref().err().map_or_else(|| "it does".to_owned(), Failure::to_string);
     cluster.run.check(&format!("broker {broker} leads every partition meanwhile"), written.is_ok(), seen);
 }
 
 /// The client has no request that sets a list, so the znode is created anew.
-async fn replace_access_list(cluster: &Cluster<'_>, list: ZkAcl) -> Result<(), Failure> {
+async fn replace_access_list(cluster: &TestCluster<'_>, list: ZkAcl) -> Result<(), Failure> {
     let state = cluster.zookeeper.get(STATE).await?.unwrap_or_default().to_string();
     cluster.zookeeper.write(vec![ZkOp::delete(STATE, None), ZkOp::create(STATE, state, list)]).await
 }

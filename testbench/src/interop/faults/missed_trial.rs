@@ -3,18 +3,20 @@
 use controller::failure::Failure;
 use metadata_core::id::NodeId;
 
-use crate::harness::{Cluster, FIRST_CONTROLLER, Run, Setup, until};
+use crate::harness::{ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, wait_until};
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(1).controllers(3)).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1).controllers(3)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
     cluster.start_controllers().await?;
 
     run.step("a follower is killed during a trial");
     let trial = cluster.operator.spawn(&["go", "--trial", "5"])?;
-    until("the trial runs", async || cluster.dual_writes().await).await?;
-    let follower = FIRST_CONTROLLER + i32::from(cluster.leading_controller().await == Some(NodeId(FIRST_CONTROLLER)));
-    until("it has the copy", async || cluster.status_of(follower).await["migration_state"] == "MIGRATION").await?;
+    wait_until("the trial runs", async || cluster.is_dual_writing().await).await?;
+    let follower =
+        FIRST_CONTROLLER + i32::from(cluster.find_leading_controller().await == Some(NodeId(FIRST_CONTROLLER)));
+    wait_until("it has the copy", async || cluster.read_status_of(follower).await["migration_state"] == "MIGRATION")
+        .await?;
     cluster.controllers.signal(NodeId(follower), "KILL")?;
     let trial = trial.finish().await?;
     run.check("the trial passes", trial.succeeded() && cluster.is_governed_by_broker().await, trial);

@@ -7,7 +7,9 @@ use controller::failure::Failure;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
 
-use crate::harness::{Cluster, REACTION_MAX, Run, Setup, accepted, eventually, topic_name, until};
+use crate::harness::{
+    ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, check_code, holds_within, topic_name, wait_until,
+};
 use crate::interop::lab::failed;
 
 const SETTINGS: [(&str, &str); 4] = [
@@ -21,11 +23,11 @@ const SETTINGS: [(&str, &str); 4] = [
 const VERSION: i16 = 5;
 const TIMEOUT_MS: i32 = 30_000;
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let setup = SETTINGS.iter().fold(Setup::brokers(2), |setup, (key, value)| setup.broker_setting(key, value));
-    let mut cluster = Cluster::start(run, setup).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let setup = SETTINGS.iter().fold(ClusterSetup::brokers(2), |setup, (key, value)| setup.broker_setting(key, value));
+    let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
-    ask_questions(run, &mut cluster, Stage::BeforeGo).await?;
+    ask_questions(run, &mut cluster, SettingsStage::BeforeGo).await?;
 
     cluster.start_controllers().await?;
     run.step("go, with a file that lacks the lines");
@@ -38,7 +40,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         cluster.take_over().await?;
     }
     cluster.wait_until_in_sync().await?;
-    ask_questions(run, &mut cluster, Stage::AfterGo).await?;
+    ask_questions(run, &mut cluster, SettingsStage::AfterGo).await?;
 
     for id in 0..2 {
         cluster.move_to_kraft_mode(id, &["--despite-partitions"]).await?;
@@ -48,8 +50,8 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let complete = cluster.controllers.settings.clone();
     cluster.controllers.settings.set("num.partitions", "1");
     restart_controllers(&mut cluster).await?;
-    let is_unhealthy = eventually(REACTION_MAX, async || matches!(cluster.health().await, Some((503, _)))).await;
-    let is_named = cluster.operator.status().await["warnings"].to_string().contains("num.partitions=4");
+    let is_unhealthy = holds_within(REACTION_MAX, async || matches!(cluster.read_health().await, Some((503, _)))).await;
+    let is_named = cluster.operator.read_status().await["warnings"].to_string().contains("num.partitions=4");
     let seen = format!("503: {is_unhealthy}, named: {is_named}");
     run.check("/health is 503, and `status` shows the lines", is_unhealthy && is_named, seen);
     let finalize = cluster.operator.run(&["finalize", "--dry-run"]).await?;
@@ -66,28 +68,28 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let _controller = cluster.hand_over().await?;
     cluster.raise_metadata_version().await?;
     cluster.wait_until_in_sync().await?;
-    ask_questions(run, &mut cluster, Stage::OnKafka4).await?;
+    ask_questions(run, &mut cluster, SettingsStage::OnKafka4).await?;
     cluster.check_works().await
 }
 
-async fn restart_controllers(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
+async fn restart_controllers(cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
     cluster.start_controllers().await?;
-    until("dual-write runs", async || cluster.dual_writes().await).await
+    wait_until("dual-write runs", async || cluster.is_dual_writing().await).await
 }
 
 #[derive(Clone, Copy)]
-enum Stage {
+enum SettingsStage {
     BeforeGo,
     AfterGo,
     OnKafka4,
 }
 
 /// Creates a topic without numbers, deletes it, and writes to another one while it has too few replicas.
-async fn ask_questions(run: &Run, cluster: &mut Cluster<'_>, stage: Stage) -> Result<(), Failure> {
+async fn ask_questions(run: &ScenarioRun, cluster: &mut TestCluster<'_>, stage: SettingsStage) -> Result<(), Failure> {
     let when = match stage {
-        Stage::BeforeGo => "before go",
-        Stage::AfterGo => "after go",
-        Stage::OnKafka4 => "on Kafka 4",
+        SettingsStage::BeforeGo => "before go",
+        SettingsStage::AfterGo => "after go",
+        SettingsStage::OnKafka4 => "on Kafka 4",
     };
     run.step(format_args!("the three questions {when}"));
     let name = topic_name(&when.replace(' ', "-"));
@@ -95,26 +97,26 @@ async fn ask_questions(run: &Run, cluster: &mut Cluster<'_>, stage: Stage) -> Re
     let create = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
     let created = cluster.client.ask_controller(0, &create, VERSION).await.map_err(Failure::failed)?;
     let created = created.topics.first().ok_or_else(|| Failure::failed("the response has no topic"))?;
-    accepted(created.error_code).map_err(failed("a topic can't be created"))?;
+    check_code(created.error_code).map_err(failed("a topic can't be created"))?;
     let numbers = (created.num_partitions, created.replication_factor);
     let seen = format!("partitions: {}, replicas: {}", numbers.0, numbers.1);
     run.check(&format!("{when}, a new topic has the brokers' defaults"), numbers == (4, 2), seen);
 
     let delete = DeleteTopicsRequest::default().with_topic_names(vec![name]).with_timeout_ms(TIMEOUT_MS);
     let deleted = cluster.client.ask_controller(0, &delete, VERSION).await.map_err(Failure::failed)?;
-    let refusal = deleted.responses.iter().try_for_each(|it| accepted(it.error_code)).err();
+    let refusal = deleted.responses.iter().try_for_each(|it| check_code(it.error_code)).err();
     let seen = refusal.as_deref().unwrap_or("it was deleted");
     run.check(&format!("{when}, a deletion is refused"), seen == "TopicDeletionDisabled", seen);
 
     cluster.brokers[1].stop().await?;
-    let is_alone = async || cluster.client.partition(0, "orders", 0).await.is_ok_and(|it| it.isr == [0]);
-    until("broker 0 is the only replica in sync", is_alone).await?;
+    let is_alone = async || cluster.client.read_partition(0, "orders", 0).await.is_ok_and(|it| it.isr == [0]);
+    wait_until("broker 0 is the only replica in sync", is_alone).await?;
     let refusal = cluster.client.try_write(0, "orders", 0, 100).await.err();
     let seen = refusal.as_deref().unwrap_or("100 messages were acknowledged with one copy");
     run.check(&format!("{when}, a write with one replica is refused"), seen == "NotEnoughReplicas", seen);
     match stage {
-        Stage::BeforeGo | Stage::AfterGo => cluster.brokers[1].start().await?,
-        Stage::OnKafka4 => cluster.brokers[1].start_in_kraft_mode().await?,
+        SettingsStage::BeforeGo | SettingsStage::AfterGo => cluster.brokers[1].start().await?,
+        SettingsStage::OnKafka4 => cluster.brokers[1].start_in_kraft_mode().await?,
     }
     cluster.wait_until_in_sync().await
 }

@@ -9,15 +9,15 @@ use std::time::Duration;
 use controller::failure::Failure;
 use tokio::time::sleep;
 
-use crate::harness::{Cluster, Run, Setup};
+use crate::harness::{ClusterSetup, ScenarioRun, TestCluster};
 
 /// The pause between two writes to each partition.
 const WRITE_EVERY: Duration = Duration::from_millis(20);
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2).setting("min.insync.replicas", "2")).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).setting("min.insync.replicas", "2")).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 100).await?;
-    let former = cluster.zookeeper.controller().await.and_then(|id| usize::try_from(id).ok());
+    let former = cluster.zookeeper.read_controller().await.and_then(|id| usize::try_from(id).ok());
     let former = former.ok_or_else(|| Failure::failed("no broker is the controller"))?;
     cluster.start_controllers().await?;
 
@@ -32,12 +32,12 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     run.check("no write is refused for too few replicas", refused == 0 && acknowledged > 0, counts);
 
     cluster.move_to_kraft_mode(former, &["--despite-partitions"]).await?;
-    let topics = cluster.zookeeper.children("/brokers/topics").await?;
+    let topics = cluster.zookeeper.list_children("/brokers/topics").await?;
     run.check("the proof leaves no topic behind", topics == ["orders"], topics.join(", "));
     cluster.check_works().await
 }
 
-async fn keep_writing(cluster: &Cluster<'_>, acknowledged: &mut usize, refused: &mut usize) -> Infallible {
+async fn keep_writing(cluster: &TestCluster<'_>, acknowledged: &mut usize, refused: &mut usize) -> Infallible {
     loop {
         for partition in 0..2 {
             match cluster.client.try_write(0, "orders", partition, 1).await {

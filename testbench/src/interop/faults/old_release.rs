@@ -5,22 +5,22 @@ use kafka_protocol::messages::AlterReplicaLogDirsRequest;
 use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
 use metadata_core::shell_command;
 
-use super::unanswered_rollback::producer_ids;
-use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, topic_name, until};
-use crate::kafka::{OffsetLedger, Release};
+use super::unanswered_rollback::fetch_producer_ids;
+use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, topic_name, wait_until};
+use crate::kafka::{OffsetLedger, TestedRelease};
 
 const OFFSETS: &str = "__consumer_offsets";
 
-fn two_old_brokers() -> Setup {
-    Setup::brokers(2).release(Release::V2_8)
+fn two_old_brokers() -> ClusterSetup {
+    ClusterSetup::brokers(2).release(TestedRelease::V2_8)
 }
 
 /// Kafka 4.1 and later write committed offsets in a format that coordinators before 3.4.1 can't read. They then serve the group as if it
 /// had none.
-pub(super) async fn run_with_offsets(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run_with_offsets(run: &ScenarioRun) -> Result<(), Failure> {
     let setup =
         two_old_brokers().setting("offsets.topic.num.partitions", "1").setting("offsets.topic.replication.factor", "2");
-    let mut cluster = Cluster::start(run, setup).await?;
+    let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
     cluster.client.create_topic(0, OFFSETS, &[&[0, 1]]).await?;
     let mut ledger = OffsetLedger::new(cluster.brokers.iter().map(|it| it.address.clone()).collect(), "orders");
@@ -41,8 +41,8 @@ pub(super) async fn run_with_offsets(run: &Run) -> Result<(), Failure> {
     run.step("the same with an agent that leaves the format of offsets alone");
     cluster.brokers[0].stop().await?;
     let libs = cluster.brokers[0].kraft_mode_release.folder().join("lib");
-    let agent = run.lab.agent_folder(Release::V4);
-    run.shell(
+    let agent = run.lab.agent_folder(TestedRelease::V4);
+    run.run_shell(
         &shell_command!("cd {} && sed -i '/agent.writeOlderOffsets/d' Agent.java && sh build.sh {}", agent, libs)
             .to_string(),
     )?;
@@ -57,13 +57,16 @@ pub(super) async fn run_with_offsets(run: &Run) -> Result<(), Failure> {
 }
 
 /// Commits at broker 0, stops that, and returns what broker 1 lacks.
-async fn commit_and_hand_back(cluster: &mut Cluster<'_>, ledger: &mut OffsetLedger) -> Result<Vec<String>, Failure> {
+async fn commit_and_hand_back(
+    cluster: &mut TestCluster<'_>,
+    ledger: &mut OffsetLedger,
+) -> Result<Vec<String>, Failure> {
     cluster.elect_preferred_leader(OFFSETS, 0).await?;
-    until("the new broker acknowledges a commit", async || ledger.commit("billing", 0).await == Ok(0)).await?;
+    wait_until("the new broker acknowledges a commit", async || ledger.commit("billing", 0).await == Ok(0)).await?;
     cluster.run.step("the new broker stops, and the old one becomes the coordinator");
     cluster.brokers[0].stop().await?;
     let mut lost = Vec::new();
-    until("the old broker answers for the group", async || match ledger.find_losses("billing").await {
+    wait_until("the old broker answers for the group", async || match ledger.find_losses("billing").await {
         Ok((1, losses)) => {
             lost = losses;
             true
@@ -76,14 +79,14 @@ async fn commit_and_hand_back(cluster: &mut Cluster<'_>, ledger: &mut OffsetLedg
 
 /// With protocol 2.8 a broker takes its producer ids from ZooKeeper, without its controller. If the log hands out the same ones, Kafka
 /// drops the messages of one of two producers as duplicates.
-pub(super) async fn run_with_producer_ids(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, two_old_brokers()).await?;
+pub(super) async fn run_with_producer_ids(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, two_old_brokers()).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
     let mut seen = std::collections::BTreeSet::new();
-    let mut check = async |cluster: &Cluster<'_>, when: &str| {
+    let mut check = async |cluster: &TestCluster<'_>, when: &str| {
         let mut twice = 0;
         for id in [1, 0, 1] {
-            twice += producer_ids(cluster, id).await?.into_iter().filter(|it| !seen.insert(*it)).count();
+            twice += fetch_producer_ids(cluster, id).await?.into_iter().filter(|it| !seen.insert(*it)).count();
         }
         run.check(
             &format!("no producer id is handed out twice {when}"),
@@ -106,7 +109,7 @@ pub(super) async fn run_with_producer_ids(run: &Run) -> Result<(), Failure> {
     check(&cluster, "after the rollback").await?;
 
     cluster.controllers.kill();
-    run.shell(&shell_command!("rm -r {}/controller-*/", cluster.controllers.folder).to_string())?;
+    run.run_shell(&shell_command!("rm -r {}/controller-*/", cluster.controllers.folder).to_string())?;
     cluster.take_over().await?;
     cluster.move_to_kraft_mode(0, &[]).await?;
     check(&cluster, "in a second migration").await?;
@@ -117,11 +120,11 @@ pub(super) async fn run_with_producer_ids(run: &Run) -> Result<(), Failure> {
 }
 
 /// A broker in KRaft mode without the agent could not replicate, and would write offsets that the old ones can't read.
-pub(super) async fn run_without_agent(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, two_old_brokers().log_dirs(2)).await?;
+pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, two_old_brokers().log_dirs(2)).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 100).await?;
     cluster.take_over().await?;
-    let files = cluster.brokers.iter().flat_map(|it| ["orders-0", "orders-1"].map(|name| it.replica_dir(name)));
+    let files = cluster.brokers.iter().flat_map(|it| ["orders-0", "orders-1"].map(|name| it.find_replica_dir(name)));
     let lacking = files.filter(|dir| !dir.as_ref().is_ok_and(|it| it.join("partition.metadata").exists())).count();
     run.check(
         "after the takeover every replica has its topic's id on disk",
@@ -129,10 +132,10 @@ pub(super) async fn run_without_agent(run: &Run) -> Result<(), Failure> {
         format_args!("{lacking} lack it"),
     );
 
-    let next = cluster.next_with_patience(0, &[]).await?;
+    let next = cluster.run_next_with_patience(0, &[]).await?;
     run.check("`next` names the agent", next.succeeded() && next.text.contains("zk2kraft tool agent"), &next);
     cluster.brokers[0].stop().await?;
-    let log = run.shell("cat broker-0.log")?;
+    let log = run.run_shell("cat broker-0.log")?;
     run.check(
         "Kafka 2.8 finds our controller for its controlled shutdown",
         log.contains("Controlled shutdown succeeded"),
@@ -140,17 +143,17 @@ pub(super) async fn run_without_agent(run: &Run) -> Result<(), Failure> {
     );
 
     run.step("the broker starts in KRaft mode without the agent");
-    let (plain, file) = (run.lab.kafka(Release::V4).await?, cluster.brokers[0].kraft_mode_file());
+    let (plain, file) = (run.lab.install_kafka(TestedRelease::V4).await?, cluster.brokers[0].kraft_mode_file());
     cluster.brokers[0].launch_release(&plain, Some(file))?;
     const REASON: &str = "was started without the Java agent";
-    let is_logged = eventually(2 * REACTION_MAX, async || cluster.controllers.has_logged(REASON)).await;
+    let is_logged = holds_within(2 * REACTION_MAX, async || cluster.controllers.has_logged(REASON)).await;
     let wait = cluster.operator.run(&["wait", "--broker", "0", "--within", "2"]).await?;
     run.check(
         "the controller's log and `wait` say why it is turned away",
         is_logged && wait.text.contains(REASON),
         &wait,
     );
-    let seen = cluster.client.metadata(1).await.map_err(Failure::failed)?;
+    let seen = cluster.client.read_metadata(1).await.map_err(Failure::failed)?;
     let is_harmless = !seen.brokers.contains_key(&0) && seen.partitions.iter().all(|it| it.leader == Some(1));
     run.check(
         "clients don't see it, and it leads nothing",
@@ -180,12 +183,12 @@ pub(super) async fn run_without_agent(run: &Run) -> Result<(), Failure> {
 }
 
 /// Kafka 2.8 moves a replica to another disk without its `partition.metadata`. Kafka 4 would set that replica aside.
-pub(super) async fn run_with_moved_replica(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, two_old_brokers().log_dirs(2)).await?;
+pub(super) async fn run_with_moved_replica(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, two_old_brokers().log_dirs(2)).await?;
     cluster.fill_topic("single", &[&[0]], 100).await?;
     cluster.take_over().await?;
     run.step("the only replica is moved to the broker's other disk");
-    let before = cluster.brokers[0].replica_dir("single-0")?;
+    let before = cluster.brokers[0].find_replica_dir("single-0")?;
     let disk = cluster.brokers[0].log_dirs.iter().find(|dir| !before.starts_with(dir)).cloned().unwrap_or_default();
     let topic = AlterReplicaLogDirTopic::default().with_name(topic_name("single")).with_partitions(vec![0]);
     let target = AlterReplicaLogDir::default().with_path(disk.display().to_string().into()).with_topics(vec![topic]);
@@ -194,8 +197,8 @@ pub(super) async fn run_with_moved_replica(run: &Run) -> Result<(), Failure> {
         .ask(0, &AlterReplicaLogDirsRequest::default().with_dirs(vec![target]), 1)
         .await
         .map_err(Failure::failed)?;
-    until("it is there", async || disk.join("single-0").exists() && !before.exists()).await?;
-    let next = cluster.next(0, &["--despite-partitions"]).await?;
+    wait_until("it is there", async || disk.join("single-0").exists() && !before.exists()).await?;
+    let next = cluster.run_next(0, &["--despite-partitions"]).await?;
     run.check("`next` refuses, and names the replica", next.was_refused() && next.text.contains("single-0"), &next);
 
     run.step("the controller is restarted, as the refusal advises");

@@ -7,7 +7,7 @@ use controller::failure::Failure;
 use serde_json::{Value, json};
 use store_zk::client::{ZkAcl, ZkOp};
 
-use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually};
+use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within};
 
 const DELETION: &str = "/admin/delete_topics/doomed";
 const REASSIGNMENT: &str = "/admin/reassign_partitions";
@@ -17,13 +17,13 @@ const GROWN: &str = "/brokers/topics/grown";
 /// The brokers still run in ZooKeeper mode, which must not be the reason for a refusal.
 const FINALIZE: [&str; 3] = ["finalize", "--dry-run", "--despite-brokers"];
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     for topic in ["doomed", "moved", "grown"] {
         cluster.fill_topic(topic, &[&[0, 1]], 100).await?;
     }
     cluster.take_over().await?;
-    let before = cluster.client.metadata(0).await.map_err(Failure::failed)?.partitions;
+    let before = cluster.client.read_metadata(0).await.map_err(Failure::failed)?.partitions;
 
     run.step("old tools create and delete a topic, add a partition, move one, and ask for an election");
     let create = |path: &str, data: Value| ZkOp::create(path, data.to_string(), ZkAcl::world_all());
@@ -47,7 +47,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     run.check("the new topic takes writes", written.is_ok(), seen);
     let all = [DELETION, ELECTION, REASSIGNMENT, GROWN];
     check_ignored(run, &cluster, "`status` names every other request as ignored", &all).await;
-    let after = cluster.client.metadata(0).await.map_err(Failure::failed)?.partitions;
+    let after = cluster.client.read_metadata(0).await.map_err(Failure::failed)?.partitions;
     let changed: Vec<_> = after.iter().filter(|it| it.topic != "created" && !before.contains(it)).collect();
     let is_unchanged = changed.is_empty() && before.iter().all(|it| after.contains(it));
     run.check("none of them is half carried out", is_unchanged, format_args!("{} partitions differ", changed.len()));
@@ -65,10 +65,10 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 }
 
 /// Checks that `status` comes to list exactly these paths, which are sorted.
-async fn check_ignored(run: &Run, cluster: &Cluster<'_>, promise: &str, expected: &[&str]) {
+async fn check_ignored(run: &ScenarioRun, cluster: &TestCluster<'_>, promise: &str, expected: &[&str]) {
     let mut listed = Vec::new();
-    let is_listed = eventually(REACTION_MAX, async || {
-        let status = cluster.operator.status().await;
+    let is_listed = holds_within(REACTION_MAX, async || {
+        let status = cluster.operator.read_status().await;
         let requests = status["ignored_requests"].as_array().into_iter().flatten();
         listed = requests.filter_map(|request| request["path"].as_str()).map(str::to_owned).collect();
         listed.sort();

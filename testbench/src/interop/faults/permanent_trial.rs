@@ -5,19 +5,19 @@
 
 use controller::failure::Failure;
 
-use crate::harness::{Cluster, FIRST_CONTROLLER, Run, Setup, until};
+use crate::harness::{ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, wait_until};
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(1)).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
     cluster.start_controllers().await?;
 
     run.step("go --trial, and go");
     let trial = cluster.operator.spawn(&["go", "--trial", "300"])?;
-    until("the trial runs", async || cluster.dual_writes().await).await?;
+    wait_until("the trial runs", async || cluster.is_dual_writing().await).await?;
     let go = cluster.operator.run(&["go"]).await?;
     let trial = trial.finish().await?;
-    let is_ours = cluster.zookeeper.controller().await == Some(FIRST_CONTROLLER);
+    let is_ours = cluster.zookeeper.read_controller().await == Some(FIRST_CONTROLLER);
     run.check("the second command succeeds, and our controller keeps the role", go.succeeded() && is_ours, &go);
     run.check(
         "the first does not end with 0, which would mean that the role was given back",

@@ -9,16 +9,16 @@ use serde_json::json;
 use store_zk::client::ZkOp;
 use tokio::time::{Duration, sleep};
 
-use crate::harness::{Cluster, Run, Setup, topic_name, until};
+use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, topic_name, wait_until};
 
 const TOPIC: &str = "orders";
 
 /// Long enough for the broker to apply a retention several times.
 const DELETED_WITHIN: Duration = Duration::from_secs(5);
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let setup = Setup::brokers(2).broker_setting("log.retention.check.interval.ms", "500");
-    let mut cluster = Cluster::start(run, setup.broker_setting("log.initial.task.delay.ms", "500")).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let setup = ClusterSetup::brokers(2).broker_setting("log.retention.check.interval.ms", "500");
+    let mut cluster = TestCluster::start(run, setup.broker_setting("log.initial.task.delay.ms", "500")).await?;
     cluster.fill_topic("kept", &[&[0, 1], &[1, 0]], 100).await?;
     cluster.client.create_topic(0, TOPIC, &[&[0, 1]]).await?;
     let config = json!({ "version": 1, "config": { "retention.ms": "1000" } }).to_string();
@@ -28,7 +28,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     run.step("the topic is deleted, and created again without configs");
     let deletion = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(TOPIC)]).with_timeout_ms(10_000);
     cluster.client.ask_controller(0, &deletion, 5).await.map_err(Failure::failed)?;
-    until("the topic is gone", async || cluster.client.partition(0, TOPIC, 0).await.is_err()).await?;
+    wait_until("the topic is gone", async || cluster.client.read_partition(0, TOPIC, 0).await.is_err()).await?;
     cluster.fill_topic(TOPIC, &[&[0, 1]], 100).await?;
     for id in 0..2 {
         cluster.move_to_kraft_mode(id, &[]).await?;

@@ -5,13 +5,13 @@ use std::time::Duration;
 use controller::failure::Failure;
 use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
 
-use crate::harness::{Cluster, Run, Setup};
+use crate::harness::{ClusterSetup, ScenarioRun, TestCluster};
 
 /// A broker that treats a refusal as fatal has ended within this time.
 const REFUSED_FOR: Duration = Duration::from_secs(20);
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(1)).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
     cluster.take_over().await?;
     cluster.move_to_kraft_mode(0, &["--despite-partitions"]).await?;

@@ -10,27 +10,27 @@ use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest};
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::{Duration, sleep};
 
-use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
+use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 use crate::interop::lab::failed;
 use crate::kafka::acl::{ALLOW, ANY, LITERAL, READ, TOPIC, describe_all};
 
 /// Longer than a fetch waits, and than the log takes to follow ZooKeeper.
 const MOMENT: Duration = Duration::from_millis(700);
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let setup = Setup::brokers(2)
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let setup = ClusterSetup::brokers(2)
         .setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
         .setting("super.users", "User:ANONYMOUS")
         .controller_setting("zk2kraft.accept.super.users", "true")
         .controller_setting("listener.security.protocol.map", "CONTROLLER:PLAINTEXT");
-    let mut cluster = Cluster::start(run, setup).await?;
+    let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     cluster.take_over().await?;
     cluster.move_to_kraft_mode(0, &[]).await?;
     // More than one, because the broker applies them in the order of a hash table.
     let (kept, revoked) = (users("kept", 8), users("revoked", 8));
     grant(&cluster, &[kept.clone(), revoked.clone()].concat()).await?;
-    until("broker 0 has the rights", async || holders(&cluster).await.is_ok_and(|it| it.len() == 16)).await?;
+    wait_until("broker 0 has the rights", async || list_holders(&cluster).await.is_ok_and(|it| it.len() == 16)).await?;
 
     run.step("broker 0 pauses while rights change");
     cluster.brokers[0].signal("STOP")?;
@@ -42,8 +42,8 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     sleep(MOMENT).await;
     cluster.brokers[0].signal("CONT")?;
     let mut seen = Ok(Vec::new());
-    let is_right = eventually(REACTION_MAX, async || {
-        seen = holders(&cluster).await;
+    let is_right = holds_within(REACTION_MAX, async || {
+        seen = list_holders(&cluster).await;
         seen.as_ref() == Ok(&kept)
     })
     .await;
@@ -55,7 +55,7 @@ fn users(name: &str, count: u8) -> Vec<StrBytes> {
     (0..count).map(|number| StrBytes::from_string(format!("User:{name}-{number}"))).collect()
 }
 
-async fn grant(cluster: &Cluster<'_>, users: &[StrBytes]) -> Result<(), Failure> {
+async fn grant(cluster: &TestCluster<'_>, users: &[StrBytes]) -> Result<(), Failure> {
     let entry = AclCreation::default()
         .with_resource_type(TOPIC)
         .with_resource_name("orders".into())
@@ -68,7 +68,7 @@ async fn grant(cluster: &Cluster<'_>, users: &[StrBytes]) -> Result<(), Failure>
     cluster.client.ask(1, &request, 1).await.map(drop).map_err(failed("rights can't be granted"))
 }
 
-async fn revoke(cluster: &Cluster<'_>, users: &[StrBytes]) -> Result<(), Failure> {
+async fn revoke(cluster: &TestCluster<'_>, users: &[StrBytes]) -> Result<(), Failure> {
     let filter = DeleteAclsFilter::default()
         .with_resource_type_filter(ANY)
         .with_resource_name_filter(None)
@@ -82,7 +82,7 @@ async fn revoke(cluster: &Cluster<'_>, users: &[StrBytes]) -> Result<(), Failure
 }
 
 /// The users who have a right according to the authorizer of broker 0, sorted.
-async fn holders(cluster: &Cluster<'_>) -> Result<Vec<StrBytes>, String> {
+async fn list_holders(cluster: &TestCluster<'_>) -> Result<Vec<StrBytes>, String> {
     let response = cluster.client.ask(0, &describe_all(), 1).await?;
     let mut users: Vec<_> = response.resources.into_iter().flat_map(|it| it.acls).map(|it| it.principal).collect();
     users.sort();

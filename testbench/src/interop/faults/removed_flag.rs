@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 
-use crate::harness::{Cluster, Run, Setup, eventually};
+use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, holds_within};
 
 /// The controllers announce a finalization a minute before.
 const DECIDED_WITHIN: Duration = Duration::from_secs(100);
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(1).setting("num.partitions", "4")).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1).setting("num.partitions", "4")).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
     cluster.take_over().await?;
     cluster.move_to_kraft_mode(0, &["--despite-partitions"]).await?;
@@ -30,9 +30,9 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     cluster.controllers.settings.set("zookeeper.metadata.migration.enable", "false");
     cluster.controllers.settings.set("num.partitions", "1");
     cluster.start_controllers().await?;
-    let mut status = cluster.operator.status().await;
-    eventually(DECIDED_WITHIN, async || {
-        status = cluster.operator.status().await;
+    let mut status = cluster.operator.read_status().await;
+    holds_within(DECIDED_WITHIN, async || {
+        status = cluster.operator.read_status().await;
         status["zookeeper_may_go"] == true || status["reason"].to_string().contains("num.partitions")
     })
     .await;
@@ -42,7 +42,8 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     run.step("the line is added");
     cluster.controllers.settings.set("num.partitions", "4");
     cluster.start_controllers().await?;
-    let is_finalized = eventually(DECIDED_WITHIN, async || cluster.operator.status().await["zookeeper_may_go"] == true);
-    run.check("it finalizes by itself", is_finalized.await, &cluster.operator.status().await["migration_state"]);
+    let is_finalized =
+        holds_within(DECIDED_WITHIN, async || cluster.operator.read_status().await["zookeeper_may_go"] == true);
+    run.check("it finalizes by itself", is_finalized.await, &cluster.operator.read_status().await["migration_state"]);
     cluster.check_works().await
 }

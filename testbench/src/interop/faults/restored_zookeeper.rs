@@ -16,7 +16,7 @@ use kafka_protocol::protocol::StrBytes;
 use tokio::time::sleep;
 
 use crate::files::copy_folder;
-use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
+use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 use crate::interop::lab::failed;
 use crate::kafka::acl::{ALLOW, LITERAL, READ, TOPIC};
 
@@ -28,24 +28,24 @@ const ZNODE: &str = "/kafka-acl/Topic/payments";
 
 const ACLS_VERSION: i16 = 2;
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let setup = Setup::brokers(1)
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let setup = ClusterSetup::brokers(1)
         .controllers(3)
         .broker_setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
         .controller_setting("authorizer.class.name", STANDARD_AUTHORIZER)
         .setting("super.users", "User:ANONYMOUS")
         .controller_setting("zk2kraft.accept.super.users", "true");
-    let mut cluster = Cluster::start(run, setup).await?;
+    let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("payments", &[&[0]], 100).await?;
     grant(&cluster, PRINCIPAL).await?;
-    until("the right is granted", async || is_granted_by_broker(&cluster).await == Some(true)).await?;
+    wait_until("the right is granted", async || is_granted_by_broker(&cluster).await == Some(true)).await?;
     cluster.take_over().await?;
     // A broker in ZooKeeper mode could not connect to a ZooKeeper that is older than what it has seen.
     cluster.move_to_kraft_mode(0, &["--despite-partitions"]).await?;
 
     run.step("ZooKeeper is backed up, and then the right is revoked");
     let (data, backup) = (cluster.zookeeper.server.folder().join("data/version-2"), run.folder.join("backup"));
-    let leader = cluster.leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
+    let leader = cluster.find_leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
     sleep(QUIET_FOR).await;
     // Right after another change, controllers are in no hurry to save what ZooKeeper has confirmed.
     grant(&cluster, "User:alice").await?;
@@ -63,11 +63,12 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     let restarted = cluster.zookeeper.server.restart().await;
     restarted.map_err(|error| Failure::failed("ZooKeeper does not start again").because(&error))?;
     cluster.controllers.restart(|id| id != leader)?;
-    let is_named = eventually(REACTION_MAX, async || {
-        cluster.dual_writes().await && cluster.operator.status().await["warnings"].to_string().contains("back in time")
+    let is_named = holds_within(REACTION_MAX, async || {
+        cluster.is_dual_writing().await
+            && cluster.operator.read_status().await["warnings"].to_string().contains("back in time")
     })
     .await;
-    let warnings = cluster.operator.status().await["warnings"].to_string();
+    let warnings = cluster.operator.read_status().await["warnings"].to_string();
     run.check("`status` says that ZooKeeper went back in time", is_named, format_args!("warnings {warnings}"));
     cluster.controllers.restart(|id| id == leader)?;
     let verify = cluster.operator.run(&["verify"]).await?;
@@ -88,12 +89,12 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     cluster.check_works().await
 }
 
-fn check_revoked(run: &Run, promise: &str, is_granted: Option<bool>) {
+fn check_revoked(run: &ScenarioRun, promise: &str, is_granted: Option<bool>) {
     let seen = is_granted.map_or("no answer", |is_granted| if is_granted { "it is granted" } else { "it is revoked" });
     run.check(promise, is_granted == Some(false), seen);
 }
 
-async fn grant(cluster: &Cluster<'_>, principal: &'static str) -> Result<(), Failure> {
+async fn grant(cluster: &TestCluster<'_>, principal: &'static str) -> Result<(), Failure> {
     let right = AclCreation::default()
         .with_resource_type(TOPIC)
         .with_resource_name(StrBytes::from_static_str("payments"))
@@ -106,7 +107,7 @@ async fn grant(cluster: &Cluster<'_>, principal: &'static str) -> Result<(), Fai
     cluster.client.ask(0, &request, ACLS_VERSION).await.map(drop).map_err(failed("the right is not granted"))
 }
 
-async fn revoke(cluster: &Cluster<'_>) -> Result<(), Failure> {
+async fn revoke(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     let right = DeleteAclsFilter::default()
         .with_resource_type_filter(TOPIC)
         .with_resource_name_filter(None)
@@ -119,7 +120,7 @@ async fn revoke(cluster: &Cluster<'_>) -> Result<(), Failure> {
     cluster.client.ask(0, &request, ACLS_VERSION).await.map(drop).map_err(failed("the right is not revoked"))
 }
 
-async fn is_granted_by_broker(cluster: &Cluster<'_>) -> Option<bool> {
+async fn is_granted_by_broker(cluster: &TestCluster<'_>) -> Option<bool> {
     let request = DescribeAclsRequest::default()
         .with_resource_type_filter(TOPIC)
         .with_resource_name_filter(None)
@@ -132,6 +133,6 @@ async fn is_granted_by_broker(cluster: &Cluster<'_>) -> Option<bool> {
     (response.error_code == 0).then_some(!response.resources.is_empty())
 }
 
-async fn is_granted_in_zookeeper(cluster: &Cluster<'_>) -> Option<bool> {
+async fn is_granted_in_zookeeper(cluster: &TestCluster<'_>) -> Option<bool> {
     Some(cluster.zookeeper.get(ZNODE).await.ok()?.is_some_and(|rights| rights.to_string().contains(PRINCIPAL)))
 }

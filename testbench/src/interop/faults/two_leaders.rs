@@ -7,11 +7,12 @@
 use controller::failure::Failure;
 
 use crate::files::copy_folder;
-use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
+use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 use crate::interop::lab::failed;
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000")).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster =
+        TestCluster::start(run, ClusterSetup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000")).await?;
     cluster.fill_topic("orders", &[&[0, 2, 1]], 100).await?;
     cluster.take_over().await?;
     cluster.move_to_kraft_mode(0, &[]).await?;
@@ -28,11 +29,11 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     cluster.brokers[0].signal("STOP")?;
     cluster.brokers[2].signal("CONT")?;
     cluster.zookeeper.delete_controller().await?;
-    until("broker 2 leads", async || leader(&cluster).await == Some(2)).await?;
+    wait_until("broker 2 leads", async || read_leader(&cluster).await == Some(2)).await?;
     cluster.client.write(1, "orders", 0, 50).await?;
     cluster.brokers[2].stop().await?;
     cluster.brokers[2].start().await?;
-    until("broker 1 leads", async || leader(&cluster).await == Some(1)).await?;
+    wait_until("broker 1 leads", async || read_leader(&cluster).await == Some(1)).await?;
     cluster.brokers[0].signal("CONT")?;
     cluster.controllers.link.heal();
 
@@ -40,8 +41,8 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 }
 
 /// The same, where each side creates a topic of the same name, on a broker of its own.
-pub(super) async fn run_with_twin_topics(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+pub(super) async fn run_with_twin_topics(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.take_over().await?;
     cluster.move_to_kraft_mode(0, &[]).await?;
 
@@ -55,7 +56,7 @@ pub(super) async fn run_with_twin_topics(run: &Run) -> Result<(), Failure> {
     cluster.brokers[1].kill(&cluster.zookeeper).await?;
     cluster.zookeeper.delete_controller().await?;
     cluster.brokers[1].start().await?;
-    until("broker 1 is the controller", async || cluster.zookeeper.controller().await == Some(1)).await?;
+    wait_until("broker 1 is the controller", async || cluster.zookeeper.read_controller().await == Some(1)).await?;
     cluster.client.create_topic(1, "orders", &[&[1]]).await?;
     cluster.client.write(1, "orders", 0, 50).await?;
     cluster.controllers.link.heal();
@@ -64,7 +65,7 @@ pub(super) async fn run_with_twin_topics(run: &Run) -> Result<(), Failure> {
 }
 
 /// Follows the advice for `orders-0`, of which brokers 0 and 1 each have messages that the other lacks.
-async fn overrule(run: &Run, cluster: &mut Cluster<'_>, named_as: &str) -> Result<(), Failure> {
+async fn overrule(run: &ScenarioRun, cluster: &mut TestCluster<'_>, named_as: &str) -> Result<(), Failure> {
     run.step("the controller starts with --overrule-zk-governed");
     let codes = exit_codes_with(cluster, &["--overrule-zk-governed"]).await?;
     let is_named = cluster.controllers.has_logged(named_as);
@@ -80,10 +81,10 @@ async fn overrule(run: &Run, cluster: &mut Cluster<'_>, named_as: &str) -> Resul
     run.step("both replicas are saved, the loss is accepted, and what is missing is produced again");
     let copies = [0, 1].map(|id| run.folder.join(format!("saved-from-broker-{id}")));
     for (broker, copy) in cluster.brokers.iter().zip(&copies) {
-        copy_folder(&broker.replica_dir("orders-0")?, copy).map_err(Failure::unwritten(copy))?;
+        copy_folder(&broker.find_replica_dir("orders-0")?, copy).map_err(Failure::unwritten(copy))?;
     }
     cluster.controllers.launch(&["--overrule-zk-governed", "--despite-loss"])?;
-    until("the controller writes to ZooKeeper again", async || cluster.dual_writes().await).await?;
+    wait_until("the controller writes to ZooKeeper again", async || cluster.is_dual_writing().await).await?;
     cluster.wait_until_in_sync().await?;
     cluster.client.write(1, "orders", 0, 1).await?;
     let again = cluster.client.produce_again(1, "orders", 0, &copies).await.map_err(failed("nothing was recovered"))?;
@@ -92,14 +93,16 @@ async fn overrule(run: &Run, cluster: &mut Cluster<'_>, named_as: &str) -> Resul
 }
 
 /// Starts the controller with these flags, and returns its exit code; none if it goes on.
-async fn exit_codes_with(cluster: &mut Cluster<'_>, flags: &[&str]) -> Result<Vec<Option<u8>>, Failure> {
+async fn exit_codes_with(cluster: &mut TestCluster<'_>, flags: &[&str]) -> Result<Vec<Option<u8>>, Failure> {
     cluster.controllers.launch(flags)?;
-    eventually(REACTION_MAX, async || !cluster.controllers.exit_codes().is_empty() || cluster.dual_writes().await)
-        .await;
+    holds_within(REACTION_MAX, async || {
+        !cluster.controllers.exit_codes().is_empty() || cluster.is_dual_writing().await
+    })
+    .await;
     Ok(cluster.controllers.exit_codes())
 }
 
 /// The leader, as broker 1 shows it.
-async fn leader(cluster: &Cluster<'_>) -> Option<i32> {
-    cluster.client.partition(1, "orders", 0).await.ok()?.leader
+async fn read_leader(cluster: &TestCluster<'_>) -> Option<i32> {
+    cluster.client.read_partition(1, "orders", 0).await.ok()?.leader
 }

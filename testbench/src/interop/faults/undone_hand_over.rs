@@ -12,7 +12,7 @@ use controller::failure::Failure;
 use metadata_core::id::NodeId;
 use tokio::time::sleep;
 
-use crate::harness::{Cluster, Run, Setup, until};
+use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, wait_until};
 
 const ROUNDS: u32 = 3;
 
@@ -20,8 +20,8 @@ const ROUNDS: u32 = 3;
 const PAUSED_FOR: Duration = Duration::from_millis(100);
 const RUNS_FOR: Duration = Duration::from_millis(2);
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(1).controllers(3)).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1).controllers(3)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
     cluster.take_over().await?;
     cluster.move_to_kraft_mode(0, &["--despite-partitions"]).await?;
@@ -29,10 +29,10 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 
     for round in 1..=ROUNDS {
         run.step(format_args!("round {round}: hand-over with a slow leader, and --undo"));
-        let leader = cluster.leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
+        let leader = cluster.find_leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
         let hand_over = cluster.operator.require(&["hand-over", "--to", "3.9"]);
         tokio::try_join!(hand_over, slow_down(&cluster, leader))?;
-        until("the controllers end", async || cluster.controllers.exit_codes().len() == 3).await?;
+        wait_until("the controllers end", async || cluster.controllers.exit_codes().len() == 3).await?;
         cluster.operator.require(&["hand-over", "--undo"]).await?;
 
         cluster.controllers.restart(|id| id != leader)?;
@@ -42,8 +42,8 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
             break;
         }
         cluster.controllers.restart(|id| id == leader)?;
-        until("every controller has the whole log", async || {
-            let status = cluster.operator.status().await;
+        wait_until("every controller has the whole log", async || {
+            let status = cluster.operator.read_status().await;
             status["quorum"]["members"].as_array().is_some_and(|all| all.iter().all(|it| it["lag_records"] == 0))
         })
         .await?;
@@ -52,7 +52,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 }
 
 /// Lets a controller run only now and then, until one of them has ended.
-async fn slow_down(cluster: &Cluster<'_>, id: NodeId) -> Result<(), Failure> {
+async fn slow_down(cluster: &TestCluster<'_>, id: NodeId) -> Result<(), Failure> {
     while cluster.controllers.exit_codes().is_empty() {
         cluster.controllers.signal(id, "STOP")?;
         sleep(PAUSED_FOR).await;

@@ -11,7 +11,7 @@ use serde_json::json;
 use store_zk::client::ZkOp;
 use store_zk::znode::path;
 
-use crate::harness::{Cluster, CommandOutput, Run, Setup, until};
+use crate::harness::{ClusterSetup, CommandOutput, ScenarioRun, TestCluster, wait_until};
 
 /// The broker that loses power.
 const LEADER: usize = 1;
@@ -21,7 +21,7 @@ const NAMES_THE_RESTART: &str = "restart of these brokers: 1.";
 
 /// Why no controller sees that the broker is gone.
 #[derive(Clone, Copy)]
-enum Blindness {
+enum UnseenReason {
     CutOffFromZooKeeper,
     Dead,
     /// This broker is the controller, and is paused.
@@ -31,17 +31,17 @@ enum Blindness {
     LastingSession(usize),
 }
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("first", &[&[1, 0]], 500).await?;
     cluster.take_over().await?;
-    restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
+    restart_unseen(run, &mut cluster, "first", UnseenReason::Dead).await?;
     cluster.start_controllers().await?;
     check_follower_leads(run, &cluster, "first").await?;
     if !run.quick {
         cluster.move_to_kraft_mode(0, &[]).await?;
         cluster.fill_topic("second", &[&[1, 0]], 500).await?;
-        restart_unseen(run, &mut cluster, "second", Blindness::CutOffFromZooKeeper).await?;
+        restart_unseen(run, &mut cluster, "second", UnseenReason::CutOffFromZooKeeper).await?;
         cluster.controllers.link.heal();
         check_follower_leads(run, &cluster, "second").await?;
     }
@@ -50,13 +50,14 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 }
 
 /// The operator answers the death of the controllers with `rollback`. The brokers' controller can't notice the restart.
-pub(super) async fn run_with_rollback(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000")).await?;
+pub(super) async fn run_with_rollback(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster =
+        TestCluster::start(run, ClusterSetup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000")).await?;
     cluster.fill_topic("first", &[&[1, 0, 2]], 500).await?;
     cluster.take_over().await?;
     cluster.move_to_kraft_mode(0, &[]).await?;
 
-    restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
+    restart_unseen(run, &mut cluster, "first", UnseenReason::Dead).await?;
     let refused = roll_back(&cluster).await?;
     let names_both = refused.text.contains(NAMES_THE_RESTART) && refused.text.contains("in KRaft mode (0)");
     run.check(
@@ -77,78 +78,83 @@ pub(super) async fn run_with_rollback(run: &Run) -> Result<(), Failure> {
     run.step("the controllers lose ZooKeeper and broker 2 leaves the ISR, so `rollback` has that state to write");
     cluster.controllers.link.cut();
     cluster.pause_until_out_of_sync(2, "first").await?;
-    restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
+    restart_unseen(run, &mut cluster, "first", UnseenReason::Dead).await?;
     cluster.brokers[2].signal("CONT")?;
     check_refusal_and_advice(run, &mut cluster).await
 }
 
 /// The same, where the log has an ISR that ZooKeeper lacks. If the rollback writes it, it looks newer than the restart.
-pub(super) async fn run_with_backlog(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000")).await?;
+pub(super) async fn run_with_backlog(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster =
+        TestCluster::start(run, ClusterSetup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000")).await?;
     cluster.fill_topic("first", &[&[1, 2]], 500).await?;
     cluster.take_over().await?;
     hide_isr_from_zookeeper(run, &mut cluster).await?;
-    restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
+    restart_unseen(run, &mut cluster, "first", UnseenReason::Dead).await?;
     check_refusal_and_advice(run, &mut cluster).await
 }
 
 /// The brokers have migration settings, and their sessions with the controllers last longer than a restart. Until such a broker
 /// is registered again, it takes every request that was meant for its previous run.
-pub(super) async fn run_with_lasting_session(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run_with_lasting_session(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = take_over_with_migration_settings(run, &[1, 0]).await?;
-    restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
+    restart_unseen(run, &mut cluster, "first", UnseenReason::Dead).await?;
     cluster.start_controllers().await?;
     cluster.wait_until_in_sync().await?;
     check_follower_leads(run, &cluster, "first").await?;
 
     cluster.fill_topic("second", &[&[1, 0, 2]], 500).await?;
-    restart_unseen(run, &mut cluster, "second", Blindness::LastingSession(2)).await?;
+    restart_unseen(run, &mut cluster, "second", UnseenReason::LastingSession(2)).await?;
     cluster.start_together(&[2]).await?;
     check_follower_leads(run, &cluster, "second").await
 }
 
 /// The same, where only the session of the dead run suggests that all is well: no request fails, and ZooKeeper gets the ISR
 /// after the restart.
-pub(super) async fn run_with_misleading_session(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run_with_misleading_session(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = take_over_with_migration_settings(run, &[1, 2]).await?;
     hide_isr_from_zookeeper(run, &mut cluster).await?;
-    restart_unseen(run, &mut cluster, "first", Blindness::CutOffFromZooKeeper).await?;
+    restart_unseen(run, &mut cluster, "first", UnseenReason::CutOffFromZooKeeper).await?;
     cluster.controllers.link.heal();
-    until("ZooKeeper has the log's ISR", async || has_isr_in_zookeeper(&cluster, &[LEADER, 2]).await).await?;
-    until("the controllers see the brokers again", async || matches!(cluster.health().await, Some((200, _)))).await?;
-    let next = cluster.next(2, &[]).await?;
+    wait_until("ZooKeeper has the log's ISR", async || has_isr_in_zookeeper(&cluster, &[LEADER, 2]).await).await?;
+    wait_until("the controllers see the brokers again", async || matches!(cluster.read_health().await, Some((200, _))))
+        .await?;
+    let next = cluster.run_next(2, &[]).await?;
     let is_named = next.was_refused() && next.text.contains("broker 1 may have been restarted");
     run.check("`next` refuses to restart the last good replica", is_named, &next);
     check_refusal_and_advice(run, &mut cluster).await
 }
 
 /// Three brokers, and the topic `first` on these replicas.
-async fn take_over_with_migration_settings<'a>(run: &'a Run, replicas: &[i32]) -> Result<Cluster<'a>, Failure> {
-    let setup = Setup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000");
-    let mut cluster = Cluster::prepare(run, setup.setting("broker.session.timeout.ms", "40000")).await?;
+async fn take_over_with_migration_settings<'a>(
+    run: &'a ScenarioRun,
+    replicas: &[i32],
+) -> Result<TestCluster<'a>, Failure> {
+    let setup = ClusterSetup::brokers(3).broker_setting("replica.lag.time.max.ms", "4000");
+    let mut cluster = TestCluster::prepare(run, setup.setting("broker.session.timeout.ms", "40000")).await?;
     cluster.use_migration_settings();
     cluster.start_brokers().await?;
     cluster.fill_topic("first", &[replicas], 500).await?;
     // The brokers then ask before the log has its first records.
     cluster.controllers.link.proxy.set_delay(Duration::from_millis(300));
     cluster.start_controllers().await?;
-    until("the log has its first records", async || cluster.controllers.has_logged("WAIT_FOR_BROKERS")).await?;
+    wait_until("the log has its first records", async || cluster.controllers.has_logged("WAIT_FOR_BROKERS")).await?;
     cluster.controllers.link.proxy.set_delay(Duration::ZERO);
-    until("the controllers have taken over", async || cluster.dual_writes().await).await?;
+    wait_until("the controllers have taken over", async || cluster.is_dual_writing().await).await?;
     let is_refused = ["registration was refused", "does not get the log"].map(|it| cluster.controllers.has_logged(it));
     run.check("brokers that were waiting are not refused", is_refused == [false; 2], format_args!("{is_refused:?}"));
     Ok(cluster)
 }
 
-async fn has_isr_in_zookeeper(cluster: &Cluster<'_>, isr: &[usize]) -> bool {
+async fn has_isr_in_zookeeper(cluster: &TestCluster<'_>, isr: &[usize]) -> bool {
     let state = cluster.zookeeper.get(&path::partition_state("first", PartitionId(0))).await;
     matches!(state, Ok(Some(it)) if it["isr"] == json!(isr))
 }
 
 /// Leaves the topic `first`, on brokers 1 and 2, with both in the log's ISR, and only the leader in ZooKeeper's.
-async fn hide_isr_from_zookeeper(run: &Run, cluster: &mut Cluster<'_>) -> Result<(), Failure> {
+async fn hide_isr_from_zookeeper(run: &ScenarioRun, cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
     cluster.pause_until_out_of_sync(2, "first").await?;
-    until("ZooKeeper has that ISR", async || has_isr_in_zookeeper(cluster, &[LEADER]).await).await?;
+    wait_until("ZooKeeper has that ISR", async || has_isr_in_zookeeper(cluster, &[LEADER]).await).await?;
     run.step("the controllers lose ZooKeeper, and broker 2 returns to the ISR");
     cluster.controllers.link.cut();
     cluster.brokers[2].signal("CONT")?;
@@ -156,34 +162,36 @@ async fn hide_isr_from_zookeeper(run: &Run, cluster: &mut Cluster<'_>) -> Result
 }
 
 /// The operator has also deleted `/migration`, as a rollback by hand begins: once before the copy, and once after it.
-pub(super) async fn run_without_marker(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+pub(super) async fn run_without_marker(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     let delete_marker = || vec![ZkOp::delete(path::MIGRATION, None)];
     cluster.fill_topic("first", &[&[1, 0]], 500).await?;
     cluster.start_controllers().await?;
     let go = cluster.go_until_claimed().await?;
-    restart_unseen(run, &mut cluster, "first", Blindness::Dead).await?;
+    restart_unseen(run, &mut cluster, "first", UnseenReason::Dead).await?;
     go.finish().await?;
     run.step("delete /migration, and the controller starts again");
     cluster.zookeeper.write(delete_marker()).await?;
     cluster.controllers.link.heal();
     cluster.controllers.launch(&[])?;
     let has_refused = || cluster.controllers.has_logged(NAMES_THE_RESTART);
-    until("it decides", async || has_refused() || cluster.is_governed_by_broker().await || cluster.dual_writes().await)
-        .await?;
+    wait_until("it decides", async || {
+        has_refused() || cluster.is_governed_by_broker().await || cluster.is_dual_writing().await
+    })
+    .await?;
     if !run.check("it neither copies nor gives the role back", has_refused(), "see its log") {
         return cluster.check_works().await;
     }
     run.step(format_args!("as it advises, broker {LEADER} is killed, and started after the role has gone back"));
     cluster.brokers[LEADER].kill(&cluster.zookeeper).await?;
-    until("broker 0 is the controller", async || cluster.zookeeper.controller().await == Some(0)).await?;
+    wait_until("broker 0 is the controller", async || cluster.zookeeper.read_controller().await == Some(0)).await?;
     cluster.brokers[LEADER].start().await?;
     cluster.check_works().await?;
 
     cluster.controllers.kill();
     cluster.fill_topic("second", &[&[1, 0]], 500).await?;
     cluster.take_over().await?;
-    restart_unseen(run, &mut cluster, "second", Blindness::Dead).await?;
+    restart_unseen(run, &mut cluster, "second", UnseenReason::Dead).await?;
     run.step("delete /migration");
     cluster.zookeeper.write(delete_marker()).await?;
     check_refusal_and_advice(run, &mut cluster).await
@@ -191,13 +199,13 @@ pub(super) async fn run_without_marker(run: &Run) -> Result<(), Failure> {
 
 /// Kafka alone: the brokers' controller is dead, but its session lasts. Its successor takes the brokers as they are. A
 /// rollback ends with the same kind of election, so it can't protect a broker that returns at that very moment either.
-pub(super) async fn run_with_kafkas_failover(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run_with_kafkas_failover(run: &ScenarioRun) -> Result<(), Failure> {
     const CONTROLLER: usize = 2;
-    let mut cluster = Cluster::prepare(run, Setup::brokers(3)).await?;
+    let mut cluster = TestCluster::prepare(run, ClusterSetup::brokers(3)).await?;
     cluster.brokers[CONTROLLER].start().await?;
     cluster.start_together(&[0, 1]).await?;
     cluster.fill_topic("first", &[&[1, 0]], 500).await?;
-    restart_unseen(run, &mut cluster, "first", Blindness::PausedBroker(CONTROLLER)).await?;
+    restart_unseen(run, &mut cluster, "first", UnseenReason::PausedBroker(CONTROLLER)).await?;
     cluster.brokers[CONTROLLER].kill(&cluster.zookeeper).await?;
     cluster.brokers[CONTROLLER].start().await?;
     cluster.wait_until_in_sync().await?;
@@ -206,11 +214,11 @@ pub(super) async fn run_with_kafkas_failover(run: &Run) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn roll_back(cluster: &Cluster<'_>) -> Result<CommandOutput, Failure> {
+async fn roll_back(cluster: &TestCluster<'_>) -> Result<CommandOutput, Failure> {
     cluster.operator.run(&["rollback", "--zookeeper", &cluster.zookeeper.server.address()]).await
 }
 
-async fn check_refusal_and_advice(run: &Run, cluster: &mut Cluster<'_>) -> Result<(), Failure> {
+async fn check_refusal_and_advice(run: &ScenarioRun, cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
     let refused = roll_back(cluster).await?;
     let is_named = refused.was_refused() && refused.text.contains(NAMES_THE_RESTART);
     if run.check("the restart alone refuses `rollback`", is_named, &refused) {
@@ -223,49 +231,49 @@ async fn check_refusal_and_advice(run: &Run, cluster: &mut Cluster<'_>) -> Resul
     cluster.check_works().await
 }
 
-async fn check_follower_leads(run: &Run, cluster: &Cluster<'_>, topic: &str) -> Result<(), Failure> {
-    until("the controllers write to ZooKeeper again", async || cluster.dual_writes().await).await?;
+async fn check_follower_leads(run: &ScenarioRun, cluster: &TestCluster<'_>, topic: &str) -> Result<(), Failure> {
+    wait_until("the controllers write to ZooKeeper again", async || cluster.is_dual_writing().await).await?;
     cluster.check_works().await?;
-    let after = cluster.client.partition(0, topic, 0).await.map_err(Failure::failed)?;
+    let after = cluster.client.read_partition(0, topic, 0).await.map_err(Failure::failed)?;
     run.check("the follower has become the leader", after.leader == Some(0), after);
     Ok(())
 }
 
 async fn restart_unseen(
-    run: &Run,
-    cluster: &mut Cluster<'_>,
+    run: &ScenarioRun,
+    cluster: &mut TestCluster<'_>,
     topic: &str,
-    blindness: Blindness,
+    blindness: UnseenReason,
 ) -> Result<(), Failure> {
-    let before = cluster.client.partition(0, topic, 0).await.map_err(Failure::failed)?;
+    let before = cluster.client.read_partition(0, topic, 0).await.map_err(Failure::failed)?;
     if before.leader != Some(cluster.brokers[LEADER].id) || before.isr.len() < 2 {
         return Err(Failure::failed(format!("broker {LEADER} should lead, with a follower")).why(before.to_string()));
     }
-    let synced_end = cluster.brokers[LEADER].synced_end(&format!("{topic}-0"))?;
+    let synced_end = cluster.brokers[LEADER].read_synced_end(&format!("{topic}-0"))?;
     cluster.client.write(0, topic, 0, 500).await?;
 
     match blindness {
-        Blindness::Dead => {
+        UnseenReason::Dead => {
             run.step("the controllers die");
             cluster.controllers.kill();
         }
-        Blindness::CutOffFromZooKeeper => {
+        UnseenReason::CutOffFromZooKeeper => {
             run.step("the controllers lose ZooKeeper");
             cluster.controllers.link.cut();
         }
-        Blindness::PausedBroker(id) => {
+        UnseenReason::PausedBroker(id) => {
             run.step(format_args!("broker {id}, the controller, stops answering"));
             cluster.brokers[id].signal("STOP")?;
         }
-        Blindness::LastingSession(_) => {}
+        UnseenReason::LastingSession(_) => {}
     }
     run.step(format_args!("broker {LEADER} loses power and the last 500 messages of {topic}-0, and starts again"));
     cluster.brokers[LEADER].kill(&cluster.zookeeper).await?;
     synced_end.truncate()?;
-    if let Blindness::LastingSession(follower) = blindness {
+    if let UnseenReason::LastingSession(follower) = blindness {
         cluster.brokers[follower].stop().await?;
     }
     cluster.brokers[LEADER].launch()?;
     let znode = cluster.brokers[LEADER].znode();
-    until("the broker is back in ZooKeeper", async || cluster.zookeeper.has(&znode).await).await
+    wait_until("the broker is back in ZooKeeper", async || cluster.zookeeper.has(&znode).await).await
 }

@@ -7,30 +7,32 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 
-use crate::harness::{Cluster, FIRST_CONTROLLER, Run, SHORT_SESSION_MS, Setup, eventually, until};
+use crate::harness::{
+    ClusterSetup, FIRST_CONTROLLER, SHORT_SESSION_MS, ScenarioRun, TestCluster, holds_within, wait_until,
+};
 
 const PROTOCOL: &str = "inter.broker.protocol.version";
 
 /// How long the controllers are left alone with an empty `/brokers/ids`. A takeover begins within a second.
 const LEFT_ALONE: Duration = Duration::from_secs(8);
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let setup = Setup::brokers(1).broker_setting(PROTOCOL, "2.8");
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let setup = ClusterSetup::brokers(1).broker_setting(PROTOCOL, "2.8");
     let mut cluster =
-        Cluster::start(run, setup.broker_setting("zookeeper.session.timeout.ms", SHORT_SESSION_MS)).await?;
+        TestCluster::start(run, setup.broker_setting("zookeeper.session.timeout.ms", SHORT_SESSION_MS)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
     cluster.start_controllers().await?;
-    let names_the_protocol = async || cluster.operator.status().await.to_string().contains(PROTOCOL);
-    until("the controllers refuse the broker's protocol", names_the_protocol).await?;
+    let names_the_protocol = async || cluster.operator.read_status().await.to_string().contains(PROTOCOL);
+    wait_until("the controllers refuse the broker's protocol", names_the_protocol).await?;
 
     run.step("the broker loses its session with ZooKeeper");
     let znode = cluster.brokers[0].znode();
     cluster.brokers[0].link.cut();
-    until("the session ends", async || cluster.zookeeper.lacks(&znode).await).await?;
+    wait_until("the session ends", async || cluster.zookeeper.lacks(&znode).await).await?;
     let is_untouched =
         check_untouched(run, &cluster, "a refused cluster is not taken over when its brokers vanish").await;
     cluster.brokers[0].link.heal();
-    until("the broker is back in ZooKeeper", async || cluster.zookeeper.has(&znode).await).await?;
+    wait_until("the broker is back in ZooKeeper", async || cluster.zookeeper.has(&znode).await).await?;
     if !is_untouched {
         return cluster.check_works().await;
     }
@@ -40,22 +42,23 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     cluster.brokers[0].settings.remove(PROTOCOL);
     cluster.brokers[0].start().await?;
     let is_ready = async || cluster.operator.run(&["go", "--dry-run"]).await.is_ok_and(|it| it.succeeded());
-    until("`go --dry-run` finds nothing", is_ready).await?;
+    wait_until("`go --dry-run` finds nothing", is_ready).await?;
     run.step("the whole cluster is stopped for maintenance");
     cluster.brokers[0].stop().await?;
     check_untouched(run, &cluster, "a cluster that is ready is not taken over when it is stopped").await;
     cluster.brokers[0].start().await?;
 
     let go = cluster.operator.run(&["go"]).await?;
-    run.check("`go` takes the cluster over", go.succeeded() && cluster.dual_writes().await, &go);
+    run.check("`go` takes the cluster over", go.succeeded() && cluster.is_dual_writing().await, &go);
     cluster.check_works().await?;
     cluster.check_health().await;
     Ok(())
 }
 
-async fn check_untouched(run: &Run, cluster: &Cluster<'_>, promise: &str) -> bool {
-    let is_ours = async || cluster.zookeeper.controller().await.is_some_and(|id| id >= FIRST_CONTROLLER);
-    let is_untouched = !eventually(LEFT_ALONE, is_ours).await && cluster.zookeeper.lacks("/migration").await;
-    let controller = cluster.zookeeper.controller().await.map_or_else(|| "no node".to_owned(), |id| id.to_string());
+async fn check_untouched(run: &ScenarioRun, cluster: &TestCluster<'_>, promise: &str) -> bool {
+    let is_ours = async || cluster.zookeeper.read_controller().await.is_some_and(|id| id >= FIRST_CONTROLLER);
+    let is_untouched = !holds_within(LEFT_ALONE, is_ours).await && cluster.zookeeper.lacks("/migration").await;
+    let controller =
+        cluster.zookeeper.read_controller().await.map_or_else(|| "no node".to_owned(), |id| id.to_string());
     run.check(promise, is_untouched, format_args!("/controller names {controller}"))
 }

@@ -7,15 +7,17 @@ use controller::failure::Failure;
 use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 
-use crate::harness::{Cluster, HOSTS, Machines, Run, Setup, accepted, topic_name, until};
-use crate::interop::controllers_login::openssl;
-use crate::interop::lab::{failed, port};
-use crate::kafka::{Program, Release};
+use crate::harness::{
+    ClusterSetup, HOSTS, LocalMachines, ScenarioRun, TestCluster, check_code, topic_name, wait_until,
+};
+use crate::interop::controllers_login::run_openssl;
+use crate::interop::lab::{failed, reserve_port};
+use crate::kafka::{KafkaProgram, TestedRelease};
 
 const PASSWORD: &str = "password-of-the-brokers";
 
 /// The brokers log in with SCRAM, from a JAAS file.
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = prepare(run, "SASL_PLAINTEXT").await?;
     cluster.start_brokers().await?;
     let mut machines = init(&mut cluster).await?;
@@ -23,12 +25,12 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 }
 
 /// The same with a trial, a way back from half-way, and a `migrate` that is killed at every stage.
-pub(super) async fn run_interrupted(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run_interrupted(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = prepare(run, "SASL_PLAINTEXT").await?;
     cluster.start_brokers().await?;
     let mut machines = init(&mut cluster).await?;
     machines.require(&mut cluster, &["migrate", "--trial", "1", "--yes"]).await?;
-    let stage = machines.operator.status().await["stage"].clone();
+    let stage = machines.operator.read_status().await["stage"].clone();
     let is_governed = cluster.is_governed_by_broker().await;
     run.check(
         "after a trial a broker is the controller, and ours wait again",
@@ -77,28 +79,28 @@ pub(super) async fn run_interrupted(run: &Run) -> Result<(), Failure> {
 }
 
 /// Why a controller has no log.
-pub(super) enum Disk {
+pub(super) enum DiskState {
     Lost,
     /// It comes back after the hand-over.
     Unmounted,
 }
 
 /// The same with a controller that loses its log after the finalization, and with Kafka's controllers that stop after the hand-over.
-pub(super) async fn run_without_log(run: &Run, disk: Disk) -> Result<(), Failure> {
+pub(super) async fn run_without_log(run: &ScenarioRun, disk: DiskState) -> Result<(), Failure> {
     let mut cluster = prepare(run, "SASL_PLAINTEXT").await?;
     cluster.start_brokers().await?;
     let mut machines = init(&mut cluster).await?;
     machines.require(&mut cluster, &["migrate", "--until", "finalize", "--yes"]).await?;
     run.step("controller 3002 loses its log");
     machines.kill_controller(3002);
-    run.shell("mv data/3002 lost")?;
+    run.run_shell("mv data/3002 lost")?;
     let mut command = vec!["migrate", "--until", "hand-over", "--yes"];
     let output = machines.run(&mut cluster, &command).await?;
     let is_untouched = !run.folder.join("data/3002").exists() && output.text.contains("--lost-log 3002");
     run.check("the others hand over, and nothing takes the log's place", output.was_refused() && is_untouched, output);
     match disk {
-        Disk::Lost => command.extend(["--lost-log", "3002"]),
-        Disk::Unmounted => _ = run.shell("rm -rf data/3002 && mv lost data/3002")?,
+        DiskState::Lost => command.extend(["--lost-log", "3002"]),
+        DiskState::Unmounted => _ = run.run_shell("rm -rf data/3002 && mv lost data/3002")?,
     }
     let output = machines.run(&mut cluster, &command).await?;
     run.check("with the advice it follows them", output.succeeded(), output);
@@ -117,27 +119,29 @@ pub(super) async fn run_without_log(run: &Run, disk: Disk) -> Result<(), Failure
 }
 
 /// The same over TLS, with PKCS12 stores, and an authority that has to sign the controllers' certificates.
-pub(super) async fn run_with_tls(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run_with_tls(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = prepare(run, "SASL_SSL").await?;
     let sign = |name: &str| {
-        openssl(
+        run_openssl(
             &run.folder,
             &format!("x509 -req -in {name}.csr -CA ca.pem -CAkey ca.key -copy_extensions copy -out {name}.crt"),
         )
     };
-    openssl(&run.folder, "req -x509 -newkey rsa:2048 -nodes -subj /CN=authority -keyout ca.key -out ca.pem")?;
-    openssl(
+    run_openssl(&run.folder, "req -x509 -newkey rsa:2048 -nodes -subj /CN=authority -keyout ca.key -out ca.pem")?;
+    run_openssl(
         &run.folder,
         "req -newkey rsa:2048 -nodes -subj /CN=broker -addext subjectAltName=IP:127.0.0.1 -keyout broker.key -out broker.csr",
     )?;
     sign("broker")?;
-    openssl(
+    run_openssl(
         &run.folder,
         &format!(
             "pkcs12 -export -in broker.crt -inkey broker.key -certfile ca.pem -passout pass:{PASSWORD} -out keystore.p12"
         ),
     )?;
-    run.shell(&format!("keytool -importcert -noprompt -file ca.pem -storepass {PASSWORD} -keystore truststore.p12"))?;
+    run.run_shell(&format!(
+        "keytool -importcert -noprompt -file ca.pem -storepass {PASSWORD} -keystore truststore.p12"
+    ))?;
     for (broker, store) in (0..cluster.brokers.len()).flat_map(|id| [(id, "keystore"), (id, "truststore")]) {
         let settings = &mut cluster.brokers[broker].settings;
         settings.set(&format!("ssl.{store}.type"), "PKCS12");
@@ -150,7 +154,7 @@ pub(super) async fn run_with_tls(run: &Run) -> Result<(), Failure> {
     let render = machines.operator.run(&["init", "--render", "machines"]).await?;
     let names_all = HOSTS.iter().all(|host| render.text.contains(&format!("secrets/{host}.csr")));
     run.check("nothing is rendered until the requests are signed", render.was_refused() && names_all, render);
-    run.shell(&format!("cat broker.key broker.crt > secrets/{}.pem", HOSTS[0]))?;
+    run.run_shell(&format!("cat broker.key broker.crt > secrets/{}.pem", HOSTS[0]))?;
     let preflight = machines.operator.run(&["check"]).await?;
     run.check(
         "a certificate for another host is a blocker",
@@ -162,8 +166,8 @@ pub(super) async fn run_with_tls(run: &Run) -> Result<(), Failure> {
 }
 
 /// Two brokers with ACLs and defaults of their own. The harness itself uses the listener without a login.
-async fn prepare<'a>(run: &'a Run, protocol: &str) -> Result<Cluster<'a>, Failure> {
-    let setup = Setup::brokers(2)
+async fn prepare<'a>(run: &'a ScenarioRun, protocol: &str) -> Result<TestCluster<'a>, Failure> {
+    let setup = ClusterSetup::brokers(2)
         .with_jmx()
         .broker_setting(
             "listener.security.protocol.map",
@@ -176,13 +180,13 @@ async fn prepare<'a>(run: &'a Run, protocol: &str) -> Result<Cluster<'a>, Failur
         .broker_setting("super.users", "User:kafka;User:ANONYMOUS")
         .broker_setting("num.partitions", "4")
         .broker_setting("default.replication.factor", "2");
-    let mut cluster = Cluster::prepare(run, setup).await?;
+    let mut cluster = TestCluster::prepare(run, setup).await?;
     let jaas = run.folder.join("jaas.conf");
     let module = "org.apache.kafka.common.security.scram.ScramLoginModule required";
     let login = format!("KafkaServer {{\n  {module}\n  username=\"kafka\" password=\"{PASSWORD}\";\n}};\n");
     std::fs::write(&jaas, login).map_err(Failure::unwritten(&jaas))?;
     for broker in &mut cluster.brokers {
-        let listeners = format!("INTERNAL://127.0.0.1:{},CLIENTS://127.0.0.1:{}", port()?, port()?);
+        let listeners = format!("INTERNAL://127.0.0.1:{},CLIENTS://127.0.0.1:{}", reserve_port()?, reserve_port()?);
         broker.settings.set("listeners", format!("PLAINTEXT://{},{listeners}", broker.address));
         broker.java.push(format!("-Djava.security.auth.login.config={}", jaas.display()));
     }
@@ -190,19 +194,19 @@ async fn prepare<'a>(run: &'a Run, protocol: &str) -> Result<Cluster<'a>, Failur
         "--zookeeper {} --alter --entity-type users --entity-name kafka --add-config SCRAM-SHA-512=[password={PASSWORD}]",
         cluster.zookeeper.server.address()
     );
-    let kafka = run.lab.kafka(Release::V3_9).await?;
+    let kafka = run.lab.install_kafka(TestedRelease::V3_9).await?;
     kafka
-        .run(Program::Configs, &user.split(' ').collect::<Vec<_>>(), "")
+        .run(KafkaProgram::Configs, &user.split(' ').collect::<Vec<_>>(), "")
         .await
         .map_err(failed("no user is created"))?;
     Ok(cluster)
 }
 
 /// Runs `init`, and adds the harness's listener.
-async fn init<'a>(cluster: &mut Cluster<'a>) -> Result<Machines<'a>, Failure> {
+async fn init<'a>(cluster: &mut TestCluster<'a>) -> Result<LocalMachines<'a>, Failure> {
     let (run, file) = (cluster.run, cluster.brokers[0].zookeeper_mode_file());
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
-    let mut machines = Machines::new(run).await?;
+    let mut machines = LocalMachines::new(run).await?;
     machines.init(cluster, &file).await?;
     let text = machines.edit_file("listeners = {", "listeners = { \"PLAINTEXT\" = \"PLAINTEXT\",")?;
     run.check("the file has no password", !text.contains("password"), format_args!("{} lines", text.lines().count()));
@@ -215,7 +219,11 @@ async fn init<'a>(cluster: &mut Cluster<'a>) -> Result<Machines<'a>, Failure> {
 }
 
 /// `migrate` is killed at each of these moments, and typed again.
-async fn cross<'a>(mut cluster: Cluster<'a>, machines: &mut Machines<'a>, moments: &[&str]) -> Result<(), Failure> {
+async fn cross<'a>(
+    mut cluster: TestCluster<'a>,
+    machines: &mut LocalMachines<'a>,
+    moments: &[&str],
+) -> Result<(), Failure> {
     let run = cluster.run;
     let check = machines.operator.run(&["check", "--rehearse", "false"]).await?;
     run.check(
@@ -245,7 +253,7 @@ async fn cross<'a>(mut cluster: Cluster<'a>, machines: &mut Machines<'a>, moment
         last.object()["stage"].is_null() && starts == [&1, &1],
         format_args!("starts: {starts:?}"),
     );
-    let left = run.shell("find etc data program* -name '*zk2kraft*' -o -name '*quorum*.pem' -o -name 'program*' -o -name raft 2>/dev/null || true",
+    let left = run.run_shell("find etc data program* -name '*zk2kraft*' -o -name '*quorum*.pem' -o -name 'program*' -o -name raft 2>/dev/null || true",
     )?;
     let is_gone = left.is_empty() && !machines.has_our_controller() && run.folder.join("report.html").exists();
     run.check("nothing of ours is left but the report", is_gone, format_args!("left: {left:?}"));
@@ -256,13 +264,16 @@ async fn cross<'a>(mut cluster: Cluster<'a>, machines: &mut Machines<'a>, moment
     run.step("a broker is restarted again, with the raised features");
     cluster.brokers[1].stop().await?;
     let file = cluster.brokers[1].zookeeper_mode_file();
-    cluster.brokers[1].launch_release(&run.lab.kafka(Release::V4).await?, Some(file))?;
+    cluster.brokers[1].launch_release(&run.lab.install_kafka(TestedRelease::V4).await?, Some(file))?;
     let started = cluster.brokers[1].wait_until_started().await;
     run.check("it starts", started.is_ok(), started.err().map_or_else(|| "it does".to_owned(), |it| it.to_string()));
     cluster.check_works().await
 }
 
-async fn check_other_cluster_is_refused(cluster: &Cluster<'_>, machines: &Machines<'_>) -> Result<(), Failure> {
+async fn check_other_cluster_is_refused(
+    cluster: &TestCluster<'_>,
+    machines: &LocalMachines<'_>,
+) -> Result<(), Failure> {
     machines.edit_file("cluster = \"", "cluster = \"other-")?;
     for verb in [&["check"][..], &["go"], &["migrate", "--yes"], &["rollback", "--yes"]] {
         let output = machines.operator.run(verb).await?;
@@ -275,17 +286,17 @@ async fn check_other_cluster_is_refused(cluster: &Cluster<'_>, machines: &Machin
 }
 
 /// Creates a topic, and leaves its partitions and replicas to the controller.
-async fn check_defaults(cluster: &Cluster<'_>, name: &str) -> Result<(), Failure> {
+async fn check_defaults(cluster: &TestCluster<'_>, name: &str) -> Result<(), Failure> {
     let topic =
         CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(-1).with_replication_factor(-1);
     let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
     let mut replicas = Vec::new();
-    until(&format!("{name} is created"), async || {
+    wait_until(&format!("{name} is created"), async || {
         // The brokers may not have found a new controller yet, and a request that has timed out may have been carried out.
         let answer = cluster.client.ask_controller(0, &request, 5).await;
-        let answer = answer.and_then(|it| it.topics.iter().try_for_each(|topic| accepted(topic.error_code)));
+        let answer = answer.and_then(|it| it.topics.iter().try_for_each(|topic| check_code(topic.error_code)));
         answer.err().into_iter().for_each(|reason| cluster.run.step(format_args!("creating {name}: {reason}")));
-        let partitions = cluster.client.metadata(0).await.map(|it| it.partitions).unwrap_or_default();
+        let partitions = cluster.client.read_metadata(0).await.map(|it| it.partitions).unwrap_or_default();
         replicas = partitions.iter().filter(|it| it.topic == name).map(|it| it.replicas.len()).collect();
         !replicas.is_empty()
     })

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 
-use crate::harness::{Cluster, Run, Setup, until};
+use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, wait_until};
 
 /// The controllers wait for `go`, so their log has no topics.
-pub(super) async fn run_before_go(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(1)).await?;
+pub(super) async fn run_before_go(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
     cluster.start_controllers().await?;
 
@@ -21,8 +21,8 @@ pub(super) async fn run_before_go(run: &Run) -> Result<(), Failure> {
 }
 
 /// The controller has only just started and ZooKeeper is slow, so the log has no records yet when the broker asks for them.
-pub(super) async fn run_before_first_records(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(1)).await?;
+pub(super) async fn run_before_first_records(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(1)).await?;
     cluster.fill_topic("orders", &[&[0]], 100).await?;
     cluster.brokers[0].stop().await?;
 
@@ -40,17 +40,17 @@ pub(super) async fn run_before_first_records(run: &Run) -> Result<(), Failure> {
     check_turned_away_before_copy(run, &mut cluster).await
 }
 
-async fn check_turned_away_before_copy(run: &Run, cluster: &mut Cluster<'_>) -> Result<(), Failure> {
+async fn check_turned_away_before_copy(run: &ScenarioRun, cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
     cluster.check_turned_away(0, "the metadata has not been copied yet").await?;
     run.step("broker 0 starts in ZooKeeper mode, as the refusal advises");
     cluster.brokers[0].start().await?;
-    until("it knows its topic", async || cluster.client.partition(0, "orders", 0).await.is_ok()).await?;
+    wait_until("it knows its topic", async || cluster.client.read_partition(0, "orders", 0).await.is_ok()).await?;
     cluster.check_works().await
 }
 
 /// The broker has kept its metadata log from a migration that was rolled back, and a topic was created since.
-pub(super) async fn run_second_attempt(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2)).await?;
+pub(super) async fn run_second_attempt(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
     cluster.fill_topic("old", &[&[0, 1], &[1, 0], &[0, 1], &[1, 0]], 100).await?;
     cluster.take_over().await?;
     cluster.move_to_kraft_mode(0, &[]).await?;
@@ -60,10 +60,10 @@ pub(super) async fn run_second_attempt(run: &Run) -> Result<(), Failure> {
     cluster.brokers[0].start().await?;
     cluster.wait_until_in_sync().await?;
     cluster.operator.require(&["rollback"]).await?;
-    until("a broker is the controller", async || cluster.is_governed_by_broker().await).await?;
+    wait_until("a broker is the controller", async || cluster.is_governed_by_broker().await).await?;
     cluster.fill_topic("new", &[&[0]], 100).await?;
     cluster.take_over().await?;
-    let next = cluster.next_with_patience(0, &["--despite-partitions"]).await?;
+    let next = cluster.run_next_with_patience(0, &["--despite-partitions"]).await?;
     run.check("`next` names the old log", !next.succeeded() && next.text.contains("__cluster_metadata-0"), &next);
 
     run.step("broker 0 is restarted in KRaft mode all the same");

@@ -9,7 +9,7 @@ use kafka_protocol::protocol::Request;
 
 use super::ask_from;
 use super::secured_cluster::ATTACKER;
-use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, until};
+use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 use crate::interop::faults::change_of_all_brokers;
 
 const LATER_ATTACKER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 8);
@@ -17,9 +17,9 @@ const LATER_ATTACKER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 8);
 /// Only the file of broker 1 bans it.
 const THIRD_ATTACKER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 7);
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let setup = Setup::brokers(2).broker_setting(PER_IP_OVERRIDES, &format!("{ATTACKER}:0"));
-    let mut cluster = Cluster::start(run, setup).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let setup = ClusterSetup::brokers(2).broker_setting(PER_IP_OVERRIDES, &format!("{ATTACKER}:0"));
+    let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 10).await?;
     cluster.brokers[1].stop().await?;
     cluster.start_controllers().await?;
@@ -52,8 +52,8 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 
     let ban = change_of_all_brokers(PER_IP_OVERRIDES, "127.0.0.8:0");
     cluster.client.ask(0, &ban, 1).await.map_err(Failure::failed)?;
-    until("a broker follows the new value", async || count_answers(LATER_ATTACKER, broker).await == 0).await?;
-    let follows = eventually(REACTION_MAX, async || {
+    wait_until("a broker follows the new value", async || count_answers(LATER_ATTACKER, broker).await == 0).await?;
+    let follows = holds_within(REACTION_MAX, async || {
         [count_answers(ATTACKER, controller).await, count_answers(LATER_ATTACKER, controller).await] == [3, 0]
     });
     run.check(
@@ -70,10 +70,10 @@ fn find_line_for_controllers(text: &str) -> Option<(&str, &str)> {
 }
 
 /// Checks that `status` names a line for the controllers, and that with it `host` can't even send what brokers send.
-async fn follow_status(cluster: &mut Cluster<'_>, host: Ipv4Addr, when: &str) -> Result<(), Failure> {
+async fn follow_status(cluster: &mut TestCluster<'_>, host: Ipv4Addr, when: &str) -> Result<(), Failure> {
     let mut status = String::new();
     // A broker's settings are read again after a minute.
-    let warns = eventually(2 * REACTION_MAX, async || {
+    let warns = holds_within(2 * REACTION_MAX, async || {
         status = cluster.operator.run(&["status"]).await.map(|it| it.text).unwrap_or_default();
         find_line_for_controllers(&status).is_some()
     });
@@ -83,7 +83,7 @@ async fn follow_status(cluster: &mut Cluster<'_>, host: Ipv4Addr, when: &str) ->
     let Some((key, value)) = advice else { return Ok(()) };
     cluster.controllers.settings.set(key, value);
     cluster.start_controllers().await?;
-    until("the controller serves the brokers again", async || cluster.dual_writes().await).await?;
+    wait_until("the controller serves the brokers again", async || cluster.is_dual_writing().await).await?;
     let own = cluster.controllers.voters.0.values().next().cloned().unwrap_or_default();
     let forwards = async |source| is_answered(source, &own, &EnvelopeRequest::default(), 0).await;
     let answered = [forwards(host).await, forwards(Ipv4Addr::LOCALHOST).await];

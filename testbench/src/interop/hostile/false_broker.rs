@@ -10,15 +10,15 @@ use kafka_protocol::messages::MetadataRequest;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::forged_registration::while_registered;
+use super::forged_registration::run_while_registered;
 use super::secured_cluster::{ATTACKER, SecuredCluster, log_in, log_in_with};
-use crate::harness::{Run, until};
-use crate::interop::lab::port;
+use crate::harness::{ScenarioRun, wait_until};
+use crate::interop::lab::reserve_port;
 
 /// The controller uses its three brokers in turn.
 const LOGINS: usize = 9;
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let SecuredCluster { cluster, clients, .. } = &SecuredCluster::start(run, "").await?;
     let zookeeper = format!("--zookeeper={}", cluster.zookeeper.server.address());
     let preflight = cluster.operator.run(&["check", &zookeeper]).await?;
@@ -26,17 +26,17 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 
     let listeners = cluster.brokers[0].settings.get("listeners").unwrap_or_default().split(',');
     let real = listeners.filter_map(|it| it.strip_prefix("INTERNAL://127.0.0.1:")?.parse().ok()).next();
-    let (real, own) = (real.ok_or_else(|| Failure::failed("broker 0 has no listener INTERNAL"))?, port()?);
+    let (real, own) = (real.ok_or_else(|| Failure::failed("broker 0 has no listener INTERNAL"))?, reserve_port()?);
     let impostor = TcpListener::bind(("127.0.0.1", own)).await.map_err(|error| Failure::failed(error.to_string()))?;
     let listeners = [("INTERNAL", "SASL_PLAINTEXT", real), ("CLIENTS", "SASL_PLAINTEXT", own)];
-    while_registered(cluster, &listeners, None, async || {
+    run_while_registered(cluster, &listeners, None, async || {
         let is_listed = async || {
             let Ok(mut connection) = log_in(ATTACKER, clients, "broker").await else { return false };
             let list = connection.ask(&MetadataRequest::default(), 9).await;
             list.is_ok_and(|it| it.brokers.iter().any(|broker| broker.node_id.0 == 77))
         };
         let attack = async {
-            until("the brokers know the false one", is_listed).await?;
+            wait_until("the brokers know the false one", is_listed).await?;
             for (password, expected) in [("wrong", 0), ("broker-secret", LOGINS)] {
                 let mut accepted = 0;
                 for _ in 0..LOGINS {
@@ -62,7 +62,7 @@ async fn accept_all_logins(listener: &TcpListener) -> std::io::Error {
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok((stream, _)) => open.push(agree(stream)),
+                Ok((stream, _)) => open.push(accept_login(stream)),
                 Err(error) => return error,
             },
             Some(_) = open.next() => {}
@@ -71,7 +71,7 @@ async fn accept_all_logins(listener: &TcpListener) -> std::io::Error {
 }
 
 /// Answers version 1 of SaslHandshake and SaslAuthenticate without an error, and ends at any other request.
-async fn agree(mut stream: TcpStream) -> std::io::Result<Infallible> {
+async fn accept_login(mut stream: TcpStream) -> std::io::Result<Infallible> {
     loop {
         let mut request = vec![0; stream.read_u32().await?.clamp(8, 1 << 16) as usize];
         stream.read_exact(&mut request).await?;

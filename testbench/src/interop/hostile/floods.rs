@@ -4,7 +4,7 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use broker_service::wire::{REQUEST_BYTES_MAX, Stream};
+use broker_service::wire::{ConnectionStream, REQUEST_BYTES_MAX};
 use controller::failure::Failure;
 use futures::future::join_all;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::secured_cluster::{ATTACKER, CONTROLLER, SecuredCluster, log_in};
-use crate::harness::{REACTION_MAX, Run, topic_name};
+use crate::harness::{REACTION_MAX, ScenarioRun, topic_name};
 use crate::interop::lab::failed;
 use crate::kafka::{KafkaConnection, request_frame};
 
@@ -25,7 +25,7 @@ const RAMP_UP: Duration = Duration::from_secs(5);
 /// A tenth of what the unfinished requests would take together.
 const GROWTH_MAX_MIB: u64 = 200;
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     zk2kraft::cli::raise_open_files_limit();
     let secured = SecuredCluster::start(run, "ulimit -S -n 1024").await?;
     leave_requests_unfinished(&secured).await?;
@@ -41,12 +41,12 @@ fn sources() -> impl Iterator<Item = Ipv4Addr> {
     (1..=6).cycle().take(CONNECTIONS.into()).map(|host| Ipv4Addr::new(127, 0, 1, host))
 }
 
-async fn connect(source: Ipv4Addr, address: &str) -> Option<Box<dyn Stream>> {
+async fn connect(source: Ipv4Addr, address: &str) -> Option<Box<dyn ConnectionStream>> {
     KafkaConnection::open_from(source, address).await.ok().map(KafkaConnection::into_stream)
 }
 
 /// A stream from each of the [`sources`]. The controller may close them, but must accept them.
-async fn connect_all(address: &str) -> Result<Vec<Box<dyn Stream>>, Failure> {
+async fn connect_all(address: &str) -> Result<Vec<Box<dyn ConnectionStream>>, Failure> {
     let mut streams = Vec::new();
     for source in sources() {
         streams.push(KafkaConnection::open_from(source, address).await.map_err(Failure::failed)?.into_stream());
@@ -55,7 +55,7 @@ async fn connect_all(address: &str) -> Result<Vec<Box<dyn Stream>>, Failure> {
 }
 
 /// Writes until the controller stops reading or closes the connection, both of which it may do.
-async fn write_all_it_takes(stream: &mut Box<dyn Stream>, bytes: &[u8]) {
+async fn write_all_it_takes(stream: &mut Box<dyn ConnectionStream>, bytes: &[u8]) {
     _ = timeout(RAMP_UP, stream.write_all(bytes)).await;
 }
 
@@ -90,7 +90,7 @@ async fn keep_silent(secured: &SecuredCluster<'_>) -> Result<(), Failure> {
 /// Each connection sends a large frame that begins like a Fetch, without a login, and starts anew once it is closed.
 async fn pose_as_brokers(secured: &SecuredCluster<'_>) -> Result<(), Failure> {
     let handshake = request_frame(&SaslHandshakeRequest::default().with_mechanism("PLAIN".into()), 0, 1);
-    let frames = [handshake.map_err(Failure::failed)?, large_fetch(400)?].concat();
+    let frames = [handshake.map_err(Failure::failed)?, build_large_fetch(400)?].concat();
     let mut flood = JoinSet::new();
     for source in sources() {
         let (address, frames) = (secured.internal.clone(), frames.clone());
@@ -127,7 +127,7 @@ async fn hold_refused_connections(secured: &SecuredCluster<'_>) {
 }
 
 async fn leave_responses_unread(secured: &SecuredCluster<'_>) -> Result<(), Failure> {
-    let (fetches, mut streams) = (large_fetch(4_000)?.repeat(30), Vec::new());
+    let (fetches, mut streams) = (build_large_fetch(4_000)?.repeat(30), Vec::new());
     for _ in 0..16 {
         let connection =
             log_in(ATTACKER, &secured.internal, "mallory").await.map_err(failed("mallory can't log in"))?;
@@ -141,7 +141,7 @@ async fn leave_responses_unread(secured: &SecuredCluster<'_>) -> Result<(), Fail
 }
 
 /// A Fetch of about 200 bytes for each topic. The response repeats their names.
-fn large_fetch(topics: usize) -> Result<bytes::Bytes, Failure> {
+fn build_large_fetch(topics: usize) -> Result<bytes::Bytes, Failure> {
     let topic = |number| FetchTopic::default().with_topic(topic_name(&format!("{number:0200}")));
     let topics = (0..topics).map(|number| topic(number).with_partitions(vec![FetchPartition::default()]));
     request_frame(&FetchRequest::default().with_topics(topics.collect()), 4, 2).map_err(Failure::failed)

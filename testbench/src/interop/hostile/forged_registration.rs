@@ -10,9 +10,9 @@ use store_zk::client::{ZkAcl, ZkOp};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::harness::{Cluster, Machines, Run, Setup};
-use crate::interop::controllers_login::openssl;
-use crate::interop::lab::port;
+use crate::harness::{ClusterSetup, LocalMachines, ScenarioRun, TestCluster};
+use crate::interop::controllers_login::run_openssl;
+use crate::interop::lab::reserve_port;
 use crate::kafka::Properties;
 
 const ZNODE: &str = "/brokers/ids/77";
@@ -21,14 +21,14 @@ const PASSWORD: &str = "password-of-the-super-user";
 const INTRUDER: &str = "127.0.0.98";
 const SASL_HANDSHAKE: [u8; 2] = [0, 17];
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     // With Kafka's default, the verbs need no file for the controllers.
-    let setup = Setup::brokers(2)
+    let setup = ClusterSetup::brokers(2)
         .broker_setting("log.index.size.max.bytes", "10485760")
         .broker_setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
         .broker_setting("super.users", "User:ANONYMOUS");
-    let mut cluster = Cluster::prepare(run, setup).await?;
-    cluster.brokers[1].settings.set("listeners", format!("PLAINTEXT://{INTRUDER}:{}", port()?));
+    let mut cluster = TestCluster::prepare(run, setup).await?;
+    cluster.brokers[1].settings.set("listeners", format!("PLAINTEXT://{INTRUDER}:{}", reserve_port()?));
     cluster.brokers[0].start().await?;
     cluster.fill_topic("orders", &[&[0]], 10).await?;
     ask_for_password(&cluster).await?;
@@ -38,8 +38,8 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 }
 
 /// Registers the broker for as long as `work` takes. Each listener has a name, a protocol and a port.
-pub(super) async fn while_registered(
-    cluster: &Cluster<'_>,
+pub(super) async fn run_while_registered(
+    cluster: &TestCluster<'_>,
     listeners: &[(&str, &str, u16)],
     rack: Option<&str>,
     work: impl AsyncFnOnce() -> Result<(), Failure>,
@@ -50,7 +50,7 @@ pub(super) async fn while_registered(
 }
 
 async fn register(
-    cluster: &Cluster<'_>,
+    cluster: &TestCluster<'_>,
     host: &str,
     listeners: &[(&str, &str, u16)],
     rack: Option<&str>,
@@ -66,15 +66,15 @@ async fn register(
 }
 
 /// The verbs send passwords to a broker's machine, so a registration must not decide which that is.
-async fn attract_operator(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
+async fn attract_operator(cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
     const STRANGER: &str = "127.0.0.99";
     let (run, file) = (cluster.run, cluster.brokers[0].zookeeper_mode_file());
-    register(cluster, STRANGER, &[("PLAINTEXT", "PLAINTEXT", port()?)], None).await?;
+    register(cluster, STRANGER, &[("PLAINTEXT", "PLAINTEXT", reserve_port()?)], None).await?;
     cluster.brokers[1].start().await?;
-    let mut machines = Machines::new(run).await?;
-    // Without a terminal the question ends as wrong usage, which an `Operator` does not accept.
+    let mut machines = LocalMachines::new(run).await?;
+    // Without a terminal the question ends as wrong usage, which an `ScriptedOperator` does not accept.
     let words: ShellCommand = machines.init_command(&file).iter().map(|it| shell_command!(" {}", it)).collect();
-    let init = run.shell(&shell_command!("{}{} 2>&1 </dev/null || true", run.program, words).to_string())?;
+    let init = run.run_shell(&shell_command!("{}{} 2>&1 </dev/null || true", run.program, words).to_string())?;
     let has_waited = std::fs::remove_file(run.folder.join("zk2kraft.toml")).is_err() && init.contains(INTRUDER);
     let name = "`init` names a false broker that answers, and writes no file until that is confirmed";
     run.check(name, has_waited, init.lines().take(2).collect::<Vec<_>>().join("; "));
@@ -98,7 +98,7 @@ async fn attract_operator(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
         .with("metadata.log.dir", "${dir:/proc/self/cwd/secrets:controllers.properties}");
     bait.write(&theirs).map_err(Failure::unwritten(&theirs))?;
     let check = machines.operator.run(&["check", "--rehearse=false"]).await?;
-    let reached = run.shell("sort -u reached | xargs")?;
+    let reached = run.run_shell("sort -u reached | xargs")?;
     let is_spared = reached.contains("127.0.0.1 ") && !reached.contains(STRANGER);
     run.check(
         "`check` reaches no machine that only a znode names",
@@ -106,12 +106,12 @@ async fn attract_operator(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
         format_args!("it reached {}", reached.trim()),
     );
     // The generated passwords are the only long rows of hexadecimal digits.
-    let passwords = run.shell("grep -oE '[0-9a-f]{24,}' secrets/controllers.properties")?;
-    let sent = run.shell("cat sent")?;
+    let passwords = run.run_shell("grep -oE '[0-9a-f]{24,}' secrets/controllers.properties")?;
+    let sent = run.run_shell("cat sent")?;
     let leaked = passwords.lines().filter(|it| sent.contains(it)).count();
     let is_private = reached.contains(INTRUDER) && sent.contains("sasl.jaas.config") && leaked == 0;
     run.check("`check` sends no password to a broker's machine", is_private, format_args!("it sent {leaked}"));
-    let scripts = run.shell("cat scripts")?;
+    let scripts = run.run_shell("cat scripts")?;
     let leaked = passwords.lines().filter(|it| scripts.contains(it)).count();
     let is_private = scripts.contains("list_metadata_log records-") && leaked == 0;
     run.check("a broker's file can't fetch the operator's secrets", is_private, format_args!("it got {leaked}"));
@@ -125,9 +125,12 @@ async fn attract_operator(cluster: &mut Cluster<'_>) -> Result<(), Failure> {
     cluster.zookeeper.write(vec![ZkOp::delete(ZNODE, None)]).await
 }
 
-async fn ask_for_password(cluster: &Cluster<'_>) -> Result<(), Failure> {
-    let Cluster { run, operator, zookeeper, .. } = cluster;
-    openssl(&run.folder, "req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=authority -keyout ca.key -out ca.pem")?;
+async fn ask_for_password(cluster: &TestCluster<'_>) -> Result<(), Failure> {
+    let TestCluster { run, operator, zookeeper, .. } = cluster;
+    run_openssl(
+        &run.folder,
+        "req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=authority -keyout ca.key -out ca.pem",
+    )?;
     let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";
     let settings = Properties::new()
         .with("security.protocol", "SASL_SSL")
@@ -140,9 +143,9 @@ async fn ask_for_password(cluster: &Cluster<'_>) -> Result<(), Failure> {
     let flags =
         [format!("--zookeeper={}", zookeeper.server.address()), format!("--broker-client-config={}", file.display())];
 
-    let port = port()?;
+    let port = reserve_port()?;
     let impostor = TcpListener::bind(("127.0.0.1", port)).await.map_err(|error| Failure::failed(error.to_string()))?;
-    while_registered(cluster, &[("PLAINTEXT", "SASL_PLAINTEXT", port)], None, async || {
+    run_while_registered(cluster, &[("PLAINTEXT", "SASL_PLAINTEXT", port)], None, async || {
         for verb in ["check", "rehearse"] {
             let (command, mut heard) = ([verb, &flags[0], &flags[1]], Vec::new());
             let output = tokio::select! {
@@ -178,13 +181,13 @@ async fn collect_logins(listener: &TcpListener, heard: &mut Vec<u8>) -> std::io:
     }
 }
 
-async fn inject_commands(cluster: &Cluster<'_>) -> Result<(), Failure> {
-    let Cluster { run, operator, zookeeper, .. } = cluster;
+async fn inject_commands(cluster: &TestCluster<'_>) -> Result<(), Failure> {
+    let TestCluster { run, operator, zookeeper, .. } = cluster;
     // Names of listeners are turned into upper case, so the attack needs no command's name.
     let (listener, rack) = ("X>INJECTED;#", "\x1b[2K\n       $ forged");
-    let listeners = [("PLAINTEXT", "PLAINTEXT", port()?), (listener, "PLAINTEXT", port()?)];
+    let listeners = [("PLAINTEXT", "PLAINTEXT", reserve_port()?), (listener, "PLAINTEXT", reserve_port()?)];
     let flags = [&format!("--zookeeper={}", zookeeper.server.address()), "--inter-broker-listener=PLAINTEXT"];
-    while_registered(cluster, &listeners, Some(rack), async || {
+    run_while_registered(cluster, &listeners, Some(rack), async || {
         let page = format!("--plan={}", run.folder.join("plan.html").display());
         let output = operator.run(&["check", flags[0], flags[1], &page, "--rehearse=false", "--json"]).await?;
         let (object, plan) = (output.object(), output.text);

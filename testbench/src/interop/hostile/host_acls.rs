@@ -11,7 +11,7 @@ use kafka_protocol::messages::{CreateAclsRequest, DeleteRecordsRequest, ListGrou
 use kafka_protocol::protocol::StrBytes;
 
 use super::ask_from;
-use crate::harness::{Cluster, Run, Setup, topic_name, until};
+use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, topic_name, wait_until};
 use crate::interop::faults::change_of_all_brokers;
 use crate::interop::lab::failed;
 use crate::kafka::acl::{ALL, ALLOW, CLUSTER, LITERAL, TOPIC};
@@ -20,8 +20,8 @@ const ADMITTED: Ipv4Addr = Ipv4Addr::LOCALHOST;
 const STRANGER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 9);
 const OWN_LOGIN: &str = r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="own" password="secret" user_own="secret";"#;
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let setup = Setup::brokers(2)
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let setup = ClusterSetup::brokers(2)
         .setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
         .setting("allow.everyone.if.no.acl.found", "true")
         .controller_setting("zk2kraft.accept.super.users", "true")
@@ -30,11 +30,11 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         .controller_setting("listener.security.protocol.map", "CONTROLLER:SASL_PLAINTEXT")
         .controller_setting("listener.name.controller.sasl.enabled.mechanisms", "PLAIN")
         .controller_setting("listener.name.controller.plain.sasl.jaas.config", OWN_LOGIN);
-    let mut cluster = Cluster::start(run, setup).await?;
+    let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
     admit_one_host(&cluster).await?;
-    for address in cluster.client.metadata(0).await.map_err(Failure::failed)?.brokers.values() {
-        until("a broker refuses the stranger", async || trespass(address).await.is_empty()).await?;
+    for address in cluster.client.read_metadata(0).await.map_err(Failure::failed)?.brokers.values() {
+        wait_until("a broker refuses the stranger", async || trespass(address).await.is_empty()).await?;
     }
 
     cluster.start_controllers().await?;
@@ -48,7 +48,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         );
     };
     let brokers_are_known = async || cluster.operator.run(&["go", "--dry-run"]).await.is_ok_and(|it| it.succeeded());
-    until("the controller knows the brokers", brokers_are_known).await?;
+    wait_until("the controller knows the brokers", brokers_are_known).await?;
     check_stranger("before `go`").await;
     cluster.operator.require(&["go"]).await?;
     cluster.wait_until_in_sync().await?;
@@ -60,7 +60,7 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
     cluster.check_works().await
 }
 
-async fn admit_one_host(cluster: &Cluster<'_>) -> Result<(), Failure> {
+async fn admit_one_host(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     let entries = [(CLUSTER, "kafka-cluster"), (TOPIC, "orders")].map(|(resource_type, name)| {
         AclCreation::default()
             .with_resource_type(resource_type)
@@ -92,7 +92,7 @@ async fn trespass(address: &str) -> Vec<&'static str> {
         .collect()
 }
 
-async fn check_admitted(run: &Run, controller: &str) {
+async fn check_admitted(run: &ScenarioRun, controller: &str) {
     let listed = ask_from(ADMITTED, controller, &ListGroupsRequest::default(), 1).await.map(|it| it.error_code);
     let codes = [change_config(ADMITTED, controller).await, listed];
     run.check("it serves the admitted host", codes == [Ok(0), Ok(0)], format_args!("codes {codes:?}"));

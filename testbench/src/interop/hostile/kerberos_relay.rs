@@ -6,36 +6,36 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use broker_service::channel::{BrokerConnection, ChannelSecurity};
-use broker_service::network::{Listener, Network, Tcp};
-use broker_service::wire::Stream;
+use broker_service::network::{NetworkListener, NetworkTransport, TcpTransport};
+use broker_service::wire::ConnectionStream;
 use controller::failure::Failure;
 use kafka_protocol::ResponseError::TopicAuthorizationFailed;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{AlterPartitionRequest, CreateTopicsRequest, MetadataRequest};
 use metadata_core::id::NodeId;
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{sleep, timeout};
 
 use super::secured_cluster::CONTROLLER;
-use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually, topic_name};
-use crate::interop::issuer::{ADMIN, GUEST, IMPOSTOR, Kdc};
-use crate::interop::lab::port;
+use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, topic_name};
+use crate::interop::issuer::{ADMIN, GUEST, IMPOSTOR, TestKdc};
+use crate::interop::lab::reserve_port;
 use crate::kafka::Properties;
 
 const TICKET_LIFETIME: Duration = Duration::from_secs(15);
 const CLOCK_SKEW: Duration = Duration::from_secs(10);
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let kdc = Kdc::start_with(&run.folder, TICKET_LIFETIME, CLOCK_SKEW).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let kdc = TestKdc::start_with(&run.folder, TICKET_LIFETIME, CLOCK_SKEW).await?;
     let (cluster, endpoint) = take_over(run, &kdc).await?;
-    let recorder = Arc::<Recorder>::default();
+    let recorder = Arc::<RecordingNetwork>::default();
     let log_in = async |user: &str| {
-        let security = ChannelSecurity::default().over(Arc::<Recorder>::clone(&recorder));
+        let security = ChannelSecurity::default().over(Arc::<RecordingNetwork>::clone(&recorder));
         BrokerConnection::open(&endpoint, &security.with_kerberos(&kdc.login_of(user), "kafka")?, NodeId::NONE).await
     };
 
-    let logs = async |text: &str| eventually(REACTION_MAX, async || cluster.controllers.has_logged(text)).await;
+    let logs = async |text: &str| holds_within(REACTION_MAX, async || cluster.controllers.has_logged(text)).await;
 
     let mut admin = log_in(ADMIN).await.map_err(Failure::failed)?;
     let created = create_topic(&mut admin, "by-admin").await;
@@ -79,22 +79,24 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 }
 
 /// Returns the cluster, and the controller's address at the clients' listener.
-async fn take_over<'a>(run: &'a Run, kdc: &Kdc) -> Result<(Cluster<'a>, Endpoint), Failure> {
+async fn take_over<'a>(run: &'a ScenarioRun, kdc: &TestKdc) -> Result<(TestCluster<'a>, ListenerEndpoint), Failure> {
     let mut shared = Properties::new()
         .with("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CLIENTS:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT")
         .with("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
         .with("super.users", "User:admin;User:ANONYMOUS");
     kdc.set_at("listener.name.clients.gssapi", &mut shared);
-    let setup = Setup::brokers(2).controller_setting("zk2kraft.accept.super.users", "true");
+    let setup = ClusterSetup::brokers(2).controller_setting("zk2kraft.accept.super.users", "true");
     let setup = shared.iter().fold(setup, |setup, (key, value)| setup.setting(key, value));
-    let mut cluster = Cluster::prepare(run, setup).await?;
+    let mut cluster = TestCluster::prepare(run, setup).await?;
     for broker in &mut cluster.brokers {
-        broker.settings.set("listeners", format!("PLAINTEXT://{},CLIENTS://localhost:{}", broker.address, port()?));
+        broker
+            .settings
+            .set("listeners", format!("PLAINTEXT://{},CLIENTS://localhost:{}", broker.address, reserve_port()?));
         broker.java.push(kdc.java_option());
     }
     cluster.start_brokers().await?;
     cluster.fill_topic("orders", &[&[0, 1]], 10).await?;
-    let endpoint = Endpoint { host: "localhost".to_owned(), port: port()?, security_protocol: 2 };
+    let endpoint = ListenerEndpoint { host: "localhost".to_owned(), port: reserve_port()?, security_protocol: 2 };
     cluster.controllers.settings.set("zk2kraft.relay.clients", format!("{CONTROLLER}@localhost:{}", endpoint.port));
     cluster.start_controllers().await?;
     cluster.operator.require(&["go"]).await?;
@@ -110,13 +112,13 @@ async fn create_topic(connection: &mut BrokerConnection, name: &str) -> Result<i
 
 /// A network that keeps what clients send, as an eavesdropper would.
 #[derive(Debug, Default)]
-struct Recorder(Arc<Mutex<Vec<u8>>>);
+struct RecordingNetwork(Arc<Mutex<Vec<u8>>>);
 
-impl Recorder {
+impl RecordingNetwork {
     /// Sends the recording on a new connection, and returns what comes back until it ends.
-    async fn replay(&self, endpoint: &Endpoint) -> io::Result<String> {
+    async fn replay(&self, endpoint: &ListenerEndpoint) -> io::Result<String> {
         let recording = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let mut stream = Tcp.connect(&endpoint.host, endpoint.port).await?;
+        let mut stream = TcpTransport.connect(&endpoint.host, endpoint.port).await?;
         stream.write_all(&recording).await?;
         let mut responses = Vec::new();
         // The connection may be reset, because the controller has not read everything.
@@ -126,9 +128,9 @@ impl Recorder {
 }
 
 #[async_trait]
-impl Network for Recorder {
-    async fn connect(&self, host: &str, port: u16) -> io::Result<Box<dyn Stream>> {
-        let (responses, mut onward) = tokio::io::split(Tcp.connect(host, port).await?);
+impl NetworkTransport for RecordingNetwork {
+    async fn connect(&self, host: &str, port: u16) -> io::Result<Box<dyn ConnectionStream>> {
+        let (responses, mut onward) = tokio::io::split(TcpTransport.connect(host, port).await?);
         let (requests, mut sent) = tokio::io::duplex(1 << 16);
         let recording = Arc::clone(&self.0);
         tokio::spawn(async move {
@@ -143,7 +145,7 @@ impl Network for Recorder {
         Ok(Box::new(tokio::io::join(responses, requests)))
     }
 
-    async fn listen(&self, address: &str) -> io::Result<Box<dyn Listener>> {
-        Tcp.listen(address).await
+    async fn listen(&self, address: &str) -> io::Result<Box<dyn NetworkListener>> {
+        TcpTransport.listen(address).await
     }
 }

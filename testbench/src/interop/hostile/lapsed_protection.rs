@@ -4,13 +4,13 @@ use controller::failure::Failure;
 use kafka_protocol::ResponseError::TopicDeletionDisabled;
 use kafka_protocol::messages::DeleteTopicsRequest;
 
-use crate::harness::{Cluster, Run, Setup, topic_name};
+use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, topic_name};
 use crate::kafka::KafkaConnection;
 
 const SETTING: &str = "delete.topic.enable";
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
-    let mut cluster = Cluster::start(run, Setup::brokers(2).broker_setting(SETTING, "false")).await?;
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).broker_setting(SETTING, "false")).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 10).await?;
     cluster.start_controllers().await?;
     let go = cluster.operator.run(&["go"]).await?;

@@ -18,30 +18,34 @@ use std::net::Ipv4Addr;
 
 use kafka_protocol::protocol::Request;
 
-use super::scenario::{Catalog, Scenario};
+use super::scenario::{FaultScenario, ScenarioCatalog};
 use crate::kafka::KafkaConnection;
 
-pub(super) const ATTACKS: Catalog = Catalog {
+pub(super) const ATTACKS: ScenarioCatalog = ScenarioCatalog {
     name: "hostile",
     scenarios: &[
-        Scenario {
+        FaultScenario {
             name: "refused-requests",
             labels: &["X1", "X5", "X9", "X10", "X12"],
             run: |run| Box::pin(refused_requests::run(run)),
         },
-        Scenario { name: "host-acls", labels: &["X2"], run: |run| Box::pin(host_acls::run(run)) },
-        Scenario {
+        FaultScenario { name: "host-acls", labels: &["X2"], run: |run| Box::pin(host_acls::run(run)) },
+        FaultScenario {
             name: "forged-registration",
             labels: &["X3", "X6"],
             run: |run| Box::pin(forged_registration::run(run)),
         },
-        Scenario { name: "floods", labels: &["X4", "X11"], run: |run| Box::pin(floods::run(run)) },
-        Scenario { name: "quorum-certificate", labels: &["X7"], run: |run| Box::pin(quorum_certificate::run(run)) },
-        Scenario { name: "lapsed-protection", labels: &["X8"], run: |run| Box::pin(lapsed_protection::run(run)) },
-        Scenario { name: "banned-host", labels: &[], run: |run| Box::pin(banned_host::run(run)) },
-        Scenario { name: "widened-access", labels: &[], run: |run| Box::pin(widened_access::run(run)) },
-        Scenario { name: "false-broker", labels: &[], run: |run| Box::pin(false_broker::run(run)) },
-        Scenario { name: "kerberos-relay", labels: &[], run: |run| Box::pin(kerberos_relay::run(run)) },
+        FaultScenario { name: "floods", labels: &["X4", "X11"], run: |run| Box::pin(floods::run(run)) },
+        FaultScenario {
+            name: "quorum-certificate",
+            labels: &["X7"],
+            run: |run| Box::pin(quorum_certificate::run(run)),
+        },
+        FaultScenario { name: "lapsed-protection", labels: &["X8"], run: |run| Box::pin(lapsed_protection::run(run)) },
+        FaultScenario { name: "banned-host", labels: &[], run: |run| Box::pin(banned_host::run(run)) },
+        FaultScenario { name: "widened-access", labels: &[], run: |run| Box::pin(widened_access::run(run)) },
+        FaultScenario { name: "false-broker", labels: &[], run: |run| Box::pin(false_broker::run(run)) },
+        FaultScenario { name: "kerberos-relay", labels: &[], run: |run| Box::pin(kerberos_relay::run(run)) },
     ],
     sample: &["refused-requests", "forged-registration"],
 };

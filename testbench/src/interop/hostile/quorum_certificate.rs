@@ -5,23 +5,23 @@ use std::time::Duration;
 use controller::failure::Failure;
 use metadata_core::shell_command;
 
-use crate::harness::{Cluster, FIRST_CONTROLLER, Run, Setup, eventually, until};
-use crate::interop::controllers_login::openssl;
+use crate::harness::{ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, holds_within, wait_until};
+use crate::interop::controllers_login::run_openssl;
 
 /// Long enough for several more attempts.
 const ACCEPTED_WITHIN: Duration = Duration::from_secs(5);
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";
-    openssl(&run.folder, &format!("req -x509 {key} -days 2 -subj /CN=authority -keyout ca.key -out ca.pem"))?;
+    run_openssl(&run.folder, &format!("req -x509 {key} -days 2 -subj /CN=authority -keyout ca.key -out ca.pem"))?;
     for (holder, name) in [("controller", "IP:127.0.0.1"), ("alice", "DNS:alice.example")] {
         let extensions = run.folder.join("extensions");
         std::fs::write(&extensions, format!("subjectAltName={name}\n")).map_err(Failure::unwritten(&extensions))?;
-        openssl(&run.folder, &format!("req {key} -subj /CN={holder} -keyout {holder}.key -out request"))?;
+        run_openssl(&run.folder, &format!("req {key} -subj /CN={holder} -keyout {holder}.key -out request"))?;
         let signing = "x509 -req -in request -CA ca.pem -CAkey ca.key -CAcreateserial -days 2 -extfile extensions";
-        openssl(&run.folder, &format!("{signing} -out {holder}.pem"))?;
+        run_openssl(&run.folder, &format!("{signing} -out {holder}.pem"))?;
     }
-    let mut cluster = Cluster::start(run, Setup::brokers(2).controllers(3)).await?;
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2).controllers(3)).await?;
     cluster.fill_topic("orders", &[&[0, 1]], 10).await?;
     // Until the file `mended` exists, 3001 is down and alice runs 3002.
     cluster.controllers.precede_with(&shell_command!(
@@ -34,10 +34,11 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 
     run.step("controller 3000 starts, and alice as 3002");
     cluster.controllers.launch(&[])?;
-    let is_heard = async || cluster.status_of(FIRST_CONTROLLER).await["quorum"]["members"][2]["silent_ms"].is_number();
+    let is_heard =
+        async || cluster.read_status_of(FIRST_CONTROLLER).await["quorum"]["members"][2]["silent_ms"].is_number();
     let is_refused = || cluster.controllers.count_warnings("does not name the host of controller 3002") > 0;
-    until("she has connected", async || is_refused() || is_heard().await).await?;
-    let is_accepted = eventually(ACCEPTED_WITHIN, &is_heard).await;
+    wait_until("she has connected", async || is_refused() || is_heard().await).await?;
+    let is_accepted = holds_within(ACCEPTED_WITHIN, &is_heard).await;
     run.check("she is refused", !is_accepted, if is_accepted { "3000 takes her for 3002" } else { "with a reason" });
 
     let mended = run.folder.join("mended");

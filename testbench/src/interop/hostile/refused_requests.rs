@@ -12,13 +12,13 @@ use metadata_core::shell_command;
 use tokio::time::sleep;
 
 use super::secured_cluster::{ATTACKER, CONTROLLER, SESSION, SecuredCluster, log_in, log_in_with};
-use crate::harness::{Run, eventually, topic_name};
+use crate::harness::{ScenarioRun, holds_within, topic_name};
 use crate::interop::lab::failed;
 
 /// How long it took at most until a refused request had fenced a broker.
 const FENCED_WITHIN: Duration = Duration::from_secs(5);
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let data_dir = run.folder.join(format!("controllers/controller-{CONTROLLER}"));
     let secured = SecuredCluster::start(run, &shell_command!("umask 022; mkdir -p {}", data_dir)).await?;
     let mode = std::fs::metadata(&data_dir).map(|it| format!("{:o}", it.permissions().mode() & 0o777));
@@ -42,8 +42,8 @@ async fn fetch_as_brokers(SecuredCluster { cluster, own, .. }: &SecuredCluster<'
     // The usual code for a refusal would end the process of a real broker.
     let is_refused = codes.iter().all(|code| *code == Ok(BrokerNotAvailable.code()));
     let mut fenced = serde_json::Value::Null;
-    let has_fenced = eventually(FENCED_WITHIN, async || {
-        fenced = cluster.operator.status().await["modes"]["fenced"].take();
+    let has_fenced = holds_within(FENCED_WITHIN, async || {
+        fenced = cluster.operator.read_status().await["modes"]["fenced"].take();
         fenced != serde_json::json!([])
     })
     .await;

@@ -9,8 +9,8 @@ use kafka_protocol::messages::alter_partition_request::{PartitionData, TopicData
 use kafka_protocol::messages::{AlterPartitionRequest, BrokerId, SaslAuthenticateRequest, SaslHandshakeRequest};
 use metadata_core::id::NodeId;
 
-use crate::harness::{Cluster, FIRST_CONTROLLER, Run, Setup, accepted};
-use crate::interop::lab::port;
+use crate::harness::{ClusterSetup, FIRST_CONTROLLER, ScenarioRun, TestCluster, check_code};
+use crate::interop::lab::reserve_port;
 use crate::kafka::KafkaConnection;
 
 pub(super) const CONTROLLER: NodeId = NodeId(FIRST_CONTROLLER);
@@ -23,7 +23,7 @@ const USERS: &str = r#"user_broker="broker-secret" user_mallory="mallory-secret"
 
 /// The cluster, and the controller's addresses.
 pub(super) struct SecuredCluster<'a> {
-    pub(super) cluster: Cluster<'a>,
+    pub(super) cluster: TestCluster<'a>,
     /// The controllers' own listener.
     pub(super) own: String,
     /// Where it stands in for the listener between brokers.
@@ -34,11 +34,11 @@ pub(super) struct SecuredCluster<'a> {
 
 impl<'a> SecuredCluster<'a> {
     /// Starts it. `script` precedes the start of the controller.
-    pub(super) async fn start(run: &'a Run, script: &str) -> Result<Self, Failure> {
+    pub(super) async fn start(run: &'a ScenarioRun, script: &str) -> Result<Self, Failure> {
         let jaas = format!(r#"{PLAIN_MODULE} username="broker" password="broker-secret" {USERS};"#);
         let protocols = "PLAINTEXT:PLAINTEXT,INTERNAL:SASL_PLAINTEXT,CLIENTS:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT";
         // The harness itself uses the listener without a login.
-        let setup = Setup::brokers(2)
+        let setup = ClusterSetup::brokers(2)
             .setting("listener.security.protocol.map", protocols)
             .setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
             .setting("super.users", "User:broker;User:ANONYMOUS")
@@ -53,15 +53,15 @@ impl<'a> SecuredCluster<'a> {
             .controller_setting("zk2kraft.accept.super.users", "true")
             .controller_setting("listener.name.controller.sasl.enabled.mechanisms", "PLAIN")
             .controller_setting("listener.name.controller.plain.sasl.jaas.config", &jaas);
-        let mut cluster = Cluster::prepare(run, setup).await?;
+        let mut cluster = TestCluster::prepare(run, setup).await?;
         for broker in &mut cluster.brokers {
-            let listeners = format!("INTERNAL://127.0.0.1:{},CLIENTS://127.0.0.1:{}", port()?, port()?);
+            let listeners = format!("INTERNAL://127.0.0.1:{},CLIENTS://127.0.0.1:{}", reserve_port()?, reserve_port()?);
             broker.settings.set("listeners", format!("PLAINTEXT://{},{listeners}", broker.address));
         }
         cluster.start_brokers().await?;
         cluster.fill_topic("orders", &[&[0, 1], &[1, 0]], 10).await?;
 
-        let (clients, open) = (format!("127.0.0.1:{}", port()?), format!("127.0.0.1:{}", port()?));
+        let (clients, open) = (format!("127.0.0.1:{}", reserve_port()?), format!("127.0.0.1:{}", reserve_port()?));
         cluster.controllers.precede_with(script)?;
         let settings = &mut cluster.controllers.settings;
         settings.set(&keys::relay("CLIENTS"), format!("{CONTROLLER}@{clients}"));
@@ -83,7 +83,7 @@ impl<'a> SecuredCluster<'a> {
                 break;
             }
         }
-        if self.cluster.health().await.is_none() {
+        if self.cluster.read_health().await.is_none() {
             failures.push("/health does not answer".to_owned());
         }
         let seen = if failures.is_empty() { "all 10 connections".to_owned() } else { failures.join("; ") };
@@ -112,8 +112,8 @@ pub(super) async fn log_in_with(
     version: i16,
 ) -> Result<KafkaConnection, String> {
     let mut connection = KafkaConnection::open_from(source, address).await?;
-    accepted(connection.ask(&SaslHandshakeRequest::default().with_mechanism("PLAIN".into()), 1).await?.error_code)?;
+    check_code(connection.ask(&SaslHandshakeRequest::default().with_mechanism("PLAIN".into()), 1).await?.error_code)?;
     let login = SaslAuthenticateRequest::default().with_auth_bytes(format!("\0{user}\0{password}").into());
-    accepted(connection.ask(&login, version).await?.error_code)?;
+    check_code(connection.ask(&login, version).await?.error_code)?;
     Ok(connection)
 }

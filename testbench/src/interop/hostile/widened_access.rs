@@ -4,17 +4,17 @@ use controller::failure::Failure;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::STANDARD_AUTHORIZER;
 
-use crate::harness::{Cluster, REACTION_MAX, Run, Setup, eventually};
-use crate::interop::lab::port;
+use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within};
+use crate::interop::lab::reserve_port;
 
 const SUPER_USERS: &str = "super.users";
 
 /// A name that no resolver knows (RFC 2606). Nothing listens there: only `check` gets it.
 const UNKNOWN_HOST: &str = "controller.invalid";
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let login = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"own\" password=\"p\" user_own=\"p\";";
-    let setup = Setup::brokers(1)
+    let setup = ClusterSetup::brokers(1)
         .broker_setting("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")
         .controller_setting("authorizer.class.name", STANDARD_AUTHORIZER)
         .setting("allow.everyone.if.no.acl.found", "true")
@@ -23,10 +23,10 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         .controller_setting("listener.name.controller.plain.sasl.jaas.config", login)
         .controller_setting("zk2kraft.accept.allow.everyone.if.no.acl.found", "true")
         .controller_setting(SUPER_USERS, "User:own");
-    let mut cluster = Cluster::start(run, setup).await?;
+    let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("orders", &[&[0]], 10).await?;
 
-    let (file, relay) = (run.folder.join("exposed.properties"), format!("3000@{UNKNOWN_HOST}:{}", port()?));
+    let (file, relay) = (run.folder.join("exposed.properties"), format!("3000@{UNKNOWN_HOST}:{}", reserve_port()?));
     let exposed = cluster.controllers.settings.clone().with(&keys::relay("PLAINTEXT"), relay);
     exposed.write(&file).map_err(Failure::unwritten(&file))?;
     let preflight = cluster.operator.run(&["check", "--zookeeper-config", &file.display().to_string()]).await?;
@@ -46,17 +46,19 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
 }
 
 /// For this check the broker has a listener with a login at another address.
-async fn check_networks_stay_apart(cluster: &mut Cluster<'_>, login: &str) -> Result<(), Failure> {
+async fn check_networks_stay_apart(cluster: &mut TestCluster<'_>, login: &str) -> Result<(), Failure> {
     let (run, broker) = (cluster.run, &mut cluster.brokers[0]);
     let before = broker.settings.clone();
     broker.stop().await?;
-    broker.settings.set("listeners", format!("PLAINTEXT://{},SASL_PLAINTEXT://127.0.0.2:{}", broker.address, port()?));
+    broker
+        .settings
+        .set("listeners", format!("PLAINTEXT://{},SASL_PLAINTEXT://127.0.0.2:{}", broker.address, reserve_port()?));
     broker.settings.set("sasl.enabled.mechanisms", "PLAIN");
     broker.settings.set("listener.name.sasl_plaintext.plain.sasl.jaas.config", login);
     cluster.start_brokers().await?;
     let mut settings = cluster.controllers.settings.clone();
     for listener in ["PLAINTEXT", "SASL_PLAINTEXT"] {
-        settings.set(&keys::relay(listener), format!("3000@{UNKNOWN_HOST}:{}", port()?));
+        settings.set(&keys::relay(listener), format!("3000@{UNKNOWN_HOST}:{}", reserve_port()?));
     }
     for (firewalled, is_blocked, promise) in [
         (
@@ -81,10 +83,10 @@ async fn check_networks_stay_apart(cluster: &mut Cluster<'_>, login: &str) -> Re
     cluster.start_brokers().await
 }
 
-async fn check_anonymous_is_refused(cluster: &mut Cluster<'_>, when: &str) -> Result<(), Failure> {
+async fn check_anonymous_is_refused(cluster: &mut TestCluster<'_>, when: &str) -> Result<(), Failure> {
     cluster.controllers.settings.set(SUPER_USERS, "User:own;User:ANONYMOUS");
     cluster.controllers.launch(&[])?;
-    let has_ended = eventually(REACTION_MAX, async || !cluster.controllers.exit_codes().is_empty()).await;
+    let has_ended = holds_within(REACTION_MAX, async || !cluster.controllers.exit_codes().is_empty()).await;
     cluster.run.check(
         &format!("a controller with a super user that needs no login does not start {when}"),
         has_ended && cluster.controllers.has_logged("clients without a login would be super users"),

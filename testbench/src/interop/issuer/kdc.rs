@@ -7,10 +7,10 @@ use std::time::Duration;
 use broker_service::kerberos::KeytabLogin;
 use controller::failure::Failure;
 use kafka_config::jaas::KERBEROS_MODULE;
-use local_process::Process;
+use local_process::ChildProcess;
 
 use super::{ADMIN, GUEST, IMPOSTOR, WORKER};
-use crate::interop::lab::port;
+use crate::interop::lab::reserve_port;
 use crate::kafka::Properties;
 
 const REALM: &str = "EXAMPLE.TEST";
@@ -20,9 +20,9 @@ const RULES: &str = "RULE:[2:$1@$0](kafka@EXAMPLE\\.TEST)s/.*/admin/,RULE:[1:$1]
 
 const STARTED_WITHIN: Duration = Duration::from_secs(30);
 
-pub(in crate::interop) struct Kdc {
+pub(in crate::interop) struct TestKdc {
     folder: PathBuf,
-    _process: Process,
+    _process: ChildProcess,
 }
 
 fn principal(user: &str) -> String {
@@ -55,7 +55,7 @@ fn administer(folder: &Path, program: &str, line: &str) -> Result<(), Failure> {
     }
 }
 
-impl Kdc {
+impl TestKdc {
     /// Creates the realm and a keytab for each user. Tickets for the servers last two minutes, so a run needs new ones.
     pub(in crate::interop) async fn start(folder: &Path) -> Result<Self, Failure> {
         Self::start_with(folder, Duration::from_secs(120), Duration::from_secs(300)).await
@@ -67,7 +67,7 @@ impl Kdc {
         lifetime: Duration,
         skew: Duration,
     ) -> Result<Self, Failure> {
-        let (port, config, at, skew) = (port()?, folder.join("krb5.conf"), folder.display(), skew.as_secs());
+        let (port, config, at, skew) = (reserve_port()?, folder.join("krb5.conf"), folder.display(), skew.as_secs());
         let text = format!(
             "[libdefaults]\ndefault_realm = {REALM}\nudp_preference_limit = 1\nclockskew = {skew}\n\
              [realms]\n{REALM} = {{\nkdc = 127.0.0.1:{port}\n\
@@ -82,7 +82,7 @@ impl Kdc {
             run("kadmin.local", &format!("ktadd -k {user}.keytab {}", principal(user)))?;
         }
         run("kadmin.local", &format!("modprinc -maxlife {}s {}", lifetime.as_secs(), principal(ADMIN)))?;
-        let process = Process::spawn("krb5kdc", &["-n".to_owned()], |it| configure(it, folder))
+        let process = ChildProcess::spawn("krb5kdc", &["-n".to_owned()], |it| configure(it, folder))
             .map_err(|error| failed().because(&error))?;
         let listening = async {
             while tokio::net::TcpStream::connect(("127.0.0.1", port)).await.is_err() {

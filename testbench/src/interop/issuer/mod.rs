@@ -3,8 +3,8 @@
 mod kdc;
 mod provider;
 
-pub(super) use self::kdc::Kdc;
-pub(super) use self::provider::Provider;
+pub(super) use self::kdc::TestKdc;
+pub(super) use self::provider::OAuthProvider;
 use crate::kafka::Properties;
 
 /// The super user, as which brokers and controllers authenticate.
@@ -20,18 +20,18 @@ pub(super) const GUEST: &str = "guest";
 pub(super) const IMPOSTOR: &str = "impostor";
 
 /// A running issuer. Dropping it stops it.
-pub(super) enum Issuer {
-    Kdc(Kdc),
-    Provider(Provider),
+pub(super) enum CredentialIssuer {
+    Kdc(TestKdc),
+    Provider(OAuthProvider),
 }
 
-impl std::fmt::Debug for Issuer {
+impl std::fmt::Debug for CredentialIssuer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(self.mechanism())
     }
 }
 
-impl Issuer {
+impl CredentialIssuer {
     pub(super) fn mechanism(&self) -> &'static str {
         match self {
             Self::Kdc(_) => "GSSAPI",

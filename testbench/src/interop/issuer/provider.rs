@@ -17,7 +17,7 @@ use serde_json::json;
 use tokio::task::JoinSet;
 
 use super::{ADMIN, GUEST, IMPOSTOR, WORKER};
-use crate::interop::controllers_login::openssl;
+use crate::interop::controllers_login::run_openssl;
 use crate::kafka::Properties;
 
 /// The secret of every account. It protects nothing.
@@ -29,17 +29,17 @@ const LIFETIME_SECONDS: u64 = 90;
 const LOGIN_HANDLER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler";
 const VALIDATOR: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
 
-pub(in crate::interop) struct Provider {
+pub(in crate::interop) struct OAuthProvider {
     token_url: String,
     keys_url: String,
     _serving: JoinSet<()>,
 }
 
-impl Provider {
+impl OAuthProvider {
     pub(in crate::interop) async fn start(folder: &Path) -> Result<Self, Failure> {
-        openssl(folder, "genrsa -out signing.key 2048")?;
+        run_openssl(folder, "genrsa -out signing.key 2048")?;
         // The public key ends with the 256 bytes of the modulus, and five for the exponent 65537.
-        let public = openssl(folder, "rsa -in signing.key -RSAPublicKey_out -outform DER")?;
+        let public = run_openssl(folder, "rsa -in signing.key -RSAPublicKey_out -outform DER")?;
         let modulus = public.last_chunk::<261>().ok_or_else(|| Failure::failed("openssl has printed no public key"))?;
         let key = json!({"kty": "RSA", "kid": "one", "n": URL_SAFE_NO_PAD.encode(&modulus[..256]), "e": "AQAB"});
         let keys = folder.join("keys.json");
@@ -95,7 +95,7 @@ async fn answer(request: Request<Incoming>, folder: PathBuf) -> Result<Response<
     let is_given =
         |user: &&str| given.is_some_and(|it| *it == format!("Basic {}", STANDARD.encode(format!("{user}:{SECRET}"))));
     let (status, body) =
-        match [ADMIN, WORKER, GUEST, IMPOSTOR].into_iter().find(is_given).map(|user| token(user, &folder)) {
+        match [ADMIN, WORKER, GUEST, IMPOSTOR].into_iter().find(is_given).map(|user| sign_token(user, &folder)) {
             Some(Ok(token)) => (StatusCode::OK, json!({"access_token": token, "expires_in": LIFETIME_SECONDS})),
             Some(Err(failure)) => (StatusCode::INTERNAL_SERVER_ERROR, json!({"error": failure.to_string()})),
             None => (StatusCode::UNAUTHORIZED, json!({"error": "invalid_client"})),
@@ -107,7 +107,7 @@ async fn answer(request: Request<Incoming>, folder: PathBuf) -> Result<Response<
 
 /// Brokers take the user from the claim `account`. The subject of every token is the super user, so a controller that
 /// believed it would let the guest in. The impostor's token is the super user's, but not signed.
-fn token(user: &str, folder: &Path) -> Result<String, Failure> {
+fn sign_token(user: &str, folder: &Path) -> Result<String, Failure> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let (algorithm, account) = if user == IMPOSTOR { ("none", ADMIN) } else { ("RS256", user) };
     let end = now + LIFETIME_SECONDS;
@@ -120,6 +120,6 @@ fn token(user: &str, folder: &Path) -> Result<String, Failure> {
     let file = tempfile::NamedTempFile::new_in(folder).map_err(Failure::unwritten(folder))?;
     std::fs::write(&file, &text).map_err(Failure::unwritten(folder))?;
     let name = file.path().file_name().unwrap_or_default().display();
-    let signature = openssl(folder, &format!("dgst -sha256 -sign signing.key {name}"))?;
+    let signature = run_openssl(folder, &format!("dgst -sha256 -sign signing.key {name}"))?;
     Ok(format!("{text}.{}", URL_SAFE_NO_PAD.encode(signature)))
 }

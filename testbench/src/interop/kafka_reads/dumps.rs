@@ -9,29 +9,29 @@ use std::time::Duration;
 use controller::failure::Failure;
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
-use metadata_core::log::{Append, MetadataLog as _};
+use metadata_core::log::{AppendRequest, MetadataLog as _};
 use metadata_core::record::{ConfigRecord, VersionedRecord};
-use metadata_core::store::Txn;
+use metadata_core::store::TransactionPart;
 use serde::Serialize;
 use store_kraft::{KraftLog, KraftLogOptions, SEGMENT_BYTES_MIN};
 use store_zk::client::config::ZkSettings;
 use tokio::process::{Child, Command};
 
-use super::super::agreement::{Agreement, agreement, log_files};
-use super::super::{Findings, Lab};
-use crate::kafka::agree::TYPES_OF_OURS;
-use crate::kafka::{Kafka, Release};
-use crate::own::{controller_command, end, finished, output, this_program, wait_for_dual_write};
-use crate::seed::{Blueprint, HeldBrokers, Manifest};
+use super::super::agreement::{DumpAgreement, compare_dumps, log_files};
+use super::super::{InteropLab, PartFindings};
+use crate::kafka::dump_comparison::TYPES_OF_OURS;
+use crate::kafka::{KafkaInstallation, TestedRelease};
+use crate::seed::{ClusterBlueprint, HeldBrokers, SeedManifest};
+use crate::subprocess::{controller_command, end, run_for_output, run_to_success, this_program, wait_for_dual_write};
 
 /// The size of the cluster, and the number of changes.
-struct Size {
+struct DumpSize {
     topics: &'static str,
     changes: &'static str,
 }
 
-const SMALL: Size = Size { topics: "30", changes: "500" };
-const FULL: Size = Size { topics: "300", changes: "3000" };
+const SMALL: DumpSize = DumpSize { topics: "30", changes: "500" };
+const FULL: DumpSize = DumpSize { topics: "300", changes: "3000" };
 
 /// Number of changes while files are copied and the controller is killed: more than can be made.
 const WITHOUT_END: &str = "1000000";
@@ -60,22 +60,23 @@ struct DumpTotals {
 }
 
 /// Runs the tools of each release, and adds the findings.
-pub(super) async fn run(lab: &Lab, quick: bool, findings: &mut Findings) -> Result<(), Failure> {
-    let releases: &[Release] = if quick { &[Release::V3_9] } else { &[Release::V3_9, Release::V4] };
+pub(super) async fn run(lab: &InteropLab, quick: bool, findings: &mut PartFindings) -> Result<(), Failure> {
+    let releases: &[TestedRelease] =
+        if quick { &[TestedRelease::V3_9] } else { &[TestedRelease::V3_9, TestedRelease::V4] };
     let mut kafkas = Vec::new();
     for release in releases {
-        kafkas.push(lab.kafka(*release).await?);
+        kafkas.push(lab.install_kafka(*release).await?);
     }
-    let zookeeper = lab.zookeeper().await?;
-    let folder = lab.folder("dumps")?;
+    let zookeeper = lab.start_zookeeper().await?;
+    let folder = lab.create_folder("dumps")?;
     let size = if quick { SMALL } else { FULL };
     lab.note("a cluster is seeded, migrated, changed, killed and closed, for Kafka's log tools to read");
-    let cluster = Cluster::seeded(&zookeeper.address(), &folder, &size).await?;
-    let found = states(&cluster, &folder, &size).await?;
+    let cluster = SeededCluster::seed(&zookeeper.address(), &folder, &size).await?;
+    let found = capture_states(&cluster, &folder, &size).await?;
     let mut fields = BTreeMap::new();
     for kafka in &kafkas {
         let told = ask(kafka, &found, findings).await?;
-        findings.say(format!(
+        findings.add_line(format!(
             "DumpLogSegments of Kafka {}: {} files, {} batches, {} records of {} types, {} torn ends, {} differences",
             kafka.release(),
             told.files,
@@ -87,16 +88,20 @@ pub(super) async fn run(lab: &Lab, quick: bool, findings: &mut Findings) -> Resu
         ));
         fields.insert(kafka.release().to_string(), told);
     }
-    findings.field("dumps", fields);
+    findings.add_field("dumps", fields);
     Ok(())
 }
 
-async fn ask(kafka: &Kafka, found: &[DumpedLog], findings: &mut Findings) -> Result<DumpTotals, Failure> {
+async fn ask(
+    kafka: &KafkaInstallation,
+    found: &[DumpedLog],
+    findings: &mut PartFindings,
+) -> Result<DumpTotals, Failure> {
     let mut told = DumpTotals::default();
     let mut types: BTreeMap<String, u64> = BTreeMap::new();
     for DumpedLog { state, files, may_be_torn } in found {
         let place = format!("Kafka {}, {state} log", kafka.release());
-        for Agreement { file, theirs, unknown, differences } in agreement(kafka, files).await? {
+        for DumpAgreement { file, theirs, unknown, differences } in compare_dumps(kafka, files).await? {
             let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
             told.files += 1;
             told.batches += theirs.batches.len() as u64;
@@ -105,12 +110,13 @@ async fn ask(kafka: &Kafka, found: &[DumpedLog], findings: &mut Findings) -> Res
             told.differences += differences.len();
             told.torn += usize::from(theirs.torn_bytes > 0);
             if theirs.torn_bytes > 0 && !may_be_torn {
-                findings.broken(format!("{place}: {name}: {} bytes at its end are not a batch", theirs.torn_bytes));
+                findings
+                    .add_problem(format!("{place}: {name}: {} bytes at its end are not a batch", theirs.torn_bytes));
             }
             if theirs.batches.is_empty() {
-                findings.broken(format!("{place}: {name} has no batch"));
+                findings.add_problem(format!("{place}: {name} has no batch"));
             }
-            findings_of(findings, &format!("{place}: {name}"), differences);
+            check_dumps(findings, &format!("{place}: {name}"), differences);
             for (kind, count) in theirs.types() {
                 *types.entry(kind).or_default() += count;
             }
@@ -120,23 +126,23 @@ async fn ask(kafka: &Kafka, found: &[DumpedLog], findings: &mut Findings) -> Res
     let expected = TYPES_OF_OURS.iter().chain(&TYPES_OF_BROKERS);
     let missing: Vec<_> = expected.filter(|name| !types.contains_key(**name)).collect();
     if !missing.is_empty() {
-        findings.broken(format!("Kafka {}: the logs had no records of the types {missing:?}", kafka.release()));
+        findings.add_problem(format!("Kafka {}: the logs had no records of the types {missing:?}", kafka.release()));
     }
     Ok(told)
 }
 
-fn findings_of(findings: &mut Findings, place: &str, differences: Vec<String>) {
+fn check_dumps(findings: &mut PartFindings, place: &str, differences: Vec<String>) {
     for difference in differences {
-        findings.broken(format!("{place}: {difference}"));
+        findings.add_problem(format!("{place}: {difference}"));
     }
 }
 
 /// Copies of the log while it is written, after a kill, and after it was closed, and the closed log itself.
-async fn states(cluster: &Cluster, folder: &Path, size: &Size) -> Result<Vec<DumpedLog>, Failure> {
+async fn capture_states(cluster: &SeededCluster, folder: &Path, size: &DumpSize) -> Result<Vec<DumpedLog>, Failure> {
     // The brokers live as long as the first controller, so that it registers and unfences them.
     let held = cluster.hold_brokers().await?;
     let mut controller = cluster.start()?;
-    let result = written_and_killed(cluster, &mut controller, folder, size).await;
+    let result = write_and_kill(cluster, &mut controller, folder, size).await;
     end(&mut controller).await;
     held.release().await;
     let mut found = result?;
@@ -144,7 +150,7 @@ async fn states(cluster: &Cluster, folder: &Path, size: &Size) -> Result<Vec<Dum
     // This repairs what the kill left behind, and closes the log.
     let mut command = controller_command(&cluster.config, &Properties::new(), &cluster.data_dir)?;
     command.args(["--until", "dual-write", "--unserved-brokers"]);
-    finished("migrate after the kill", command).await?;
+    run_to_success("migrate after the kill", command).await?;
     cluster.grow().await?;
     let (segments, snapshots) = (log_files(&cluster.data_dir, ".log")?, log_files(&cluster.data_dir, ".checkpoint")?);
     if segments.len() < 2 || snapshots.is_empty() {
@@ -157,24 +163,25 @@ async fn states(cluster: &Cluster, folder: &Path, size: &Size) -> Result<Vec<Dum
     Ok(found)
 }
 
-async fn written_and_killed(
-    cluster: &Cluster,
+async fn write_and_kill(
+    cluster: &SeededCluster,
     controller: &mut Child,
     folder: &Path,
-    size: &Size,
+    size: &DumpSize,
 ) -> Result<Vec<DumpedLog>, Failure> {
     wait_for_dual_write(&cluster.data_dir, controller).await?;
-    finished("change", cluster.command("change", &["random", "--count", size.changes, "--seed", "70"])?).await?;
-    let changing = cluster.command("change", &["random", "--count", WITHOUT_END, "--seed", "71"])?;
-    let (_, live) = tokio::join!(output(changing), async {
+    run_to_success("change", cluster.build_command("change", &["random", "--count", size.changes, "--seed", "70"])?)
+        .await?;
+    let changing = cluster.build_command("change", &["random", "--count", WITHOUT_END, "--seed", "71"])?;
+    let (_, live) = tokio::join!(run_for_output(changing), async {
         // Changes are in progress, so the copy is a log in the middle of them.
         tokio::time::sleep(Duration::from_millis(1500)).await;
-        let live = copied(&log_files(&cluster.data_dir, ".log")?, &folder.join("live"));
+        let live = copy_files(&log_files(&cluster.data_dir, ".log")?, &folder.join("live"));
         tokio::time::sleep(Duration::from_millis(300)).await;
         end(controller).await;
         live
     });
-    let killed = copied(&log_files(&cluster.data_dir, ".log")?, &folder.join("killed"))?;
+    let killed = copy_files(&log_files(&cluster.data_dir, ".log")?, &folder.join("killed"))?;
     Ok(vec![
         DumpedLog { state: "live", files: live?, may_be_torn: true },
         DumpedLog { state: "killed", files: killed, may_be_torn: true },
@@ -182,7 +189,7 @@ async fn written_and_killed(
 }
 
 /// Copies files to a new folder.
-fn copied(files: &[PathBuf], into: &Path) -> Result<Vec<PathBuf>, Failure> {
+fn copy_files(files: &[PathBuf], into: &Path) -> Result<Vec<PathBuf>, Failure> {
     let copy = || -> std::io::Result<Vec<PathBuf>> {
         fs::create_dir(into)?;
         let mut copies = Vec::new();
@@ -197,23 +204,23 @@ fn copied(files: &[PathBuf], into: &Path) -> Result<Vec<PathBuf>, Failure> {
 }
 
 /// A seeded cluster in a path of a ZooKeeper, and the data directory for its migration.
-struct Cluster {
+struct SeededCluster {
     config: PathBuf,
     data_dir: PathBuf,
-    account: Manifest,
+    account: SeedManifest,
 }
 
-impl Cluster {
-    async fn seeded(zookeeper: &str, folder: &Path, size: &Size) -> Result<Self, Failure> {
+impl SeededCluster {
+    async fn seed(zookeeper: &str, folder: &Path, size: &DumpSize) -> Result<Self, Failure> {
         let [config, manifest] = ["kafka.properties", "manifest.json"].map(|name| folder.join(name));
         let mut command = this_program("seed")?;
         command.args(["--zookeeper", &format!("{zookeeper}/dumps"), "--seed", "70", "--topics", size.topics]);
         command.args(["--partitions-per-topic", "3", "--manifest"]).arg(&manifest);
         command.arg("--zookeeper-config-out").arg(&config);
-        finished("seed", command).await?;
+        run_to_success("seed", command).await?;
         let account = fs::read_to_string(&manifest)
             .map_err(|error| Failure::failed("can't read the seed's account").because(&error))?;
-        let account: Manifest = serde_json::from_str(&account)
+        let account: SeedManifest = serde_json::from_str(&account)
             .map_err(|error| Failure::failed("the seed's account is none").because(&error))?;
         Ok(Self { config, data_dir: folder.join("data"), account })
     }
@@ -221,14 +228,14 @@ impl Cluster {
     /// Registers the seed's brokers in ZooKeeper, as if they were running.
     async fn hold_brokers(&self) -> Result<HeldBrokers, Failure> {
         let blueprint =
-            Blueprint::new(self.account.options.clone()).map_err(|error| Failure::failed(error.to_string()))?;
+            ClusterBlueprint::new(self.account.options.clone()).map_err(|error| Failure::failed(error.to_string()))?;
         let settings = ZkSettings::load(&self.config)
             .map_err(|error| Failure::failed("the configuration can't be used").because(&error))?;
         let connector = settings.client.connector()?;
         HeldBrokers::register(connector.as_ref(), blueprint.brokers().collect(), settings.secure_acls).await
     }
 
-    fn command(&self, verb: &str, arguments: &[&str]) -> Result<Command, Failure> {
+    fn build_command(&self, verb: &str, arguments: &[&str]) -> Result<Command, Failure> {
         let mut command = this_program(verb)?;
         command.args(arguments).arg("--data-dir").arg(&self.data_dir);
         Ok(command)
@@ -247,7 +254,7 @@ impl Cluster {
         let mut options = KraftLogOptions::new(&self.data_dir, NodeId(3000), &self.account.cluster_id);
         options.segment_bytes = SEGMENT_BYTES_MIN;
         let log = KraftLog::open(options).await?;
-        let epoch = log.leadership(None).await?.epoch;
+        let epoch = log.wait_for_leadership(None).await?.epoch;
         // Long values fill a segment with few records; a string has at most 32 KiB.
         for round in 0.. {
             if log_files(&self.data_dir, ".log")?.len() > 1 {
@@ -262,9 +269,9 @@ impl Cluster {
             };
             let records = (0..20).map(|number| VersionedRecord::new(record(number), 0)).collect();
             let expected = Some(log.image().position().end_offset);
-            log.append(Append { epoch, expected, txn: Txn::None, records }).await?;
+            log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }).await?;
         }
-        log.snapshot().await?;
+        log.take_snapshot().await?;
         log.shutdown().await?;
         Ok(())
     }

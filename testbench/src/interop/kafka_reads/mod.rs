@@ -6,10 +6,10 @@ mod dumps;
 
 use controller::failure::Failure;
 
-use super::{Findings, Lab, PartOptions};
+use super::{InteropLab, PartFindings, PartOptions};
 
-pub(super) async fn run(lab: &Lab, options: PartOptions) -> Result<Findings, Failure> {
-    let mut findings = Findings::new();
+pub(super) async fn run(lab: &InteropLab, options: PartOptions) -> Result<PartFindings, Failure> {
+    let mut findings = PartFindings::new();
     dumps::run(lab, options.quick, &mut findings).await?;
     boots::run(lab, options.quick, &mut findings).await?;
     Ok(findings)

@@ -15,7 +15,7 @@ pub(super) const QUICK: [&str; 4] = [
 
 /// Why a test may fail with our controller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Exception {
+pub(super) enum TestException {
     /// It can't test a controller that is not one of Kafka's Java objects, or has a cluster that we refuse.
     NotApplicable(&'static str),
     /// It shows a difference that `docs/duties.md` announces.
@@ -23,16 +23,16 @@ pub(super) enum Exception {
 }
 
 /// The exceptions of a class, by method; `*` stands for every method.
-pub(super) type Exceptions = BTreeMap<&'static str, Exception>;
+pub(super) type TestExceptions = BTreeMap<&'static str, TestException>;
 
 /// Every class of Kafka's that has tests with brokers in this mode.
-pub(super) fn classes(zookeeper_mode: bool) -> BTreeMap<&'static str, Exceptions> {
-    let mut classes: BTreeMap<_, Exceptions> = BTreeMap::new();
+pub(super) fn classes(zookeeper_mode: bool) -> BTreeMap<&'static str, TestExceptions> {
+    let mut classes: BTreeMap<_, TestExceptions> = BTreeMap::new();
     for line in if zookeeper_mode { ZOOKEEPER_MODE } else { KRAFT_MODE }.lines().skip(1) {
         let mut columns = line.split('\t');
         let mut next = || columns.next().unwrap_or_default();
         let (class, methods, why) = (next(), next(), next());
-        let exception = why.strip_prefix("differs: ").map_or(Exception::NotApplicable(why), Exception::Differs);
+        let exception = why.strip_prefix("differs: ").map_or(TestException::NotApplicable(why), TestException::Differs);
         classes.entry(class).or_default().extend(methods.split_whitespace().map(|method| (method, exception)));
     }
     classes
@@ -46,8 +46,9 @@ mod tests {
     fn every_exception_has_a_reason_and_the_quick_ones_are_among_all() {
         for classes in [false, true].map(classes) {
             assert!(classes.len() > 90);
-            let has_reason = |(Exception::NotApplicable(why) | Exception::Differs(why)): &Exception| !why.is_empty();
-            assert!(classes.values().flat_map(Exceptions::values).all(has_reason));
+            let has_reason =
+                |(TestException::NotApplicable(why) | TestException::Differs(why)): &TestException| !why.is_empty();
+            assert!(classes.values().flat_map(TestExceptions::values).all(has_reason));
             assert!(QUICK.iter().all(|class| classes.contains_key(class)));
         }
     }

@@ -1,8 +1,8 @@
 //! Apache Kafka's own integration tests, unmodified, with our controller in place of Kafka's.
 
 mod classes;
-mod judge;
 mod results;
+mod runner;
 
 use clap::ValueEnum;
 use controller::failure::Failure;
@@ -12,15 +12,15 @@ use zk2kraft::cli::columns;
 use zk2kraft::wording::FailureText as _;
 
 use self::classes::{QUICK, classes};
-use self::judge::{Conditions, Judge};
 use self::results::{ClassResult, NamedTest};
+use self::runner::{KafkaTestRunner, TestConditions};
 use super::controllers_login::ControllersLogin;
-use super::{Findings, Lab};
+use super::{InteropLab, PartFindings};
 
 /// The controller that Kafka's tests run with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Judged {
+pub enum ControllerUnderTest {
     /// Our controllers, as processes that the tests only know by their addresses
     Ours,
     /// Kafka's own, to see which tests fail without us too
@@ -33,7 +33,7 @@ pub struct KafkaTestsOptions {
     /// Class names, as JUnit selects them; empty for all.
     pub classes: Vec<String>,
     /// The controllers to test, one after the other.
-    pub judged: Vec<Judged>,
+    pub judged: Vec<ControllerUnderTest>,
     /// Whether to run the tests with brokers in ZooKeeper mode, instead of those in KRaft mode.
     pub zookeeper_mode: bool,
     /// How many classes run at the same time; 0 means one.
@@ -47,14 +47,14 @@ pub struct KafkaTestsOptions {
 }
 
 #[derive(Serialize)]
-struct Row<'a> {
+struct ResultRow<'a> {
     class: &'a str,
-    controllers: Judged,
+    controllers: ControllerUnderTest,
     #[serde(flatten)]
     result: ClassResult,
 }
 
-pub(super) async fn run(lab: &Lab, options: &KafkaTestsOptions, quick: bool) -> Result<Findings, Failure> {
+pub(super) async fn run(lab: &InteropLab, options: &KafkaTestsOptions, quick: bool) -> Result<PartFindings, Failure> {
     let known = classes(options.zookeeper_mode);
     let all = || known.keys().map(|&class| class.to_owned()).collect();
     let wanted: Vec<String> = match (options.classes.is_empty(), quick) {
@@ -67,25 +67,34 @@ pub(super) async fn run(lab: &Lab, options: &KafkaTestsOptions, quick: bool) -> 
         return Err(Failure::usage(format!("{unknown} is not a known class of Kafka's tests"))
             .next(format!("choose one from testbench/data/{list}, or name the class with its package")));
     }
-    let judged = if options.judged.is_empty() { &[Judged::Ours][..] } else { &options.judged };
-    if judged.contains(&Judged::Kafka) && (options.tls || options.kill_leaders || options.pause_leaders) {
+    let judged = if options.judged.is_empty() { &[ControllerUnderTest::Ours][..] } else { &options.judged };
+    if judged.contains(&ControllerUnderTest::Kafka) && (options.tls || options.kill_leaders || options.pause_leaders) {
         return Err(Failure::usage("Kafka's harness has one controller of its own, in plain text")
             .next("leave out --controllers kafka, or --tls, --kill-leaders and --pause-leaders"));
     }
-    let judge = Judge::prepare(lab.folder("kafka-tests")?, lab.shell()).await?;
-    let conditions = Conditions {
+    let judge = KafkaTestRunner::prepare(lab.create_folder("kafka-tests")?, lab.shell()).await?;
+    let conditions = TestConditions {
         zookeeper_mode: options.zookeeper_mode,
-        login: if options.tls { Some(ControllersLogin::over_tls(&lab.folder("certificates")?)?) } else { None },
+        login: if options.tls {
+            Some(ControllersLogin::set_up_tls(&lab.create_folder("certificates")?)?)
+        } else {
+            None
+        },
         kill_leaders: options.kill_leaders,
         pause_leaders: options.pause_leaders,
     };
-    let mut findings = Findings::new();
+    let mut findings = PartFindings::new();
     let mut rows = Vec::new();
     let mut runs = Vec::new();
     for class in &wanted {
         for &controllers in judged {
             let exceptions = class.split('#').next().and_then(|class| known.get(class));
-            let run = judge.run(class, controllers, &conditions, exceptions.filter(|_| controllers == Judged::Ours));
+            let run = judge.run(
+                class,
+                controllers,
+                &conditions,
+                exceptions.filter(|_| controllers == ControllerUnderTest::Ours),
+            );
             runs.push(run.map(move |result| (class.as_str(), controllers, result)));
         }
     }
@@ -96,13 +105,13 @@ pub(super) async fn run(lab: &Lab, options: &KafkaTestsOptions, quick: bool) -> 
             Err(failure) => {
                 let reason = failure.lines().join(": ");
                 lab.note(&reason);
-                findings.not_run(reason);
+                findings.add_not_run(reason);
                 continue;
             }
         };
-        if controllers == Judged::Ours {
+        if controllers == ControllerUnderTest::Ours {
             for NamedTest { name, reason } in &result.failed {
-                findings.broken(format!("{class} {name}: {reason}"));
+                findings.add_problem(format!("{class} {name}: {reason}"));
             }
         }
         let [passed, _, failed, differing, not_applicable] = result.counts();
@@ -113,18 +122,18 @@ pub(super) async fn run(lab: &Lab, options: &KafkaTestsOptions, quick: bool) -> 
         // Report failures immediately, because the whole run takes long.
         result.failed.iter().for_each(|test| lab.note(format_args!("  {}: {}", test.name, test.reason)));
         result.output.iter().for_each(|file| lab.note(format_args!("  the output is in {}", file.display())));
-        rows.push(Row { class, controllers, result });
+        rows.push(ResultRow { class, controllers, result });
     }
     if rows.iter().all(|row| row.result.counts() == [0; 5]) {
-        findings.not_run("no test has run: these classes have none with brokers in that mode".to_owned());
+        findings.add_not_run("no test has run: these classes have none with brokers in that mode".to_owned());
     }
     rows.sort_by_key(|row| (row.class, row.controllers));
-    table(&rows).into_iter().for_each(|line| findings.say(line));
+    table(&rows).into_iter().for_each(|line| findings.add_line(line));
     if options.kill_leaders || options.pause_leaders {
         let disturbances: usize = rows.iter().map(|row| row.result.disturbances).sum();
-        findings.say(format!("the leading controller was killed or suspended {disturbances} times"));
+        findings.add_line(format!("the leading controller was killed or suspended {disturbances} times"));
     }
-    findings.field("classes", &rows);
+    findings.add_field("classes", &rows);
     Ok(findings)
 }
 
@@ -135,18 +144,18 @@ fn whole_name<'a>(named: &str, mut known: impl Iterator<Item = &'a &'static str>
     method.map_or_else(|| whole.to_owned(), |method| format!("{whole}#{method}"))
 }
 
-fn table(rows: &[Row<'_>]) -> Vec<String> {
+fn table(rows: &[ResultRow<'_>]) -> Vec<String> {
     let head = ["class", "controllers", "passed", "in other words", "failed", "differ", "not applicable", "s"];
     let line = |class: &str, of: &str, numbers: [usize; 5], seconds: f64| {
         let [passed, words, failed, differing, not_applicable] = numbers.map(|number| number.to_string());
         [class.to_owned(), of.to_owned(), passed, words, failed, differing, not_applicable, format!("{seconds:.0}")]
     };
-    let whose = |it: Judged| if it == Judged::Ours { "ours" } else { "Kafka's" };
+    let whose = |it: ControllerUnderTest| if it == ControllerUnderTest::Ours { "ours" } else { "Kafka's" };
     let mut lines = vec![head.map(str::to_owned)];
     lines.extend(
         rows.iter().map(|row| line(row.class, whose(row.controllers), row.result.counts(), row.result.seconds)),
     );
-    for controllers in [Judged::Ours, Judged::Kafka] {
+    for controllers in [ControllerUnderTest::Ours, ControllerUnderTest::Kafka] {
         let results: Vec<_> = rows.iter().filter(|row| row.controllers == controllers).map(|row| &row.result).collect();
         if results.len() > 1 {
             let sum = std::array::from_fn(|column| results.iter().map(|it| it.counts()[column]).sum());

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use super::classes::{Exception, Exceptions};
+use super::classes::{TestException, TestExceptions};
 
 /// The error of tests that access the controller's own Java objects (`StandIn.java`).
 const WHITE_BOX: &str = "looks into the controller's own Java objects";
@@ -70,14 +70,14 @@ impl ClassResult {
     }
 
     /// Removes failures that have a reason, by the name of their method.
-    pub(super) fn except(&mut self, exceptions: &Exceptions) {
+    pub(super) fn remove_excepted(&mut self, exceptions: &TestExceptions) {
         for test in std::mem::take(&mut self.failed) {
             let method = test.name.split(' ').next().unwrap_or_default();
             match exceptions.get(method).or(exceptions.get("*")) {
-                Some(&Exception::NotApplicable(why)) => {
+                Some(&TestException::NotApplicable(why)) => {
                     self.not_applicable.push(NamedTest { reason: why.to_owned(), ..test })
                 }
-                Some(&Exception::Differs(how)) => self.differing.push(NamedTest { reason: how.to_owned(), ..test }),
+                Some(&TestException::Differs(how)) => self.differing.push(NamedTest { reason: how.to_owned(), ..test }),
                 None => self.failed.push(test),
             }
         }
@@ -102,11 +102,11 @@ mod tests {
         assert_eq!(names(&result.failed), ["testC [2] quorum=kraft"]);
         assert_eq!(names(&result.not_applicable), ["testD [2] quorum=kraft"]);
         let mut differs = result.clone();
-        differs.except(&[("testA", Exception::Differs("another test"))].into());
+        differs.remove_excepted(&[("testA", TestException::Differs("another test"))].into());
         assert_eq!(differs, result);
-        differs.except(&[("*", Exception::Differs("it is sooner"))].into());
+        differs.remove_excepted(&[("*", TestException::Differs("it is sooner"))].into());
         assert_eq!((names(&differs.differing), differs.not_applicable.len()), (names(&result.failed), 1));
-        result.except(&[("testC", Exception::NotApplicable("it wants a policy in Java"))].into());
+        result.remove_excepted(&[("testC", TestException::NotApplicable("it wants a policy in Java"))].into());
         assert!(result.failed.is_empty());
         assert_eq!(result.not_applicable[1].reason, "it wants a policy in Java");
         assert!(ClassResult::read("half a line").is_err());

@@ -4,14 +4,14 @@ use std::path::PathBuf;
 
 use controller::failure::Failure;
 use kafka_config::jaas::PLAIN_MODULE;
-use store_zk::client::config::{Credentials, Secret};
+use store_zk::client::config::{Secret, ZkCredentials};
 use store_zk::testkit::ZooKeeperRelease;
 
-use super::rights::{PASSWORD, Users};
-use crate::harness::{CommandOutput, Machines, Run};
-use crate::interop::online::workload::{Plan, Workload};
+use super::rights::{PASSWORD, PlainLogins};
+use crate::harness::{CommandOutput, LocalMachines, ScenarioRun};
+use crate::interop::online::workload::{ClientWorkload, WorkloadPlan};
 use crate::interop::{ClusterSpec, ZkModeCluster};
-use crate::kafka::{Kafka, Properties, Release};
+use crate::kafka::{KafkaInstallation, Properties, TestedRelease};
 
 pub(super) const BROKERS: i32 = 2;
 
@@ -22,8 +22,8 @@ pub(super) fn plain_logins() -> String {
 }
 
 /// Two brokers with ACLs, which log in at each other.
-pub(super) async fn usual_spec(run: &Run, zookeeper: ZooKeeperRelease) -> Result<ClusterSpec, Failure> {
-    let mut spec = ClusterSpec::new(&run.lab.kafka(Release::V3_9).await?, BROKERS);
+pub(super) async fn usual_spec(run: &ScenarioRun, zookeeper: ZooKeeperRelease) -> Result<ClusterSpec, Failure> {
+    let mut spec = ClusterSpec::new(&run.lab.install_kafka(TestedRelease::V3_9).await?, BROKERS);
     (spec.zookeeper, spec.chroot, spec.has_jmx) = (zookeeper, "/kafka".to_owned(), true);
     spec.extra = Properties::new()
         .with("offsets.topic.replication.factor", BROKERS)
@@ -38,35 +38,36 @@ pub(super) async fn usual_spec(run: &Run, zookeeper: ZooKeeperRelease) -> Result
 
 /// A cluster in use, for which `init` has run.
 pub(super) struct ClusterInUse<'a> {
-    run: &'a Run,
-    workload: Workload,
-    pub(super) machines: Machines<'a>,
+    run: &'a ScenarioRun,
+    workload: ClientWorkload,
+    pub(super) machines: LocalMachines<'a>,
     pub(super) cluster: ZkModeCluster,
-    pub(super) users: Users,
+    pub(super) users: PlainLogins,
 }
 
 impl<'a> ClusterInUse<'a> {
     /// Both releases get these Java options and these jars.
     pub(super) async fn begin(
-        run: &'a Run,
+        run: &'a ScenarioRun,
         mut spec: ClusterSpec,
         java: &[String],
         jars: &[PathBuf],
     ) -> Result<Self, Failure> {
-        let install =
-            async |release| Ok::<_, Failure>(run.lab.kafka(release).await?.with_options(java).with_plugins(jars));
-        let from = spec.brokers_of.as_ref().map_or(run.from, Kafka::release);
-        let (old, new) = (install(from).await?, install(Release::V4).await?);
+        let install = async |release| {
+            Ok::<_, Failure>(run.lab.install_kafka(release).await?.with_options(java).with_plugins(jars))
+        };
+        let from = spec.brokers_of.as_ref().map_or(run.from, KafkaInstallation::release);
+        let (old, new) = (install(from).await?, install(TestedRelease::V4).await?);
         let has_acls = spec.extra.get("authorizer.class.name").is_none_or(|class| class.starts_with("kafka.security."));
         spec.brokers_of = Some(old.clone());
         let inside = |name| run.folder.join(name).display().to_string();
         let mut cluster = ZkModeCluster::start(&run.lab, &inside("cluster"), spec).await?;
-        let plan = Plan {
+        let plan = WorkloadPlan {
             kafka: cluster.kafka().clone(),
-            folder: run.lab.folder(&inside("clients"))?,
+            folder: run.lab.create_folder(&inside("clients"))?,
             sasl_bootstrap: cluster.sasl_bootstrap(),
             plain_bootstrap: cluster.bootstrap(),
-            user: Credentials { user: "worker".to_owned(), password: Secret::new(PASSWORD) },
+            user: ZkCredentials { user: "worker".to_owned(), password: Secret::new(PASSWORD) },
             issued: None,
             topics: "work".to_owned(),
             messages_per_second: 100,
@@ -74,12 +75,12 @@ impl<'a> ClusterInUse<'a> {
             transaction_size: 20,
         };
         if has_acls { plan.prepare(4, 2).await } else { plan.prepare_without_acls(4, 2).await }?;
-        let workload = Workload::start(plan).await?;
-        workload.phase("all the way");
-        let mut machines = Machines::with_installations(run, old, new)?;
+        let workload = ClientWorkload::start(plan).await?;
+        workload.begin_phase("all the way");
+        let mut machines = LocalMachines::with_installations(run, old, new)?;
         let file = cluster.folder().join("broker-0.properties");
         machines.init(&mut cluster, &file).await?;
-        Ok(Self { run, workload, machines, users: Users::at(&cluster.sasl_bootstrap()), cluster })
+        Ok(Self { run, workload, machines, users: PlainLogins::at(&cluster.sasl_bootstrap()), cluster })
     }
 
     pub(super) async fn check(&self) -> Result<CommandOutput, Failure> {
@@ -91,7 +92,7 @@ impl<'a> ClusterInUse<'a> {
         self.run.step(format_args!("zk2kraft {}", verb.join(" ")));
         self.machines.require(&mut self.cluster, verb).await?;
         self.users.check_rights(self.run, stage).await;
-        self.workload.healthy()
+        self.workload.check_running()
     }
 
     /// Goes half-way and back, and then until the last broker runs in KRaft mode.

@@ -11,38 +11,46 @@ mod translated;
 use store_zk::testkit::ZooKeeperRelease;
 
 use self::cluster_in_use::{ClusterInUse, usual_spec};
-use self::plugins::Classes;
-use super::scenario::{Catalog, Scenario};
-use crate::harness::Run;
+use self::plugins::PluginClasses;
+use super::scenario::{FaultScenario, ScenarioCatalog};
+use crate::harness::ScenarioRun;
 
-pub(super) const KINDS: Catalog = Catalog {
+pub(super) const KINDS: ScenarioCatalog = ScenarioCatalog {
     name: "kinds",
     scenarios: &[
-        Scenario { name: "old-zookeeper", labels: &[], run: |run| Box::pin(cross_on_zookeeper_3_4(run)) },
-        Scenario { name: "from-2.8", labels: &[], run: |run| Box::pin(old_release::with_agent(run)) },
-        Scenario { name: "from-2.8-without-agent", labels: &[], run: |run| Box::pin(old_release::without_agent(run)) },
-        Scenario { name: "control-plane-mtls", labels: &[], run: |run| Box::pin(control_plane::with_mtls(run)) },
-        Scenario {
+        FaultScenario { name: "old-zookeeper", labels: &[], run: |run| Box::pin(cross_on_zookeeper_3_4(run)) },
+        FaultScenario { name: "from-2.8", labels: &[], run: |run| Box::pin(old_release::with_agent(run)) },
+        FaultScenario {
+            name: "from-2.8-without-agent",
+            labels: &[],
+            run: |run| Box::pin(old_release::run_without_agent(run)),
+        },
+        FaultScenario { name: "control-plane-mtls", labels: &[], run: |run| Box::pin(control_plane::with_mtls(run)) },
+        FaultScenario {
             name: "control-plane-kerberos",
             labels: &[],
             run: |run| Box::pin(control_plane::with_kerberos(run)),
         },
-        Scenario {
+        FaultScenario {
             name: "own-authorizer",
             labels: &[],
-            run: |run| Box::pin(plugins::run(run, Classes::OwnAuthorizer)),
+            run: |run| Box::pin(plugins::run(run, PluginClasses::OwnAuthorizer)),
         },
-        Scenario { name: "own-builder", labels: &[], run: |run| Box::pin(plugins::run(run, Classes::OwnBuilder)) },
-        Scenario {
+        FaultScenario {
+            name: "own-builder",
+            labels: &[],
+            run: |run| Box::pin(plugins::run(run, PluginClasses::OwnBuilder)),
+        },
+        FaultScenario {
             name: "opa-authorizer",
             labels: &[],
-            run: |run| Box::pin(plugins::run(run, Classes::OpaAndBuilder)),
+            run: |run| Box::pin(plugins::run(run, PluginClasses::OpaAndBuilder)),
         },
-        Scenario { name: "translated-addresses", labels: &[], run: |run| Box::pin(translated::run(run)) },
+        FaultScenario { name: "translated-addresses", labels: &[], run: |run| Box::pin(translated::run(run)) },
     ],
     sample: &["own-authorizer"],
 };
 
-async fn cross_on_zookeeper_3_4(run: &Run) -> Result<(), controller::failure::Failure> {
+async fn cross_on_zookeeper_3_4(run: &ScenarioRun) -> Result<(), controller::failure::Failure> {
     ClusterInUse::begin(run, usual_spec(run, ZooKeeperRelease::V3_4).await?, &[], &[]).await?.finish().await
 }

@@ -4,12 +4,12 @@ use controller::failure::Failure;
 use store_zk::testkit::ZooKeeperRelease;
 
 use super::cluster_in_use::{BROKERS, ClusterInUse, usual_spec};
-use crate::harness::Run;
-use crate::kafka::{Properties, Release};
+use crate::harness::ScenarioRun;
+use crate::kafka::{Properties, TestedRelease};
 
-async fn begin(run: &Run) -> Result<ClusterInUse<'_>, Failure> {
+async fn begin(run: &ScenarioRun) -> Result<ClusterInUse<'_>, Failure> {
     let mut spec = usual_spec(run, ZooKeeperRelease::V3_5).await?;
-    spec.brokers_of = Some(run.lab.kafka(Release::V2_8).await?);
+    spec.brokers_of = Some(run.lab.install_kafka(TestedRelease::V2_8).await?);
     spec.extra.set("authorizer.class.name", "kafka.security.auth.SimpleAclAuthorizer");
     for id in 0..BROKERS {
         let disks = ["a", "b"].map(|disk| run.folder.join(format!("disk-{id}{disk}")).display().to_string());
@@ -18,7 +18,7 @@ async fn begin(run: &Run) -> Result<ClusterInUse<'_>, Failure> {
     ClusterInUse::begin(run, spec, &[], &[]).await
 }
 
-pub(super) async fn with_agent(run: &Run) -> Result<(), Failure> {
+pub(super) async fn with_agent(run: &ScenarioRun) -> Result<(), Failure> {
     let in_use = begin(run).await?;
     let check = in_use.check().await?;
     let is_told = check.succeeded() && ["OLD_RELEASE", "CLIENTS_COUNTED"].iter().all(|code| check.text.contains(code));
@@ -26,7 +26,7 @@ pub(super) async fn with_agent(run: &Run) -> Result<(), Failure> {
     in_use.finish().await
 }
 
-pub(super) async fn without_agent(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run_without_agent(run: &ScenarioRun) -> Result<(), Failure> {
     let mut in_use = begin(run).await?;
     in_use.machines.edit_file("\nagent = ", "\n# agent = ")?;
     let check = in_use.check().await?;

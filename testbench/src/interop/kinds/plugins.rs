@@ -4,29 +4,29 @@ use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use controller::failure::{Failure, blocking};
+use controller::failure::{Failure, run_blocking};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
-use store_zk::testkit::{Artifact, ZooKeeperRelease, maven_jars};
+use store_zk::testkit::{MavenArtifact, ZooKeeperRelease, maven_jars};
 use tokio::task::JoinSet;
 
 use super::cluster_in_use::{ClusterInUse, usual_spec};
-use crate::harness::{Run, SWAPPING_BUILDER, build_plugins};
-use crate::kafka::Release;
+use crate::harness::{SWAPPING_BUILDER, ScenarioRun, build_plugins};
+use crate::kafka::TestedRelease;
 
 /// The names of those whom an authorizer with its own rules allows everything, a line for each.
 const ALLOWED: &str = "allowed-users";
 
 /// Kafka 3.9 has it, and Kafka 4 does not. Its version must be that of Jackson in Kafka 4.
-const JACKSON_FOR_SCALA: Artifact =
-    Artifact::new("com.fasterxml.jackson.module", "jackson-module-scala_2.13", "2.21.7");
+const JACKSON_FOR_SCALA: MavenArtifact =
+    MavenArtifact::new("com.fasterxml.jackson.module", "jackson-module-scala_2.13", "2.21.7");
 
 /// The classes of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Classes {
+pub(super) enum PluginClasses {
     OwnAuthorizer,
     /// Beside Kafka's ACLs.
     OwnBuilder,
@@ -34,21 +34,21 @@ pub(super) enum Classes {
     OpaAndBuilder,
 }
 
-pub(super) async fn run(run: &Run, classes: Classes) -> Result<(), Failure> {
-    let has_builder = classes != Classes::OwnAuthorizer;
+pub(super) async fn run(run: &ScenarioRun, classes: PluginClasses) -> Result<(), Failure> {
+    let has_builder = classes != PluginClasses::OwnAuthorizer;
     let (mut spec, mut jars) = (usual_spec(run, ZooKeeperRelease::default()).await?, vec![build_plugins(run).await?]);
-    run.shell(&format!("printf '%s\\n' ANONYMOUS kafka admin worker >{ALLOWED}"))?;
+    run.run_shell(&format!("printf '%s\\n' ANONYMOUS kafka admin worker >{ALLOWED}"))?;
     let (url, _policies) = serve_policies(run.folder.join(ALLOWED)).await?;
     match classes {
-        Classes::OwnAuthorizer => {
+        PluginClasses::OwnAuthorizer => {
             spec.extra.set("authorizer.class.name", "plugins.ListAuthorizer");
             spec.extra.set("allowed.users.file", run.folder.join(ALLOWED).display());
             // The class reads neither, and so the controllers must not.
             spec.extra.set("super.users", "User:guest");
             spec.extra.set("allow.everyone.if.no.acl.found", true);
         }
-        Classes::OwnBuilder => {}
-        Classes::OpaAndBuilder => {
+        PluginClasses::OwnBuilder => {}
+        PluginClasses::OpaAndBuilder => {
             jars.extend(fetch_opa(run).await?);
             spec.extra.set("authorizer.class.name", "org.openpolicyagent.kafka.OpaAuthorizer");
             spec.extra.set("opa.authorizer.url", url);
@@ -63,22 +63,22 @@ pub(super) async fn run(run: &Run, classes: Classes) -> Result<(), Failure> {
         (in_use.users.admin, in_use.users.guests) = ("root", &["guest", "admin"]);
     }
 
-    run.shell("mv kafka-4/libs/plugins.jar aside.jar")?;
+    run.run_shell("mv kafka-4/libs/plugins.jar aside.jar")?;
     let check = in_use.check().await?;
-    run.shell("mv aside.jar kafka-4/libs/plugins.jar")?;
+    run.run_shell("mv aside.jar kafka-4/libs/plugins.jar")?;
     for code in ["NAMED_USERS_ONLY", "CLASS_MISSING  machine"] {
         run.check(&format!("`check` blocks with {code}"), check.was_refused() && check.text.contains(code), "it does");
     }
     let admins = if has_builder { "Login:root;User:admin" } else { "User:admin" };
     in_use.machines.edit_file(r#""zk2kraft.admin.users" = """#, &format!(r#""zk2kraft.admin.users" = "{admins}""#))?;
     in_use.machines.edit_file("\n[controllers]", "accept = [\"NAMED_USERS_ONLY\"]\n[controllers]")?;
-    if classes == Classes::OwnAuthorizer {
+    if classes == PluginClasses::OwnAuthorizer {
         allow_controllers_user(run, &in_use).await?;
     }
-    if classes == Classes::OpaAndBuilder {
-        run.shell("sed -i s/jackson-module-scala/absent-library/g kafka-4/bin/kafka-server-start.sh")?;
+    if classes == PluginClasses::OpaAndBuilder {
+        run.run_shell("sed -i s/jackson-module-scala/absent-library/g kafka-4/bin/kafka-server-start.sh")?;
         let check = in_use.check().await?;
-        run.shell("sed -i s/absent-library/jackson-module-scala/g kafka-4/bin/kafka-server-start.sh")?;
+        run.run_shell("sed -i s/absent-library/jackson-module-scala/g kafka-4/bin/kafka-server-start.sh")?;
         let is_named = check.was_refused() && check.text.contains("NoClassDefFoundError: com/fasterxml");
         run.check(
             "`check` finds a library that the class only needs for other users than super users",
@@ -87,18 +87,18 @@ pub(super) async fn run(run: &Run, classes: Classes) -> Result<(), Failure> {
         );
     }
     in_use.restart_brokers().await?;
-    if classes == Classes::OwnAuthorizer {
-        run.shell(&format!("sed -i s/^controller-/former-/ {ALLOWED}"))?;
+    if classes == PluginClasses::OwnAuthorizer {
+        run.run_shell(&format!("sed -i s/^controller-/former-/ {ALLOWED}"))?;
         let migrate = in_use.machines.run(&mut in_use.cluster, &["migrate", "--yes"]).await?;
         let is_refused = migrate.was_refused() && migrate.text.contains("was refused ClusterAction");
         run.check("nothing is finalized once the class refuses that user again", is_refused, migrate);
-        run.shell(&format!("sed -i s/^former-/controller-/ {ALLOWED}"))?;
+        run.run_shell(&format!("sed -i s/^former-/controller-/ {ALLOWED}"))?;
     }
     in_use.hand_over().await
 }
 
 /// Follows the advice of `check`.
-async fn allow_controllers_user(run: &Run, in_use: &ClusterInUse<'_>) -> Result<(), Failure> {
+async fn allow_controllers_user(run: &ScenarioRun, in_use: &ClusterInUse<'_>) -> Result<(), Failure> {
     let check = in_use.check().await?;
     let user = check.text.split_once("will log in there as ").and_then(|(_, rest)| Some(rest.split_once(':')?.0));
     let is_named = check.was_refused() && check.text.contains("PLUGIN_TRIAL_FAILED") && user.is_some();
@@ -107,20 +107,20 @@ async fn allow_controllers_user(run: &Run, in_use: &ClusterInUse<'_>) -> Result<
         is_named,
         user.unwrap_or(&check.text),
     );
-    run.shell(&format!("echo {} >>{ALLOWED}", user.unwrap_or_default())).map(drop)
+    run.run_shell(&format!("echo {} >>{ALLOWED}", user.unwrap_or_default())).map(drop)
 }
 
 /// The plug-in, and the libraries that it needs and Kafka 4 no longer has.
-async fn fetch_opa(run: &Run) -> Result<Vec<PathBuf>, Failure> {
-    let (kafka, shell) = (run.lab.kafka(Release::V4).await?, run.lab.shell().clone());
-    let plugin = Artifact {
+async fn fetch_opa(run: &ScenarioRun) -> Result<Vec<PathBuf>, Failure> {
+    let (kafka, shell) = (run.lab.install_kafka(TestedRelease::V4).await?, run.lab.shell().clone());
+    let plugin = MavenArtifact {
         without: &["org.apache.kafka"],
-        ..Artifact::new("org.openpolicyagent.kafka", "opa-authorizer", "1.5.1")
+        ..MavenArtifact::new("org.openpolicyagent.kafka", "opa-authorizer", "1.5.1")
     };
     let fetch = move || {
         maven_jars("opa-authorizer", &[plugin, JACKSON_FOR_SCALA], &|line| shell.note(line)).map_err(Failure::failed)
     };
-    let mut jars = blocking("the plug-in was not fetched", fetch).await?;
+    let mut jars = run_blocking("the plug-in was not fetched", fetch).await?;
     let library = |jar: &Path| Some(jar.file_name()?.to_str()?.rsplit_once('-')?.0.to_owned());
     jars.retain(|jar| !kafka.class_path().split(':').any(|it| library(Path::new(it)) == library(jar)));
     Ok(jars)

@@ -16,9 +16,9 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::Request;
 use metadata_core::id::NodeId;
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 
-use crate::harness::{FIRST_CONTROLLER, REACTION_MAX, Run, eventually, topic_name};
+use crate::harness::{FIRST_CONTROLLER, REACTION_MAX, ScenarioRun, holds_within, topic_name};
 
 /// Every user's password. It protects nothing.
 pub(super) const PASSWORD: &str = "users-secret";
@@ -26,9 +26,9 @@ pub(super) const PASSWORD: &str = "users-secret";
 const SASL_PLAINTEXT: i16 = 2;
 
 /// The users of a listener with PLAIN.
-pub(super) struct Users {
+pub(super) struct PlainLogins {
     /// The last broker's address there. It is restarted last, and lists the controller until then.
-    bootstrap: Endpoint,
+    bootstrap: ListenerEndpoint,
     /// The login of a user who may do everything.
     pub(super) admin: &'static str,
     /// Those of users who may do nothing.
@@ -38,17 +38,22 @@ pub(super) struct Users {
     topics: Cell<u32>,
 }
 
-async fn ask<R: Request>(node: &Endpoint, user: &str, request: &R, version: i16) -> Result<R::Response, String> {
+async fn ask<R: Request>(
+    node: &ListenerEndpoint,
+    user: &str,
+    request: &R,
+    version: i16,
+) -> Result<R::Response, String> {
     let login =
         SaslCredentials { mechanism: SaslMechanism::Plain, user: user.to_owned(), password: Secret::new(PASSWORD) };
     ask_broker(node, &ChannelSecurity::default().with_sasl(login), NodeId::NONE, request, version).await
 }
 
-fn endpoint(host: &str, port: u16) -> Endpoint {
-    Endpoint { host: host.to_owned(), port, security_protocol: SASL_PLAINTEXT }
+fn endpoint(host: &str, port: u16) -> ListenerEndpoint {
+    ListenerEndpoint { host: host.to_owned(), port, security_protocol: SASL_PLAINTEXT }
 }
 
-impl Users {
+impl PlainLogins {
     pub(super) fn at(bootstrap: &str) -> Self {
         let (host, port) = bootstrap.rsplit(',').next().and_then(split_address).unwrap_or_default();
         Self {
@@ -61,14 +66,14 @@ impl Users {
     }
 
     /// The nodes, and the one that is named as the controller.
-    async fn list_nodes(&self) -> (BTreeMap<i32, Endpoint>, i32) {
+    async fn list_nodes(&self) -> (BTreeMap<i32, ListenerEndpoint>, i32) {
         let request = MetadataRequest::default().with_topics(Some(Vec::new()));
         let answer = ask(&self.bootstrap, self.admin, &request, 9).await.unwrap_or_default();
         let nodes = answer.brokers.iter().map(|it| (it.node_id.0, endpoint(&it.host, it.port.try_into().unwrap_or(0))));
         (nodes.collect(), answer.controller_id.0)
     }
 
-    async fn create_topic(&self, node: &Endpoint, user: &str) -> Option<i16> {
+    async fn create_topic(&self, node: &ListenerEndpoint, user: &str) -> Option<i16> {
         let name = topic_name(&format!("by-{user}-{}", self.topics.replace(self.topics.get() + 1)));
         let topic = CreatableTopic::default().with_name(name).with_num_partitions(1).with_replication_factor(2);
         let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
@@ -76,7 +81,7 @@ impl Users {
     }
 
     /// Each request with its error code; `None` if the connection was closed.
-    async fn trespass(&self, node: &Endpoint, user: &str) -> [(&'static str, Option<i16>); 6] {
+    async fn trespass(&self, node: &ListenerEndpoint, user: &str) -> [(&'static str, Option<i16>); 6] {
         const TOPIC: &str = "work-plain";
         let delete = DeleteTopicsRequest::default().with_topic_names(vec![topic_name(TOPIC)]).with_timeout_ms(10_000);
         let config =
@@ -114,10 +119,10 @@ impl Users {
     }
 
     /// Checks both kinds of users in this stage.
-    pub(super) async fn check_rights(&self, run: &Run, stage: &str) {
+    pub(super) async fn check_rights(&self, run: &ScenarioRun, stage: &str) {
         use ResponseError::{ClusterAuthorizationFailed, NotController, TopicAuthorizationFailed};
         let (mut nodes, mut served) = (BTreeMap::new(), Vec::new());
-        let is_served = eventually(REACTION_MAX, async || {
+        let is_served = holds_within(REACTION_MAX, async || {
             let controller;
             (nodes, controller) = self.list_nodes().await;
             served.clear();

@@ -6,9 +6,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use super::cluster_in_use::{BROKERS, ClusterInUse, plain_logins, usual_spec};
-use super::rights::Users;
-use crate::harness::{HOSTS, Run};
-use crate::interop::lab::port;
+use super::rights::PlainLogins;
+use crate::harness::{HOSTS, ScenarioRun};
+use crate::interop::lab::reserve_port;
 use crate::kafka::Properties;
 
 const BALANCER: &str = "127.0.0.20";
@@ -20,7 +20,7 @@ struct LoadBalancer(JoinSet<()>);
 impl LoadBalancer {
     /// Chooses a port on `host`, and returns that address with the one in front of it.
     async fn add(&mut self, host: &str) -> Result<(String, String), Failure> {
-        let (behind, front) = (format!("{host}:{}", port()?), format!("{BALANCER}:{}", port()?));
+        let (behind, front) = (format!("{host}:{}", reserve_port()?), format!("{BALANCER}:{}", reserve_port()?));
         let listener = TcpListener::bind(&front)
             .await
             .map_err(|error| Failure::failed(format!("can't listen at {front}")).because(&error))?;
@@ -37,7 +37,7 @@ impl LoadBalancer {
     }
 }
 
-pub(super) async fn run(run: &Run) -> Result<(), Failure> {
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let (mut spec, mut balancer, mut bootstrap) =
         (usual_spec(run, ZooKeeperRelease::V3_9).await?, LoadBalancer::default(), String::new());
     spec.extra.set(
@@ -53,13 +53,13 @@ pub(super) async fn run(run: &Run) -> Result<(), Failure> {
         bootstrap = front;
     }
     let mut in_use = ClusterInUse::begin(run, spec, &[], &[]).await?;
-    in_use.users = Users::at(&bootstrap);
+    in_use.users = PlainLogins::at(&bootstrap);
     in_use.users.listed_host = Some(BALANCER);
     let is_warned =
         async |in_use: &ClusterInUse<'_>| Ok::<_, Failure>(in_use.check().await?.text.contains("RELAY_UNTRANSLATED"));
     run.check("`check` notices the load balancer", is_warned(&in_use).await?, "RELAY_UNTRANSLATED");
     // The ports after the controllers' first one are theirs too.
-    (0..8).try_for_each(|_| port().map(drop))?;
+    (0..8).try_for_each(|_| reserve_port().map(drop))?;
     let mut lines = String::new();
     for listener in ["EXTERNAL", "SASL_PLAINTEXT", "CONTROLLER"] {
         let mut addresses = Vec::new();

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use controller::failure::Failure;
 use futures::{StreamExt as _, stream};
 
-use super::phase::Phase;
+use super::phase::MigrationPhase;
 use super::tools::KafkaTools;
 use crate::interop::ZkModeCluster;
-use crate::kafka::{Kafka, Program, Properties};
+use crate::kafka::{KafkaInstallation, KafkaProgram, Properties};
 
 /// Number of tools that run at the same time. Most of their time is the start of Java.
 const TOOLS_AT_ONCE: usize = 2;
@@ -21,9 +21,9 @@ const LOOKS_MAX: u32 = 20;
 const LOOK_PAUSE: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// The tools, and the user that they authenticate as where it is necessary.
-pub(super) struct Changes {
+pub(super) struct ChangeTools {
     asked: KafkaTools,
-    kafka: Kafka,
+    kafka: KafkaInstallation,
     sasl_bootstrap: String,
     folder: PathBuf,
     user: String,
@@ -34,7 +34,7 @@ pub(super) struct Changes {
 
 /// The result of a phase's changes.
 #[derive(Debug, Default)]
-pub(super) struct Changed {
+pub(super) struct ChangeResults {
     /// Number of changes that were made.
     pub(super) made: usize,
     /// Changes that were refused, or are not visible.
@@ -42,17 +42,17 @@ pub(super) struct Changed {
 }
 
 /// A tool with its arguments, and a name for its change.
-struct Call {
+struct ToolCall {
     what: &'static str,
-    program: Program,
+    program: KafkaProgram,
     arguments: Vec<String>,
 }
 
-fn call(what: &'static str, program: Program, line: &str) -> Call {
-    Call { what, program, arguments: line.split(' ').map(str::to_owned).collect() }
+fn call(what: &'static str, program: KafkaProgram, line: &str) -> ToolCall {
+    ToolCall { what, program, arguments: line.split(' ').map(str::to_owned).collect() }
 }
 
-impl Changes {
+impl ChangeTools {
     /// With `one_restart`, tools are sometimes sent to the wrong broker: a KRaft-mode broker names any other one as the
     /// controller, even a ZooKeeper-mode broker that can't forward the request
     /// (`KRaftMetadataCache.getRandomAliveBroker`).
@@ -78,8 +78,12 @@ impl Changes {
     }
 
     /// Changes everything that can be changed, with names of this phase, and deletes the topic of the previous phase.
-    pub(super) async fn make(&self, phase: Phase, before: Option<Phase>) -> Result<Changed, Failure> {
-        let mut changed = Changed::default();
+    pub(super) async fn make(
+        &self,
+        phase: MigrationPhase,
+        before: Option<MigrationPhase>,
+    ) -> Result<ChangeResults, Failure> {
+        let mut changed = ChangeResults::default();
         let moves = self.folder.join(format!("moves-{phase}.json"));
         let text =
             format!(r#"{{"version":1,"partitions":[{{"topic":"moved-{phase}","partition":0,"replicas":[1,2]}}]}}"#);
@@ -95,18 +99,18 @@ impl Changes {
                 }
             }
         }
-        self.as_a_client(phase, &mut changed).await;
-        match self.asked.goes_through(&format!("born-{phase}"), "first").await {
+        self.act_as_client(phase, &mut changed).await;
+        match self.asked.check_round_trip(&format!("born-{phase}"), "first").await {
             Ok(()) => changed.made += 1,
             Err(failure) => changed.broken.push(format!("{phase}: a topic that its first message creates: {failure}")),
         }
-        self.look(phase, before, &mut changed).await;
+        self.check_visible(phase, before, &mut changed).await;
         Ok(changed)
     }
 
     /// Makes only the changes that depend on the user's login.
-    pub(super) async fn make_few(&self, phase: Phase) -> Result<Changed, Failure> {
-        if phase == Phase::ZooKeeper {
+    pub(super) async fn make_few(&self, phase: MigrationPhase) -> Result<ChangeResults, Failure> {
+        if phase == MigrationPhase::ZooKeeper {
             for call in
                 first(phase, &self.user).iter().filter(|call| call.arguments.iter().any(|it| it == USERS_TOPICS))
             {
@@ -115,55 +119,56 @@ impl Changes {
                     .map_err(|why| Failure::failed("the user gets no right to create topics").why(why))?;
             }
         }
-        let mut changed = Changed::default();
-        self.as_a_client(phase, &mut changed).await;
+        let mut changed = ChangeResults::default();
+        self.act_as_client(phase, &mut changed).await;
         Ok(changed)
     }
 
     /// What the user does with its own login.
-    async fn as_a_client(&self, phase: Phase, changed: &mut Changed) {
-        for (what, outcome) in
-            [("a delegation token", self.token().await), ("a topic of a user", self.topic_of_the_user(phase).await)]
-        {
+    async fn act_as_client(&self, phase: MigrationPhase, changed: &mut ChangeResults) {
+        for (what, outcome) in [
+            ("a delegation token", self.request_token().await),
+            ("a topic of a user", self.create_topic_as_user(phase).await),
+        ] {
             match outcome {
                 Ok(()) => changed.made += 1,
                 Err(reason) => changed.broken.push(format!("{phase}: {what}: {reason}")),
             }
         }
         // This tool asks every broker, and so the controller that passes for one.
-        if let Err(reason) = self.as_the_user(Program::ConsumerGroups, "--list --timeout 30000").await {
+        if let Err(reason) = self.run_as_user(KafkaProgram::ConsumerGroups, "--list --timeout 30000").await {
             changed.broken.push(format!("{phase}: the list of groups: {reason}"));
         }
     }
 
     /// Runs a tool, with retries where a user would retry.
-    async fn ask(&self, call: &Call) -> Result<String, String> {
+    async fn ask(&self, call: &ToolCall) -> Result<String, String> {
         let arguments: Vec<&str> = call.arguments.iter().map(String::as_str).collect();
-        let mut outcome = self.asked.tool(call.program, &arguments, "").await;
+        let mut outcome = self.asked.run_tool(call.program, &arguments, "").await;
         // The second error is a broker's answer if one of our changes came first (docs/two-writers.md).
         let passes = ["NotControllerException", "UnknownServerException"];
         for _ in 0..self.misdirected_max {
             if !outcome.as_ref().is_err_and(|reason| passes.iter().any(|it| reason.contains(it))) {
                 break;
             }
-            outcome = self.asked.tool(call.program, &arguments, "").await;
+            outcome = self.asked.run_tool(call.program, &arguments, "").await;
         }
         outcome
     }
 
     /// Requests a delegation token as the user itself.
-    async fn token(&self) -> Result<(), String> {
-        self.as_the_user(
-            Program::DelegationTokens,
+    async fn request_token(&self) -> Result<(), String> {
+        self.run_as_user(
+            KafkaProgram::DelegationTokens,
             "--create --max-life-time-period -1 --renewer-principal User:renewer",
         )
         .await
     }
 
     /// Creates a topic as the user, at a listener that only clients use.
-    async fn topic_of_the_user(&self, phase: Phase) -> Result<(), String> {
+    async fn create_topic_as_user(&self, phase: MigrationPhase) -> Result<(), String> {
         let line = format!("--create --topic {USERS_TOPICS}{phase} --partitions 1 --replication-factor 3");
-        let mut outcome = self.as_the_user(Program::Topics, &line).await;
+        let mut outcome = self.run_as_user(KafkaProgram::Topics, &line).await;
         for _ in 0..LOOKS_MAX.max(self.misdirected_max) {
             // The brokers may not know yet that it is allowed.
             let passes = |reason: &String| {
@@ -174,12 +179,12 @@ impl Changes {
                 break;
             }
             tokio::time::sleep(LOOK_PAUSE).await;
-            outcome = self.as_the_user(Program::Topics, &line).await;
+            outcome = self.run_as_user(KafkaProgram::Topics, &line).await;
         }
         outcome
     }
 
-    async fn as_the_user(&self, program: Program, line: &str) -> Result<(), String> {
+    async fn run_as_user(&self, program: KafkaProgram, line: &str) -> Result<(), String> {
         let login = self.login.display().to_string();
         let own = ["--bootstrap-server", &self.sasl_bootstrap, "--command-config", &login];
         let arguments: Vec<&str> = own.into_iter().chain(line.split(' ')).collect();
@@ -187,43 +192,43 @@ impl Changes {
     }
 
     /// Checks that each change is visible through the brokers.
-    async fn look(&self, phase: Phase, before: Option<Phase>, changed: &mut Changed) {
+    async fn check_visible(&self, phase: MigrationPhase, before: Option<MigrationPhase>, changed: &mut ChangeResults) {
         let topic = format!("made-{phase}");
         let moved = format!("Topic: moved-{phase}");
-        let looks: Vec<(&str, Program, String, Vec<String>)> = vec![
+        let looks: Vec<(&str, KafkaProgram, String, Vec<String>)> = vec![
             (
                 "its partitions",
-                Program::Topics,
+                KafkaProgram::Topics,
                 format!("--describe --topic {topic}"),
                 vec!["PartitionCount: 4".into()],
             ),
             (
                 "the move",
-                Program::Topics,
+                KafkaProgram::Topics,
                 format!("--describe --topic moved-{phase}"),
                 vec![moved, "Replicas: 1,2".into()],
             ),
             (
                 "its config",
-                Program::Configs,
+                KafkaProgram::Configs,
                 format!("--describe --entity-type topics --entity-name {topic}"),
                 vec!["retention.ms=7200001".into(), "max.message.bytes=1000013".into()],
             ),
             (
                 "the brokers' config",
-                Program::Configs,
+                KafkaProgram::Configs,
                 "--describe --entity-type brokers --entity-default".to_owned(),
                 vec![format!("log.retention.ms={}", retention(phase))],
             ),
             (
                 "the quota and the credential",
-                Program::Configs,
+                KafkaProgram::Configs,
                 format!("--describe --entity-type users --entity-name user-{phase}"),
                 vec!["producer_byte_rate=1.048576E8".into(), "SCRAM-SHA-256".into()],
             ),
             (
                 "the access control",
-                Program::Acls,
+                KafkaProgram::Acls,
                 format!("--list --topic {topic}"),
                 vec![format!("User:user-{phase}")],
             ),
@@ -232,7 +237,7 @@ impl Changes {
             let arguments: Vec<&str> = line.split(' ').collect();
             let mut seen = String::new();
             for _ in 0..LOOKS_MAX {
-                seen = self.asked.tool(program, &arguments, "").await.unwrap_or_else(|reason| reason);
+                seen = self.asked.run_tool(program, &arguments, "").await.unwrap_or_else(|reason| reason);
                 if wanted.iter().all(|wanted| seen.contains(wanted)) {
                     break;
                 }
@@ -242,7 +247,7 @@ impl Changes {
                 changed.broken.push(format!("{phase}: {what} is not visible: no {missing:?} in {seen:?}"));
             }
         }
-        let listed = self.asked.tool(Program::Topics, &["--list"], "").await;
+        let listed = self.asked.run_tool(KafkaProgram::Topics, &["--list"], "").await;
         let gone = before.map(|before| format!("made-{before}"));
         match (listed, gone) {
             (Ok(listed), Some(gone)) if listed.lines().any(|line| line == gone) => {
@@ -255,26 +260,26 @@ impl Changes {
 }
 
 /// A retention time that is unique to the phase.
-fn retention(phase: Phase) -> u64 {
-    604_800_000 + Phase::ALL.iter().position(|other| *other == phase).map_or(0, |at| at as u64 + 1)
+fn retention(phase: MigrationPhase) -> u64 {
+    604_800_000 + MigrationPhase::ALL.iter().position(|other| *other == phase).map_or(0, |at| at as u64 + 1)
 }
 
 /// Changes that depend on nothing else.
-fn first(phase: Phase, user: &str) -> Vec<Call> {
+fn first(phase: MigrationPhase, user: &str) -> Vec<ToolCall> {
     let create =
         format!("--create --topic made-{phase} --partitions 3 --replication-factor 3 --config retention.ms=7200001");
     let alter_user = format!("--alter --entity-type users --entity-name user-{phase} --add-config");
     vec![
-        call("a topic", Program::Topics, &create),
+        call("a topic", KafkaProgram::Topics, &create),
         call(
             "a topic of two brokers",
-            Program::Topics,
+            KafkaProgram::Topics,
             &format!("--create --topic moved-{phase} --replica-assignment 0:1"),
         ),
-        call("a quota", Program::Configs, &format!("{alter_user} producer_byte_rate=104857600")),
+        call("a quota", KafkaProgram::Configs, &format!("{alter_user} producer_byte_rate=104857600")),
         call(
             "the brokers' config",
-            Program::Configs,
+            KafkaProgram::Configs,
             &format!(
                 "--alter --entity-type brokers --entity-default --add-config log.retention.ms={}",
                 retention(phase)
@@ -282,7 +287,7 @@ fn first(phase: Phase, user: &str) -> Vec<Call> {
         ),
         call(
             "a user's right to make topics",
-            Program::Acls,
+            KafkaProgram::Acls,
             &format!(
                 "--add --allow-principal User:{user} --operation Create --resource-pattern-type prefixed --topic {USERS_TOPICS}"
             ),
@@ -292,38 +297,38 @@ fn first(phase: Phase, user: &str) -> Vec<Call> {
 
 /// Changes that depend on earlier ones. The credential is in the same znode as the quota, and ZooKeeper-mode
 /// controllers read and write it without checking its version: of two simultaneous changes, one can be lost.
-fn second(phase: Phase, before: Option<Phase>, moves: &str) -> Vec<Call> {
+fn second(phase: MigrationPhase, before: Option<MigrationPhase>, moves: &str) -> Vec<ToolCall> {
     let user = format!("--alter --entity-type users --entity-name user-{phase} --add-config");
     let mut calls = vec![
         call(
             "a credential",
-            Program::Configs,
+            KafkaProgram::Configs,
             &format!("{user} SCRAM-SHA-256=[iterations=4096,password=secret-{phase}]"),
         ),
-        call("more partitions", Program::Topics, &format!("--alter --topic made-{phase} --partitions 4")),
+        call("more partitions", KafkaProgram::Topics, &format!("--alter --topic made-{phase} --partitions 4")),
         call(
             "a topic's config",
-            Program::Configs,
+            KafkaProgram::Configs,
             &format!("--alter --entity-type topics --entity-name made-{phase} --add-config max.message.bytes=1000013"),
         ),
         call(
             "access control",
-            Program::Acls,
+            KafkaProgram::Acls,
             &format!("--add --allow-principal User:user-{phase} --operation Read --topic made-{phase}"),
         ),
-        call("a move", Program::Reassign, &format!("--execute --reassignment-json-file {moves}")),
-        call("preferred leaders", Program::LeaderElection, "--election-type preferred --all-topic-partitions"),
+        call("a move", KafkaProgram::Reassign, &format!("--execute --reassignment-json-file {moves}")),
+        call("preferred leaders", KafkaProgram::LeaderElection, "--election-type preferred --all-topic-partitions"),
     ];
     if let Some(before) = before {
-        calls.push(call("a topic deleted", Program::Topics, &format!("--delete --topic made-{before}")));
+        calls.push(call("a topic deleted", KafkaProgram::Topics, &format!("--delete --topic made-{before}")));
         calls.push(call(
             "a quota removed",
-            Program::Configs,
+            KafkaProgram::Configs,
             &format!("--alter --entity-type users --entity-name user-{before} --delete-config producer_byte_rate"),
         ));
         calls.push(call(
             "access control taken away",
-            Program::Acls,
+            KafkaProgram::Acls,
             &format!("--remove --force --allow-principal User:user-{before} --operation Read --topic made-{before}"),
         ));
     }

@@ -11,7 +11,7 @@ use serde::Serialize;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use crate::interop::Lab;
+use crate::interop::InteropLab;
 use crate::interop::lab::failed;
 use crate::kafka::packages::{FRANZ_GO_VERSION, run_go};
 use crate::kafka::tail;
@@ -54,8 +54,8 @@ impl FranzGo {
     ///
     /// # Errors
     /// There is no Go, or it fails.
-    pub(super) async fn build(lab: &Lab) -> Result<Self, Failure> {
-        let folder = lab.folder("franz-go")?;
+    pub(super) async fn build(lab: &InteropLab) -> Result<Self, Failure> {
+        let folder = lab.create_folder("franz-go")?;
         lab.note("compiling the tests of franz-go");
         let (module, program) = (format!("{PACKAGE}@{FRANZ_GO_VERSION}"), folder.join("kgo.test"));
         run_go(&folder, &["mod", "init", "tests"]).await?;
@@ -93,7 +93,7 @@ impl FranzGo {
 impl FranzGoResult {
     /// Separates the tests that could not create or delete something because they were sent to a broker that is not the
     /// controller.
-    pub(super) fn but_for_misled(mut self) -> Self {
+    pub(super) fn separate_misled(mut self) -> Self {
         const MISLED: [&str; 2] = ["NOT_CONTROLLER", "the broker connection has died"];
         let is_misled = |test: &String| {
             let mut unable = test.split("; ").filter(|line| line.contains("unable to ")).peekable();
@@ -139,7 +139,7 @@ mod tests {
         assert_eq!(FranzGoResult::read(text), expected);
         let two = ["A: x_test.go:1: unable to create topic: NOT_CONTROLLER: no", "B: x_test.go:1: no leader"]
             .map(str::to_owned);
-        let result = FranzGoResult { failed: two.to_vec(), ..FranzGoResult::default() }.but_for_misled();
+        let result = FranzGoResult { failed: two.to_vec(), ..FranzGoResult::default() }.separate_misled();
         assert_eq!((result.misled, result.failed), (two[..1].to_vec(), two[1..].to_vec()));
         assert_eq!(FranzGoResult::read("panic: test timed out after 10m0s\n").failed.len(), 1);
     }

@@ -4,35 +4,39 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use controller::control::Reporter;
-use controller::failure::{Exit, Failure};
+use controller::control::ProgressReporter;
+use controller::failure::{ExitStatus, Failure};
 use controller::hand_over::KAFKA_PROPERTIES;
-use controller::{RollbackOrder, Showing, look_first};
+use controller::{ComparisonDetail, RollbackOrder, look_first};
 use kafka_config::Properties as ZkProperties;
 use store_zk::client::config::ZkSettings;
-use zk2kraft::cli::ZooKeeper;
-use zk2kraft::companion::{self, CompanionReport, KafkaDir, Standing};
+use zk2kraft::cli::ZooKeeperTarget;
+use zk2kraft::companion::{self, CompanionReport, CompanionStatus, KafkaDir};
 
-use super::controllers::{Listeners, new_folder};
+use super::controllers::{ControllerListeners, new_folder};
 use crate::interop::cluster::TOKEN_SECRET;
 use crate::interop::controllers_login::SUPER_USERS;
 use crate::interop::lab::failed;
-use crate::interop::{Lab, PASSWORD_ENCODER_SECRET, ZkModeCluster};
-use crate::kafka::{Kafka, KafkaServer, Program, Properties, Release, ServerSpec, tail};
+use crate::interop::{InteropLab, PASSWORD_ENCODER_SECRET, ZkModeCluster};
+use crate::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec, TestedRelease, tail};
 
 /// What the migration driver logs at each state change (`KRaftMigrationDriver.transitionTo`), and for the awaited
 /// state.
 const TRANSITION: &str = "transitioning from";
 const DUAL_WRITE: &str = "to DUAL_WRITE state";
 
-pub(super) struct Kafkas {
+pub(super) struct KafkaControllers {
     servers: BTreeMap<i32, KafkaServer>,
     /// The ZooKeeper that they migrate from, if any.
-    zookeeper: Option<Box<ZooKeeper>>,
+    zookeeper: Option<Box<ZooKeeperTarget>>,
 }
 
-impl Kafkas {
-    pub(super) async fn start(lab: &Lab, cluster: &ZkModeCluster, listeners: &Listeners) -> Result<Self, Failure> {
+impl KafkaControllers {
+    pub(super) async fn start(
+        lab: &InteropLab,
+        cluster: &ZkModeCluster,
+        listeners: &ControllerListeners,
+    ) -> Result<Self, Failure> {
         let folder = new_folder(cluster);
         std::fs::create_dir_all(&folder)
             .map_err(|error| Failure::failed(format!("can't make {}", folder.display())).because(&error))?;
@@ -50,21 +54,21 @@ impl Kafkas {
                 .map_err(|error| Failure::failed(format!("can't write {}", config.display())).because(&error))?;
             let cluster_id = format!("--cluster-id={cluster_id}");
             let arguments = ["format", &cluster_id, "--config", &config.display().to_string()];
-            let formatted = kafka.run(Program::Storage, &arguments, "").await;
+            let formatted = kafka.run(KafkaProgram::Storage, &arguments, "").await;
             formatted.map_err(failed("Kafka does not format a controller's directory"))?;
             let spec = ServerSpec::new(kafka, format!("controller-{id}"), &folder, properties);
             servers.insert(*id, KafkaServer::launch(spec).map_err(failed("Kafka's controller does not start"))?);
         }
         // Start all before waiting, because a single controller waits for a majority.
         for server in servers.values_mut() {
-            server.started().await.map_err(failed("Kafka's controller does not start"))?;
+            server.wait_until_started().await.map_err(failed("Kafka's controller does not start"))?;
         }
         let text = format!(
             "zookeeper.connect={}\npassword.encoder.secret={PASSWORD_ENCODER_SECRET}\n",
             cluster.zookeeper_connect()
         );
         let settings = ZkSettings::from_properties(&ZkProperties::parse(&text)?, &|_| Ok(String::new()))?;
-        Ok(Self { servers, zookeeper: Some(Box::new(ZooKeeper::new(settings)?)) })
+        Ok(Self { servers, zookeeper: Some(Box::new(ZooKeeperTarget::new(settings)?)) })
     }
 
     /// No controllers have been started yet.
@@ -76,7 +80,7 @@ impl Kafkas {
     /// directory.
     pub(super) async fn take_over(
         &mut self,
-        kafka: &Kafka,
+        kafka: &KafkaInstallation,
         folder: &Path,
         directories: &[(i32, PathBuf)],
     ) -> Result<(), Failure> {
@@ -88,7 +92,7 @@ impl Kafkas {
         }
         for (id, _) in directories {
             if let Some(server) = self.servers.get_mut(id) {
-                server.started().await.map_err(failed("Kafka's controller does not take over"))?;
+                server.wait_until_started().await.map_err(failed("Kafka's controller does not take over"))?;
             }
         }
         Ok(())
@@ -107,7 +111,7 @@ impl Kafkas {
         Ok(())
     }
 
-    pub(super) async fn upgrade(&mut self, kafka: &Kafka) -> Result<(), Failure> {
+    pub(super) async fn upgrade(&mut self, kafka: &KafkaInstallation) -> Result<(), Failure> {
         for server in self.servers.values_mut().filter(|server| server.spec().kafka.release() != kafka.release()) {
             server.stop().await.map_err(failed("Kafka's controller does not stop"))?;
             server.upgrade(kafka);
@@ -118,7 +122,7 @@ impl Kafkas {
 
     /// Whether controllers of this release register in the log.
     pub(super) fn register(&self) -> bool {
-        !self.servers.values().any(|server| server.spec().kafka.release() == Release::V3_6)
+        !self.servers.values().any(|server| server.spec().kafka.release() == TestedRelease::V3_6)
     }
 
     /// Whether the leader is in dual-write, according to the last state in its log.
@@ -166,7 +170,7 @@ impl Kafkas {
     fn directory(&self, id: i32) -> Result<KafkaDir, Failure> {
         let server = self.servers.get(&id).ok_or_else(|| Failure::failed(format!("there is no controller {id}")))?;
         let path = server.spec().properties.get("log.dirs").unwrap_or_default().to_owned();
-        KafkaDir::at(Path::new(&path))?.ok_or_else(|| Failure::failed(format!("no controller has run in {path}")))
+        KafkaDir::open(Path::new(&path))?.ok_or_else(|| Failure::failed(format!("no controller has run in {path}")))
     }
 
     /// Compares every znode with the leader's log, like `zk2kraft step verify`, while the controllers run. Returns how many
@@ -174,10 +178,10 @@ impl Kafkas {
     pub(super) async fn verify(&self, leader: i32) -> Result<Option<(u64, Option<String>)>, Failure> {
         let Some(zookeeper) = &self.zookeeper else { return Ok(None) };
         let dir = self.directory(leader)?;
-        let (reporter, _reports) = Reporter::new();
-        let showing = Showing { differences_max: 20, secrets: false };
+        let (reporter, _reports) = ProgressReporter::new();
+        let showing = ComparisonDetail { differences_max: 20, secrets: false };
         let report = companion::compare(&dir, zookeeper, showing, &reporter).await?;
-        let Standing { stage, waits_for, .. } = CompanionReport::read(&dir, Some(zookeeper)).await?.standing;
+        let CompanionStatus { stage, waits_for, .. } = CompanionReport::read(&dir, Some(zookeeper)).await?.standing;
         let odd = report.total.divergent > 0 || !waits_for.is_empty();
         let told = || {
             format!(
@@ -196,9 +200,9 @@ impl Kafkas {
         let first = self.servers.keys().next().copied().unwrap_or_default();
         let dir = self.directory(first)?;
         let order = RollbackOrder { dry_run: false, election_max: Duration::from_secs(60), despite_brokers: false };
-        let (reporter, _reports) = Reporter::new();
-        let early = companion::rollback(&dir, &zookeeper, order, &reporter).await;
-        if !early.is_err_and(|failure| failure.exit() == Exit::Blocked) {
+        let (reporter, _reports) = ProgressReporter::new();
+        let early = companion::roll_back(&dir, &zookeeper, order, &reporter).await;
+        if !early.is_err_and(|failure| failure.exit() == ExitStatus::Blocked) {
             return Err(Failure::damaged("the role was taken from running controllers"));
         }
         for server in self.servers.values_mut() {
@@ -214,7 +218,7 @@ impl Kafkas {
                 (newest, end) = (other, its_end);
             }
         }
-        let report = companion::rollback(&newest, &zookeeper, order, &reporter).await?;
+        let report = companion::roll_back(&newest, &zookeeper, order, &reporter).await?;
         match report.elected {
             Some(_) if report.troubles.is_empty() => Ok(()),
             _ => Err(Failure::failed("no broker is the controller after the rollback").whys(report.troubles)),
@@ -226,7 +230,7 @@ impl Kafkas {
     }
 }
 
-fn properties(id: i32, port: u16, listeners: &Listeners, cluster: &ZkModeCluster) -> Properties {
+fn properties(id: i32, port: u16, listeners: &ControllerListeners, cluster: &ZkModeCluster) -> Properties {
     let mut properties = Properties::new()
         .with("process.roles", "controller")
         .with("node.id", id)

@@ -4,21 +4,21 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use controller::failure::Failure;
-use controller::hand_over::HandedOver;
-use kafka_config::Voters;
+use controller::hand_over::HandOverRecord;
+use kafka_config::QuorumVoters;
 use kafka_config::controller_config::keys;
 use metadata_core::id::NodeId;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 use zk2kraft::fleet::{FleetView, MemberView};
 
-use super::controllers::{IDS, Listeners, addresses, new_folder};
-use super::driven::Driven;
-use super::kafkas::Kafkas;
+use super::controllers::{ControllerListeners, IDS, addresses, new_folder};
+use super::driven_roll::DrivenRoll;
+use super::kafkas::KafkaControllers;
 use crate::interop::{PASSWORD_ENCODER_SECRET, ZkModeCluster};
-use crate::kafka::{Kafka, Properties, Release};
+use crate::kafka::{KafkaInstallation, Properties, TestedRelease};
 use crate::local_quorum::{LocalQuorum, LocalQuorumSpec, MemberProcess};
-use crate::own::{self, counted, finished, output, this_program};
+use crate::subprocess::{self, counted, run_for_output, run_to_success, this_program};
 
 /// How long controllers may take to resume their work after one of them was restarted.
 const RESTARTED_WITHIN: Duration = Duration::from_secs(120);
@@ -26,14 +26,14 @@ const RESTARTED_WITHIN: Duration = Duration::from_secs(120);
 /// How long a trial of the takeover lasts.
 const TRIAL: Duration = Duration::from_secs(10);
 
-pub(super) struct Ours {
+pub(super) struct OwnControllers {
     fleet: LocalQuorum,
     folder: PathBuf,
     config: PathBuf,
 }
 
-impl Ours {
-    pub(super) fn start(cluster: &ZkModeCluster, listeners: &Listeners) -> Result<Self, Failure> {
+impl OwnControllers {
+    pub(super) fn start(cluster: &ZkModeCluster, listeners: &ControllerListeners) -> Result<Self, Failure> {
         let folder = new_folder(cluster);
         let config = cluster.folder().join("controllers.properties");
         let mut settings = cluster
@@ -44,12 +44,12 @@ impl Ours {
         listeners.login.set_in_our_controller(&mut settings)?;
         let unwritten = |error| Failure::failed(format!("can't write {}", config.display())).because(&error);
         settings.write(&config).map_err(unwritten)?;
-        let program = own::program()?;
+        let program = subprocess::find_own_program()?;
         let brokers = listeners.ports.iter().map(|(id, port)| (NodeId(*id), format!("localhost:{port}"))).collect();
         // Use the version that `status` recommends, so that KRaft-mode brokers can follow older ones.
         match cluster.brokers.first().map(|broker| broker.spec().kafka.release()) {
-            Some(Release::V3_5 | Release::V3_6) => settings.set(keys::METADATA_VERSION, "3.7-IV3"),
-            Some(Release::V3_7 | Release::V3_8) => settings.set(keys::METADATA_VERSION, "3.8"),
+            Some(TestedRelease::V3_5 | TestedRelease::V3_6) => settings.set(keys::METADATA_VERSION, "3.7-IV3"),
+            Some(TestedRelease::V3_7 | TestedRelease::V3_8) => settings.set(keys::METADATA_VERSION, "3.8"),
             _ => {}
         }
         for (listener, ports) in &listeners.among_brokers {
@@ -61,23 +61,23 @@ impl Ours {
             ids: IDS.map(NodeId).into(),
             settings,
             flags: Vec::new(),
-            brokers: Some(Voters(brokers)),
+            brokers: Some(QuorumVoters(brokers)),
         })?;
         Ok(Self { fleet, folder, config })
     }
 
-    fn command(&self, verb: &str) -> Result<Command, Failure> {
+    fn build_command(&self, verb: &str) -> Result<Command, Failure> {
         let mut command = this_program(verb)?;
         command.arg("--data-dir").arg(&self.folder).arg("--zookeeper-config").arg(&self.config);
         Ok(command)
     }
 
-    pub(super) async fn dual_writes(&self) -> bool {
-        self.fleet.look().await.dual_writer().is_some()
+    pub(super) async fn is_dual_writing(&self) -> bool {
+        self.fleet.poll_all().await.dual_writer().is_some()
     }
 
-    pub(super) async fn words(&self) -> Vec<String> {
-        self.fleet.look().await.lines()
+    pub(super) async fn describe_states(&self) -> Vec<String> {
+        self.fleet.poll_all().await.lines()
     }
 
     pub(super) fn kill(&mut self, id: i32) {
@@ -100,9 +100,9 @@ impl Ours {
     pub(super) async fn go(&mut self, killed: Option<Duration>) -> Result<(), Failure> {
         let mut command = this_program("go")?;
         command.arg("--data-dir").arg(&self.folder);
-        let Some(after) = killed else { return finished("go", command).await.map(drop) };
-        let asking = tokio::spawn(async { finished("go", command).await.map(drop) });
-        let killed = self.leader_dies(after).await?;
+        let Some(after) = killed else { return run_to_success("go", command).await.map(drop) };
+        let asking = tokio::spawn(async { run_to_success("go", command).await.map(drop) });
+        let killed = self.kill_leader_after(after).await?;
         let gone = asking.await.map_err(|error| Failure::failed("`go` was not waited for").because(&error))?;
         self.start_again(killed.0).await?;
         gone
@@ -110,18 +110,18 @@ impl Ours {
 
     /// Tries the takeover: after a while the brokers have their own controller again, and the controllers are ready for
     /// another try.
-    pub(super) async fn trial(&mut self) -> Result<(), Failure> {
+    pub(super) async fn run_trial(&mut self) -> Result<(), Failure> {
         let mut command = this_program("go")?;
         command.arg("--data-dir").arg(&self.folder).args(["--trial", &TRIAL.as_secs().to_string()]);
-        finished("go --trial", command).await?;
+        run_to_success("go --trial", command).await?;
         let waits = |member: &MemberView| matches!(member, MemberView::Answers(status) if !status.on_trial);
         let leads = |view: &FleetView| view.leader().is_some() && view.members.values().all(waits);
         self.fleet.wait("one leads for another try", RESTARTED_WITHIN, leads).await.map(drop)
     }
 
     /// Kills the current leader after this time.
-    async fn leader_dies(&mut self, after: Duration) -> Result<NodeId, Failure> {
-        let leader = self.fleet.look().await.leader().map(|(id, _)| id);
+    async fn kill_leader_after(&mut self, after: Duration) -> Result<NodeId, Failure> {
+        let leader = self.fleet.poll_all().await.leader().map(|(id, _)| id);
         let leader = leader.ok_or_else(|| Failure::failed("no controller leads"))?;
         sleep(after).await;
         self.fleet.kill(leader);
@@ -129,22 +129,26 @@ impl Ours {
     }
 
     /// Begins to restart brokers into KRaft mode; each comes with its present configuration.
-    pub(super) fn roll(&self, brokers: &[(i32, Properties)]) -> Result<Driven, Failure> {
-        Driven::begin(&self.folder, self.folder.join("roll"), brokers)
+    pub(super) fn roll(&self, brokers: &[(i32, Properties)]) -> Result<DrivenRoll, Failure> {
+        DrivenRoll::begin(&self.folder, self.folder.join("roll"), brokers)
     }
 
     /// Finalizes the migration.
     pub(super) async fn finalize(&self) -> Result<(), Failure> {
-        let mut command = self.command("finalize")?;
+        let mut command = self.build_command("finalize")?;
         command.arg("--yes");
-        finished("finalize", command).await.map(drop)
+        run_to_success("finalize", command).await.map(drop)
     }
 
     /// Follows docs/cli/hand-over.md: runs `hand-over`, then starts Kafka's controllers with the files that it names.
     ///
     /// With `killed`, the leading controller dies after that time, in whatever step, and is restarted. The operator
     /// then follows the instructions.
-    pub(super) async fn hand_over(&mut self, kafka: &Kafka, killed: Option<Duration>) -> Result<Kafkas, Failure> {
+    pub(super) async fn hand_over(
+        &mut self,
+        kafka: &KafkaInstallation,
+        killed: Option<Duration>,
+    ) -> Result<KafkaControllers, Failure> {
         let folder = self.folder.clone();
         let command = || {
             let mut command = this_program("hand-over")?;
@@ -152,24 +156,24 @@ impl Ours {
             Ok::<_, Failure>(command)
         };
         if let Some(after) = killed {
-            let asking = tokio::spawn(output(command()?));
-            let leader = self.leader_dies(after).await?;
+            let asking = tokio::spawn(run_for_output(command()?));
+            let leader = self.kill_leader_after(after).await?;
             // Ignore its result, because the next call reports what is to be done.
             drop(asking.await);
             self.fleet.start_member(leader)?;
         }
         let directories = IDS.map(|id| (id, self.fleet.data_dir(NodeId(id))));
-        let mut kafkas = Kafkas::none();
+        let mut kafkas = KafkaControllers::none();
         let deadline = Instant::now() + RESTARTED_WITHIN;
-        while let Err(failure) = finished("hand-over", command()?).await {
+        while let Err(failure) = run_to_success("hand-over", command()?).await {
             let (given, left): (Vec<_>, Vec<_>) =
-                directories.iter().cloned().partition(|(_, directory)| HandedOver::is_given(directory));
+                directories.iter().cloned().partition(|(_, directory)| HandOverRecord::is_given(directory));
             if let [(id, directory)] = &left[..] {
                 kafkas.take_over(kafka, &self.folder, &given).await?;
                 self.fleet.stop_member(NodeId(*id)).await?;
                 let mut command = this_program("hand-over")?;
                 command.arg("--left-behind").arg("--data-dir").arg(directory);
-                finished("hand-over --left-behind", command).await?;
+                run_to_success("hand-over --left-behind", command).await?;
                 kafkas.take_over(kafka, &self.folder, &left).await?;
                 return Ok(kafkas);
             }
@@ -183,15 +187,15 @@ impl Ours {
     }
 
     pub(super) async fn roll_back(mut self) -> Result<(), Failure> {
-        let mut command = self.command("rollback")?;
+        let mut command = self.build_command("rollback")?;
         command.args(["--election-seconds", "120"]);
-        let rolled_back = finished("rollback", command).await.map(drop);
+        let rolled_back = run_to_success("rollback", command).await.map(drop);
         self.fleet.stop().await;
         rolled_back
     }
 
     pub(super) async fn verify(&self) -> Result<(u64, Option<String>), Failure> {
-        let (status, object) = output(self.command("verify")?).await?;
+        let (status, object) = run_for_output(self.build_command("verify")?).await?;
         match counted(&object) {
             Some(counts) if status.success() && counts.divergent == 0 => Ok((counts.compared, None)),
             Some(counts) => Ok((counts.compared, Some(object.to_string()))),

@@ -8,7 +8,7 @@ use serde::Serialize;
 /// A phase of the procedure (Kafka's documentation: "ZooKeeper to KRaft migration").
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Phase {
+pub enum MigrationPhase {
     /// Brokers in ZooKeeper mode, without any migration settings
     #[value(name = "zookeeper")]
     #[serde(rename = "zookeeper")]
@@ -33,7 +33,7 @@ pub enum Phase {
     Upgraded,
 }
 
-impl Phase {
+impl MigrationPhase {
     /// All phases, in order.
     pub const ALL: [Self; 9] = [
         Self::ZooKeeper,
@@ -84,7 +84,7 @@ impl Phase {
     }
 }
 
-impl fmt::Display for Phase {
+impl fmt::Display for MigrationPhase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
@@ -96,10 +96,11 @@ mod tests {
 
     #[test]
     fn there_is_a_way_back_until_the_migration_is_finalized() {
-        let back: Vec<_> = Phase::ALL.into_iter().filter(|phase| phase.has_a_way_back()).map(Phase::name).collect();
+        let back: Vec<_> =
+            MigrationPhase::ALL.into_iter().filter(|phase| phase.has_a_way_back()).map(MigrationPhase::name).collect();
         assert_eq!(back, ["migration-mode", "dual-write", "rolling", "kraft-brokers"]);
-        for phase in Phase::ALL {
-            assert_eq!(Phase::from_str(phase.name(), false), Ok(phase), "it is typed as it is printed");
+        for phase in MigrationPhase::ALL {
+            assert_eq!(MigrationPhase::from_str(phase.name(), false), Ok(phase), "it is typed as it is printed");
         }
     }
 }

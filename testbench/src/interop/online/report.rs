@@ -8,10 +8,10 @@ use zk2kraft::cli::columns;
 
 use super::OnlineOptions;
 use super::franz_go::FranzGoResult;
-use super::settings::SettingsChanged;
-use super::stored::StorageReport;
-use super::tools::Online;
-use super::workload::{Outcome, Pause};
+use super::settings::ChurnResults;
+use super::storage_checks::StorageReport;
+use super::tools::PartitionHealth;
+use super::workload::{PhasePauses, WorkloadOutcome};
 
 /// A phase, or a part of one.
 #[derive(Debug, Clone, Serialize)]
@@ -62,14 +62,14 @@ impl PhaseReport {
     }
 
     /// With `two_kinds` of brokers, they name different controllers.
-    pub(super) fn franz_go(&mut self, result: Option<FranzGoResult>, two_kinds: bool) {
-        let result = if two_kinds { result.map(FranzGoResult::but_for_misled) } else { result };
+    pub(super) fn add_franz_go(&mut self, result: Option<FranzGoResult>, two_kinds: bool) {
+        let result = if two_kinds { result.map(FranzGoResult::separate_misled) } else { result };
         let failed = result.iter().flat_map(|result| &result.failed);
         self.broken.extend(failed.map(|test| format!("{}: franz-go: {test}", self.name)));
         self.franz_go = result;
     }
 
-    pub(super) fn online(&mut self, online: &Online) {
+    pub(super) fn add_health(&mut self, online: &PartitionHealth) {
         (self.partitions, self.partitions_online) = (online.partitions, online.with_leader);
         if online.partitions == 0 || online.with_leader != online.partitions {
             let left = online.without_leader.iter().take(5).cloned().collect::<Vec<_>>().join("; ");
@@ -78,14 +78,14 @@ impl PhaseReport {
         }
     }
 
-    pub(super) fn takeover(&mut self, elected: Duration, resumed: Duration) {
+    pub(super) fn add_failover(&mut self, elected: Duration, resumed: Duration) {
         let ms = |duration: Duration| u64::try_from(duration.as_millis()).ok();
         (self.elected_ms, self.resumed_ms) = (ms(elected), ms(resumed));
     }
 }
 
 #[derive(Debug, Clone, Serialize)]
-pub(super) struct Report {
+pub(super) struct OnlineReport {
     pub(super) controllers: String,
     #[serde(flatten)]
     options: OnlineOptions,
@@ -96,30 +96,30 @@ pub(super) struct Report {
     /// Why the run ended prematurely.
     ended_early: Vec<String>,
     /// `None` if the clients could not be evaluated.
-    clients: Option<Outcome>,
+    clients: Option<WorkloadOutcome>,
     /// The settings that were changed continuously, if requested.
-    settings: Option<SettingsChanged>,
+    settings: Option<ChurnResults>,
     stored: StorageReport,
 }
 
 /// The longest pause of a phase, as measured by `of`.
-fn longest(pauses: &[Pause], phase: &str, of: fn(&Pause) -> u64) -> u64 {
+fn longest(pauses: &[PhasePauses], phase: &str, of: fn(&PhasePauses) -> u64) -> u64 {
     pauses.iter().filter(|pause| pause.phase == phase).map(of).max().unwrap_or_default()
 }
 
-impl Report {
+impl OnlineReport {
     pub(super) fn new(
         options: OnlineOptions,
         mut phases: Vec<PhaseReport>,
-        clients: Option<Outcome>,
-        settings: Option<SettingsChanged>,
+        clients: Option<WorkloadOutcome>,
+        settings: Option<ChurnResults>,
         failures: &[Failure],
         took: Duration,
         restarts: u32,
     ) -> Self {
-        let of_a_partition = |pause: &Pause| pause.longest_of_a_partition_ms;
+        let of_a_partition = |pause: &PhasePauses| pause.longest_of_a_partition_ms;
         for phase in &mut phases {
-            let Some(Outcome { pauses, .. }) = &clients else { break };
+            let Some(WorkloadOutcome { pauses, .. }) = &clients else { break };
             phase.produce_pause_ms = longest(&pauses.acknowledgements, &phase.name, of_a_partition);
             phase.consume_pause_ms = longest(&pauses.reads, &phase.name, of_a_partition);
             phase.committed_pause_ms = longest(&pauses.committed_reads, &phase.name, |pause| pause.longest_ms);
@@ -173,7 +173,7 @@ impl Report {
         });
         let mut lines = vec![format!("controllers: {}, {:.1} minutes", self.controllers, self.seconds / 60.0)];
         lines.extend(columns(&std::iter::once(head).chain(rows).collect::<Vec<_>>(), 1));
-        lines.extend(self.clients.as_ref().map(|Outcome { judgement, counts, .. }| {
+        lines.extend(self.clients.as_ref().map(|WorkloadOutcome { judgement, counts, .. }| {
             format!(
                 "messages: {} acknowledged, {} stored, {} read ({} of them again); transactions: {}",
                 judgement.plain.acknowledged,
@@ -189,7 +189,7 @@ impl Report {
              replicas: equal on disk in {equal_partitions} partitions; {} faults in these",
             broken.len()
         ));
-        lines.extend(self.settings.as_ref().map(|SettingsChanged { sent, acknowledged, broken }| {
+        lines.extend(self.settings.as_ref().map(|ChurnResults { sent, acknowledged, broken }| {
             let broken = broken.len();
             format!("settings: {sent} changes sent, {acknowledged} acknowledged; {broken} settings have an inconsistent value")
         }));

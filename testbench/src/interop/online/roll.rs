@@ -7,7 +7,7 @@ use kafka_config::Properties;
 
 use super::controllers::IDS;
 use super::tools::KafkaTools;
-use super::tools::session_ended;
+use super::tools::wait_for_session_end;
 use crate::interop::ZkModeCluster;
 use crate::interop::lab::failed;
 
@@ -29,11 +29,11 @@ pub(super) async fn restart(
     let was_in_zookeeper = cluster.brokers[at].spec().properties.get("zookeeper.connect").is_some();
     cluster.brokers[at].stop().await.map_err(failed("a broker does not stop"))?;
     if was_in_zookeeper {
-        session_ended(cluster, id).await?;
+        wait_for_session_end(cluster, id).await?;
     }
     change(cluster.brokers[at].properties_mut());
     cluster.brokers[at].restart().await.map_err(failed("a broker does not start with its new settings"))?;
-    let online = asked.online().await?;
+    let online = asked.wait_until_online().await?;
     if online.partitions == 0 || online.with_leader != online.partitions {
         let left = online.without_leader.iter().take(5).cloned();
         return Err(
@@ -51,7 +51,7 @@ pub(super) fn present(cluster: &ZkModeCluster, brokers: &[i32]) -> Result<Vec<(i
 
 /// Waits until every broker has received metadata from a controller that is a broker. A broker that is stopped earlier
 /// would wait five minutes for permission from a KRaft controller (`KafkaServer.shutdown`).
-pub(super) async fn governed_by_a_broker(cluster: &mut ZkModeCluster) -> Result<(), Failure> {
+pub(super) async fn wait_until_broker_governs(cluster: &mut ZkModeCluster) -> Result<(), Failure> {
     for broker in &mut cluster.brokers {
         let heard = |log: &str| log.lines().rfind(|line| line.contains(UPDATE)).is_some_and(by_a_broker);
         let waited = broker.wait_for(heard, HEARD_WITHIN, "hear from a controller that is a broker").await;

@@ -26,7 +26,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::kafka::KafkaConnection;
 use crate::kafka::acl::{ALLOW, LITERAL, READ, TOPIC};
-use crate::order::{End, Origin, Write, origin};
+use crate::write_order::{SettingWrite, ValueOrigin, WriteEnd, origin};
 
 /// Total number of changes per second.
 const CHANGES_PER_SECOND: u64 = 20;
@@ -40,7 +40,7 @@ const LOOK_PAUSE: Duration = Duration::from_secs(1);
 const LATEST_EFFECT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Setting {
+enum ChurnedSetting {
     /// A quota of a client id.
     Quota(String),
     /// Whether `User:eve` may read a topic of this name.
@@ -61,11 +61,11 @@ fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
-fn accepted(codes: impl IntoIterator<Item = i16>) -> Result<(), String> {
+fn check_code(codes: impl IntoIterator<Item = i16>) -> Result<(), String> {
     codes.into_iter().find(|code| *code != 0).map_or(Ok(()), |code| Err(format!("error {code}")))
 }
 
-impl Setting {
+impl ChurnedSetting {
     async fn set(&self, broker: &mut KafkaConnection, value: Option<u32>) -> Result<(), String> {
         match self {
             Self::Quota(client) => {
@@ -75,7 +75,7 @@ impl Setting {
                 let entry =
                     EntryData::default().with_entity(vec![entity]).with_ops(vec![op.with_remove(value.is_none())]);
                 let answer = broker.ask(&AlterClientQuotasRequest::default().with_entries(vec![entry]), 1).await?;
-                accepted(answer.entries.iter().map(|entry| entry.error_code))
+                check_code(answer.entries.iter().map(|entry| entry.error_code))
             }
             Self::Right(topic) if value.is_some() => {
                 let right = AclCreation::default()
@@ -87,7 +87,7 @@ impl Setting {
                     .with_operation(READ)
                     .with_permission_type(ALLOW);
                 let answer = broker.ask(&CreateAclsRequest::default().with_creations(vec![right]), 3).await?;
-                accepted(answer.results.iter().map(|result| result.error_code))
+                check_code(answer.results.iter().map(|result| result.error_code))
             }
             Self::Right(topic) => {
                 let right = DeleteAclsFilter::default()
@@ -101,7 +101,7 @@ impl Setting {
                 let answer = broker.ask(&DeleteAclsRequest::default().with_filters(vec![right]), 3).await?;
                 let filters = answer.filter_results.iter();
                 let entries = filters.clone().flat_map(|filter| &filter.matching_acls).map(|entry| entry.error_code);
-                accepted(filters.map(|filter| filter.error_code).chain(entries))
+                check_code(filters.map(|filter| filter.error_code).chain(entries))
             }
             Self::Config(topic) => {
                 // The operations Set and Delete.
@@ -115,7 +115,7 @@ impl Setting {
                     .with_configs(vec![config]);
                 let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
                 let answer = broker.ask(&request, 1).await?;
-                accepted(answer.responses.iter().map(|response| response.error_code))
+                check_code(answer.responses.iter().map(|response| response.error_code))
             }
         }
     }
@@ -125,7 +125,7 @@ impl Setting {
             Self::Quota(client) => {
                 let of = ComponentData::default().with_entity_type(text("client-id")).with_match(Some(text(client)));
                 let answer = broker.ask(&DescribeClientQuotasRequest::default().with_components(vec![of]), 1).await?;
-                accepted([answer.error_code])?;
+                check_code([answer.error_code])?;
                 let values = answer.entries.iter().flatten().flat_map(|entry| &entry.values);
                 Ok(values.filter(|value| &*value.key == QUOTA).map(|value| value.value as u32).next())
             }
@@ -139,7 +139,7 @@ impl Setting {
                     .with_operation(READ)
                     .with_permission_type(ALLOW);
                 let answer = broker.ask(&request, 3).await?;
-                accepted([answer.error_code])?;
+                check_code([answer.error_code])?;
                 Ok((!answer.resources.is_empty()).then_some(1))
             }
             Self::Config(topic) => {
@@ -148,7 +148,7 @@ impl Setting {
                     .with_resource_name(text(topic))
                     .with_configuration_keys(Some(vec![text(CONFIG)]));
                 let answer = broker.ask(&DescribeConfigsRequest::default().with_resources(vec![resource]), 4).await?;
-                accepted(answer.results.iter().map(|result| result.error_code))?;
+                check_code(answer.results.iter().map(|result| result.error_code))?;
                 let configs = answer.results.iter().flat_map(|result| &result.configs);
                 let set = configs.filter(|config| config.config_source == OF_THE_TOPIC);
                 Ok(set.filter_map(|config| config.value.as_ref()?.parse().ok()).next())
@@ -159,32 +159,32 @@ impl Setting {
 
 /// All writes, in order. Moments are numbered in order.
 #[derive(Default)]
-struct Ledger {
+struct SettingsLedger {
     moment: AtomicU64,
-    writes: Mutex<BTreeMap<Setting, Vec<Write>>>,
+    writes: Mutex<BTreeMap<ChurnedSetting, Vec<SettingWrite>>>,
 }
 
-impl Ledger {
+impl SettingsLedger {
     fn now(&self) -> u64 {
         1 + self.moment.fetch_add(1, Ordering::SeqCst)
     }
 
-    fn note(&self, setting: &Setting, change: impl FnOnce(&mut Vec<Write>)) {
+    fn note(&self, setting: &ChurnedSetting, change: impl FnOnce(&mut Vec<SettingWrite>)) {
         change(self.writes.lock().unwrap_or_else(PoisonError::into_inner).entry(setting.clone()).or_default());
     }
 }
 
 /// Clients that change settings until they are stopped.
-pub(super) struct Settings {
+pub(super) struct SettingsChurn {
     brokers: Vec<String>,
-    ledger: Arc<Ledger>,
+    ledger: Arc<SettingsLedger>,
     over: Arc<AtomicBool>,
     clients: JoinSet<()>,
 }
 
 /// The results of these changes.
 #[derive(Debug, Clone, Default, Serialize)]
-pub(super) struct SettingsChanged {
+pub(super) struct ChurnResults {
     /// Number of changes that were sent, and of those that were acknowledged.
     pub(super) sent: usize,
     pub(super) acknowledged: usize,
@@ -192,31 +192,31 @@ pub(super) struct SettingsChanged {
     pub(super) broken: Vec<String>,
 }
 
-impl Settings {
+impl SettingsChurn {
     /// Starts the clients of these brokers, which also change the configs of these topics.
     pub(super) fn change(bootstrap: &str, topics: &[String]) -> Self {
         let brokers: Vec<String> = bootstrap.split(',').map(str::to_owned).collect();
         let names = || (0..4).map(|number| format!("settled-{number}"));
-        let settings: Vec<Setting> = names()
-            .map(Setting::Quota)
-            .chain(names().map(Setting::Right))
-            .chain(topics.iter().cloned().map(Setting::Config))
+        let settings: Vec<ChurnedSetting> = names()
+            .map(ChurnedSetting::Quota)
+            .chain(names().map(ChurnedSetting::Right))
+            .chain(topics.iter().cloned().map(ChurnedSetting::Config))
             .collect();
         let every = Duration::from_millis(1000 * settings.len() as u64 / CHANGES_PER_SECOND);
-        let (ledger, over) = (Arc::<Ledger>::default(), Arc::<AtomicBool>::default());
+        let (ledger, over) = (Arc::<SettingsLedger>::default(), Arc::<AtomicBool>::default());
         let mut clients = JoinSet::new();
         for setting in settings {
-            clients.spawn(changing(setting, brokers.clone(), every, Arc::clone(&ledger), Arc::clone(&over)));
+            clients.spawn(keep_changing(setting, brokers.clone(), every, Arc::clone(&ledger), Arc::clone(&over)));
         }
         Self { brokers, ledger, over, clients }
     }
 
     /// Stops the clients, and checks the final values.
-    pub(super) async fn stop(mut self) -> SettingsChanged {
+    pub(super) async fn stop(mut self) -> ChurnResults {
         self.over.store(true, Ordering::SeqCst);
         while self.clients.join_next().await.is_some() {}
         let writes = std::mem::take(&mut *self.ledger.writes.lock().unwrap_or_else(PoisonError::into_inner));
-        let mut changed = SettingsChanged::default();
+        let mut changed = ChurnResults::default();
         for (setting, writes) in writes {
             // The first write stands for the initial state.
             let acknowledged = writes.iter().skip(1).filter(|write| write.is_acknowledged()).count();
@@ -225,13 +225,13 @@ impl Settings {
             if acknowledged == 0 {
                 changed.broken.push(format!("{setting:?} was never changed"));
             }
-            changed.broken.extend(self.look(&setting, &writes).await.err());
+            changed.broken.extend(self.wait_until_consistent(&setting, &writes).await.err());
         }
         changed
     }
 
     /// Waits until each broker reports a value that is consistent with the writes.
-    async fn look(&self, setting: &Setting, writes: &[Write]) -> Result<(), String> {
+    async fn wait_until_consistent(&self, setting: &ChurnedSetting, writes: &[SettingWrite]) -> Result<(), String> {
         for broker in &self.brokers {
             let mut seen = Err("it was never read".to_owned());
             for _ in 0..LOOKS_MAX {
@@ -239,13 +239,13 @@ impl Settings {
                     Ok(mut broker) => setting.get(&mut broker).await,
                     Err(reason) => Err(reason),
                 };
-                if seen.as_ref().is_ok_and(|found| origin(writes, *found) == Origin::LastWrite) {
+                if seen.as_ref().is_ok_and(|found| origin(writes, *found) == ValueOrigin::LastWrite) {
                     break;
                 }
                 tokio::time::sleep(LOOK_PAUSE).await;
             }
             let found = seen.map_err(|reason| format!("{setting:?} can't be read at {broker}: {reason}"))?;
-            if origin(writes, found) != Origin::LastWrite {
+            if origin(writes, found) != ValueOrigin::LastWrite {
                 let last = writes.get(writes.len().saturating_sub(3)..).unwrap_or_default();
                 return Err(format!("{setting:?} is {found:?} at {broker}, but the last writes were {last:?}"));
             }
@@ -254,8 +254,14 @@ impl Settings {
     }
 }
 
-async fn changing(setting: Setting, brokers: Vec<String>, every: Duration, ledger: Arc<Ledger>, over: Arc<AtomicBool>) {
-    ledger.note(&setting, |writes| writes.push(Write::FIRST));
+async fn keep_changing(
+    setting: ChurnedSetting,
+    brokers: Vec<String>,
+    every: Duration,
+    ledger: Arc<SettingsLedger>,
+    over: Arc<AtomicBool>,
+) {
+    ledger.note(&setting, |writes| writes.push(SettingWrite::FIRST));
     // Writes without an answer: their index, and when they were sent.
     let mut unanswered: VecDeque<(usize, Instant)> = VecDeque::new();
     let mut tick = interval(every);
@@ -267,30 +273,30 @@ async fn changing(setting: Setting, brokers: Vec<String>, every: Duration, ledge
         }
         while let Some((place, _)) = unanswered.pop_front_if(|(_, sent)| sent.elapsed() > LATEST_EFFECT) {
             let now = ledger.now();
-            ledger.note(&setting, |writes| end(writes, place, End::Unanswered(now)));
+            ledger.note(&setting, |writes| end(writes, place, WriteEnd::Unanswered(now)));
         }
         // Skip a broker that is being restarted.
         let Ok(mut broker) = KafkaConnection::open(broker).await else { continue };
         let value = match setting {
-            Setting::Right(_) => (number % 2 == 1).then_some(1),
+            ChurnedSetting::Right(_) => (number % 2 == 1).then_some(1),
             _ => (number % 7 != 0).then_some(1000 + number),
         };
         let (began, sent) = (ledger.now(), Instant::now());
         let mut place = 0;
         ledger.note(&setting, |writes| {
             place = writes.len();
-            writes.push(Write::begun(value, began));
+            writes.push(SettingWrite::begun(value, began));
         });
         if setting.set(&mut broker, value).await.is_ok() {
             let now = ledger.now();
-            ledger.note(&setting, |writes| end(writes, place, End::Answered(now)));
+            ledger.note(&setting, |writes| end(writes, place, WriteEnd::Answered(now)));
         } else {
             unanswered.push_back((place, sent));
         }
     }
 }
 
-fn end(writes: &mut [Write], place: usize, end: End) {
+fn end(writes: &mut [SettingWrite], place: usize, end: WriteEnd) {
     if let Some(write) = writes.get_mut(place) {
         write.end = end;
     }

@@ -5,30 +5,38 @@ use broker_service::KafkaError;
 use controller::failure::Failure;
 use kafka_protocol::messages::{AllocateProducerIdsRequest, BrokerId, UnregisterBrokerRequest};
 
-use super::Phase;
-use super::controllers::Listeners;
-use crate::interop::controllers_login::Caller;
+use super::MigrationPhase;
+use super::controllers::ControllerListeners;
+use crate::interop::controllers_login::CallerIdentity;
 
 /// No broker has this id, so an accepted request does no harm.
 const NO_BROKER: i32 = 999_999;
 
-impl Listeners {
+impl ControllerListeners {
     /// Requests what only brokers and operators may, as each kind of stranger, and for comparison as a super user: at the
     /// controllers' own listener, and where ours pass for brokers. Returns the answers that are wrong.
     ///
     /// # Errors
     /// There are no certificates for the requests.
-    pub(super) async fn strangers(&self, leader: i32, phase: Phase) -> Result<Vec<String>, Failure> {
+    pub(super) async fn probe_strangers(&self, leader: i32, phase: MigrationPhase) -> Result<Vec<String>, Failure> {
         let own = self.ports.get(&leader).copied().unwrap_or_default();
-        let among =
-            self.among_brokers.first().and_then(|(_, ports)| ports.get(&leader)).filter(|_| phase < Phase::HandedOver);
+        let among = self
+            .among_brokers
+            .first()
+            .and_then(|(_, ports)| ports.get(&leader))
+            .filter(|_| phase < MigrationPhase::HandedOver);
         let mut wrong = Vec::new();
-        for caller in [Caller::SuperUser, Caller::WithoutRights, Caller::Impostor, Caller::NotLoggedIn] {
+        for caller in [
+            CallerIdentity::SuperUser,
+            CallerIdentity::WithoutRights,
+            CallerIdentity::Impostor,
+            CallerIdentity::NotLoggedIn,
+        ] {
             let mut judge = |what: &str, answer: Result<i16, String>, if_allowed: KafkaError| {
                 let expected = match caller {
-                    Caller::SuperUser => Some(if_allowed.code()),
-                    Caller::WithoutRights => Some(KafkaError::ClusterAuthorizationFailed.code()),
-                    Caller::Impostor | Caller::NotLoggedIn => None,
+                    CallerIdentity::SuperUser => Some(if_allowed.code()),
+                    CallerIdentity::WithoutRights => Some(KafkaError::ClusterAuthorizationFailed.code()),
+                    CallerIdentity::Impostor | CallerIdentity::NotLoggedIn => None,
                 };
                 if answer.as_ref().ok() != expected.as_ref() {
                     let expected = expected.map_or("no answer".to_owned(), |code| format!("error {code}"));

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::interop::lab::failed;
 use crate::interop::{ZkModeCluster, consume};
-use crate::kafka::{Kafka, PartitionSeen, Program, partitions};
+use crate::kafka::{KafkaInstallation, KafkaProgram, PartitionMetadata, read_partitions};
 
 /// How long it may take until all partitions are online, with all replicas in sync.
 const ONLINE_WITHIN: Duration = Duration::from_secs(90);
@@ -20,28 +20,28 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 /// The state of the partitions, as the brokers report it.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Online {
+pub(super) struct PartitionHealth {
     pub(super) partitions: usize,
     pub(super) with_leader: usize,
     /// Partitions without a leader, or under-replicated ones.
     pub(super) without_leader: Vec<String>,
 }
 
-impl Online {
+impl PartitionHealth {
     /// The state according to one broker. A replica on `without` need not be in sync, and must not be the leader.
-    fn of(partitions: &[PartitionSeen], without: Option<i32>) -> Self {
+    fn of(partitions: &[PartitionMetadata], without: Option<i32>) -> Self {
         let is_there = |id: &i32| Some(*id) != without;
         let there = |ids: &[i32]| ids.iter().filter(|id| is_there(id)).count();
         let is_online =
-            |it: &&PartitionSeen| it.leader.as_ref().is_some_and(is_there) && there(&it.isr) == there(&it.replicas);
-        let left: Vec<_> = partitions.iter().filter(|it| !is_online(it)).map(PartitionSeen::to_string).collect();
+            |it: &&PartitionMetadata| it.leader.as_ref().is_some_and(is_there) && there(&it.isr) == there(&it.replicas);
+        let left: Vec<_> = partitions.iter().filter(|it| !is_online(it)).map(PartitionMetadata::to_string).collect();
         Self { partitions: partitions.len(), with_leader: partitions.len() - left.len(), without_leader: left }
     }
 }
 
 /// Kafka's tools, with the addresses of a cluster.
 pub(super) struct KafkaTools {
-    kafka: Kafka,
+    kafka: KafkaInstallation,
     bootstrap: String,
     /// Number of messages sent, by topic.
     sent: Mutex<BTreeMap<String, usize>>,
@@ -57,25 +57,30 @@ impl KafkaTools {
     }
 
     /// Runs a tool against the cluster, and returns its output.
-    pub(super) async fn tool(&self, program: Program, arguments: &[&str], input: &str) -> Result<String, String> {
+    pub(super) async fn run_tool(
+        &self,
+        program: KafkaProgram,
+        arguments: &[&str],
+        input: &str,
+    ) -> Result<String, String> {
         let all: Vec<&str> = ["--bootstrap-server", &self.bootstrap].iter().chain(arguments).copied().collect();
         self.kafka.run(program, &all, input).await
     }
 
     /// Waits until every partition is online, or the time is over, and returns the last state.
-    pub(super) async fn online(&self) -> Result<Online, Failure> {
-        self.online_but(None).await
+    pub(super) async fn wait_until_online(&self) -> Result<PartitionHealth, Failure> {
+        self.wait_until_online_except(None).await
     }
 
     /// The same while one broker is down.
-    pub(super) async fn online_without(&self, id: i32) -> Result<Online, Failure> {
-        self.online_but(Some(id)).await
+    pub(super) async fn wait_until_online_without(&self, id: i32) -> Result<PartitionHealth, Failure> {
+        self.wait_until_online_except(Some(id)).await
     }
 
-    async fn online_but(&self, without: Option<i32>) -> Result<Online, Failure> {
+    async fn wait_until_online_except(&self, without: Option<i32>) -> Result<PartitionHealth, Failure> {
         let deadline = Instant::now() + ONLINE_WITHIN;
         loop {
-            let known = self.known(without).await;
+            let known = self.read_partitions(without).await;
             let over = Instant::now() > deadline;
             match known {
                 Ok(online) if over || (online.partitions > 0 && online.without_leader.is_empty()) => return Ok(online),
@@ -88,16 +93,16 @@ impl KafkaTools {
 
     /// The state according to the brokers that answer. If they differ, the worst one counts, because clients may use
     /// that broker.
-    async fn known(&self, without: Option<i32>) -> Result<Online, String> {
-        let asking = self.bootstrap.split(',').map(partitions);
+    async fn read_partitions(&self, without: Option<i32>) -> Result<PartitionHealth, String> {
+        let asking = self.bootstrap.split(',').map(read_partitions);
         let (mut known, mut reason) = (Vec::new(), String::new());
         for answer in futures::future::join_all(asking).await {
             match answer {
-                Ok(partitions) => known.push(Online::of(&partitions, without)),
+                Ok(partitions) => known.push(PartitionHealth::of(&partitions, without)),
                 Err(why) => reason = why,
             }
         }
-        let least = |online: &Online| (online.without_leader.len(), Reverse(online.partitions));
+        let least = |online: &PartitionHealth| (online.without_leader.len(), Reverse(online.partitions));
         known.into_iter().max_by_key(least).ok_or(reason)
     }
 
@@ -105,14 +110,14 @@ impl KafkaTools {
     pub(super) async fn produce(&self, topic: &str, values: &[&str]) -> Result<(), Failure> {
         let lines: String = values.iter().map(|value| format!("{value}\n")).collect();
         let arguments = ["--topic", topic, "--request-required-acks", "-1"];
-        let sent = self.tool(Program::ConsoleProducer, &arguments, &lines).await;
+        let sent = self.run_tool(KafkaProgram::ConsoleProducer, &arguments, &lines).await;
         sent.map_err(failed("can't produce a message"))?;
         *self.sent().entry(topic.to_owned()).or_default() += values.len();
         Ok(())
     }
 
     /// Sends a message with this mark, and consumes it.
-    pub(super) async fn goes_through(&self, topic: &str, mark: &str) -> Result<(), Failure> {
+    pub(super) async fn check_round_trip(&self, topic: &str, mark: &str) -> Result<(), Failure> {
         let value = format!("{topic} {mark}");
         let group = value.replace(' ', "-");
         // The topic also has earlier messages; a new group gets all of them.
@@ -127,7 +132,7 @@ impl KafkaTools {
 }
 
 /// Waits for the end of a killed broker's ZooKeeper session, before which it can't be restarted.
-pub(super) async fn session_ended(cluster: &ZkModeCluster, id: i32) -> Result<(), Failure> {
+pub(super) async fn wait_for_session_end(cluster: &ZkModeCluster, id: i32) -> Result<(), Failure> {
     let session = cluster.zookeeper_client()?.connector()?.connect().await?;
     let deadline = Instant::now() + SESSION_ENDS_WITHIN;
     while session.exists(&format!("/brokers/ids/{id}")).await?.is_some() {
@@ -145,7 +150,7 @@ mod tests {
 
     #[test]
     fn partitions_without_a_leader_or_out_of_sync_are_told() {
-        let partition = |partition, leader, isr: &[i32]| PartitionSeen {
+        let partition = |partition, leader, isr: &[i32]| PartitionMetadata {
             topic: "a".to_owned(),
             partition,
             leader,
@@ -153,12 +158,12 @@ mod tests {
             isr: isr.to_vec(),
         };
         let all = [partition(0, Some(1), &[2, 1]), partition(1, None, &[]), partition(2, Some(1), &[1])];
-        let online = Online::of(&all, None);
+        let online = PartitionHealth::of(&all, None);
         assert_eq!((online.partitions, online.with_leader), (3, 1));
         let left =
             ["a-1: led by no broker, replicas [1, 2], in sync []", "a-2: led by 1, replicas [1, 2], in sync [1]"];
         assert_eq!(online.without_leader, left);
-        assert_eq!(Online::of(&all, Some(2)).with_leader, 2, "what is on broker 2 is not missed");
-        assert_eq!(Online::of(&all, Some(1)).with_leader, 0, "it leads, and must not");
+        assert_eq!(PartitionHealth::of(&all, Some(2)).with_leader, 2, "what is on broker 2 is not missed");
+        assert_eq!(PartitionHealth::of(&all, Some(1)).with_leader, 0, "it leads, and must not");
     }
 }

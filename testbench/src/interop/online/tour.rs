@@ -5,19 +5,19 @@ use std::collections::BTreeMap;
 
 use controller::failure::Failure;
 use serde::Serialize;
-use store_zk::client::config::{Credentials, Secret};
+use store_zk::client::config::{Secret, ZkCredentials};
 use zk2kraft::cli::{Shell, columns};
 
 use super::tools::KafkaTools;
-use super::workload::{Outcome, Plan, Workload};
+use super::workload::{ClientWorkload, WorkloadOutcome, WorkloadPlan};
 use super::{PASSWORD, USER};
-use crate::harness::{Machines, Run};
+use crate::harness::{LocalMachines, ScenarioRun};
 use crate::interop::boot::{first_user, owners};
 use crate::interop::lab::read_metadata_version;
-use crate::interop::view::{ClusterAddress, View, login};
-use crate::interop::{ClusterSpec, Lab, PopulateOptions, ZkModeCluster, populate};
-use crate::kafka::{Kafka, Release};
-use crate::own::program;
+use crate::interop::view::{ClusterAddress, ClusterListing, write_login};
+use crate::interop::{ClusterSpec, InteropLab, PopulateOptions, ZkModeCluster, populate};
+use crate::kafka::{KafkaInstallation, TestedRelease};
+use crate::subprocess::find_own_program;
 
 /// Number of partitions of the largest topic.
 const PARTITIONS: i32 = 6;
@@ -28,7 +28,7 @@ const KAFKAS_OWN: [&str; 2] = [" min.insync.replicas=", " message.format.version
 
 /// What the clients observed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct MessagesSeen {
+pub struct MessageCounts {
     /// Number of messages that all in-sync replicas acknowledged.
     pub acknowledged: u64,
     /// Number of these messages that exist at the end.
@@ -41,20 +41,20 @@ pub struct MessagesSeen {
 
 /// The results of the demonstration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Tour {
+pub struct TourReport {
     /// Number of items that Kafka's tools showed before and after the migration, by kind.
     pub shown: BTreeMap<&'static str, [usize; 2]>,
     /// The differences between the two. There should be none.
     pub differences: Vec<String>,
     /// What the clients observed.
-    pub messages: MessagesSeen,
+    pub messages: MessageCounts,
     /// Guarantees to the clients that were broken. There should be none.
     pub broken: Vec<String>,
     /// The final metadata.version.
     pub metadata_version: String,
 }
 
-impl Tour {
+impl TourReport {
     /// Whether nothing was lost.
     pub fn holds(&self) -> bool {
         self.differences.is_empty() && self.broken.is_empty()
@@ -62,9 +62,9 @@ impl Tour {
 
     /// The table at the end.
     pub fn lines(&self) -> Vec<String> {
-        let MessagesSeen { acknowledged, there, .. } = self.messages;
+        let MessageCounts { acknowledged, there, .. } = self.messages;
         let row = |what: &str, before: String, after: String| [what.to_owned(), before, after];
-        let mut rows = vec![row("", "ZooKeeper, Kafka 3.9".into(), format!("Kafka {}", Release::V4))];
+        let mut rows = vec![row("", "ZooKeeper, Kafka 3.9".into(), format!("Kafka {}", TestedRelease::V4))];
         rows.extend(self.shown.iter().map(|(kind, [before, after])| row(kind, before.to_string(), after.to_string())));
         rows.push(row("messages sent meanwhile", acknowledged.to_string(), there.to_string()));
         columns(&rows, 1)
@@ -75,20 +75,20 @@ impl Tour {
 ///
 /// # Errors
 /// A server or a tool fails.
-pub async fn tour(shell: &Shell) -> Result<Tour, Failure> {
-    let lab = &Lab::new(shell)?;
-    let (old, new) = (lab.kafka(Release::V3_9).await?, lab.kafka(Release::V4).await?);
+pub async fn run_tour(shell: &Shell) -> Result<TourReport, Failure> {
+    let lab = &InteropLab::new(shell)?;
+    let (old, new) = (lab.install_kafka(TestedRelease::V3_9).await?, lab.install_kafka(TestedRelease::V4).await?);
 
-    shell.say("A cluster of Kafka 3.9 on ZooKeeper: two brokers, every kind of metadata, messages");
+    shell.print_line("A cluster of Kafka 3.9 on ZooKeeper: two brokers, every kind of metadata, messages");
     let mut cluster = ZkModeCluster::start(lab, "tour", spec(&old)).await?;
     let content = PopulateOptions { partitions: PARTITIONS, absent_broker: false, single_brokers: false };
     let made = populate(lab, &cluster, &content).await?;
-    let plan = Plan {
+    let plan = WorkloadPlan {
         kafka: old.clone(),
-        folder: lab.folder("clients")?,
+        folder: lab.create_folder("clients")?,
         sasl_bootstrap: cluster.sasl_bootstrap(),
         plain_bootstrap: cluster.bootstrap(),
-        user: Credentials { user: USER.to_owned(), password: Secret::new(PASSWORD) },
+        user: ZkCredentials { user: USER.to_owned(), password: Secret::new(PASSWORD) },
         issued: None,
         topics: "work".to_owned(),
         messages_per_second: 100,
@@ -96,48 +96,50 @@ pub async fn tour(shell: &Shell) -> Result<Tour, Failure> {
         transaction_size: 20,
     };
     plan.prepare(4, 2).await?;
-    let workload = Workload::start(plan).await?;
-    workload.phase("all the way");
+    let workload = ClientWorkload::start(plan).await?;
+    workload.begin_phase("all the way");
     let (user, password) = first_user(&made)?;
     let asked = ClusterAddress {
         kafka: &old,
         bootstrap: cluster.bootstrap(),
         sasl_bootstrap: cluster.sasl_bootstrap(),
-        login: login(cluster.folder(), "tour", &user, &password, false)?,
+        login: write_login(cluster.folder(), "tour", &user, &password, false)?,
         owners: owners(&made),
         is_old: false,
     };
-    let mut before = View::of(&asked).await?;
-    shell.say("From now on, clients produce, consume and use transactions, until the end");
+    let mut before = ClusterListing::capture(&asked).await?;
+    shell.print_line("From now on, clients produce, consume and use transactions, until the end");
 
-    let run = Run::new(Lab::new(shell)?, "operator", &program()?, false)?.quiet();
-    let mut machines = Machines::new(&run).await?;
+    let run = ScenarioRun::new(InteropLab::new(shell)?, "operator", &find_own_program()?, false)?.quiet();
+    let mut machines = LocalMachines::new(&run).await?;
     machines.is_shown = true;
     let file = cluster.folder().join("broker-0.properties");
     machines.init(&mut cluster, &file).await?;
-    shell.say("(All servers share this machine, so the demo now puts its own paths and commands into zk2kraft.toml.)");
+    shell.print_line(
+        "(All servers share this machine, so the demo now puts its own paths and commands into zk2kraft.toml.)",
+    );
     // One topic needs both of its replicas, so it pauses during a restart.
     let migrate = ["migrate", "--yes", "--despite-partitions"];
     for verb in [&["check"][..], &[&migrate[..], &["--brokers", "0"]].concat(), &["status"], &migrate] {
         machines.require(&mut cluster, verb).await?;
     }
-    shell.say("");
-    shell.say("ZooKeeper is switched off");
+    shell.print_line("");
+    shell.print_line("ZooKeeper is switched off");
     cluster.zookeeper.kill();
     let metadata_version = read_metadata_version(&new, &cluster.bootstrap()).await?;
-    KafkaTools::new(&cluster).online().await?;
+    KafkaTools::new(&cluster).wait_until_online().await?;
 
-    let mut after = View::of(&asked).await?;
+    let mut after = ClusterListing::capture(&asked).await?;
     for view in [&mut before, &mut after] {
         view.forget(|_, line| KAFKAS_OWN.iter().any(|config| line.contains(config)));
     }
-    shell.say("The clients stop, and every message is checked");
+    shell.print_line("The clients stop, and every message is checked");
     let clients = workload.stop().await?;
     drop(machines);
     let (before_counts, after_counts) = (before.counts(), after.counts());
     let count = |counts: &BTreeMap<&'static str, usize>, kind| counts.get(kind).copied().unwrap_or_default();
     let shown = before_counts.keys().map(|kind| (*kind, [count(&before_counts, kind), count(&after_counts, kind)]));
-    Ok(Tour {
+    Ok(TourReport {
         shown: shown.collect(),
         differences: before.differences(&after),
         messages: seen(&clients),
@@ -146,7 +148,7 @@ pub async fn tour(shell: &Shell) -> Result<Tour, Failure> {
     })
 }
 
-fn spec(kafka: &Kafka) -> ClusterSpec {
+fn spec(kafka: &KafkaInstallation) -> ClusterSpec {
     let mut spec = ClusterSpec::new(kafka, 2);
     spec.chroot = "/kafka".to_owned();
     spec.has_jmx = true;
@@ -155,9 +157,9 @@ fn spec(kafka: &Kafka) -> ClusterSpec {
     spec
 }
 
-fn seen(clients: &Outcome) -> MessagesSeen {
+fn seen(clients: &WorkloadOutcome) -> MessageCounts {
     let pauses = clients.pauses.acknowledgements.iter().map(|pause| pause.longest_of_a_partition_ms);
-    MessagesSeen {
+    MessageCounts {
         acknowledged: clients.judgement.plain.acknowledged,
         there: clients.judgement.plain.stored,
         transactions: clients.counts.transactions,

@@ -1,8 +1,8 @@
 //! Access control lists: the entries that a call of the tool creates, and its arguments.
 
-use super::made::{AclEntry, Grant, Pattern, Resource};
+use super::created_metadata::{AclGrant, CreatedAcl, GrantPattern, GrantResource};
 
-impl Resource {
+impl GrantResource {
     /// The tool's option, which takes the name. The cluster needs no name, because there is only one.
     pub(super) fn option(self) -> &'static str {
         match self {
@@ -28,7 +28,7 @@ impl Resource {
     }
 }
 
-impl Pattern {
+impl GrantPattern {
     /// The spelling for the tool.
     pub fn word(self) -> &'static str {
         match self {
@@ -38,9 +38,9 @@ impl Pattern {
     }
 }
 
-impl Grant {
+impl AclGrant {
     /// All entries that it creates.
-    pub fn entries(&self) -> Vec<AclEntry> {
+    pub fn entries(&self) -> Vec<CreatedAcl> {
         let mut entries = Vec::new();
         for (resource, name) in &self.resources {
             for operation in &self.operations {
@@ -48,7 +48,7 @@ impl Grant {
                     for (principal, host) in
                         principals.iter().flat_map(|principal| hosts.iter().map(move |host| (principal, host)))
                     {
-                        entries.push(AclEntry {
+                        entries.push(CreatedAcl {
                             resource: *resource,
                             name: name.clone(),
                             pattern: self.pattern,
@@ -76,7 +76,7 @@ impl Grant {
         self.deny.1.iter().for_each(|host| option("--deny-host", host));
         for (resource, name) in &self.resources {
             match resource {
-                Resource::Cluster => arguments.push(resource.option().to_owned()),
+                GrantResource::Cluster => arguments.push(resource.option().to_owned()),
                 _ => arguments.extend([resource.option().to_owned(), name.clone()]),
             }
         }
@@ -94,9 +94,9 @@ mod tests {
 
     #[test]
     fn a_grant_makes_each_combination_once() {
-        let grant = Grant {
-            resources: vec![(Resource::Topic, "t".into()), (Resource::Cluster, "kafka-cluster".into())],
-            pattern: Pattern::Literal,
+        let grant = AclGrant {
+            resources: vec![(GrantResource::Topic, "t".into()), (GrantResource::Cluster, "kafka-cluster".into())],
+            pattern: GrantPattern::Literal,
             operations: some(&["Create", "Describe"]),
             allow: (some(&["User:a", "User:b"]), some(&["h1", "h2"])),
             deny: (some(&["User:c"]), some(&["*"])),

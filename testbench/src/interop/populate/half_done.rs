@@ -3,11 +3,11 @@
 
 use controller::failure::Failure;
 
-use super::calls::Tools;
-use super::made::MadeTopic;
+use super::calls::ToolAddresses;
+use super::created_metadata::PopulatedTopic;
 use super::{broker_ids, run, run_all};
 use crate::interop::lab::failed;
-use crate::interop::{Lab, ZkModeCluster};
+use crate::interop::{InteropLab, ZkModeCluster};
 
 /// Throttle in bytes per second, so that the reassignment lasts until its target is stopped.
 const THROTTLE: u64 = 1;
@@ -18,7 +18,7 @@ const RECORD_SIZE: u32 = 1_000;
 
 /// The operations that never complete.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HalfDone {
+pub struct PendingOperations {
     /// The topic that is being reassigned.
     pub moving: String,
     /// The current replicas of its partition.
@@ -35,19 +35,19 @@ pub struct HalfDone {
 ///
 /// # Errors
 /// There are fewer than three brokers, a tool fails, or the broker does not stop.
-pub async fn leave_half_done(lab: &Lab, cluster: &mut ZkModeCluster) -> Result<HalfDone, Failure> {
+pub async fn leave_half_done(lab: &InteropLab, cluster: &mut ZkModeCluster) -> Result<PendingOperations, Failure> {
     let ids = broker_ids(cluster);
     let [first, second, .., last] = *ids else {
         return Err(Failure::failed("unfinished operations need a cluster of at least three brokers"));
     };
     lab.note(format_args!("leaving a reassignment and a deletion that wait for broker {last}"));
-    let topic = |name: &str, replicas: &[Vec<i32>]| MadeTopic {
+    let topic = |name: &str, replicas: &[Vec<i32>]| PopulatedTopic {
         name: name.to_owned(),
         replicas: replicas.to_vec(),
         created_with: replicas.len(),
         configs: [("retention.ms".to_owned(), "3600000".to_owned())].into(),
     };
-    let half_done = HalfDone {
+    let half_done = PendingOperations {
         moving: "moving".to_owned(),
         source: vec![first, second],
         target: vec![second, last],
@@ -55,7 +55,7 @@ pub async fn leave_half_done(lab: &Lab, cluster: &mut ZkModeCluster) -> Result<H
         stopped: last,
     };
     let kafka = cluster.kafka().clone();
-    let tools = Tools::of(cluster);
+    let tools = ToolAddresses::of(cluster);
     let moving = topic(&half_done.moving, std::slice::from_ref(&half_done.source));
     let doomed = topic(&half_done.doomed, &[vec![first, last], vec![last, second]]);
     run_all(&kafka, vec![tools.create_topic(&moving), tools.create_topic(&doomed)]).await?;
@@ -72,7 +72,7 @@ pub async fn leave_half_done(lab: &Lab, cluster: &mut ZkModeCluster) -> Result<H
     Ok(half_done)
 }
 
-fn reassignment(half_done: &HalfDone) -> String {
+fn reassignment(half_done: &PendingOperations) -> String {
     let partition = serde_json::json!({ "topic": half_done.moving, "partition": 0, "replicas": half_done.target });
     serde_json::json!({ "version": 1, "partitions": [partition] }).to_string()
 }
@@ -83,8 +83,13 @@ mod tests {
 
     #[test]
     fn a_reassignment_is_written_as_the_tool_reads_it() {
-        let half_done =
-            HalfDone { moving: "m".into(), source: vec![0, 1], target: vec![1, 2], doomed: "d".into(), stopped: 2 };
+        let half_done = PendingOperations {
+            moving: "m".into(),
+            source: vec![0, 1],
+            target: vec![1, 2],
+            doomed: "d".into(),
+            stopped: 2,
+        };
         let expected =
             serde_json::json!({"version": 1, "partitions": [{"topic": "m", "partition": 0, "replicas": [1, 2]}]});
         assert_eq!(serde_json::from_str::<serde_json::Value>(&reassignment(&half_done)).unwrap(), expected);

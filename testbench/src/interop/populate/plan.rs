@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 
 use super::PopulateOptions;
 use super::calls::WantedToken;
-use super::made::{Grant, MadeBrokerConfig, MadeQuota, MadeTopic, MadeUser, Pattern, Populated, QuotaEntity, Resource};
-use crate::kafka::Release;
+use super::created_metadata::{
+    AclGrant, CreatedMetadata, GrantPattern, GrantResource, PopulatedBrokerConfig, PopulatedQuota, PopulatedTopic,
+    PopulatedUser, QuotaSubject,
+};
+use crate::kafka::TestedRelease;
 
 /// A name that must be encoded wherever it is part of a path.
 const AWKWARD: &str = "a b/c@d";
@@ -19,17 +22,17 @@ pub(in crate::interop) const UNCLEAN_TOPIC: &str = "audit-log";
 /// The id of a broker that does not exist.
 const ABSENT_BROKER: i32 = 7;
 
-pub(super) fn plan(release: Release, brokers: &[i32], options: &PopulateOptions) -> Populated {
+pub(super) fn plan(release: TestedRelease, brokers: &[i32], options: &PopulateOptions) -> CreatedMetadata {
     let orders: Vec<String> = (0..60).map(|n| format!("order {n}: ünïcode ✓")).collect();
     let payments: Vec<String> = (0..20).map(|n| format!("payment={n}")).collect();
-    Populated {
+    CreatedMetadata {
         topics: topics(brokers, options),
         messages: BTreeMap::from([("orders".to_owned(), orders), ("payments.v1_eu".to_owned(), payments)]),
         groups: [("orders", "billing"), ("payments.v1_eu", "audit group/1")]
             .map(|(topic, group)| (topic.to_owned(), group.to_owned()))
             .into(),
         users: [("admin", (4096, 4096)), ("alice", (8192, 4096)), ("bob", (4096, 8192)), (AWKWARD, (4096, 4096))]
-            .map(|(name, iterations)| MadeUser {
+            .map(|(name, iterations)| PopulatedUser {
                 name: name.to_owned(),
                 password: format!("secret-of-{}", name.len()),
                 iterations,
@@ -37,7 +40,7 @@ pub(super) fn plan(release: Release, brokers: &[i32], options: &PopulateOptions)
             .into(),
         broker_configs: broker_configs(brokers, options),
         quotas: quotas(release),
-        former: vec![quota(QuotaEntity::Client(Some("former".into())), &[("producer_byte_rate", 1.0)])],
+        former: vec![quota(QuotaSubject::Client(Some("former".into())), &[("producer_byte_rate", 1.0)])],
         grants: grants(release),
         tokens: Vec::new(),
         transactional_ids: vec!["tx-1".into(), "tx-2".into()],
@@ -55,14 +58,14 @@ fn texts(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     pairs.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
-fn topics(brokers: &[i32], options: &PopulateOptions) -> Vec<MadeTopic> {
+fn topics(brokers: &[i32], options: &PopulateOptions) -> Vec<PopulatedTopic> {
     let topic = |name: &str, partitions: i32, replicas, configs: &[(&str, &str)]| {
         let replicas = spread(brokers, partitions, replicas);
-        MadeTopic { name: name.to_owned(), created_with: replicas.len(), replicas, configs: texts(configs) }
+        PopulatedTopic { name: name.to_owned(), created_with: replicas.len(), replicas, configs: texts(configs) }
     };
     let orders = topic("orders", options.partitions, 2, &[]);
     vec![
-        MadeTopic { created_with: orders.replicas.len().div_ceil(2), ..orders },
+        PopulatedTopic { created_with: orders.replicas.len().div_ceil(2), ..orders },
         topic("payments.v1_eu", 3, 3, &[("cleanup.policy", "compact,delete"), ("retention.ms", "86400000")]),
         topic(
             UNCLEAN_TOPIC,
@@ -82,9 +85,10 @@ fn topics(brokers: &[i32], options: &PopulateOptions) -> Vec<MadeTopic> {
     ]
 }
 
-fn broker_configs(brokers: &[i32], options: &PopulateOptions) -> Vec<MadeBrokerConfig> {
+fn broker_configs(brokers: &[i32], options: &PopulateOptions) -> Vec<PopulatedBrokerConfig> {
     let jaas = r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="x" password="y=1,z";"#;
-    let setting = |broker, key: &str, value: &str| MadeBrokerConfig { broker, key: key.into(), value: value.into() };
+    let setting =
+        |broker, key: &str, value: &str| PopulatedBrokerConfig { broker, key: key.into(), value: value.into() };
     let (first, last) = (brokers.first().copied(), brokers.last().copied());
     let mut configs = vec![
         setting(None, "log.cleaner.threads", "2"),
@@ -104,12 +108,12 @@ fn broker_configs(brokers: &[i32], options: &PopulateOptions) -> Vec<MadeBrokerC
     configs
 }
 
-fn quota(entity: QuotaEntity, values: &[(&str, f64)]) -> MadeQuota {
-    MadeQuota { entity, values: values.iter().map(|&(key, value)| (key.to_owned(), value)).collect() }
+fn quota(entity: QuotaSubject, values: &[(&str, f64)]) -> PopulatedQuota {
+    PopulatedQuota { entity, values: values.iter().map(|&(key, value)| (key.to_owned(), value)).collect() }
 }
 
-fn quotas(release: Release) -> Vec<MadeQuota> {
-    use QuotaEntity::{Client, Ip, User, UserClient};
+fn quotas(release: TestedRelease) -> Vec<PopulatedQuota> {
+    use QuotaSubject::{Client, Ip, User, UserClient};
     let some = |name: &str| Some(name.to_owned());
     let mut quotas = vec![
         quota(User(some("alice")), &[("producer_byte_rate", 1_000_000.0), ("request_percentage", 58.58)]),
@@ -123,7 +127,7 @@ fn quotas(release: Release) -> Vec<MadeQuota> {
         // Kafka's tools also have this quota, so it must be large: clients above it get empty answers to each fetch.
         quota(UserClient(None, None), &[("request_percentage", 1500.5)]),
     ];
-    if release != Release::V2_4 {
+    if release != TestedRelease::V2_4 {
         quotas.push(quota(User(some("erin")), &[("controller_mutation_rate", 10.0)]));
         quotas.push(quota(Ip(some("127.0.0.1")), &[("connection_creation_rate", 1000.0)]));
         quotas.push(quota(Ip(None), &[("connection_creation_rate", 2000.0)]));
@@ -131,14 +135,14 @@ fn quotas(release: Release) -> Vec<MadeQuota> {
     quotas
 }
 
-fn grants(release: Release) -> Vec<Grant> {
-    use Resource::{Cluster, DelegationToken, Group, Topic, TransactionalId, User};
+fn grants(release: TestedRelease) -> Vec<AclGrant> {
+    use GrantResource::{Cluster, DelegationToken, Group, Topic, TransactionalId, User};
     let list = |words: &[&str]| words.iter().map(|&word| word.to_owned()).collect::<Vec<_>>();
-    let named = |pairs: &[(Resource, &str)]| pairs.iter().map(|&(kind, name)| (kind, name.to_owned())).collect();
+    let named = |pairs: &[(GrantResource, &str)]| pairs.iter().map(|&(kind, name)| (kind, name.to_owned())).collect();
     let nobody = (Vec::new(), Vec::new());
-    let literal = |resources, operations: &[&str], allowed: &str| Grant {
+    let literal = |resources, operations: &[&str], allowed: &str| AclGrant {
         resources: named(resources),
-        pattern: Pattern::Literal,
+        pattern: GrantPattern::Literal,
         operations: list(operations),
         allow: (list(&[allowed]), list(&["*"])),
         deny: nobody.clone(),
@@ -150,30 +154,33 @@ fn grants(release: Release) -> Vec<Grant> {
     let of_the_cluster =
         ["Create", "ClusterAction", "DescribeConfigs", "AlterConfigs", "IdempotentWrite", "Alter", "Describe"];
     let mut grants = vec![
-        Grant {
+        AclGrant {
             allow: (list(&["User:alice", "User:bob"]), list(&["127.0.0.1", "10.1.2.3"])),
             deny: (list(&["User:mallory"]), list(&["*"])),
             ..literal(&topics_and_groups, &["Read", "Describe"], "")
         },
-        Grant { pattern: Pattern::Prefixed, ..literal(&prefixes, &["Describe", "All"], "User:CN=writer,OU=a:b,O=c d") },
+        AclGrant {
+            pattern: GrantPattern::Prefixed,
+            ..literal(&prefixes, &["Describe", "All"], "User:CN=writer,OU=a:b,O=c d")
+        },
         literal(&all_names, &["Describe"], "User:*"),
         literal(&[(Topic, "audit-log")], &of_topics, "User:alice"),
-        Grant {
+        AclGrant {
             deny: (list(&["User:mallory"]), list(&["10.6.6.6"])),
             ..literal(&[(Cluster, "kafka-cluster")], &of_the_cluster, "User:admin")
         },
         literal(&[(DelegationToken, "some-token")], &["Describe"], "User:bob"),
     ];
-    if release != Release::V2_4 {
+    if release != TestedRelease::V2_4 {
         grants.push(literal(&[(User, "User:bob")], &["CreateTokens", "DescribeTokens"], "User:alice"));
     }
     grants
 }
 
 /// The delegation tokens to request.
-pub(super) fn tokens(release: Release) -> Vec<WantedToken> {
+pub(super) fn tokens(release: TestedRelease) -> Vec<WantedToken> {
     // Since Kafka 3.3 the owner can be another user.
-    let owner = (release != Release::V2_4).then_some("User:bob");
+    let owner = (release != TestedRelease::V2_4).then_some("User:bob");
     vec![
         WantedToken { requester: "alice", owner: None, renewers: &["User:bob", "User:a b/c@d"], renewed: true },
         WantedToken { requester: "admin", owner, renewers: &[], renewed: false },
@@ -194,11 +201,13 @@ mod tests {
     #[test]
     fn what_the_old_release_does_not_know_is_not_asked_of_it() {
         let made = |release| plan(release, &[0, 1, 2], &PopulateOptions::default());
-        let (old, new) = (made(Release::V2_4), made(Release::V3_9));
-        let ips =
-            |made: &Populated| made.quotas.iter().filter(|quota| matches!(quota.entity, QuotaEntity::Ip(_))).count();
+        let (old, new) = (made(TestedRelease::V2_4), made(TestedRelease::V3_9));
+        let ips = |made: &CreatedMetadata| {
+            made.quotas.iter().filter(|quota| matches!(quota.entity, QuotaSubject::Ip(_))).count()
+        };
         assert_eq!([&old, &new].map(ips), [0, 2]);
-        let on_users = |made: &Populated| made.acl_entries().iter().any(|entry| entry.resource == Resource::User);
+        let on_users =
+            |made: &CreatedMetadata| made.acl_entries().iter().any(|entry| entry.resource == GrantResource::User);
         assert_eq!([&old, &new].map(on_users), [false, true]);
         let entries = new.acl_entries();
         assert!(entries.windows(2).all(|pair| pair[0] != pair[1]), "no entry is asked for twice");

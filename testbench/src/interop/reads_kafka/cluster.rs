@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use controller::failure::Failure;
 use metadata_core::record::MetadataRecord;
-use store_kraft::log::{Dump, DumpItem, RecordContent};
+use store_kraft::log::{DumpItem, LogDump, RecordContent};
 use tokio::time::{Instant, sleep};
 
-use super::super::lab::{Lab, failed, port};
-use crate::kafka::{Kafka, KafkaServer, Program, Properties, ServerSpec};
+use super::super::lab::{InteropLab, failed, reserve_port};
+use crate::kafka::{KafkaInstallation, KafkaProgram, KafkaServer, Properties, ServerSpec};
 
 pub(super) const CONTROLLER: i32 = 3000;
 
@@ -24,14 +24,14 @@ const RECORD_MAX: Duration = Duration::from_secs(120);
 
 /// Where the voters of a quorum are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Quorum {
+pub(super) enum VoterStorage {
     /// In the configuration: kraft.version 0.
     Static,
     /// In the log: kraft.version 1 (KIP-853).
     Dynamic,
 }
 
-impl Quorum {
+impl VoterStorage {
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Static => "static",
@@ -42,21 +42,26 @@ impl Quorum {
 
 /// A running cluster. Dropping it kills its processes.
 pub(super) struct KraftCluster {
-    pub(super) kafka: Kafka,
+    pub(super) kafka: KafkaInstallation,
     pub(super) controller: KafkaServer,
     pub(super) brokers: Vec<KafkaServer>,
     pub(super) folder: PathBuf,
     controller_port: u16,
-    quorum: Quorum,
+    quorum: VoterStorage,
     ports: Vec<(u16, u16)>,
 }
 
 impl KraftCluster {
     /// Formats and starts a controller and the brokers 1 and 2, in a folder of this name.
-    pub(super) async fn start(lab: &Lab, kafka: &Kafka, name: &str, quorum: Quorum) -> Result<Self, Failure> {
-        let folder = lab.folder(name)?;
-        let controller_port = port()?;
-        let ports = vec![(port()?, port()?), (port()?, port()?)];
+    pub(super) async fn start(
+        lab: &InteropLab,
+        kafka: &KafkaInstallation,
+        name: &str,
+        quorum: VoterStorage,
+    ) -> Result<Self, Failure> {
+        let folder = lab.create_folder(name)?;
+        let controller_port = reserve_port()?;
+        let ports = vec![(reserve_port()?, reserve_port()?), (reserve_port()?, reserve_port()?)];
         let properties = controller_properties(&folder, CONTROLLER, controller_port, controller_port, quorum);
         let specs: Vec<_> = (1..)
             .zip(&ports)
@@ -67,7 +72,7 @@ impl KraftCluster {
             .collect();
         let controller = ServerSpec::new(kafka, "controller", &folder, properties);
         let scram = format!("SCRAM-SHA-256=[name={USER},password={PASSWORD}]");
-        let more: &[&str] = if quorum == Quorum::Dynamic { &["--standalone"] } else { &[] };
+        let more: &[&str] = if quorum == VoterStorage::Dynamic { &["--standalone"] } else { &[] };
         format(&controller, &[more, &["--add-scram", &scram]].concat()).await?;
         for spec in &specs {
             format(spec, &[]).await?;
@@ -76,16 +81,16 @@ impl KraftCluster {
         let mut controller = KafkaServer::launch(controller).map_err(failed("a controller does not start"))?;
         let launched: Result<Vec<_>, _> = specs.into_iter().map(KafkaServer::launch).collect();
         let mut brokers = launched.map_err(failed("a broker does not start"))?;
-        controller.started().await.map_err(failed("a controller does not start"))?;
+        controller.wait_until_started().await.map_err(failed("a controller does not start"))?;
         for broker in &mut brokers {
-            broker.started().await.map_err(failed("a broker does not start"))?;
+            broker.wait_until_started().await.map_err(failed("a broker does not start"))?;
         }
         Ok(Self { kafka: kafka.clone(), controller, brokers, folder, controller_port, quorum, ports })
     }
 
     /// Starts a second controller, which observes the quorum.
-    pub(super) async fn observer(&self, id: i32) -> Result<KafkaServer, Failure> {
-        let properties = controller_properties(&self.folder, id, port()?, self.controller_port, self.quorum);
+    pub(super) async fn start_observer(&self, id: i32) -> Result<KafkaServer, Failure> {
+        let properties = controller_properties(&self.folder, id, reserve_port()?, self.controller_port, self.quorum);
         let spec = ServerSpec::new(&self.kafka, format!("controller-{id}"), &self.folder, properties);
         format(&spec, &["--no-initial-controllers"]).await?;
         KafkaServer::start(spec).await.map_err(failed("a second controller does not start"))
@@ -114,7 +119,7 @@ impl KraftCluster {
     }
 
     /// Runs a tool on the cluster, as a super user.
-    pub(super) async fn tool(&self, program: Program, arguments: &[&str]) -> Result<String, Failure> {
+    pub(super) async fn run_tool(&self, program: KafkaProgram, arguments: &[&str]) -> Result<String, Failure> {
         let bootstrap = self.bootstrap();
         let all = [&["--bootstrap-server", bootstrap.as_str()], arguments].concat();
         self.kafka.run(program, &all, "").await.map_err(failed("one of Kafka's tools fails"))
@@ -123,7 +128,7 @@ impl KraftCluster {
     /// Waits until a record is in the log, as our reader sees it while the controller writes.
     pub(super) async fn wait_for(&self, what: &str, is_it: impl Fn(&MetadataRecord) -> bool) -> Result<(), Failure> {
         let deadline = Instant::now() + RECORD_MAX;
-        while !in_log(&self.data_dir(), &is_it)? {
+        while !is_in_log(&self.data_dir(), &is_it)? {
             if Instant::now() > deadline {
                 let limit = RECORD_MAX.as_secs();
                 return Err(Failure::failed(format!("the log does not show within {limit} s that {what}")));
@@ -134,8 +139,8 @@ impl KraftCluster {
     }
 }
 
-fn in_log(data_dir: &Path, is_it: impl Fn(&MetadataRecord) -> bool) -> Result<bool, Failure> {
-    for item in Dump::open(data_dir).map_err(Failure::from)? {
+fn is_in_log(data_dir: &Path, is_it: impl Fn(&MetadataRecord) -> bool) -> Result<bool, Failure> {
+    for item in LogDump::open(data_dir).map_err(Failure::from)? {
         // An incomplete batch at the end is still being written.
         let DumpItem::Batch(batch) = item.map_err(Failure::from)? else { continue };
         for record in &batch.records {
@@ -157,11 +162,11 @@ fn log_dir(folder: &Path, broker: i32, number: u8) -> PathBuf {
     folder.join(format!("broker-data-{broker}-{number}"))
 }
 
-fn of_quorum(properties: Properties, port: u16, quorum: Quorum) -> Properties {
+fn of_quorum(properties: Properties, port: u16, quorum: VoterStorage) -> Properties {
     let properties = properties.with("controller.listener.names", "CONTROLLER");
     match quorum {
-        Quorum::Static => properties.with("controller.quorum.voters", format!("{CONTROLLER}@localhost:{port}")),
-        Quorum::Dynamic => properties.with("controller.quorum.bootstrap.servers", format!("localhost:{port}")),
+        VoterStorage::Static => properties.with("controller.quorum.voters", format!("{CONTROLLER}@localhost:{port}")),
+        VoterStorage::Dynamic => properties.with("controller.quorum.bootstrap.servers", format!("localhost:{port}")),
     }
 }
 
@@ -179,7 +184,7 @@ fn of_cluster(properties: Properties) -> Properties {
         .with("broker.heartbeat.interval.ms", 1000)
 }
 
-fn controller_properties(folder: &Path, id: i32, port: u16, leader: u16, quorum: Quorum) -> Properties {
+fn controller_properties(folder: &Path, id: i32, port: u16, leader: u16, quorum: VoterStorage) -> Properties {
     let properties = Properties::new()
         .with("node.id", id)
         .with("process.roles", "controller")
@@ -191,7 +196,7 @@ fn controller_properties(folder: &Path, id: i32, port: u16, leader: u16, quorum:
     of_cluster(of_quorum(properties, leader, quorum))
 }
 
-fn broker_properties(folder: &Path, id: i32, ports: (u16, u16), controller: u16, quorum: Quorum) -> Properties {
+fn broker_properties(folder: &Path, id: i32, ports: (u16, u16), controller: u16, quorum: VoterStorage) -> Properties {
     let (plain, sasl) = ports;
     let [first, second] = [0, 1].map(|number| log_dir(folder, id, number));
     let scram = "org.apache.kafka.common.security.scram.ScramLoginModule required;";
@@ -214,6 +219,6 @@ async fn format(spec: &ServerSpec, more: &[&str]) -> Result<(), Failure> {
     written.map_err(|error| Failure::failed(format!("can't write {}", config.display())).because(&error))?;
     let config = config.display().to_string();
     let arguments = [&["format", "--cluster-id", CLUSTER_ID, "--config", &config], more].concat();
-    let formatted = spec.kafka.run(Program::Storage, &arguments, "").await;
+    let formatted = spec.kafka.run(KafkaProgram::Storage, &arguments, "").await;
     formatted.map(drop).map_err(failed("a directory can't be formatted"))
 }

@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 
 use controller::failure::Failure;
 
-use super::super::agreement::{Agreement, log_files};
-use crate::kafka::agree::DumpSummary;
+use super::super::agreement::{DumpAgreement, log_files};
+use crate::kafka::dump_comparison::DumpSummary;
 
 /// Larger files are not saved, because smaller ones have the same content.
 const FILE_BYTES_MAX: u64 = 100 * 1024;
 
 /// Saves files to a folder that must not exist: the first segments if they are small, the oldest and the newest
 /// snapshot, quorum-state, and what Kafka's own tool counted in each.
-pub(super) fn keep(folder: &Path, data_dir: &Path, found: &[Agreement]) -> Result<(), Failure> {
+pub(super) fn keep(folder: &Path, data_dir: &Path, found: &[DumpAgreement]) -> Result<(), Failure> {
     let small = |file: &PathBuf| fs::metadata(file).is_ok_and(|found| found.len() <= FILE_BYTES_MAX);
     let mut files: Vec<PathBuf> = log_files(data_dir, ".log")?.into_iter().take_while(small).collect();
     let snapshots: Vec<PathBuf> = log_files(data_dir, ".checkpoint")?.into_iter().filter(small).collect();

@@ -18,11 +18,11 @@ use serde::Serialize;
 use store_kraft::log::FoundQuorumState;
 use tokio::time::{Instant, sleep};
 
-use self::changes::Listed;
-use self::cluster::{CONTROLLER, KraftCluster, Quorum};
-use super::agreement::{Agreement, agreement, log_files};
-use super::{Findings, Lab, PartOptions};
-use crate::kafka::{Kafka, Program, Release};
+use self::changes::ToolListings;
+use self::cluster::{CONTROLLER, KraftCluster, VoterStorage};
+use super::agreement::{DumpAgreement, compare_dumps, log_files};
+use super::{InteropLab, PartFindings, PartOptions};
+use crate::kafka::{KafkaInstallation, KafkaProgram, TestedRelease};
 
 /// Record types that both releases must have written, each in its newest version.
 const TYPES: [(&str, i64); 24] = [
@@ -75,7 +75,7 @@ const GROWTH_MAX: Duration = Duration::from_secs(60);
 
 /// What was read from one release.
 #[derive(Default, Serialize)]
-struct Read {
+struct ReleaseReading {
     clusters: usize,
     files: usize,
     segments: usize,
@@ -90,26 +90,26 @@ struct Read {
     versions: BTreeSet<(String, i64)>,
 }
 
-pub(super) async fn run(lab: &Lab, options: PartOptions) -> Result<Findings, Failure> {
-    let mut findings = Findings::new();
+pub(super) async fn run(lab: &InteropLab, options: PartOptions) -> Result<PartFindings, Failure> {
+    let mut findings = PartFindings::new();
     let mut fields = BTreeMap::new();
-    for release in [Release::V3_9, Release::V4] {
-        let kafka = lab.kafka(release).await?;
-        let mut read = Read::default();
-        for quorum in [Quorum::Static, Quorum::Dynamic] {
+    for release in [TestedRelease::V3_9, TestedRelease::V4] {
+        let kafka = lab.install_kafka(release).await?;
+        let mut read = ReleaseReading::default();
+        for quorum in [VoterStorage::Static, VoterStorage::Dynamic] {
             let name = format!("{release}-{}", quorum.name());
             lab.note(format_args!("Kafka {release}, voters {}: a cluster is started and changed", quorum.name()));
-            let (data_dir, listed) = written(lab, &kafka, &name, quorum).await?;
+            let (data_dir, listed) = write_log(lab, &kafka, &name, quorum).await?;
             lab.note(format_args!("reading {name}"));
             let found = read_all(lab, &kafka, &name, (&data_dir, quorum), &mut read, &mut findings).await?;
-            images(lab, &name, &data_dir, &listed, &mut read, &mut findings)?;
-            quorum_state(&name, &data_dir, quorum, &mut findings);
+            compare_images(lab, &name, &data_dir, &listed, &mut read, &mut findings)?;
+            check_quorum_state(&name, &data_dir, quorum, &mut findings);
             if let Some(keep) = &options.keep {
                 keep::keep(&keep.join(&name), &data_dir, &found)?;
             }
         }
-        missing(release, &read, &mut findings);
-        findings.say(format!(
+        report_missing(release, &read, &mut findings);
+        findings.add_line(format!(
             "Kafka {release}: {} clusters, {} segments and {} snapshots, {} batches, {} records of {} types, {} unknown, \
              {} differences, {} images compared",
             read.clusters,
@@ -124,30 +124,35 @@ pub(super) async fn run(lab: &Lab, options: PartOptions) -> Result<Findings, Fai
         ));
         fields.insert(release.to_string(), read);
     }
-    findings.field("reads", fields);
+    findings.add_field("reads", fields);
     Ok(findings)
 }
 
 /// Makes a cluster write its log, and stops it. With static voters, it is stopped properly after all kinds of changes;
 /// with voters in the log, the controller is killed during a change.
-async fn written(lab: &Lab, kafka: &Kafka, name: &str, quorum: Quorum) -> Result<(PathBuf, Listed), Failure> {
+async fn write_log(
+    lab: &InteropLab,
+    kafka: &KafkaInstallation,
+    name: &str,
+    quorum: VoterStorage,
+) -> Result<(PathBuf, ToolListings), Failure> {
     let mut cluster = KraftCluster::start(lab, kafka, name, quorum).await?;
     let listed = match quorum {
-        Quorum::Static => {
-            changes::all(&mut cluster).await?;
-            let listed = changes::listed(&cluster).await?;
+        VoterStorage::Static => {
+            changes::make_all_changes(&mut cluster).await?;
+            let listed = changes::list_metadata(&cluster).await?;
             for broker in &mut cluster.brokers {
                 broker.stop().await.map_err(super::lab::failed("a broker does not stop"))?;
             }
             cluster.controller.stop().await.map_err(super::lab::failed("a controller does not stop"))?;
             listed
         }
-        Quorum::Dynamic => {
-            changes::few(&cluster).await?;
-            if kafka.release() == Release::V4 {
-                changes::controller_comes_and_goes(&cluster).await?;
+        VoterStorage::Dynamic => {
+            changes::make_few_changes(&cluster).await?;
+            if kafka.release() == TestedRelease::V4 {
+                changes::cycle_controller(&cluster).await?;
             }
-            let listed = changes::listed(&cluster).await?;
+            let listed = changes::list_metadata(&cluster).await?;
             kill_amid_a_change(&mut cluster).await?;
             listed
         }
@@ -174,7 +179,7 @@ async fn kill_amid_a_change(cluster: &mut KraftCluster) -> Result<(), Failure> {
     // The tool waits for an answer that never comes; it is killed at the end of this scope.
     tokio::select! {
         grown = grown => grown?,
-        done = cluster.tool(Program::Topics, &large) => drop(done?),
+        done = cluster.run_tool(KafkaProgram::Topics, &large) => drop(done?),
     }
     cluster.controller.kill();
     Ok(())
@@ -187,27 +192,27 @@ fn log_size(data_dir: &Path) -> Result<u64, Failure> {
 
 /// Runs both tools on every file.
 async fn read_all(
-    lab: &Lab,
-    kafka: &Kafka,
+    lab: &InteropLab,
+    kafka: &KafkaInstallation,
     name: &str,
-    (data_dir, quorum): (&Path, Quorum),
-    read: &mut Read,
-    findings: &mut Findings,
-) -> Result<Vec<Agreement>, Failure> {
+    (data_dir, quorum): (&Path, VoterStorage),
+    read: &mut ReleaseReading,
+    findings: &mut PartFindings,
+) -> Result<Vec<DumpAgreement>, Failure> {
     let (segments, mut files) = (log_files(data_dir, ".log")?, log_files(data_dir, ".checkpoint")?);
     // Kafka 4 writes its first records to a snapshot at offset 0 instead.
     files.extend([data_dir.join("bootstrap.checkpoint")].into_iter().filter(|file| file.exists()));
     // If it is killed early, there is no second segment.
-    let needed = if quorum == Quorum::Static { 2 } else { 1 };
+    let needed = if quorum == VoterStorage::Static { 2 } else { 1 };
     if segments.len() < needed || files.len() < needed {
         let counts = format!("{} segments and {} snapshots", segments.len(), files.len());
-        findings.not_run(format!("{name}: there were only {counts}"));
+        findings.add_not_run(format!("{name}: there were only {counts}"));
     }
     read.clusters += 1;
     (read.segments, read.snapshots) = (read.segments + segments.len(), read.snapshots + files.len());
     files.extend(segments);
-    let found = agreement(kafka, &files).await?;
-    for Agreement { file, theirs, unknown, differences } in &found {
+    let found = compare_dumps(kafka, &files).await?;
+    for DumpAgreement { file, theirs, unknown, differences } in &found {
         let file = file.strip_prefix(lab.path()).unwrap_or(file).display().to_string();
         read.files += 1;
         read.batches += theirs.batches.len() as u64;
@@ -219,10 +224,10 @@ async fn read_all(
             *read.types.entry(kind).or_default() += count;
         }
         if *unknown > 0 {
-            findings.broken(format!("{file}: {unknown} records have unknown types or versions"));
+            findings.add_problem(format!("{file}: {unknown} records have unknown types or versions"));
         }
         for difference in differences {
-            findings.broken(format!("{file}: {difference}"));
+            findings.add_problem(format!("{file}: {difference}"));
         }
     }
     Ok(found)
@@ -230,42 +235,43 @@ async fn read_all(
 
 /// Checks that the newest snapshot and the log after it give the same image as the whole log, and that it has what the
 /// tools listed.
-fn images(
-    lab: &Lab,
+fn compare_images(
+    lab: &InteropLab,
     name: &str,
     data_dir: &Path,
-    listed: &Listed,
-    read: &mut Read,
-    findings: &mut Findings,
+    listed: &ToolListings,
+    read: &mut ReleaseReading,
+    findings: &mut PartFindings,
 ) -> Result<(), Failure> {
     let from_newest = LogOnDisk::read(data_dir, None)?;
-    let whole = lab.folder(&format!("{name}-whole"))?;
-    without_later_snapshots(data_dir, &whole)?;
+    let whole = lab.create_folder(&format!("{name}-whole"))?;
+    copy_without_later_snapshots(data_dir, &whole)?;
     let from_start = LogOnDisk::read(&whole, None)?;
     read.images_compared += 1;
     if from_newest.end != from_start.end {
-        findings.broken(format!("{name}: the log ends at {:?} or at {:?}", from_newest.end, from_start.end));
+        findings.add_problem(format!("{name}: the log ends at {:?} or at {:?}", from_newest.end, from_start.end));
     }
     if !from_newest.image.same_metadata(&from_start.image) {
         let parts = unlike_parts(&from_newest.image, &from_start.image).join(", ");
-        findings.broken(format!("{name}: the newest snapshot and the whole log give different images: {parts}"));
+        findings.add_problem(format!("{name}: the newest snapshot and the whole log give different images: {parts}"));
     }
     let mut topics: Vec<String> = from_newest.image.topics().iter().map(|(_, name)| name.to_string()).collect();
     topics.sort();
     // The topic that was being created at the kill did not exist when the tools were run.
     topics.retain(|topic| topic != "large" || listed.topics.contains(topic));
     if topics != listed.topics {
-        findings.broken(format!("{name}: Kafka lists the topics {:?}, our image has {topics:?}", listed.topics));
+        findings.add_problem(format!("{name}: Kafka lists the topics {:?}, our image has {topics:?}", listed.topics));
     }
     let acls = from_newest.image.acls().len();
     if acls != listed.acls {
-        findings.broken(format!("{name}: Kafka lists {} access control entries, our image has {acls}", listed.acls));
+        findings
+            .add_problem(format!("{name}: Kafka lists {} access control entries, our image has {acls}", listed.acls));
     }
     Ok(())
 }
 
 /// Copies the log to another data directory, without any snapshot except the one that it begins with.
-fn without_later_snapshots(data_dir: &Path, into: &Path) -> Result<(), Failure> {
+fn copy_without_later_snapshots(data_dir: &Path, into: &Path) -> Result<(), Failure> {
     let partition = into.join("__cluster_metadata-0");
     let copy = |files: &[PathBuf]| -> std::io::Result<()> {
         fs::create_dir(&partition)?;
@@ -295,28 +301,28 @@ fn unlike_parts(one: &MetadataImage, other: &MetadataImage) -> Vec<&'static str>
 }
 
 /// Checks that the file names the controller as the leader, and the voters.
-fn quorum_state(name: &str, data_dir: &Path, quorum: Quorum, findings: &mut Findings) {
+fn check_quorum_state(name: &str, data_dir: &Path, quorum: VoterStorage, findings: &mut PartFindings) {
     let found = match FoundQuorumState::read(&data_dir.join("__cluster_metadata-0").join("quorum-state")) {
         Ok(found) => found,
-        Err(error) => return findings.broken(format!("{name}: {error}")),
+        Err(error) => return findings.add_problem(format!("{name}: {error}")),
     };
     let me = NodeId(CONTROLLER);
     let (version, voters) = match quorum {
-        Quorum::Static => (0, vec![me]),
-        Quorum::Dynamic => (1, Vec::new()),
+        VoterStorage::Static => (0, vec![me]),
+        VoterStorage::Dynamic => (1, Vec::new()),
     };
     let as_expected = found.version == version && found.voters == voters && found.leader == Some(me);
     if !as_expected || found.leader_epoch.0 < 1 {
-        findings.broken(format!("{name}: quorum-state has unexpected content: {found:?}"));
+        findings.add_problem(format!("{name}: quorum-state has unexpected content: {found:?}"));
     }
 }
 
 /// Record types that were not in the files have not been tested.
-fn missing(release: Release, read: &Read, findings: &mut Findings) {
-    let of_release: &[(&str, i64)] = if release == Release::V4 { &TYPES_4 } else { &TYPES_3_9 };
+fn report_missing(release: TestedRelease, read: &ReleaseReading, findings: &mut PartFindings) {
+    let of_release: &[(&str, i64)] = if release == TestedRelease::V4 { &TYPES_4 } else { &TYPES_3_9 };
     for (kind, version) in TYPES.iter().chain(of_release) {
         if !read.versions.contains(&((*kind).to_owned(), *version)) {
-            findings.not_run(format!("Kafka {release} wrote no {kind} of version {version} that could be read"));
+            findings.add_not_run(format!("Kafka {release} wrote no {kind} of version {version} that could be read"));
         }
     }
 }

@@ -8,10 +8,10 @@ use controller::failure::Failure;
 use futures::future::LocalBoxFuture;
 
 use self::report::ScenarioReport;
-use super::{Findings, Lab};
-use crate::harness::Run;
-use crate::kafka::Release;
-use crate::own;
+use super::{InteropLab, PartFindings};
+use crate::harness::ScenarioRun;
+use crate::kafka::TestedRelease;
+use crate::subprocess;
 
 /// The options of a part that has scenarios.
 #[derive(Debug, Clone, Default)]
@@ -21,33 +21,33 @@ pub struct ScenarioOptions {
     /// The build of zk2kraft to test; by default the one in this program.
     pub program: Option<PathBuf>,
     /// The release of brokers on ZooKeeper; by default 3.9.
-    pub from: Option<Release>,
+    pub from: Option<TestedRelease>,
 }
 
 /// A fault or an attack, and how to provoke it.
-pub(super) struct Scenario {
+pub(super) struct FaultScenario {
     pub(super) name: &'static str,
     /// The numbers of the findings that it stands for.
     pub(super) labels: &'static [&'static str],
     /// Records its checks in the run. An error means that it could not go on, not that a check has failed.
-    pub(super) run: fn(&Run) -> LocalBoxFuture<'_, Result<(), Failure>>,
+    pub(super) run: fn(&ScenarioRun) -> LocalBoxFuture<'_, Result<(), Failure>>,
 }
 
 /// The scenarios of a part.
-pub(super) struct Catalog {
+pub(super) struct ScenarioCatalog {
     pub(super) name: &'static str,
-    pub(super) scenarios: &'static [Scenario],
+    pub(super) scenarios: &'static [FaultScenario],
     /// Those that `--quick` runs.
     pub(super) sample: &'static [&'static str],
 }
 
-impl Scenario {
+impl FaultScenario {
     fn is_called(&self, name: &str) -> bool {
         self.name == name || self.labels.iter().any(|label| label.eq_ignore_ascii_case(name))
     }
 }
 
-impl Catalog {
+impl ScenarioCatalog {
     /// Checks the options before anything is started.
     ///
     /// # Errors
@@ -59,24 +59,29 @@ impl Catalog {
             let next = format!("choose from {}", known.join(", ").replace(" ()", ""));
             return Err(Failure::usage(format!("there is no scenario {unknown}")).next(next));
         }
-        own::tested_program(options.program.as_deref()).map(drop)
+        subprocess::find_tested_program(options.program.as_deref()).map(drop)
     }
 
-    fn choose(&self, options: &ScenarioOptions, quick: bool) -> Vec<&'static Scenario> {
-        let is_chosen = |scenario: &&Scenario| match options.names.as_slice() {
+    fn choose(&self, options: &ScenarioOptions, quick: bool) -> Vec<&'static FaultScenario> {
+        let is_chosen = |scenario: &&FaultScenario| match options.names.as_slice() {
             [] => !quick || self.sample.contains(&scenario.name),
             names => names.iter().any(|name| scenario.is_called(name)),
         };
         self.scenarios.iter().filter(is_chosen).collect()
     }
 
-    pub(super) async fn run(&self, lab: &Lab, options: &ScenarioOptions, quick: bool) -> Result<Findings, Failure> {
-        let program = own::tested_program(options.program.as_deref())?;
+    pub(super) async fn run(
+        &self,
+        lab: &InteropLab,
+        options: &ScenarioOptions,
+        quick: bool,
+    ) -> Result<PartFindings, Failure> {
+        let program = subprocess::find_tested_program(options.program.as_deref())?;
         let mut reports = Vec::new();
         for scenario in self.choose(options, quick) {
             lab.note(format_args!("{}:", scenario.name));
-            let run = Run::new(Lab::new(lab.shell())?, scenario.name, &program, quick)?
-                .starting_from(options.from.unwrap_or(Release::V3_9));
+            let run = ScenarioRun::new(InteropLab::new(lab.shell())?, scenario.name, &program, quick)?
+                .starting_from(options.from.unwrap_or(TestedRelease::V3_9));
             let ended = (scenario.run)(&run).await;
             let mut report = ScenarioReport::new(scenario, run.checks(), ended.err(), run.seconds());
             if !report.holds() {
@@ -120,7 +125,8 @@ mod tests {
     #[test]
     fn every_scenario_is_documented() {
         let page = include_str!("../../../../docs/testbench.md");
-        for Scenario { name, .. } in [FAULTS, ATTACKS, CLIENTS, COMBINED, KINDS].iter().flat_map(|it| it.scenarios) {
+        for FaultScenario { name, .. } in [FAULTS, ATTACKS, CLIENTS, COMBINED, KINDS].iter().flat_map(|it| it.scenarios)
+        {
             assert!(page.contains(&format!("\n| `{name}` |")), "docs/testbench.md has no row for {name}");
         }
     }

@@ -6,9 +6,9 @@ use controller::failure::Failure;
 use serde::Serialize;
 use zk2kraft::cli::columns;
 
-use super::Scenario;
-use crate::harness::Check;
-use crate::interop::Findings;
+use super::FaultScenario;
+use crate::harness::ScenarioCheck;
+use crate::interop::PartFindings;
 
 /// The result of a scenario.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -39,7 +39,7 @@ pub(super) struct ScenarioReport {
     labels: &'static [&'static str],
     result: ScenarioResult,
     seconds: f64,
-    checks: Vec<Check>,
+    checks: Vec<ScenarioCheck>,
     /// Why it did not run to its end.
     stopped_by: Option<String>,
     /// The folder with the transcript and the logs, which is only kept if the scenario does not hold.
@@ -47,7 +47,12 @@ pub(super) struct ScenarioReport {
 }
 
 impl ScenarioReport {
-    pub(super) fn new(scenario: &Scenario, checks: Vec<Check>, stopped_by: Option<Failure>, seconds: f64) -> Self {
+    pub(super) fn new(
+        scenario: &FaultScenario,
+        checks: Vec<ScenarioCheck>,
+        stopped_by: Option<Failure>,
+        seconds: f64,
+    ) -> Self {
         let unchecked = || checks.is_empty().then(|| "it has checked nothing".to_owned());
         let stopped_by = stopped_by.map(|failure| failure.to_string()).or_else(unchecked);
         let result = match (checks.iter().all(|check| check.holds), &stopped_by) {
@@ -71,23 +76,23 @@ impl ScenarioReport {
 }
 
 /// A table of the scenarios, with every check that failed and everything that did not run.
-pub(super) fn findings(reports: &[ScenarioReport]) -> Findings {
-    let mut findings = Findings::new();
+pub(super) fn findings(reports: &[ScenarioReport]) -> PartFindings {
+    let mut findings = PartFindings::new();
     let head = ["scenario", "label", "result", "checks that hold", "seconds"].map(str::to_owned);
     let rows: Vec<_> = std::iter::once(head).chain(reports.iter().map(ScenarioReport::row)).collect();
-    columns(&rows, 3).into_iter().for_each(|line| findings.say(line));
+    columns(&rows, 3).into_iter().for_each(|line| findings.add_line(line));
     for ScenarioReport { scenario, checks, stopped_by, logs, .. } in reports {
-        for Check { promise, seen, .. } in checks.iter().filter(|check| !check.holds) {
-            findings.broken(format!("{scenario}: not true: {promise} ({seen})"));
+        for ScenarioCheck { promise, seen, .. } in checks.iter().filter(|check| !check.holds) {
+            findings.add_problem(format!("{scenario}: not true: {promise} ({seen})"));
         }
         if let Some(reason) = stopped_by {
-            findings.not_run(format!("{scenario} did not run to its end: {reason}"));
+            findings.add_not_run(format!("{scenario} did not run to its end: {reason}"));
         }
         if let Some(folder) = logs {
-            findings.say(format!("{scenario}: the transcript and the logs are in {}", folder.display()));
+            findings.add_line(format!("{scenario}: the transcript and the logs are in {}", folder.display()));
         }
     }
-    findings.field("scenarios", reports);
+    findings.add_field("scenarios", reports);
     findings
 }
 
@@ -107,7 +112,7 @@ mod tests {
             (&[], false, NotRun),
         ];
         for (checks, is_stopped, expected) in rows {
-            let check = |&holds| Check { promise: "it works".to_owned(), holds, seen: String::new() };
+            let check = |&holds| ScenarioCheck { promise: "it works".to_owned(), holds, seen: String::new() };
             let stopped_by = is_stopped.then(|| Failure::failed("no Java"));
             let report = ScenarioReport::new(&FAULTS.scenarios[0], checks.iter().map(check).collect(), stopped_by, 1.0);
             assert_eq!(report.result, expected, "{checks:?}");

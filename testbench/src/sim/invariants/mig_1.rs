@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use metadata_core::id::NodeId;
 use store_zk::client::SessionId;
 
-use super::{Broken, Invariant};
-use crate::sim::tamper::Kind;
+use super::{InvariantResult, SimInvariant};
+use crate::sim::tamper::MultiKind;
 use crate::sim::truth::MultiStep;
 
 /// Which session claimed which version of `/controller_epoch`.
@@ -18,7 +18,7 @@ pub(super) struct OneWriter {
     claims: BTreeMap<i32, (NodeId, SessionId)>,
 }
 
-impl Invariant for OneWriter {
+impl SimInvariant for OneWriter {
     fn id(&self) -> &'static str {
         "MIG-1"
     }
@@ -27,17 +27,17 @@ impl Invariant for OneWriter {
         "two sessions write under one controller epoch, or one writes under an epoch that it did not claim (KIP-866)"
     }
 
-    fn multi(&mut self, step: &MultiStep<'_>) -> Broken {
+    fn check_multi(&mut self, step: &MultiStep<'_>) -> InvariantResult {
         let Some(writer) = step.by else { return Ok(()) };
         match step.kind {
-            Kind::Claim => {
+            MultiKind::Claim => {
                 if let Some((_, version)) = step.after.epoch {
                     self.claims.insert(version.0, writer);
                 }
                 Ok(())
             }
-            Kind::Barrier => Ok(()),
-            Kind::Chain | Kind::Other => {
+            MultiKind::Barrier => Ok(()),
+            MultiKind::Chain | MultiKind::Other => {
                 let Some((_, version)) = step.before.epoch else {
                     return Err(format!("node {} wrote where no controller epoch is", writer.0));
                 };

@@ -7,45 +7,45 @@ use fencing::SyncState;
 use metadata_core::id::{Offset, Position, ZkControllerEpoch};
 use metadata_core::image::MetadataImage;
 use store_zk::client::ZkOp;
-use store_zk::project::{ProjectionContext, Settings, project};
-use store_zk::znode::marker::Marker;
+use store_zk::project::{ProjectionContext, SettingsAuthority, project};
+use store_zk::znode::marker::MigrationMarker;
 
-use super::{Broken, Invariant};
-use crate::sim::tamper::Kind;
+use super::{InvariantResult, SimInvariant};
+use crate::sim::tamper::MultiKind;
 use crate::sim::truth::MultiStep;
 
 /// The number of ops before those of the plan, in a multi of the chain.
 const OPS_BEFORE: usize = 3;
 
 /// Only the paths of the plan are compared, because the data contains the claimed epoch.
-pub(super) struct PlanAsMade {
-    settings: Settings,
+pub(super) struct MultiFollowsPlan {
+    settings: SettingsAuthority,
     /// Another client has written since, so an op may be planned again or left out.
     disturbed: bool,
 }
 
-impl PlanAsMade {
-    pub(super) fn of(settings: Settings) -> Self {
+impl MultiFollowsPlan {
+    pub(super) fn of(settings: SettingsAuthority) -> Self {
         Self { settings, disturbed: false }
     }
 }
 
-fn paths(before: &MetadataImage, after: &MetadataImage, notify: bool, settings: Settings) -> Vec<String> {
+fn paths(before: &MetadataImage, after: &MetadataImage, notify: bool, settings: SettingsAuthority) -> Vec<String> {
     let context = ProjectionContext { zk_epoch: ZkControllerEpoch(0), secret: None, secure: false, notify, settings };
     project(before, after, &context).ops.iter().map(|planned| planned.op.path().to_string()).collect()
 }
 
-fn synced(marker: &Marker) -> bool {
+fn synced(marker: &MigrationMarker) -> bool {
     marker.chain.as_ref().is_some_and(|chain| chain.sync == SyncState::Done)
 }
 
 /// The position of the chain, the end of the current batch, and the number of its ops that are done.
-fn place(marker: &Marker) -> (Position, Option<Offset>, u32) {
+fn place(marker: &MigrationMarker) -> (Position, Option<Offset>, u32) {
     let chain = marker.chain.as_ref();
     (marker.position, chain.and_then(|chain| chain.batch_end), chain.map_or(0, |chain| chain.next_op))
 }
 
-impl Invariant for PlanAsMade {
+impl SimInvariant for MultiFollowsPlan {
     fn id(&self) -> &'static str {
         "MIG-10"
     }
@@ -54,15 +54,15 @@ impl Invariant for PlanAsMade {
         "a multi of a batch repeats an op of the plan, leaves one out or miscounts them, or a claim moves the chain (write-chain 4)"
     }
 
-    fn multi(&mut self, step: &MultiStep<'_>) -> Broken {
+    fn check_multi(&mut self, step: &MultiStep<'_>) -> InvariantResult {
         if step.by.is_none() {
             self.disturbed = true;
         }
         let (Some(before), Some(after)) = (step.before.marker(), step.after.marker()) else { return Ok(()) };
-        if step.kind == Kind::Claim && synced(before) && synced(after) && place(before) != place(after) {
+        if step.kind == MultiKind::Claim && synced(before) && synced(after) && place(before) != place(after) {
             return Err(format!("a claim moved the chain from {:?} to {:?}", place(before), place(after)));
         }
-        if step.kind != Kind::Chain || self.disturbed || !synced(before) || !synced(after) {
+        if step.kind != MultiKind::Chain || self.disturbed || !synced(before) || !synced(after) {
             return Ok(());
         }
         let (Some(from), Some(to)) = (&before.chain, &after.chain) else { return Ok(()) };

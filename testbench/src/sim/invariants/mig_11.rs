@@ -4,11 +4,11 @@
 //! history: within the allowed time a leader must be in DUAL_WRITE with nothing left to write, or, after an operator's
 //! mistake that prevents this, in the state that names the mistake.
 
-use super::Invariant;
+use super::SimInvariant;
 
-pub(super) struct Finishes;
+pub(super) struct MigrationTerminates;
 
-impl Invariant for Finishes {
+impl SimInvariant for MigrationTerminates {
     fn id(&self) -> &'static str {
         "MIG-11"
     }

@@ -2,11 +2,11 @@
 //!
 //! Source: idea 4. A controller's own status decides when a migration can be finalized, and which images are kept.
 
-use super::{BeliefStep, Broken, Invariant};
+use super::{BeliefStep, InvariantResult, SimInvariant};
 
 pub(super) struct NobodyBelievesMore;
 
-impl Invariant for NobodyBelievesMore {
+impl SimInvariant for NobodyBelievesMore {
     fn id(&self) -> &'static str {
         "MIG-12"
     }
@@ -15,7 +15,7 @@ impl Invariant for NobodyBelievesMore {
         "a controller considers a batch written that ZooKeeper's marker never reached (idea 4)"
     }
 
-    fn belief(&mut self, step: &BeliefStep) -> Broken {
+    fn check_belief(&mut self, step: &BeliefStep) -> InvariantResult {
         if step.zookeeper_at <= step.furthest {
             return Ok(());
         }

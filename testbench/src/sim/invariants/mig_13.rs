@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use metadata_core::id::NodeId;
 use metadata_core::record::MetadataRecord;
 
-use super::{Broken, Invariant};
+use super::{InvariantResult, SimInvariant};
 use crate::sim::brokers::process_of;
 use crate::sim::truth::AppendStep;
 
@@ -18,7 +18,7 @@ pub(super) struct LiveBrokersStay {
     latest: BTreeMap<NodeId, u64>,
 }
 
-impl Invariant for LiveBrokersStay {
+impl SimInvariant for LiveBrokersStay {
     fn id(&self) -> &'static str {
         "MIG-13"
     }
@@ -27,7 +27,7 @@ impl Invariant for LiveBrokersStay {
         "a broker's former process is registered in place of the present one (KIP-631)"
     }
 
-    fn append(&mut self, step: &AppendStep<'_>) -> Broken {
+    fn append(&mut self, step: &AppendStep<'_>) -> InvariantResult {
         for record in step.batch.records.iter() {
             let MetadataRecord::RegisterBroker(registered) = &record.record else { continue };
             let Some(process) = process_of(registered) else { continue };

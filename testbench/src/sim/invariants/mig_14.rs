@@ -3,11 +3,11 @@
 //! Source: KIP-98 and KIP-730: if two producers have the same id, messages of one are discarded as duplicates of the
 //! other's. It is checked where ids are given out, in `brokers`.
 
-use super::Invariant;
+use super::SimInvariant;
 
 pub(super) struct ProducerIdsAreNew;
 
-impl Invariant for ProducerIdsAreNew {
+impl SimInvariant for ProducerIdsAreNew {
     fn id(&self) -> &'static str {
         "MIG-14"
     }

@@ -3,11 +3,11 @@
 //! Source: `docs/two-writers.md`. It is checked at the end of a history with two writers: both sides must then have the
 //! same value for each setting, and the acknowledged changes must allow it. A deleted topic must not come back.
 
-use super::Invariant;
+use super::SimInvariant;
 
 pub(super) struct SettingsInOrder;
 
-impl Invariant for SettingsInOrder {
+impl SimInvariant for SettingsInOrder {
     fn id(&self) -> &'static str {
         "MIG-15"
     }

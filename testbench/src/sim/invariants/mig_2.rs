@@ -8,12 +8,12 @@ use metadata_core::record::ZkMigrationState;
 use store_zk::client::ZkOp;
 use store_zk::znode::path::PRODUCER_IDS;
 
-use super::{Broken, Invariant};
+use super::{InvariantResult, SimInvariant};
 use crate::sim::truth::MultiStep;
 
 pub(super) struct NoDeltaBeforeItsTime;
 
-impl Invariant for NoDeltaBeforeItsTime {
+impl SimInvariant for NoDeltaBeforeItsTime {
     fn id(&self) -> &'static str {
         "MIG-2"
     }
@@ -22,7 +22,7 @@ impl Invariant for NoDeltaBeforeItsTime {
         "metadata of ours reaches ZooKeeper while the log is not in state MIGRATION, or out of a state that writes (KIP-866)"
     }
 
-    fn multi(&mut self, step: &MultiStep<'_>) -> Broken {
+    fn check_multi(&mut self, step: &MultiStep<'_>) -> InvariantResult {
         let is_reservation = |op: &&ZkOp| op.path() == PRODUCER_IDS && !matches!(op, ZkOp::Check { .. });
         let content = step.content() - step.ops.iter().filter(is_reservation).count();
         if step.by.is_some() && content > 0 && step.log.state() != ZkMigrationState::Migration {

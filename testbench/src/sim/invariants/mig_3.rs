@@ -3,13 +3,13 @@
 //! Source: `docs/write-chain.md`, 1 and 4: ZooKeeper contains exactly a prefix of the chain, and the marker has its
 //! length. Kafka writes the marker separately from the changes, and retries both (L10, L11).
 
-use super::{Broken, Completion, Invariant, WholeStep, equal};
-use crate::sim::tamper::Kind;
+use super::{ComparisonCause, InvariantResult, SimInvariant, WholeStep, equal};
+use crate::sim::tamper::MultiKind;
 use crate::sim::truth::MultiStep;
 
 pub(super) struct ExactPrefix;
 
-impl Invariant for ExactPrefix {
+impl SimInvariant for ExactPrefix {
     fn id(&self) -> &'static str {
         "MIG-3"
     }
@@ -18,16 +18,16 @@ impl Invariant for ExactPrefix {
         "the marker is ahead of the committed log, names content that ZooKeeper lacks, or stays behind what it holds (KIP-866)"
     }
 
-    fn multi(&mut self, step: &MultiStep<'_>) -> Broken {
+    fn check_multi(&mut self, step: &MultiStep<'_>) -> InvariantResult {
         if step.by.is_none() {
             return Ok(());
         }
-        if step.kind != Kind::Chain && step.content() > 0 {
+        if step.kind != MultiKind::Chain && step.content() > 0 {
             return Err(format!("{} ops of metadata were applied without the marker", step.content()));
         }
         let Some(marker) = step.after.marker() else { return Ok(()) };
         let end = step.log.extent.end_offset;
-        if step.kind != Kind::Barrier && !step.log.has(marker.position) {
+        if step.kind != MultiKind::Barrier && !step.log.has(marker.position) {
             return Err(format!(
                 "the marker is at {}, but the log ends at {end} or has another epoch there",
                 marker.position
@@ -41,8 +41,8 @@ impl Invariant for ExactPrefix {
         }
     }
 
-    fn whole(&mut self, step: &WholeStep<'_>) -> Broken {
-        if step.by != Completion::Batch {
+    fn check_tree(&mut self, step: &WholeStep<'_>) -> InvariantResult {
+        if step.by != ComparisonCause::Batch {
             return Ok(());
         }
         equal(step).map_err(|how| format!("the marker is at {}, but {how}", step.at))

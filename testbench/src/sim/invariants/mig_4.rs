@@ -4,13 +4,13 @@
 
 use fencing::SyncState;
 
-use super::{Broken, Completion, Invariant, WholeStep, equal};
-use crate::sim::tamper::Kind;
-use crate::sim::truth::{Decisive, MultiStep};
+use super::{ComparisonCause, InvariantResult, SimInvariant, WholeStep, equal};
+use crate::sim::tamper::MultiKind;
+use crate::sim::truth::{ClaimTruth, MultiStep};
 
 pub(super) struct SidesAgree;
 
-impl Invariant for SidesAgree {
+impl SimInvariant for SidesAgree {
     fn id(&self) -> &'static str {
         "MIG-4"
     }
@@ -19,11 +19,11 @@ impl Invariant for SidesAgree {
         "a copy or a full sync ends, or a migration has finished, and ZooKeeper differs from the image (KIP-866)"
     }
 
-    fn multi(&mut self, step: &MultiStep<'_>) -> Broken {
-        let sync = |decisive: &Decisive| decisive.marker().and_then(|marker| marker.chain.as_ref()).map(|it| it.sync);
+    fn check_multi(&mut self, step: &MultiStep<'_>) -> InvariantResult {
+        let sync = |decisive: &ClaimTruth| decisive.marker().and_then(|marker| marker.chain.as_ref()).map(|it| it.sync);
         let (before, after) = (sync(step.before), sync(step.after));
         if step.by.is_some()
-            && step.kind == Kind::Claim
+            && step.kind == MultiKind::Claim
             && (before, after) == (Some(SyncState::Running), Some(SyncState::Done))
         {
             return Err("a claim calls a sync done that was interrupted".to_owned());
@@ -31,11 +31,11 @@ impl Invariant for SidesAgree {
         Ok(())
     }
 
-    fn whole(&mut self, step: &WholeStep<'_>) -> Broken {
+    fn check_tree(&mut self, step: &WholeStep<'_>) -> InvariantResult {
         let what = match step.by {
-            Completion::Batch => return Ok(()),
-            Completion::Sync => "the sync",
-            Completion::Copy => "the copy",
+            ComparisonCause::Batch => return Ok(()),
+            ComparisonCause::Sync => "the sync",
+            ComparisonCause::Copy => "the copy",
         };
         equal(step).map_err(|how| format!("{what} is done at {}, and {how}", step.at))
     }

@@ -4,12 +4,12 @@
 
 use metadata_core::record::ZkMigrationState;
 
-use super::{Broken, Invariant};
+use super::{InvariantResult, SimInvariant};
 use crate::sim::truth::AppendStep;
 
 pub(super) struct AbortedCopyIsInvisible;
 
-impl Invariant for AbortedCopyIsInvisible {
+impl SimInvariant for AbortedCopyIsInvisible {
     fn id(&self) -> &'static str {
         "MIG-5"
     }
@@ -18,7 +18,7 @@ impl Invariant for AbortedCopyIsInvisible {
         "the log shows metadata of the cluster although its state is that nothing was copied (KIP-868)"
     }
 
-    fn append(&mut self, step: &AppendStep<'_>) -> Broken {
+    fn append(&mut self, step: &AppendStep<'_>) -> InvariantResult {
         let copied = matches!(step.after.state(), ZkMigrationState::Migration | ZkMigrationState::PostMigration);
         // A batch that is a whole transaction is visible at once; the batches of the copy become visible together.
         let ends_later = step.batch.end_offset < step.after.extent.end_offset;

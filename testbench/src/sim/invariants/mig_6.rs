@@ -4,13 +4,13 @@
 
 use metadata_core::record::ZkMigrationState;
 
-use super::{Broken, Invariant};
-use crate::sim::tamper::Kind;
+use super::{InvariantResult, SimInvariant};
+use crate::sim::tamper::MultiKind;
 use crate::sim::truth::{AppendStep, MultiStep};
 
 pub(super) struct PostMigrationIsFinal;
 
-impl Invariant for PostMigrationIsFinal {
+impl SimInvariant for PostMigrationIsFinal {
     fn id(&self) -> &'static str {
         "MIG-6"
     }
@@ -19,14 +19,14 @@ impl Invariant for PostMigrationIsFinal {
         "a log in state POST_MIGRATION goes to another state, or ZooKeeper is written after it (KIP-866)"
     }
 
-    fn multi(&mut self, step: &MultiStep<'_>) -> Broken {
-        if step.by.is_some() && step.kind != Kind::Barrier && step.log.state() == ZkMigrationState::PostMigration {
+    fn check_multi(&mut self, step: &MultiStep<'_>) -> InvariantResult {
+        if step.by.is_some() && step.kind != MultiKind::Barrier && step.log.state() == ZkMigrationState::PostMigration {
             return Err("ZooKeeper was written after the migration was finalized".to_owned());
         }
         Ok(())
     }
 
-    fn append(&mut self, step: &AppendStep<'_>) -> Broken {
+    fn append(&mut self, step: &AppendStep<'_>) -> InvariantResult {
         let (before, after) = (step.before.state(), step.after.state());
         if before == ZkMigrationState::PostMigration && after != before {
             return Err(format!("the log went from {before} to {after}"));

@@ -2,12 +2,12 @@
 //!
 //! Source: KIP-866 (a KRaft controller takes over only with a higher epoch), KIP-595 (terms), idea 3.
 
-use super::{Broken, Invariant};
+use super::{InvariantResult, SimInvariant};
 use crate::sim::truth::{AppendStep, MultiStep};
 
-pub(super) struct NothingGoesBack;
+pub(super) struct MonotonicEpochs;
 
-impl Invariant for NothingGoesBack {
+impl SimInvariant for MonotonicEpochs {
     fn id(&self) -> &'static str {
         "MIG-7"
     }
@@ -16,7 +16,7 @@ impl Invariant for NothingGoesBack {
         "a write of ours lowers /controller_epoch, the KRaft epoch in /controller or the marker, or the log goes back (KIP-595)"
     }
 
-    fn multi(&mut self, step: &MultiStep<'_>) -> Broken {
+    fn check_multi(&mut self, step: &MultiStep<'_>) -> InvariantResult {
         if step.by.is_none() {
             return Ok(());
         }
@@ -40,7 +40,7 @@ impl Invariant for NothingGoesBack {
         }
     }
 
-    fn append(&mut self, step: &AppendStep<'_>) -> Broken {
+    fn append(&mut self, step: &AppendStep<'_>) -> InvariantResult {
         let (before, after) = (step.before.image.position(), step.after.image.position());
         let goes_on = after.end_offset > before.end_offset && after.epoch >= before.epoch;
         if goes_on { Ok(()) } else { Err(format!("the log went from {before} to {after}")) }

@@ -5,13 +5,13 @@
 
 use metadata_core::record::ZkMigrationState;
 
-use super::{Broken, Invariant};
-use crate::sim::tamper::Kind;
+use super::{InvariantResult, SimInvariant};
+use crate::sim::tamper::MultiKind;
 use crate::sim::truth::MultiStep;
 
 pub(super) struct GovernedIsKept;
 
-impl Invariant for GovernedIsKept {
+impl SimInvariant for GovernedIsKept {
     fn id(&self) -> &'static str {
         "MIG-8"
     }
@@ -20,8 +20,8 @@ impl Invariant for GovernedIsKept {
         "after the copy, we write to ZooKeeper although another controller has been active since our last write (idea 6)"
     }
 
-    fn multi(&mut self, step: &MultiStep<'_>) -> Broken {
-        let Some((node, _)) = step.by.filter(|_| step.kind != Kind::Barrier) else { return Ok(()) };
+    fn check_multi(&mut self, step: &MultiStep<'_>) -> InvariantResult {
+        let Some((node, _)) = step.by.filter(|_| step.kind != MultiKind::Barrier) else { return Ok(()) };
         let copied = step.log.state() == ZkMigrationState::Migration;
         if copied && step.before.is_governed_elsewhere(step.voters) {
             return Err(format!(

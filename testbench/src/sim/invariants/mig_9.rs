@@ -5,7 +5,7 @@
 
 use metadata_core::record::{MetadataRecord, ZkMigrationState};
 
-use super::{Broken, Invariant};
+use super::{InvariantResult, SimInvariant};
 use crate::sim::truth::AppendStep;
 
 #[derive(Default)]
@@ -23,7 +23,7 @@ fn rank(state: ZkMigrationState) -> u8 {
     }
 }
 
-impl Invariant for OneCopy {
+impl SimInvariant for OneCopy {
     fn id(&self) -> &'static str {
         "MIG-9"
     }
@@ -32,7 +32,7 @@ impl Invariant for OneCopy {
         "the log holds two copies of ZooKeeper, or its migration state goes back (KIP-866)"
     }
 
-    fn append(&mut self, step: &AppendStep<'_>) -> Broken {
+    fn append(&mut self, step: &AppendStep<'_>) -> InvariantResult {
         let copied = MetadataRecord::from(ZkMigrationState::Migration.to_record());
         self.copies += u32::from(step.batch.records.iter().any(|record| record.record == copied));
         if self.copies > 1 {

@@ -18,8 +18,8 @@ mod mig_8;
 mod mig_9;
 
 use metadata_core::id::Position;
-use metadata_core::projection::Difference;
-use store_zk::project::Settings;
+use metadata_core::projection::EntityDifference;
+use store_zk::project::SettingsAuthority;
 
 use super::truth::{AppendStep, MultiStep};
 
@@ -28,15 +28,15 @@ pub(super) struct WholeStep<'a> {
     /// The marker's position.
     pub(super) at: Position,
     /// The event that completed the tree.
-    pub(super) by: Completion,
+    pub(super) by: ComparisonCause,
     pub(super) divergent: u64,
     /// The first differences.
-    pub(super) differences: &'a [Difference],
+    pub(super) differences: &'a [EntityDifference],
 }
 
 /// Why a tree was compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Completion {
+pub(super) enum ComparisonCause {
     Batch,
     /// The end of a full sync.
     Sync,
@@ -53,10 +53,10 @@ pub(super) struct BeliefStep {
 }
 
 /// The result of a check: how the invariant was violated, if it was.
-pub(super) type Broken = Result<(), String>;
+pub(super) type InvariantResult = Result<(), String>;
 
 /// An invariant. It sees every step of the simulation, and may keep state.
-pub(super) trait Invariant {
+pub(super) trait SimInvariant {
     /// The id, as in the docs.
     fn id(&self) -> &'static str;
 
@@ -64,28 +64,28 @@ pub(super) trait Invariant {
     fn never(&self) -> &'static str;
 
     /// Checks each multi that was applied.
-    fn multi(&mut self, _step: &MultiStep<'_>) -> Broken {
+    fn check_multi(&mut self, _step: &MultiStep<'_>) -> InvariantResult {
         Ok(())
     }
 
     /// Checks each batch that was committed.
-    fn append(&mut self, _step: &AppendStep<'_>) -> Broken {
+    fn append(&mut self, _step: &AppendStep<'_>) -> InvariantResult {
         Ok(())
     }
 
     /// Checks each comparison of the tree.
-    fn whole(&mut self, _step: &WholeStep<'_>) -> Broken {
+    fn check_tree(&mut self, _step: &WholeStep<'_>) -> InvariantResult {
         Ok(())
     }
 
     /// Checks each running controller, after each step of the simulation.
-    fn belief(&mut self, _step: &BeliefStep) -> Broken {
+    fn check_belief(&mut self, _step: &BeliefStep) -> InvariantResult {
         Ok(())
     }
 }
 
 /// All invariants, for the given way to decide settings.
-pub(super) fn all(settings: Settings) -> Vec<Box<dyn Invariant>> {
+pub(super) fn all(settings: SettingsAuthority) -> Vec<Box<dyn SimInvariant>> {
     vec![
         Box::new(mig_1::OneWriter::default()),
         Box::new(mig_2::NoDeltaBeforeItsTime),
@@ -93,11 +93,11 @@ pub(super) fn all(settings: Settings) -> Vec<Box<dyn Invariant>> {
         Box::new(mig_4::SidesAgree),
         Box::new(mig_5::AbortedCopyIsInvisible),
         Box::new(mig_6::PostMigrationIsFinal),
-        Box::new(mig_7::NothingGoesBack),
+        Box::new(mig_7::MonotonicEpochs),
         Box::new(mig_8::GovernedIsKept),
         Box::new(mig_9::OneCopy::default()),
-        Box::new(mig_10::PlanAsMade::of(settings)),
-        Box::new(mig_11::Finishes),
+        Box::new(mig_10::MultiFollowsPlan::of(settings)),
+        Box::new(mig_11::MigrationTerminates),
         Box::new(mig_12::NobodyBelievesMore),
         Box::new(mig_13::LiveBrokersStay::default()),
         Box::new(mig_14::ProducerIdsAreNew),
@@ -106,7 +106,7 @@ pub(super) fn all(settings: Settings) -> Vec<Box<dyn Invariant>> {
 }
 
 /// Whether the tree equals the image; if not, how it differs.
-fn equal(step: &WholeStep<'_>) -> Broken {
+fn equal(step: &WholeStep<'_>) -> InvariantResult {
     if step.divergent == 0 {
         return Ok(());
     }
@@ -127,11 +127,11 @@ mod tests {
 
     #[test]
     fn ids_are_one_of_each_and_every_rule_says_what_it_forbids() {
-        let all = super::all(store_zk::project::Settings::FromTheLog);
+        let all = super::all(store_zk::project::SettingsAuthority::FromTheLog);
         let ids: BTreeSet<_> = all.iter().map(|rule| rule.id()).collect();
         assert_eq!(ids.len(), all.len());
         assert!(all.iter().all(|rule| rule.never().len() > 20));
-        let known: Vec<_> = crate::sim::Mutant::ALL.iter().flat_map(|it| it.story().caught_by).collect();
+        let known: Vec<_> = crate::sim::SimMutant::ALL.iter().flat_map(|it| it.story().caught_by).collect();
         assert!(known.iter().all(|id| ids.contains(*id)), "{known:?}");
     }
 }

@@ -11,21 +11,21 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::replica::{Leadership, Log, PartitionState, Place, partitions_of};
-use crate::sim::process::Process;
+use super::replica::{LeaderState, PartitionDecision, PartitionKey, ReplicaLog, partitions_of};
+use crate::sim::process::SimProcess;
 use crate::stand_in::{LogView, ProducerIds};
 
 /// The port of a broker's only listener.
 pub(super) const PORT: u16 = 9092;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mode {
+pub(super) enum SimBrokerMode {
     ZooKeeper,
     KRaft,
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Disk {
+pub(super) struct SimDisk {
     /// The id of its log directory.
     pub(super) id: Uuid,
     pub(super) failed_at: Option<Instant>,
@@ -33,14 +33,14 @@ pub(super) struct Disk {
 
 /// A replica in memory.
 #[derive(Debug, Clone)]
-pub(super) struct Replica {
-    pub(super) state: PartitionState,
-    pub(super) leadership: Option<Leadership>,
+pub(super) struct SimReplica {
+    pub(super) state: PartitionDecision,
+    pub(super) leadership: Option<LeaderState>,
 }
 
 /// What a broker knows about the cluster (`MetadataCache`).
 #[derive(Debug, Clone, Default)]
-pub(super) struct Metadata {
+pub(super) struct SimMetadataCache {
     /// The id of the controller that a broker in ZooKeeper mode asks, and its `host:port`.
     pub(super) controller: Option<(i32, String)>,
     /// The brokers that may join an ISR, each with its epoch, or -1.
@@ -49,9 +49,9 @@ pub(super) struct Metadata {
 }
 
 /// One run of a broker's process.
-pub(super) struct Run {
-    pub(super) mode: Mode,
-    pub(super) process: Arc<Process>,
+pub(super) struct BrokerRun {
+    pub(super) mode: SimBrokerMode,
+    pub(super) process: Arc<SimProcess>,
     pub(super) tasks: JoinSet<()>,
     /// Its broker epoch; -1 until it is registered.
     pub(super) epoch: i64,
@@ -61,25 +61,25 @@ pub(super) struct Run {
     pub(super) is_stopping: bool,
     /// The highest epoch that a controller has used towards it.
     controller_epoch: i32,
-    pub(super) metadata: Metadata,
+    pub(super) metadata: SimMetadataCache,
     /// What it has read of the metadata log, and what it has applied of that.
     pub(super) metadata_log: Arc<LogView>,
     pub(super) image: Option<MetadataImage>,
-    pub(super) replicas: BTreeMap<Place, Replica>,
+    pub(super) replicas: BTreeMap<PartitionKey, SimReplica>,
     pub(super) producer_ids: ProducerIds,
 }
 
-impl Run {
-    pub(super) fn new(mode: Mode) -> Self {
+impl BrokerRun {
+    pub(super) fn new(mode: SimBrokerMode) -> Self {
         Self {
             mode,
-            process: Arc::new(Process::new()),
+            process: Arc::new(SimProcess::new()),
             tasks: JoinSet::new(),
             epoch: -1,
             is_serving: false,
             is_stopping: false,
             controller_epoch: 0,
-            metadata: Metadata::default(),
+            metadata: SimMetadataCache::default(),
             metadata_log: Arc::default(),
             image: None,
             replicas: BTreeMap::new(),
@@ -103,43 +103,43 @@ impl Run {
     }
 }
 
-impl Drop for Run {
+impl Drop for BrokerRun {
     fn drop(&mut self) {
         self.process.kill();
     }
 }
 
 /// A session with ZooKeeper. It outlives a process that is killed.
-pub(super) struct Session {
+pub(super) struct BrokerZkSession {
     pub(super) inner: Arc<dyn ZkSession>,
     /// The number of the run that has opened it.
     pub(super) run: u64,
     pub(super) heard: Instant,
 }
 
-pub(super) struct Broker {
+pub(super) struct SimBroker {
     pub(super) id: i32,
     /// The mode that its file has, for the next start.
-    pub(super) configured: Mode,
-    pub(super) disks: [Disk; 2],
-    pub(super) logs: BTreeMap<Place, Log>,
-    pub(super) run: Option<Run>,
+    pub(super) configured: SimBrokerMode,
+    pub(super) disks: [SimDisk; 2],
+    pub(super) logs: BTreeMap<PartitionKey, ReplicaLog>,
+    pub(super) run: Option<BrokerRun>,
     /// How often it was started.
     pub(super) runs: u64,
     /// When it is started, if it does not run by then.
     pub(super) starts_at: Instant,
     /// How long it stays down after a controlled shutdown.
     pub(super) downtime: Duration,
-    pub(super) session: Option<Session>,
+    pub(super) session: Option<BrokerZkSession>,
     pub(super) reaches_zookeeper: bool,
 }
 
-impl Broker {
+impl SimBroker {
     pub(super) fn new(id: i32) -> Self {
-        let disk = |number| Disk { id: directory_id(id, number, 0), failed_at: None };
+        let disk = |number| SimDisk { id: directory_id(id, number, 0), failed_at: None };
         Self {
             id,
-            configured: Mode::ZooKeeper,
+            configured: SimBrokerMode::ZooKeeper,
             disks: [disk(0), disk(1)],
             logs: BTreeMap::new(),
             run: None,
@@ -152,12 +152,12 @@ impl Broker {
     }
 
     /// Its process, if that runs and is not paused.
-    pub(super) fn awake(&self) -> Option<&Run> {
+    pub(super) fn awake(&self) -> Option<&BrokerRun> {
         self.run.as_ref().filter(|run| !run.process.is_paused())
     }
 
     /// When the disk with this replica has failed, if it has.
-    pub(super) fn offline_since(&self, place: &Place) -> Option<Instant> {
+    pub(super) fn offline_since(&self, place: &PartitionKey) -> Option<Instant> {
         self.disks[self.logs.get(place)?.disk].failed_at
     }
 
@@ -165,7 +165,7 @@ impl Broker {
     pub(super) fn replace_disks(&mut self) {
         self.logs.retain(|_, log| self.disks[log.disk].failed_at.is_none());
         for (number, disk) in (0..).zip(&mut self.disks).filter(|(_, disk)| disk.failed_at.is_some()) {
-            *disk = Disk { id: directory_id(self.id, number, self.runs), failed_at: None };
+            *disk = SimDisk { id: directory_id(self.id, number, self.runs), failed_at: None };
         }
     }
 
@@ -174,7 +174,12 @@ impl Broker {
     ///
     /// # Errors
     /// Those of a partition in a LeaderAndIsr response.
-    pub(super) fn apply(&mut self, place: &Place, state: &PartitionState, of_quorum: bool) -> Result<(), KafkaError> {
+    pub(super) fn apply(
+        &mut self,
+        place: &PartitionKey,
+        state: &PartitionDecision,
+        of_quorum: bool,
+    ) -> Result<(), KafkaError> {
         if self.offline_since(place).is_some() {
             return Err(KafkaError::KafkaStorageError);
         }
@@ -192,20 +197,20 @@ impl Broker {
         }
         let preferred = place.1.unsigned_abs() as usize % 2;
         let disk = if self.disks[preferred].failed_at.is_none() { preferred } else { 1 - preferred };
-        let empty = || Log { topic_id: state.topic_id, disk, messages: Vec::new(), synced: 0 };
+        let empty = || ReplicaLog { topic_id: state.topic_id, disk, messages: Vec::new(), synced: 0 };
         let log = self.logs.entry(place.clone()).or_insert_with(empty);
         let before = run.replicas.remove(place).and_then(|replica| replica.leadership);
         let leadership = (state.leader == self.id).then(|| {
             let same = before.filter(|_| state.leader_epoch == known_epoch);
-            let mut leadership = same.unwrap_or_else(|| Leadership::begin(state, log, Instant::now()));
+            let mut leadership = same.unwrap_or_else(|| LeaderState::begin(state, log, Instant::now()));
             leadership.proposal = None;
             leadership
         });
-        run.replicas.insert(place.clone(), Replica { state: state.clone(), leadership });
+        run.replicas.insert(place.clone(), SimReplica { state: state.clone(), leadership });
         Ok(())
     }
 
-    pub(super) fn delete(&mut self, place: &Place) {
+    pub(super) fn delete(&mut self, place: &PartitionKey) {
         self.logs.remove(place);
         self.run.iter_mut().for_each(|run| drop(run.replicas.remove(place)));
     }
@@ -224,7 +229,8 @@ impl Broker {
         let before = run.image.replace(image.clone()).as_ref().map(partitions_of).unwrap_or_default();
         let mut own = partitions_of(&image);
         own.retain(|_, state| state.replicas.contains(&self.id));
-        let is_stray = |(place, log): &(&Place, &Log)| own.get(*place).is_none_or(|it| it.topic_id != log.topic_id);
+        let is_stray =
+            |(place, log): &(&PartitionKey, &ReplicaLog)| own.get(*place).is_none_or(|it| it.topic_id != log.topic_id);
         let strays: Vec<_> = self.logs.iter().filter(is_stray).map(|(place, _)| place.clone()).collect();
         strays.iter().for_each(|place| self.delete(place));
         for (place, state) in own.iter().filter(|(place, state)| before.get(*place) != Some(state)) {

@@ -11,16 +11,16 @@ use store_zk::client::{ZkConnector as _, ZkOp};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::broker::{Broker, Mode, PORT, Run, Session};
-use super::judge::Judge;
+use super::broker::{BrokerRun, BrokerZkSession, PORT, SimBroker, SimBrokerMode};
+use super::checker::MessageChecker;
 use super::kafka_controller::KafkaController;
-use super::network::{Host, Wires, host_of};
-use super::replica::{FetchResult, Log, Message, PartitionState, Partitions, Place};
-use super::znodes::{DISK_FAILURES, Znodes, config_json, create_cluster};
+use super::network::{HostNetwork, SimWires, host_of};
+use super::replica::{FetchResult, PartitionDecision, PartitionDecisions, PartitionKey, ReplicaLog, SimMessage};
+use super::znodes::{DISK_FAILURES, ZnodeSnapshot, config_json, create_cluster};
 use super::{SharedState, listener, requests};
-use crate::governed::announce;
-use crate::seed::{Random, SeedBroker, register};
-use crate::sim::net::Net;
+use crate::in_memory_cluster::announce;
+use crate::seed::{SeedBroker, SeededRandom, register};
+use crate::sim::net::SimNetwork;
 
 /// In each round, every follower fetches once.
 pub(super) const ROUND: Duration = Duration::from_millis(200);
@@ -43,15 +43,15 @@ pub(super) fn min_in_sync(topic: &str) -> usize {
     TOPICS.iter().find(|(name, ..)| *name == topic).map_or(1, |(.., min_in_sync)| *min_in_sync)
 }
 
-pub(super) struct Cluster {
-    pub(super) net: Arc<Net>,
-    pub(super) wires: Arc<Wires>,
-    pub(super) brokers: BTreeMap<i32, Broker>,
+pub(super) struct SimCluster {
+    pub(super) net: Arc<SimNetwork>,
+    pub(super) wires: Arc<SimWires>,
+    pub(super) brokers: BTreeMap<i32, SimBroker>,
     /// The controller among the brokers, while there is one.
     pub(super) kafka_controller: Option<KafkaController>,
     /// ZooKeeper's content, and how many multis and sessions it had then.
-    znodes: (Arc<Znodes>, (usize, usize)),
-    pub(super) judge: Judge,
+    znodes: (Arc<ZnodeSnapshot>, (usize, usize)),
+    pub(super) judge: MessageChecker,
     /// Whether this cluster can't cross without a repair that the operator does not make.
     pub(super) must_be_refused: bool,
     /// Whether the operator knows that two controllers may be active, and so restarts no broker.
@@ -64,21 +64,21 @@ pub(super) struct Cluster {
     messages: u64,
 }
 
-impl Cluster {
+impl SimCluster {
     /// Three or four brokers that are about to start.
     ///
     /// # Errors
     /// The znodes can't be created.
-    pub(super) fn draw(seed: u64, net: Arc<Net>, wires: Arc<Wires>) -> Result<Self, String> {
-        let mut random = Random::of(seed, "sim cluster", 0);
+    pub(super) fn draw(seed: u64, net: Arc<SimNetwork>, wires: Arc<SimWires>) -> Result<Self, String> {
+        let mut random = SeededRandom::of(seed, "sim cluster", 0);
         let count = random.pick([3, 3, 4]);
-        let (mut partitions, certain) = (Partitions::new(), random.pick([0, 0, 1, 2]));
+        let (mut partitions, certain) = (PartitionDecisions::new(), random.pick([0, 0, 1, 2]));
         for (index, (name, numbers, replicas, _)) in (0..).zip(TOPICS) {
             let (topic_id, first) = (Uuid::from_u64_pair(0x7091c, index + 1), random.pick([0, 1, 2]));
-            for number in 0..if index == certain || random.percent(50) { numbers } else { 0 } {
+            for number in 0..if index == certain || random.draw_chance(50) { numbers } else { 0 } {
                 let replicas: Vec<_> = (0..replicas).map(|place| 1 + (first + number + place) % count).collect();
                 let (leader, isr) = (replicas[0], replicas.clone());
-                let state = PartitionState { topic_id, leader, leader_epoch: 0, partition_epoch: 0, isr, replicas };
+                let state = PartitionDecision { topic_id, leader, leader_epoch: 0, partition_epoch: 0, isr, replicas };
                 partitions.insert((name.into(), number), state);
             }
         }
@@ -87,13 +87,13 @@ impl Cluster {
         Ok(Self {
             net,
             wires,
-            brokers: (1..=count).map(|id| (id, Broker::new(id))).collect(),
+            brokers: (1..=count).map(|id| (id, SimBroker::new(id))).collect(),
             kafka_controller: None,
             znodes: Default::default(),
-            judge: Judge::new(partitions),
+            judge: MessageChecker::new(partitions),
             must_be_refused: false,
             has_two_controllers: false,
-            has_old_protocol: Random::of(seed, "sim protocol", 0).percent(30),
+            has_old_protocol: SeededRandom::of(seed, "sim protocol", 0).draw_chance(30),
             new_producers: random.pick([0, 2, 30]),
             rounds: 0,
             messages: 0,
@@ -101,15 +101,15 @@ impl Cluster {
     }
 
     pub(super) fn note(&self, what: impl Display) {
-        self.net.state().trace.event(what);
+        self.net.state().trace.add_event(what);
     }
 
     /// ZooKeeper's present content.
-    pub(super) fn znodes(&mut self) -> Arc<Znodes> {
+    pub(super) fn read_znodes(&mut self) -> Arc<ZnodeSnapshot> {
         let zookeeper = &self.net.zookeeper;
         let stamp = (zookeeper.multi_count(), self.brokers.values().filter(|it| it.session.is_some()).count());
         if stamp != self.znodes.1 {
-            self.znodes = (Arc::new(Znodes::read(zookeeper)), stamp);
+            self.znodes = (Arc::new(ZnodeSnapshot::read(zookeeper)), stamp);
         }
         Arc::clone(&self.znodes.0)
     }
@@ -117,9 +117,9 @@ impl Cluster {
     /// Gives the topic with one replica another id on its disk than in ZooKeeper, as after an old tool has rewritten its
     /// znode (KAFKA-14190). Returns its broker; `None` without such a topic.
     pub(super) fn rewrite_topic_id(&mut self) -> Option<i32> {
-        let place: Place = (SINGLE.into(), 0);
-        let (id, message) = (self.znodes().partitions.get(&place)?.leader, Message { epoch: 0, id: 0 });
-        let log = Log { topic_id: Uuid::from_u64_pair(0x01d, 1), disk: 0, messages: vec![message], synced: 1 };
+        let place: PartitionKey = (SINGLE.into(), 0);
+        let (id, message) = (self.read_znodes().partitions.get(&place)?.leader, SimMessage { epoch: 0, id: 0 });
+        let log = ReplicaLog { topic_id: Uuid::from_u64_pair(0x01d, 1), disk: 0, messages: vec![message], synced: 1 };
         self.brokers.get_mut(&id)?.logs.insert(place.clone(), log);
         self.judge.acknowledge(&place, 0, message);
         self.must_be_refused = true;
@@ -150,8 +150,8 @@ impl Cluster {
         };
         broker.runs += 1;
         broker.replace_disks();
-        let run = broker.run.insert(Run::new(broker.configured));
-        let (mode, host) = (run.mode, Host::new(id, &run.process, &self.wires));
+        let run = broker.run.insert(BrokerRun::new(broker.configured));
+        let (mode, host) = (run.mode, HostNetwork::new(id, &run.process, &self.wires));
         run.tasks.spawn(listener::serve(shared.clone(), id, host.clone()));
         run.tasks.spawn(requests::run(shared.clone(), id, mode, host));
         self.note(format_args!("broker {id} starts in {mode:?} mode"));
@@ -178,7 +178,8 @@ impl Cluster {
     /// Registers a broker in ZooKeeper mode once the session of its last run has ended, and keeps it registered.
     fn keep_session(&mut self, id: i32) {
         let Some(broker) = self.brokers.get_mut(&id) else { return };
-        let is_heard = broker.reaches_zookeeper && broker.awake().is_some_and(|run| run.mode == Mode::ZooKeeper);
+        let is_heard =
+            broker.reaches_zookeeper && broker.awake().is_some_and(|run| run.mode == SimBrokerMode::ZooKeeper);
         match &mut broker.session {
             Some(session) if is_heard && session.run == broker.runs => session.heard = Instant::now(),
             Some(session) if session.heard.elapsed() > SESSION_TIMEOUT => self.end_session(id),
@@ -194,7 +195,7 @@ impl Cluster {
                     return;
                 };
                 (run.epoch, run.is_serving) = (epoch, true);
-                broker.session = Some(Session { inner, run: broker.runs, heard: Instant::now() });
+                broker.session = Some(BrokerZkSession { inner, run: broker.runs, heard: Instant::now() });
             }
             _ => {}
         }
@@ -217,7 +218,8 @@ impl Cluster {
 
     /// Raises the `retention.ms` of a topic, as a broker does for its client.
     pub(super) fn raise_retention(&mut self) {
-        let Some((topic, _)) = self.znodes().partitions.keys().find(|place| self.judge.knows(place)).cloned() else {
+        let Some((topic, _)) = self.read_znodes().partitions.keys().find(|place| self.judge.knows(place)).cloned()
+        else {
             return;
         };
         let change = json!({ "version": 2, "entity_path": format!("topics/{topic}") }).to_string();
@@ -255,7 +257,7 @@ impl Cluster {
             // Every second round, so that a follower that keeps up is at the end in between.
             if state.isr.len() >= min_in_sync && self.judge.knows(place) && self.rounds.is_multiple_of(2) {
                 self.messages += 1;
-                log.messages.push(Message { epoch: state.leader_epoch, id: self.messages });
+                log.messages.push(SimMessage { epoch: state.leader_epoch, id: self.messages });
             }
         }
     }
@@ -264,7 +266,7 @@ impl Cluster {
     fn fetch(&mut self, id: i32) {
         let Some(mut broker) = self.brokers.remove(&id) else { return };
         if let Some(run) = broker.run.as_ref().filter(|run| !run.process.is_paused()) {
-            let follower = (id, if run.mode == Mode::KRaft { run.epoch } else { -1 });
+            let follower = (id, if run.mode == SimBrokerMode::KRaft { run.epoch } else { -1 });
             for (place, replica) in &run.replicas {
                 if let Some(log) = broker.logs.get_mut(place)
                     && let Some(fetched) = self.answer_fetch(place, &replica.state, follower, log)
@@ -279,10 +281,10 @@ impl Cluster {
     /// The leader's answer to a follower with this state and this log; `None` for any error.
     fn answer_fetch(
         &mut self,
-        place: &Place,
-        known: &PartitionState,
+        place: &PartitionKey,
+        known: &PartitionDecision,
         (id, broker_epoch): (i32, i64),
-        log: &Log,
+        log: &ReplicaLog,
     ) -> Option<FetchResult> {
         let leader = self.brokers.get_mut(&known.leader)?;
         let run = leader.run.as_mut().filter(|run| run.is_serving && !run.process.is_paused())?;

@@ -5,14 +5,14 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use broker_service::channel::ChannelSecurity;
-use broker_service::serve::{AdvertisedListener, AmongBrokers, ListenerAmongBrokers};
+use broker_service::serve::{AdvertisedListener, BrokerPresenceOptions, RelayListener};
 use broker_service::wire::ListenerSecurity;
 use checks::ControllerFacts;
-use controller::{Controller, ControllerOptions, DataDir, ServeBrokers};
+use controller::{BrokerServiceOptions, Controller, ControllerOptions, DataDir};
 use kafka_config::{Properties, SecurityProtocol};
 use metadata_core::contract::MemLog;
 use metadata_core::id::NodeId;
-use metadata_core::image::Endpoint;
+use metadata_core::image::ListenerEndpoint;
 use metadata_core::log::MetadataLog as _;
 use store_zk::client::SessionId;
 use store_zk::client::config::ZkSettings;
@@ -20,14 +20,14 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::broker::PORT;
-use super::member::{Gossip, Member};
-use super::network::{Host, Wires, host_of};
+use super::member::{MemberGossip, SimMember};
+use super::network::{HostNetwork, SimWires, host_of};
 use super::{draw_one, draw_seconds};
-use crate::seed::Random;
+use crate::seed::SeededRandom;
 use crate::sim::content::{self, CLUSTER_ID};
-use crate::sim::net::{Link, Net};
-use crate::sim::process::Process;
-use crate::sim::quorum::{Fate, Quorum, SimLog};
+use crate::sim::net::{NodeLink, SimNetwork};
+use crate::sim::process::SimProcess;
+use crate::sim::quorum::{CallFate, SimLog, SimQuorum};
 use crate::sim::session::SimConnector;
 use crate::sim::world::VOTERS;
 
@@ -46,29 +46,29 @@ pub(super) fn quorum_addresses() -> BTreeMap<i32, String> {
 }
 
 /// One run of a controller.
-pub(super) struct Node {
-    pub(super) process: Arc<Process>,
+pub(super) struct ControllerRun {
+    pub(super) process: Arc<SimProcess>,
     /// Set once it has started.
     controller: Arc<OnceLock<Arc<Controller>>>,
     /// Returns why the controller exits.
     task: JoinSet<String>,
 }
 
-impl Node {
+impl ControllerRun {
     pub(super) fn controller(&self) -> Option<&Arc<Controller>> {
         self.controller.get()
     }
 }
 
-pub(super) struct Controllers {
-    net: Arc<Net>,
-    wires: Arc<Wires>,
-    pub(super) quorum: Quorum,
-    gossip: Gossip,
-    random: Random,
+pub(super) struct SimControllers {
+    net: Arc<SimNetwork>,
+    wires: Arc<SimWires>,
+    pub(super) quorum: SimQuorum,
+    gossip: MemberGossip,
+    random: SeededRandom,
     folder: tempfile::TempDir,
     settings: ZkSettings,
-    pub(super) nodes: BTreeMap<NodeId, Node>,
+    pub(super) nodes: BTreeMap<NodeId, ControllerRun>,
     /// When each controller that does not run is started.
     starts: BTreeMap<NodeId, Instant>,
     /// Whether they are started with `--overrule-zk-governed`.
@@ -79,19 +79,19 @@ pub(super) struct Controllers {
     log_id: String,
 }
 
-impl Controllers {
+impl SimControllers {
     /// # Errors
     /// There is no folder for their data directories.
-    pub(super) fn new(seed: u64, net: Arc<Net>, wires: Arc<Wires>) -> Result<Self, String> {
+    pub(super) fn new(seed: u64, net: Arc<SimNetwork>, wires: Arc<SimWires>) -> Result<Self, String> {
         let mut properties = Properties::default();
         properties.set("zookeeper.connect", "zookeeper:2181");
         let settings = ZkSettings::from_properties(&properties, &|_| Ok(String::new()));
-        let mut random = Random::of(seed, "sim controllers", 0);
+        let mut random = SeededRandom::of(seed, "sim controllers", 0);
         Ok(Self {
             net,
             wires,
-            quorum: Quorum::new(&VOTERS, MemLog::new(), Random::of(seed, "sim quorum", 0)),
-            gossip: Gossip::new(),
+            quorum: SimQuorum::new(&VOTERS, MemLog::new(), SeededRandom::of(seed, "sim quorum", 0)),
+            gossip: MemberGossip::new(),
             folder: tempfile::tempdir().map_err(|error| format!("no folder for the controllers: {error}"))?,
             settings: settings.map_err(|error| error.to_string())?,
             nodes: BTreeMap::new(),
@@ -116,33 +116,33 @@ impl Controllers {
     }
 
     /// The leader, if it runs, is not paused, and knows that it leads.
-    pub(super) fn leader(&self) -> Option<(NodeId, &Node)> {
+    pub(super) fn leader(&self) -> Option<(NodeId, &ControllerRun)> {
         let id = self.quorum.leader().leader.filter(|id| self.quorum.knows(*id))?;
         Some((id, self.nodes.get(&id).filter(|node| !node.process.is_paused())?))
     }
 
     pub(super) fn reaches_zookeeper(&self, id: NodeId) -> bool {
-        self.net.link(id) == Link::Up
+        self.net.link(id) == NodeLink::Up
     }
 
-    fn options(&self, id: NodeId, process: &Arc<Process>) -> ControllerOptions {
+    fn options(&self, id: NodeId, process: &Arc<SimProcess>) -> ControllerOptions {
         let connector = SimConnector { net: Arc::clone(&self.net), process: Arc::clone(process), node: id };
-        let channel = ChannelSecurity::default().over(Arc::new(Host::new(id.0, process, &self.wires)));
+        let channel = ChannelSecurity::default().over(Arc::new(HostNetwork::new(id.0, process, &self.wires)));
         let advertised =
             |id: NodeId| AdvertisedListener { listener: "CONTROLLER".into(), host: host_of(id.0), port: QUORUM_PORT };
-        let among = ListenerAmongBrokers {
+        let among = RelayListener {
             bound_address: None,
             has_foreign_builder: false,
-            endpoint: Endpoint { host: host_of(id.0), port: PORT, security_protocol: 0 },
+            endpoint: ListenerEndpoint { host: host_of(id.0), port: PORT, security_protocol: 0 },
             security: ListenerSecurity::default(),
             by_certificate: false,
         };
-        let brokers = ServeBrokers {
+        let brokers = BrokerServiceOptions {
             listen: format!("{}:{QUORUM_PORT}", host_of(id.0)),
             advertised: VOTERS.map(|id| (id, advertised(id))).into(),
             security: ListenerSecurity::default(),
             inter_broker_listener: LISTENER.into(),
-            among_brokers: Some(AmongBrokers {
+            among_brokers: Some(BrokerPresenceOptions {
                 inter_broker_listener: LISTENER.into(),
                 listeners: [(LISTENER.into(), among)].into(),
                 channel: channel.clone(),
@@ -164,14 +164,14 @@ impl Controllers {
     }
 
     fn start(&mut self, id: NodeId) {
-        let (process, folder) = (Arc::new(Process::new()), self.folder.path().join(id.to_string()));
+        let (process, folder) = (Arc::new(SimProcess::new()), self.folder.path().join(id.to_string()));
         let options = self.options(id, &process);
         self.gossip.announcements.send_modify(|all| drop(all.insert(id, Some(options.announcement()))));
         let log = SimLog { quorum: self.quorum.clone(), id, process: Arc::clone(&process), mutant: None };
-        let log = Arc::new(Member { log, gossip: self.gossip.clone(), folder: folder.clone() });
+        let log = Arc::new(SimMember { log, gossip: self.gossip.clone(), folder: folder.clone() });
         let (cluster_id, log_id) = (CLUSTER_ID.to_owned(), self.log_id.clone());
         let data_dir = DataDir { path: folder, node_id: id, cluster_id, log_id, is_new: false };
-        let mut node = Node { process, controller: Arc::default(), task: JoinSet::new() };
+        let mut node = ControllerRun { process, controller: Arc::default(), task: JoinSet::new() };
         let (started, root) = (Arc::clone(&node.controller), self.folder.path().display().to_string());
         node.task.spawn(async move {
             // If this fails, so does the start.
@@ -181,8 +181,8 @@ impl Controllers {
                     let controller = started.get_or_init(|| Arc::new(controller));
                     tokio::select! {
                         biased;
-                        over = controller.over() => over.map_or_else(|it| it.what().to_owned(), |it| format!("{it:?}")),
-                        failure = controller.ended() => failure.what().to_owned(),
+                        over = controller.wait_until_over() => over.map_or_else(|it| it.what().to_owned(), |it| format!("{it:?}")),
+                        failure = controller.wait_until_ended() => failure.what().to_owned(),
                     }
                 }
                 Err(failure) => failure.what().replace(&*root, ""),
@@ -221,10 +221,10 @@ impl Controllers {
     }
 
     /// Cuts all controllers off from ZooKeeper, or connects them again.
-    pub(super) fn set_zookeeper_link(&self, link: Link) {
+    pub(super) fn set_zookeeper_link(&self, link: NodeLink) {
         for id in VOTERS {
             self.net.state().links.insert(id, link);
-            if link != Link::Up {
+            if link != NodeLink::Up {
                 self.end_sessions(id);
             }
         }
@@ -236,7 +236,7 @@ impl Controllers {
         for id in VOTERS {
             if let Some(end) = self.nodes.get_mut(&id).and_then(|node| node.task.try_join_next()) {
                 let end = end.unwrap_or_else(|panic| panic.to_string());
-                self.net.state().trace.event(format_args!("controller {id} exits: {end}"));
+                self.net.state().trace.add_event(format_args!("controller {id} exits: {end}"));
                 self.kill(id, Duration::from_secs(if is_rolled_back { 3600 } else { 5 }));
             } else if !self.nodes.contains_key(&id) && self.starts.get(&id).is_some_and(|at| *at <= Instant::now()) {
                 self.start(id);
@@ -250,14 +250,14 @@ impl Controllers {
             self.quorum.vacate();
             if let Some(id) = draw_one(&mut self.random, &awake).filter(|_| has_majority) {
                 let epoch = self.quorum.elect(id).epoch;
-                self.net.state().trace.event(format_args!("controller {id} leads in epoch {epoch}"));
+                self.net.state().trace.add_event(format_args!("controller {id} leads in epoch {epoch}"));
             }
         }
     }
 
     /// Lets ZooKeeper and the quorum answer the controllers, and calls `judge` after each change. Returns whether there
     /// was any request.
-    pub(super) fn carry_out_requests(&mut self, mut judge: impl FnMut(&Quorum)) -> bool {
+    pub(super) fn carry_out_requests(&mut self, mut judge: impl FnMut(&SimQuorum)) -> bool {
         let (zookeeper, mut is_busy) = (&self.net.zookeeper, false);
         for session in zookeeper.sessions() {
             for _ in 0..zookeeper.held(session) {
@@ -272,7 +272,7 @@ impl Controllers {
         for (id, node) in &self.nodes {
             for _ in 0..self.quorum.asked(*id) {
                 let before = self.quorum.log().image().position();
-                self.quorum.serve(*id, Fate::Answered);
+                self.quorum.serve(*id, CallFate::Answered);
                 if self.quorum.log().image().position() != before {
                     judge(&self.quorum);
                 }
@@ -281,7 +281,7 @@ impl Controllers {
             if !node.process.is_paused() {
                 self.quorum.apply(*id, true);
                 if !self.quorum.knows(*id) {
-                    self.quorum.tell(*id);
+                    self.quorum.inform_member(*id);
                 }
             }
         }

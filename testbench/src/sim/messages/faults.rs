@@ -5,25 +5,25 @@ use std::time::Duration;
 use controller::reasons_of;
 use metadata_core::log::MetadataLog as _;
 use metadata_core::record::ZkMigrationState;
-use migration::State;
+use migration::DriverState;
 use store_kraft::QuorumSeal;
 use store_zk::client::ZkOp;
 use store_zk::fake;
 use store_zk::znode::path;
 use tokio::time::Instant;
 
-use super::broker::Mode;
-use super::cluster::Cluster;
-use super::controllers::Controllers;
+use super::broker::SimBrokerMode;
+use super::cluster::SimCluster;
+use super::controllers::SimControllers;
 use super::requests::unknown_assignments;
 use super::znodes::{CONTROLLER, RoleHolder};
 use super::{draw_one, draw_seconds};
-use crate::seed::Random;
-use crate::sim::net::Link;
+use crate::seed::SeededRandom;
+use crate::sim::net::NodeLink;
 use crate::sim::world::VOTERS;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fault {
+enum FaultKind {
     PowerCut,
     /// The broker is back before a controller of ours has seen it gone.
     UnseenPowerCut,
@@ -50,22 +50,22 @@ enum Fault {
 }
 
 /// Each fault with its name and its weight.
-const FAULTS: [(Fault, &str, usize); 15] = [
-    (Fault::PowerCut, "power cuts", 4),
-    (Fault::UnseenPowerCut, "power cuts without a controller", 3),
-    (Fault::KilledBroker, "killed brokers", 2),
-    (Fault::PausedBroker, "paused brokers", 2),
-    (Fault::FailedDisk, "failed disks", 3),
-    (Fault::LostSessions, "all brokers without ZooKeeper", 2),
-    (Fault::OneWayCut, "one-way cuts", 2),
-    (Fault::StartedByHand, "brokers started by hand", 1),
-    (Fault::KilledLeader, "killed leaders", 3),
-    (Fault::PausedLeader, "paused leaders", 2),
-    (Fault::KilledQuorum, "killed quorums", 1),
-    (Fault::LostZooKeeper, "controllers without ZooKeeper", 2),
-    (Fault::DeletedController, "delete /controller", 1),
-    (Fault::RemovedController, "deleteall /controller", 2),
-    (Fault::RestoredZooKeeper, "backups of ZooKeeper", 1),
+const FAULTS: [(FaultKind, &str, usize); 15] = [
+    (FaultKind::PowerCut, "power cuts", 4),
+    (FaultKind::UnseenPowerCut, "power cuts without a controller", 3),
+    (FaultKind::KilledBroker, "killed brokers", 2),
+    (FaultKind::PausedBroker, "paused brokers", 2),
+    (FaultKind::FailedDisk, "failed disks", 3),
+    (FaultKind::LostSessions, "all brokers without ZooKeeper", 2),
+    (FaultKind::OneWayCut, "one-way cuts", 2),
+    (FaultKind::StartedByHand, "brokers started by hand", 1),
+    (FaultKind::KilledLeader, "killed leaders", 3),
+    (FaultKind::PausedLeader, "paused leaders", 2),
+    (FaultKind::KilledQuorum, "killed quorums", 1),
+    (FaultKind::LostZooKeeper, "controllers without ZooKeeper", 2),
+    (FaultKind::DeletedController, "delete /controller", 1),
+    (FaultKind::RemovedController, "deleteall /controller", 2),
+    (FaultKind::RestoredZooKeeper, "backups of ZooKeeper", 1),
 ];
 
 const REWRITTEN_ID: &str = "rewritten topic ids";
@@ -87,8 +87,8 @@ pub(in crate::sim) fn kinds() -> impl Iterator<Item = &'static str> {
 }
 
 /// A fault that is not cured yet.
-struct Incident {
-    fault: Fault,
+struct ActiveIncident {
+    fault: FaultKind,
     /// The broker or the controller that it concerns.
     node: i32,
     until: Instant,
@@ -96,43 +96,43 @@ struct Incident {
 
 /// How far the fault of a give-back is.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum GiveBackFault {
+enum RollbackFault {
     Absent,
     Planned,
     /// One of the next answers of ZooKeeper is lost.
     Armed,
 }
 
-pub(super) struct Faults {
-    random: Random,
+pub(super) struct FaultInjector {
+    random: SeededRandom,
     /// The faults of this history, each as often as its weight. A rare one gets its turn where others are missing.
-    repertoire: Vec<(Fault, &'static str)>,
+    repertoire: Vec<(FaultKind, &'static str)>,
     next: Instant,
     /// No fault begins after this.
     end: Instant,
-    incidents: Vec<Incident>,
-    give_back: GiveBackFault,
+    incidents: Vec<ActiveIncident>,
+    give_back: RollbackFault,
     backup: Option<fake::FakeSnapshot>,
     calm_since: Option<Instant>,
 }
 
-impl Faults {
-    pub(super) fn draw(seed: u64, cluster: &mut Cluster) -> Self {
-        let (mut random, now) = (Random::of(seed, "sim faults", 0), Instant::now());
-        if let Some(id) = random.percent(12).then(|| cluster.rewrite_topic_id()).flatten() {
+impl FaultInjector {
+    pub(super) fn draw(seed: u64, cluster: &mut SimCluster) -> Self {
+        let (mut random, now) = (SeededRandom::of(seed, "sim faults", 0), Instant::now());
+        if let Some(id) = random.draw_chance(12).then(|| cluster.rewrite_topic_id()).flatten() {
             cluster.net.state().trace.count(REWRITTEN_ID, format_args!("on broker {id}"));
             // If it ran, every check before `go` would see that.
             cluster.end_run(id, false, draw_seconds(&mut random, 0, 150));
         }
         let share = random.pick([20, 40, 100]);
-        let chosen = FAULTS.into_iter().filter(|_| random.percent(share));
+        let chosen = FAULTS.into_iter().filter(|_| random.draw_chance(share));
         let repertoire = chosen.flat_map(|(fault, name, weight)| std::iter::repeat_n((fault, name), weight)).collect();
         Self {
             repertoire,
             next: now + draw_seconds(&mut random, 3, 30),
             end: now + draw_seconds(&mut random, 90, 300),
             incidents: Vec::new(),
-            give_back: if random.percent(50) { GiveBackFault::Planned } else { GiveBackFault::Absent },
+            give_back: if random.draw_chance(50) { RollbackFault::Planned } else { RollbackFault::Absent },
             backup: None,
             calm_since: None,
             random,
@@ -154,7 +154,7 @@ impl Faults {
         self.calm_since.map(|since| since.elapsed())
     }
 
-    pub(super) fn take_step(&mut self, cluster: &mut Cluster, controllers: &mut Controllers) {
+    pub(super) fn take_step(&mut self, cluster: &mut SimCluster, controllers: &mut SimControllers) {
         let now = Instant::now();
         for incident in self.incidents.extract_if(.., |it| it.until <= now).collect::<Vec<_>>() {
             self.cure(&incident, cluster, controllers);
@@ -171,15 +171,17 @@ impl Faults {
         let drawn = draw_one(&mut self.random, &self.repertoire).zip(draw_one(&mut self.random, &ids));
         let Some(((fault, name), broker)) = drawn else { return };
         let lasts = match fault {
-            Fault::FailedDisk => draw_seconds(&mut self.random, 30, 90),
-            Fault::PowerCut | Fault::PausedLeader if self.random.percent(50) => draw_seconds(&mut self.random, 0, 4),
-            Fault::OneWayCut => draw_seconds(&mut self.random, 5, 80),
+            FaultKind::FailedDisk => draw_seconds(&mut self.random, 30, 90),
+            FaultKind::PowerCut | FaultKind::PausedLeader if self.random.draw_chance(50) => {
+                draw_seconds(&mut self.random, 0, 4)
+            }
+            FaultKind::OneWayCut => draw_seconds(&mut self.random, 5, 80),
             _ => draw_seconds(&mut self.random, 5, 30),
         };
         if let Some(node) = self.begin(fault, broker, lasts, cluster, controllers) {
             cluster.net.state().trace.count(name, format_args!("node {node}, for {} ms", lasts.as_millis()));
             cluster.judge.suspect(node);
-            self.incidents.push(Incident { fault, node, until: now + lasts });
+            self.incidents.push(ActiveIncident { fault, node, until: now + lasts });
             self.next = now + draw_seconds(&mut self.random, 1, 30);
         }
     }
@@ -187,11 +189,11 @@ impl Faults {
     /// Returns the node that the fault concerns; `None` if it can't happen now.
     fn begin(
         &mut self,
-        fault: Fault,
+        fault: FaultKind,
         id: i32,
         lasts: Duration,
-        cluster: &mut Cluster,
-        controllers: &mut Controllers,
+        cluster: &mut SimCluster,
+        controllers: &mut SimControllers,
     ) -> Option<i32> {
         let state = controllers.quorum.log().image().zk_migration_state();
         let is_in_step = is_in_step(cluster, controllers);
@@ -200,91 +202,95 @@ impl Faults {
         let is_free = cluster.is_sound(id) && self.incidents.iter().all(|it| !cluster.brokers.contains_key(&it.node));
         let broker = cluster.brokers.get_mut(&id)?;
         match fault {
-            Fault::KilledLeader => {
+            FaultKind::KilledLeader => {
                 controllers.kill(leader?, lasts);
                 return leader.map(|id| id.0);
             }
-            Fault::PausedLeader => {
+            FaultKind::PausedLeader => {
                 controllers.leader()?.1.process.pause();
                 return leader.map(|id| id.0);
             }
-            Fault::KilledQuorum => {
+            FaultKind::KilledQuorum => {
                 controllers.kill_all(lasts);
                 return Some(VOTERS[0].0);
             }
-            Fault::LostZooKeeper => {
-                controllers.set_zookeeper_link(Link::Down);
+            FaultKind::LostZooKeeper => {
+                controllers.set_zookeeper_link(NodeLink::Down);
                 return Some(VOTERS[0].0);
             }
-            Fault::DeletedController => {
+            FaultKind::DeletedController => {
                 // While our controllers govern, ZooKeeper must refuse it.
                 _ = cluster.net.zookeeper.foreign(vec![ZkOp::delete(CONTROLLER, None)]);
                 return Some(VOTERS[0].0);
             }
-            Fault::RestoredZooKeeper if self.backup.is_none() && is_in_step => {
+            FaultKind::RestoredZooKeeper if self.backup.is_none() && is_in_step => {
                 self.backup = Some(cluster.net.zookeeper.snapshot());
                 cluster.raise_retention();
                 return Some(VOTERS[0].0);
             }
             _ if !is_free => return None,
-            Fault::PowerCut => cluster.cut_power(id, lasts),
-            Fault::UnseenPowerCut => {
+            FaultKind::PowerCut => cluster.cut_power(id, lasts),
+            FaultKind::UnseenPowerCut => {
                 controllers.kill_all(Duration::from_secs(4) + lasts);
                 cluster.cut_power(id, Duration::from_secs(1));
             }
-            Fault::KilledBroker => cluster.end_run(id, false, lasts),
-            Fault::PausedBroker => broker.awake()?.process.pause(),
+            FaultKind::KilledBroker => cluster.end_run(id, false, lasts),
+            FaultKind::PausedBroker => broker.awake()?.process.pause(),
             // Until the log knows the directory of each replica, Kafka's broker would shut down instead.
-            Fault::FailedDisk if !unknown_assignments(broker).directories.is_empty() => return None,
-            Fault::FailedDisk => cluster.fail_disk(id, self.random.pick([0, 1])),
-            Fault::LostSessions => cluster.brokers.values_mut().for_each(|broker| broker.reaches_zookeeper = false),
-            Fault::OneWayCut => {
-                let is_outgoing = self.random.percent(50);
+            FaultKind::FailedDisk if !unknown_assignments(broker).directories.is_empty() => return None,
+            FaultKind::FailedDisk => cluster.fail_disk(id, self.random.pick([0, 1])),
+            FaultKind::LostSessions => cluster.brokers.values_mut().for_each(|broker| broker.reaches_zookeeper = false),
+            FaultKind::OneWayCut => {
+                let is_outgoing = self.random.draw_chance(50);
                 for other in VOTERS.map(|id| id.0) {
                     if is_outgoing { cluster.wires.block(id, other) } else { cluster.wires.block(other, id) }
                 }
             }
-            Fault::StartedByHand if state == ZkMigrationState::PreMigration || cluster.must_be_refused => {
-                broker.configured = Mode::KRaft;
+            FaultKind::StartedByHand if state == ZkMigrationState::PreMigration || cluster.must_be_refused => {
+                broker.configured = SimBrokerMode::KRaft;
                 cluster.end_run(id, true, Duration::from_secs(1));
             }
-            Fault::RemovedController if self.incidents.is_empty() && is_in_step && cluster.unsettled().count() == 0 => {
+            FaultKind::RemovedController
+                if self.incidents.is_empty() && is_in_step && cluster.unsettled().count() == 0 =>
+            {
                 let nodes = cluster.net.zookeeper.dump().into_keys().rev();
                 let doomed = nodes.filter(|it| it == CONTROLLER || it.starts_with("/controller/"));
                 cluster.net.zookeeper.foreign(doomed.map(|it| ZkOp::delete(it, None)).collect()).ok()?;
                 cluster.has_two_controllers = true;
             }
-            Fault::StartedByHand | Fault::RemovedController | Fault::RestoredZooKeeper => return None,
+            FaultKind::StartedByHand | FaultKind::RemovedController | FaultKind::RestoredZooKeeper => return None,
         }
         Some(id)
     }
 
-    fn cure(&mut self, incident: &Incident, cluster: &mut Cluster, controllers: &mut Controllers) {
-        let Incident { fault, node, .. } = *incident;
+    fn cure(&mut self, incident: &ActiveIncident, cluster: &mut SimCluster, controllers: &mut SimControllers) {
+        let ActiveIncident { fault, node, .. } = *incident;
         let broker = cluster.brokers.get_mut(&node);
         match (fault, broker) {
-            (Fault::PausedBroker, Some(broker)) => broker.run.iter().for_each(|run| run.process.wake()),
-            (Fault::FailedDisk, Some(broker)) if broker.disks.iter().any(|disk| disk.failed_at.is_some()) => {
+            (FaultKind::PausedBroker, Some(broker)) => broker.run.iter().for_each(|run| run.process.wake()),
+            (FaultKind::FailedDisk, Some(broker)) if broker.disks.iter().any(|disk| disk.failed_at.is_some()) => {
                 cluster.restart(node, None, draw_seconds(&mut self.random, 1, 10));
             }
-            (Fault::StartedByHand, Some(broker)) if broker.run.as_ref().is_none_or(|run| !run.is_serving) => {
-                broker.configured = Mode::ZooKeeper;
+            (FaultKind::StartedByHand, Some(broker)) if broker.run.as_ref().is_none_or(|run| !run.is_serving) => {
+                broker.configured = SimBrokerMode::ZooKeeper;
                 cluster.end_run(node, true, Duration::ZERO);
             }
-            (Fault::LostSessions, _) => cluster.brokers.values_mut().for_each(|broker| broker.reaches_zookeeper = true),
-            (Fault::OneWayCut, _) => cluster.wires.unblock(node),
-            (Fault::PausedLeader, _) => {
+            (FaultKind::LostSessions, _) => {
+                cluster.brokers.values_mut().for_each(|broker| broker.reaches_zookeeper = true)
+            }
+            (FaultKind::OneWayCut, _) => cluster.wires.unblock(node),
+            (FaultKind::PausedLeader, _) => {
                 controllers.nodes.iter().filter(|(id, _)| id.0 == node).for_each(|(_, it)| it.process.wake());
             }
-            (Fault::LostZooKeeper, _) => controllers.set_zookeeper_link(Link::Up),
-            (Fault::RestoredZooKeeper, _) => {
+            (FaultKind::LostZooKeeper, _) => controllers.set_zookeeper_link(NodeLink::Up),
+            (FaultKind::RestoredZooKeeper, _) => {
                 let Some(backup) = self.backup.take().filter(|_| is_in_step(cluster, controllers)) else { return };
                 cluster.brokers.keys().copied().collect::<Vec<_>>().into_iter().for_each(|id| cluster.end_session(id));
                 cluster.net.zookeeper.restore(&backup);
                 cluster.judge.was_restored = true;
                 return cluster.net.state().trace.count(RESTORE, "every session has ended");
             }
-            (Fault::RemovedController, _) => {
+            (FaultKind::RemovedController, _) => {
                 controllers.overrules = true;
                 controllers.kill_all(Duration::from_secs(1));
             }
@@ -294,20 +300,20 @@ impl Faults {
     }
 
     /// Loses an answer of ZooKeeper during a give-back, and cuts the controllers off once the role is given back.
-    pub(super) fn spoil_give_back(&mut self, cluster: &Cluster, controllers: &Controllers) {
+    pub(super) fn spoil_rollback(&mut self, cluster: &SimCluster, controllers: &SimControllers) {
         let zookeeper = &cluster.net.zookeeper;
         let has_begun = controllers.quorum.agreed().seal == Some(QuorumSeal::RollbackBegun);
         match self.give_back {
-            GiveBackFault::Planned if has_begun => {
-                zookeeper.fail_multi(u64::from(self.random.below(2)), fake::Fault::LoseReply);
-                self.give_back = GiveBackFault::Armed;
+            RollbackFault::Planned if has_begun => {
+                zookeeper.fail_multi(u64::from(self.random.draw_below(2)), fake::InjectedFault::LoseReply);
+                self.give_back = RollbackFault::Armed;
             }
-            GiveBackFault::Armed if has_begun && zookeeper.node(path::MIGRATION).is_none() => {
-                controllers.set_zookeeper_link(Link::Down);
+            RollbackFault::Armed if has_begun && zookeeper.node(path::MIGRATION).is_none() => {
+                controllers.set_zookeeper_link(NodeLink::Down);
                 let until = Instant::now() + draw_seconds(&mut self.random, 10, 60);
-                self.incidents.push(Incident { fault: Fault::LostZooKeeper, node: VOTERS[0].0, until });
+                self.incidents.push(ActiveIncident { fault: FaultKind::LostZooKeeper, node: VOTERS[0].0, until });
                 cluster.net.state().trace.count(UNANSWERED_GIVE_BACK, "the controllers are cut off");
-                self.give_back = GiveBackFault::Absent;
+                self.give_back = RollbackFault::Absent;
             }
             _ => {}
         }
@@ -315,10 +321,10 @@ impl Faults {
 }
 
 /// What docs/claim.md tells the operator to do once the controllers run with `--overrule-zk-governed`.
-fn follow_overruling(cluster: &mut Cluster, controllers: &mut Controllers) {
+fn follow_overruling(cluster: &mut SimCluster, controllers: &mut SimControllers) {
     let Some(leader) = controllers.leader().and_then(|(_, node)| node.controller()) else { return };
     let status = leader.watch().borrow().clone();
-    if status.state == State::DualWrite {
+    if status.state == DriverState::DualWrite {
         (controllers.overrules, controllers.accepts_loss, cluster.has_two_controllers) = (false, false, false);
     } else if let Some(reason) = reasons_of(&status).iter().find(|reason| reason.contains("--despite-loss"))
         && !controllers.accepts_loss
@@ -331,10 +337,10 @@ fn follow_overruling(cluster: &mut Cluster, controllers: &mut Controllers) {
 }
 
 /// Whether the brokers are taken over for good, and ZooKeeper has the whole log.
-fn is_in_step(cluster: &mut Cluster, controllers: &Controllers) -> bool {
+fn is_in_step(cluster: &mut SimCluster, controllers: &SimControllers) -> bool {
     let leader = controllers.leader().and_then(|(_, node)| node.controller());
     let health = leader.filter(|it| !it.sees_a_takeover_through() && !it.is_rolling_back()).map(|it| it.health());
     let is_written = health.is_some_and(|it| it.unfit.is_none() && it.lag_records == Some(0));
     let state = controllers.quorum.log().image().zk_migration_state();
-    is_written && state == ZkMigrationState::Migration && cluster.znodes().holder == RoleHolder::Quorum
+    is_written && state == ZkMigrationState::Migration && cluster.read_znodes().holder == RoleHolder::Quorum
 }

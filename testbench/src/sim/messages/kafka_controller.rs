@@ -10,10 +10,10 @@ use metadata_core::id::ZkVersion;
 use store_zk::client::{CreateMode, ZkAcl, ZkOp};
 use store_zk::znode::path::PREFERRED_ELECTION;
 
-use super::broker::{Metadata, PORT};
-use super::cluster::Cluster;
+use super::broker::{PORT, SimMetadataCache};
+use super::cluster::SimCluster;
 use super::network::host_of;
-use super::replica::{NO_LEADER, PartitionState, Place};
+use super::replica::{NO_LEADER, PartitionDecision, PartitionKey};
 use super::znodes::{CONTROLLER, CONTROLLER_EPOCH, PRODUCER_IDS, RoleHolder, block_json, set_state};
 use crate::seed::{SeedBroker, controller};
 
@@ -28,14 +28,14 @@ pub(super) struct KafkaController {
     /// The epochs of the brokers, as it last saw them.
     live: BTreeMap<i32, i64>,
     /// The replicas for which a broker has answered KAFKA_STORAGE_ERROR.
-    offline: BTreeSet<(i32, Place)>,
+    offline: BTreeSet<(i32, PartitionKey)>,
     /// The brokers that lack the newest state.
     outdated: BTreeSet<i32>,
 }
 
 /// A partition after the replicas that are not `usable` have gone offline; `None` if nothing changes. The ISR keeps its
 /// last member.
-fn without_unusable(state: &PartitionState, usable: impl Fn(i32) -> bool) -> Option<PartitionState> {
+fn without_unusable(state: &PartitionDecision, usable: impl Fn(i32) -> bool) -> Option<PartitionDecision> {
     let mut isr: Vec<_> = state.isr.iter().copied().filter(|id| usable(*id)).collect();
     let candidates = [state.leader].into_iter().chain(state.replicas.iter().copied());
     let leader = candidates.into_iter().find(|id| isr.contains(id)).unwrap_or(NO_LEADER);
@@ -43,20 +43,20 @@ fn without_unusable(state: &PartitionState, usable: impl Fn(i32) -> bool) -> Opt
         isr.extend(state.isr.last());
     }
     let is_same = leader == state.leader && isr == state.isr;
-    (!is_same).then(|| PartitionState { leader, isr, leader_epoch: state.leader_epoch + 1, ..state.clone() })
+    (!is_same).then(|| PartitionDecision { leader, isr, leader_epoch: state.leader_epoch + 1, ..state.clone() })
 }
 
-impl Cluster {
+impl SimCluster {
     /// Elects a controller if there is none, and lets it work.
     pub(super) fn run_kafka_controller(&mut self) {
-        let znodes = self.znodes();
+        let znodes = self.read_znodes();
         let holds = |it: &KafkaController| znodes.holder == RoleHolder::Broker(it.id) && znodes.epoch == it.epoch;
         self.kafka_controller = self.kafka_controller.take().filter(holds);
         if znodes.holder == RoleHolder::Vacant {
             self.elect();
         }
         let Some(mut own) = self.kafka_controller.take_if(|it| Self::works(&self.brokers, it.id)) else { return };
-        let present = self.znodes().brokers.clone();
+        let present = self.read_znodes().brokers.clone();
         if present != own.live {
             // A broker that was restarted goes offline first (`processBrokerChange`).
             own.live.retain(|id, epoch| present.get(id) == Some(epoch));
@@ -78,7 +78,7 @@ impl Cluster {
     }
 
     /// Whether a broker runs, and can write to ZooKeeper.
-    pub(super) fn works(brokers: &BTreeMap<i32, super::broker::Broker>, id: i32) -> bool {
+    pub(super) fn works(brokers: &BTreeMap<i32, super::broker::SimBroker>, id: i32) -> bool {
         brokers.get(&id).is_some_and(|broker| {
             let has_session = broker.session.as_ref().is_some_and(|session| session.run == broker.runs);
             has_session && broker.reaches_zookeeper && broker.awake().is_some()
@@ -86,7 +86,7 @@ impl Cluster {
     }
 
     fn elect(&mut self) {
-        let (epoch, version) = self.znodes().epoch;
+        let (epoch, version) = self.read_znodes().epoch;
         let mut candidates = self.brokers.values().filter(|broker| Self::works(&self.brokers, broker.id));
         let Some((id, session)) = candidates.find_map(|broker| Some((broker.id, broker.session.as_ref()?))) else {
             return;
@@ -98,7 +98,7 @@ impl Cluster {
         if !matches!(elected.now_or_never(), Some(Ok(_))) {
             return self.end_session(id);
         }
-        let live = self.znodes().brokers.clone();
+        let live = self.read_znodes().brokers.clone();
         let (outdated, offline) = (live.keys().copied().collect(), BTreeSet::new());
         self.kafka_controller = Some(KafkaController { id, epoch: (epoch + 1, version + 1), live, offline, outdated });
         self.judge.excuse_where(|_, is_exposed| is_exposed);
@@ -112,7 +112,7 @@ impl Cluster {
     }
 
     fn move_leaders(&mut self, own: &mut KafkaController) {
-        for (place, state) in &self.znodes().partitions {
+        for (place, state) in &self.read_znodes().partitions {
             let usable = |id| own.live.contains_key(&id) && !own.offline.contains(&(id, place.clone()));
             if let Some(changed) = without_unusable(state, usable)
                 && self.write(own, vec![set_state(place, &changed, own.epoch.0)])
@@ -124,7 +124,7 @@ impl Cluster {
 
     /// UpdateMetadata and LeaderAndIsr, for each broker as soon as it answers.
     fn tell_brokers(&mut self, own: &mut KafkaController) {
-        let znodes = self.znodes();
+        let znodes = self.read_znodes();
         for id in own.outdated.clone() {
             let Some(broker) = self.brokers.get_mut(&id).filter(|broker| broker.awake().is_some()) else { continue };
             let (Some(run), Some(epoch)) = (&mut broker.run, own.live.get(&id)) else { continue };
@@ -132,7 +132,7 @@ impl Cluster {
                 continue;
             }
             own.outdated.remove(&id);
-            run.metadata = Metadata {
+            run.metadata = SimMetadataCache {
                 controller: Some((own.id, format!("{}:{PORT}", host_of(own.id)))),
                 eligible: own.live.keys().map(|id| (*id, -1)).collect(),
                 topic_ids: znodes.partitions.iter().map(|((name, _), it)| (name.clone(), it.topic_id)).collect(),
@@ -162,8 +162,8 @@ impl Cluster {
         (topic_id, number): (uuid::Uuid, i32),
         (leader_epoch, partition_epoch): (i32, i32),
         isr: Vec<i32>,
-    ) -> Result<Result<PartitionState, KafkaError>, KafkaError> {
-        let znodes = self.znodes();
+    ) -> Result<Result<PartitionDecision, KafkaError>, KafkaError> {
+        let znodes = self.read_znodes();
         let own = self.asked(at, from)?;
         let found = znodes.partitions.iter().find(|(place, it)| it.topic_id == topic_id && place.1 == number);
         let Some((place, state)) = found else { return Ok(Err(KafkaError::UnknownTopicId)) };
@@ -179,9 +179,9 @@ impl Cluster {
         if let Some(refusal) = refusal {
             return Ok(Err(refusal));
         }
-        let changed = PartitionState { isr, ..state.clone() };
+        let changed = PartitionDecision { isr, ..state.clone() };
         match self.write(own, vec![set_state(place, &changed, own.epoch.0)]) {
-            true => Ok(Ok(PartitionState { partition_epoch: partition_epoch + 1, ..changed })),
+            true => Ok(Ok(PartitionDecision { partition_epoch: partition_epoch + 1, ..changed })),
             false => Err(KafkaError::NotController),
         }
     }
@@ -189,7 +189,7 @@ impl Cluster {
     /// Broker `id` takes a block without any controller (`ZkProducerIdManager`); `None` without a session.
     pub(super) fn take_producer_ids(&mut self, id: i32) -> Option<Range<i64>> {
         self.brokers.get(&id)?.session.as_ref()?;
-        let start = self.znodes().next_producer_id;
+        let start = self.read_znodes().next_producer_id;
         let block = start..start + BLOCK;
         self.net.zookeeper.foreign(vec![ZkOp::set_data(PRODUCER_IDS, block_json(id, &block), None)]).ok()?;
         self.judge.note_producer_ids_from_zookeeper(id, block.clone());
@@ -198,7 +198,7 @@ impl Cluster {
 
     /// Broker `at` answers AllocateProducerIds.
     pub(super) fn allocate_producer_ids(&mut self, at: i32, from: (i32, i64)) -> Result<Range<i64>, KafkaError> {
-        let start = self.znodes().next_producer_id;
+        let start = self.read_znodes().next_producer_id;
         let block = start..start + BLOCK;
         match self.write(self.asked(at, from)?, vec![ZkOp::set_data(PRODUCER_IDS, block_json(from.0, &block), None)]) {
             true => Ok(block),

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker_service::KafkaError;
-use broker_service::network::Network as _;
-use broker_service::wire::Stream;
+use broker_service::network::NetworkTransport as _;
+use broker_service::wire::ConnectionStream;
 use bytes::Bytes;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::StrBytes;
@@ -14,10 +14,10 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::SharedState;
-use super::broker::{Broker, Mode, PORT, Run};
-use super::cluster::{Cluster, ROUND};
-use super::network::{Host, host_of};
-use super::replica::{PartitionState, Place};
+use super::broker::{BrokerRun, PORT, SimBroker, SimBrokerMode};
+use super::cluster::{ROUND, SimCluster};
+use super::network::{HostNetwork, host_of};
+use super::replica::{PartitionDecision, PartitionKey};
 use crate::stand_in::{RequestFrame, api_versions, describe};
 
 /// `LeaderAndIsr.LeaderDuringDelete`, and `EpochDuringDelete`.
@@ -34,13 +34,13 @@ fn ids(brokers: &[BrokerId]) -> Vec<i32> {
     brokers.iter().map(|id| id.0).collect()
 }
 
-fn place(topic: &TopicName, number: i32) -> Place {
+fn place(topic: &TopicName, number: i32) -> PartitionKey {
     (topic.as_str().into(), number)
 }
 
 /// Opens the listener once the broker serves clients, and answers until it is dropped.
-pub(super) async fn serve(cluster: SharedState<Cluster>, id: i32, host: Host) {
-    while !cluster.lock().brokers.get(&id).and_then(Broker::awake).is_some_and(|run| run.is_serving) {
+pub(super) async fn serve(cluster: SharedState<SimCluster>, id: i32, host: HostNetwork) {
+    while !cluster.lock().brokers.get(&id).and_then(SimBroker::awake).is_some_and(|run| run.is_serving) {
         sleep(ROUND / 4).await;
     }
     let Ok(mut listener) = host.listen(&format!("{}:{PORT}", host_of(id))).await else { return };
@@ -52,7 +52,7 @@ pub(super) async fn serve(cluster: SharedState<Cluster>, id: i32, host: Host) {
 }
 
 /// Answers until the connection ends, or a request is not one for this broker.
-async fn converse(cluster: SharedState<Cluster>, id: i32, mut stream: Box<dyn Stream>) -> Option<()> {
+async fn converse(cluster: SharedState<SimCluster>, id: i32, mut stream: Box<dyn ConnectionStream>) -> Option<()> {
     loop {
         let mut frame = vec![0; usize::try_from(stream.read_i32().await.ok()?).ok()?];
         stream.read_exact(&mut frame).await.ok()?;
@@ -61,7 +61,7 @@ async fn converse(cluster: SharedState<Cluster>, id: i32, mut stream: Box<dyn St
     }
 }
 
-fn answer(cluster: &mut Cluster, id: i32, request: RequestFrame) -> Option<Bytes> {
+fn answer(cluster: &mut SimCluster, id: i32, request: RequestFrame) -> Option<Bytes> {
     let has_old_protocol = cluster.has_old_protocol;
     let broker = cluster.brokers.get_mut(&id)?;
     let run = broker.run.as_mut()?;
@@ -81,13 +81,13 @@ fn answer(cluster: &mut Cluster, id: i32, request: RequestFrame) -> Option<Bytes
             None => InitProducerIdResponse::default().with_error_code(NO_PRODUCER_ID_LEFT),
         }),
         // It does not redirect a broker that takes it for the controller.
-        (ApiKey::AlterPartition, Mode::KRaft) => request.answer(|_: AlterPartitionRequest| {
+        (ApiKey::AlterPartition, SimBrokerMode::KRaft) => request.answer(|_: AlterPartitionRequest| {
             AlterPartitionResponse::default().with_error_code(KafkaError::UnsupportedVersion.code())
         }),
-        (ApiKey::AllocateProducerIds, Mode::KRaft) => request.answer(|_: AllocateProducerIdsRequest| {
+        (ApiKey::AllocateProducerIds, SimBrokerMode::KRaft) => request.answer(|_: AllocateProducerIdsRequest| {
             AllocateProducerIdsResponse::default().with_error_code(KafkaError::UnsupportedVersion.code())
         }),
-        (_, Mode::KRaft) => return None,
+        (_, SimBrokerMode::KRaft) => return None,
         (ApiKey::Fetch, _) => request.answer(|it: FetchRequest| compare_topic_ids(broker, it)),
         (ApiKey::UpdateMetadata, _) => request.answer(|it: UpdateMetadataRequest| update_metadata(run, it)),
         (ApiKey::LeaderAndIsr, _) => request.answer(|it: LeaderAndIsrRequest| lead_and_follow(broker, it)),
@@ -105,7 +105,7 @@ fn answer(cluster: &mut Cluster, id: i32, request: RequestFrame) -> Option<Bytes
 }
 
 /// Only the controller and the topics' ids.
-fn metadata(run: &Run, request: MetadataRequest) -> MetadataResponse {
+fn metadata(run: &BrokerRun, request: MetadataRequest) -> MetadataResponse {
     let topics = request.topics.into_iter().flatten().filter_map(|topic| {
         let id = *run.metadata.topic_ids.get(topic.name.as_ref()?.as_str())?;
         Some(metadata_response::MetadataResponseTopic::default().with_name(topic.name).with_topic_id(id))
@@ -114,7 +114,7 @@ fn metadata(run: &Run, request: MetadataRequest) -> MetadataResponse {
     MetadataResponse::default().with_controller_id(BrokerId(controller)).with_topics(topics.collect())
 }
 
-fn end_offsets(broker: &Broker, request: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
+fn end_offsets(broker: &SimBroker, request: OffsetForLeaderEpochRequest) -> OffsetForLeaderEpochResponse {
     use offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
 
     let topics = request.topics.into_iter().map(|topic| {
@@ -135,7 +135,7 @@ fn end_offsets(broker: &Broker, request: OffsetForLeaderEpochRequest) -> OffsetF
 }
 
 /// A Fetch by a controller, which gets no messages.
-fn compare_topic_ids(broker: &Broker, request: FetchRequest) -> FetchResponse {
+fn compare_topic_ids(broker: &SimBroker, request: FetchRequest) -> FetchResponse {
     let known = broker.run.iter().flat_map(|run| &run.metadata.topic_ids);
     let names: BTreeMap<_, _> = known.map(|(name, id)| (*id, name)).collect();
     let topics = request.topics.into_iter().map(|topic| {
@@ -156,7 +156,7 @@ fn compare_topic_ids(broker: &Broker, request: FetchRequest) -> FetchResponse {
     FetchResponse::default().with_responses(topics.collect())
 }
 
-fn update_metadata(run: &mut Run, request: UpdateMetadataRequest) -> UpdateMetadataResponse {
+fn update_metadata(run: &mut BrokerRun, request: UpdateMetadataRequest) -> UpdateMetadataResponse {
     let accepted = run.accept(request.controller_epoch, request.broker_epoch);
     if accepted.is_ok() {
         let listed = request.live_brokers.iter().find(|broker| broker.id == request.controller_id);
@@ -174,11 +174,11 @@ fn update_metadata(run: &mut Run, request: UpdateMetadataRequest) -> UpdateMetad
     UpdateMetadataResponse::default().with_error_code(code(&accepted))
 }
 
-fn accept(broker: &mut Broker, controller_epoch: i32, broker_epoch: i64) -> Result<(), KafkaError> {
+fn accept(broker: &mut SimBroker, controller_epoch: i32, broker_epoch: i64) -> Result<(), KafkaError> {
     broker.run.as_mut().ok_or(KafkaError::BrokerNotAvailable)?.accept(controller_epoch, broker_epoch)
 }
 
-fn lead_and_follow(broker: &mut Broker, request: LeaderAndIsrRequest) -> LeaderAndIsrResponse {
+fn lead_and_follow(broker: &mut SimBroker, request: LeaderAndIsrRequest) -> LeaderAndIsrResponse {
     use leader_and_isr_response::{LeaderAndIsrPartitionError, LeaderAndIsrTopicError};
 
     if let Err(error) = accept(broker, request.controller_epoch, request.broker_epoch) {
@@ -186,7 +186,7 @@ fn lead_and_follow(broker: &mut Broker, request: LeaderAndIsrRequest) -> LeaderA
     }
     let topics = request.topic_states.iter().map(|topic| {
         let errors = topic.partition_states.iter().map(|told| {
-            let state = PartitionState {
+            let state = PartitionDecision {
                 topic_id: topic.topic_id,
                 leader: told.leader.0,
                 leader_epoch: told.leader_epoch,
@@ -203,7 +203,7 @@ fn lead_and_follow(broker: &mut Broker, request: LeaderAndIsrRequest) -> LeaderA
     LeaderAndIsrResponse::default().with_topics(topics.collect())
 }
 
-fn stop_replicas(broker: &mut Broker, request: StopReplicaRequest) -> StopReplicaResponse {
+fn stop_replicas(broker: &mut SimBroker, request: StopReplicaRequest) -> StopReplicaResponse {
     let accepted = accept(broker, request.controller_epoch, request.broker_epoch);
     for topic in request.topic_states.iter().filter(|_| accepted.is_ok()) {
         for told in topic.partition_states.iter().filter(|told| told.delete_partition) {
@@ -217,7 +217,7 @@ fn stop_replicas(broker: &mut Broker, request: StopReplicaRequest) -> StopReplic
     StopReplicaResponse::default().with_error_code(code(&accepted))
 }
 
-fn alter_partitions(cluster: &mut Cluster, at: i32, request: AlterPartitionRequest) -> AlterPartitionResponse {
+fn alter_partitions(cluster: &mut SimCluster, at: i32, request: AlterPartitionRequest) -> AlterPartitionResponse {
     use alter_partition_response::{PartitionData, TopicData};
 
     let from = (request.broker_id.0, request.broker_epoch);

@@ -8,36 +8,38 @@ use std::time::Duration;
 use async_trait::async_trait;
 use fencing::QuorumIdentity;
 use futures::FutureExt as _;
-use metadata_core::controllers::{Announcer, Controllers, Taken};
+use metadata_core::controllers::{ControllerWatch, PeerAnnouncer, PropagationProgress};
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, Offset, Position};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{LogExtent, ZkWatermark};
-use metadata_core::log::{Append, LeaderAndEpoch, LogBatch, MetadataLog, RECORDS_PER_BATCH_MAX};
+use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog, RECORDS_PER_BATCH_MAX};
 use metadata_core::record::{NoOpRecord, VersionedRecord};
-use metadata_core::store::Receipt;
+use metadata_core::store::WriteReceipt;
 use store_kraft::batch::BatchBuilder;
-use store_kraft::fetch::{Fetched, FollowerEnd, ObservedLog, SnapshotPiece, VoterState};
+use store_kraft::fetch::{FetchOutcome, FollowerEnd, ObservedLog, SnapshotPiece, VoterState};
 use store_kraft::log::SnapshotId;
-use store_kraft::{Attended, Commits, QuorumLog, QuorumMember, QuorumSeal, QuorumStatus, StandingOrder, Task};
+use store_kraft::{
+    BoxedTask, CommitCounter, QuorumLog, QuorumMember, QuorumSeal, QuorumStatus, StandingOrder, SupervisedTask,
+};
 use tokio::sync::watch;
 
 use super::SharedState;
 use super::network::host_of;
 use crate::sim::content;
-use crate::sim::process::Process;
+use crate::sim::process::SimProcess;
 use crate::sim::quorum::SimLog;
-use crate::sim::world::{AnnouncedControllers, Announcements, VOTERS};
+use crate::sim::world::{AnnouncedControllers, VOTERS, VoterFlags};
 
 /// What the members tell each other beside the log. It arrives at once.
 #[derive(Clone)]
-pub(super) struct Gossip {
-    pub(super) announcements: watch::Sender<Announcements>,
+pub(super) struct MemberGossip {
+    pub(super) announcements: watch::Sender<VoterFlags>,
     watermark: watch::Sender<Option<ZkWatermark>>,
-    taken: SharedState<Option<Taken>>,
+    taken: SharedState<Option<PropagationProgress>>,
 }
 
-impl Gossip {
+impl MemberGossip {
     pub(super) fn new() -> Self {
         let announcements = watch::Sender::new(VOTERS.map(|id| (id, None)).into());
         Self { announcements, watermark: watch::Sender::new(None), taken: SharedState::new(None) }
@@ -45,13 +47,13 @@ impl Gossip {
 }
 
 /// One run of one member.
-pub(super) struct Member {
+pub(super) struct SimMember {
     pub(super) log: SimLog,
-    pub(super) gossip: Gossip,
+    pub(super) gossip: MemberGossip,
     pub(super) folder: PathBuf,
 }
 
-impl std::fmt::Debug for Member {
+impl std::fmt::Debug for SimMember {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "member {}", self.log.id)
     }
@@ -62,12 +64,12 @@ fn unsupported(what: &str) -> Error {
 }
 
 #[async_trait]
-impl MetadataLog for Member {
-    async fn leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
-        self.log.leadership(known).await
+impl MetadataLog for SimMember {
+    async fn wait_for_leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
+        self.log.wait_for_leadership(known).await
     }
 
-    fn append(&self, append: Append) -> Receipt {
+    fn append(&self, append: AppendRequest) -> WriteReceipt {
         self.log.append(append)
     }
 
@@ -79,16 +81,16 @@ impl MetadataLog for Member {
         self.log.extent()
     }
 
-    async fn committed(&self, end_offset: Offset) -> Result<Offset> {
-        self.log.committed(end_offset).await
+    async fn wait_for_commit(&self, end_offset: Offset) -> Result<Offset> {
+        self.log.wait_for_commit(end_offset).await
     }
 
     async fn read(&self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>> {
         self.log.read(from, records_max).await
     }
 
-    async fn image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
-        self.log.image_at_most(end_offset).await
+    async fn read_image_at_most(&self, end_offset: Offset) -> Result<Option<MetadataImage>> {
+        self.log.read_image_at_most(end_offset).await
     }
 
     fn image(&self) -> MetadataImage {
@@ -112,11 +114,11 @@ fn encode(batch: &LogBatch) -> Option<Vec<u8>> {
 }
 
 #[async_trait]
-impl ObservedLog for Member {
-    async fn fetch(&self, follower: FollowerEnd, _bytes_max: usize) -> Result<Fetched> {
+impl ObservedLog for SimMember {
+    async fn fetch(&self, follower: FollowerEnd, _bytes_max: usize) -> Result<FetchOutcome> {
         let batches = self.read(follower.offset, RECORDS_PER_BATCH_MAX).await?;
         let encoded = batches.iter().map(encode).collect::<Option<Vec<_>>>();
-        Ok(Fetched::Batches {
+        Ok(FetchOutcome::Batches {
             bytes: encoded.ok_or_else(|| unsupported("format for this record"))?.concat().into(),
             end_offset: batches.last().map_or(follower.offset, |last| last.end_offset),
             high_watermark: self.image().position().end_offset,
@@ -138,7 +140,7 @@ impl ObservedLog for Member {
     }
 }
 
-impl fencing::Quorum for Member {
+impl fencing::QuorumMembership for SimMember {
     fn identity(&self) -> QuorumIdentity {
         content::quorum()
     }
@@ -149,7 +151,7 @@ impl fencing::Quorum for Member {
 }
 
 #[async_trait]
-impl QuorumLog for Member {
+impl QuorumLog for SimMember {
     fn node_id(&self) -> NodeId {
         self.log.id
     }
@@ -169,7 +171,7 @@ impl QuorumLog for Member {
         QuorumStatus { own: self.log.id, leader, epoch, voted_for: leader, members: members.collect(), confirmed: None }
     }
 
-    fn controllers(&self) -> Box<dyn Controllers> {
+    fn controllers(&self) -> Box<dyn ControllerWatch> {
         let own = OwnAnnouncer { id: self.log.id, process: Arc::clone(&self.log.process), gossip: self.gossip.clone() };
         Box::new(AnnouncedControllers::of(&self.gossip.announcements, Some(Arc::new(own))))
     }
@@ -182,7 +184,7 @@ impl QuorumLog for Member {
         Err(unsupported("changes of voters"))
     }
 
-    async fn replicated(&self, _: &BTreeSet<NodeId>, _: Duration) -> BTreeSet<NodeId> {
+    async fn wait_until_replicated(&self, _: &BTreeSet<NodeId>, _: Duration) -> BTreeSet<NodeId> {
         [self.log.id].into()
     }
 
@@ -191,11 +193,11 @@ impl QuorumLog for Member {
     }
 
     async fn seal_changed(&self, known: Option<QuorumSeal>) -> Result<Option<QuorumSeal>> {
-        Ok(self.log.until_agreed(|agreed| agreed.seal != known).await.seal)
+        Ok(self.log.wait_until_agreed(|agreed| agreed.seal != known).await.seal)
     }
 
     async fn set_seal(&self, seal: Option<QuorumSeal>) -> Result<()> {
-        self.log.agree(move |agreed| agreed.seal = seal).await
+        self.log.change_agreement(move |agreed| agreed.seal = seal).await
     }
 
     fn standing_order(&self) -> Option<StandingOrder> {
@@ -203,7 +205,7 @@ impl QuorumLog for Member {
     }
 
     async fn set_standing_order(&self, order: Option<StandingOrder>) -> Result<()> {
-        self.log.agree(move |agreed| agreed.order = order).await
+        self.log.change_agreement(move |agreed| agreed.order = order).await
     }
 
     fn zookeeper_watermark(&self) -> watch::Sender<Option<ZkWatermark>> {
@@ -220,15 +222,15 @@ impl QuorumLog for Member {
         false
     }
 
-    fn commits(&self) -> Commits {
-        Commits::default()
+    fn commits(&self) -> CommitCounter {
+        CommitCounter::default()
     }
 
     fn raft_dir(&self) -> PathBuf {
         self.folder.clone()
     }
 
-    fn attend_boxed(&self, _what: &'static str, task: Task) -> Attended {
+    fn attend_boxed(&self, _what: &'static str, task: BoxedTask) -> SupervisedTask {
         tokio::spawn(task).abort_handle().into()
     }
 
@@ -239,26 +241,26 @@ impl QuorumLog for Member {
 
 struct OwnAnnouncer {
     id: NodeId,
-    process: Arc<Process>,
-    gossip: Gossip,
+    process: Arc<SimProcess>,
+    gossip: MemberGossip,
 }
 
-impl Announcer for OwnAnnouncer {
-    fn zookeeper_reachable(&self, reachable: bool) {
+impl PeerAnnouncer for OwnAnnouncer {
+    fn announce_zookeeper_reachable(&self, reachable: bool) {
         self.gossip.announcements.send_if_modified(|all| {
             let own = all.get_mut(&self.id).and_then(Option::as_mut).filter(|_| !self.process.is_dead());
             own.is_some_and(|own| own.zookeeper_reachable.replace(reachable) != Some(reachable))
         });
     }
 
-    fn brokers_have_taken(&self, taken: Taken) {
+    fn announce_progress(&self, taken: PropagationProgress) {
         let mut last = self.gossip.taken.lock();
         if !self.process.is_dead() && last.as_ref().is_none_or(|last| last.zk_epoch <= taken.zk_epoch) {
             *last = Some(taken);
         }
     }
 
-    fn taken_before(&self) -> Option<Taken> {
+    fn taken_before(&self) -> Option<PropagationProgress> {
         self.gossip.taken.lock().clone()
     }
 }

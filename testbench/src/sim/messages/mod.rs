@@ -18,10 +18,10 @@
 //! `judge` has the rules.
 
 mod broker;
+mod checker;
 mod cluster;
 mod controllers;
 mod faults;
-mod judge;
 mod kafka_controller;
 mod listener;
 mod member;
@@ -38,16 +38,16 @@ use std::time::Duration;
 use store_zk::fake::FakeZooKeeper;
 use tokio::time::{Instant, sleep};
 
-use self::cluster::{Cluster, ROUND};
-use self::controllers::Controllers;
+pub(super) use self::checker::MessageRule;
+use self::cluster::{ROUND, SimCluster};
+use self::controllers::SimControllers;
 pub(super) use self::faults::kinds;
-use self::faults::{Faults, SECOND_MIGRATION};
-pub(super) use self::judge::Rule;
-use self::network::Wires;
-use self::operator::Operator;
-use super::net::Net;
-use super::{History, Play};
-use crate::seed::Random;
+use self::faults::{FaultInjector, SECOND_MIGRATION};
+use self::network::SimWires;
+use self::operator::SimOperator;
+use super::net::SimNetwork;
+use super::{HistoryKind, HistoryResult};
+use crate::seed::SeededRandom;
 
 /// The step of time while the controllers have requests under way, and while they have none.
 const BUSY_STEP: Duration = Duration::from_millis(2);
@@ -82,30 +82,30 @@ impl<T> SharedState<T> {
 }
 
 /// A duration from `least` (inclusive) to `most` seconds (exclusive).
-fn draw_seconds(random: &mut Random, least: u32, most: u32) -> Duration {
-    Duration::from_millis(u64::from(least * 1000 + random.below((most - least) * 1000)))
+fn draw_seconds(random: &mut SeededRandom, least: u32, most: u32) -> Duration {
+    Duration::from_millis(u64::from(least * 1000 + random.draw_below((most - least) * 1000)))
 }
 
 /// One of `items`; `None` if there are none.
-fn draw_one<T: Clone>(random: &mut Random, items: &[T]) -> Option<T> {
-    items.get(random.below(u32::try_from(items.len()).ok()?) as usize).cloned()
+fn draw_one<T: Clone>(random: &mut SeededRandom, items: &[T]) -> Option<T> {
+    items.get(random.draw_below(u32::try_from(items.len()).ok()?) as usize).cloned()
 }
 
 /// Runs one history.
 ///
 /// # Errors
 /// Its cluster or its folder can't be created.
-pub(super) async fn run(seed: u64) -> Result<History, String> {
-    let net = Arc::new(Net::new(FakeZooKeeper::new(), None, Random::of(seed, "sim net", 0)));
+pub(super) async fn run(seed: u64) -> Result<HistoryResult, String> {
+    let net = Arc::new(SimNetwork::new(FakeZooKeeper::new(), None, SeededRandom::of(seed, "sim net", 0)));
     net.state().trace.keep(EVENTS_KEPT);
-    let wires = Arc::new(Wires::new(seed));
-    let cluster = SharedState::new(Cluster::draw(seed, Arc::clone(&net), Arc::clone(&wires))?);
-    let controllers = SharedState::new(Controllers::new(seed, Arc::clone(&net), wires)?);
-    let mut faults = Faults::draw(seed, &mut cluster.lock());
-    let begin_migration = |seed| Operator::draw(seed, cluster.clone(), controllers.clone()).run();
+    let wires = Arc::new(SimWires::new(seed));
+    let cluster = SharedState::new(SimCluster::draw(seed, Arc::clone(&net), Arc::clone(&wires))?);
+    let controllers = SharedState::new(SimControllers::new(seed, Arc::clone(&net), wires)?);
+    let mut faults = FaultInjector::draw(seed, &mut cluster.lock());
+    let begin_migration = |seed| SimOperator::draw(seed, cluster.clone(), controllers.clone()).run();
     let mut operator = pin!(begin_migration(seed));
     let (mut end, mut step, mut round) = (None, BUSY_STEP, Instant::now());
-    let mut second_seed = Random::of(seed, "sim second migration", 0).percent(50).then_some(!seed);
+    let mut second_seed = SeededRandom::of(seed, "sim second migration", 0).draw_chance(50).then_some(!seed);
     let broken = loop {
         tokio::select! {
             biased;
@@ -116,8 +116,8 @@ pub(super) async fn run(seed: u64) -> Result<History, String> {
             () = sleep(step) => {}
         }
         let (mut brokers, mut controllers) = (cluster.lock(), controllers.lock());
-        let is_busy = controllers.carry_out_requests(|view| brokers.judge_step(view));
-        faults.spoil_give_back(&brokers, &controllers);
+        let is_busy = controllers.carry_out_requests(|view| brokers.check_step(view));
+        faults.spoil_rollback(&brokers, &controllers);
         step = if is_busy { BUSY_STEP } else { IDLE_STEP };
         if Instant::now() < round {
             continue;
@@ -126,7 +126,7 @@ pub(super) async fn run(seed: u64) -> Result<History, String> {
         controllers.supervise();
         faults.take_step(&mut brokers, &mut controllers);
         brokers.run_round(&cluster);
-        brokers.judge_round(&controllers);
+        brokers.check_round(&controllers);
         if let Some(broken) = brokers.judge.broken.take() {
             break Some(broken);
         }
@@ -134,7 +134,7 @@ pub(super) async fn run(seed: u64) -> Result<History, String> {
         let unsettled = brokers.unsettled().next().cloned();
         match (end, unsettled) {
             (Some("finalized"), _) if brokers.must_be_refused && !brokers.judge.has_excused => {
-                break Some(Rule::Loss.broken("a cluster with a rewritten topic id is finalized"));
+                break Some(MessageRule::Loss.broken("a cluster with a rewritten topic id is finalized"));
             }
             (Some("given back"), None) if let Some(seed) = second_seed.take().filter(|_| !brokers.must_be_refused) => {
                 net.state().trace.count(SECOND_MIGRATION, "with new controllers");
@@ -147,8 +147,10 @@ pub(super) async fn run(seed: u64) -> Result<History, String> {
             (Some(_), None) => break None,
             _ if brokers.must_be_refused && calm >= REFUSED_FOR => break None,
             _ if calm < FINISHED_WITHIN => {}
-            (None, _) => break Some(Rule::Stuck.broken("the operator's commands are still refused")),
-            (_, Some((topic, number))) => break Some(Rule::Stuck.broken(format!("{topic}-{number} is not in sync"))),
+            (None, _) => break Some(MessageRule::Stuck.broken("the operator's commands are still refused")),
+            (_, Some((topic, number))) => {
+                break Some(MessageRule::Stuck.broken(format!("{topic}-{number} is not in sync")));
+            }
         }
     };
     // The brokers' tasks refer to the cluster.
@@ -156,5 +158,5 @@ pub(super) async fn run(seed: u64) -> Result<History, String> {
     let end = if broken.is_some() { "broken" } else { end.unwrap_or("refused") };
     let trace = &mut net.state().trace;
     trace.tick(end);
-    Ok(trace.history(seed, Play::Messages, end.to_owned(), broken))
+    Ok(trace.history(seed, HistoryKind::Messages, end.to_owned(), broken))
 }

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use broker_service::network::{Listener, Network};
-use broker_service::wire::Stream;
+use broker_service::network::{NetworkListener, NetworkTransport};
+use broker_service::wire::ConnectionStream;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadHalf, WriteHalf, duplex, split};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use super::SharedState;
-use crate::seed::Random;
-use crate::sim::process::Process;
+use crate::seed::SeededRandom;
+use crate::sim::process::SimProcess;
 
 /// The most bytes on their way in each direction.
 const WINDOW: usize = 64 << 10;
@@ -26,7 +26,7 @@ const DELAY_MAX_MS: u32 = 8;
 /// How often a blocked connection checks whether it still is.
 const BLOCKED_POLL: Duration = Duration::from_millis(200);
 
-type Connection = (Box<dyn Stream>, SocketAddr);
+type IncomingConnection = (Box<dyn ConnectionStream>, SocketAddr);
 
 /// The name of the machine of a broker or a controller.
 pub(super) fn host_of(id: i32) -> String {
@@ -34,15 +34,15 @@ pub(super) fn host_of(id: i32) -> String {
 }
 
 /// What all machines share.
-pub(super) struct Wires {
+pub(super) struct SimWires {
     seed: u64,
     /// By `host:port`.
-    listeners: SharedState<BTreeMap<String, (Host, mpsc::UnboundedSender<Connection>)>>,
+    listeners: SharedState<BTreeMap<String, (HostNetwork, mpsc::UnboundedSender<IncomingConnection>)>>,
     /// Pairs of nodes, of which the first can't reach the listeners of the second.
     blocked: SharedState<BTreeSet<(i32, i32)>>,
 }
 
-impl Wires {
+impl SimWires {
     pub(super) fn new(seed: u64) -> Self {
         Self { seed, listeners: SharedState::new(BTreeMap::new()), blocked: SharedState::new(BTreeSet::new()) }
     }
@@ -63,7 +63,10 @@ impl Wires {
     async fn pass(&self, route: (i32, i32)) {
         // It depends on the route alone, so that the order in which tasks run does not change it.
         let index = u64::from(route.0.unsigned_abs()) << 32 | u64::from(route.1.unsigned_abs());
-        sleep(Duration::from_millis(u64::from(1 + Random::of(self.seed, "route", index).below(DELAY_MAX_MS)))).await;
+        sleep(Duration::from_millis(u64::from(
+            1 + SeededRandom::of(self.seed, "route", index).draw_below(DELAY_MAX_MS),
+        )))
+        .await;
         while self.blocked.lock().contains(&route) {
             sleep(BLOCKED_POLL).await;
         }
@@ -72,24 +75,24 @@ impl Wires {
 
 /// The network, as one process sees it.
 #[derive(Clone)]
-pub(super) struct Host {
+pub(super) struct HostNetwork {
     id: i32,
-    process: Arc<Process>,
-    wires: std::sync::Weak<Wires>,
+    process: Arc<SimProcess>,
+    wires: std::sync::Weak<SimWires>,
 }
 
-impl std::fmt::Debug for Host {
+impl std::fmt::Debug for HostNetwork {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&host_of(self.id))
     }
 }
 
-impl Host {
-    pub(super) fn new(id: i32, process: &Arc<Process>, wires: &Arc<Wires>) -> Self {
+impl HostNetwork {
+    pub(super) fn new(id: i32, process: &Arc<SimProcess>, wires: &Arc<SimWires>) -> Self {
         Self { id, process: Arc::clone(process), wires: Arc::downgrade(wires) }
     }
 
-    fn wires(&self) -> io::Result<Arc<Wires>> {
+    fn wires(&self) -> io::Result<Arc<SimWires>> {
         self.wires.upgrade().ok_or_else(|| ErrorKind::NetworkDown.into())
     }
 
@@ -99,8 +102,8 @@ impl Host {
 }
 
 #[async_trait]
-impl Network for Host {
-    async fn connect(&self, host: &str, port: u16) -> io::Result<Box<dyn Stream>> {
+impl NetworkTransport for HostNetwork {
+    async fn connect(&self, host: &str, port: u16) -> io::Result<Box<dyn ConnectionStream>> {
         let to = host.rsplit('-').next().and_then(|id| id.parse().ok()).ok_or(ErrorKind::HostUnreachable)?;
         let (wires, route) = (self.wires()?, (self.id, to));
         self.process.turn().await;
@@ -120,18 +123,18 @@ impl Network for Host {
         Ok(Box::new(own_end))
     }
 
-    async fn listen(&self, address: &str) -> io::Result<Box<dyn Listener>> {
+    async fn listen(&self, address: &str) -> io::Result<Box<dyn NetworkListener>> {
         let (arriving, connections) = mpsc::unbounded_channel();
         self.wires()?.listeners.lock().insert(address.to_owned(), (self.clone(), arriving));
-        Ok(Box::new(Backlog { address: self.address(), connections }))
+        Ok(Box::new(ListenerBacklog { address: self.address(), connections }))
     }
 }
 
 /// Carries one direction of a connection. What was sent arrives even if its sender dies meanwhile.
 async fn carry(
-    (mut from, sender): (ReadHalf<DuplexStream>, &Process),
-    (mut to, receiver): (WriteHalf<DuplexStream>, &Process),
-    wires: &Wires,
+    (mut from, sender): (ReadHalf<DuplexStream>, &SimProcess),
+    (mut to, receiver): (WriteHalf<DuplexStream>, &SimProcess),
+    wires: &SimWires,
     route: (i32, i32),
 ) {
     let mut bytes = Vec::with_capacity(1 << 10);
@@ -142,9 +145,9 @@ async fn carry(
             sender.turn().await;
             count
         };
-        let count = sender.unless_killed(sent).await.unwrap_or(0);
+        let count = sender.run_unless_killed(sent).await.unwrap_or(0);
         wires.pass(route).await;
-        let is_awake = receiver.unless_killed(receiver.turn()).await.is_some();
+        let is_awake = receiver.run_unless_killed(receiver.turn()).await.is_some();
         if count == 0 || !is_awake || to.write_all(&bytes).await.is_err() {
             // This fails only if the receiver has closed the connection too.
             _ = to.shutdown().await;
@@ -153,18 +156,18 @@ async fn carry(
     }
 }
 
-struct Backlog {
+struct ListenerBacklog {
     address: SocketAddr,
-    connections: mpsc::UnboundedReceiver<Connection>,
+    connections: mpsc::UnboundedReceiver<IncomingConnection>,
 }
 
 #[async_trait]
-impl Listener for Backlog {
+impl NetworkListener for ListenerBacklog {
     fn address(&self) -> io::Result<SocketAddr> {
         Ok(self.address)
     }
 
-    async fn accept(&mut self) -> io::Result<Connection> {
+    async fn accept(&mut self) -> io::Result<IncomingConnection> {
         match self.connections.recv().await {
             Some(connection) => Ok(connection),
             // The next run of the node listens there.

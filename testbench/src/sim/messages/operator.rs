@@ -11,16 +11,16 @@ use metadata_core::id::NodeId;
 use store_kraft::QuorumSeal;
 use tokio::time::sleep;
 
-use super::broker::Mode;
-use super::cluster::{Cluster, ROUND};
-use super::controllers::Controllers;
+use super::broker::SimBrokerMode;
+use super::cluster::{ROUND, SimCluster};
+use super::controllers::SimControllers;
 use super::znodes::RoleHolder;
 use super::{SharedState, draw_one, draw_seconds};
-use crate::seed::Random;
+use crate::seed::SeededRandom;
 
 /// Where the operator wants to end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Goal {
+enum OperatorGoal {
     Finalized,
     /// `go --trial`.
     Trial,
@@ -28,18 +28,18 @@ enum Goal {
     Rollback(usize),
 }
 
-pub(super) struct Operator {
-    cluster: SharedState<Cluster>,
-    controllers: SharedState<Controllers>,
-    random: Random,
-    goal: Goal,
+pub(super) struct SimOperator {
+    cluster: SharedState<SimCluster>,
+    controllers: SharedState<SimControllers>,
+    random: SeededRandom,
+    goal: OperatorGoal,
     /// The last refusal, so that the trace has each only once.
     refusal: String,
 }
 
-impl Cluster {
+impl SimCluster {
     /// Tells a broker to shut down, and starts it again after `downtime`, in another mode if one is given.
-    pub(super) fn restart(&mut self, id: i32, mode: Option<Mode>, downtime: Duration) {
+    pub(super) fn restart(&mut self, id: i32, mode: Option<SimBrokerMode>, downtime: Duration) {
         let Some(broker) = self.brokers.get_mut(&id) else { return };
         (broker.configured, broker.downtime) = (mode.unwrap_or(broker.configured), downtime);
         match &mut broker.run {
@@ -50,11 +50,11 @@ impl Cluster {
     }
 }
 
-impl Operator {
-    pub(super) fn draw(seed: u64, cluster: SharedState<Cluster>, controllers: SharedState<Controllers>) -> Self {
-        use Goal::{Finalized, Rollback, Trial};
+impl SimOperator {
+    pub(super) fn draw(seed: u64, cluster: SharedState<SimCluster>, controllers: SharedState<SimControllers>) -> Self {
+        use OperatorGoal::{Finalized, Rollback, Trial};
 
-        let mut random = Random::of(seed, "sim operator", 0);
+        let mut random = SeededRandom::of(seed, "sim operator", 0);
         let goal = random.pick([Finalized, Finalized, Finalized, Trial, Rollback(0), Rollback(1), Rollback(2)]);
         Self { cluster, controllers, random, goal, refusal: String::new() }
     }
@@ -71,7 +71,7 @@ impl Operator {
         }
         while !self.is_given_back() {
             let order = RollbackOrder { dry_run: false, election_max: Duration::from_secs(30), despite_brokers: false };
-            self.ask("rollback", async |it| it.rollback(order).await).await;
+            self.ask("rollback", async |it| it.roll_back(order).await).await;
         }
         "given back"
     }
@@ -80,7 +80,7 @@ impl Operator {
     fn is_given_back(&self) -> bool {
         let seal = self.controllers.lock().quorum.agreed().seal;
         seal == Some(QuorumSeal::RolledBack)
-            || seal.is_some() && matches!(self.cluster.lock().znodes().holder, RoleHolder::Broker(_))
+            || seal.is_some() && matches!(self.cluster.lock().read_znodes().holder, RoleHolder::Broker(_))
     }
 
     /// Runs a command on the leader. After a failure it pauses, and returns `None`. The repair after a restore of
@@ -97,7 +97,7 @@ impl Operator {
                     }
                     command(&controller).await
                 };
-                process.unless_killed(mended).await
+                process.run_unless_killed(mended).await
             }
             None => None,
         };
@@ -132,13 +132,16 @@ impl Operator {
     async fn go(&mut self) -> bool {
         while !self.is_given_back() {
             let down = self.cluster.lock().brokers.values().filter(|it| it.run.is_none()).map(|it| it.id).collect();
-            let without = if self.random.percent(60) { down } else { BTreeSet::new() };
+            let without = if self.random.draw_chance(60) { down } else { BTreeSet::new() };
             self.cluster.lock().note(format_args!("go, without {without:?}"));
-            let order =
-                GoOrder { within_seconds: 30, trial_seconds: (self.goal == Goal::Trial).then_some(15), without };
+            let order = GoOrder {
+                within_seconds: 30,
+                trial_seconds: (self.goal == OperatorGoal::Trial).then_some(15),
+                without,
+            };
             if self.ask("go", async |it| it.go(order).await).await.is_some() {
                 self.cluster.lock().note("go has succeeded");
-                return self.goal != Goal::Trial;
+                return self.goal != OperatorGoal::Trial;
             }
             // As the refusal advises, if a broker was started by hand.
             if self.refusal.contains("first take them back to ZooKeeper mode") {
@@ -164,8 +167,8 @@ impl Operator {
     async fn roll(&mut self) -> bool {
         self.pause().await;
         loop {
-            let (remaining, migrated) = (self.in_mode(Mode::ZooKeeper), self.in_mode(Mode::KRaft));
-            if matches!(self.goal, Goal::Rollback(after) if migrated.len() >= after) {
+            let (remaining, migrated) = (self.in_mode(SimBrokerMode::ZooKeeper), self.in_mode(SimBrokerMode::KRaft));
+            if matches!(self.goal, OperatorGoal::Rollback(after) if migrated.len() >= after) {
                 sleep(draw_seconds(&mut self.random, 0, 40)).await;
                 self.return_to_zookeeper_mode().await;
                 return false;
@@ -173,39 +176,39 @@ impl Operator {
             let Some(id) = draw_one(&mut self.random, &remaining) else { return true };
             let question = RollQuestion { among: [id].into(), ..self.accept_excused_loss().await };
             let permit = async |it: &Controller| {
-                it.before_restart(NodeId(id)).await?;
+                it.prepare_restart(NodeId(id)).await?;
                 it.allow_restart(question, "the operator", None).await
             };
             if self.ask("next", permit).await.is_some() && !self.cluster.lock().has_two_controllers {
-                self.cluster.lock().judge_permit(id);
-                self.restart(id, Mode::KRaft).await;
+                self.cluster.lock().check_permit(id);
+                self.restart(id, SimBrokerMode::KRaft).await;
                 self.pause().await;
             }
         }
     }
 
     async fn return_to_zookeeper_mode(&mut self) {
-        for id in self.in_mode(Mode::KRaft) {
+        for id in self.in_mode(SimBrokerMode::KRaft) {
             while self.cluster.lock().unsettled().count() > 0 || self.cluster.lock().has_two_controllers {
                 sleep(ROUND).await;
             }
-            self.restart(id, Mode::ZooKeeper).await;
+            self.restart(id, SimBrokerMode::ZooKeeper).await;
         }
     }
 
     async fn pause(&mut self) {
-        if self.random.percent(50) {
+        if self.random.draw_chance(50) {
             sleep(draw_seconds(&mut self.random, 0, 70)).await;
         }
     }
 
-    fn in_mode(&self, mode: Mode) -> Vec<i32> {
+    fn in_mode(&self, mode: SimBrokerMode) -> Vec<i32> {
         self.cluster.lock().brokers.values().filter(|it| it.configured == mode).map(|it| it.id).collect()
     }
 
     /// Returns once the old process has ended.
-    async fn restart(&mut self, id: i32, mode: Mode) {
-        let process = |cluster: &Cluster| cluster.brokers.get(&id).filter(|it| it.run.is_some()).map(|it| it.runs);
+    async fn restart(&mut self, id: i32, mode: SimBrokerMode) {
+        let process = |cluster: &SimCluster| cluster.brokers.get(&id).filter(|it| it.run.is_some()).map(|it| it.runs);
         let before = {
             let mut cluster = self.cluster.lock();
             cluster

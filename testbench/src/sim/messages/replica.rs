@@ -18,14 +18,14 @@ const FETCHED_MAX: usize = 40;
 pub(super) const NO_LEADER: i32 = -1;
 
 /// A topic's name, and the number of a partition.
-pub(super) type Place = (Arc<str>, i32);
+pub(super) type PartitionKey = (Arc<str>, i32);
 
 /// What a controller has decided about every partition.
-pub(super) type Partitions = BTreeMap<Place, PartitionState>;
+pub(super) type PartitionDecisions = BTreeMap<PartitionKey, PartitionDecision>;
 
 /// What a controller has decided about a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct PartitionState {
+pub(super) struct PartitionDecision {
     pub(super) topic_id: Uuid,
     pub(super) leader: i32,
     pub(super) leader_epoch: i32,
@@ -35,9 +35,9 @@ pub(super) struct PartitionState {
 }
 
 /// The partitions in an image of the metadata log.
-pub(super) fn partitions_of(image: &MetadataImage) -> Partitions {
+pub(super) fn partitions_of(image: &MetadataImage) -> PartitionDecisions {
     let all = image.topics().all_partitions().filter_map(|(place, it)| {
-        let state = PartitionState {
+        let state = PartitionDecision {
             topic_id: Uuid::from_bytes(*place.topic_id.0.as_bytes()),
             leader: it.leader.map_or(NO_LEADER, |id| id.0),
             leader_epoch: it.leader_epoch.0,
@@ -51,7 +51,7 @@ pub(super) fn partitions_of(image: &MetadataImage) -> Partitions {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Message {
+pub(super) struct SimMessage {
     /// The leader epoch in which it was written.
     pub(super) epoch: i32,
     /// No other message of the history has it.
@@ -60,17 +60,17 @@ pub(super) struct Message {
 
 /// A replica's directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Log {
+pub(super) struct ReplicaLog {
     pub(super) topic_id: Uuid,
     /// The number of the broker's disk.
     pub(super) disk: usize,
     /// By offset.
-    pub(super) messages: Vec<Message>,
+    pub(super) messages: Vec<SimMessage>,
     /// How many of them survive a power cut.
     pub(super) synced: usize,
 }
 
-impl Log {
+impl ReplicaLog {
     pub(super) fn end(&self) -> usize {
         self.messages.len()
     }
@@ -111,7 +111,7 @@ impl Log {
 /// A leader's answer to a follower.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum FetchResult {
-    Messages(Vec<Message>),
+    Messages(Vec<SimMessage>),
     /// The follower has messages that the leader lacks, at the latest from the end of this epoch on.
     Diverging {
         epoch: i32,
@@ -121,7 +121,7 @@ pub(super) enum FetchResult {
 
 /// What a leader knows of a follower.
 #[derive(Debug, Clone, Copy)]
-struct Follower {
+struct FollowerState {
     /// `None` before its first fetch in this epoch.
     end: Option<usize>,
     caught_up: Instant,
@@ -130,7 +130,7 @@ struct Follower {
 
 /// An ISR that a leader has asked for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Proposal {
+pub(super) struct IsrProposal {
     /// Each member with its broker epoch, or -1.
     pub(super) isr: Vec<(i32, i64)>,
     /// The controller has newer metadata, so the leader waits for that.
@@ -139,28 +139,28 @@ pub(super) struct Proposal {
 
 /// One leader epoch, in the memory of its leader.
 #[derive(Debug, Clone)]
-pub(super) struct Leadership {
+pub(super) struct LeaderState {
     /// The end of the log when the epoch began.
     start: usize,
     /// Producers have their answers up to here (exclusive).
     high_watermark: usize,
-    followers: BTreeMap<i32, Follower>,
-    pub(super) proposal: Option<Proposal>,
+    followers: BTreeMap<i32, FollowerState>,
+    pub(super) proposal: Option<IsrProposal>,
     /// How many acknowledgements the judge has looked up in this leader's log.
     pub(super) judged: usize,
 }
 
-impl Leadership {
-    pub(super) fn begin(state: &PartitionState, log: &Log, now: Instant) -> Self {
+impl LeaderState {
+    pub(super) fn begin(state: &PartitionDecision, log: &ReplicaLog, now: Instant) -> Self {
         let others = state.replicas.iter().filter(|id| **id != state.leader);
-        let followers = others.map(|id| (*id, Follower { end: None, caught_up: now, broker_epoch: -1 })).collect();
+        let followers = others.map(|id| (*id, FollowerState { end: None, caught_up: now, broker_epoch: -1 })).collect();
         Self { start: log.end(), high_watermark: log.end(), followers, proposal: None, judged: 0 }
     }
 
     /// A follower has fetched from `end` on. `is_eligible`: the leader's metadata allows it into the ISR.
     pub(super) fn note_fetch(
         &mut self,
-        state: &PartitionState,
+        state: &PartitionDecision,
         (id, broker_epoch): (i32, i64),
         (end, own_end): (usize, usize),
         is_eligible: bool,
@@ -168,14 +168,14 @@ impl Leadership {
     ) {
         let Some(follower) = self.followers.get_mut(&id) else { return };
         let caught_up = if end >= own_end { now } else { follower.caught_up };
-        *follower = Follower { end: Some(end), caught_up, broker_epoch };
+        *follower = FollowerState { end: Some(end), caught_up, broker_epoch };
         if is_eligible && !state.isr.contains(&id) && end >= self.high_watermark.max(self.start) {
             self.propose(state.isr.iter().copied().chain([id]));
         }
     }
 
     /// Asks to remove the followers that have lagged for too long.
-    pub(super) fn shrink(&mut self, state: &PartitionState, log: &Log, now: Instant) {
+    pub(super) fn shrink(&mut self, state: &PartitionDecision, log: &ReplicaLog, now: Instant) {
         let lags = |id: &i32| {
             self.followers.get(id).is_some_and(|it| it.end != Some(log.end()) && now - it.caught_up > LAG_MAX)
         };
@@ -187,12 +187,17 @@ impl Leadership {
 
     fn propose(&mut self, isr: impl Iterator<Item = i32>) {
         let isr = isr.map(|id| (id, self.followers.get(&id).map_or(-1, |it| it.broker_epoch))).collect();
-        self.proposal.get_or_insert(Proposal { isr, is_outdated: false });
+        self.proposal.get_or_insert(IsrProposal { isr, is_outdated: false });
     }
 
     /// Raises the high watermark to what the ISR and every proposed member have. Returns the offsets that are
     /// acknowledged by that.
-    pub(super) fn advance(&mut self, state: &PartitionState, log: &Log, min_in_sync: usize) -> std::ops::Range<usize> {
+    pub(super) fn advance(
+        &mut self,
+        state: &PartitionDecision,
+        log: &ReplicaLog,
+        min_in_sync: usize,
+    ) -> std::ops::Range<usize> {
         let proposed = self.proposal.iter().flat_map(|proposal| &proposal.isr).map(|(id, _)| id);
         let ends = state.isr.iter().chain(proposed).filter_map(|id| self.followers.get(id));
         let common = ends.map(|follower| follower.end.unwrap_or(0)).fold(log.end(), usize::min);
@@ -208,9 +213,9 @@ impl Leadership {
 mod tests {
     use super::*;
 
-    fn log(epochs: &[i32]) -> Log {
-        let messages = epochs.iter().map(|epoch| Message { epoch: *epoch, id: 0 }).collect();
-        Log { topic_id: Uuid::nil(), disk: 0, messages, synced: 0 }
+    fn log(epochs: &[i32]) -> ReplicaLog {
+        let messages = epochs.iter().map(|epoch| SimMessage { epoch: *epoch, id: 0 }).collect();
+        ReplicaLog { topic_id: Uuid::nil(), disk: 0, messages, synced: 0 }
     }
 
     #[test]
@@ -235,8 +240,8 @@ mod tests {
     fn a_message_is_acknowledged_once_the_isr_and_every_proposed_member_have_it() {
         let (isr, replicas, now) = (vec![1, 2], vec![1, 2, 3], Instant::now());
         let state =
-            PartitionState { topic_id: Uuid::nil(), leader: 1, leader_epoch: 0, partition_epoch: 0, isr, replicas };
-        let (mut leadership, written) = (Leadership::begin(&state, &log(&[]), now), log(&[0, 0, 0]));
+            PartitionDecision { topic_id: Uuid::nil(), leader: 1, leader_epoch: 0, partition_epoch: 0, isr, replicas };
+        let (mut leadership, written) = (LeaderState::begin(&state, &log(&[]), now), log(&[0, 0, 0]));
         assert_eq!(leadership.advance(&state, &written, 2), 0..0, "2 has not fetched");
         leadership.note_fetch(&state, (2, -1), (3, 3), true, now);
         leadership.note_fetch(&state, (3, -1), (1, 3), true, now);

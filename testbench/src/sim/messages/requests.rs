@@ -12,13 +12,13 @@ use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 
 use super::SharedState;
-use super::broker::{Broker, Mode, PORT, Run};
-use super::cluster::{Cluster, ROUND};
+use super::broker::{BrokerRun, PORT, SimBroker, SimBrokerMode};
+use super::cluster::{ROUND, SimCluster};
 use super::controllers::quorum_addresses;
-use super::network::{Host, host_of};
+use super::network::{HostNetwork, host_of};
 use crate::kafka::KafkaConnection;
 use crate::sim::content::CLUSTER_ID;
-use crate::stand_in::{Controllers, registration};
+use crate::stand_in::{ControllerAddresses, registration};
 
 /// `broker.heartbeat.interval.ms`.
 const HEARTBEAT_EVERY: Duration = Duration::from_secs(2);
@@ -33,13 +33,19 @@ const FETCHED_WITHIN: Duration = Duration::from_secs(2);
 const STOPPED_WITHIN: [Duration; 2] = [Duration::from_secs(15), Duration::from_secs(60)];
 
 /// Sends a broker's requests until it is dropped.
-pub(super) async fn run(cluster: SharedState<Cluster>, id: i32, mode: Mode, host: Host) {
-    let quorum = Arc::new(Controllers::new(CLUSTER_ID, quorum_addresses(), Arc::new(host.clone())));
-    let sender =
-        || Sender { cluster: cluster.clone(), id, mode, host: host.clone(), quorum: &quorum, last: (None, None) };
+pub(super) async fn run(cluster: SharedState<SimCluster>, id: i32, mode: SimBrokerMode, host: HostNetwork) {
+    let quorum = Arc::new(ControllerAddresses::new(CLUSTER_ID, quorum_addresses(), Arc::new(host.clone())));
+    let sender = || ControllerChannel {
+        cluster: cluster.clone(),
+        id,
+        mode,
+        host: host.clone(),
+        quorum: &quorum,
+        last: (None, None),
+    };
     let lifecycle = async {
         match (mode, sender().with_run(|run| Arc::clone(&run.metadata_log))) {
-            (Mode::KRaft, Some(log)) => {
+            (SimBrokerMode::KRaft, Some(log)) => {
                 let reading = log.follow(BrokerId(id), Arc::clone(&quorum), FETCHED_WITHIN);
                 tokio::join!(reading, sender().keep_registered(), sender().assign_directories());
             }
@@ -51,23 +57,23 @@ pub(super) async fn run(cluster: SharedState<Cluster>, id: i32, mode: Mode, host
 
 /// One of a broker's channels to its controller (`NodeToControllerRequestThread`). Its loops return once the broker no
 /// longer runs.
-struct Sender<'a> {
-    cluster: SharedState<Cluster>,
+struct ControllerChannel<'a> {
+    cluster: SharedState<SimCluster>,
     id: i32,
-    mode: Mode,
-    host: Host,
-    quorum: &'a Controllers,
+    mode: SimBrokerMode,
+    host: HostNetwork,
+    quorum: &'a ControllerAddresses,
     /// In ZooKeeper mode the address that has last answered as the controller, which is used again whatever the metadata
     /// says; in KRaft mode the voter that could not help.
     last: (Option<String>, Option<i32>),
 }
 
-impl Sender<'_> {
-    fn with_broker<T>(&self, act: impl FnOnce(&mut Broker) -> Option<T>) -> Option<T> {
+impl ControllerChannel<'_> {
+    fn with_broker<T>(&self, act: impl FnOnce(&mut SimBroker) -> Option<T>) -> Option<T> {
         act(self.cluster.lock().brokers.get_mut(&self.id)?)
     }
 
-    fn with_run<T>(&self, act: impl FnOnce(&mut Run) -> T) -> Option<T> {
+    fn with_run<T>(&self, act: impl FnOnce(&mut BrokerRun) -> T) -> Option<T> {
         self.with_broker(|broker| broker.run.as_mut().map(act))
     }
 
@@ -78,7 +84,7 @@ impl Sender<'_> {
         version: i16,
         code: fn(&R::Response) -> i16,
     ) -> Option<R::Response> {
-        if self.mode == Mode::KRaft {
+        if self.mode == SimBrokerMode::KRaft {
             return timeout(ANSWERED_WITHIN, self.quorum.ask(&mut self.last.1, request, version, code))
                 .await
                 .ok()?
@@ -112,7 +118,7 @@ impl Sender<'_> {
             sleep(ROUND).await;
             let wanted = self.with_run(|run| (run.is_serving && run.producer_ids.wants_more()).then_some(run.epoch))?;
             let Some(epoch) = wanted else { continue };
-            if self.mode == Mode::ZooKeeper && self.cluster.lock().has_old_protocol {
+            if self.mode == SimBrokerMode::ZooKeeper && self.cluster.lock().has_old_protocol {
                 let block = self.cluster.lock().take_producer_ids(self.id);
                 self.with_run(|run| block.into_iter().for_each(|block| run.producer_ids.take(block)))?;
                 continue;
@@ -196,7 +202,7 @@ impl Sender<'_> {
     }
 }
 
-fn heartbeat(broker: &Broker) -> Option<BrokerHeartbeatRequest> {
+fn heartbeat(broker: &SimBroker) -> Option<BrokerHeartbeatRequest> {
     let run = broker.run.as_ref()?;
     let failed = broker.disks.iter().filter(|disk| disk.failed_at.is_some()).map(|disk| disk.id);
     let request = BrokerHeartbeatRequest::default()
@@ -210,7 +216,7 @@ fn heartbeat(broker: &Broker) -> Option<BrokerHeartbeatRequest> {
 }
 
 /// The replicas of a broker in KRaft mode for which the metadata log has another directory, or none.
-pub(super) fn unknown_assignments(broker: &Broker) -> AssignReplicasToDirsRequest {
+pub(super) fn unknown_assignments(broker: &SimBroker) -> AssignReplicasToDirsRequest {
     use assign_replicas_to_dirs_request::{DirectoryData, PartitionData, TopicData};
 
     let directories = broker.logs.iter().filter_map(|((name, number), log)| {
@@ -231,7 +237,7 @@ pub(super) fn unknown_assignments(broker: &Broker) -> AssignReplicasToDirsReques
 }
 
 /// The ISRs that a broker wants. Only in KRaft mode does it name the epochs of their members.
-fn proposals(run: &Run, mode: Mode) -> AlterPartitionRequest {
+fn proposals(run: &BrokerRun, mode: SimBrokerMode) -> AlterPartitionRequest {
     use alter_partition_request::{BrokerState, PartitionData};
 
     let mut topics = Vec::new();
@@ -239,7 +245,7 @@ fn proposals(run: &Run, mode: Mode) -> AlterPartitionRequest {
         let proposal = replica.leadership.as_ref().and_then(|leadership| leadership.proposal.as_ref());
         let Some(proposal) = proposal.filter(|proposal| !proposal.is_outdated) else { continue };
         let members = proposal.isr.iter().map(|(id, epoch)| {
-            let epoch = if mode == Mode::KRaft { *epoch } else { -1 };
+            let epoch = if mode == SimBrokerMode::KRaft { *epoch } else { -1 };
             BrokerState::default().with_broker_id(BrokerId(*id)).with_broker_epoch(epoch)
         });
         let partition = PartitionData::default()
@@ -247,13 +253,13 @@ fn proposals(run: &Run, mode: Mode) -> AlterPartitionRequest {
             .with_leader_epoch(replica.state.leader_epoch)
             .with_partition_epoch(replica.state.partition_epoch)
             .with_new_isr_with_epochs(members.collect());
-        crate::stand_in::of_topic(&mut topics, replica.state.topic_id, partition);
+        crate::stand_in::push_to_topic(&mut topics, replica.state.topic_id, partition);
     }
     AlterPartitionRequest::default().with_broker_epoch(run.epoch).with_topics(topics)
 }
 
 /// `Partition.handleAlterPartitionUpdate`, and `handleAlterPartitionError`.
-fn apply_answer(run: &mut Run, request: &AlterPartitionRequest, answer: &AlterPartitionResponse) {
+fn apply_answer(run: &mut BrokerRun, request: &AlterPartitionRequest, answer: &AlterPartitionResponse) {
     use KafkaError as E;
 
     for ((_, number), replica) in &mut run.replicas {

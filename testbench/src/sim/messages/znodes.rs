@@ -10,7 +10,7 @@ use store_zk::fake::{FakeNode, FakeZooKeeper};
 use uuid::Uuid;
 
 use super::cluster::min_in_sync;
-use super::replica::{PartitionState, Partitions, Place};
+use super::replica::{PartitionDecision, PartitionDecisions, PartitionKey};
 use crate::sim::content::CLUSTER_ID;
 use crate::sim::world::VOTERS;
 
@@ -30,8 +30,8 @@ pub(super) enum RoleHolder {
 
 /// ZooKeeper's content at one moment.
 #[derive(Debug, Default)]
-pub(super) struct Znodes {
-    pub(super) partitions: Partitions,
+pub(super) struct ZnodeSnapshot {
+    pub(super) partitions: PartitionDecisions,
     /// The epoch of each broker in `/brokers/ids`.
     pub(super) brokers: BTreeMap<i32, i64>,
     pub(super) holder: RoleHolder,
@@ -55,18 +55,18 @@ fn numbers(value: &Value) -> Option<Vec<i32>> {
     value.as_array()?.iter().map(number).collect()
 }
 
-fn state_path((topic, number): &Place) -> String {
+fn state_path((topic, number): &PartitionKey) -> String {
     format!("/brokers/topics/{topic}/partitions/{number}/state")
 }
 
-impl Znodes {
+impl ZnodeSnapshot {
     pub(super) fn read(zookeeper: &FakeZooKeeper) -> Self {
         let nodes = zookeeper.dump();
         let children = |parent: &'static str| {
             let below = nodes.iter().filter_map(move |(path, node)| Some((path.strip_prefix(parent)?, node)));
             below.filter_map(|(path, node)| Some((path.strip_prefix('/').filter(|name| !name.contains('/'))?, node)))
         };
-        let mut partitions = Partitions::new();
+        let mut partitions = PartitionDecisions::new();
         for (name, node) in children("/brokers/topics") {
             let topic = parse(Some(node));
             let read = |(index, replicas): (&String, &Value)| {
@@ -74,7 +74,7 @@ impl Znodes {
                 let place = (name.into(), index.parse().ok()?);
                 let node = nodes.get(&state_path(&place))?;
                 let state = parse(Some(node));
-                let state = PartitionState {
+                let state = PartitionDecision {
                     topic_id: Uuid::from_bytes(*id.as_bytes()),
                     leader: number(&state["leader"])?,
                     leader_epoch: number(&state["leader_epoch"])?,
@@ -103,8 +103,8 @@ impl Znodes {
     }
 }
 
-fn state_json(state: &PartitionState, controller_epoch: i32) -> String {
-    let PartitionState { leader, leader_epoch, isr, .. } = state;
+fn state_json(state: &PartitionDecision, controller_epoch: i32) -> String {
+    let PartitionDecision { leader, leader_epoch, isr, .. } = state;
     let state = json!({
         "version": 1, "controller_epoch": controller_epoch, "leader": leader, "leader_epoch": leader_epoch, "isr": isr,
     });
@@ -112,7 +112,7 @@ fn state_json(state: &PartitionState, controller_epoch: i32) -> String {
 }
 
 /// Writes a partition's leader and ISR, if its znode is still at the state's partition epoch.
-pub(super) fn set_state(place: &Place, state: &PartitionState, controller_epoch: i32) -> ZkOp {
+pub(super) fn set_state(place: &PartitionKey, state: &PartitionDecision, controller_epoch: i32) -> ZkOp {
     ZkOp::set_data(state_path(place), state_json(state, controller_epoch), ZkVersion(state.partition_epoch))
 }
 
@@ -129,7 +129,7 @@ pub(super) fn config_json(topic: &str, hours: u64) -> String {
 }
 
 /// Creates a cluster with these partitions.
-pub(super) fn create_cluster(partitions: &Partitions) -> Vec<ZkOp> {
+pub(super) fn create_cluster(partitions: &PartitionDecisions) -> Vec<ZkOp> {
     let parents = "/admin /admin/delete_topics /brokers /brokers/ids /brokers/topics /cluster /config /config/brokers \
                    /config/changes /config/clients /config/ips /config/topics /config/users /isr_change_notification";
     let parents = parents.split(' ').chain([DISK_FAILURES, PRODUCER_IDS]);

@@ -12,20 +12,20 @@ use std::path::Path;
 
 use controller::failure::Failure;
 use serde_json::{Value, json};
-use zk2kraft::cli::{Outcome, Shell, VerbResult, columns};
+use zk2kraft::cli::{Shell, VerbOutcome, VerbResult, columns};
 
-use self::life::{Ended, Life, Story, must_leave};
-use super::Args;
+use self::life::{ClusterLife, ClusterStory, LifeEnd, must_leave};
+use super::ChaosArgs;
 use super::end_state::EndState;
-use crate::fate::{Moment, Step, When};
+use crate::crash_points::{CrashPoint, CrashStep, CrashTiming};
 
 /// If a step repeats, this many repetitions are tried one by one; after that, the number doubles each time.
 const ONE_BY_ONE: u32 = 4;
 
 /// The result of a kill.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Killed {
-    moment: Moment,
+struct KillResult {
+    moment: CrashPoint,
     /// The state that the killed controller left behind.
     left: String,
     /// The final state.
@@ -37,29 +37,29 @@ struct Killed {
 }
 
 /// Lists the moments, for people and programs.
-pub(super) fn list() -> Outcome {
+pub(super) fn list() -> VerbOutcome {
     let mut rows = vec![["at", "effect", "what"].map(str::to_owned)];
     let mut names = Vec::new();
-    for step in Step::ALL {
+    for step in CrashStep::ALL {
         let number = if step.repeats() { "-N" } else { "" };
         rows.push([
             format!("{}{number}:before, :after", step.name()),
             step.effect().to_owned(),
             step.what().to_owned(),
         ]);
-        names.extend(When::ALL.map(|when| Moment { step, number: 1, when }.to_string()));
+        names.extend(CrashTiming::ALL.map(|when| CrashPoint { step, number: 1, when }.to_string()));
     }
-    let outcome = columns(&rows, 3).into_iter().fold(Outcome::done(), Outcome::say);
+    let outcome = columns(&rows, 3).into_iter().fold(VerbOutcome::done(), VerbOutcome::add_line);
     outcome.field("moments", names)
 }
 
-pub(super) async fn run(args: &Args, text: &str, servers: &str, folder: &Path, shell: &Shell) -> VerbResult {
-    let selected = Moment::selected(text)
+pub(super) async fn run(args: &ChaosArgs, text: &str, servers: &str, folder: &Path, shell: &Shell) -> VerbResult {
+    let selected = CrashPoint::selected(text)
         .map_err(|reason| Failure::usage("--at names no moment").why(reason).next("cargo xtask chaos --list"))?;
     let mut expected = BTreeMap::new();
-    for story in selected.iter().map(|(moment, _)| Story::of(moment.step)) {
+    for story in selected.iter().map(|(moment, _)| ClusterStory::of(moment.step)) {
         if let Entry::Vacant(unknown) = expected.entry(story) {
-            unknown.insert(undisturbed(args, story, servers, folder, shell).await?);
+            unknown.insert(run_undisturbed(args, story, servers, folder, shell).await?);
         }
     }
     let mut killed = Vec::new();
@@ -68,9 +68,9 @@ pub(super) async fn run(args: &Args, text: &str, servers: &str, folder: &Path, s
         let mut moment = first;
         loop {
             let label = |failure: Failure| failure.while_doing(format!("at {moment}"));
-            let story = Story::of(moment.step);
+            let story = ClusterStory::of(moment.step);
             let name = moment.to_string().replace(':', "-");
-            let mut life = Life::begin(story, args, servers, folder, &name).await.map_err(label)?;
+            let mut life = ClusterLife::begin(story, args, servers, folder, &name).await.map_err(label)?;
             let Some(left) = life.die_at(moment).await.map_err(label)? else {
                 if moment == first {
                     let why = "the migration finished without reaching it";
@@ -81,7 +81,7 @@ pub(super) async fn run(args: &Args, text: &str, servers: &str, folder: &Path, s
             };
             let ended = life.finish().await.map_err(label)?;
             let expected = expected.get(&story);
-            killed.push(Killed::judged(moment, left, ended, expected.map(|ended| &ended.state)));
+            killed.push(KillResult::compare(moment, left, ended, expected.map(|ended| &ended.state)));
             if !goes_on {
                 break;
             }
@@ -94,16 +94,22 @@ pub(super) async fn run(args: &Args, text: &str, servers: &str, folder: &Path, s
 }
 
 /// The final state of an undisturbed run.
-async fn undisturbed(args: &Args, story: Story, servers: &str, folder: &Path, shell: &Shell) -> Result<Ended, Failure> {
+async fn run_undisturbed(
+    args: &ChaosArgs,
+    story: ClusterStory,
+    servers: &str,
+    folder: &Path,
+    shell: &Shell,
+) -> Result<LifeEnd, Failure> {
     let name = format!("undisturbed-{}", story.name());
     let label = |failure: Failure| failure.while_doing(format!("{}, undisturbed", story.name()));
-    let life = Life::begin(story, args, servers, folder, &name).await.map_err(label)?;
+    let life = ClusterLife::begin(story, args, servers, folder, &name).await.map_err(label)?;
     let ended = life.finish().await.map_err(label)?;
     if !ended.broken.is_empty() {
         let failure = Failure::damaged("the undisturbed run ended in a wrong state");
         return Err(label(failure.whys(ended.broken).next("report this")));
     }
-    shell.say(format!(
+    shell.print_line(format!(
         "{}, undisturbed: {}; {} znodes, {} compared",
         story.name(),
         story.end(),
@@ -113,30 +119,30 @@ async fn undisturbed(args: &Args, story: Story, servers: &str, folder: &Path, sh
     Ok(ended)
 }
 
-impl Killed {
-    fn judged(moment: Moment, left: String, ended: Ended, expected: Option<&EndState>) -> Self {
+impl KillResult {
+    fn compare(moment: CrashPoint, left: String, ended: LifeEnd, expected: Option<&EndState>) -> Self {
         let mut differences = ended.broken;
         differences.extend(left_wrong(moment, &left));
         differences.extend(expected.into_iter().flat_map(|expected| ended.state.differences_from(expected)));
         let (compared, divergent) = (ended.counts.compared, ended.counts.divergent);
-        Self { moment, left, end: Story::of(moment.step).end(), differences, compared, divergent }
+        Self { moment, left, end: ClusterStory::of(moment.step).end(), differences, compared, divergent }
     }
 }
 
-fn left_wrong(moment: Moment, left: &str) -> Option<String> {
+fn left_wrong(moment: CrashPoint, left: &str) -> Option<String> {
     let must = must_leave(moment).filter(|must| *must != left)?;
     Some(format!("it left {left} instead of {must}"))
 }
 
-fn conclude(killed: &[Killed], shell: &Shell) -> VerbResult {
+fn conclude(killed: &[KillResult], shell: &Shell) -> VerbResult {
     let mut rows =
         vec![["killed at", "effect", "left behind", "end", "znodes compared", "divergent"].map(str::to_owned)];
-    for Killed { moment, left, end, differences, compared, divergent } in killed {
+    for KillResult { moment, left, end, differences, compared, divergent } in killed {
         let end = if differences.is_empty() { format!("as undisturbed: {end}") } else { "differs".to_owned() };
         let effect = moment.step.effect().to_owned();
         rows.push([moment.to_string(), effect, left.clone(), end, compared.to_string(), divergent.to_string()]);
     }
-    columns(&rows, 4).into_iter().for_each(|line| shell.say(line));
+    columns(&rows, 4).into_iter().for_each(|line| shell.print_line(line));
     let moments: Vec<Value> = killed
         .iter()
         .map(|it| {
@@ -151,7 +157,8 @@ fn conclude(killed: &[Killed], shell: &Shell) -> VerbResult {
             })
         })
         .collect();
-    let differing: Vec<&Killed> = killed.iter().filter(|it| !it.differences.is_empty() || it.divergent > 0).collect();
+    let differing: Vec<&KillResult> =
+        killed.iter().filter(|it| !it.differences.is_empty() || it.divergent > 0).collect();
     let fields: [(&str, Value); 4] = [
         ("moments", moments.into()),
         ("kills", killed.len().into()),
@@ -167,7 +174,7 @@ fn conclude(killed: &[Killed], shell: &Shell) -> VerbResult {
             .next("run it again with --at and that moment");
         return Err(fields.into_iter().fold(failure, |failure, (key, value)| failure.field(key, value)));
     }
-    let outcome = Outcome::done().say(format!(
+    let outcome = VerbOutcome::done().add_line(format!(
         "{} kills, and every run ended like the undisturbed one: the same znodes, the same image",
         killed.len()
     ));
@@ -176,14 +183,14 @@ fn conclude(killed: &[Killed], shell: &Shell) -> VerbResult {
 
 #[cfg(test)]
 mod tests {
-    use controller::failure::Exit;
+    use controller::failure::ExitStatus;
 
     use super::*;
 
-    fn killed(differences: &[&str], divergent: u64) -> Killed {
-        let moment = Moment { step: Step::CopyEnd, number: 1, when: When::After };
+    fn killed(differences: &[&str], divergent: u64) -> KillResult {
+        let moment = CrashPoint { step: CrashStep::CopyEnd, number: 1, when: CrashTiming::After };
         let differences = differences.iter().map(|it| (*it).to_owned()).collect();
-        Killed { moment, left: "MIGRATION".to_owned(), end: "in dual write", differences, compared: 9, divergent }
+        KillResult { moment, left: "MIGRATION".to_owned(), end: "in dual write", differences, compared: 9, divergent }
     }
 
     #[test]
@@ -197,19 +204,19 @@ mod tests {
         crate::documents::assert_fields_are_documented(fine.keys().map(String::as_str));
         for bad in [killed(&["/a: its data differ"], 0), killed(&[], 1)] {
             let failure = conclude(&[killed(&[], 0), bad.clone()], &shell).unwrap_err();
-            assert_eq!(failure.exit(), Exit::Divergent);
+            assert_eq!(failure.exit(), ExitStatus::Divergent);
             assert_eq!(failure.reasons().len(), bad.differences.len());
         }
     }
 
     #[test]
     fn what_was_answered_must_be_there_and_what_was_not_sent_must_not() {
-        let moment = |when| Moment { step: Step::FinalizeAppend, number: 1, when };
+        let moment = |when| CrashPoint { step: CrashStep::FinalizeAppend, number: 1, when };
         for (when, left, wrong) in [
-            (When::Before, "MIGRATION", false),
-            (When::Before, "POST_MIGRATION", true),
-            (When::After, "POST_MIGRATION", false),
-            (When::After, "MIGRATION", true),
+            (CrashTiming::Before, "MIGRATION", false),
+            (CrashTiming::Before, "POST_MIGRATION", true),
+            (CrashTiming::After, "POST_MIGRATION", false),
+            (CrashTiming::After, "MIGRATION", true),
         ] {
             assert_eq!(left_wrong(moment(when), left).is_some(), wrong, "{when:?} {left}");
         }
@@ -218,7 +225,7 @@ mod tests {
     #[test]
     fn the_list_has_every_moment() {
         let fields = list().into_fields().unwrap();
-        assert_eq!(fields["moments"].as_array().unwrap().len(), 2 * Step::ALL.len());
+        assert_eq!(fields["moments"].as_array().unwrap().len(), 2 * CrashStep::ALL.len());
         crate::documents::assert_fields_are_documented(fields.keys().map(String::as_str));
     }
 }

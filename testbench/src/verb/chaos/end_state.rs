@@ -12,7 +12,8 @@ use serde_json::Value;
 use store_zk::client::config::ZkSettings;
 use store_zk::client::{ReadOutcome, ZkRead, ZkSession};
 use store_zk::znode::path::{
-    ACL_CHANGES, CONFIG_CHANGES, CONTROLLER, CONTROLLER_EPOCH, EXTENDED_ACL_CHANGES, MIGRATION, Place, TOKEN_CHANGES,
+    ACL_CHANGES, CONFIG_CHANGES, CONTROLLER, CONTROLLER_EPOCH, EXTENDED_ACL_CHANGES, MIGRATION, TOKEN_CHANGES,
+    ZnodeKind,
 };
 
 /// The number of reads in each request.
@@ -35,7 +36,7 @@ impl EndState {
         let settings = ZkSettings::load(config)
             .map_err(|error| Failure::failed("the configuration can't be used").because(&error))?;
         let session = settings.client.connector()?.connect().await?;
-        let (znodes, written) = tree(session.as_ref()).await?;
+        let (znodes, written) = read_tree(session.as_ref()).await?;
         session.close().await?;
         Ok(Self { znodes, written, image: LogOnDisk::read(data_dir, None)?.image })
     }
@@ -109,7 +110,7 @@ fn registered(image: &MetadataImage) -> Result<(BTreeMap<NodeId, BrokerRegistrat
 
 /// Every znode by path, without the parts that depend on the number of restarts, and the transaction that last wrote
 /// each.
-async fn tree(session: &dyn ZkSession) -> Result<(BTreeMap<String, Value>, BTreeMap<String, i64>), Failure> {
+async fn read_tree(session: &dyn ZkSession) -> Result<(BTreeMap<String, Value>, BTreeMap<String, i64>), Failure> {
     let (mut found, mut written) = (BTreeMap::new(), BTreeMap::new());
     let mut level = vec!["/".to_owned()];
     while !level.is_empty() {
@@ -145,7 +146,7 @@ fn shown(path: &str, data: &[u8], version: i32) -> Option<Value> {
         return None;
     }
     let text = || Value::String(String::from_utf8_lossy(data).into_owned());
-    if !matches!(Place::of(path), Place::PartitionState(..)) {
+    if !matches!(ZnodeKind::of(path), ZnodeKind::PartitionState(..)) {
         return Some(text());
     }
     let mut state: Value = serde_json::from_slice(data).unwrap_or_else(|_| text());

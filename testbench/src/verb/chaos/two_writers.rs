@@ -19,14 +19,16 @@ use store_zk::client::config::ZkClientConfig;
 use store_zk::client::{CreateMode, OpResult, ZkAcl, ZkConnector, ZkError, ZkOp, ZkSession};
 use tokio::process::Child;
 use tokio::time::sleep;
-use zk2kraft::cli::{Outcome, Shell, VerbResult};
+use zk2kraft::cli::{Shell, VerbOutcome, VerbResult};
 
-use super::{Args, Cluster, started};
-use crate::order::{End, Origin, Write, origin};
-use crate::own::{Counts, controller_command, end, finished, output, wait_for_dual_write, wait_for_status};
-use crate::seed::Random;
-use crate::sim::Setting;
+use super::{ChaosArgs, ChaosCluster, spawn};
+use crate::seed::SeededRandom;
+use crate::sim::SimSetting;
 use crate::stand_in::StandIns;
+use crate::subprocess::{
+    ComparisonCounts, controller_command, end, run_for_output, run_to_success, wait_for_dual_write, wait_for_status,
+};
+use crate::write_order::{SettingWrite, ValueOrigin, WriteEnd, origin};
 
 /// The number of brokers (their ids are 1 to 3), and the id of their controller.
 const BROKERS: i32 = 3;
@@ -37,76 +39,76 @@ const CHANGED_EVERY_MS: u32 = 100;
 
 /// A setting that both sides change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Side {
+enum ContestedSetting {
     Broker,
     Client,
 }
 
 /// A write of a setting: its place in the ledger.
-type Entry = (Setting, usize);
+type LedgerEntry = (SimSetting, usize);
 
 /// All writes, by setting.
 #[derive(Default)]
-struct Books {
+struct WritesBySetting {
     moment: u64,
-    writes: BTreeMap<Setting, Vec<Write>>,
+    writes: BTreeMap<SimSetting, Vec<SettingWrite>>,
     /// Writes whose client got no answer, while their controller may still apply them.
-    failed: Vec<Entry>,
-    acknowledged: BTreeMap<Side, u64>,
+    failed: Vec<LedgerEntry>,
+    acknowledged: BTreeMap<ContestedSetting, u64>,
     sent: u64,
 }
 
-impl Books {
-    fn of(&mut self, setting: Setting) -> &mut Vec<Write> {
-        self.writes.entry(setting).or_insert_with(|| vec![Write::FIRST])
+impl WritesBySetting {
+    fn writes_of(&mut self, setting: SimSetting) -> &mut Vec<SettingWrite> {
+        self.writes.entry(setting).or_insert_with(|| vec![SettingWrite::FIRST])
     }
 
-    fn end(&mut self, (setting, number): Entry, how: impl FnOnce(u64) -> End) {
+    fn end(&mut self, (setting, number): LedgerEntry, how: impl FnOnce(u64) -> WriteEnd) {
         self.moment += 1;
         let end = how(self.moment);
-        if let Some(write) = self.of(setting).get_mut(number) {
+        if let Some(write) = self.writes_of(setting).get_mut(number) {
             write.end = end;
         }
     }
 }
 
 #[derive(Default)]
-struct Ledger {
-    books: Mutex<Books>,
+struct WriteLedger {
+    books: Mutex<WritesBySetting>,
     over: AtomicBool,
 }
 
-impl Ledger {
-    fn open(&self) -> MutexGuard<'_, Books> {
+impl WriteLedger {
+    fn open(&self) -> MutexGuard<'_, WritesBySetting> {
         self.books.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn begin(&self, setting: Setting, random: &mut Random) -> (Entry, Option<u32>) {
+    fn begin(&self, setting: SimSetting, random: &mut SeededRandom) -> (LedgerEntry, Option<u32>) {
         let mut books = self.open();
         books.moment += 1;
         books.sent += 1;
         let moment = books.moment;
         let value = match setting {
-            Setting::Right(_) => random.percent(50).then_some(1),
-            _ => random.percent(85).then(|| 10 + u32::try_from(moment).unwrap_or_default()),
+            SimSetting::Right(_) => random.draw_chance(50).then_some(1),
+            _ => random.draw_chance(85).then(|| 10 + u32::try_from(moment).unwrap_or_default()),
         };
-        let writes = books.of(setting);
-        writes.push(Write::begun(value, moment));
+        let writes = books.writes_of(setting);
+        writes.push(SettingWrite::begun(value, moment));
         ((setting, writes.len() - 1), value)
     }
 
-    fn answered(&self, by: Side, entry: Entry) {
+    fn note_answered(&self, by: ContestedSetting, entry: LedgerEntry) {
         let mut books = self.open();
-        books.end(entry, End::Answered);
+        books.end(entry, WriteEnd::Answered);
         *books.acknowledged.entry(by).or_default() += 1;
     }
 
     /// Records that a broker wrote back the value that it had read of another setting.
-    fn undone(&self, setting: Setting, value: Option<u32>) {
+    fn note_undone(&self, setting: SimSetting, value: Option<u32>) {
         let mut books = self.open();
         books.moment += 1;
-        let undone = Write::undone(value, books.moment);
-        books.of(setting).push(undone);
+        let undone = SettingWrite::undone(value, books.moment);
+        books.writes_of(setting).push(undone);
     }
 
     fn is_over(&self) -> bool {
@@ -115,40 +117,40 @@ impl Ledger {
 }
 
 /// Changes a setting repeatedly, as Kafka's brokers do.
-async fn by_brokers(
+async fn change_as_brokers(
     connector: &dyn ZkConnector,
-    setting: Setting,
-    ledger: &Ledger,
-    mut random: Random,
+    setting: SimSetting,
+    ledger: &WriteLedger,
+    mut random: SeededRandom,
 ) -> Result<(), Failure> {
     let mut session = connector.connect().await?;
     while !ledger.is_over() {
-        sleep(Duration::from_millis(u64::from(random.below(2 * CHANGED_EVERY_MS)))).await;
+        sleep(Duration::from_millis(u64::from(random.draw_below(2 * CHANGED_EVERY_MS)))).await;
         let (entry, value) = ledger.begin(setting, &mut random);
-        match changed_by_broker(session.as_ref(), setting, value, ledger).await {
-            Ok(()) => ledger.answered(Side::Broker, entry),
-            Err(error) if error.is_definite() => ledger.open().end(entry, |_| End::Refused),
+        match change_as_broker(session.as_ref(), setting, value, ledger).await {
+            Ok(()) => ledger.note_answered(ContestedSetting::Broker, entry),
+            Err(error) if error.is_definite() => ledger.open().end(entry, |_| WriteEnd::Refused),
             // The session has ended, so its requests have either arrived or never will.
             Err(_) => {
                 session = connector.connect().await?;
-                ledger.open().end(entry, End::Unanswered);
+                ledger.open().end(entry, WriteEnd::Unanswered);
             }
         }
     }
     Ok(())
 }
 
-async fn changed_by_broker(
+async fn change_as_broker(
     session: &dyn ZkSession,
-    setting: Setting,
+    setting: SimSetting,
     value: Option<u32>,
-    ledger: &Ledger,
+    ledger: &WriteLedger,
 ) -> Result<(), ZkError> {
     let read = session.get_data(&setting.znode()).await?;
     let written = setting.set_in(&read.data, value);
-    let undoes = || setting.beside().for_each(|other| ledger.undone(other, other.in_znode(&written)));
+    let undoes = || setting.beside().for_each(|other| ledger.note_undone(other, other.in_znode(&written)));
     // Access control entries are written at the version that was read.
-    let at = matches!(setting, Setting::Right(_)).then_some(read.stat.version);
+    let at = matches!(setting, SimSetting::Right(_)).then_some(read.stat.version);
     match session.multi(vec![ZkOp::set_data(setting.znode(), written.clone(), at)]).await.as_deref() {
         // Another client wrote here after the read, so the broker has written back old values of the other settings.
         Ok([OpResult::SetData { stat }]) if stat.version != read.stat.version.next() => undoes(),
@@ -166,15 +168,20 @@ async fn changed_by_broker(
 }
 
 /// Changes the same setting repeatedly, as a client of the controller.
-async fn by_clients(cluster: &Cluster, setting: Setting, ledger: &Ledger, mut random: Random) -> Result<(), Failure> {
+async fn change_as_clients(
+    cluster: &ChaosCluster,
+    setting: SimSetting,
+    ledger: &WriteLedger,
+    mut random: SeededRandom,
+) -> Result<(), Failure> {
     while !ledger.is_over() {
-        sleep(Duration::from_millis(u64::from(random.below(2 * CHANGED_EVERY_MS)))).await;
+        sleep(Duration::from_millis(u64::from(random.draw_below(2 * CHANGED_EVERY_MS)))).await;
         let (entry, value) = ledger.begin(setting, &mut random);
         let words = setting.command(value);
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         // The controller may be dead, or die meanwhile.
-        if output(cluster.command("change", &words)?).await?.0.success() {
-            ledger.answered(Side::Client, entry);
+        if run_for_output(cluster.build_command("change", &words)?).await?.0.success() {
+            ledger.note_answered(ContestedSetting::Client, entry);
         } else {
             ledger.open().failed.push(entry);
         }
@@ -183,32 +190,32 @@ async fn by_clients(cluster: &Cluster, setting: Setting, ledger: &Ledger, mut ra
 }
 
 /// Kills the running controller, and starts the next one.
-async fn killed(
+async fn kill_and_restart(
     controller: &mut Child,
-    cluster: &Cluster,
-    ledger: &Ledger,
+    cluster: &ChaosCluster,
+    ledger: &WriteLedger,
     start: &(impl Fn() -> Result<Child, Failure> + Sync),
 ) -> Result<(), Failure> {
-    runs(controller)?;
+    run_rounds(controller)?;
     end(controller).await;
     let failed = std::mem::take(&mut ledger.open().failed);
     *controller = start()?;
     wait_for_dual_write(&cluster.data_dir, controller).await?;
     // ZooKeeper has expired the killed controller's session by now, so none of its requests are still on their way.
-    failed.into_iter().for_each(|entry| ledger.open().end(entry, End::Unanswered));
+    failed.into_iter().for_each(|entry| ledger.open().end(entry, WriteEnd::Unanswered));
     Ok(())
 }
 
-fn runs(controller: &mut Child) -> Result<(), Failure> {
+fn run_rounds(controller: &mut Child) -> Result<(), Failure> {
     match controller.try_wait() {
         Ok(None) => Ok(()),
         ended => Err(Failure::failed("the controller ended unexpectedly").why(format!("{ended:?}"))),
     }
 }
 
-pub(super) async fn run(args: &Args, servers: &str, folder: &Path, shell: &Shell) -> VerbResult {
+pub(super) async fn run(args: &ChaosArgs, servers: &str, folder: &Path, shell: &Shell) -> VerbResult {
     let cluster =
-        Cluster::seeded_with(args, servers, folder, "two-writers", &["--brokers", "3", "--no-awkward"]).await?;
+        ChaosCluster::seed_with(args, servers, folder, "two-writers", &["--brokers", "3", "--no-awkward"]).await?;
     // The stand-ins ignore access control.
     let unwritten = |error| Failure::failed("can't write the cluster's configuration").because(&error);
     let mut config = fs::File::options().append(true).open(&cluster.config).map_err(unwritten)?;
@@ -218,7 +225,7 @@ pub(super) async fn run(args: &Args, servers: &str, folder: &Path, shell: &Shell
     let connector =
         connector.map_err(|error| Failure::failed("can't connect to the cluster's ZooKeeper").because(&error))?;
     let session = connector.connect().await?;
-    let made = session.multi(Setting::first_znodes()).await;
+    let made = session.multi(SimSetting::first_znodes()).await;
     made.map_err(|error| Failure::failed("can't create the settings").because(&error))?;
     let brokers = StandIns::start(Arc::clone(&connector), BROKERS, 0).await?;
 
@@ -230,33 +237,33 @@ pub(super) async fn run(args: &Args, servers: &str, folder: &Path, shell: &Shell
         let settings = settings.with("zk2kraft.relay.plaintext", &among_brokers);
         let mut command = controller_command(&cluster.config, &settings, &cluster.data_dir)?;
         command.stdout(Stdio::null()).stderr(Stdio::null());
-        started(command)
+        spawn(command)
     };
     let mut controller = start()?;
     let waits = |status: &serde_json::Value| status["driver_state"] == "WAIT_FOR_BROKERS";
     wait_for_status(&cluster.data_dir, &mut controller, "WAIT_FOR_BROKERS", waits).await?;
-    finished("go", cluster.command("go", &[])?).await?;
-    shell.say("the brokers follow our controller, and both sides change settings");
+    run_to_success("go", cluster.build_command("go", &[])?).await?;
+    shell.print_line("the brokers follow our controller, and both sides change settings");
 
-    let ledger = Ledger::default();
-    let random = |what: &str, setting: usize| Random::of(args.seed, what, setting as u64);
-    let brokers_write =
-        futures::future::try_join_all(Setting::ALL.into_iter().enumerate().filter(|(_, it)| it.is_shared()).map(
-            |(number, setting)| by_brokers(connector.as_ref(), setting, &ledger, random("chaos brokers", number)),
-        ));
-    let clients_write = futures::future::try_join_all(
-        Setting::ALL
-            .into_iter()
-            .enumerate()
-            .filter(|(_, it)| !it.command(None).is_empty())
-            .map(|(number, setting)| by_clients(&cluster, setting, &ledger, random("chaos clients", number))),
+    let ledger = WriteLedger::default();
+    let random = |what: &str, setting: usize| SeededRandom::of(args.seed, what, setting as u64);
+    let brokers_write = futures::future::try_join_all(
+        SimSetting::ALL.into_iter().enumerate().filter(|(_, it)| it.is_shared()).map(|(number, setting)| {
+            change_as_brokers(connector.as_ref(), setting, &ledger, random("chaos brokers", number))
+        }),
     );
+    let clients_write =
+        futures::future::try_join_all(
+            SimSetting::ALL.into_iter().enumerate().filter(|(_, it)| !it.command(None).is_empty()).map(
+                |(number, setting)| change_as_clients(&cluster, setting, &ledger, random("chaos clients", number)),
+            ),
+        );
     let killing = async {
         let mut random = random("chaos kills", 0);
         let progress = shell.progress("kills while two write", "kills", args.kills.into());
         for _ in 0..args.kills {
-            sleep(Duration::from_millis(u64::from(200 + random.below(3000)))).await;
-            killed(&mut controller, &cluster, &ledger, &start).await?;
+            sleep(Duration::from_millis(u64::from(200 + random.draw_below(3000)))).await;
+            kill_and_restart(&mut controller, &cluster, &ledger, &start).await?;
             progress.advance(1);
         }
         sleep(Duration::from_secs(1)).await;
@@ -264,20 +271,20 @@ pub(super) async fn run(args: &Args, servers: &str, folder: &Path, shell: &Shell
         Ok::<(), Failure>(())
     };
     tokio::try_join!(brokers_write, clients_write, killing)?;
-    runs(&mut controller)?;
+    run_rounds(&mut controller)?;
     let counts = cluster.verify().await?;
     end(&mut controller).await;
     drop(brokers);
-    judge(&cluster, connector.as_ref(), &ledger, args.kills, counts).await
+    check_settings(&cluster, connector.as_ref(), &ledger, args.kills, counts).await
 }
 
 /// Checks that each setting has a value that the writes allow, the same on both sides.
-async fn judge(
-    cluster: &Cluster,
+async fn check_settings(
+    cluster: &ChaosCluster,
     connector: &dyn ZkConnector,
-    ledger: &Ledger,
+    ledger: &WriteLedger,
     kills: u32,
-    counts: Counts,
+    counts: ComparisonCounts,
 ) -> VerbResult {
     let image = LogOnDisk::read_async(&cluster.data_dir, None).await?.image;
     let session = connector.connect().await?;
@@ -292,16 +299,18 @@ async fn judge(
             broken.push(format!("{setting:?} is {there:?} in ZooKeeper, and {in_log:?} in the log"));
         }
         match origin(writes, there) {
-            Origin::LastWrite => {}
-            Origin::Undone => undone += 1,
-            Origin::Nowhere => broken.push(format!("{setting:?} is {there:?}, but later changes were acknowledged")),
+            ValueOrigin::LastWrite => {}
+            ValueOrigin::Undone => undone += 1,
+            ValueOrigin::Nowhere => {
+                broken.push(format!("{setting:?} is {there:?}, but later changes were acknowledged"))
+            }
         }
     }
     if !broken.is_empty() {
         return Err(Failure::divergent("acknowledged changes were lost").whys(broken));
     }
     let acknowledged = |by| books.acknowledged.get(&by).copied().unwrap_or_default();
-    let (by_brokers, by_clients) = (acknowledged(Side::Broker), acknowledged(Side::Client));
+    let (by_brokers, by_clients) = (acknowledged(ContestedSetting::Broker), acknowledged(ContestedSetting::Client));
     if kills == 0 || by_brokers == 0 || by_clients == 0 {
         return Err(Failure::failed("the run tested nothing")
             .why(format!("{kills} kills, {by_brokers} acknowledged changes by brokers, {by_clients} by clients"))
@@ -314,7 +323,7 @@ async fn judge(
         books.sent,
         counts.compared
     );
-    let outcome = Outcome::done().say(words).field("kills", kills).field("changes_sent", books.sent);
+    let outcome = VerbOutcome::done().add_line(words).field("kills", kills).field("changes_sent", books.sent);
     Ok(outcome
         .field("changes_acknowledged", by_brokers + by_clients)
         .field("undone_by_brokers", undone)

@@ -3,23 +3,23 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use controller::control::{ChangesMade, Request, ask};
+use controller::control::{ChangeReport, ControlRequest, ask};
 use controller::failure::Failure;
 use controller::{StatusReport, VerifyReport};
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use serde::Serialize;
 use serde_json::Value;
-use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult, ZooKeeper};
-use zk2kraft::fleet::{FleetView, logs_agree, members_in};
+use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperTarget};
+use zk2kraft::fleet::{FleetView, compare_logs, members_in};
 use zk2kraft::wording::describe_comparison;
 
-use super::story::named_changes;
-use super::{Args, NODE_ID, interrupted, password_encoder, seed};
+use super::story::build_named_changes;
+use super::{DemoArgs, NODE_ID, interrupted, password_encoder, seed};
 use crate::local_quorum::{LocalQuorum, LocalQuorumSpec};
-use crate::own;
-use crate::seed::{Blueprint, HeldBrokers, SeedOptions};
-use crate::zookeeper::{for_large_work, named_or_started, within};
+use crate::seed::{ClusterBlueprint, HeldBrokers, SeedOptions};
+use crate::subprocess;
+use crate::zookeeper::{for_large_work, open_or_start, within};
 
 /// No step of the demo takes longer.
 const PATIENCE: Duration = Duration::from_secs(300);
@@ -28,7 +28,7 @@ const ENDLESS: u64 = 10_000_000;
 
 /// A kill of the leader, and the failover.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-struct Kill {
+struct LeaderKill {
     /// The state of the migration driver at the kill.
     during: &'static str,
     killed: i32,
@@ -46,8 +46,8 @@ struct Kill {
 
 /// One run of the demo.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-struct Round {
-    kills: Vec<Kill>,
+struct DemoRound {
+    kills: Vec<LeaderKill>,
     changes: u64,
     compared: u64,
     masked: u64,
@@ -60,23 +60,23 @@ struct Round {
     seconds: f64,
 }
 
-pub(super) async fn run(args: &Args, count: u8, shell: &Shell) -> VerbResult {
-    let interrupt = Interrupt::listen()?;
-    let opening = named_or_started(&args.zookeeper, shell);
-    let (zookeeper, _server) = interrupt.unless_requested(opening).await?;
+pub(super) async fn run(args: &DemoArgs, count: u8, shell: &Shell) -> VerbResult {
+    let interrupt = InterruptSignal::listen()?;
+    let opening = open_or_start(&args.zookeeper, shell);
+    let (zookeeper, _server) = interrupt.run_unless_requested(opening).await?;
     let mut zookeeper = for_large_work(zookeeper)?;
     zookeeper.settings.password_encoder = Some(password_encoder()?);
-    let folder = super::Folder::new(args.keep)?;
+    let folder = super::DemoFolder::new(args.keep)?;
     let mut rounds = Vec::new();
     for number in 1..=args.repeat {
         if args.repeat > 1 {
-            shell.say(format_args!("run {number} of {}", args.repeat));
+            shell.print_line(format_args!("run {number} of {}", args.repeat));
         }
         let place = within(&zookeeper, &format!("demo-{number}"))?;
         let below = folder.path().join(format!("run-{number}"));
         let round = tokio::select! {
-            round = one(args, count, number, &place, &below, &interrupt, shell) => round,
-            () = interrupt.requested() => Err(interrupted()),
+            round = run_round(args, count, number, &place, &below, &interrupt, shell) => round,
+            () = interrupt.wait_until_requested() => Err(interrupted()),
         };
         let round = round.map_err(|failure| {
             let failure = failure.field("rounds", serde_json::to_value(&rounds).unwrap_or_default());
@@ -87,15 +87,15 @@ pub(super) async fn run(args: &Args, count: u8, shell: &Shell) -> VerbResult {
     conclude(args, count, &rounds)
 }
 
-async fn one(
-    args: &Args,
+async fn run_round(
+    args: &DemoArgs,
     count: u8,
     number: u32,
-    zookeeper: &ZooKeeper,
+    zookeeper: &ZooKeeperTarget,
     folder: &Path,
-    interrupt: &Interrupt,
+    interrupt: &InterruptSignal,
     shell: &Shell,
-) -> Result<Round, Failure> {
+) -> Result<DemoRound, Failure> {
     let began = Instant::now();
     let options = SeedOptions {
         topics: args.topics,
@@ -103,7 +103,7 @@ async fn one(
         seed: u64::from(number),
         ..SeedOptions::default()
     };
-    let blueprint = Blueprint::new(options).map_err(|error| Failure::usage(error.to_string()))?;
+    let blueprint = ClusterBlueprint::new(options).map_err(|error| Failure::usage(error.to_string()))?;
     let seeded = seed(&blueprint, zookeeper, interrupt, shell).await?;
     let brokers = blueprint.brokers().collect();
     let holding = HeldBrokers::register(zookeeper.connector.as_ref(), brokers, zookeeper.settings.secure_acls);
@@ -113,7 +113,7 @@ async fn one(
     let config = folder.join("zookeeper.properties");
     let text = crate::verb::seed::properties(&zookeeper.connector.describe());
     std::fs::write(&config, text).map_err(|error| Failure::failed("can't write a file").because(&error))?;
-    let program = own::program()?;
+    let program = subprocess::find_own_program()?;
     let spec = LocalQuorumSpec {
         program,
         folder: folder.to_owned(),
@@ -123,20 +123,20 @@ async fn one(
         brokers: None,
     };
     let mut fleet = LocalQuorum::start(spec)?;
-    shell.say(format_args!("{count} controllers, each a process: {}", fleet.voters()));
+    shell.print_line(format_args!("{count} controllers, each a process: {}", fleet.voters()));
     let told = tokio::select! {
-        told = tell(args, &mut fleet, shell) => told,
+        told = run_story(args, &mut fleet, shell) => told,
         failure = held.keep(zookeeper.connector.as_ref()) => Err(failure),
     };
     fleet.stop().await;
     held.release().await;
     let (kills, changes, verified, status) = told?;
-    let agreed = logs_agree(&members_in(folder))?;
-    shell.say(format_args!(
+    let agreed = compare_logs(&members_in(folder))?;
+    shell.print_line(format_args!(
         "{} znodes compared: divergent {}; {} batches are identical in the logs of the controllers",
         verified.total.compared, verified.total.divergent, agreed.batches
     ));
-    let round = Round {
+    let round = DemoRound {
         kills,
         changes,
         compared: verified.total.compared,
@@ -159,9 +159,9 @@ async fn one(
     Ok(round)
 }
 
-type QuorumStory = (Vec<Kill>, u64, VerifyReport, StatusReport);
+type QuorumStory = (Vec<LeaderKill>, u64, VerifyReport, StatusReport);
 
-async fn tell(args: &Args, fleet: &mut LocalQuorum, shell: &Shell) -> Result<QuorumStory, Failure> {
+async fn run_story(args: &DemoArgs, fleet: &mut LocalQuorum, shell: &Shell) -> Result<QuorumStory, Failure> {
     let mut kills = Vec::new();
     if args.kill_leader {
         let copying = |view: &FleetView| leads_in(view, "ZK_MIGRATION") || view.dual_writer().is_some();
@@ -169,21 +169,21 @@ async fn tell(args: &Args, fleet: &mut LocalQuorum, shell: &Shell) -> Result<Quo
         kills.push(kill_leader(fleet, &view, "ZK_MIGRATION", shell).await?);
     }
     let view = fleet.wait("a leader dual-writes", PATIENCE, |view| view.dual_writer().is_some()).await?;
-    let (leader, status) = led(&view)?;
-    shell.say(format_args!(
+    let (leader, status) = wait_for_leader(&view)?;
+    shell.print_line(format_args!(
         "controller {leader} is in dual-write: {} topics, {} partitions in the log, and ZooKeeper is up to date",
         status.topics, status.partitions
     ));
     let mut changes = 0;
-    for (change, _) in named_changes()? {
-        let made: ChangesMade = asked(&fleet.data_dir(leader), &Request::Change { change }).await?;
+    for (change, _) in build_named_changes()? {
+        let made: ChangeReport = ask_controller(&fleet.data_dir(leader), &ControlRequest::Change { change }).await?;
         changes += made.changes;
     }
     if args.kill_leader {
         let before = status.log_end_offset;
         let dir = fleet.data_dir(leader);
-        let random = Request::Random { count: ENDLESS, seed: 1 };
-        let changing = tokio::spawn(async move { asked::<ChangesMade>(&dir, &random).await });
+        let random = ControlRequest::Random { count: ENDLESS, seed: 1 };
+        let changing = tokio::spawn(async move { ask_controller::<ChangeReport>(&dir, &random).await });
         let grown = i64::try_from(args.changes).unwrap_or(i64::MAX);
         let amid = |view: &FleetView| view.leader().is_some_and(|(_, now)| now.log_end_offset > before + grown);
         let view = fleet.wait("changes are made", PATIENCE, amid).await?;
@@ -195,17 +195,18 @@ async fn tell(args: &Args, fleet: &mut LocalQuorum, shell: &Shell) -> Result<Quo
         drop(changing.await);
     }
     let view = fleet.wait("a leader dual-writes", PATIENCE, |view| view.dual_writer().is_some()).await?;
-    let (leader, _) = led(&view)?;
+    let (leader, _) = wait_for_leader(&view)?;
     let dir = fleet.data_dir(leader);
-    let made: ChangesMade = asked(&dir, &Request::Random { count: args.changes, seed: 2 }).await?;
+    let made: ChangeReport = ask_controller(&dir, &ControlRequest::Random { count: args.changes, seed: 2 }).await?;
     changes += made.changes;
-    let verified: VerifyReport = asked(&dir, &Request::Verify { differences_max: 100, show_secrets: false }).await?;
+    let verified: VerifyReport =
+        ask_controller(&dir, &ControlRequest::Verify { differences_max: 100, show_secrets: false }).await?;
     let all_follow = |view: &FleetView| {
         let end = view.leader().map(|(_, status)| status.log_end_offset);
         view.answering().count() == view.members.len() && view.answering().all(|(_, it)| Some(it.log_end_offset) == end)
     };
     let view = fleet.wait("all have the whole log", PATIENCE, all_follow).await?;
-    let (_, status) = led(&view)?;
+    let (_, status) = wait_for_leader(&view)?;
     Ok((kills, changes, verified, status))
 }
 
@@ -213,13 +214,16 @@ fn leads_in(view: &FleetView, state: &str) -> bool {
     view.leader().is_some_and(|(_, status)| zk2kraft::wording::name_state(status) == state)
 }
 
-fn led(view: &FleetView) -> Result<(NodeId, StatusReport), Failure> {
+fn wait_for_leader(view: &FleetView) -> Result<(NodeId, StatusReport), Failure> {
     let (id, status) = view.leader().ok_or_else(|| Failure::failed("there is no leader").whys(view.lines()))?;
     Ok((id, status.clone()))
 }
 
 /// Sends a request to a running controller.
-async fn asked<T: serde::de::DeserializeOwned>(data_dir: &Path, request: &Request) -> Result<T, Failure> {
+async fn ask_controller<T: serde::de::DeserializeOwned>(
+    data_dir: &Path,
+    request: &ControlRequest,
+) -> Result<T, Failure> {
     let answer = ask(data_dir, request, |_| {}).await?;
     answer.ok_or_else(|| Failure::failed(format!("no controller holds {}", data_dir.display())))
 }
@@ -230,8 +234,8 @@ async fn kill_leader(
     view: &FleetView,
     during: &'static str,
     shell: &Shell,
-) -> Result<Kill, Failure> {
-    let (killed, status) = led(view)?;
+) -> Result<LeaderKill, Failure> {
+    let (killed, status) = wait_for_leader(view)?;
     if zk2kraft::wording::name_state(&status) != during {
         return Err(Failure::failed(format!("the leader could not be killed in {during}"))
             .why(format!("it was in {} already", zk2kraft::wording::name_state(&status)))
@@ -239,15 +243,15 @@ async fn kill_leader(
     }
     fleet.kill(killed);
     let at = Instant::now();
-    shell.say(format_args!(
+    shell.print_line(format_args!(
         "killed controller {killed}, the leader, in {during}; its log ended at {}",
         status.log_end_offset
     ));
     let another = |view: &FleetView| view.dual_writer().is_some_and(|(id, _)| id != killed);
     let view = fleet.wait("another leader dual-writes", PATIENCE, another).await?;
     let recovered = at.elapsed();
-    let (next, now) = led(&view)?;
-    let kill = Kill {
+    let (next, now) = wait_for_leader(&view)?;
+    let kill = LeaderKill {
         during,
         killed: killed.0,
         decided: status.log_end_offset,
@@ -261,7 +265,7 @@ async fn kill_leader(
         return Err(Failure::damaged("the next leader's log lacks committed records")
             .why(format!("it ends at {}, but {} had been committed", kill.log_end_offset, kill.decided)));
     }
-    shell.say(format_args!(
+    shell.print_line(format_args!(
         "controller {next} took over in epoch {}, {} ms after the kill; {}",
         kill.epoch,
         kill.recovered_ms,
@@ -271,19 +275,19 @@ async fn kill_leader(
     Ok(kill)
 }
 
-fn conclude(args: &Args, count: u8, rounds: &[Round]) -> VerbResult {
-    let kills: Vec<&Kill> = rounds.iter().flat_map(|round| &round.kills).collect();
+fn conclude(args: &DemoArgs, count: u8, rounds: &[DemoRound]) -> VerbResult {
+    let kills: Vec<&LeaderKill> = rounds.iter().flat_map(|round| &round.kills).collect();
     let compared: u64 = rounds.iter().map(|round| round.compared).sum();
     let divergent: u64 = rounds.iter().map(|round| round.divergent).sum();
     let slowest = kills.iter().map(|kill| kill.recovered_ms).max();
-    let mut outcome = Outcome::done().say("").say(format!(
+    let mut outcome = VerbOutcome::done().add_line("").add_line(format!(
         "  {} runs with {count} controllers, {} kills of the leader: {compared} znodes compared, divergent {divergent}",
         rounds.len(),
         kills.len()
     ));
     if let Some(slowest) = slowest {
-        outcome =
-            outcome.say(format!("  the longest time from a kill until ZooKeeper was up to date again: {slowest} ms"));
+        outcome = outcome
+            .add_line(format!("  the longest time from a kill until ZooKeeper was up to date again: {slowest} ms"));
     }
     let fields: [(&str, Value); 8] = [
         ("controllers", count.into()),

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use controller::change::{
-    Acl, Change, Mechanism, Operation, PatternType, Permission, QuotaOwner, Resource, ResourceType, SaltedPassword,
-    Secret,
+    AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType, ConfigTarget, CredentialMechanism,
+    MetadataChange, QuotaOwner, SaltedPassword, Secret,
 };
-use controller::control::Reporter;
+use controller::control::ProgressReporter;
 use controller::failure::Failure;
-use controller::{Controller, CopyReport, Showing, StatusReport, VerifyReport, fresh_bytes};
+use controller::{ComparisonDetail, Controller, CopyReport, StatusReport, VerifyReport, generate_bytes};
 use store_zk::client::{ReadOutcome, ZkConnector, ZkRead};
-use zk2kraft::cli::{Shell, ShownProgress, showing};
+use zk2kraft::cli::{Shell, ShownProgress, show_while};
 
-use crate::seed::{Manifest, RecordCounts};
+use crate::seed::{RecordCounts, SeedManifest};
 
 /// Bytes of a znode to show at most.
 const SHOWN_MAX: usize = 110;
@@ -34,42 +34,42 @@ pub(super) struct StoryReport {
     pub(super) changes_per_second: f64,
 }
 
-pub(super) async fn tell(
+pub(super) async fn run_story(
     controller: &Controller,
     connector: &dyn ZkConnector,
-    seeded: &Manifest,
+    seeded: &SeedManifest,
     random: u64,
     shell: &Shell,
 ) -> Result<StoryReport, Failure> {
-    shell.say("");
-    shell.say("changes on the KRaft side, and what ZooKeeper holds a moment later:");
+    shell.print_line("");
+    shell.print_line("changes on the KRaft side, and what ZooKeeper holds a moment later:");
     let session = connector.connect().await?;
     let mut changes = 0;
-    for (change, path) in named_changes()? {
+    for (change, path) in build_named_changes()? {
         let made = controller.change(&change).await?;
         let start = Instant::now();
-        arrival(controller, made.last_offset).await?;
+        wait_for_arrival(controller, made.last_offset).await?;
         let arrived = start.elapsed();
         changes += made.changes;
-        shell.say(format_args!(
+        shell.print_line(format_args!(
             "  {} (in ZooKeeper {} ms later)",
             made.summary.unwrap_or_default(),
             arrived.as_millis()
         ));
         if let Some(path) = path {
             let read = session.multi_read(vec![ZkRead::Data(path.to_owned())]).await?;
-            shell.say(format_args!("      {path} = {}", shown(read.first())));
+            shell.print_line(format_args!("      {path} = {}", shown(read.first())));
         }
     }
     let start = Instant::now();
-    let (reporter, reports) = Reporter::new();
-    let making = controller.random_changes(random, RANDOM_SEED, &reporter);
-    let made = showing(making, reports, ShownProgress::new(shell, "change", "changes")).await?;
-    arrival(controller, made.last_offset).await?;
+    let (reporter, reports) = ProgressReporter::new();
+    let making = controller.make_random_changes(random, RANDOM_SEED, &reporter);
+    let made = show_while(making, reports, ShownProgress::new(shell, "change", "changes")).await?;
+    wait_for_arrival(controller, made.last_offset).await?;
     let seconds = start.elapsed().as_secs_f64();
     let changes_per_second = if seconds > 0.0 { made.changes as f64 / seconds } else { 0.0 };
     changes += made.changes;
-    shell.say(format_args!(
+    shell.print_line(format_args!(
         "  {} random changes ({} records) in both places after {:.0} ms",
         made.changes,
         made.records,
@@ -79,10 +79,10 @@ pub(super) async fn tell(
         tracing::debug!("the session was not closed: {error}");
     }
 
-    let (reporter, reports) = Reporter::new();
-    let comparing = controller.verify(Showing { differences_max: 100, secrets: false }, &reporter);
-    let verified = showing(comparing, reports, ShownProgress::new(shell, "compare", "znodes")).await?;
-    let status = controller.status().await;
+    let (reporter, reports) = ProgressReporter::new();
+    let comparing = controller.verify(ComparisonDetail { differences_max: 100, secrets: false }, &reporter);
+    let verified = show_while(comparing, reports, ShownProgress::new(shell, "compare", "znodes")).await?;
+    let status = controller.read_status().await;
     let copy = status.copy.clone().unwrap_or_default();
     let copied = copied_records(&copy);
     Ok(StoryReport {
@@ -96,27 +96,27 @@ pub(super) async fn tell(
 }
 
 /// A change of each kind, with the znode that shows it. None of these znodes holds a secret.
-pub(super) fn named_changes() -> Result<Vec<(Change, Option<&'static str>)>, Failure> {
+pub(super) fn build_named_changes() -> Result<Vec<(MetadataChange, Option<&'static str>)>, Failure> {
     let one = |key: &str, value: &str| BTreeMap::from([(key.to_owned(), Secret::new(value))]);
-    let topic = || Resource::Topic(TOPIC.to_owned());
+    let topic = || ConfigTarget::Topic(TOPIC.to_owned());
     let quota = |key: &str, value| BTreeMap::from([(key.to_owned(), value)]);
     let reader = QuotaOwner { user: Some(Some("demo-reader".to_owned())), ..QuotaOwner::default() };
-    let acl = Acl {
-        resource_type: ResourceType::Topic,
+    let acl = AclBinding {
+        resource_type: AclResourceType::Topic,
         resource_name: TOPIC.to_owned(),
-        pattern_type: PatternType::Literal,
+        pattern_type: AclPatternType::Literal,
         principal: "User:demo-reader".to_owned(),
         host: "*".to_owned(),
-        operation: Operation::Read,
-        permission: Permission::Allow,
+        operation: AclOperation::Read,
+        permission: AclPermission::Allow,
     };
     let (mut salt, mut password) = (vec![0; 24], [0; 16]);
-    fresh_bytes(&mut salt)?;
-    fresh_bytes(&mut password)?;
+    generate_bytes(&mut salt)?;
+    generate_bytes(&mut password)?;
     // The password is random and not kept: it only matters that a credential arrives.
     let password: String = password.iter().map(|byte| format!("{byte:02x}")).collect();
-    let password = SaltedPassword::derive(Mechanism::Sha256, &password, salt, 4096);
-    let create = Change::CreateTopic {
+    let password = SaltedPassword::derive(CredentialMechanism::Sha256, &password, salt, 4096);
+    let create = MetadataChange::CreateTopic {
         name: TOPIC.to_owned(),
         partitions: 3,
         replication_factor: 3,
@@ -125,28 +125,35 @@ pub(super) fn named_changes() -> Result<Vec<(Change, Option<&'static str>)>, Fai
     Ok(vec![
         (create, Some("/brokers/topics/demo.orders")),
         (
-            Change::AddPartitions { name: TOPIC.to_owned(), total: 4 },
+            MetadataChange::AddPartitions { name: TOPIC.to_owned(), total: 4 },
             Some("/brokers/topics/demo.orders/partitions/3/state"),
         ),
         (
-            Change::SetConfigs { resource: topic(), values: one("cleanup.policy", "compact") },
+            MetadataChange::SetConfigs { resource: topic(), values: one("cleanup.policy", "compact") },
             Some("/config/topics/demo.orders"),
         ),
         (
-            Change::SetConfigs { resource: Resource::Broker(1), values: one("log.cleaner.threads", "2") },
+            MetadataChange::SetConfigs { resource: ConfigTarget::Broker(1), values: one("log.cleaner.threads", "2") },
             Some("/config/brokers/1"),
         ),
         (
-            Change::SetQuotas { owner: reader, values: quota("consumer_byte_rate", 1_048_576.0) },
+            MetadataChange::SetQuotas { owner: reader, values: quota("consumer_byte_rate", 1_048_576.0) },
             Some("/config/users/demo-reader"),
         ),
-        (Change::AddAcl(acl), Some("/kafka-acl/Topic/demo.orders")),
-        (Change::SetScram { user: "demo-writer".to_owned(), mechanism: Mechanism::Sha256, password }, None),
+        (MetadataChange::AddAcl(acl), Some("/kafka-acl/Topic/demo.orders")),
+        (
+            MetadataChange::SetScram {
+                user: "demo-writer".to_owned(),
+                mechanism: CredentialMechanism::Sha256,
+                password,
+            },
+            None,
+        ),
     ])
 }
 
 /// Waits until ZooKeeper has the record at `offset` (inclusive).
-async fn arrival(controller: &Controller, offset: i64) -> Result<(), Failure> {
+async fn wait_for_arrival(controller: &Controller, offset: i64) -> Result<(), Failure> {
     let mut status = controller.watch();
     loop {
         {
@@ -154,12 +161,12 @@ async fn arrival(controller: &Controller, offset: i64) -> Result<(), Failure> {
             if now.lag_records().is_some() && now.dual_write.acknowledged.end_offset.0 > offset {
                 return Ok(());
             }
-            if let Some(failure) = controller::why_it_stopped(&now) {
+            if let Some(failure) = controller::explain_stop(&now) {
                 return Err(failure);
             }
         }
         if status.changed().await.is_err() {
-            return Err(controller.ended().await);
+            return Err(controller.wait_until_ended().await);
         }
     }
 }
@@ -254,8 +261,8 @@ mod tests {
 
     #[test]
     fn no_znode_that_is_shown_holds_a_secret() {
-        for (change, path) in named_changes().unwrap() {
-            assert!(!matches!(change, Change::SetScram { .. }) || path.is_none());
+        for (change, path) in build_named_changes().unwrap() {
+            assert!(!matches!(change, MetadataChange::SetScram { .. }) || path.is_none());
         }
     }
 }

@@ -6,9 +6,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use tokio::net::{TcpListener, TcpStream};
 
 /// Forwards every connection to its port to one server, byte by byte.
-pub(super) struct Forwarder(TcpListener);
+pub(super) struct PortForwarder(TcpListener);
 
-impl Forwarder {
+impl PortForwarder {
     /// Binds the port on 127.0.0.1.
     pub(super) async fn bind(port: u16) -> io::Result<Self> {
         TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map(Self)

@@ -12,10 +12,10 @@ use controller::failure::{Failure, in_words};
 use serde_json::json;
 use store_zk::testkit::server::{ServerOptions, ZkEnsemble, ZkServer};
 use tokio::net::TcpStream;
-use zk2kraft::cli::{Interrupt, Outcome, Shell, VerbResult};
+use zk2kraft::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 
-use self::forward::Forwarder;
-use crate::zookeeper::{HEAP, TICK, unblocked};
+use self::forward::PortForwarder;
+use crate::zookeeper::{HEAP, TICK, start_in_task};
 
 /// Pause between two checks that the servers still run.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
@@ -23,7 +23,7 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 const LOG_LINES: usize = 8;
 
 #[derive(clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct ServerArgs {
     /// Port on 127.0.0.1 to listen on [default: a free one]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..), conflicts_with = "ensemble")]
     port: Option<u16>,
@@ -45,34 +45,34 @@ pub(crate) struct Args {
     heap: String,
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let interrupt = Interrupt::listen()?;
+pub(crate) async fn run(args: ServerArgs, shell: &Shell) -> VerbResult {
+    let interrupt = InterruptSignal::listen()?;
     // Two ensembles in one folder would destroy each other's data.
     let _lock = args.data_dir.as_deref().map(lock).transpose()?;
     let port = match args.port {
-        Some(port) => Some(Forwarder::bind(port).await.map_err(|error| port_taken(port, &error))?),
+        Some(port) => Some(PortForwarder::bind(port).await.map_err(|error| port_taken(port, &error))?),
         None => None,
     };
-    let running = interrupt.unless_requested(Running::start(&args)).await?;
+    let running = interrupt.run_unless_requested(RunningServers::start(&args)).await?;
     let connect = match args.port {
         Some(port) => format!("127.0.0.1:{port}"),
         None => running.connect(),
     };
     announce(&args, &running, &connect, shell);
     tokio::select! {
-        () = interrupt.requested() => {
+        () = interrupt.wait_until_requested() => {
             shell.note("stopping ZooKeeper");
-            Ok(Outcome::printed())
+            Ok(VerbOutcome::printed())
         }
         failure = running.watch(shell) => {
             // Ctrl-C in a terminal reaches the servers as well, and they may end first.
-            if interrupt.is_requested() { Ok(Outcome::printed()) } else { Err(failure) }
+            if interrupt.is_requested() { Ok(VerbOutcome::printed()) } else { Err(failure) }
         }
         error = forward_to(port, &running) => Err(Failure::failed("can't accept connections anymore").because(&error)),
     }
 }
 
-fn announce(args: &Args, running: &Running, connect: &str, shell: &Shell) {
+fn announce(args: &ServerArgs, running: &RunningServers, connect: &str, shell: &Shell) {
     let servers = running.servers();
     for server in servers {
         shell.note(format_args!("server at {}, in {}", server.address(), server.folder().display()));
@@ -80,25 +80,26 @@ fn announce(args: &Args, running: &Running, connect: &str, shell: &Shell) {
     if args.data_dir.is_none() {
         shell.note("its data is deleted when it stops; use --data-dir to keep it");
     }
-    shell.say(format_args!("ZooKeeper is ready: --zookeeper {connect}   (Ctrl-C stops it)"));
+    shell.print_line(format_args!("ZooKeeper is ready: --zookeeper {connect}   (Ctrl-C stops it)"));
     let servers: Vec<_> = servers
         .iter()
         .map(|server| json!({"address": server.address(), "pid": server.pid(), "folder": server.folder()}))
         .collect();
-    let ready = Outcome::done().field("connect", connect).field("servers", servers).field("data_dir", &args.data_dir);
+    let ready =
+        VerbOutcome::done().field("connect", connect).field("servers", servers).field("data_dir", &args.data_dir);
     if let Some(fields) = ready.into_fields() {
-        shell.object(true, fields);
+        shell.print_object(true, fields);
     }
 }
 
 /// The servers, alone or as an ensemble.
-enum Running {
+enum RunningServers {
     One(Box<ZkServer>),
     Several(ZkEnsemble),
 }
 
-impl Running {
-    async fn start(args: &Args) -> Result<Self, Failure> {
+impl RunningServers {
+    async fn start(args: &ServerArgs) -> Result<Self, Failure> {
         let options = ServerOptions {
             heap: args.heap.clone(),
             max_buffer: args.jute_maxbuffer,
@@ -108,8 +109,8 @@ impl Running {
             ..ServerOptions::default()
         };
         match args.ensemble {
-            Some(count) => unblocked(ZkEnsemble::start(count.into(), options)).await.map(Self::Several),
-            None => unblocked(ZkServer::start(options)).await.map(|server| Self::One(Box::new(server))),
+            Some(count) => start_in_task(ZkEnsemble::start(count.into(), options)).await.map(Self::Several),
+            None => start_in_task(ZkServer::start(options)).await.map(|server| Self::One(Box::new(server))),
         }
     }
 
@@ -130,7 +131,7 @@ impl Running {
         loop {
             tokio::time::sleep(LOOK_INTERVAL).await;
             for (server, gone) in self.servers().iter().zip(&mut gone) {
-                let refused = refuses(server.socket_address()).await;
+                let refused = is_refusing(server.socket_address()).await;
                 if refused && !*gone {
                     shell.note(format_args!("the server at {} has ended", server.address()));
                 }
@@ -151,12 +152,12 @@ fn last_lines(log: &str) -> Option<String> {
     (!last.is_empty()).then_some(last)
 }
 
-async fn refuses(address: SocketAddr) -> bool {
+async fn is_refusing(address: SocketAddr) -> bool {
     TcpStream::connect(address).await.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
 }
 
 /// Forwards connections to the first server; waits forever if there is no port to forward.
-async fn forward_to(port: Option<Forwarder>, running: &Running) -> io::Error {
+async fn forward_to(port: Option<PortForwarder>, running: &RunningServers) -> io::Error {
     match (port, running.servers().first()) {
         (Some(forwarder), Some(server)) => forwarder.run(server.socket_address()).await,
         _ => std::future::pending().await,

@@ -1,4 +1,4 @@
-use checks::{BrokerFile, Code, Facts, Severity, check_all};
+use checks::{BrokerFile, ClusterFacts, Code, Severity, check_all};
 use kafka_config::controller_config::ControllerConfig;
 use metadata_core::id::NodeId;
 
@@ -50,8 +50,8 @@ fn shapes() -> Vec<(String, String)> {
     .into()
 }
 
-fn complete<'a>(broker: &'a BrokerConfig, jaas: &'a Sections, earlier: &Properties) -> Draft<'a> {
-    let mut draft = Draft::of(broker, jaas);
+fn complete<'a>(broker: &'a BrokerConfig, jaas: &'a JaasSections, earlier: &Properties) -> ControllerDraft<'a> {
+    let mut draft = ControllerDraft::of(broker, jaas);
     draft.add_shared_settings(&BrokerFacts::default(), false);
     let mut counter = earlier.iter().count() * 100;
     let fresh = |digits| {
@@ -82,7 +82,7 @@ fn no_rule_has_anything_against_what_is_drafted_and_no_secret_is_among_the_setti
         draft.files.iter().for_each(|(name, content)| content.write(&folder.path().join(name)).unwrap());
         let own = file.controller_file((NodeId(3000), "192.0.2.1"), &draft.secrets, folder.path().to_str().unwrap());
         let controllers = controller::describe_controller(&ControllerConfig::of(own.properties).unwrap()).unwrap();
-        let mut facts = Facts { controllers, ..Facts::default() };
+        let mut facts = ClusterFacts { controllers, ..ClusterFacts::default() };
         facts.zookeeper.guarded_resource = broker.get(AUTHORIZER).map(|_| "a topic".to_owned());
         facts.brokers.files.push(BrokerFile { name: "file".into(), config: broker.clone() });
         // These files are too short for a broker to start with.
@@ -96,7 +96,7 @@ fn no_rule_has_anything_against_what_is_drafted_and_no_secret_is_among_the_setti
 
 #[test]
 fn the_users_of_the_controllers_listener_are_kept_when_it_is_written_again() {
-    let (broker, jaas) = (BrokerConfig::parse(ACLS).unwrap(), Sections::new());
+    let (broker, jaas) = (BrokerConfig::parse(ACLS).unwrap(), JaasSections::new());
     let first = complete(&broker, &jaas, &Properties::new());
     let second = complete(&broker, &jaas, &first.secrets);
     assert_eq!(first.settings.get(SUPER_USERS), Some("User:kafka;User:broker-00000001;User:controller-00000001"));
@@ -109,8 +109,8 @@ fn each_listener_has_the_certificate_and_the_authorities_of_the_brokers_listener
         sasl.enabled.mechanisms=PLAIN\nssl.truststore.type=PEM\nlistener.name.in.ssl.client.auth=required\n\
         listener.name.in.ssl.truststore.location=/in\nlistener.name.out.ssl.truststore.location=/out\n\
         listener.name.out.ssl.client.auth=required\nlistener.name.out.ssl.keystore.location=/outer.pem\nssl.endpoint.identification.algorithm=";
-    let (broker, jaas) = (BrokerConfig::parse(text).unwrap(), Sections::new());
-    let draft = Draft::of(&broker, &jaas);
+    let (broker, jaas) = (BrokerConfig::parse(text).unwrap(), JaasSections::new());
+    let draft = ControllerDraft::of(&broker, &jaas);
     let trusted_by = |prefix: &str| {
         let file = draft.settings.get(&format!("{prefix}ssl.truststore.location")).unwrap();
         draft.authorities[file.strip_prefix(SECRETS).unwrap()].clone()
@@ -141,8 +141,8 @@ fn a_listener_that_only_the_network_protects_is_not_opened_at_the_controllers() 
         let text = format!(
             "listeners=IN://:1,OUT://{address}:2\ninter.broker.listener.name=IN\nlistener.security.protocol.map=IN:{between},OUT:{other}"
         );
-        let (broker, jaas) = (BrokerConfig::parse(&text).unwrap(), Sections::new());
-        let draft = Draft::of(&broker, &jaas);
+        let (broker, jaas) = (BrokerConfig::parse(&text).unwrap(), JaasSections::new());
+        let draft = ControllerDraft::of(&broker, &jaas);
         assert_eq!(
             (draft.listeners.contains_key("OUT"), draft.notes.concat().contains("clients at OUT")),
             (is_relayed, !is_relayed),
@@ -155,8 +155,8 @@ fn a_listener_that_only_the_network_protects_is_not_opened_at_the_controllers() 
 fn what_only_the_broker_can_look_up_is_named_and_not_copied() {
     let text = "config.providers=vault\nconfig.providers.vault.class=a.Vault\npassword.encoder.secret=${vault:kafka:secret}\n\
                 security.inter.broker.protocol=SASL_PLAINTEXT\nsasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN";
-    let (broker, jaas) = (BrokerConfig::parse(text).unwrap(), Sections::new());
-    let draft = Draft::of(&broker, &jaas);
+    let (broker, jaas) = (BrokerConfig::parse(text).unwrap(), JaasSections::new());
+    let draft = ControllerDraft::of(&broker, &jaas);
     assert_eq!(draft.secrets.keys().count(), 0);
     assert!(
         ["password.encoder.secret", "zk2kraft.client.sasl.jaas.config"]

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use controller::failure::Failure;
 use controller::{LogOnDisk, PARTITION_DIR};
-use kafka_config::Voters;
+use kafka_config::QuorumVoters;
 use kafka_config::container::{ContainerImage, EnvironmentChanges};
 use kafka_config::kraft_mode::{needed_at_start, propose_voters, shown};
 use metadata_core::id::NodeId;
@@ -13,16 +13,16 @@ use metadata_core::image::MetadataImage;
 use serde_json::json;
 use store_kraft::log::{BrokerDir, MetaPropertiesVersion, is_metadata_log_used};
 
-use super::Args;
+use super::ExportArgs;
 use super::named_brokers::NamedBrokers;
-use super::plan::Plan;
-use crate::cli::{Outcome, VerbResult};
-use crate::export::{JudgedBrokers, VolumeStep, find_metadata_dirs, list_undo_steps};
+use super::plan::ExportPlan;
+use crate::cli::{VerbOutcome, VerbResult};
+use crate::export::{CheckedBrokers, VolumeStep, find_metadata_dirs, list_undo_steps};
 use crate::wording::counted;
 
 /// The controllers among the brokers.
 pub(super) struct CombinedQuorum {
-    pub(super) voters: Voters,
+    pub(super) voters: QuorumVoters,
     /// The directories that get a metadata log.
     pub(super) metadata_dirs: Vec<PathBuf>,
 }
@@ -49,7 +49,7 @@ pub(super) fn refuse_used_logs(brokers: &mut NamedBrokers) -> Result<(), Failure
     }
 }
 
-fn find_unnamed_brokers(args: &Args, brokers: &NamedBrokers, image: &MetadataImage) -> Vec<String> {
+fn find_unnamed_brokers(args: &ExportArgs, brokers: &NamedBrokers, image: &MetadataImage) -> Vec<String> {
     let is_left_out = |id: &NodeId| !brokers.logs.iter().any(|it| it.id == *id) && !args.absent_broker.contains(&id.0);
     let explain = |id| {
         format!(
@@ -61,9 +61,9 @@ fn find_unnamed_brokers(args: &Args, brokers: &NamedBrokers, image: &MetadataIma
 
 /// Chooses the voters, and adds to `reasons` whatever could leave a node without its metadata, or a replica without its topic.
 pub(super) fn plan_quorum(
-    args: &Args,
+    args: &ExportArgs,
     brokers: &NamedBrokers,
-    (image, judged): (&MetadataImage, &JudgedBrokers),
+    (image, judged): (&MetadataImage, &CheckedBrokers),
     reasons: &mut Vec<String>,
 ) -> CombinedQuorum {
     let named: BTreeSet<NodeId> = brokers.logs.iter().map(|it| it.id).collect();
@@ -85,7 +85,7 @@ pub(super) fn plan_quorum(
         reasons.push(format!(
             "the settings of broker {id} don't say at which host the others reach it: use --quorum-voters"
         ));
-        Voters::default()
+        QuorumVoters::default()
     });
     reasons.extend(
         voters
@@ -106,7 +106,7 @@ pub(super) fn run_steps(steps: Vec<VolumeStep<'_>>) -> Result<(), Failure> {
 }
 
 /// `--undo`, which needs no ZooKeeper.
-pub(super) fn undo(args: &Args) -> VerbResult {
+pub(super) fn undo(args: &ExportArgs) -> VerbResult {
     let mut brokers = NamedBrokers::read(args)?;
     refuse_used_logs(&mut brokers)?;
     let dirs: Vec<_> = brokers.logs.iter().flat_map(|it| &it.dirs).collect();
@@ -131,9 +131,9 @@ pub(super) fn undo(args: &Args) -> VerbResult {
     run_steps(list_undo_steps(&brokers.logs, cluster_id.unwrap_or_default()))?;
     let paths: Vec<_> = dirs.iter().map(|it| it.path.display().to_string()).collect();
     let said = format!("restored {}", paths.join(", "));
-    Ok(Outcome::done()
-        .say(said)
-        .say("next: start the brokers with the old release and the old settings")
+    Ok(VerbOutcome::done()
+        .add_line(said)
+        .add_line("next: start the brokers with the old release and the old settings")
         .field("undone", paths))
 }
 
@@ -152,7 +152,12 @@ fn list_mounts(brokers: &NamedBrokers) -> impl Iterator<Item = String> {
 }
 
 /// How to start each node.
-pub(super) fn describe_nodes(args: &Args, plan: &Plan, quorum: &CombinedQuorum, mut outcome: Outcome) -> Outcome {
+pub(super) fn describe_nodes(
+    args: &ExportArgs,
+    plan: &ExportPlan,
+    quorum: &CombinedQuorum,
+    mut outcome: VerbOutcome,
+) -> VerbOutcome {
     let (mut proposed, mut environments) = (BTreeMap::new(), BTreeMap::new());
     let mut lines = Vec::new();
     for (id, config) in &plan.brokers.configs {
@@ -196,6 +201,6 @@ pub(super) fn describe_nodes(args: &Args, plan: &Plan, quorum: &CombinedQuorum, 
         true => "next: run this without --dry-run, before any node starts with these settings".to_owned(),
         false => "next: start all nodes with Kafka 4. Until then the same command with --undo reverts this".to_owned(),
     });
-    outcome = lines.into_iter().fold(outcome, Outcome::say);
+    outcome = lines.into_iter().fold(outcome, VerbOutcome::add_line);
     outcome.field("voters", quorum.voters.to_string()).field("proposed", proposed).field("environments", environments)
 }

@@ -10,21 +10,21 @@ mod report;
 use std::path::{Path, PathBuf};
 
 use controller::create_private_dir;
-use controller::failure::{Failure, blocking};
+use controller::failure::{Failure, run_blocking};
 use kafka_config::container::ContainerImage;
-use kafka_config::{Voters, address_of};
+use kafka_config::{QuorumVoters, address_of};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::log::{BACKUP, convert, write_topic_id, write_whole};
 
-use self::plan::{Plan, plan};
+use self::plan::{ExportPlan, plan};
 use self::report::{print_records, report};
-use crate::cli::{Interrupt, Shell, VerbResult, ZooKeeperArgs};
+use crate::cli::{InterruptSignal, Shell, VerbResult, ZooKeeperArgs};
 use crate::export::{list_conversion_steps, supported_version};
 
 #[derive(clap::Args)]
 #[command(group = clap::ArgGroup::new("brokers").multiple(true))]
-pub struct Args {
+pub struct ExportArgs {
     #[command(flatten)]
     zookeeper: ZooKeeperArgs,
 
@@ -86,7 +86,7 @@ pub struct Args {
 
     /// Like --controller, for several controllers: all of them, --node-id included. With --combined: the brokers that become controllers [default: all]
     #[arg(long, value_name = "ID@HOST:PORT,..", conflicts_with = "controller")]
-    quorum_voters: Option<Voters>,
+    quorum_voters: Option<QuorumVoters>,
 
     /// Print what would be written, and write nothing
     #[arg(long)]
@@ -97,7 +97,7 @@ pub struct Args {
     records: bool,
 }
 
-impl Args {
+impl ExportArgs {
     /// Whether the brokers' log directories are changed.
     fn converts(&self) -> bool {
         self.convert_brokers || self.combined
@@ -114,15 +114,15 @@ fn path_of_broker(text: &str) -> Result<(NodeId, PathBuf), String> {
     if dir.is_empty() { Err("the path is missing".to_owned()) } else { Ok((NodeId(id), dir.into())) }
 }
 
-pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
-    let interrupt = Interrupt::listen()?;
+pub(crate) async fn run(args: ExportArgs, shell: &Shell) -> VerbResult {
+    let interrupt = InterruptSignal::listen()?;
     if args.undo {
-        return blocking("the export was not undone", move || combined::undo(&args)).await;
+        return run_blocking("the export was not undone", move || combined::undo(&args)).await;
     }
     let zookeeper = args.zookeeper.open(shell)?;
     let planned = tokio::select! {
         planned = plan(&args, &zookeeper) => planned?,
-        () = interrupt.requested() => return Err(Failure::failed("interrupted").why("nothing was written")),
+        () = interrupt.wait_until_requested() => return Err(Failure::failed("interrupted").why("nothing was written")),
     };
     if args.records {
         print_records(&planned)?;
@@ -135,11 +135,11 @@ pub(crate) async fn run(args: Args, shell: &Shell) -> VerbResult {
         }
         Ok(report(&args, &planned))
     };
-    blocking("the export did not finish", writing).await
+    run_blocking("the export did not finish", writing).await
 }
 
 /// Writes everything. The controller's directory comes last, so that everything is complete if it is.
-fn write(args: &Args, plan: &Plan, shell: &Shell) -> Result<(), Failure> {
+fn write(args: &ExportArgs, plan: &ExportPlan, shell: &Shell) -> Result<(), Failure> {
     if let Some(quorum) = &plan.quorum {
         let steps = list_conversion_steps(&plan.judged, &quorum.metadata_dirs, &plan.prepared.image, &plan.cluster_id);
         return combined::run_steps(steps);
@@ -156,7 +156,7 @@ fn write(args: &Args, plan: &Plan, shell: &Shell) -> Result<(), Failure> {
     })
 }
 
-fn convert_brokers(plan: &Plan, shell: &Shell) -> Result<(), Failure> {
+fn convert_brokers(plan: &ExportPlan, shell: &Shell) -> Result<(), Failure> {
     let failed = |dir: &Path, error: metadata_core::error::Error| {
         Failure::from(error).while_doing(format!("can't convert {}", dir.display())).next(format!(
             "run the same command again, or undo it: rename {BACKUP} to meta.properties in each directory that has it, and delete \

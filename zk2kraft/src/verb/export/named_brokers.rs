@@ -11,7 +11,7 @@ use metadata_core::id::NodeId;
 use nix::unistd::geteuid;
 use store_kraft::log::BrokerDir;
 
-use super::Args;
+use super::ExportArgs;
 use crate::export::BrokerLogs;
 
 pub(super) struct NamedBrokers {
@@ -22,7 +22,7 @@ pub(super) struct NamedBrokers {
 }
 
 impl NamedBrokers {
-    pub(super) fn read(args: &Args) -> Result<Self, Failure> {
+    pub(super) fn read(args: &ExportArgs) -> Result<Self, Failure> {
         let (mut configs, mut environments) = (Vec::new(), BTreeMap::new());
         for file in &args.broker_config {
             let unusable = |error| Failure::failed("a broker's configuration can't be used").because(&error);
@@ -107,7 +107,7 @@ fn look_at(named: impl Iterator<Item = (NodeId, PathBuf)>) -> Result<Vec<BrokerL
         })?;
         let dirs = brokers.entry(id).or_default();
         if !dirs.iter().any(|it| it.path == path) {
-            dirs.push(BrokerDir::look(&path)?);
+            dirs.push(BrokerDir::inspect(&path)?);
         }
     }
     Ok(brokers.into_iter().map(|(id, dirs)| BrokerLogs { id, dirs }).collect())

@@ -8,33 +8,34 @@ use controller::check_topic_config;
 use controller::failure::{CHECK_CREDENTIALS, Failure};
 use fencing::QuorumIdentity;
 use metadata_core::error::ErrorKind;
-use metadata_core::foreign_text::Printable;
+use metadata_core::foreign_text::PrintableText;
 use metadata_core::id::{NodeId, TopicId};
 use metadata_core::image::MetadataImage;
 use metadata_core::record::VersionedRecord;
 use metadata_core::store::MetadataStore as _;
-use store_kraft::log::{MetaProperties, Occupancy, occupancy};
+use store_kraft::log::{DirectoryOccupancy, MetaProperties, occupancy};
 use store_zk::client::config::PasswordEncoderSettings;
-use store_zk::import::{ImportError, Remedy, derived_topic_id};
+use store_zk::import::{ImportError, ImportRemedy, derived_topic_id};
 use store_zk::{ZkStore, ZkStoreOptions};
 
-use super::Args;
+use super::ExportArgs;
 use super::combined::{CombinedQuorum, plan_quorum, refuse_used_logs};
 use super::named_brokers::NamedBrokers;
-use crate::cli::ZooKeeper;
+use crate::cli::ZooKeeperTarget;
 use crate::export::{
-    Conversion, JudgedBrokers, Prepared, Stopped, derived, judge_brokers, known_topic_ids, look, place, prepare,
+    CheckedBrokers, DirectoryConversion, ExportMetadata, StoppedCluster, check_brokers, check_stopped, derived,
+    known_topic_ids, place, prepare,
 };
 
 /// How many warnings of the import are reported.
 const WARNINGS_MAX: usize = 100;
 
 /// Everything that an export writes.
-pub(super) struct Plan {
+pub(super) struct ExportPlan {
     pub(super) cluster_id: String,
     pub(super) properties: MetaProperties,
-    pub(super) prepared: Prepared,
-    pub(super) judged: JudgedBrokers,
+    pub(super) prepared: ExportMetadata,
+    pub(super) judged: CheckedBrokers,
     pub(super) warnings: Vec<String>,
     pub(super) warning_count: u64,
     pub(super) pending_deletions: u64,
@@ -44,18 +45,18 @@ pub(super) struct Plan {
 }
 
 /// Reads and decides everything. Writes nothing.
-pub(super) async fn plan(args: &Args, zookeeper: &ZooKeeper) -> Result<Plan, Failure> {
+pub(super) async fn plan(args: &ExportArgs, zookeeper: &ZooKeeperTarget) -> Result<ExportPlan, Failure> {
     let mut brokers = NamedBrokers::read(args)?;
     if args.combined {
         refuse_used_logs(&mut brokers)?;
     }
-    let stopped = look(zookeeper.connector.as_ref()).await?;
+    let stopped = check_stopped(zookeeper.connector.as_ref()).await?;
     let mut reasons = stopped.reasons.clone();
     if args.converts() {
         reasons.extend(brokers.find_foreign_owners());
     }
     if let Some(dir) = &args.data_dir {
-        reasons.extend(target_reason(dir)?);
+        reasons.extend(check_target(dir)?);
     }
     let cluster_id = stopped.seen.cluster_id.clone();
     let read = load(args, zookeeper, &cluster_id, known_topic_ids(&brokers.logs)).await;
@@ -64,8 +65,8 @@ pub(super) async fn plan(args: &Args, zookeeper: &ZooKeeper) -> Result<Plan, Fai
         Err(error) if error.kind() == ErrorKind::Invalid => {
             match std::error::Error::source(&error).and_then(|source| source.downcast_ref::<ImportError>()) {
                 Some(ImportError { problems, problem_count, .. }) => {
-                    reasons.extend(problems.iter().map(|problem| Printable(problem).to_string()));
-                    let lacks_ids = problems.iter().any(|it| it.remedy == Remedy::RestoreTopicId);
+                    reasons.extend(problems.iter().map(|problem| PrintableText(problem).to_string()));
+                    let lacks_ids = problems.iter().any(|it| it.remedy == ImportRemedy::RestoreTopicId);
                     let unlisted = problem_count - problems.len() as u64;
                     reasons.extend((unlisted > 0).then(|| format!("and {unlisted} more")));
                     reasons.extend(lacks_ids.then(|| {
@@ -90,10 +91,10 @@ pub(super) async fn plan(args: &Args, zookeeper: &ZooKeeper) -> Result<Plan, Fai
     let absent = args.absent_broker.iter().copied().map(NodeId).collect();
     let prepared = prepare(records, args.metadata_version, stopped.time, &absent).map_err(contradiction)?;
     let node_id = NodeId(args.node_id);
-    let mut judged = judge_brokers(&brokers.logs, &prepared.image, &cluster_id);
+    let mut judged = check_brokers(&brokers.logs, &prepared.image, &cluster_id);
     let quorum = args.combined.then(|| plan_quorum(args, &brokers, (&prepared.image, &judged), &mut reasons));
     if !args.combined {
-        reasons.extend(judge_controller(args, &brokers, &prepared.image));
+        reasons.extend(check_controller(args, &brokers, &prepared.image));
     }
     if let Some(first) = judged.without_topic_id.first().filter(|_| !args.converts() && !args.dry_run) {
         reasons.push(format!(
@@ -114,16 +115,16 @@ pub(super) async fn plan(args: &Args, zookeeper: &ZooKeeper) -> Result<Plan, Fai
     }
     // An id that is not in the directory yet counts only if this export writes it there. A node with both roles may start
     // before that, with an id of Kafka's choice, so it reports the directories of its replicas itself.
-    let known = |conversion: &&Conversion| !args.combined && (args.convert_brokers || conversion.is_done);
+    let known = |conversion: &&DirectoryConversion| !args.combined && (args.convert_brokers || conversion.is_done);
     let ids: Vec<_> = judged.conversions.iter().filter(known).map(|conversion| conversion.directory_id).collect();
     let image = place(&prepared.image, |topic_id, partition, broker| {
         judged.places.get(&(topic_id, partition, broker)).filter(|id| ids.contains(id)).copied()
     });
-    let prepared = Prepared { image: image.map_err(contradiction)?, ..prepared };
+    let prepared = ExportMetadata { image: image.map_err(contradiction)?, ..prepared };
     let imported = store.last_import().unwrap_or_default();
     let warnings = stopped.notes.iter().cloned().chain(imported.warnings.iter().map(ToString::to_string));
     let directory_id = Some(derived(&["controller's directory", &cluster_id, &node_id.to_string()]));
-    Ok(Plan {
+    Ok(ExportPlan {
         properties: MetaProperties { node_id, cluster_id: cluster_id.clone(), directory_id },
         cluster_id,
         prepared,
@@ -137,7 +138,7 @@ pub(super) async fn plan(args: &Args, zookeeper: &ZooKeeper) -> Result<Plan, Fai
 }
 
 /// The reasons against a controller of its own.
-fn judge_controller(args: &Args, brokers: &NamedBrokers, image: &MetadataImage) -> Vec<String> {
+fn check_controller(args: &ExportArgs, brokers: &NamedBrokers, image: &MetadataImage) -> Vec<String> {
     let (node_id, mut reasons) = (NodeId(args.node_id), Vec::new());
     if let Some(voters) = args.quorum_voters.as_ref().filter(|voters| !voters.0.contains_key(&node_id)) {
         reasons
@@ -181,7 +182,7 @@ fn waiting_for(image: &MetadataImage, absent: &BTreeSet<NodeId>) -> Option<Strin
     ))
 }
 
-fn refused(args: &Args, stopped: &Stopped, reasons: Vec<String>) -> Failure {
+fn refused(args: &ExportArgs, stopped: &StoppedCluster, reasons: Vec<String>) -> Failure {
     let into = args.data_dir.as_ref().map(|dir| format!(" into {}", dir.display())).unwrap_or_default();
     Failure::blocked(format!("cluster {} must not be exported{into}", stopped.seen.cluster_id))
         .whys(reasons)
@@ -194,21 +195,23 @@ fn contradiction(error: metadata_core::image::ReplayError) -> Failure {
 }
 
 /// Why the directory can't be written into, if it can't.
-fn target_reason(dir: &Path) -> Result<Option<String>, Failure> {
+fn check_target(dir: &Path) -> Result<Option<String>, Failure> {
     let at = dir.display();
     Ok(match occupancy(dir).map_err(Failure::from)? {
-        Occupancy::Free | Occupancy::Begun => None,
-        Occupancy::Formatted(properties) => Some(format!(
+        DirectoryOccupancy::Free | DirectoryOccupancy::Begun => None,
+        DirectoryOccupancy::Formatted(properties) => Some(format!(
             "{at} is formatted already, for node {} of cluster {}: name another --data-dir",
             properties.node_id, properties.cluster_id
         )),
-        Occupancy::Foreign(name) => Some(format!("{at} is not empty, it holds {name}: name another --data-dir")),
+        DirectoryOccupancy::Foreign(name) => {
+            Some(format!("{at} is not empty, it holds {name}: name another --data-dir"))
+        }
     })
 }
 
 async fn load(
-    args: &Args,
-    zookeeper: &ZooKeeper,
+    args: &ExportArgs,
+    zookeeper: &ZooKeeperTarget,
     cluster_id: &str,
     topic_ids: BTreeMap<String, TopicId>,
 ) -> metadata_core::error::Result<(Vec<VersionedRecord>, ZkStore)> {

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use checks::HOW_TO_RESTORE;
 use controller::failure::Failure;
-use kafka_config::Voters;
-use kafka_config::kraft_mode::removed::{Advice, advice_of_all};
-use kafka_config::kraft_mode::{PASSWORD, Quorum, needed_at_start, shown};
-use metadata_core::foreign_text::Printable;
+use kafka_config::QuorumVoters;
+use kafka_config::kraft_mode::removed::{SettingAdvice, advice_of_all};
+use kafka_config::kraft_mode::{PASSWORD, QuorumAddresses, needed_at_start, shown};
+use metadata_core::foreign_text::PrintableText;
 use metadata_core::id::{NodeId, Offset};
 use serde::Serialize;
 use serde_json::json;
@@ -16,9 +16,9 @@ use store_kraft::log::{BACKUP, DumpedRecord, RecordContent, files_of_whole};
 
 use super::super::dump_log::record_line;
 use super::combined::describe_nodes;
-use super::{Args, Plan};
-use crate::cli::Outcome;
-use crate::export::Conversion;
+use super::{ExportArgs, ExportPlan};
+use crate::cli::VerbOutcome;
+use crate::export::DirectoryConversion;
 
 /// A log directory, for programs.
 #[derive(Serialize)]
@@ -39,7 +39,7 @@ struct SettingObject {
 }
 
 /// Prints every record as `dump-log` does.
-pub(super) fn print_records(plan: &Plan) -> Result<(), Failure> {
+pub(super) fn print_records(plan: &ExportPlan) -> Result<(), Failure> {
     use std::io::Write as _;
     let mut out = std::io::BufWriter::new(std::io::stdout().lock());
     for (number, record) in plan.prepared.image.to_records().into_iter().flatten().enumerate() {
@@ -50,14 +50,14 @@ pub(super) fn print_records(plan: &Plan) -> Result<(), Failure> {
         let content = Ok(RecordContent::Metadata(record));
         let line = record_line(&DumpedRecord { offset, value_len: frame.len(), content }, false);
         // The reader may be gone, which is not a reason to fail.
-        drop(writeln!(out, "{}", Printable(line)));
+        drop(writeln!(out, "{}", PrintableText(line)));
     }
     drop(out.flush());
     Ok(())
 }
 
 /// The verb's outcome.
-pub(super) fn report(args: &Args, plan: &Plan) -> Outcome {
+pub(super) fn report(args: &ExportArgs, plan: &ExportPlan) -> VerbOutcome {
     let (image, judged) = (&plan.prepared.image, &plan.judged);
     let (counts, files) = (by_type(plan), files(args, plan));
     let total: u64 = counts.values().sum();
@@ -104,7 +104,7 @@ pub(super) fn report(args: &Args, plan: &Plan) -> Outcome {
     let advice = advice_of_all(plan.brokers.configs.iter().map(|(_, config)| config));
     lines.extend(told(
         "settings that are no longer accepted",
-        &mut advice.iter().filter(|_| args.env.is_none()).map(Advice::to_string),
+        &mut advice.iter().filter(|_| args.env.is_none()).map(SettingAdvice::to_string),
     ));
     if plan.brokers.configs.iter().any(|(_, config)| config.adds_login()) {
         lines.extend(told("before you use the configurations", &mut std::iter::once(format!(
@@ -123,9 +123,9 @@ pub(super) fn report(args: &Args, plan: &Plan) -> Outcome {
         .collect();
     let changes: Vec<_> =
         changes.map(|it| json!({"resource": it.resource, "config": it.name, "change": it.describe()})).collect();
-    let mut outcome = Outcome::done();
+    let mut outcome = VerbOutcome::done();
     for line in lines {
-        outcome = outcome.say(line);
+        outcome = outcome.add_line(line);
     }
     outcome = match &plan.quorum {
         Some(quorum) => describe_nodes(args, plan, quorum, outcome),
@@ -155,12 +155,12 @@ pub(super) fn report(args: &Args, plan: &Plan) -> Outcome {
 }
 
 /// The directories that get a metadata log.
-fn list_log_dirs<'a>(args: &'a Args, plan: &'a Plan) -> &'a [PathBuf] {
+fn list_log_dirs<'a>(args: &'a ExportArgs, plan: &'a ExportPlan) -> &'a [PathBuf] {
     plan.quorum.as_ref().map_or(args.data_dir.as_slice(), |quorum| &quorum.metadata_dirs)
 }
 
 /// The paths of the files that are written.
-fn files(args: &Args, plan: &Plan) -> Vec<String> {
+fn files(args: &ExportArgs, plan: &ExportPlan) -> Vec<String> {
     let mut files: Vec<String> = Vec::new();
     if args.converts() {
         let topic_ids = plan.judged.without_topic_id.iter();
@@ -178,7 +178,7 @@ fn files(args: &Args, plan: &Plan) -> Vec<String> {
     files
 }
 
-fn by_type(plan: &Plan) -> BTreeMap<&'static str, u64> {
+fn by_type(plan: &ExportPlan) -> BTreeMap<&'static str, u64> {
     let mut counts = BTreeMap::new();
     for record in plan.prepared.image.to_records().into_iter().flatten() {
         *counts.entry(record.record.name()).or_default() += 1;
@@ -187,12 +187,12 @@ fn by_type(plan: &Plan) -> BTreeMap<&'static str, u64> {
 }
 
 /// The proposed configurations, by node, without secrets.
-fn proposals(args: &Args, plan: &Plan) -> BTreeMap<String, Vec<String>> {
+fn proposals(args: &ExportArgs, plan: &ExportPlan) -> BTreeMap<String, Vec<String>> {
     let node_id = NodeId(args.node_id);
-    let alone = || Voters([(node_id, args.controller.clone())].into());
+    let alone = || QuorumVoters([(node_id, args.controller.clone())].into());
     let voters = args.quorum_voters.clone().unwrap_or_else(alone);
     let data_dir = args.data_dir.clone().unwrap_or_else(|| "the controller's --data-dir".into());
-    let quorum = Quorum { node_id, voters, data_dir };
+    let quorum = QuorumAddresses { node_id, voters, data_dir };
     let mut proposals: BTreeMap<_, _> = plan
         .brokers
         .configs
@@ -208,7 +208,7 @@ fn proposals(args: &Args, plan: &Plan) -> BTreeMap<String, Vec<String>> {
     proposals
 }
 
-fn directory(args: &Args, conversion: &Conversion) -> DirectoryObject {
+fn directory(args: &ExportArgs, conversion: &DirectoryConversion) -> DirectoryObject {
     let state = match (conversion.is_done, args.converts() && !args.dry_run) {
         (true, _) => "done",
         (false, true) => "converted",

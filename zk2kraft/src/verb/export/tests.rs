@@ -11,15 +11,15 @@ use store_zk::client::{ZkAcl, ZkOp};
 use store_zk::fake::FakeZooKeeper;
 
 use super::*;
-use crate::cli::ZooKeeper;
+use crate::cli::ZooKeeperTarget;
 
 #[derive(clap::Parser)]
 struct Command {
     #[command(flatten)]
-    args: Args,
+    args: ExportArgs,
 }
 
-fn parse(line: &[&str]) -> Result<Args, clap::Error> {
+fn parse(line: &[&str]) -> Result<ExportArgs, clap::Error> {
     Command::try_parse_from(["export"].iter().chain(line)).map(|command| command.args)
 }
 
@@ -90,11 +90,11 @@ impl Stage {
         Ok(report(&args, &planned))
     }
 
-    async fn plan(&self, args: &Args) -> Result<Plan, Failure> {
+    async fn plan(&self, args: &ExportArgs) -> Result<ExportPlan, Failure> {
         let properties = Properties::parse("zookeeper.connect=fake:1\n").unwrap();
         let settings = ZkSettings::from_properties(&properties, &|_| Ok(String::new())).unwrap();
         let connector = Arc::new(self.zookeeper.connector());
-        plan(args, &ZooKeeper { settings, connector }).await
+        plan(args, &ZooKeeperTarget { settings, connector }).await
     }
 
     fn everything(&self) -> Vec<(PathBuf, Vec<u8>)> {
@@ -130,7 +130,7 @@ async fn a_stopped_cluster_is_exported_once_and_whole() {
     assert_eq!(done["strays"].as_array().unwrap().len(), 1);
     assert_eq!(done["config_changes"][0]["config"], "message.format.version");
     assert_eq!(done["log_directories"][0]["state"], "converted");
-    let logs = BrokerDir::look(&stage.logs()).unwrap();
+    let logs = BrokerDir::inspect(&stage.logs()).unwrap();
     let (version, properties) = logs.properties.unwrap();
     assert_eq!(version, MetaPropertiesVersion::V1);
     assert_eq!(done["log_directories"][0]["directory_id"], properties.directory_id.unwrap().to_string());
@@ -186,7 +186,7 @@ async fn brokers_are_converted_where_they_are_and_the_controller_where_it_is() {
     let done = stage.export_into(None, &more).await.unwrap().into_fields().unwrap();
     assert!(done["data_dir"].is_null() && !stage.out().exists());
     for dir in [stage.logs(), new] {
-        let found = BrokerDir::look(&dir).unwrap();
+        let found = BrokerDir::inspect(&dir).unwrap();
         assert_eq!(found.properties.unwrap().0, MetaPropertiesVersion::V1);
     }
     // Broker 1 is the only in-sync replica of the partition.
@@ -248,7 +248,7 @@ async fn every_reason_is_told_at_once_and_nothing_is_written() {
     std::fs::write(stage.out().join("thesis.tex"), "x").unwrap();
     let before = stage.everything();
     let refused = stage.export(&["--convert-brokers"]).await.unwrap_err();
-    assert_eq!(refused.exit(), controller::failure::Exit::Blocked);
+    assert_eq!(refused.exit(), controller::failure::ExitStatus::Blocked);
     for part in ["/brokers/ids/1 belongs to no session", "/brokers/topics/bad", "thesis.tex"] {
         assert!(refused.reasons().iter().any(|reason| reason.contains(part)), "{part}: {:?}", refused.reasons());
     }

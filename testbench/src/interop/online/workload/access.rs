@@ -3,15 +3,15 @@
 use controller::failure::Failure;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
-use super::ledger::Topic;
-use super::plan::Plan;
+use super::ledger::WorkloadTopic;
+use super::plan::WorkloadPlan;
 use crate::interop::lab::failed;
-use crate::kafka::Program;
+use crate::kafka::KafkaProgram;
 
 /// Number of tools that run at the same time.
 const TOOLS_AT_ONCE: usize = 2;
 
-impl Plan {
+impl WorkloadPlan {
     /// Creates the topics, the user and its rights. The tools use the listeners without authentication.
     ///
     /// # Errors
@@ -26,12 +26,15 @@ impl Plan {
     /// A tool fails.
     pub(in crate::interop) async fn prepare_without_acls(&self, partitions: u32, replicas: u32) -> Result<(), Failure> {
         self.run_calls(
-            self.calls(partitions, replicas).into_iter().filter(|(program, _)| *program != Program::Acls).collect(),
+            self.calls(partitions, replicas)
+                .into_iter()
+                .filter(|(program, _)| *program != KafkaProgram::Acls)
+                .collect(),
         )
         .await
     }
 
-    async fn run_calls(&self, calls: Vec<(Program, Vec<String>)>) -> Result<(), Failure> {
+    async fn run_calls(&self, calls: Vec<(KafkaProgram, Vec<String>)>) -> Result<(), Failure> {
         let calls = calls.into_iter().map(|(program, arguments)| async move {
             let all = ["--bootstrap-server".to_owned(), self.plain_bootstrap.clone()].into_iter().chain(arguments);
             let run = self.kafka.run(program, &all.collect::<Vec<_>>(), "").await;
@@ -40,13 +43,13 @@ impl Plan {
         stream::iter(calls).buffer_unordered(TOOLS_AT_ONCE).try_collect().await
     }
 
-    fn calls(&self, partitions: u32, replicas: u32) -> Vec<(Program, Vec<String>)> {
+    fn calls(&self, partitions: u32, replicas: u32) -> Vec<(KafkaProgram, Vec<String>)> {
         let call = |program, words: &[&str]| (program, words.iter().map(|&word| word.to_owned()).collect::<Vec<_>>());
-        let topics = Topic::ALL.map(|topic| self.topic(topic));
+        let topics = WorkloadTopic::ALL.map(|topic| self.topic(topic));
         let (partitions, replicas) = (partitions.to_string(), replicas.to_string());
         let create = |topic: &String| {
             let words = ["--create", "--topic", topic, "--partitions", &partitions, "--replication-factor", &replicas];
-            call(Program::Topics, &words)
+            call(KafkaProgram::Topics, &words)
         };
         let principal = format!("User:{}", self.user.user);
         let allow = ["--add", "--allow-principal", &principal, "--operation", "Read"];
@@ -57,9 +60,9 @@ impl Plan {
         let credential = format!("SCRAM-SHA-512=[password={}]", self.user.password.expose());
         let user = ["--alter", "--entity-type", "users", "--entity-name", &self.user.user, "--add-config", &credential];
         let mut calls: Vec<_> = topics.iter().map(create).collect();
-        calls.push(call(Program::Configs, &user));
-        calls.push(call(Program::Acls, &[allow.as_slice(), &of_topics].concat()));
-        calls.push(call(Program::Acls, &[allow.as_slice(), &of_groups].concat()));
+        calls.push(call(KafkaProgram::Configs, &user));
+        calls.push(call(KafkaProgram::Acls, &[allow.as_slice(), &of_topics].concat()));
+        calls.push(call(KafkaProgram::Acls, &[allow.as_slice(), &of_groups].concat()));
         calls
     }
 }

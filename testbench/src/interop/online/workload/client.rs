@@ -10,13 +10,13 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use controller::failure::Failure;
-use local_process::Process;
+use local_process::ChildProcess;
 use tokio::time::sleep;
 
-use super::ledger::{Ledger, Source};
-use super::message::Millis;
-use super::plan::{ClientSpec, Plan};
-use super::said::said;
+use super::client_events::to_event;
+use super::ledger::{ClientLedger, EventSource};
+use super::message::ElapsedMillis;
+use super::plan::{ClientSpec, WorkloadPlan};
 use crate::kafka::tail;
 
 /// Longer than any line that a client prints.
@@ -30,35 +30,35 @@ const TAIL_LINES: usize = 12;
 
 /// The ledger and the clock that all clients share.
 #[derive(Clone)]
-pub(super) struct Heard {
-    ledger: Arc<Mutex<Ledger>>,
+pub(super) struct SharedLedger {
+    ledger: Arc<Mutex<ClientLedger>>,
     began: Instant,
 }
 
-impl Heard {
+impl SharedLedger {
     pub(super) fn new() -> Self {
         Self { ledger: Arc::default(), began: Instant::now() }
     }
 
-    pub(super) fn now(&self) -> Millis {
-        Millis(u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX))
+    pub(super) fn now(&self) -> ElapsedMillis {
+        ElapsedMillis(u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX))
     }
 
-    pub(super) fn ledger(&self) -> MutexGuard<'_, Ledger> {
+    pub(super) fn ledger(&self) -> MutexGuard<'_, ClientLedger> {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// A running client. Dropping it kills it; its files stay.
-pub(super) struct Client {
+pub(super) struct WorkloadClient {
     name: String,
-    process: Option<Process>,
+    process: Option<ChildProcess>,
     reading: Option<JoinHandle<io::Result<()>>>,
     files: [PathBuf; 2],
 }
 
-impl Client {
-    pub(super) fn start(plan: &Plan, spec: &ClientSpec, heard: &Heard) -> Result<Self, Failure> {
+impl WorkloadClient {
+    pub(super) fn start(plan: &WorkloadPlan, spec: &ClientSpec, heard: &SharedLedger) -> Result<Self, Failure> {
         let name = spec.name.clone();
         let failed = |error: io::Error| Failure::failed(format!("can't start the client {name}")).because(&error);
         let mut arguments = spec.arguments.clone();
@@ -74,9 +74,9 @@ impl Client {
         all.extend(arguments);
         let files = ["out", "err"].map(|ending| spec.file(&plan.folder, ending));
         let [out, err] = &files;
-        let (out, err) = (own_file(out).map_err(failed)?, own_file(err).map_err(failed)?);
+        let (out, err) = (open_private_file(out).map_err(failed)?, open_private_file(err).map_err(failed)?);
         let (reader, writer) = io::pipe().map_err(failed)?;
-        let process = Process::spawn(plan.kafka.java(), &all, |command| {
+        let process = ChildProcess::spawn(plan.kafka.java(), &all, |command| {
             command.current_dir(&plan.folder).stdin(Stdio::null()).stdout(writer).stderr(err);
         });
         let process = process.map_err(failed)?;
@@ -92,7 +92,7 @@ impl Client {
 
     /// The exit status, if it ended by itself.
     pub(super) fn ended(&self) -> Option<ExitStatus> {
-        self.process.as_ref().and_then(Process::ended)
+        self.process.as_ref().and_then(ChildProcess::ended)
     }
 
     /// The end of its output.
@@ -115,7 +115,7 @@ impl Client {
     ///
     /// # Errors
     /// It takes too long, and is killed.
-    pub(super) async fn finished(&mut self, limit: Duration) -> Result<ExitStatus, Failure> {
+    pub(super) async fn wait_until_finished(&mut self, limit: Duration) -> Result<ExitStatus, Failure> {
         let deadline = Instant::now() + limit;
         loop {
             if let Some(status) = self.ended() {
@@ -146,7 +146,7 @@ impl Client {
             let asked = process.signal("TERM");
             asked.map_err(|error| Failure::failed(format!("can't stop the client {}", self.name)).because(&error))?;
         }
-        self.finished(limit).await.map(drop)
+        self.wait_until_finished(limit).await.map(drop)
     }
 
     /// Releases the process, which closes the pipe, and waits for the last line.
@@ -162,7 +162,7 @@ impl Client {
 }
 
 /// Opens a file for appending that only its owner can read.
-fn own_file(path: &PathBuf) -> io::Result<File> {
+fn open_private_file(path: &PathBuf) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).mode(0o600).open(path)
 }
 
@@ -177,7 +177,7 @@ fn end_of(path: &PathBuf) -> io::Result<Vec<u8>> {
 }
 
 /// Reads lines until the pipe is closed. The timestamp of a line is when it was read.
-fn read(pipe: PipeReader, mut out: File, source: Source, heard: &Heard) -> io::Result<()> {
+fn read(pipe: PipeReader, mut out: File, source: EventSource, heard: &SharedLedger) -> io::Result<()> {
     let mut pipe = BufReader::new(pipe);
     let mut line = Vec::new();
     loop {
@@ -186,8 +186,8 @@ fn read(pipe: PipeReader, mut out: File, source: Source, heard: &Heard) -> io::R
             return Ok(());
         }
         let at = heard.now();
-        let said = said(String::from_utf8_lossy(&line).trim_end());
-        heard.ledger().hears(source, at, said);
+        let said = to_event(String::from_utf8_lossy(&line).trim_end());
+        heard.ledger().add_event(source, at, said);
         out.write_all(&line)?;
     }
 }

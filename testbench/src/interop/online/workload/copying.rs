@@ -14,9 +14,9 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use super::client::{Client, Heard};
-use super::message::Counted;
-use super::plan::Plan;
+use super::client::{SharedLedger, WorkloadClient};
+use super::message::CountedExamples;
+use super::plan::WorkloadPlan;
 
 /// No producer and no copier takes longer than this, whatever happens to the cluster.
 const CLIENT_MAX: Duration = Duration::from_secs(1_800);
@@ -29,29 +29,29 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Counts of the rounds.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub(in crate::interop) struct Rounds {
+pub(in crate::interop) struct RoundCounts {
     /// Number of completed rounds, in which the whole input was copied.
     pub done: u32,
     /// Copiers that gave up, with the end of their output. Another one continued.
-    pub copiers_failed: Counted,
+    pub copiers_failed: CountedExamples,
 }
 
 /// Rounds that continue until they are stopped. Dropping it kills the running processes.
-pub(super) struct Copying {
+pub(super) struct TransactionalCopy {
     task: JoinHandle<Result<(), Failure>>,
     stop: watch::Sender<bool>,
-    rounds: Arc<Mutex<Rounds>>,
+    rounds: Arc<Mutex<RoundCounts>>,
 }
 
-impl Copying {
-    pub(super) fn start(plan: &Plan, heard: &Heard) -> Self {
+impl TransactionalCopy {
+    pub(super) fn start(plan: &WorkloadPlan, heard: &SharedLedger) -> Self {
         let (stop, stopping) = watch::channel(false);
         let rounds = Arc::default();
         let task = tokio::spawn(copy(plan.clone(), heard.clone(), stopping, Arc::clone(&rounds)));
         Self { task, stop, rounds }
     }
 
-    pub(super) fn rounds(&self) -> Rounds {
+    pub(super) fn rounds(&self) -> RoundCounts {
         lock(&self.rounds).clone()
     }
 
@@ -64,7 +64,7 @@ impl Copying {
     ///
     /// # Errors
     /// A client can't be started, a producer failed, or the round does not end.
-    pub(super) async fn stop(mut self) -> Result<Rounds, Failure> {
+    pub(super) async fn stop(mut self) -> Result<RoundCounts, Failure> {
         self.stop.send_replace(true);
         match timeout(LAST_ROUND_MAX, &mut self.task).await {
             Ok(Ok(ended)) => ended.map(|()| self.rounds()),
@@ -78,31 +78,31 @@ impl Copying {
     }
 }
 
-impl Drop for Copying {
+impl Drop for TransactionalCopy {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-fn lock(rounds: &Mutex<Rounds>) -> MutexGuard<'_, Rounds> {
+fn lock(rounds: &Mutex<RoundCounts>) -> MutexGuard<'_, RoundCounts> {
     rounds.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 async fn copy(
-    plan: Plan,
-    heard: Heard,
+    plan: WorkloadPlan,
+    heard: SharedLedger,
     stopping: watch::Receiver<bool>,
-    rounds: Arc<Mutex<Rounds>>,
+    rounds: Arc<Mutex<RoundCounts>>,
 ) -> Result<(), Failure> {
     for run in 0.. {
-        let mut feeder = Client::start(&plan, &plan.feeder(run), &heard)?;
-        let status = feeder.finished(CLIENT_MAX).await?;
+        let mut feeder = WorkloadClient::start(&plan, &plan.feeder(run), &heard)?;
+        let status = feeder.wait_until_finished(CLIENT_MAX).await?;
         if !status.success() {
             return Err(feeder.ended_early(status));
         }
         loop {
-            let mut copier = Client::start(&plan, &plan.copier(), &heard)?;
-            let status = copier.finished(CLIENT_MAX).await?;
+            let mut copier = WorkloadClient::start(&plan, &plan.copier(), &heard)?;
+            let status = copier.wait_until_finished(CLIENT_MAX).await?;
             if status.success() {
                 break;
             }

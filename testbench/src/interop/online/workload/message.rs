@@ -10,20 +10,20 @@ const NUMBER_BITS: u32 = 40;
 /// The value of a message: the run of the producer that sent it, and its sequence number within the run. Later messages
 /// have larger values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(in crate::interop) struct Value(u64);
+pub(in crate::interop) struct MessageValue(u64);
 
 /// A message at its position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(in crate::interop) struct Message {
+pub(in crate::interop) struct PlacedMessage {
     /// The partition that contains it.
     pub partition: u32,
     /// The message's offset.
     pub offset: u64,
     /// The message's value.
-    pub value: Value,
+    pub value: MessageValue,
 }
 
-impl Value {
+impl MessageValue {
     /// The message `number` of `run`, both from 0, or `None` if they are larger than any that we send.
     pub(in crate::interop) fn new(run: u32, number: u64) -> Option<Self> {
         let fits = run.leading_zeros() >= NUMBER_BITS - u32::BITS && number >> NUMBER_BITS == 0;
@@ -42,14 +42,14 @@ impl Value {
     }
 }
 
-impl fmt::Display for Value {
+impl fmt::Display for MessageValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let number = self.0 & ((1 << NUMBER_BITS) - 1);
         write!(f, "{}.{number}", self.run())
     }
 }
 
-impl fmt::Display for Message {
+impl fmt::Display for PlacedMessage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { partition, offset, value } = self;
         write!(f, "{value} in partition {partition} at offset {offset}")
@@ -61,7 +61,7 @@ const EXAMPLES_MAX: usize = 5;
 
 /// Number of occurrences, with the first examples.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
-pub(in crate::interop) struct Counted {
+pub(in crate::interop) struct CountedExamples {
     /// Number of occurrences.
     pub count: u64,
     /// The first examples.
@@ -69,7 +69,7 @@ pub(in crate::interop) struct Counted {
     pub first: Vec<String>,
 }
 
-impl Counted {
+impl CountedExamples {
     pub(in crate::interop) fn add(&mut self, example: impl fmt::Display) {
         self.count += 1;
         if self.first.len() < EXAMPLES_MAX {
@@ -83,7 +83,7 @@ impl Counted {
     }
 }
 
-impl fmt::Display for Counted {
+impl fmt::Display for CountedExamples {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ({}", self.count, self.first.join("; "))?;
         f.write_str(if self.count > EXAMPLES_MAX as u64 { "; ...)" } else { ")" })
@@ -92,16 +92,16 @@ impl fmt::Display for Counted {
 
 /// Time since the clients were started.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::interop) struct Millis(pub u64);
+pub(in crate::interop) struct ElapsedMillis(pub u64);
 
-impl Millis {
+impl ElapsedMillis {
     /// The time since `earlier`, or 0 if threads reported their events in another order.
     pub(in crate::interop) fn since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0)
     }
 }
 
-impl Serialize for Millis {
+impl Serialize for ElapsedMillis {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_u64(self.0)
     }
@@ -114,21 +114,21 @@ mod tests {
     #[test]
     fn a_value_reads_back_and_later_ones_are_larger() {
         let rising = ["0.0", "0.1", "0.10", "0.1099511627775", "1.0", "2.7", "16777215.0"];
-        let values: Vec<Value> = rising.iter().map(|text| Value::parse(text).unwrap()).collect();
+        let values: Vec<MessageValue> = rising.iter().map(|text| MessageValue::parse(text).unwrap()).collect();
         assert!(values.is_sorted_by(|earlier, later| earlier < later));
-        assert_eq!(values.iter().map(Value::to_string).collect::<Vec<_>>(), rising);
+        assert_eq!(values.iter().map(MessageValue::to_string).collect::<Vec<_>>(), rising);
     }
 
     #[test]
     fn what_no_producer_of_ours_writes_is_no_value() {
         for text in ["", "7", "1.", ".1", "a.1", "1.-1", "0.1099511627776", "16777216.0", "1.2.3"] {
-            assert_eq!(Value::parse(text), None, "{text}");
+            assert_eq!(MessageValue::parse(text), None, "{text}");
         }
     }
 
     #[test]
     fn of_many_examples_only_the_first_are_kept() {
-        let mut counted = Counted::default();
+        let mut counted = CountedExamples::default();
         assert!(counted.is_none());
         (0..100).for_each(|number| counted.add(number));
         assert_eq!(counted.to_string(), "100 (0; 1; 2; 3; 4; ...)");

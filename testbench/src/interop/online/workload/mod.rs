@@ -5,35 +5,35 @@
 //! transactions, where a reader of committed messages follows. Each client is a program from Kafka's jars, and each
 //! line of its output is evaluated:
 //!
-//! - [`Plan`] defines the clients, and creates what they need;
-//! - [`Workload`] runs them;
+//! - [`WorkloadPlan`] defines the clients, and creates what they need;
+//! - [`ClientWorkload`] runs them;
 //! - [`Ledger`] stores their output in compact form, with the longest pauses of each phase;
-//! - [`Judgement`] lists messages that were lost, moved, duplicated, only partly committed or never read, after every
+//! - [`WorkloadVerdict`] lists messages that were lost, moved, duplicated, only partly committed or never read, after every
 //!   topic was read again from its beginning.
 
 mod access;
 mod client;
+mod client_events;
 mod copying;
-mod judge;
+mod final_read;
 mod ledger;
 mod message;
 mod pauses;
 mod plan;
-mod said;
-mod strict;
+mod verdict;
 
 use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use tokio::time::sleep;
 
-use self::client::{Client, Heard};
-use self::copying::Copying;
-pub(in crate::interop) use self::copying::Rounds;
-pub(in crate::interop) use self::judge::Judgement;
-pub(in crate::interop) use self::ledger::{AllPauses, Counts, Topic};
-pub(in crate::interop) use self::pauses::Pause;
-pub(in crate::interop) use self::plan::Plan;
+use self::client::{SharedLedger, WorkloadClient};
+pub(in crate::interop) use self::copying::RoundCounts;
+use self::copying::TransactionalCopy;
+pub(in crate::interop) use self::ledger::{AllPauses, EventCounts, WorkloadTopic};
+pub(in crate::interop) use self::pauses::PhasePauses;
+pub(in crate::interop) use self::plan::WorkloadPlan;
+pub(in crate::interop) use self::verdict::WorkloadVerdict;
 use controller::failure::Failure;
 
 /// How long it may take until all clients work.
@@ -48,32 +48,32 @@ const CAUGHT_UP_WITHIN: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(200);
 
 /// Running clients. Dropping it kills them; their files stay.
-pub(in crate::interop) struct Workload {
-    plan: Plan,
-    heard: Heard,
-    producer: Client,
-    readers: Vec<Client>,
-    copying: Copying,
+pub(in crate::interop) struct ClientWorkload {
+    plan: WorkloadPlan,
+    heard: SharedLedger,
+    producer: WorkloadClient,
+    readers: Vec<WorkloadClient>,
+    copying: TransactionalCopy,
 }
 
 /// The results of the workloads.
 #[derive(Debug, Clone, Serialize)]
-pub(in crate::interop) struct Outcome {
+pub(in crate::interop) struct WorkloadOutcome {
     /// The evaluation of the messages.
-    pub judgement: Judgement,
+    pub judgement: WorkloadVerdict,
     /// The longest pauses, by phase.
     pub pauses: AllPauses,
     /// Counts of events other than messages.
-    pub counts: Counts,
+    pub counts: EventCounts,
     /// The rounds of copying.
-    pub rounds: Rounds,
+    pub rounds: RoundCounts,
     /// The broken guarantees, one per line. There should be none.
     pub broken: Vec<String>,
 }
 
 /// The progress of the clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub(in crate::interop) struct Progress {
+pub(in crate::interop) struct WorkloadProgress {
     /// Number of acknowledged messages of the plain topic.
     pub acknowledged: usize,
     /// Number of messages that the group has read.
@@ -84,24 +84,24 @@ pub(in crate::interop) struct Progress {
     pub transactions: u64,
 }
 
-impl Workload {
+impl ClientWorkload {
     /// Starts the clients, and waits until all of them work.
     ///
     /// # Errors
     /// One of them can't be started, ends, or gets no answer within two minutes.
-    pub(in crate::interop) async fn start(plan: Plan) -> Result<Self, Failure> {
+    pub(in crate::interop) async fn start(plan: WorkloadPlan) -> Result<Self, Failure> {
         let logging = plan.logging_file();
         std::fs::write(&logging, plan::LOGGING)
             .map_err(|error| Failure::failed(format!("can't write {}", logging.display())).because(&error))?;
-        let heard = Heard::new();
-        let start = |spec| Client::start(&plan, &spec, &heard);
+        let heard = SharedLedger::new();
+        let start = |spec| WorkloadClient::start(&plan, &spec, &heard);
         let mut readers = plan.members().into_iter().map(start).collect::<Result<Vec<_>, _>>()?;
         readers.push(start(plan.output_reader())?);
         let producer = start(plan.producer())?;
-        let copying = Copying::start(&plan, &heard);
+        let copying = TransactionalCopy::start(&plan, &heard);
         let workload = Self { plan, heard, producer, readers, copying };
-        let at_work = |progress: Progress| {
-            let Progress { acknowledged, read, committed_read, transactions } = progress;
+        let at_work = |progress: WorkloadProgress| {
+            let WorkloadProgress { acknowledged, read, committed_read, transactions } = progress;
             acknowledged > 0 && read > 0 && committed_read > 0 && transactions > 0
         };
         workload.wait("start", STARTED_WITHIN, || at_work(workload.progress())).await?;
@@ -109,24 +109,24 @@ impl Workload {
     }
 
     /// Begins a phase. Pauses that end from now on belong to it.
-    pub(in crate::interop) fn phase(&self, name: &str) {
+    pub(in crate::interop) fn begin_phase(&self, name: &str) {
         let at = self.heard.now();
-        self.heard.ledger().phase_began(name, at);
+        self.heard.ledger().begin_phase(name, at);
     }
 
     /// The clients' current progress.
-    pub(in crate::interop) fn progress(&self) -> Progress {
+    pub(in crate::interop) fn progress(&self) -> WorkloadProgress {
         let ledger = self.heard.ledger();
         let (read, committed_read) = ledger.read();
         let transactions = ledger.counts().transactions;
-        Progress { acknowledged: ledger.acknowledged(), read, committed_read, transactions }
+        WorkloadProgress { acknowledged: ledger.acknowledged(), read, committed_read, transactions }
     }
 
     /// Checks that all clients are still running.
     ///
     /// # Errors
     /// A client ended by itself. The error contains its name and the end of its output.
-    pub(in crate::interop) fn healthy(&self) -> Result<(), Failure> {
+    pub(in crate::interop) fn check_running(&self) -> Result<(), Failure> {
         for client in self.readers.iter().chain([&self.producer]) {
             if let Some(status) = client.ended() {
                 return Err(client.ended_early(status));
@@ -143,12 +143,12 @@ impl Workload {
     async fn wait(&self, what: &str, limit: Duration, reached: impl Fn() -> bool) -> Result<(), Failure> {
         let deadline = Instant::now() + limit;
         while !reached() {
-            self.healthy()?;
+            self.check_running()?;
             if Instant::now() > deadline {
                 let limit = limit.as_secs();
                 let mut failure = Failure::failed(format!("the clients did not {what} within {limit} s"));
                 failure = failure.why(format!("{:?}", self.progress()));
-                let words = |client: &Client| format!("{}: {}", client.name(), client.last_words());
+                let words = |client: &WorkloadClient| format!("{}: {}", client.name(), client.last_words());
                 return Err(failure.whys(self.readers.iter().chain([&self.producer]).map(words)));
             }
             sleep(POLL).await;
@@ -161,10 +161,10 @@ impl Workload {
     ///
     /// # Errors
     /// A client had ended by itself or does not end, readers do not get to the end, or a topic can't be read again.
-    pub(in crate::interop) async fn stop(mut self) -> Result<Outcome, Failure> {
-        self.healthy()?;
+    pub(in crate::interop) async fn stop(mut self) -> Result<WorkloadOutcome, Failure> {
+        self.check_running()?;
         let at = self.heard.now();
-        self.heard.ledger().phases_ended(at);
+        self.heard.ledger().end_phases(at);
         let (last_message, rounds) = tokio::join!(self.producer.stop(STOP_MAX), self.copying.stop());
         last_message?;
         let rounds = rounds?;
@@ -176,20 +176,20 @@ impl Workload {
         for reader in &mut self.readers {
             reader.stop(STOP_MAX).await?;
         }
-        let uncommitted = strict::read_all(&self.plan, &self.heard).await?;
+        let uncommitted = final_read::read_all(&self.plan, &self.heard).await?;
         let ledger = self.heard.ledger();
-        let judgement = ledger.judge();
+        let judgement = ledger.evaluate();
         let counts = ledger.counts().clone();
         let mut broken = judgement.broken();
         broken.extend(uncommitted);
         if judgement.plain.acknowledged == 0 || judgement.group.read == 0 || counts.transactions == 0 {
             broken.push("the clients did nothing that could be evaluated".to_owned());
         }
-        Ok(Outcome { judgement, pauses: ledger.pauses(), counts, rounds, broken })
+        Ok(WorkloadOutcome { judgement, pauses: ledger.pauses(), counts, rounds, broken })
     }
 }
 
-fn caught_up(heard: &Heard) -> bool {
+fn caught_up(heard: &SharedLedger) -> bool {
     let ledger = heard.ledger();
     ledger.group_has_caught_up() && ledger.output_was_read()
 }

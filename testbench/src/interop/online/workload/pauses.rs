@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::message::Millis;
+use super::message::ElapsedMillis;
 
 /// The name for the time before the first phase.
 const BEFORE: &str = "before";
 
 /// The longest pauses of a phase.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(in crate::interop) struct Pause {
+pub(in crate::interop) struct PhasePauses {
     /// The name of the phase.
     pub phase: String,
     /// When it began, measured from the start of the clients.
-    pub began_ms: Millis,
+    pub began_ms: ElapsedMillis,
     /// Number of events in the phase.
     pub events: u64,
     /// The longest time between two events, whatever their partitions, in milliseconds.
@@ -28,71 +28,71 @@ pub(in crate::interop) struct Pause {
 
 /// Events of one kind. A pause only belongs to the phase in which it ends.
 #[derive(Debug, Clone)]
-pub(in crate::interop) struct Pauses {
-    phases: Vec<Pause>,
-    last: Option<Millis>,
-    of_partitions: BTreeMap<u32, Millis>,
+pub(in crate::interop) struct PauseTracker {
+    phases: Vec<PhasePauses>,
+    last: Option<ElapsedMillis>,
+    of_partitions: BTreeMap<u32, ElapsedMillis>,
     over: bool,
 }
 
-impl Pause {
-    fn new(phase: &str, began_ms: Millis) -> Self {
+impl PhasePauses {
+    fn new(phase: &str, began_ms: ElapsedMillis) -> Self {
         let phase = phase.to_owned();
         Self { phase, began_ms, events: 0, longest_ms: 0, longest_of_a_partition_ms: 0, partition: None }
     }
 
-    fn of_partition(&mut self, partition: u32, pause: u64) {
+    fn add_for_partition(&mut self, partition: u32, pause: u64) {
         if pause > self.longest_of_a_partition_ms {
             (self.longest_of_a_partition_ms, self.partition) = (pause, Some(partition));
         }
     }
 }
 
-impl Default for Pauses {
+impl Default for PauseTracker {
     fn default() -> Self {
-        let phases = vec![Pause::new(BEFORE, Millis::default())];
+        let phases = vec![PhasePauses::new(BEFORE, ElapsedMillis::default())];
         Self { phases, last: None, of_partitions: BTreeMap::new(), over: false }
     }
 }
 
-impl Pauses {
+impl PauseTracker {
     /// A phase begins, and the one before it ends.
-    pub(in crate::interop) fn phase_began(&mut self, name: &str, at: Millis) {
-        self.phases.push(Pause::new(name, at));
+    pub(in crate::interop) fn begin_phase(&mut self, name: &str, at: ElapsedMillis) {
+        self.phases.push(PhasePauses::new(name, at));
     }
 
     /// Adds an event. The first event ends no pause, because the client was still starting.
-    pub(in crate::interop) fn happened(&mut self, at: Millis, partition: u32) {
+    pub(in crate::interop) fn add_event(&mut self, at: ElapsedMillis, partition: u32) {
         let Some(phase) = self.phases.last_mut().filter(|_| !self.over) else { return };
         phase.events += 1;
         if let Some(last) = self.last.replace(at) {
             phase.longest_ms = phase.longest_ms.max(at.since(last));
         }
         if let Some(last) = self.of_partitions.insert(partition, at) {
-            phase.of_partition(partition, at.since(last));
+            phase.add_for_partition(partition, at.since(last));
         }
     }
 
     /// No events are expected for now. Like the first event, the next one ends no pause.
-    pub(in crate::interop) fn nothing_to_come(&mut self) {
+    pub(in crate::interop) fn suspend(&mut self) {
         self.last = None;
         self.of_partitions.clear();
     }
 
     /// No events are expected from now on. The time since the last event also counts as a pause.
-    pub(in crate::interop) fn ended(&mut self, at: Millis) {
+    pub(in crate::interop) fn end(&mut self, at: ElapsedMillis) {
         let Some(phase) = self.phases.last_mut().filter(|_| !self.over) else { return };
         if let Some(last) = self.last {
             phase.longest_ms = phase.longest_ms.max(at.since(last));
         }
         for (&partition, &last) in &self.of_partitions {
-            phase.of_partition(partition, at.since(last));
+            phase.add_for_partition(partition, at.since(last));
         }
         self.over = true;
     }
 
     /// The phases so far, in order.
-    pub(in crate::interop) fn phases(&self) -> &[Pause] {
+    pub(in crate::interop) fn phases(&self) -> &[PhasePauses] {
         &self.phases
     }
 }
@@ -102,17 +102,17 @@ mod tests {
     use super::*;
 
     fn after(steps: &[Step]) -> Vec<(String, u64, u64, u64, Option<u32>)> {
-        let mut pauses = Pauses::default();
+        let mut pauses = PauseTracker::default();
         for step in steps {
             match *step {
-                Step::Phase(name, at) => pauses.phase_began(name, Millis(at)),
-                Step::Event(at, partition) => pauses.happened(Millis(at), partition),
-                Step::Rest => pauses.nothing_to_come(),
-                Step::End(at) => pauses.ended(Millis(at)),
+                Step::Phase(name, at) => pauses.begin_phase(name, ElapsedMillis(at)),
+                Step::Event(at, partition) => pauses.add_event(ElapsedMillis(at), partition),
+                Step::Rest => pauses.suspend(),
+                Step::End(at) => pauses.end(ElapsedMillis(at)),
             }
         }
         let numbers =
-            |it: &Pause| (it.phase.clone(), it.events, it.longest_ms, it.longest_of_a_partition_ms, it.partition);
+            |it: &PhasePauses| (it.phase.clone(), it.events, it.longest_ms, it.longest_of_a_partition_ms, it.partition);
         pauses.phases().iter().map(numbers).collect()
     }
 

@@ -6,10 +6,10 @@
 
 use std::path::{Path, PathBuf};
 
-use store_zk::client::config::Credentials;
+use store_zk::client::config::ZkCredentials;
 
-use super::ledger::{Source, Topic};
-use crate::kafka::{Kafka, Program, Properties};
+use super::ledger::{EventSource, WorkloadTopic};
+use crate::kafka::{KafkaInstallation, KafkaProgram, Properties};
 
 /// How long a producer tries to send a message before it gives up.
 const PATIENCE_MS: u64 = 1_800_000;
@@ -30,9 +30,9 @@ const HEAP: &str = "-Xmx128m";
 
 /// The cluster, the user and the amount of work for the clients.
 #[derive(Debug, Clone)]
-pub(in crate::interop) struct Plan {
+pub(in crate::interop) struct WorkloadPlan {
     /// The release of the client programs.
-    pub kafka: Kafka,
+    pub kafka: KafkaInstallation,
     /// An existing folder for their settings and their output.
     pub folder: PathBuf,
     /// The addresses of listeners with SCRAM, for all clients but one.
@@ -41,7 +41,7 @@ pub(in crate::interop) struct Plan {
     /// for the copier, which accepts no settings.
     pub plain_bootstrap: String,
     /// A user with a SCRAM-SHA-512 password.
-    pub(in crate::interop) user: Credentials,
+    pub(in crate::interop) user: ZkCredentials,
     /// The SASL settings with which that user authenticates, if not with the password.
     pub issued: Option<Properties>,
     /// The topics' common name, which is also the prefix of all groups and transactional ids.
@@ -57,8 +57,8 @@ pub(in crate::interop) struct Plan {
 /// The specification of a client. Its settings contain a password, so there is no `Debug`.
 pub(super) struct ClientSpec {
     pub(super) name: String,
-    pub(super) source: Source,
-    pub(super) program: Program,
+    pub(super) source: EventSource,
+    pub(super) program: KafkaProgram,
     pub(super) arguments: Vec<String>,
     /// The client's settings, and the option for their file.
     pub(super) settings: Option<(&'static str, Properties)>,
@@ -66,20 +66,20 @@ pub(super) struct ClientSpec {
 
 /// How a consumer behaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Member {
+enum ConsumerBehaviour {
     /// It is a static member of its group, and commits after each batch.
     Static,
     /// It is a dynamic member, and commits periodically.
     Dynamic,
 }
 
-impl Plan {
+impl WorkloadPlan {
     /// The name of a topic.
-    pub(in crate::interop) fn topic(&self, topic: Topic) -> String {
+    pub(in crate::interop) fn topic(&self, topic: WorkloadTopic) -> String {
         let word = match topic {
-            Topic::Plain => "plain",
-            Topic::Input => "input",
-            Topic::Output => "output",
+            WorkloadTopic::Plain => "plain",
+            WorkloadTopic::Input => "input",
+            WorkloadTopic::Output => "output",
         };
         format!("{}-{word}", self.topics)
     }
@@ -95,7 +95,7 @@ impl Plan {
     }
 
     /// The group of the last reader of a topic.
-    pub(super) fn strict_group(&self, topic: Topic) -> String {
+    pub(super) fn strict_group(&self, topic: WorkloadTopic) -> String {
         format!("{}-strict", self.topic(topic))
     }
 
@@ -134,12 +134,19 @@ impl Plan {
             .with("metadata.recovery.strategy", "rebootstrap")
     }
 
-    fn at_sasl(&self, topic: Topic) -> Vec<String> {
+    fn at_sasl(&self, topic: WorkloadTopic) -> Vec<String> {
         ["--bootstrap-server", &self.sasl_bootstrap, "--topic", &self.topic(topic)].map(str::to_owned).to_vec()
     }
 
     /// A producer with messages of `run`. It sends them at this rate, or as fast as possible.
-    fn producing(&self, name: String, source: Source, topic: Topic, run: u32, rate: Option<u32>) -> ClientSpec {
+    fn producing(
+        &self,
+        name: String,
+        source: EventSource,
+        topic: WorkloadTopic,
+        run: u32,
+        rate: Option<u32>,
+    ) -> ClientSpec {
         let settings = self
             .client()
             .with("acks", "all")
@@ -155,23 +162,30 @@ impl Plan {
         let options = ["--acks", "-1", "--throughput", &rate, "--value-prefix", &run, "--repeating-keys", &keys];
         arguments.extend(options.map(str::to_owned));
         let settings = Some(("--producer.config", settings));
-        ClientSpec { name, source, program: Program::VerifiableProducer, arguments, settings }
+        ClientSpec { name, source, program: KafkaProgram::VerifiableProducer, arguments, settings }
     }
 
     /// The producer of the plain topic, which continues until it is stopped.
     pub(super) fn producer(&self) -> ClientSpec {
         let rate = Some(self.messages_per_second);
-        self.producing("producer".to_owned(), Source::Producer, Topic::Plain, 0, rate)
+        self.producing("producer".to_owned(), EventSource::Producer, WorkloadTopic::Plain, 0, rate)
     }
 
     /// The producer of a round's input, which ends once everything is acknowledged.
     pub(super) fn feeder(&self, run: u32) -> ClientSpec {
-        let mut feeder = self.producing("feeder".to_owned(), Source::Feeder, Topic::Input, run, None);
+        let mut feeder = self.producing("feeder".to_owned(), EventSource::Feeder, WorkloadTopic::Input, run, None);
         feeder.arguments.extend(["--max-messages".to_owned(), self.messages_per_round.to_string()]);
         feeder
     }
 
-    fn consuming(&self, name: String, source: Source, topic: Topic, group: &str, member: Member) -> ClientSpec {
+    fn consuming(
+        &self,
+        name: String,
+        source: EventSource,
+        topic: WorkloadTopic,
+        group: &str,
+        member: ConsumerBehaviour,
+    ) -> ClientSpec {
         let settings = self
             .client()
             .with("isolation.level", "read_committed")
@@ -183,36 +197,47 @@ impl Plan {
         let options = ["--group-id", group, "--verbose", "--reset-policy", "earliest", "--session-timeout", &session];
         arguments.extend(options.map(str::to_owned));
         match member {
-            Member::Static => arguments.extend(["--group-instance-id".to_owned(), format!("{group}-{name}")]),
-            Member::Dynamic => arguments.push("--enable-autocommit".to_owned()),
+            ConsumerBehaviour::Static => {
+                arguments.extend(["--group-instance-id".to_owned(), format!("{group}-{name}")])
+            }
+            ConsumerBehaviour::Dynamic => arguments.push("--enable-autocommit".to_owned()),
         }
         let settings = Some(("--consumer.config", settings));
-        ClientSpec { name, source, program: Program::VerifiableConsumer, arguments, settings }
+        ClientSpec { name, source, program: KafkaProgram::VerifiableConsumer, arguments, settings }
     }
 
     /// The members of the group: a static one that commits each batch, and a dynamic one that commits periodically.
     pub(super) fn members(&self) -> [ClientSpec; 2] {
-        [("member-static", Member::Static), ("member-dynamic", Member::Dynamic)]
-            .map(|(name, member)| self.consuming(name.to_owned(), Source::Member, Topic::Plain, &self.group(), member))
+        [("member-static", ConsumerBehaviour::Static), ("member-dynamic", ConsumerBehaviour::Dynamic)].map(
+            |(name, member)| {
+                self.consuming(name.to_owned(), EventSource::Member, WorkloadTopic::Plain, &self.group(), member)
+            },
+        )
     }
 
     /// The client that reads committed messages from the output.
     pub(super) fn output_reader(&self) -> ClientSpec {
-        let group = format!("{}-reader", self.topic(Topic::Output));
-        self.consuming("output-reader".to_owned(), Source::OutputReader, Topic::Output, &group, Member::Static)
+        let group = format!("{}-reader", self.topic(WorkloadTopic::Output));
+        self.consuming(
+            "output-reader".to_owned(),
+            EventSource::OutputReader,
+            WorkloadTopic::Output,
+            &group,
+            ConsumerBehaviour::Static,
+        )
     }
 
     /// The client that reads a topic from the beginning after all others have ended. It commits its position, which
     /// also includes the end markers of transactions.
-    pub(super) fn strict(&self, topic: Topic) -> ClientSpec {
+    pub(super) fn strict(&self, topic: WorkloadTopic) -> ClientSpec {
         let (name, group) = (format!("strict-{}", self.topic(topic)), self.strict_group(topic));
-        self.consuming(name, Source::Strict(topic), topic, &group, Member::Dynamic)
+        self.consuming(name, EventSource::Strict(topic), topic, &group, ConsumerBehaviour::Dynamic)
     }
 
     /// The client that copies the input, up to its current end, in transactions. It aborts one of three.
     pub(super) fn copier(&self) -> ClientSpec {
         let (size, timeout) = (self.transaction_size.to_string(), TRANSACTION_TIMEOUT_MS.to_string());
-        let (input, output) = (self.topic(Topic::Input), self.topic(Topic::Output));
+        let (input, output) = (self.topic(WorkloadTopic::Input), self.topic(WorkloadTopic::Output));
         let (group, id) = (self.copiers_group(), format!("{}-copier", self.topics));
         let arguments = [
             "--broker-list",
@@ -237,8 +262,8 @@ impl Plan {
             "--enable-random-aborts",
         ];
         let arguments = arguments.map(str::to_owned).to_vec();
-        let program = Program::TransactionalMessageCopier;
-        ClientSpec { name: "copier".to_owned(), source: Source::Copier, program, arguments, settings: None }
+        let program = KafkaProgram::TransactionalMessageCopier;
+        ClientSpec { name: "copier".to_owned(), source: EventSource::Copier, program, arguments, settings: None }
     }
 }
 

@@ -3,26 +3,27 @@
 use controller::failure::Failure;
 use serde_json::Value;
 
-use super::life::{Ended, Life};
-use crate::own::{end, finished, wait_for_status};
+use super::life::{ClusterLife, LifeEnd};
+use crate::subprocess::{end, run_to_success, wait_for_status};
 use crate::verb::chaos::end_state::EndState;
 
 /// A change after finalization. It must not reach ZooKeeper.
 const CHANGE: [&str; 5] = ["quota", "set", "--user", "after-the-end", "producer_byte_rate=1048576"];
 
-impl Life {
+impl ClusterLife {
     /// Finalizes. The seed's brokers have no processes, so they are left behind.
     pub(super) async fn finalize(&self) -> Result<Value, Failure> {
         self.cluster.ask("finalize", &["--yes", "--despite-brokers"]).await
     }
 
     /// Finalizes, whether or not a killed controller has already done so, and makes one more change.
-    pub(super) async fn end_finalized(&self) -> Result<Ended, Failure> {
+    pub(super) async fn end_finalized(&self) -> Result<LifeEnd, Failure> {
         let (config, data_dir) = (&self.cluster.config, &self.cluster.data_dir);
         // If the controller died after the append, no write since then is allowed.
         let done = self.died && self.log_state()? == "POST_MIGRATION";
         let before = if done { Some(EndState::read(config, data_dir).await?) } else { None };
-        let mut controller = if done { self.cluster.start_migration(&[])? } else { self.cluster.living().await? };
+        let mut controller =
+            if done { self.cluster.start_migration(&[])? } else { self.cluster.start_and_compare().await? };
         let going_on = async {
             if done {
                 let finalized = |status: &Value| status.get("decision").and_then(Value::as_str) == Some("FINALIZED");
@@ -33,7 +34,7 @@ impl Life {
                 Some(before) => before,
                 None => EndState::read(config, data_dir).await?,
             };
-            finished("change", self.cluster.command("change", &CHANGE)?).await?;
+            run_to_success("change", self.cluster.build_command("change", &CHANGE)?).await?;
             Ok::<_, Failure>((said, since))
         };
         let gone_on = going_on.await;
@@ -43,7 +44,7 @@ impl Life {
         if said.get("already").and_then(Value::as_bool) != Some(done) {
             broken.push(format!("`finalize` reported {said}; whether the migration was already finalized: {done}"));
         }
-        broken.extend(self.refuses_to_migrate().await?);
+        broken.extend(self.check_refuses_to_migrate().await?);
         let counts = self.cluster.verify().await?;
         let state = EndState::read(config, data_dir).await?;
         if self.log_state()? != "POST_MIGRATION" {
@@ -51,6 +52,6 @@ impl Life {
         }
         broken
             .extend(state.written_since(&since).into_iter().map(|path| format!("{path}: written after finalization")));
-        Ok(Ended { state, counts, broken })
+        Ok(LifeEnd { state, counts, broken })
     }
 }

@@ -9,11 +9,11 @@ use controller::failure::Failure;
 use serde_json::Value;
 use tokio::process::Child;
 
-use crate::fate::{DIE_AT, Moment, Step, When};
-use crate::own::{Counts, end, finished, output, wait_for_dual_write};
+use crate::crash_points::{CrashPoint, CrashStep, CrashTiming, DIE_AT};
 use crate::seed::HeldBrokers;
+use crate::subprocess::{ComparisonCounts, end, run_for_output, run_to_success, wait_for_dual_write};
 use crate::verb::chaos::end_state::EndState;
-use crate::verb::chaos::{Args, Cluster};
+use crate::verb::chaos::{ChaosArgs, ChaosCluster};
 
 /// The change to dual-write. It is idempotent.
 const CHANGE: [&str; 5] = ["quota", "set", "--user", "chaos", "producer_byte_rate=1048576"];
@@ -25,7 +25,7 @@ const DEATH_MAX: Duration = Duration::from_secs(5);
 
 /// What a cluster goes through.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Story {
+pub(super) enum ClusterStory {
     /// From the start to dual-write, without live brokers.
     Migration,
     /// The same with live brokers, which then leave.
@@ -36,13 +36,13 @@ pub(super) enum Story {
     Rollback,
 }
 
-impl Story {
+impl ClusterStory {
     /// The story that contains a step.
-    pub(super) fn of(step: Step) -> Self {
+    pub(super) fn of(step: CrashStep) -> Self {
         match step {
-            Step::Register | Step::Fence => Self::Registration,
-            Step::FinalizeCompare | Step::FinalizeAppend => Self::Finalization,
-            Step::RollbackKeep | Step::RollbackGiveBack | Step::RollbackSeal => Self::Rollback,
+            CrashStep::Register | CrashStep::Fence => Self::Registration,
+            CrashStep::FinalizeCompare | CrashStep::FinalizeAppend => Self::Finalization,
+            CrashStep::RollbackKeep | CrashStep::RollbackGiveBack | CrashStep::RollbackSeal => Self::Rollback,
             _ => Self::Migration,
         }
     }
@@ -69,45 +69,58 @@ impl Story {
 
 /// What a kill must leave: the log's migration state, or the stage of the rollback and whether the directory is closed.
 /// `None` where there are two valid states, because brokers are registered while the migration goes on.
-pub(super) fn must_leave(Moment { step, when, .. }: Moment) -> Option<&'static str> {
+pub(super) fn must_leave(CrashPoint { step, when, .. }: CrashPoint) -> Option<&'static str> {
     match (step, when) {
-        (Step::Survey | Step::SurveyZooKeeper, _) | (Step::Bootstrap, When::Before) => Some("NONE"),
-        (Step::Register, _) => None,
-        (Step::Bootstrap, When::After) | (Step::CopyEnd, When::Before) => Some("PRE_MIGRATION"),
+        (CrashStep::Survey | CrashStep::SurveyZooKeeper, _) | (CrashStep::Bootstrap, CrashTiming::Before) => {
+            Some("NONE")
+        }
+        (CrashStep::Register, _) => None,
+        (CrashStep::Bootstrap, CrashTiming::After) | (CrashStep::CopyEnd, CrashTiming::Before) => Some("PRE_MIGRATION"),
         (
-            Step::JudgeBrokers
-            | Step::Rehearse
-            | Step::Claim
-            | Step::ClaimMulti
-            | Step::CopyBegin
-            | Step::CopyRead
-            | Step::CopyBatch,
+            CrashStep::JudgeBrokers
+            | CrashStep::Rehearse
+            | CrashStep::Claim
+            | CrashStep::ClaimMulti
+            | CrashStep::CopyBegin
+            | CrashStep::CopyRead
+            | CrashStep::CopyBatch,
             _,
         ) => Some("PRE_MIGRATION"),
-        (Step::CopyEnd, When::After) | (Step::FinalizeAppend, When::Before) => Some("MIGRATION"),
-        (Step::Sync | Step::SyncMulti | Step::DualWriteMulti | Step::Fence | Step::FinalizeCompare, _) => {
+        (CrashStep::CopyEnd, CrashTiming::After) | (CrashStep::FinalizeAppend, CrashTiming::Before) => {
             Some("MIGRATION")
         }
-        (Step::FinalizeAppend, When::After) => Some("POST_MIGRATION"),
-        (Step::RollbackKeep, When::Before) => Some("MIGRATING, open"),
-        (Step::RollbackKeep, When::After) | (Step::RollbackGiveBack, When::Before) => Some("MIGRATING, begun"),
-        (Step::RollbackGiveBack, When::After) | (Step::RollbackSeal, When::Before) => Some("GIVEN_BACK, begun"),
-        (Step::RollbackSeal, When::After) => Some("GIVEN_BACK, sealed"),
+        (
+            CrashStep::Sync
+            | CrashStep::SyncMulti
+            | CrashStep::DualWriteMulti
+            | CrashStep::Fence
+            | CrashStep::FinalizeCompare,
+            _,
+        ) => Some("MIGRATION"),
+        (CrashStep::FinalizeAppend, CrashTiming::After) => Some("POST_MIGRATION"),
+        (CrashStep::RollbackKeep, CrashTiming::Before) => Some("MIGRATING, open"),
+        (CrashStep::RollbackKeep, CrashTiming::After) | (CrashStep::RollbackGiveBack, CrashTiming::Before) => {
+            Some("MIGRATING, begun")
+        }
+        (CrashStep::RollbackGiveBack, CrashTiming::After) | (CrashStep::RollbackSeal, CrashTiming::Before) => {
+            Some("GIVEN_BACK, begun")
+        }
+        (CrashStep::RollbackSeal, CrashTiming::After) => Some("GIVEN_BACK, sealed"),
     }
 }
 
 /// How a life ended.
-pub(super) struct Ended {
+pub(super) struct LifeEnd {
     pub(super) state: EndState,
-    pub(super) counts: Counts,
+    pub(super) counts: ComparisonCounts,
     /// Violations that don't depend on the undisturbed run.
     pub(super) broken: Vec<String>,
 }
 
 /// A cluster that goes through its story.
-pub(super) struct Life {
-    pub(super) story: Story,
-    pub(super) cluster: Cluster,
+pub(super) struct ClusterLife {
+    pub(super) story: ClusterStory,
+    pub(super) cluster: ChaosCluster,
     /// The brokers that are alive.
     pub(super) held: Option<HeldBrokers>,
     /// `/controller_epoch` before the rollback.
@@ -116,17 +129,17 @@ pub(super) struct Life {
     pub(super) died: bool,
 }
 
-impl Life {
+impl ClusterLife {
     pub(super) async fn begin(
-        story: Story,
-        args: &Args,
+        story: ClusterStory,
+        args: &ChaosArgs,
         servers: &str,
         folder: &Path,
         name: &str,
     ) -> Result<Self, Failure> {
-        let cluster = Cluster::seeded(args, servers, folder, name).await?;
+        let cluster = ChaosCluster::seed(args, servers, folder, name).await?;
         let mut life = Self { story, cluster, held: None, epoch_before: None, died: false };
-        if story == Story::Registration {
+        if story == ClusterStory::Registration {
             life.hold_brokers(args).await?;
         }
         Ok(life)
@@ -134,8 +147,8 @@ impl Life {
 
     /// Runs a controller that kills itself at `moment`. Returns the state that it left, or `None` if it never reached
     /// that moment.
-    pub(super) async fn die_at(&mut self, moment: Moment) -> Result<Option<String>, Failure> {
-        let mut command = self.cluster.migration(&[])?;
+    pub(super) async fn die_at(&mut self, moment: CrashPoint) -> Result<Option<String>, Failure> {
+        let mut command = self.cluster.build_silent_command(&[])?;
         command.env(DIE_AT, moment.to_string());
         let mut controller =
             command.spawn().map_err(|error| Failure::failed("can't start the controller").because(&error))?;
@@ -158,10 +171,10 @@ impl Life {
         }
         self.died = true;
         let left = match self.story {
-            Story::Rollback => self.rollback_stage().await?,
+            ClusterStory::Rollback => self.read_rollback_stage().await?,
             _ => self.log_state()?,
         };
-        if self.story == Story::Rollback {
+        if self.story == ClusterStory::Rollback {
             self.die_again(moment).await?;
         }
         Ok(Some(left))
@@ -169,25 +182,25 @@ impl Life {
 
     /// The part of the story in which a controller may die. Fails when the controller dies.
     async fn go(&mut self, controller: &mut Child) -> Result<(), Failure> {
-        self.cluster.live(controller).await?;
+        self.cluster.run_to_comparison(controller).await?;
         match self.story {
-            Story::Migration => Ok(()),
-            Story::Registration => self.fence(controller).await,
-            Story::Finalization => self.finalize().await.map(drop),
-            Story::Rollback => self.roll_back_running().await,
+            ClusterStory::Migration => Ok(()),
+            ClusterStory::Registration => self.fence(controller).await,
+            ClusterStory::Finalization => self.finalize().await.map(drop),
+            ClusterStory::Rollback => self.roll_back_running().await,
         }
     }
 
     /// Runs a normal controller through the rest of the story, and returns the final state.
-    pub(super) async fn finish(mut self) -> Result<Ended, Failure> {
+    pub(super) async fn finish(mut self) -> Result<LifeEnd, Failure> {
         match self.story {
-            Story::Migration => {
+            ClusterStory::Migration => {
                 let (state, counts) = self.cluster.finish().await?;
-                Ok(Ended { state, counts, broken: Vec::new() })
+                Ok(LifeEnd { state, counts, broken: Vec::new() })
             }
-            Story::Registration => self.end_fenced().await,
-            Story::Finalization => self.end_finalized().await,
-            Story::Rollback => self.end_given_back().await,
+            ClusterStory::Registration => self.end_fenced().await,
+            ClusterStory::Finalization => self.end_finalized().await,
+            ClusterStory::Rollback => self.end_given_back().await,
         }
     }
 
@@ -197,24 +210,25 @@ impl Life {
     }
 
     /// Checks that a controller refuses to dual-write here. Returns what is wrong, if anything.
-    pub(super) async fn refuses_to_migrate(&self) -> Result<Option<String>, Failure> {
-        let (status, object) = output(self.cluster.controller(&["--until", "dual-write"])?).await?;
+    pub(super) async fn check_refuses_to_migrate(&self) -> Result<Option<String>, Failure> {
+        let (status, object) =
+            run_for_output(self.cluster.build_controller_command(&["--until", "dual-write"])?).await?;
         Ok((status.code() != Some(3)).then(|| format!("the controller was not refused: {status}, {object}")))
     }
 }
 
-impl Cluster {
+impl ChaosCluster {
     /// A controller's work up to the comparison after a change. Fails when the controller dies.
-    async fn live(&self, controller: &mut Child) -> Result<(), Failure> {
+    async fn run_to_comparison(&self, controller: &mut Child) -> Result<(), Failure> {
         wait_for_dual_write(&self.data_dir, controller).await?;
-        finished("change", self.command("change", &CHANGE)?).await?;
+        run_to_success("change", self.build_command("change", &CHANGE)?).await?;
         self.verify().await.map(drop)
     }
 
     /// Starts a controller and takes it up to the comparison after a change.
-    pub(super) async fn living(&self) -> Result<Child, Failure> {
+    pub(super) async fn start_and_compare(&self) -> Result<Child, Failure> {
         let mut controller = self.start_migration(&[])?;
-        if let Err(failure) = self.live(&mut controller).await {
+        if let Err(failure) = self.run_to_comparison(&mut controller).await {
             end(&mut controller).await;
             return Err(failure);
         }
@@ -222,8 +236,8 @@ impl Cluster {
     }
 
     /// Runs a normal controller through the migration and the change, and returns the final state.
-    pub(super) async fn finish(&self) -> Result<(EndState, Counts), Failure> {
-        let mut controller = self.living().await?;
+    pub(super) async fn finish(&self) -> Result<(EndState, ComparisonCounts), Failure> {
+        let mut controller = self.start_and_compare().await?;
         let counts = self.verify().await;
         end(&mut controller).await;
         Ok((EndState::read(&self.config, &self.data_dir).await?, counts?))
@@ -231,8 +245,8 @@ impl Cluster {
 
     /// Runs a verb that connects to ZooKeeper itself if no controller answers.
     pub(super) async fn ask(&self, verb: &str, arguments: &[&str]) -> Result<Value, Failure> {
-        let mut command = self.command(verb, arguments)?;
+        let mut command = self.build_command(verb, arguments)?;
         command.arg("--zookeeper-config").arg(&self.config);
-        finished(verb, command).await
+        run_to_success(verb, command).await
     }
 }

@@ -8,23 +8,23 @@ use controller::LogOnDisk;
 use controller::failure::Failure;
 use metadata_core::id::NodeId;
 use metadata_core::record::MetadataRecord;
-use store_kraft::log::{Dump, DumpItem, RecordContent};
+use store_kraft::log::{DumpItem, LogDump, RecordContent};
 use store_zk::client::config::ZkSettings;
 use tokio::process::Child;
 
-use super::life::{Ended, Life};
-use crate::own::{RUN_MAX, end};
-use crate::seed::{Blueprint, HeldBrokers};
-use crate::verb::chaos::Args;
+use super::life::{ClusterLife, LifeEnd};
+use crate::seed::{ClusterBlueprint, HeldBrokers};
+use crate::subprocess::{RUN_MAX, end};
+use crate::verb::chaos::ChaosArgs;
 use crate::verb::chaos::end_state::EndState;
 
 /// Pause between two polls of the log.
 const POLL: Duration = Duration::from_millis(50);
 
-impl Life {
+impl ClusterLife {
     /// Registers the seed's brokers in ZooKeeper, as if they were running.
-    pub(super) async fn hold_brokers(&mut self, args: &Args) -> Result<(), Failure> {
-        let blueprint = Blueprint::new(args.cluster()).map_err(|error| Failure::usage(error.to_string()))?;
+    pub(super) async fn hold_brokers(&mut self, args: &ChaosArgs) -> Result<(), Failure> {
+        let blueprint = ClusterBlueprint::new(args.cluster()).map_err(|error| Failure::usage(error.to_string()))?;
         let settings = ZkSettings::load(&self.cluster.config)
             .map_err(|error| Failure::failed("the configuration can't be used").because(&error))?;
         let connector = settings.client.connector()?;
@@ -37,15 +37,15 @@ impl Life {
     /// them. Fails when the controller dies.
     pub(super) async fn fence(&mut self, controller: &mut Child) -> Result<(), Failure> {
         if let Some(held) = self.held.take() {
-            let registered = self.all_brokers(controller, false).await;
+            let registered = self.wait_for_all_brokers(controller, false).await;
             held.release().await;
             registered?;
         }
-        self.all_brokers(controller, true).await
+        self.wait_for_all_brokers(controller, true).await
     }
 
     /// Waits until the log has brokers, and all of them are fenced, or none of them is.
-    async fn all_brokers(&self, controller: &mut Child, fenced: bool) -> Result<(), Failure> {
+    async fn wait_for_all_brokers(&self, controller: &mut Child, fenced: bool) -> Result<(), Failure> {
         let deadline = Instant::now() + RUN_MAX;
         loop {
             let image = LogOnDisk::read(&self.cluster.data_dir, None)?.image;
@@ -67,8 +67,8 @@ impl Life {
         }
     }
 
-    pub(super) async fn end_fenced(&mut self) -> Result<Ended, Failure> {
-        let mut controller = self.cluster.living().await?;
+    pub(super) async fn end_fenced(&mut self) -> Result<LifeEnd, Failure> {
+        let mut controller = self.cluster.start_and_compare().await?;
         let fenced = self.fence(&mut controller).await;
         let counts = match fenced {
             Ok(()) => self.cluster.verify().await,
@@ -76,19 +76,19 @@ impl Life {
         };
         end(&mut controller).await;
         let (counts, state) = (counts?, EndState::read(&self.cluster.config, &self.cluster.data_dir).await?);
-        let written = Written::read(&self.cluster.data_dir)?;
-        Ok(Ended { broken: written.broken(state.image().cluster().brokers().map(|(id, _)| id)), state, counts })
+        let written = RegistrationCounts::read(&self.cluster.data_dir)?;
+        Ok(LifeEnd { broken: written.broken(state.image().cluster().brokers().map(|(id, _)| id)), state, counts })
     }
 }
 
 /// How often the log registers and fences each broker.
 #[derive(Debug, Default)]
-struct Written(BTreeMap<NodeId, (u32, u32)>);
+struct RegistrationCounts(BTreeMap<NodeId, (u32, u32)>);
 
-impl Written {
+impl RegistrationCounts {
     fn read(data_dir: &Path) -> Result<Self, Failure> {
         let mut written = Self::default();
-        for item in Dump::open(&data_dir.join("__cluster_metadata-0")).map_err(Failure::from)? {
+        for item in LogDump::open(&data_dir.join("__cluster_metadata-0")).map_err(Failure::from)? {
             if let DumpItem::Batch(batch) = item.map_err(Failure::from)? {
                 for record in &batch.records {
                     if let Ok(RecordContent::Metadata(record)) = &record.content {
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn a_broker_that_is_registered_twice_or_never_fenced_is_named() {
-        let mut written = Written::default();
+        let mut written = RegistrationCounts::default();
         let register = |id| RegisterBrokerRecord { broker_id: NodeId(id), ..Default::default() }.into();
         let fence = |id| FenceBrokerRecord { id: NodeId(id), ..Default::default() }.into();
         for record in [register(1), fence(1), register(2), register(2), fence(2), register(3)] {

@@ -3,19 +3,19 @@
 
 use std::os::unix::process::ExitStatusExt as _;
 
-use controller::Seal;
+use controller::RollbackSeal;
 use controller::failure::Failure;
 use serde_json::Value;
 use store_zk::znode::path::{CONTROLLER, MIGRATION};
 use tokio::process::Child;
 
-use super::life::{Ended, Life, SIGKILL};
-use crate::fate::{DIE_AT, Moment};
-use crate::own::{RUN_MAX, end, output};
-use crate::verb::chaos::Cluster;
+use super::life::{ClusterLife, LifeEnd, SIGKILL};
+use crate::crash_points::{CrashPoint, DIE_AT};
+use crate::subprocess::{RUN_MAX, end, run_for_output};
+use crate::verb::chaos::ChaosCluster;
 use crate::verb::chaos::end_state::EndState;
 
-impl Life {
+impl ClusterLife {
     /// Tells the running controller to roll back. Fails when the controller dies.
     pub(super) async fn roll_back_running(&mut self) -> Result<(), Failure> {
         let planned = self.cluster.ask("rollback", &["--dry-run"]).await?;
@@ -24,10 +24,10 @@ impl Life {
     }
 
     /// The stage of a rollback, according to ZooKeeper and the directory.
-    pub(super) async fn rollback_stage(&self) -> Result<String, Failure> {
+    pub(super) async fn read_rollback_stage(&self) -> Result<String, Failure> {
         let planned = self.cluster.ask("rollback", &["--dry-run"]).await?;
         let stage = planned.get("stage").and_then(Value::as_str).unwrap_or_default();
-        let seal = match Seal::read(&self.cluster.data_dir)? {
+        let seal = match RollbackSeal::read(&self.cluster.data_dir)? {
             None => "open",
             Some(seal) if seal.is_done() => "sealed",
             Some(_) => "begun",
@@ -37,10 +37,10 @@ impl Life {
 
     /// The second run may die at the same moment. This time there is no controller, and only steps that are still to be
     /// done can be reached.
-    pub(super) async fn die_again(&self, moment: Moment) -> Result<(), Failure> {
-        let mut command = self.cluster.command("rollback", &[])?;
+    pub(super) async fn die_again(&self, moment: CrashPoint) -> Result<(), Failure> {
+        let mut command = self.cluster.build_command("rollback", &[])?;
         command.arg("--zookeeper-config").arg(&self.cluster.config).env(DIE_AT, moment.to_string());
-        let (status, object) = output(command).await?;
+        let (status, object) = run_for_output(command).await?;
         if status.success() || status.signal() == Some(SIGKILL) {
             return Ok(());
         }
@@ -48,30 +48,32 @@ impl Life {
     }
 
     /// Rolls back, or completes what killed processes have begun; then migrates with another directory.
-    pub(super) async fn end_given_back(&mut self) -> Result<Ended, Failure> {
+    pub(super) async fn end_given_back(&mut self) -> Result<LifeEnd, Failure> {
         if self.died {
             self.cluster.ask("rollback", &[]).await?;
         } else {
-            let mut controller = self.cluster.living().await?;
+            let mut controller = self.cluster.start_and_compare().await?;
             let rolled_back = self.roll_back_running().await;
-            let ended = ended_by_itself(&mut controller).await;
+            let ended = check_ended_by_itself(&mut controller).await;
             rolled_back.and(ended)?;
         }
         let again = self.cluster.ask("rollback", &[]).await?;
         let mut broken = self.not_given_back(&again);
-        let stage = self.rollback_stage().await?;
+        let stage = self.read_rollback_stage().await?;
         if stage != "GIVEN_BACK, sealed" {
             broken.push(format!("the rollback has finished, but its stage is {stage}"));
         }
-        broken.extend(self.refuses_to_migrate().await?);
+        broken.extend(self.check_refuses_to_migrate().await?);
         let given_back = EndState::read(&self.cluster.config, &self.cluster.data_dir).await?;
         let still_there = [MIGRATION, CONTROLLER].into_iter().filter(|path| given_back.has(path));
         broken.extend(still_there.map(|path| format!("{path} is still there after the rollback")));
 
-        let second =
-            Cluster { config: self.cluster.config.clone(), data_dir: self.cluster.data_dir.with_extension("second") };
+        let second = ChaosCluster {
+            config: self.cluster.config.clone(),
+            data_dir: self.cluster.data_dir.with_extension("second"),
+        };
         let (state, counts) = second.finish().await?;
-        Ok(Ended { state, counts, broken })
+        Ok(LifeEnd { state, counts, broken })
     }
 
     /// What is wrong with the report of a rollback that had nothing left to do.
@@ -93,7 +95,7 @@ impl Life {
 }
 
 /// A controller must exit by itself once it has given the role back.
-async fn ended_by_itself(controller: &mut Child) -> Result<(), Failure> {
+async fn check_ended_by_itself(controller: &mut Child) -> Result<(), Failure> {
     let status = match tokio::time::timeout(RUN_MAX, controller.wait()).await {
         Ok(status) => status.map_err(|error| Failure::failed("can't watch migrate").because(&error))?,
         Err(_) => {

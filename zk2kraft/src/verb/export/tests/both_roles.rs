@@ -26,11 +26,11 @@ fn two_old_brokers() -> (Stage, Vec<String>) {
     (stage, flags)
 }
 
-fn arguments(flags: &[String]) -> Args {
+fn arguments(flags: &[String]) -> ExportArgs {
     parse(&flags.iter().map(String::as_str).collect::<Vec<_>>()).unwrap()
 }
 
-fn steps(plan: &Plan) -> Vec<VolumeStep<'_>> {
+fn steps(plan: &ExportPlan) -> Vec<VolumeStep<'_>> {
     list_conversion_steps(
         &plan.judged,
         &plan.quorum.as_ref().unwrap().metadata_dirs,
@@ -40,7 +40,7 @@ fn steps(plan: &Plan) -> Vec<VolumeStep<'_>> {
 }
 
 /// Whether the old release could start on the directories, and whether the new one could.
-fn find_usable(args: &Args) -> (bool, bool) {
+fn find_usable(args: &ExportArgs) -> (bool, bool) {
     let dirs: Vec<_> = NamedBrokers::read(args).unwrap().logs.into_iter().flat_map(|it| it.dirs).collect();
     let is_old = |dir: &BrokerDir| dir.properties.as_ref().unwrap().0 == MetaPropertiesVersion::V0;
     let is_complete = |dir: &BrokerDir| dir.has_metadata_log && dir.replicas.iter().all(|it| it.topic_id.is_some());

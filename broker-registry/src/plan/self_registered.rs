@@ -1,0 +1,126 @@
+//! A broker that registers itself: its requests and heartbeats decide.
+
+use metadata_core::id::{BrokerEpoch, NodeId};
+use metadata_core::image::BrokerRegistration;
+use metadata_core::metadata_version::MetadataVersion;
+
+use super::{ChangeReason, PlannedChange, RegistrationChange, RegistrationEpoch, RegistrationPlan};
+use crate::obstacles::obstacles;
+use crate::reasons::{UnreadyBroker, UnreadyReason};
+use crate::registration::check_registration;
+use crate::sessions::BrokerSession;
+use crate::shutdown::ShutdownProgress;
+use crate::view::ClusterView;
+
+pub(super) fn plan(id: NodeId, view: &ClusterView<'_>, planned: &mut RegistrationPlan) {
+    let registered = view.registered(id).map(AsRef::as_ref);
+    let decided = match view.sessions.live(id) {
+        Some(session) => with_session(id, session, registered, view, planned),
+        None => without_session(id, registered, view),
+    };
+    planned.changes.extend(decided.map(|(change, reason)| PlannedChange { id, change, reason }));
+    if let Some(presence) = view.present(id) {
+        let reasons = obstacles(id, presence, view).into_iter();
+        planned.kept_out.extend(reasons.map(|reason| UnreadyBroker { id, reason }));
+    }
+}
+
+type RegistrationDecision = Option<(RegistrationChange, ChangeReason)>;
+
+/// Whether two live brokers have the same id, this KRaft one and one in ZooKeeper mode.
+fn is_duplicate(id: NodeId, registered: &BrokerRegistration, view: &ClusterView<'_>) -> bool {
+    !registered.is_migrating_zk_broker && view.present(id).is_some()
+}
+
+fn fence(registered: &BrokerRegistration, reason: ChangeReason) -> RegistrationDecision {
+    (!registered.fenced).then_some((RegistrationChange::Fence(registered.epoch), reason))
+}
+
+fn without_session(
+    id: NodeId,
+    registered: Option<&BrokerRegistration>,
+    view: &ClusterView<'_>,
+) -> RegistrationDecision {
+    let registered = registered?;
+    if is_duplicate(id, registered, view) {
+        return fence(registered, ChangeReason::Duplicate);
+    }
+    // A broker that has not been heard yet counts as alive, because this controller may only just have become active.
+    if view.sessions.has_expired(id) { fence(registered, ChangeReason::Expired) } else { None }
+}
+
+fn with_session(
+    id: NodeId,
+    session: &BrokerSession,
+    registered: Option<&BrokerRegistration>,
+    view: &ClusterView<'_>,
+    planned: &mut RegistrationPlan,
+) -> RegistrationDecision {
+    let request = &session.request;
+    let registered = match registered {
+        Some(it) if it.incarnation_id == request.incarnation_id => it,
+        // It sent heartbeats, so it was registered, and has been unregistered since.
+        None if session.heartbeat.is_some() => return None,
+        other => {
+            // The request may have been valid when it was sent, and no longer be.
+            return match check_registration(request, view) {
+                Ok(()) => {
+                    let registration = request.to_registration(BrokerEpoch(-1), true);
+                    Some((register(registration, RegistrationEpoch::Next), ChangeReason::Asked))
+                }
+                Err(refusal) => {
+                    planned.kept_out.push(UnreadyBroker { id, reason: UnreadyReason::Refused(refusal) });
+                    other.and_then(|it| fence(it, ChangeReason::Unfit))
+                }
+            };
+        }
+    };
+    if is_duplicate(id, registered, view) {
+        return fence(registered, ChangeReason::Duplicate);
+    }
+    let wanted = BrokerRegistration {
+        in_controlled_shutdown: registered.in_controlled_shutdown,
+        cordoned_directories: registered.cordoned_directories.clone(),
+        ..request.to_registration(registered.epoch, registered.fenced)
+    };
+    // Compare only what the log can hold. Otherwise a broker that reports more would be registered again and again.
+    let record_version = view.metadata_version().register_broker_record_version();
+    let wanted = BrokerRegistration::from(&wanted.to_record(id, record_version));
+    if wanted != *registered && check_registration(request, view).is_ok() {
+        return Some((register(wanted, RegistrationEpoch::Known(registered.epoch)), ChangeReason::Changed));
+    }
+    let decided = heard(session, registered, view.metadata_version());
+    decided.filter(|(_, reason)| *reason != ChangeReason::CaughtUp || !lacks_zookeeper(id, registered, view))
+}
+
+/// Whether a broker in ZooKeeper mode is known to have no session there, for example after a long pause. It reads
+/// ZooKeeper while it handles LeaderAndIsr, and if that fails, it follows no leader until the next election.
+fn lacks_zookeeper(id: NodeId, registered: &BrokerRegistration, view: &ClusterView<'_>) -> bool {
+    registered.is_migrating_zk_broker && view.watched.is_some_and(|brokers| !brokers.contains_key(&id))
+}
+
+fn register(registration: BrokerRegistration, epoch: RegistrationEpoch) -> RegistrationChange {
+    RegistrationChange::Register { registration, epoch, unfence: false }
+}
+
+/// The change that a heartbeat of this registration asks for (Kafka:
+/// `BrokerHeartbeatManager.calculateNextBrokerState`).
+fn heard(session: &BrokerSession, registered: &BrokerRegistration, version: MetadataVersion) -> RegistrationDecision {
+    let heartbeat = session.heartbeat.filter(|it| it.epoch == registered.epoch)?;
+    let epoch = registered.epoch;
+    if heartbeat.want_shutdown {
+        // Fence it as it leaves: clients are no longer sent there, and the next process with its id need not wait for
+        // the session to end.
+        let can_say_so = version >= MetadataVersion::V3_3_IV3;
+        if session.departure == Some(ShutdownProgress::MayGo) || !can_say_so {
+            return fence(registered, ChangeReason::ShutsDown);
+        }
+        let begins = !registered.fenced && !registered.in_controlled_shutdown;
+        return begins.then_some((RegistrationChange::ControlledShutdown(epoch), ChangeReason::WantsShutdown));
+    }
+    if heartbeat.want_fence {
+        return fence(registered, ChangeReason::WantsFence);
+    }
+    let unfences = registered.fenced && heartbeat.has_caught_up(registered);
+    unfences.then_some((RegistrationChange::Unfence(epoch), ChangeReason::CaughtUp))
+}

@@ -1,0 +1,60 @@
+//! When a broker that shuts down cleanly may stop (Kafka: `BrokerHeartbeatManager.calculateNextBrokerState`).
+
+use metadata_core::id::{NodeId, Offset};
+use metadata_core::image::BrokerRegistration;
+
+use crate::view::ClusterView;
+
+/// The progress of a broker's controlled shutdown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ShutdownProgress {
+    /// It must hand over its partitions first.
+    HandsOver,
+    /// It leads no partitions, as of this record (inclusive). Other brokers may still send clients to it.
+    LeadsNothing(Offset),
+    /// It may stop, as soon as the log shows it as fenced.
+    MayGo,
+}
+
+impl ShutdownProgress {
+    /// The progress of broker `id` at this heartbeat. `before` is its progress at the last one.
+    pub(crate) fn next(
+        id: NodeId,
+        registered: &BrokerRegistration,
+        before: Option<Self>,
+        view: &ClusterView<'_>,
+    ) -> Self {
+        if registered.fenced {
+            return Self::MayGo;
+        }
+        if view.image.topics().tally().led_by(id) > 0 {
+            return Self::HandsOver;
+        }
+        if !registered.in_controlled_shutdown {
+            // No other broker has to learn of new leaders. A broker in ZooKeeper mode stays in sync for as long as it
+            // is in /brokers/ids, unless the log says that it is shutting down.
+            return if registered.is_migrating_zk_broker { Self::HandsOver } else { Self::MayGo };
+        }
+        let since = match before {
+            Some(Self::MayGo) => return Self::MayGo,
+            Some(Self::LeadsNothing(since)) => since,
+            Some(Self::HandsOver) | None => view.image.position().last().unwrap_or(Offset::ZERO),
+        };
+        if others_have_read(id, since, view) { Self::MayGo } else { Self::LeadsNothing(since) }
+    }
+}
+
+/// Whether every other unfenced broker has read the log up to `offset` (inclusive), according to its heartbeats. A
+/// broker that has not sent one yet has not. Brokers in ZooKeeper mode don't count: they learn about leaders from
+/// requests, and they report offsets in batches, not in records (Kafka: `OffsetTrackingListener`), so in a quiet log
+/// they would seem to lag for ever.
+fn others_have_read(id: NodeId, offset: Offset, view: &ClusterView<'_>) -> bool {
+    let mut others = view.image.cluster().brokers().filter(|(other, it)| {
+        let serves = !it.fenced && !it.in_controlled_shutdown && view.registered_by_itself(*other).is_some();
+        *other != id && serves && !it.is_migrating_zk_broker
+    });
+    others.all(|(other, _)| {
+        let heartbeat = view.sessions.live(other).and_then(|session| session.heartbeat);
+        heartbeat.is_some_and(|heartbeat| heartbeat.metadata_offset >= offset)
+    })
+}

@@ -1,0 +1,106 @@
+//! Single requests to a broker, as any client would send them.
+
+use kafka_protocol::protocol::{Decodable, HeaderVersion, Request};
+use metadata_core::id::{IncarnationId, NodeId};
+use metadata_core::image::ListenerEndpoint;
+use metadata_core::uuid::Uuid;
+use migration::propagate::{ControllerMode, RequestReceiver};
+
+use super::connection::connect;
+use super::describe::{read_setting, read_settings};
+use super::link::BrokerLink;
+use super::security::ChannelSecurity;
+use super::settings::BrokerSettings;
+
+/// Large enough for the response that describes all partitions of a large cluster.
+const WHOLE_CLUSTER_BYTES_MAX: usize = 256 << 20;
+
+/// A dedicated connection to a broker, for requests that any client could send.
+pub struct BrokerConnection {
+    link: BrokerLink,
+    own: NodeId,
+}
+
+impl BrokerConnection {
+    /// Connects, secured as the listener requires. `own` identifies this controller in the broker's logs.
+    ///
+    /// # Errors
+    /// The connection failed: the reason.
+    pub async fn open(endpoint: &ListenerEndpoint, security: &ChannelSecurity, own: NodeId) -> Result<Self, String> {
+        let receiver = RequestReceiver {
+            id: NodeId::NONE,
+            epoch: None,
+            mode: ControllerMode::KRaft,
+            incarnation_id: IncarnationId(Uuid::from_u64_pair(0, 0)),
+            endpoint: Some(endpoint.clone()),
+        };
+        let link = connect(&receiver, security, own).await.map_err(|trouble| trouble.to_string())?;
+        Ok(Self { link, own })
+    }
+
+    /// Accepts responses of up to 256 MiB in place of 16 MiB. Decoding takes up to twenty times that, so don't use it for a broker
+    /// whose address comes from ZooKeeper, where any client may have written it.
+    #[must_use]
+    pub fn with_large_responses(mut self) -> Self {
+        self.link.partitions_bytes_max = WHOLE_CLUSTER_BYTES_MAX;
+        self
+    }
+
+    /// Sends one request. After an error the connection can't be used any more.
+    ///
+    /// # Errors
+    /// No readable response arrived within half a minute: the reason.
+    pub async fn ask<R>(&mut self, request: &R, version: i16) -> Result<R::Response, String>
+    where
+        R: Request,
+        R::Response: Decodable + HeaderVersion,
+    {
+        self.link.ask(request, version, self.own).await.map_err(|trouble| trouble.to_string())
+    }
+
+    /// The effective value of a setting of broker `id`, which is the one at the other end; `None` if the broker does
+    /// not return it.
+    ///
+    /// # Errors
+    /// As [`Self::ask`].
+    pub async fn read_setting(&mut self, id: NodeId, name: &str) -> Result<Option<String>, String> {
+        read_setting(&mut self.link, self.own, id, name).await.map_err(|trouble| trouble.to_string())
+    }
+
+    /// The settings of that broker, or why it does not show them.
+    pub(super) async fn read_settings(&mut self, id: NodeId) -> Result<Result<BrokerSettings, String>, String> {
+        read_settings(&mut self.link, self.own, id).await.map_err(|trouble| trouble.to_string())
+    }
+
+    /// Sends the same request `count` times, without waiting for each response. After an error the connection can't be
+    /// used any more.
+    ///
+    /// # Errors
+    /// As [`Self::ask`]. Some of the requests may have taken effect.
+    pub async fn ask_often<R>(&mut self, request: &R, count: usize, version: i16) -> Result<Vec<R::Response>, String>
+    where
+        R: Request,
+        R::Response: Decodable + HeaderVersion,
+    {
+        let answers = self.link.ask_often(request, count, version, self.own).await;
+        answers.map_err(|trouble| trouble.to_string())
+    }
+}
+
+/// Sends one request over a new connection.
+///
+/// # Errors
+/// As [`BrokerConnection::open`] and [`BrokerConnection::ask`].
+pub async fn ask_broker<R>(
+    endpoint: &ListenerEndpoint,
+    security: &ChannelSecurity,
+    own: NodeId,
+    request: &R,
+    version: i16,
+) -> Result<R::Response, String>
+where
+    R: Request,
+    R::Response: Decodable + HeaderVersion,
+{
+    BrokerConnection::open(endpoint, security, own).await?.ask(request, version).await
+}

@@ -1,0 +1,169 @@
+//! UpdateMetadata is the same for all brokers except for eight bytes, their epoch, and has 50 MB for a million
+//! partitions. So it is encoded once, and kept until it was sent to all of them.
+
+use std::ops::Range;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+use bytes::{Bytes, BytesMut};
+use kafka_protocol::protocol::Encodable as _;
+use metadata_core::id::NodeId;
+use migration::propagate::{
+    BrokerRequest, LeaderAndIsrRequest, RequestStamp, RequestType, StopReplicaRequest, UpdateMetadataRequest,
+};
+use tokio::sync::OnceCell;
+
+use super::requests::{broker_epoch, update_metadata};
+
+/// Where `BrokerEpoch` is in the body. Only the newest version has `IsKRaftController` before it.
+fn epoch_range(version: i16) -> Range<usize> {
+    if version == UpdateMetadataRequest::VERSION { 9..17 } else { 8..16 }
+}
+
+/// A request for all brokers of one kind, and its bytes once they are needed.
+#[derive(Debug)]
+pub(super) struct EncodedUpdate {
+    request: UpdateMetadataRequest,
+    /// In the version before Kafka 3.4, and in the newest.
+    bytes: [OnceCell<Bytes>; 2],
+}
+
+impl EncodedUpdate {
+    fn is_of(&self, request: &UpdateMetadataRequest) -> bool {
+        let own = &self.request;
+        Arc::ptr_eq(&own.topics, &request.topics)
+            && Arc::ptr_eq(&own.live_brokers, &request.live_brokers)
+            && own.request_type == request.request_type
+            && (own.stamp.controller, own.stamp.mode) == (request.stamp.controller, request.stamp.mode)
+    }
+
+    /// Whether it contains the full state.
+    pub(super) fn request_type(&self) -> RequestType {
+        self.request.request_type
+    }
+
+    /// The body for the broker with this stamp, in three parts.
+    pub(super) async fn encode_body_for(
+        self: &Arc<Self>,
+        stamp: RequestStamp,
+        version: i16,
+    ) -> Result<[Bytes; 3], String> {
+        let encode = async || {
+            let this = Arc::clone(self);
+            // Encoding it here would delay responses to brokers and operators.
+            let encoding = tokio::task::spawn_blocking(move || this.encode(version));
+            encoding.await.map_err(|error| error.to_string())?
+        };
+        let bytes = self.bytes[usize::from(version == UpdateMetadataRequest::VERSION)].get_or_try_init(encode).await?;
+        let Range { start, end } = epoch_range(version);
+        let epoch = Bytes::copy_from_slice(&broker_epoch(stamp).to_be_bytes());
+        Ok([bytes.slice(..start), epoch, bytes.slice(end..)])
+    }
+
+    fn encode(&self, version: i16) -> Result<Bytes, String> {
+        let mut bytes = BytesMut::new();
+        let encoded = update_metadata(&self.request).encode(&mut bytes, version);
+        encoded.map_err(|error| error.to_string())?;
+        Ok(bytes.freeze())
+    }
+}
+
+/// The requests that are on their way to any broker.
+#[derive(Debug, Default)]
+pub(super) struct EncodingCache(Mutex<Vec<Weak<EncodedUpdate>>>);
+
+impl EncodingCache {
+    /// A request as it is queued for one broker.
+    pub(super) fn message(&self, request: BrokerRequest) -> QueuedMessage {
+        match request {
+            BrokerRequest::UpdateMetadata(it) => QueuedMessage::UpdateMetadata(it.stamp, self.shared(it)),
+            BrokerRequest::LeaderAndIsr(it) => QueuedMessage::LeaderAndIsr(it),
+            BrokerRequest::StopReplica(it) => QueuedMessage::StopReplica(it),
+        }
+    }
+
+    fn shared(&self, request: UpdateMetadataRequest) -> Arc<EncodedUpdate> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|encoded| encoded.strong_count() > 0);
+        let known = all.iter().filter_map(Weak::upgrade).find(|encoded| encoded.is_of(&request));
+        known.unwrap_or_else(|| {
+            let encoded = Arc::new(EncodedUpdate { request, bytes: Default::default() });
+            all.push(Arc::downgrade(&encoded));
+            encoded
+        })
+    }
+}
+
+/// A request that is queued for a broker.
+#[derive(Debug)]
+pub(super) enum QueuedMessage {
+    UpdateMetadata(RequestStamp, Arc<EncodedUpdate>),
+    LeaderAndIsr(LeaderAndIsrRequest),
+    StopReplica(StopReplicaRequest),
+}
+
+impl QueuedMessage {
+    /// The controller that sends it.
+    pub(super) fn controller(&self) -> NodeId {
+        let stamp = match self {
+            Self::UpdateMetadata(stamp, _) => stamp,
+            Self::LeaderAndIsr(it) => &it.stamp,
+            Self::StopReplica(it) => &it.stamp,
+        };
+        stamp.controller.id
+    }
+
+    pub(super) fn name(&self) -> &'static str {
+        match self {
+            Self::UpdateMetadata(..) => "UpdateMetadata",
+            Self::LeaderAndIsr(_) => "LeaderAndIsr",
+            Self::StopReplica(_) => "StopReplica",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::id::{BrokerEpoch, KRaftLeaderEpoch, ZkControllerEpoch};
+    use migration::propagate::{ActingController, ControllerMode, LiveBroker, TopicStates, UpdateMetadataPartition};
+
+    use super::*;
+
+    type Topics = Arc<[TopicStates<UpdateMetadataPartition>]>;
+
+    fn request(topics: &Topics, live_brokers: &Arc<[LiveBroker]>, epoch: i64) -> UpdateMetadataRequest {
+        let controller =
+            ActingController { id: NodeId(3000), zk_epoch: ZkControllerEpoch(5), kraft_epoch: KRaftLeaderEpoch(7) };
+        UpdateMetadataRequest {
+            stamp: RequestStamp { controller, mode: ControllerMode::ZooKeeper, broker_epoch: Some(BrokerEpoch(epoch)) },
+            request_type: RequestType::Full,
+            topics: Arc::clone(topics),
+            live_brokers: Arc::clone(live_brokers),
+        }
+    }
+
+    #[tokio::test]
+    async fn what_all_are_told_is_encoded_once_and_each_gets_its_own_epoch() {
+        let (encodings, topics, live) = (EncodingCache::default(), Topics::from([]), Arc::from([]));
+        let mut bodies = Vec::new();
+        let mut kept = Vec::new();
+        for (epoch, version) in [(50, 8), (60, 8), (70, 7)] {
+            let request = request(&topics, &live, epoch);
+            let QueuedMessage::UpdateMetadata(stamp, encoded) =
+                encodings.message(BrokerRequest::UpdateMetadata(request.clone()))
+            else {
+                panic!("it is one")
+            };
+            let mut whole = BytesMut::new();
+            update_metadata(&request).encode(&mut whole, version).unwrap();
+            let body = encoded.encode_body_for(stamp, version).await.unwrap();
+            assert_eq!(body.concat(), whole, "as if it were encoded for this broker alone");
+            bodies.push(body);
+            kept.push(encoded);
+        }
+        assert_eq!(bodies[0][2].as_ptr(), bodies[1][2].as_ptr());
+        drop(kept);
+        let another = encodings.shared(request(&Topics::from([]), &live, 50));
+        assert_eq!(encodings.0.lock().unwrap().len(), 1, "a request that every broker got is dropped");
+        drop(another);
+    }
+}

@@ -1,0 +1,318 @@
+//! Makes brokers without migration settings find their controller, and prove it.
+//!
+//! They remember the address of the last controller that they asked, separately for ISRs and for producer ids, and it
+//! can be long outdated. As long as the broker at that address runs in ZooKeeper mode, it redirects them. Once it runs
+//! in KRaft mode it does not, and they would keep asking it: ISRs would not grow, and new producers would get no ids.
+//! So each of them is made to ask while all brokers still run in ZooKeeper mode.
+//!
+//! Producer ids come first, because that request changes no partition. Only a broker that has shown by it that it
+//! reaches this controller is prompted for an ISR ([`crate::decide::prompt`]), and each run of it only once. One with
+//! protocol 2.8 never asks for ids, so it is prompted with an empty topic, and no ISR of yours is touched. Brokers that the operator has
+//! left out are not asked anything.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use broker_registry::watched_czxid;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use kafka_config::ProtocolVersion;
+use kafka_protocol::messages::{InitProducerIdRequest, MetadataRequest};
+use metadata_core::id::{BrokerEpoch, NodeId, TopicId};
+use metadata_core::image::{ListenerEndpoint, MetadataImage};
+use metadata_core::log::MetadataLog;
+use metadata_core::record::ZkMigrationState;
+use migration::gate::WriteClass;
+use tokio::time::Instant;
+
+use super::admin::fresh_id;
+use super::{BrokerPresenceOptions, CurrentBrokers};
+use crate::channel::keys::PROTOCOL_VERSION;
+use crate::channel::{BrokerConnection, DeliveryMonitor, INIT_PRODUCER_ID_VERSION, METADATA_VERSION};
+use crate::convert::node;
+use crate::decide::elections::ClusterFitness;
+use crate::decide::trigger_alter_partition::{MIN_INSYNC_REPLICAS, delete_proof_topics, prompts};
+use crate::proof::ObservedRequests;
+use crate::write::MetadataWriter;
+
+/// How often to check which brokers have not asked yet.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// The longest wait at the gate, which is closed while ZooKeeper is far behind. The next check tries again.
+const WRITTEN_WITHIN: Duration = Duration::from_secs(5);
+
+/// A broker asks for a block of 1,000 producer ids once it has handed out 900 of the last one, and may have prefetched
+/// another block (`RPCProducerIdManager`).
+const PRODUCER_IDS_MAX: usize = 2_500;
+
+/// The number of requests that are sent before the first response is read.
+const PRODUCER_IDS_AT_ONCE: usize = 100;
+
+/// The longest time for which up-to-date brokers wait for the others to get the full state, and how often this is
+/// checked.
+const TOLD_WITHIN: Duration = Duration::from_secs(5);
+const TOLD_LOOK_EVERY: Duration = Duration::from_millis(50);
+
+/// What one run of a broker has proved.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct RunEvidence {
+    epoch: BrokerEpoch,
+    acts: ObservedRequests,
+    /// The `min.insync.replicas` that it reports for itself; `None` if none of its partitions may be used for a prompt.
+    min_in_sync: Option<usize>,
+    is_prompted: bool,
+}
+
+impl RunEvidence {
+    /// What this run has proved: nothing, if it is another run than before.
+    fn evidence_of(all: &mut BTreeMap<NodeId, Self>, id: NodeId, epoch: BrokerEpoch) -> &mut Self {
+        let nothing = Self { epoch, acts: ObservedRequests::default(), min_in_sync: None, is_prompted: false };
+        let heard = all.entry(id).or_insert(nothing);
+        if heard.epoch != epoch {
+            *heard = nothing;
+        }
+        heard
+    }
+}
+
+/// A kind of request to the controller.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum RequestKind {
+    Isr,
+    ProducerIds,
+}
+
+/// The brokers that have asked.
+#[derive(Default)]
+pub(super) struct DiscoveryLog(Mutex<BTreeMap<NodeId, RunEvidence>>);
+
+impl DiscoveryLog {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<NodeId, RunEvidence>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A broker has asked, and was answered.
+    pub(super) fn note_request(&self, id: NodeId, epoch: BrokerEpoch, question: RequestKind) {
+        let mut all = self.all();
+        let acts = &mut RunEvidence::evidence_of(&mut all, id, epoch).acts;
+        match question {
+            RequestKind::Isr => acts.isr = true,
+            RequestKind::ProducerIds => acts.producer_ids = true,
+        }
+    }
+
+    /// What this run of a broker has proved.
+    pub(super) fn acts(&self, id: NodeId, epoch: BrokerEpoch) -> ObservedRequests {
+        self.all().get(&id).filter(|heard| heard.epoch == epoch).map(|heard| heard.acts).unwrap_or_default()
+    }
+
+    /// Notes something about this run of a broker.
+    fn note(&self, id: NodeId, epoch: BrokerEpoch, change: impl FnOnce(&mut RunEvidence)) {
+        change(RunEvidence::evidence_of(&mut self.all(), id, epoch));
+    }
+
+    /// Those of `brokers` that are due to be prompted for an ISR change, each with its `min.insync.replicas`.
+    fn to_prompt(&self, brokers: &[(NodeId, BrokerEpoch, ListenerEndpoint)]) -> BTreeMap<NodeId, Option<usize>> {
+        let all = self.all();
+        let runs =
+            brokers.iter().filter_map(|(id, epoch, _)| Some((*id, all.get(id).filter(|it| it.epoch == *epoch)?)));
+        let due =
+            runs.filter(|(_, it)| it.acts.names.is_some() && it.acts.producer_ids && !it.acts.isr && !it.is_prompted);
+        due.map(|(id, it)| (id, it.min_in_sync)).collect()
+    }
+}
+
+/// Makes brokers ask.
+pub(super) struct DiscoveryTrigger<'a> {
+    pub(super) own: NodeId,
+    pub(super) log: &'a Arc<dyn MetadataLog>,
+    pub(super) writer: &'a MetadataWriter,
+    pub(super) among: &'a BrokerPresenceOptions,
+    pub(super) deliveries: &'a DeliveryMonitor,
+    pub(super) heard: &'a DiscoveryLog,
+    pub(super) left_out: &'a CurrentBrokers,
+}
+
+/// The brokers in ZooKeeper mode without migration settings that get requests from this controller, and their
+/// addresses.
+fn without_settings(image: &MetadataImage, listener: &str) -> Vec<(NodeId, BrokerEpoch, ListenerEndpoint)> {
+    if image.zk_migration_state() != ZkMigrationState::Migration {
+        return Vec::new();
+    }
+    let told = image.cluster().brokers().filter(|(_, broker)| {
+        !broker.fenced && !broker.in_controlled_shutdown && watched_czxid(broker.incarnation_id).is_some()
+    });
+    told.filter_map(|(id, broker)| Some((id, broker.epoch, broker.endpoints.get(listener)?.clone()))).collect()
+}
+
+impl DiscoveryTrigger<'_> {
+    /// Checks again and again while this controller leads. Runs until it is dropped.
+    pub(super) async fn watch(&self) {
+        let mut conversations = FuturesUnordered::new();
+        let mut spoken_with = BTreeSet::new();
+        let mut has_waited = false;
+        let mut look = tokio::time::interval(LOOK_EVERY);
+        look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                Some(id) = conversations.next() => {
+                    spoken_with.remove(&id);
+                    continue;
+                }
+                _ = look.tick() => {}
+            }
+            if self.writer.check_leads().await.is_err() {
+                // The next leader may have another address. The brokers will find it, because this one responds that it
+                // is not the controller.
+                self.heard.all().clear();
+                conversations.clear();
+                spoken_with.clear();
+                has_waited = false;
+                continue;
+            }
+            // A broker that has not heard of this controller yet would ask the old one.
+            let (mut brokers, mut others) = self.list_informed();
+            let first_told = Instant::now();
+            while !has_waited && !brokers.is_empty() && others > 0 && first_told.elapsed() < TOLD_WITHIN {
+                // Until all of a hundred brokers have asked, they hand out 100,000 producer ids. Partitions that have
+                // just got another leader must not wait for that.
+                tokio::time::sleep(TOLD_LOOK_EVERY).await;
+                (brokers, others) = self.list_informed();
+            }
+            has_waited |= !brokers.is_empty();
+            self.prompt(&brokers).await;
+            self.clean_up().await;
+            for (id, epoch, at) in brokers {
+                let acts = self.heard.acts(id, epoch);
+                if (acts.names != Some(self.own) || !acts.producer_ids) && spoken_with.insert(id) {
+                    conversations.push(async move {
+                        if let Err(reason) = self.speak_with(id, epoch, &at).await {
+                            tracing::debug!(broker = %id, reason, "a broker can't be made to ask for producer ids now");
+                        }
+                        id
+                    });
+                }
+            }
+        }
+    }
+
+    /// The brokers that have to prove that they work with this controller.
+    fn on_trial(&self) -> Vec<(NodeId, BrokerEpoch, ListenerEndpoint)> {
+        let left_out = (self.left_out)();
+        let mut brokers = without_settings(&self.log.image(), &self.among.inter_broker_listener);
+        brokers.retain(|(id, ..)| !left_out.contains(id));
+        brokers
+    }
+
+    /// Those of them that have the full state, and the number of the others.
+    fn list_informed(&self) -> (Vec<(NodeId, BrokerEpoch, ListenerEndpoint)>, usize) {
+        let deliveries = self.deliveries.now();
+        let is_told = |id: &NodeId| deliveries.get(id).is_some_and(|delivery| delivery.answered_everything);
+        let (told, others): (Vec<_>, Vec<_>) = self.on_trial().into_iter().partition(|(id, ..)| is_told(id));
+        (told, others.len())
+    }
+
+    /// Prompts those of `brokers` for an ISR change that are due.
+    async fn prompt(&self, brokers: &[(NodeId, BrokerEpoch, ListenerEndpoint)]) {
+        let (image, left_out, deliveries) = (self.log.image(), (self.left_out)(), self.deliveries.now());
+        let alive = || {
+            let brokers = image.cluster().brokers();
+            brokers.filter(|(id, it)| !it.fenced && !it.in_controlled_shutdown && !left_out.contains(id))
+        };
+        let is_alone = alive().count() == 1;
+        brokers.iter().for_each(|(id, epoch, _)| self.heard.note(*id, *epoch, |it| it.acts.is_alone = is_alone));
+        let due = self.heard.to_prompt(brokers);
+        if due.is_empty() || is_alone {
+            return;
+        }
+        let keeps_up = |id| deliveries.get(&id).is_some_and(|it| it.answered_everything && it.trouble.is_none());
+        let followers =
+            alive().filter(|(id, it)| !it.is_migrating_zk_broker || keeps_up(*id)).map(|(id, _)| id).collect();
+        let Ok(topic_id) = fresh_id().map(TopicId) else { return };
+        let decide = |image: &MetadataImage| {
+            Ok(prompts(&ClusterFitness { image, in_zookeeper: None }, &due, &followers, topic_id))
+        };
+        // If the outcome is unknown, a second prompt may follow. It leaves alone the ISR that the first one has shrunk.
+        match self.writer.write_within(WriteClass::Administrative, WRITTEN_WITHIN, decide).await {
+            Ok(prompted) => {
+                for (id, epoch, _) in brokers.iter().filter(|(id, ..)| prompted.contains(id)) {
+                    self.heard.note(*id, *epoch, |it| it.is_prompted = true);
+                }
+            }
+            Err(error) => tracing::debug!(%error, "brokers were not prompted"),
+        }
+    }
+
+    /// Deletes the topics of prompts that are no longer needed.
+    async fn clean_up(&self) {
+        let awaited = self.on_trial().into_iter().filter(|(id, epoch, _)| !self.heard.acts(*id, *epoch).isr);
+        delete_topics_of_prompts(self.log.as_ref(), self.writer, &awaited.map(|(id, ..)| id).collect()).await;
+    }
+
+    /// Asks a broker which controller it names to clients, and for its `min.insync.replicas`. Then uses up producer
+    /// ids, without any producer, until it asks for more. There are more than enough of them.
+    async fn speak_with(&self, id: NodeId, epoch: BrokerEpoch, at: &ListenerEndpoint) -> Result<(), String> {
+        let mut connection = BrokerConnection::open(at, &self.among.channel, self.own).await?;
+        let no_topics = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
+        let answer = connection.ask(&no_topics, METADATA_VERSION).await?;
+        let min_in_sync = connection.read_setting(id, MIN_INSYNC_REPLICAS).await?.and_then(|value| value.parse().ok());
+        let protocol = connection.read_setting(id, PROTOCOL_VERSION).await?;
+        let has_own_ids =
+            protocol.as_deref().and_then(ProtocolVersion::parse).is_some_and(ProtocolVersion::is_before_3_0);
+        self.heard.note(id, epoch, |it| {
+            it.acts.names = Some(node(answer.controller_id));
+            it.acts.producer_ids |= has_own_ids;
+            it.min_in_sync = min_in_sync.filter(|_| !has_own_ids);
+        });
+        let request = InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
+        for _ in 0..PRODUCER_IDS_MAX / PRODUCER_IDS_AT_ONCE {
+            if self.heard.acts(id, epoch).producer_ids {
+                return Ok(());
+            }
+            let answers = connection.ask_often(&request, PRODUCER_IDS_AT_ONCE, INIT_PRODUCER_ID_VERSION).await?;
+            if let Some(refused) = answers.iter().find(|answer| answer.error_code != 0) {
+                // It is waiting for more ids, or does not authorize us.
+                return Err(format!("error {}", refused.error_code));
+            }
+        }
+        Err(format!("it has handed out {PRODUCER_IDS_MAX} and not asked for more"))
+    }
+}
+
+/// Deletes the topics of prompts, except those that one of the `awaited` brokers still needs.
+pub(super) async fn delete_topics_of_prompts(
+    log: &dyn MetadataLog,
+    writer: &MetadataWriter,
+    awaited: &BTreeSet<NodeId>,
+) {
+    let decide = |image: &MetadataImage| Ok(delete_proof_topics(image, awaited));
+    if !delete_proof_topics(&log.image(), awaited).records.is_empty()
+        && let Err(error) = writer.write_within(WriteClass::Administrative, WRITTEN_WITHIN, decide).await
+    {
+        tracing::debug!(%error, "the topics of prompts were not deleted");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_of_a_broker_is_prompted_once_and_only_after_it_has_asked_for_producer_ids() {
+        let heard = DiscoveryLog::default();
+        let (id, epoch) = (NodeId(1), BrokerEpoch(5));
+        let due = |epoch| {
+            heard.to_prompt(&[(id, epoch, ListenerEndpoint { host: "h".into(), port: 1, security_protocol: 0 })])
+        };
+        assert!(due(epoch).is_empty(), "it was not asked yet");
+        heard.note(id, epoch, |it| (it.acts.names, it.min_in_sync) = (Some(NodeId(3000)), Some(2)));
+        assert!(due(epoch).is_empty(), "it may be unable to reach the controller");
+        heard.note_request(id, epoch, RequestKind::ProducerIds);
+        assert_eq!(due(epoch), [(id, Some(2))].into());
+        assert!(due(BrokerEpoch(9)).is_empty(), "another run has proved nothing");
+        assert_eq!(heard.acts(id, BrokerEpoch(9)), ObservedRequests::default());
+        heard.note(id, epoch, |it| it.is_prompted = true);
+        assert!(due(epoch).is_empty(), "once is enough");
+    }
+}

@@ -1,0 +1,271 @@
+//! The brokers to which a controller that acts as one of them relays requests.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use async_trait::async_trait;
+use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
+use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, MetadataResponse};
+use metadata_core::id::NodeId;
+use metadata_core::image::{ListenerEndpoint, MetadataImage};
+use metadata_core::log::MetadataLog;
+use metadata_core::record::ZkMigrationState;
+use migration::propagate::deputies;
+
+use super::verified_brokers::VerifiedBrokers;
+use super::{RelayListener, ServeOptions};
+use crate::KafkaPrincipal;
+use crate::channel::{ChannelSecurity, ask_broker};
+use crate::convert::text;
+use crate::decide::authorize::AclAuthorizer;
+use crate::decide::named_users::{NamedUsers, as_login};
+use crate::wire::{RelayTargets, Request, UpstreamConnection};
+
+/// The brokers in the log, at their inter-broker listener.
+pub(super) struct RegisteredBrokers {
+    log: Arc<dyn MetadataLog>,
+    listener: String,
+    /// This controller's id, and its address at that listener.
+    own: (NodeId, ListenerEndpoint),
+    security: ChannelSecurity,
+    /// `None` at a listener where no login is relayed.
+    verified: Option<Arc<VerifiedBrokers>>,
+    cluster_id: String,
+    authorizer: AclAuthorizer,
+    named_users: NamedUsers,
+    has_foreign_builder: bool,
+    /// Counts up, so that requests are spread over all brokers.
+    turn: AtomicUsize,
+}
+
+impl RegisteredBrokers {
+    pub(super) fn new(
+        log: Arc<dyn MetadataLog>,
+        listener: String,
+        relay: &RelayListener,
+        security: ChannelSecurity,
+        verified: Option<Arc<VerifiedBrokers>>,
+        options: &ServeOptions,
+    ) -> Self {
+        Self {
+            log,
+            listener,
+            own: (options.node_id, relay.endpoint.clone()),
+            security,
+            verified,
+            cluster_id: options.cluster_id.clone(),
+            authorizer: options.admin.authorizer.clone().unwrap_or_default(),
+            named_users: options.admin.named_users.clone(),
+            has_foreign_builder: relay.has_foreign_builder,
+            turn: AtomicUsize::new(0),
+        }
+    }
+
+    fn candidates<'a>(&self, image: &'a MetadataImage) -> Vec<(NodeId, &'a ListenerEndpoint)> {
+        brokers_with_protocol(image, &self.listener, self.own.1.security_protocol)
+    }
+
+    /// An unfenced broker, and its address.
+    async fn pick_broker(&self) -> Option<(NodeId, ListenerEndpoint)> {
+        let image = self.log.image();
+        let mut best = self.candidates(&image);
+        if let Some(verified) = &self.verified {
+            let selected = verified.select(&image, &best.iter().map(|(id, _)| *id).collect::<Vec<_>>()).await;
+            best.retain(|(id, _)| selected.contains(id));
+        }
+        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
+        best.get(turn.checked_rem(best.len())?).map(|(id, endpoint)| (*id, (*endpoint).clone()))
+    }
+}
+
+#[async_trait]
+impl RelayTargets for RegisteredBrokers {
+    async fn connect(&self) -> Result<UpstreamConnection, String> {
+        let (id, at) = self.pick_broker().await.ok_or("there is no broker that a request could be relayed to")?;
+        let stream = self.security.connect_for_others(&at).await;
+        let stream = stream.map_err(|why| format!("a request can't be relayed to broker {id}: {why}"))?;
+        Ok(UpstreamConnection { id, stream })
+    }
+
+    async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, String> {
+        let (id, at) = self.pick_broker().await.ok_or("there is no broker whose requests could be looked up")?;
+        let asked = ask_broker(&at, &self.security, NodeId::NONE, &ApiVersionsRequest::default(), 0).await;
+        asked.map_err(|why| format!("broker {id} does not say which requests it supports: {why}"))
+    }
+
+    fn has_better(&self, than: NodeId) -> bool {
+        let image = self.log.image();
+        let best = self.candidates(&image);
+        !best.is_empty() && best.iter().all(|(id, _)| *id != than)
+    }
+
+    fn may_authorize_by_host(&self, user: Option<&KafkaPrincipal>) -> bool {
+        // Either class may go by the address, and there is no way to find out.
+        if self.has_foreign_builder || self.named_users.has_foreign_authorizer {
+            return user.is_none_or(|user| is_unnamed(user, &self.named_users, self.has_foreign_builder));
+        }
+        may_authorize_by_host(&self.log.image(), &self.authorizer, user)
+    }
+
+    fn needs_brokers_classes(&self, request: &Request, user: &KafkaPrincipal) -> bool {
+        needs_brokers_classes(request, user, &self.named_users, self.has_foreign_builder)
+    }
+
+    async fn list_brokers(&self) -> Option<MetadataResponse> {
+        let (own, image) = (self.describe_self().await?, self.log.image());
+        let running = image.cluster().brokers().filter(|(_, broker)| !broker.fenced);
+        let entries = running.filter_map(|(id, broker)| {
+            let entry = entry_of(id, broker.endpoints.get(&self.listener)?);
+            Some(entry.with_rack(broker.rack.as_deref().map(text)))
+        });
+        let response = MetadataResponse::default().with_cluster_id(Some(text(&self.cluster_id)));
+        Some(response.with_controller_id(own.node_id).with_brokers(entries.chain([own]).collect()))
+    }
+
+    async fn describe_self(&self) -> Option<MetadataResponseBroker> {
+        let leads = self.log.wait_for_leadership(None).await.ok()?.active;
+        let is_listed =
+            leads && self.log.image().cluster().brokers().any(|(_, it)| it.is_migrating_zk_broker && !it.fenced);
+        is_listed.then(|| entry_of(self.own.0, &self.own.1))
+    }
+
+    fn delegation_token_owner(&self, token_id: &str) -> Option<KafkaPrincipal> {
+        let owner: KafkaPrincipal = self.log.image().tokens().get(token_id)?.owner.parse().ok()?;
+        // Kafka keeps only the name (`ScramSaslServer`, `DefaultKafkaPrincipalBuilder`).
+        Some(KafkaPrincipal::user(owner.name))
+    }
+}
+
+fn entry_of(id: NodeId, ListenerEndpoint { host, port, .. }: &ListenerEndpoint) -> MetadataResponseBroker {
+    MetadataResponseBroker::default().with_node_id(id.0.into()).with_host(text(host)).with_port((*port).into())
+}
+
+/// Any client that can write to ZooKeeper can register a broker with another protocol, and clients' passwords must not leave
+/// with less protection than they came with.
+fn brokers_with_protocol<'a>(
+    image: &'a MetadataImage,
+    listener: &str,
+    protocol: i16,
+) -> Vec<(NodeId, &'a ListenerEndpoint)> {
+    let mut brokers = deputies(image, listener);
+    brokers.retain(|(_, endpoint)| endpoint.security_protocol == protocol);
+    brokers
+}
+
+/// Whether only a Java class could say what the client that has logged in as `user` may do.
+fn is_unnamed(user: &KafkaPrincipal, named: &NamedUsers, has_foreign_builder: bool) -> bool {
+    let user = if has_foreign_builder { as_login(user) } else { user.clone() };
+    named.is_in_charge_of(&user) && !named.admins.contains(&user)
+}
+
+fn needs_brokers_classes(
+    request: &Request,
+    user: &KafkaPrincipal,
+    named: &NamedUsers,
+    has_foreign_builder: bool,
+) -> bool {
+    let is_unnamed = is_unnamed(user, named, has_foreign_builder);
+    match request {
+        Request::AlterConfigs(_) | Request::IncrementalAlterConfigs(_) | Request::AlterClientQuotas(_) => is_unnamed,
+        // The authorizer keeps them.
+        Request::CreateAcls(_) | Request::DeleteAcls(_) => is_unnamed || named.has_foreign_authorizer,
+        // The builder names their owner.
+        Request::CreateDelegationToken(_) | Request::RenewDelegationToken(_) | Request::ExpireDelegationToken(_) => {
+            is_unnamed || has_foreign_builder
+        }
+        _ => false,
+    }
+}
+
+/// Before the copy, the log does not have the ACLs that the brokers apply.
+fn may_authorize_by_host(image: &MetadataImage, authorizer: &AclAuthorizer, user: Option<&KafkaPrincipal>) -> bool {
+    image.zk_migration_state() == ZkMigrationState::PreMigration
+        || user.map_or_else(|| image.acls().names_a_host(), |user| authorizer.may_depend_on_host(image.acls(), user))
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::id::{AclId, Position, TimestampMs};
+    use metadata_core::image::MetadataDelta;
+    use metadata_core::record::{
+        AccessControlEntryRecord, BrokerEndpoint, RegisterBrokerRecord, RemoveAccessControlEntryRecord, VersionedRecord,
+    };
+    use metadata_core::uuid::Uuid;
+
+    use super::*;
+
+    fn image_of(records: &[VersionedRecord]) -> MetadataImage {
+        let mut delta = MetadataDelta::new(&MetadataImage::empty());
+        delta.replay_all(records).unwrap();
+        delta.apply(Position::START, TimestampMs(0))
+    }
+
+    #[test]
+    fn nothing_is_relayed_to_a_listener_with_another_protocol() {
+        let broker = |id, security_protocol| {
+            let end_points = vec![BrokerEndpoint { name: "INTERNAL".into(), security_protocol, ..Default::default() }];
+            RegisterBrokerRecord { broker_id: NodeId(id), fenced: false, end_points, ..Default::default() }.into()
+        };
+        let image = image_of(&[broker(1, 2), broker(2, 3)]);
+        let ids: Vec<_> = brokers_with_protocol(&image, "INTERNAL", 3).into_iter().map(|(id, _)| id).collect();
+        assert_eq!(ids, [NodeId(2)]);
+    }
+
+    #[test]
+    fn what_any_broker_can_do_is_left_to_them_where_only_their_classes_can_do_it() {
+        let requests = [
+            Request::CreateTopics(Default::default()),
+            Request::AlterClientQuotas(Default::default()),
+            Request::DeleteAcls(Default::default()),
+            Request::CreateDelegationToken(Default::default()),
+        ];
+        let admins = ["User:admin", "Login:root"].map(|it| it.parse().unwrap()).into();
+        let mut named = NamedUsers { admins, ..NamedUsers::default() };
+        for (has_authorizer, has_builder, user, expected) in [
+            (false, false, "guest", [false; 4]),
+            (true, false, "guest", [false, true, true, true]),
+            (true, false, "admin", [false, false, true, false]),
+            (false, true, "admin", [false, true, true, true]),
+            (false, true, "root", [false, false, false, true]),
+        ] {
+            named.has_foreign_authorizer = has_authorizer;
+            let found = requests
+                .each_ref()
+                .map(|it| needs_brokers_classes(it, &KafkaPrincipal::user(user), &named, has_builder));
+            assert_eq!(found, expected, "{has_authorizer} {has_builder} {user}");
+        }
+    }
+
+    #[test]
+    fn hosts_matter_before_the_copy_and_for_users_whom_an_acl_names_with_one() {
+        let state = |it: ZkMigrationState| it.to_record().into();
+        let id = |number| AclId(Uuid::from_u64_pair(1, number));
+        let acl = |number, principal: &str, host: &str| {
+            AccessControlEntryRecord {
+                id: id(number),
+                principal: principal.into(),
+                host: host.into(),
+                ..Default::default()
+            }
+            .into()
+        };
+        let removal = |number| RemoveAccessControlEntryRecord { id: id(number), ..Default::default() }.into();
+        let copied = || state(ZkMigrationState::Migration);
+        let of_alice = |number| acl(number, "User:alice", "10.0.0.9");
+        let authorizer =
+            AclAuthorizer { super_users: [KafkaPrincipal::user("admin")].into(), ..AclAuthorizer::default() };
+        // For a user that is not known, alice, bob, and the super user.
+        for (records, expected) in [
+            (vec![state(ZkMigrationState::PreMigration)], [true; 4]),
+            (vec![copied(), acl(1, "User:alice", "*")], [false; 4]),
+            (vec![copied(), of_alice(1)], [true, true, false, false]),
+            (vec![copied(), acl(1, "User:*", "10.0.0.9")], [true, true, true, false]),
+            (vec![copied(), of_alice(1), of_alice(2), removal(1)], [true, true, false, false]),
+            (vec![copied(), of_alice(1), removal(1)], [false; 4]),
+        ] {
+            let users = [None, Some("alice"), Some("bob"), Some("admin")].map(|name| name.map(KafkaPrincipal::user));
+            let found = users.map(|user| may_authorize_by_host(&image_of(&records), &authorizer, user.as_ref()));
+            assert_eq!(found, expected, "{records:?}");
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Clients that authenticate with a certificate or a Kerberos ticket. Neither can be passed on to a broker, so nothing
+//! is relayed for them.
+
+use bytes::{BufMut as _, Bytes, BytesMut};
+use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
+use kafka_protocol::messages::{
+    ApiKey, ApiVersionsResponse, DescribeLogDirsResponse, ListGroupsResponse, ListTransactionsResponse,
+};
+use kafka_protocol::protocol::{Encodable, HeaderVersion, Message};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::{RelayTargets, assumed_versions, is_ours, leave_to_brokers, with_ours};
+use crate::convert::text;
+use crate::wire::connection::RequestExchange;
+use crate::wire::{Request, RequestCaller, Response};
+
+/// Answers what is a controller's business. Any other request ends the connection, and the client asks a broker. In
+/// particular, no client can read the metadata log here. The supported requests are those of a broker all the same,
+/// because Kafka's clients give up for good if the first server that they reach does not have what they need.
+/// `versions` has them if a broker was asked before the login.
+pub(in crate::wire) async fn answer_alone<S: AsyncRead + AsyncWrite + Unpin>(
+    mut exchange: RequestExchange<'_, S>,
+    mut caller: RequestCaller,
+    versions: Option<ApiVersionsResponse>,
+    neighbours: &dyn RelayTargets,
+) -> Result<(), String> {
+    while let Some(frame) = exchange.read_frame(Some(&caller)).await? {
+        if let Some(response) = answer_without_broker(&frame.bytes, neighbours).await {
+            exchange.hand(&response).await?;
+            continue;
+        }
+        let Some(pending) = exchange.decode(frame).await? else { continue };
+        match &pending.request {
+            Request::ApiVersions(_) => {
+                let theirs = match &versions {
+                    Some(theirs) => theirs.clone(),
+                    // The last live broker may be asking while it shuts down.
+                    None => neighbours.fetch_api_versions().await.unwrap_or_else(|_| assumed_versions()),
+                };
+                exchange.answer(&pending.heading, &Response::ApiVersions(with_ours(theirs))).await?;
+            }
+            request if is_ours(request.key()) => {
+                leave_to_brokers(request, &caller.principal, neighbours)?;
+                exchange.serve(&mut caller, pending).await?;
+            }
+            request => return Err(format!("{} is for a broker", request.name())),
+        }
+    }
+    Ok(())
+}
+
+/// The response to a request for a broker, if it is one that needs neither a right nor a broker.
+pub(super) async fn answer_without_broker(frame: &Bytes, neighbours: &dyn RelayTargets) -> Option<BytesMut> {
+    match super::listing::read_request_for_brokers(frame) {
+        Some(header) => super::listing::encode_response(&header, &neighbours.list_brokers().await?),
+        None => empty_list(frame),
+    }
+}
+
+/// The response, if `frame` asks for a list that tools collect from every broker: they would wait for this one until
+/// they give up. A controller has no groups, transactions or replicas.
+fn empty_list(frame: &[u8]) -> Option<BytesMut> {
+    fn empty<R: Encodable + HeaderVersion + Message>(
+        list: &R,
+        version: i16,
+        correlation_id: &[u8],
+    ) -> Option<BytesMut> {
+        // Kafka 4's later version of ListTransactions differs only in the request.
+        let version = version.clamp(R::VERSIONS.min, R::VERSIONS.max);
+        let mut answer = BytesMut::from(correlation_id);
+        if R::header_version(version) > 0 {
+            answer.put_u8(0);
+        }
+        list.encode(&mut answer, version).ok().map(|()| answer)
+    }
+    let (key, rest) = frame.split_first_chunk()?;
+    let (version, rest) = rest.split_first_chunk()?;
+    let (version, correlation_id) = (i16::from_be_bytes(*version), rest.get(..4)?);
+    match ApiKey::try_from(i16::from_be_bytes(*key)).ok()? {
+        ApiKey::ListGroups => empty(&ListGroupsResponse::default(), version, correlation_id),
+        ApiKey::ListTransactions => empty(&ListTransactionsResponse::default(), version, correlation_id),
+        ApiKey::DescribeLogDirs => {
+            // Kafka's clients take a response without any directory for a refusal.
+            let directory = DescribeLogDirsResult::default().with_log_dir(text("(controller)"));
+            empty(&DescribeLogDirsResponse::default().with_results(vec![directory]), version, correlation_id)
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::protocol::Decodable as _;
+
+    use super::*;
+
+    #[test]
+    fn lists_that_tools_collect_from_every_broker_are_answered_and_nothing_else() {
+        let asked =
+            |key: ApiKey, version: u8| empty_list(&[0, key as u8, 0, version, 0, 0, 0, 7]).map(BytesMut::freeze);
+        assert_eq!(asked(ApiKey::ListGroups, 0).unwrap()[..], [0, 0, 0, 7, 0, 0, 0, 0, 0, 0]);
+        assert_eq!(asked(ApiKey::ListTransactions, 2).unwrap(), asked(ApiKey::ListTransactions, 1).unwrap());
+        let directories =
+            DescribeLogDirsResponse::decode(&mut asked(ApiKey::DescribeLogDirs, 4).unwrap().slice(5..), 4);
+        assert!(matches!(&directories.unwrap().results[..], [only] if only.topics.is_empty()));
+        assert_eq!((asked(ApiKey::Metadata, 1), empty_list(&[0, 16, 0])), (None, None));
+    }
+}

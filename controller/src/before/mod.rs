@@ -1,8 +1,0 @@
-//! What a controller checks before it starts and before it claims ZooKeeper, so that a wrong configuration does no
-//! harm.
-
-pub(crate) mod access_lists;
-pub(crate) mod claim;
-pub(crate) mod look;
-pub(crate) mod secret;
-pub(crate) mod start;

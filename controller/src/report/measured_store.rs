@@ -1,0 +1,268 @@
+//! A store that measures where the time goes, for copies and for every write.
+
+use std::collections::VecDeque;
+use std::future::{Future, poll_fn};
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use metadata_core::error::Result;
+use metadata_core::id::Position;
+use metadata_core::id::ProducerId;
+use metadata_core::image::MetadataImage;
+use metadata_core::leadership::{ExpectedContent, KraftLeadership};
+use metadata_core::producer_ids::ReservedRange;
+use metadata_core::record::VersionedRecord;
+use metadata_core::store::{
+    ClaimGrant, ClaimSurvey, MetadataBatch, MetadataStore, RecordSink, SharedSettings, StoreCapability, StoreWriter,
+    SyncReport, WriteReceipt,
+};
+use store_zk::{ReadTotals, ZkStore};
+
+use crate::monitoring::WriteTimes;
+
+/// Where the time of the last load went, and what it cost.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct CopyTimes {
+    /// The time of the whole load.
+    pub total: Duration,
+    /// Time spent turning znodes into records.
+    pub transform: Duration,
+    /// Time spent waiting for the log to take records.
+    pub append: Duration,
+    /// Requests sent to ZooKeeper.
+    pub requests: u64,
+    /// Znodes whose data was read.
+    pub znodes: u64,
+    /// Bytes of data in those znodes.
+    pub bytes: u64,
+}
+
+impl CopyTimes {
+    /// The rest of the time: waiting for ZooKeeper.
+    pub fn read(&self) -> Duration {
+        self.total.saturating_sub(self.transform).saturating_sub(self.append)
+    }
+}
+
+/// How many write times are kept: as many as Kafka's histograms use.
+const WRITES_KEPT: usize = 1028;
+
+/// How long the latest writes of one kind took.
+#[derive(Debug, Default)]
+struct WriteStopwatch(Mutex<(u64, VecDeque<Duration>)>);
+
+impl WriteStopwatch {
+    fn note(&self, time: Duration) {
+        let (count, last) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        *count += 1;
+        if last.len() >= WRITES_KEPT {
+            last.pop_front();
+        }
+        last.push_back(time);
+    }
+
+    fn times(&self) -> WriteTimes {
+        let (count, mut last) = {
+            let (count, last) = &*self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            (*count, Vec::from_iter(last.iter().copied()))
+        };
+        last.sort_unstable();
+        WriteTimes { count, last }
+    }
+}
+
+/// Passes everything on to a [`ZkStore`] and measures it.
+pub(crate) struct MeasuredStore {
+    inner: Arc<ZkStore>,
+    last: Mutex<CopyTimes>,
+    full_syncs: Arc<WriteStopwatch>,
+    deltas: Arc<WriteStopwatch>,
+}
+
+impl MeasuredStore {
+    pub(crate) fn new(inner: Arc<ZkStore>) -> Self {
+        Self { inner, last: Mutex::default(), full_syncs: Arc::default(), deltas: Arc::default() }
+    }
+
+    /// The times of this process's last load, even if it failed.
+    pub(crate) fn times(&self) -> CopyTimes {
+        *self.lock()
+    }
+
+    /// How long full syncs took.
+    pub(crate) fn full_syncs(&self) -> WriteTimes {
+        self.full_syncs.times()
+    }
+
+    /// How long batches took until ZooKeeper had acknowledged them.
+    pub(crate) fn deltas(&self) -> WriteTimes {
+        self.deltas.times()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, CopyTimes> {
+        self.last.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Time spent in a sink: in all, and without waiting.
+#[derive(Debug, Default)]
+struct SinkTimes {
+    whole: Duration,
+    polled: Duration,
+}
+
+struct TimedSink<'a> {
+    inner: &'a mut (dyn RecordSink + Send),
+    spent: SinkTimes,
+}
+
+#[async_trait]
+impl RecordSink for TimedSink<'_> {
+    async fn accept(&mut self, records: Vec<VersionedRecord>) -> Result<()> {
+        let start = Instant::now();
+        let accepted = measure_polling(self.inner.accept(records), &mut self.spent.polled).await;
+        self.spent.whole += start.elapsed();
+        accepted
+    }
+}
+
+/// Adds to `spent` the time for which the future is polled, not that for which it waits.
+async fn measure_polling<T>(future: impl Future<Output = T>, spent: &mut Duration) -> T {
+    let mut future = pin!(future);
+    poll_fn(|context| {
+        let start = Instant::now();
+        let polled = future.as_mut().poll(context);
+        *spent += start.elapsed();
+        polled
+    })
+    .await
+}
+
+fn since(now: ReadTotals, before: ReadTotals) -> ReadTotals {
+    ReadTotals {
+        requests: now.requests.saturating_sub(before.requests),
+        znodes: now.znodes.saturating_sub(before.znodes),
+        bytes: now.bytes.saturating_sub(before.bytes),
+    }
+}
+
+#[async_trait]
+impl MetadataStore for MeasuredStore {
+    fn capability(&self) -> StoreCapability {
+        self.inner.capability()
+    }
+
+    async fn load(&self, sink: &mut (dyn RecordSink + Send)) -> Result<Position> {
+        *self.lock() = CopyTimes::default();
+        let before = self.inner.read_totals();
+        let start = Instant::now();
+        let mut sink = TimedSink { inner: sink, spent: SinkTimes::default() };
+        // The load turns znodes into records while it is polled, apart from its sink's work.
+        let mut polled = Duration::ZERO;
+        let loaded = measure_polling(self.inner.load(&mut sink), &mut polled).await;
+        let cost = since(self.inner.read_totals(), before);
+        *self.lock() = CopyTimes {
+            total: start.elapsed(),
+            transform: polled.saturating_sub(sink.spent.polled),
+            append: sink.spent.whole,
+            requests: cost.requests,
+            znodes: cost.znodes,
+            bytes: cost.bytes,
+        };
+        loaded
+    }
+
+    async fn read_position(&self) -> Result<Position> {
+        self.inner.read_position().await
+    }
+
+    async fn survey(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimSurvey> {
+        self.inner.survey(leadership, expected).await
+    }
+
+    async fn claim(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimGrant> {
+        self.inner.claim(leadership, expected).await
+    }
+
+    async fn open_writer(&self, claimed: ClaimGrant) -> Result<Box<dyn StoreWriter>> {
+        let inner = self.inner.open_writer(claimed).await?;
+        let (full_syncs, deltas) = (Arc::clone(&self.full_syncs), Arc::clone(&self.deltas));
+        Ok(Box::new(MeasuredWriter { inner, full_syncs, deltas }))
+    }
+}
+
+struct MeasuredWriter {
+    inner: Box<dyn StoreWriter>,
+    full_syncs: Arc<WriteStopwatch>,
+    deltas: Arc<WriteStopwatch>,
+}
+
+#[async_trait]
+impl StoreWriter for MeasuredWriter {
+    async fn wait_until_ready(&mut self) -> Result<()> {
+        self.inner.wait_until_ready().await
+    }
+
+    fn submit(&mut self, batch: MetadataBatch) -> WriteReceipt {
+        let (start, deltas, receipt) = (Instant::now(), Arc::clone(&self.deltas), self.inner.submit(batch));
+        WriteReceipt::new(async move {
+            let written = receipt.await?;
+            deltas.note(start.elapsed());
+            Ok(written)
+        })
+    }
+
+    async fn barrier(&mut self) -> Result<Position> {
+        self.inner.barrier().await
+    }
+
+    async fn full_sync(&mut self, image: &MetadataImage) -> Result<SyncReport> {
+        let start = Instant::now();
+        let report = self.inner.full_sync(image).await?;
+        self.full_syncs.note(start.elapsed());
+        Ok(report)
+    }
+
+    async fn overrule(&mut self, image: &MetadataImage, base: Option<&MetadataImage>) -> Result<SyncReport> {
+        let start = Instant::now();
+        let report = self.inner.overrule(image, base).await?;
+        self.full_syncs.note(start.elapsed());
+        Ok(report)
+    }
+
+    async fn reserve_producer_ids(&mut self, next: Option<ProducerId>) -> Result<Option<ReservedRange>> {
+        self.inner.reserve_producer_ids(next).await
+    }
+
+    async fn prepare_finalization(&mut self) -> Result<()> {
+        self.inner.prepare_finalization().await
+    }
+
+    fn shared_settings(&mut self) -> Option<&mut dyn SharedSettings> {
+        self.inner.shared_settings()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_writes_are_remembered_and_all_are_counted() {
+        let stopwatch = WriteStopwatch::default();
+        (0..=WRITES_KEPT as u64).rev().map(Duration::from_millis).for_each(|time| stopwatch.note(time));
+        let WriteTimes { count, last } = stopwatch.times();
+        assert_eq!((count, last.len()), (WRITES_KEPT as u64 + 1, WRITES_KEPT));
+        assert!(last.is_sorted() && last.last() == Some(&Duration::from_millis(WRITES_KEPT as u64 - 1)));
+    }
+
+    #[test]
+    fn what_is_neither_work_nor_appending_is_reading() {
+        let seconds = Duration::from_secs;
+        let times = CopyTimes { total: seconds(10), transform: seconds(3), append: seconds(2), ..CopyTimes::default() };
+        assert_eq!(times.read(), seconds(5));
+        assert_eq!(CopyTimes { append: seconds(9), ..times }.read(), Duration::ZERO, "clocks may round");
+    }
+}

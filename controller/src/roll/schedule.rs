@@ -1,0 +1,144 @@
+//! Finds brokers that may be restarted at the same time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use checks::{MinInSync, without_spare_replica};
+use metadata_core::image::MetadataImage;
+use serde::Serialize;
+
+use super::report::RollQuestion;
+
+/// Brokers of one rack that may all be down at the same time, at most `at_most`: the first of `ready`, and others beside
+/// which every partition can still be written. Brokers without a rack count as one rack.
+///
+/// Each of `ready` may be down alone, and every replica is in sync.
+pub(super) fn together<'a>(
+    image: &MetadataImage,
+    rack: impl Fn(i32) -> Option<&'a str>,
+    min_in_sync: &MinInSync<'_>,
+    ready: &[i32],
+    at_most: usize,
+) -> Vec<i32> {
+    let Some(first) = ready.first() else { return Vec::new() };
+    if at_most <= 1 {
+        return vec![*first];
+    }
+    let mut chosen: BTreeSet<i32> = ready.iter().copied().filter(|id| rack(*id) == rack(*first)).collect();
+    // One walk is enough, because a partition that can do without some brokers can do without fewer of them.
+    for (topic, name) in image.topics().iter() {
+        let min_in_sync = min_in_sync.of_topic(name);
+        for (_, partition) in image.topics().partitions(topic) {
+            let may_be_down = partition.replicas.len().saturating_sub(min_in_sync).max(1);
+            let mut down: Vec<i32> =
+                partition.replicas.iter().map(|id| id.0).filter(|id| chosen.contains(id)).collect();
+            if down.len() > may_be_down {
+                down.sort_unstable_by_key(|id| (id != first, *id));
+                down.iter().skip(may_be_down).for_each(|id| _ = chosen.remove(id));
+            }
+        }
+    }
+    chosen.into_iter().take(at_most).collect()
+}
+
+/// The order in which brokers will be restarted, if nothing fails.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct RestartSchedule {
+    /// Brokers that are restarted at the same time, one group after the other.
+    pub groups: Vec<Vec<i32>>,
+    /// Brokers that can't be spared, because some of their partitions have too few replicas.
+    pub held_back: Vec<i32>,
+}
+
+/// Plans the restarts of all brokers in `racks`, which has the rack of each.
+pub fn schedule(
+    image: &MetadataImage,
+    racks: &BTreeMap<i32, Option<String>>,
+    question: &RollQuestion,
+) -> RestartSchedule {
+    let needed: BTreeSet<i32> = match question.despite_partitions {
+        true => BTreeSet::new(),
+        false => without_spare_replica(image, question.min_in_sync)
+            .flat_map(|(_, _, partition)| partition.replicas.iter().map(|id| id.0))
+            .collect(),
+    };
+    let (held_back, mut ready): (Vec<i32>, Vec<i32>) =
+        racks.keys().filter(|id| question.is_about(**id)).partition(|id| needed.contains(id));
+    let min_in_sync = MinInSync::of(image, question.min_in_sync);
+    let rack = |id: i32| racks.get(&id)?.as_deref();
+    let mut groups = Vec::new();
+    while !ready.is_empty() {
+        let group = together(image, rack, &min_in_sync, &ready, question.at_once);
+        ready.retain(|id| !group.contains(id));
+        groups.push(group);
+    }
+    RestartSchedule { groups, held_back }
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, PartitionId, Position, TimestampMs, TopicId};
+    use metadata_core::image::MetadataDelta;
+    use metadata_core::record::{MetadataRecord, PartitionRecord, TopicRecord};
+    use metadata_core::uuid::Uuid;
+
+    use super::*;
+
+    const TOPIC: TopicId = TopicId(Uuid::from_u64_pair(1, 1));
+
+    fn image(partitions: &[&[i32]]) -> MetadataImage {
+        let partition = |(number, replicas): (usize, &&[i32])| -> MetadataRecord {
+            let replicas: Vec<_> = replicas.iter().copied().map(NodeId).collect();
+            let partition_id = PartitionId(i32::try_from(number).unwrap());
+            PartitionRecord {
+                topic_id: TOPIC,
+                partition_id,
+                leader: replicas[0],
+                isr: replicas.clone(),
+                replicas,
+                ..Default::default()
+            }
+            .into()
+        };
+        let topic = TopicRecord { name: "t".to_owned(), topic_id: TOPIC, ..Default::default() };
+        let mut delta = MetadataDelta::new(&MetadataImage::empty());
+        let records = std::iter::once(topic.into()).chain(partitions.iter().enumerate().map(partition));
+        records.for_each(|record| delta.replay(&record).unwrap());
+        delta.apply(Position { epoch: KRaftLeaderEpoch(1), end_offset: Offset(9) }, TimestampMs(0))
+    }
+
+    #[test]
+    fn brokers_go_together_if_every_partition_can_do_without_them() {
+        type Row<'a> = (&'a str, bool, &'a [&'a [i32]], &'a [i32], usize, usize, &'a [i32]);
+        let rows: [Row<'_>; 11] = [
+            ("one by one", true, &[], &[0, 1, 2], 1, 1, &[0]),
+            ("none is ready", true, &[], &[], 9, 1, &[]),
+            ("a whole rack", true, &[&[0, 1, 3]], &[0, 1, 2, 3, 4], 9, 2, &[0, 2, 4]),
+            ("as many as are asked for", true, &[], &[0, 1, 2, 3, 4], 2, 1, &[0, 2]),
+            ("the rest of a rack", true, &[], &[3, 4, 5], 9, 1, &[3, 5]),
+            ("no racks", false, &[&[0, 1], &[2, 3]], &[0, 1, 2, 3, 4], 9, 1, &[0, 2, 4]),
+            ("one of them is needed", true, &[&[0, 1, 2]], &[0, 2, 4], 9, 2, &[0, 4]),
+            ("both may go, because one is enough", true, &[&[0, 1, 2]], &[0, 2, 4], 9, 1, &[0, 2, 4]),
+            ("the first stays, wherever it stands", true, &[&[4, 2, 1]], &[4, 2], 9, 2, &[4]),
+            ("five replicas", true, &[&[0, 2, 4, 1, 3]], &[0, 2, 4], 9, 3, &[0, 2]),
+            ("too few in any case", true, &[&[2, 4]], &[0, 2, 4], 9, 2, &[0, 2]),
+        ];
+        for (what, racks, partitions, ready, at_most, min_in_sync, expected) in rows {
+            let image = image(partitions);
+            // Brokers 0, 2 and 4 are in rack `a`, the others in `b`.
+            let rack = |id: i32| racks.then_some(if id % 2 == 0 { "a" } else { "b" });
+            let chosen = together(&image, rack, &MinInSync::of(&image, Some(min_in_sync)), ready, at_most);
+            assert_eq!(chosen, expected, "{what}");
+        }
+    }
+
+    #[test]
+    fn every_broker_has_its_turn_rack_by_rack_and_those_that_are_needed_are_named() {
+        let image = image(&[&[0, 1, 2], &[3, 4, 5], &[6]]);
+        let racks: BTreeMap<_, _> = (0..7).map(|id| (id, Some(format!("rack {}", id % 3)))).collect();
+        let question = |at_once| RollQuestion { at_once, min_in_sync: Some(2), ..RollQuestion::default() };
+        let planned = schedule(&image, &racks, &question(9));
+        assert_eq!((planned.groups, planned.held_back), (vec![vec![0, 3], vec![1, 4], vec![2, 5]], vec![6]));
+        let one_by_one = schedule(&image, &racks, &RollQuestion { despite_partitions: true, ..question(1) });
+        assert_eq!((one_by_one.groups.len(), one_by_one.held_back.len()), (7, 0));
+    }
+}

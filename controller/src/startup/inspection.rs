@@ -1,0 +1,189 @@
+//! The first look at a ZooKeeper, before anything is written anywhere.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use metadata_core::id::NodeId;
+use store_zk::client::{ConnectError, ReadOutcome, ZkCode, ZkConnector, ZkError, ZkRead, ZkSession};
+use store_zk::znode::broker::is_controller;
+use store_zk::znode::cluster::decode_cluster_id;
+use store_zk::znode::path;
+use tokio::time::timeout;
+
+use crate::failure::{CHECK_CREDENTIALS, Failure};
+
+/// How many children of the root are tried as chroots, for the hint in an error.
+const CHROOTS_TRIED_MAX: usize = 200;
+
+/// After this time the operator is told what is waited for, because a wrong address fails only after 18 seconds.
+const SILENT_MAX: Duration = Duration::from_secs(3);
+
+/// What the first look found.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClusterSummary {
+    /// ZooKeeper's connect string.
+    pub place: String,
+    /// The id in `/cluster/id`.
+    pub cluster_id: String,
+    /// How many topics there are, including those that are being deleted.
+    pub topics: u64,
+    /// Names in `/brokers/ids`; Kafka's are numbers.
+    pub alive: Vec<String>,
+    /// Names there that belong to no session, so that no broker is behind them. They come from a restored backup or a
+    /// copy.
+    pub ownerless: Vec<String>,
+}
+
+impl ClusterSummary {
+    /// The brokers in `/brokers/ids` by id.
+    pub fn alive_ids(&self) -> BTreeSet<NodeId> {
+        self.alive.iter().filter_map(|name| name.parse().ok()).map(NodeId).collect()
+    }
+}
+
+/// Opens a session, reads which cluster the ZooKeeper belongs to, and closes it. Nothing is written.
+///
+/// # Errors
+/// There is no session within the connection timeout, no such chroot or no Kafka cluster, or the credentials are
+/// refused.
+pub async fn look_first(connector: &dyn ZkConnector) -> Result<ClusterSummary, Failure> {
+    look_if_reachable(connector).await?.map_err(Failure::from)
+}
+
+/// [`look_first`] for callers that can go on without ZooKeeper: the inner error is [`ConnectError::Unreachable`].
+///
+/// # Errors
+/// The other errors of [`look_first`].
+pub async fn look_if_reachable(connector: &dyn ZkConnector) -> Result<Result<ClusterSummary, ConnectError>, Failure> {
+    let mut connecting = connector.connect();
+    let connected = match timeout(SILENT_MAX, &mut connecting).await {
+        Ok(connected) => connected,
+        Err(_) => {
+            tracing::warn!("no ZooKeeper session with {} yet: still trying", connector.describe());
+            connecting.await
+        }
+    };
+    let session = match connected {
+        Ok(session) => session,
+        Err(error @ ConnectError::Unreachable { .. }) => return Ok(Err(error)),
+        Err(error) => {
+            let step = match &error {
+                ConnectError::NoChroot { .. } => {
+                    "check the chroot: it must be the one in the brokers' zookeeper.connect"
+                }
+                ConnectError::AuthFailed { .. } => CHECK_CREDENTIALS,
+                _ => "correct the configuration",
+            };
+            return Err(Failure::from(error).next(step));
+        }
+    };
+    let seen = inspect_zookeeper(session.as_ref(), connector.describe()).await;
+    if let Err(error) = session.close().await {
+        tracing::debug!("the session of the first look was not closed: {error}");
+    }
+    seen.map(Ok)
+}
+
+async fn inspect_zookeeper(session: &dyn ZkSession, place: String) -> Result<ClusterSummary, Failure> {
+    let doing = |error: ZkError| Failure::from(error).while_doing(format!("can't read ZooKeeper at {place}"));
+    // Without a sync the server may return data that is older than a broker's latest write.
+    session.sync("/").await.map_err(doing)?;
+    let reads = vec![
+        ZkRead::Data(path::CLUSTER_ID.to_owned()),
+        ZkRead::Data(path::TOPICS.to_owned()),
+        ZkRead::Children(path::BROKER_IDS.to_owned()),
+    ];
+    let mut outcomes = session.multi_read(reads).await.map_err(doing)?.into_iter();
+    let mut next = |path: &str| match outcomes.next() {
+        Some(ReadOutcome::Failed(ZkCode::NoNode)) | None => Ok(None),
+        Some(ReadOutcome::Failed(code)) => Err(doing(ZkError::definite(code, path))),
+        Some(outcome) => Ok(Some(outcome)),
+    };
+    let (cluster, topics, alive) = (next(path::CLUSTER_ID)?, next(path::TOPICS)?, next(path::BROKER_IDS)?);
+    let Some(ReadOutcome::Data(cluster)) = cluster else { return Err(report_missing_cluster(session, &place).await) };
+    let cluster_id = decode_cluster_id(&cluster.data).map_err(|error| {
+        Failure::failed(format!("{} of ZooKeeper at {place} is not what Kafka writes", path::CLUSTER_ID))
+            .because(&error)
+            .next("repair the znode, or check that this is the brokers' ZooKeeper")
+    })?;
+    match (topics, alive) {
+        (Some(ReadOutcome::Data(topics)), Some(ReadOutcome::Children(alive))) => {
+            let topics = u64::try_from(topics.stat.num_children).unwrap_or_default();
+            let (alive, ownerless) = split_by_owner(session, alive).await.map_err(doing)?;
+            Ok(ClusterSummary { place, cluster_id, topics, alive, ownerless })
+        }
+        (topics, _) => {
+            let missing = if topics.is_none() { path::TOPICS } else { path::BROKER_IDS };
+            Err(Failure::failed(format!("the Kafka cluster in ZooKeeper at {place} is incomplete"))
+                .why(format!("{missing} does not exist, although every broker creates it when it starts"))
+                .next("check that this is the brokers' ZooKeeper; if it does, restore it from a backup"))
+        }
+    }
+}
+
+/// Separates the registrations of live brokers from those that belong to no session.
+async fn split_by_owner(session: &dyn ZkSession, names: Vec<String>) -> Result<(Vec<String>, Vec<String>), ZkError> {
+    let reads = names.iter().map(|name| ZkRead::Data(format!("{}/{name}", path::BROKER_IDS))).collect();
+    let outcomes = session.multi_read(reads).await?;
+    let lives = |outcome: &ReadOutcome| match outcome {
+        ReadOutcome::Data(node) if node.stat.ephemeral_owner == 0 => Some(false),
+        ReadOutcome::Data(node) => (!is_controller(&node.data)).then_some(true),
+        // The broker has just gone.
+        ReadOutcome::Failed(ZkCode::NoNode) => None,
+        // Without permission to read the znode, all that is known is that it exists.
+        ReadOutcome::Failed(_) | ReadOutcome::Children(_) => Some(true),
+    };
+    let known = names.into_iter().zip(outcomes).filter_map(|(name, outcome)| Some((name, lives(&outcome)?)));
+    let (alive, ownerless): (Vec<_>, Vec<_>) = known.partition(|(_, lives)| *lives);
+    let names = |those: Vec<(String, bool)>| those.into_iter().map(|(name, _)| name).collect();
+    Ok((names(alive), names(ownerless)))
+}
+
+/// Reports what is missing, and names a cluster that is one level further down, if there is one.
+async fn report_missing_cluster(session: &dyn ZkSession, place: &str) -> Failure {
+    let failure = Failure::failed(format!("there is no Kafka cluster in ZooKeeper at {place}"))
+        .why(format!("{} does not exist", path::CLUSTER_ID));
+    match find_chroots_below(session).await.unwrap_or_default() {
+        found if found.is_empty() => {
+            failure.next("check the address and the chroot: they must be those in the brokers' zookeeper.connect")
+        }
+        found => failure.next(format!(
+            "there is a cluster below it: add the chroot, for example {place}{}",
+            found.join(&format!(" or {place}"))
+        )),
+    }
+}
+
+async fn find_chroots_below(session: &dyn ZkSession) -> Result<Vec<String>, ZkError> {
+    let names: Vec<_> = session.get_children("/").await?.names.into_iter().take(CHROOTS_TRIED_MAX).collect();
+    let reads = names.iter().map(|name| ZkRead::Data(format!("/{name}{}", path::CLUSTER_ID))).collect();
+    let outcomes = session.multi_read(reads).await?;
+    let there =
+        |(name, outcome): (String, ReadOutcome)| matches!(outcome, ReadOutcome::Data(_)).then(|| format!("/{name}"));
+    Ok(names.into_iter().zip(outcomes).filter_map(there).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use store_zk::client::{ZkAcl, ZkOp};
+    use store_zk::fake::FakeZooKeeper;
+
+    use super::*;
+
+    /// A cluster that is mistaken for an empty one would be migrated as such.
+    #[tokio::test]
+    async fn a_cluster_that_lost_its_brokers_or_topics_is_not_taken_for_an_empty_one() {
+        let id = r#"{"version":"1","id":"c"}"#;
+        for lost in ["/brokers/topics", "/brokers/ids", ""] {
+            let zookeeper = FakeZooKeeper::new();
+            let nodes = ["/cluster", "/cluster/id", "/brokers", "/brokers/topics", "/brokers/ids"];
+            let make = nodes.into_iter().filter(|node| *node != lost);
+            let data = |node: &str| if node == "/cluster/id" { id } else { "" };
+            zookeeper.foreign(make.map(|node| ZkOp::create(node, data(node), ZkAcl::world_all())).collect()).unwrap();
+            match look_first(&zookeeper.connector()).await {
+                Ok(seen) => assert_eq!((lost, seen.topics), ("", 0)),
+                Err(failure) => assert!(!lost.is_empty() && format!("{failure:#}").contains(lost), "{failure}"),
+            }
+        }
+    }
+}

@@ -1,0 +1,377 @@
+//! The give-back table: from the content of ZooKeeper and of our log it decides how the controller role goes back to
+//! the brokers.
+//!
+//! "Ours" is a KRaft registration of one of our voters that is not newer than our log. The same table serves for taking
+//! the role back from Kafka's own controllers. Their marker has no log id and no version of `/controller_epoch`, and
+//! counts as completely written; `/controller` then shows whether a broker is the active controller. The first row that
+//! fits decides:
+//!
+//! | log | `/migration` | `/controller` | `/controller_epoch` | decision |
+//! | --- | --- | --- | --- | --- |
+//! | POST_MIGRATION | any | any | any | refuse: finalized |
+//! | has metadata and no migration | any | any | any | refuse: not of a migration |
+//! | sealed | none, or not ours | any | any | given back |
+//! | any | of another quorum, or not written by us | any | any | refuse: foreign marker |
+//! | any | ours | our own id, newer than our log | any | refuse: the log is an old copy |
+//! | any | any | KRaft, not ours | any | refuse: another log's controller |
+//! | any | none | ours | absent | refuse: no epoch to raise |
+//! | any | none | ours | any | delete `/controller`, raise |
+//! | MIGRATION | none | absent | below a partition's | raise |
+//! | MIGRATION | none | absent, or a broker's | any | given back |
+//! | any other | none | absent, or a broker's | any | nothing taken |
+//! | any other | ours, something written | any | any | refuse: the marker is ahead of the log |
+//! | MIGRATION | ours, not in our log | any | any | refuse: the marker is ahead of the log |
+//! | any | ours | any | absent | refuse: no epoch to raise |
+//! | any | ours | a broker's | as the marker says | refuse: governed elsewhere |
+//! | any | ours | ours, or absent | as the marker says | delete both, raise; first finish what is half written |
+//! | any | ours, half written | any | other version | refuse: governed elsewhere |
+//! | any | ours, whole | a broker's | other version | delete the marker |
+//! | any | ours, whole | ours, or absent | other version | delete both, raise |
+//!
+//! If the role is held in state MIGRATION, the caller first pauses the write chain at the end of a batch, and decides
+//! again with that position. The new epoch is above all epochs in partition states and in our log, but low enough that
+//! a controller can still be elected.
+
+use std::collections::BTreeSet;
+
+use metadata_core::error::{Error, ErrorKind};
+use metadata_core::id::{KRaftLeaderEpoch, NodeId, ZkControllerEpoch, ZkVersion};
+use metadata_core::record::ZkMigrationState;
+use metadata_core::rollback::{OwnLogState, RaisedEpoch, RollbackStage};
+
+use crate::claim::{
+    ClaimRefusal, ObservedController, ObservedControllerEpoch, ObservedMarker, QuorumIdentity, SyncState, ZkFacts,
+    check_in_log, check_own_marker,
+};
+
+/// What has to be done.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RollbackDecision {
+    /// What was found.
+    pub stage: RollbackStage,
+    /// The new `/controller_epoch`, if it is raised.
+    pub raise: Option<RaisedEpoch>,
+    /// The version at which `/controller` is deleted.
+    pub delete_controller: Option<ZkVersion>,
+    /// The version at which `/migration` is deleted.
+    pub delete_marker: Option<ZkVersion>,
+    /// Why it must not be done yet.
+    pub unfinished: Option<String>,
+}
+
+/// Why nothing is given back.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum RollbackRefusal {
+    /// The migration is finalized.
+    #[error(
+        "the migration is finalized (POST_MIGRATION): ZooKeeper no longer gets any change, so rolling back would lose \
+         every change made since then; it can't be rolled back"
+    )]
+    Finalized,
+    /// The log belongs to a cluster that was never migrated.
+    #[error(
+        "the metadata log is in state {state} and holds metadata: it is not the log of a migration, so nothing can be \
+         rolled back; check --data-dir"
+    )]
+    NotAMigration {
+        /// The migration state in the log.
+        state: ZkMigrationState,
+    },
+    /// The same refusals as for a claim.
+    #[error(transparent)]
+    NotOurs(ClaimRefusal),
+    /// The role is held by a KRaft controller of another log, or by one of ours that is newer than this log.
+    #[error(
+        "/controller belongs to KRaft controller {holder} with epoch {holder_epoch}, and our log ({}) is in \
+         epoch {own_epoch}: that controller is active in this ZooKeeper, so roll back with its data directory",
+        voters(.ours)
+    )]
+    ForeignController {
+        /// The controller that holds it.
+        holder: NodeId,
+        /// That controller's epoch.
+        holder_epoch: KRaftLeaderEpoch,
+        /// Our voters.
+        ours: Vec<NodeId>,
+        /// Our epoch.
+        own_epoch: KRaftLeaderEpoch,
+    },
+    /// `/controller_epoch` does not exist.
+    #[error(
+        "/controller_epoch does not exist, so there is nothing to raise; the next controller would start at 1, below \
+         the epochs in the partition states. Restore it with a number above {highest}, then run this again"
+    )]
+    NoControllerEpoch {
+        /// The highest epoch found anywhere.
+        highest: i64,
+    },
+    /// No epoch is left for the next controller.
+    #[error(
+        "/controller_epoch would have to be raised to {wanted}, but the next controller can only raise an epoch \
+         between 0 and 2147483646; find out who wrote such an epoch into /controller_epoch or into a partition's \
+         state, and correct it there"
+    )]
+    EpochOutOfRange {
+        /// The epoch that it would need.
+        wanted: i64,
+    },
+    /// Another controller was active while a change of ours was half written.
+    #[error(
+        "another controller has been active in ZooKeeper since this log was last written to it ({reason}), and \
+         {unfinished}, which can't be finished now. Compare the most recently changed topics with the metadata log \
+         (`dump-log`), repair them in ZooKeeper, then delete /migration by hand and run this again"
+    )]
+    GovernedElsewhere {
+        /// What shows that.
+        reason: String,
+        /// What is only half written.
+        unfinished: String,
+    },
+    /// A broker is registered, but no election took place.
+    #[error(
+        "broker {holder} is registered in /controller, but /controller_epoch is unchanged since our claim, so no \
+         controller was elected: /controller was written by hand. Delete it, then run this again"
+    )]
+    NotElected {
+        /// The broker that is registered.
+        holder: NodeId,
+    },
+}
+
+fn voters(ids: &[NodeId]) -> String {
+    format!("voters {}", ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "))
+}
+
+impl RollbackRefusal {
+    /// What the caller should do.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Finalized | Self::NotAMigration { .. } => ErrorKind::Unsupported,
+            Self::NotOurs(refusal) => refusal.kind(),
+            Self::ForeignController { .. }
+            | Self::NoControllerEpoch { .. }
+            | Self::EpochOutOfRange { .. }
+            | Self::NotElected { .. } => ErrorKind::Invalid,
+            Self::GovernedElsewhere { .. } => ErrorKind::GovernedElsewhere,
+        }
+    }
+}
+
+impl From<RollbackRefusal> for Error {
+    fn from(refusal: RollbackRefusal) -> Self {
+        Self::not_applied(refusal.kind(), refusal.to_string())
+    }
+}
+
+/// The holder of `/controller`.
+#[derive(Clone, Copy)]
+enum RoleHolderKind {
+    Nobody,
+    Broker(ObservedController),
+    Ours(ObservedController),
+    Foreign(ObservedController, KRaftLeaderEpoch),
+}
+
+impl RoleHolderKind {
+    fn of(observed: Option<ObservedController>, own: &OwnLogState, voters: &BTreeSet<NodeId>) -> Self {
+        match observed {
+            None => Self::Nobody,
+            Some(holder) => match holder.kraft_epoch {
+                None => Self::Broker(holder),
+                Some(epoch) if voters.contains(&holder.id) && epoch <= own.epoch => Self::Ours(holder),
+                Some(epoch) => Self::Foreign(holder, epoch),
+            },
+        }
+    }
+}
+
+/// The values that every row works with.
+struct RollbackTable<'a> {
+    epoch: Option<ObservedControllerEpoch>,
+    highest: i64,
+    own: &'a OwnLogState,
+}
+
+/// Decides by the table above. `partition_epoch_max` is the highest controller epoch in a partition's state.
+///
+/// # Errors
+/// The refusal of the row that fits.
+pub fn decide_rollback(
+    facts: &ZkFacts,
+    partition_epoch_max: Option<ZkControllerEpoch>,
+    own: &OwnLogState,
+    quorum: &QuorumIdentity,
+    voters: &BTreeSet<NodeId>,
+) -> Result<RollbackDecision, RollbackRefusal> {
+    match own.state {
+        ZkMigrationState::PostMigration => return Err(RollbackRefusal::Finalized),
+        ZkMigrationState::None if own.empty => {}
+        state @ (ZkMigrationState::None | ZkMigrationState::Zk) => {
+            return Err(RollbackRefusal::NotAMigration { state });
+        }
+        ZkMigrationState::PreMigration | ZkMigrationState::Migration => {}
+    }
+    let holder = RoleHolderKind::of(facts.controller, own, voters);
+    let ours = facts.marker.as_ref().map(|marker| match marker.quorum {
+        None if quorum.is_kafkas() => Ok(()),
+        _ => check_own_marker(marker, quorum),
+    });
+    // Node ids don't tell logs apart: after a rollback only the marker shows that something is ours.
+    if own.sealed && !matches!(ours, Some(Ok(()))) {
+        return Ok(RollbackDecision::nothing(RollbackStage::GivenBack));
+    }
+    if let Some(Err(foreign)) = ours {
+        return Err(RollbackRefusal::NotOurs(foreign));
+    }
+    if let RoleHolderKind::Foreign(holder, holder_epoch) = holder {
+        return Err(foreign_controller(holder.id, holder_epoch, facts.marker.is_some(), own, voters));
+    }
+    let epochs = [
+        facts.controller_epoch.map(|it| it.epoch.0),
+        partition_epoch_max.map(|epoch| epoch.0),
+        Some(own.epoch.0),
+        facts.controller.and_then(|it| it.kraft_epoch).map(|epoch| epoch.0),
+    ];
+    let highest = epochs.into_iter().flatten().max().unwrap_or_default().into();
+    let table = RollbackTable { epoch: facts.controller_epoch, highest, own };
+    match &facts.marker {
+        None => table.without_marker(holder, partition_epoch_max),
+        Some(marker) => table.with_marker(marker, holder),
+    }
+}
+
+fn foreign_controller(
+    id: NodeId,
+    holder_epoch: KRaftLeaderEpoch,
+    marker_is_ours: bool,
+    own: &OwnLogState,
+    voters: &BTreeSet<NodeId>,
+) -> RollbackRefusal {
+    if marker_is_ours && voters.contains(&id) {
+        return RollbackRefusal::NotOurs(ClaimRefusal::OldCopy { id, holder_epoch, own_epoch: own.epoch });
+    }
+    let ours = voters.iter().copied().collect();
+    RollbackRefusal::ForeignController { holder: id, holder_epoch, ours, own_epoch: own.epoch }
+}
+
+impl RollbackDecision {
+    fn nothing(stage: RollbackStage) -> Self {
+        Self { stage, raise: None, delete_controller: None, delete_marker: None, unfinished: None }
+    }
+}
+
+impl RollbackTable<'_> {
+    fn without_marker(
+        &self,
+        holder: RoleHolderKind,
+        partition_epoch_max: Option<ZkControllerEpoch>,
+    ) -> Result<RollbackDecision, RollbackRefusal> {
+        let migrating = self.own.state == ZkMigrationState::Migration;
+        let out_of_reach = self.epoch.is_some_and(|it| partition_epoch_max.is_some_and(|highest| highest > it.epoch));
+        match holder {
+            RoleHolderKind::Ours(holder) => Ok(RollbackDecision {
+                raise: Some(self.raise()?),
+                delete_controller: Some(holder.zk_version),
+                unfinished: self.without_position(),
+                ..RollbackDecision::nothing(RollbackStage::ControllerLeft)
+            }),
+            RoleHolderKind::Nobody if migrating && out_of_reach => Ok(RollbackDecision {
+                raise: Some(self.raise()?),
+                ..RollbackDecision::nothing(RollbackStage::EpochTooLow)
+            }),
+            _ if migrating => Ok(RollbackDecision::nothing(RollbackStage::GivenBack)),
+            _ => Ok(RollbackDecision::nothing(RollbackStage::NothingTaken)),
+        }
+    }
+
+    fn with_marker(
+        &self,
+        marker: &ObservedMarker,
+        holder: RoleHolderKind,
+    ) -> Result<RollbackDecision, RollbackRefusal> {
+        let migrating = self.own.state == ZkMigrationState::Migration;
+        if !migrating && marker.copy_is_complete() {
+            let reason = "but this log has copied nothing yet".to_owned();
+            return Err(RollbackRefusal::NotOurs(ClaimRefusal::AheadOfLog { marker: marker.position, reason }));
+        }
+        if migrating {
+            check_in_log(marker, &self.own.extent).map_err(RollbackRefusal::NotOurs)?;
+        }
+        let Some(epoch) = self.epoch else {
+            return Err(RollbackRefusal::NoControllerEpoch { highest: self.highest });
+        };
+        let both = RollbackDecision {
+            delete_marker: Some(marker.zk_version),
+            ..RollbackDecision::nothing(if migrating { RollbackStage::Migrating } else { RollbackStage::RoleHeld })
+        };
+        let controller = match holder {
+            RoleHolderKind::Ours(holder) => Some(holder.zk_version),
+            _ => None,
+        };
+        let unfinished = if migrating && marker.quorum.is_some() { self.unfinished(marker) } else { None };
+        let claim_holds = match (marker.quorum.is_some(), marker.epoch_zk_version) {
+            (true, claimed) => claimed == Some(epoch.zk_version),
+            (false, _) => controller.is_some(),
+        };
+        if claim_holds {
+            if let RoleHolderKind::Broker(holder) = holder {
+                return Err(RollbackRefusal::NotElected { holder: holder.id });
+            }
+            return Ok(RollbackDecision {
+                raise: Some(self.raise()?),
+                delete_controller: controller,
+                unfinished,
+                ..both
+            });
+        }
+        if let Some(unfinished) = unfinished {
+            let reason = format!(
+                "/controller_epoch has version {}, but our last claim left it at {}",
+                epoch.zk_version,
+                marker.epoch_zk_version.map_or_else(|| "no version".to_owned(), |version| version.to_string()),
+            );
+            return Err(RollbackRefusal::GovernedElsewhere { reason, unfinished });
+        }
+        let raise = match holder {
+            // The broker that is the active controller wrote it, and each of its writes checks the version.
+            RoleHolderKind::Broker(_) => None,
+            _ => Some(self.raise()?),
+        };
+        Ok(RollbackDecision { stage: RollbackStage::MarkerLeft, raise, delete_controller: controller, ..both })
+    }
+
+    /// What is only half written in ZooKeeper, according to the marker. A paused writer knows better: it leaves out
+    /// what it can't send, and from then on the marker shows a running sync permanently.
+    fn unfinished(&self, marker: &ObservedMarker) -> Option<String> {
+        if let Some(end) = marker.batch_end {
+            return Some(format!(
+                "{} ops of the batch up to offset {end} are written, but not all of them",
+                marker.next_op
+            ));
+        }
+        if let Some(held) = self.own.drained {
+            return (held != marker.position)
+                .then(|| format!("dual-write is paused at {held}, but /migration is at {}", marker.position));
+        }
+        // The first full sync leaves the marker at the start until it ends, so the position does not show whether it
+        // has begun.
+        (marker.sync != SyncState::Done).then(|| "a full sync is unfinished or still has to run".to_owned())
+    }
+
+    fn without_position(&self) -> Option<String> {
+        (self.own.state == ZkMigrationState::Migration && self.own.drained.is_none())
+            .then(|| "/migration is gone, so it is unknown how far ZooKeeper was written".to_owned())
+    }
+
+    fn raise(&self) -> Result<RaisedEpoch, RollbackRefusal> {
+        let epoch = self.epoch.ok_or(RollbackRefusal::NoControllerEpoch { highest: self.highest })?;
+        let wanted = self.highest + 1;
+        let raised = i32::try_from(wanted).ok().filter(|raised| (0..i32::MAX).contains(raised));
+        let raised = ZkControllerEpoch(raised.ok_or(RollbackRefusal::EpochOutOfRange { wanted })?);
+        Ok(RaisedEpoch { present: epoch.epoch, zk_version: epoch.zk_version, raised })
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,123 @@
+//! Whether a running broker was started with its configuration file, or with something else: for example with
+//! `--override` on its command line, or with an older version of the file.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use crate::BrokerConfig;
+use crate::definitions::ConfigDefs;
+use crate::providers::has_reference;
+
+/// A setting that differs between a running broker and its file.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RunningDifference {
+    /// The setting's name.
+    pub name: String,
+    /// The value with which the broker was started; `None` if it was started without the setting.
+    pub running: Option<String>,
+    /// The value in the file; `None` if the file lacks the setting.
+    pub file: Option<String>,
+}
+
+impl fmt::Display for RunningDifference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { name, running, file } = self;
+        match (running, file) {
+            (Some(running), Some(file)) => write!(f, "{name}: the broker runs with {running:?}, the file has {file:?}"),
+            (Some(running), None) => write!(f, "{name}: the broker runs with {running:?}, the file does not have it"),
+            (None, file) => {
+                let file = file.as_deref().unwrap_or_default();
+                write!(f, "{name}: the broker runs without it, the file has {file:?}")
+            }
+        }
+    }
+}
+
+/// The settings that differ, by name. `running` has those with which the broker was started; `None` stands for a value
+/// that the broker keeps secret. Values that can't be compared are left out: secrets, settings that Kafka does not know,
+/// and references to the broker's environment.
+pub fn differences(file: &BrokerConfig, running: &BTreeMap<String, Option<String>>) -> Vec<RunningDifference> {
+    let names: BTreeSet<&str> = file.all().map(|(name, _)| name).chain(running.keys().map(String::as_str)).collect();
+    names.into_iter().filter_map(|name| difference(name, file, running)).collect()
+}
+
+/// Stands for the value of a secret, which the broker keeps to itself.
+const HIDDEN: &str = "[hidden]";
+
+/// Kafka sets each of these to the other one if it is missing, and a broker with another id would not have been asked.
+const IDS: [&str; 2] = ["broker.id", "node.id"];
+
+fn difference(
+    name: &str,
+    file: &BrokerConfig,
+    running: &BTreeMap<String, Option<String>>,
+) -> Option<RunningDifference> {
+    if IDS.contains(&name) {
+        return None;
+    }
+    let here = file.all().find_map(|(key, value)| (key == name).then_some(value));
+    let difference = |running: Option<&str>| {
+        Some(RunningDifference {
+            name: name.to_owned(),
+            running: running.map(str::to_owned),
+            file: here.map(str::to_owned),
+        })
+    };
+    match (here, running.get(name)) {
+        (None, Some(None)) => difference(Some(HIDDEN)),
+        (None, Some(Some(there))) if !there.trim().is_empty() => difference(Some(there)),
+        (Some(here), there) => {
+            // Kafka returns no value of secrets, and of names that it does not know.
+            let defs = ConfigDefs::broker();
+            defs.meant_by(name).filter(|_| !crate::is_secret(name) && !has_reference(here))?;
+            match there {
+                Some(None) => None,
+                Some(Some(there)) if defs.mean_the_same(name, here, there) => None,
+                None if here.trim().is_empty() => None,
+                there => difference(there.and_then(Option::as_deref)),
+            }
+        }
+        (None, _) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_the_broker_was_not_started_with_is_noticed() {
+        let running = |list: &[(&str, Option<&str>)]| -> BTreeMap<String, Option<String>> {
+            list.iter().map(|(name, value)| ((*name).to_owned(), value.map(str::to_owned))).collect()
+        };
+        type Row<'a> = (&'a str, &'a str, &'a [(&'a str, Option<&'a str>)], &'a [&'a str]);
+        let rows: &[Row<'_>] = &[
+            (
+                "the same",
+                "log.dirs=/a, /b\nnum.io.threads= 8\n",
+                &[("log.dirs", Some("/a,/b")), ("num.io.threads", Some("8"))],
+                &[],
+            ),
+            ("--override", "num.io.threads=8\n", &[("num.io.threads", Some("9"))], &["num.io.threads"]),
+            ("--override alone", "", &[("listeners", Some("A://:1"))], &["listeners"]),
+            ("a new disk", "log.dirs=/a,/b\n", &[("log.dirs", Some("/a"))], &["log.dirs"]),
+            ("a line that was added since", "num.io.threads=8\n", &[], &["num.io.threads"]),
+            ("the id", "broker.id=3\n", &[("broker.id", Some("3")), ("node.id", Some("3"))], &[]),
+            ("booleans", "auto.create.topics.enable=FALSE\n", &[("auto.create.topics.enable", Some("false"))], &[]),
+            ("a password", "ssl.key.password=a\n", &[("ssl.key.password", None)], &[]),
+            ("a password on the command line alone", "", &[("ssl.key.password", None)], &["ssl.key.password"]),
+            ("a plug-in's setting", "my.plugin=a\n", &[("my.plugin", None)], &[]),
+            (
+                "a reference that only the broker can follow",
+                "broker.rack=${env:RACK}\n",
+                &[("broker.rack", Some("r"))],
+                &[],
+            ),
+        ];
+        for (what, file, started_with, expected) in rows {
+            let file = BrokerConfig::parse(file).unwrap();
+            let found = differences(&file, &running(started_with));
+            assert_eq!(found.iter().map(|it| it.name.as_str()).collect::<Vec<_>>(), *expected, "{what}");
+        }
+    }
+}

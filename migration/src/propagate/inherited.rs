@@ -1,0 +1,116 @@
+//! What brokers already know from the previous active controller.
+//!
+//! Sending a hundred brokers all of a million partitions takes 5 GB. A leader that was elected because the last one
+//! died can avoid that: brokers that have taken everything up to some position in the log lack only what comes after
+//! it. The last leader announced each broker's position to the other controllers. It may have sent more since, so
+//! anything that was created and deleted after that position is covered, too.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use metadata_core::controllers::PropagationProgress;
+use metadata_core::error::Result;
+use metadata_core::id::{BrokerEpoch, NodeId, Offset};
+use metadata_core::image::{ImageLoader, MetadataImage};
+use metadata_core::log::MetadataLog;
+
+use super::departures::ReplicaDepartures;
+use crate::dual_write::{RECORDS_PER_BATCH, replay};
+
+/// A broker that lacks more records than this is sent everything.
+pub(super) const RECORDS_MAX: i64 = 200_000;
+
+/// See the module. By default nothing is known, and brokers are sent everything.
+#[derive(Debug, Default)]
+pub struct InheritedProgress {
+    wanted: BTreeMap<NodeId, (BrokerEpoch, Offset)>,
+    pub(super) brokers: BTreeMap<NodeId, (BrokerEpoch, MetadataImage)>,
+    pub(super) departures: Option<ReplicaDepartures>,
+}
+
+impl InheritedProgress {
+    /// These brokers have taken the log up to these positions. [`Self::follow`] must be given the images there.
+    pub fn of(taken: BTreeMap<NodeId, (BrokerEpoch, Offset)>) -> Self {
+        Self { wanted: taken, ..Self::default() }
+    }
+
+    /// Takes the next image of the log. Call it with every image from the first of the positions on.
+    pub fn follow(&mut self, image: &MetadataImage) {
+        let end = image.position().end_offset;
+        let here = self.wanted.iter().filter(|(_, (_, taken))| *taken == end);
+        self.brokers.extend(here.map(|(id, (epoch, _))| (*id, (*epoch, image.clone()))));
+        self.departures.get_or_insert_with(|| ReplicaDepartures::since(image)).follow(image);
+    }
+
+    /// Reads from the log what these brokers know.
+    ///
+    /// # Errors
+    /// Those of the log.
+    pub(crate) async fn read(log: &dyn MetadataLog, taken: PropagationProgress) -> Result<Self> {
+        let end = log.image().position().end_offset;
+        let mut before = Self::of(taken.brokers);
+        before.wanted.retain(|_, (_, taken)| end.0 - taken.0 <= RECORDS_MAX && *taken <= end);
+        let places: BTreeSet<Offset> = before.wanted.values().map(|(_, taken)| *taken).collect();
+        let Some(first) = places.first() else { return Ok(Self::default()) };
+        let Some(below) = log.read_image_at_most(*first).await? else { return Ok(Self::default()) };
+        if first.0 - below.position().end_offset.0 > RECORDS_MAX {
+            return Ok(Self::default());
+        }
+        let mut loader = ImageLoader::new(below);
+        if loader.replayed_end() == *first {
+            before.follow(loader.image());
+        }
+        while loader.replayed_end() < end {
+            let batches = log.read(loader.replayed_end(), RECORDS_PER_BATCH).await?;
+            if batches.is_empty() {
+                return Ok(Self::default());
+            }
+            for batch in &batches {
+                replay(&mut loader, batch)?;
+                if loader.image().position().end_offset >= *first {
+                    before.follow(loader.image());
+                }
+            }
+        }
+        let is_too_much = before.departures.as_ref().is_some_and(ReplicaDepartures::has_forgotten);
+        Ok(if is_too_much { Self::default() } else { before })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::contract::{ChangeWorkload, MemLog};
+    use metadata_core::id::ZkControllerEpoch;
+    use metadata_core::log::AppendRequest;
+    use metadata_core::store::TransactionPart;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn brokers_are_known_by_the_images_that_they_have_taken() {
+        let log = MemLog::new();
+        log.elect(NodeId(3000));
+        let epoch = log.wait_for_leadership(None).await.unwrap().epoch;
+        let (mut workload, mut ends) = (ChangeWorkload::new(5), Vec::new());
+        for _ in 0..60 {
+            let records = workload.draw_change(&log.image());
+            let expected = Some(log.image().position().end_offset);
+            ends.push(
+                log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records })
+                    .await
+                    .unwrap()
+                    .end_offset,
+            );
+        }
+        let (early, late, end) = (ends[20], ends[50], ends[59]);
+        let taken = |places: &[(i32, Offset)]| PropagationProgress {
+            zk_epoch: ZkControllerEpoch(1),
+            brokers: places.iter().map(|(id, end)| (NodeId(*id), (BrokerEpoch(7), *end))).collect(),
+        };
+        let beyond = Offset(end.0 + 1);
+        let before =
+            InheritedProgress::read(&log, taken(&[(1, early), (2, late), (3, end), (4, beyond)])).await.unwrap();
+        let found: Vec<_> = before.brokers.iter().map(|(id, (_, image))| (id.0, image.position().end_offset)).collect();
+        assert_eq!(found, [(1, early), (2, late), (3, end)], "the log has nothing beyond its end");
+        assert!(InheritedProgress::read(&log, taken(&[])).await.unwrap().brokers.is_empty());
+    }
+}

@@ -1,0 +1,275 @@
+//! Sends metadata to brokers in ZooKeeper mode, as long as this controller has ZooKeeper's controller role: after each
+//! claim everything, or what they lack of it, and from then on every change, whether or not ZooKeeper can be reached.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use metadata_core::controllers::{PeerAnnouncer, PropagationProgress};
+use metadata_core::id::{KRaftLeaderEpoch, Offset};
+use metadata_core::image::ListenerEndpoint;
+use metadata_core::leadership::StoreFence;
+use metadata_core::log::MetadataLog;
+use metadata_core::store::ClaimGrant;
+use tokio::sync::watch;
+use tokio::time::{Instant, MissedTickBehavior};
+
+use super::watches::PresentBrokers;
+use crate::first_configs::TopicDisclosure;
+use crate::propagate::{
+    ActingController, BrokerChannel, DeletedTopics, InheritedProgress, MetadataPropagator, ReplicaDepartures,
+    replay_deletions,
+};
+
+/// How long to wait after a failure of the channel.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// The shortest and the longest pause before brokers are sent what they had no room for. In between, the pause is a
+/// multiple of the time that it takes to find out what they lack, so one broker that does not answer costs little,
+/// however much else changes.
+const LATER_MIN: Duration = Duration::from_millis(20);
+const LATER_MAX: Duration = Duration::from_secs(1);
+const LATER_TIMES: u32 = 20;
+
+/// The longest wait for the first elections of a leadership. Brokers would learn of leaders that change right
+/// afterwards only after everything else, which is 50 MB for each broker in a cluster of a million partitions.
+const ELECTED_WITHIN: Duration = Duration::from_secs(1);
+
+/// The longest time to find out what brokers already know. After that they are sent everything, because they are
+/// waiting for their new controller.
+const READ_WITHIN: Duration = Duration::from_secs(1);
+
+/// How often the other controllers are informed of what brokers have taken.
+const ANNOUNCED_EVERY: Duration = Duration::from_millis(500);
+
+/// How often it is checked whether brokers have deleted a topic. A client may be waiting to create it again.
+const CONFIRMED_EVERY: Duration = Duration::from_millis(20);
+
+/// The last leadership in which all partitions that can have a leader among the live brokers have one.
+pub(super) type ElectionWatch = watch::Receiver<Option<KRaftLeaderEpoch>>;
+
+/// The claim under which brokers are served; claims are numbered.
+type ActiveClaim = Option<(ActingController, u64)>;
+
+/// Sends metadata to the brokers. Clones share their state.
+#[derive(Clone)]
+pub(super) struct PropagationHandle {
+    acting: Arc<watch::Sender<ActiveClaim>>,
+    /// The number of the last claim. Each claim gets its own, because each has a controller epoch of its own.
+    claims: Arc<AtomicU64>,
+    /// The number of the last claim after which every broker was sent what it needs.
+    told: watch::Receiver<u64>,
+}
+
+impl PropagationHandle {
+    /// Creates the sender over `channel`, and its work, which runs until the log has stopped. `listener` is where
+    /// brokers are reached; `among_brokers` is where brokers without migration settings reach this controller, by the
+    /// name of the listener.
+    pub(super) fn new(
+        log: Arc<dyn MetadataLog>,
+        channel: Arc<dyn BrokerChannel>,
+        listener: String,
+        among_brokers: BTreeMap<String, ListenerEndpoint>,
+        sources: PropagationSources,
+    ) -> (Self, BoxFuture<'static, ()>) {
+        let acting = Arc::new(watch::Sender::new(None));
+        let (done, told) = watch::channel(0);
+        let propagator = move |controller| {
+            MetadataPropagator::new(controller, listener.clone()).among_brokers(among_brokers.clone())
+        };
+        let work = run_propagation(log, channel, propagator, acting.subscribe(), done, sources);
+        (Self { acting, claims: Arc::default(), told }, Box::pin(work))
+    }
+
+    /// Sends every broker everything, or all that it lacks, once for each claim. Returns once it is queued for every
+    /// broker.
+    pub(super) async fn send_full_update(mut self, claimed: ClaimGrant) {
+        let StoreFence::ZooKeeper(zk) = claimed.leadership.fence else { return };
+        let kraft = claimed.leadership.kraft;
+        let controller = ActingController { id: kraft.id, zk_epoch: zk.epoch, kraft_epoch: kraft.epoch };
+        let mut number = self.claims.load(Ordering::Relaxed);
+        if *self.acting.borrow() != Some((controller, number)) {
+            number = self.claims.fetch_add(1, Ordering::Relaxed) + 1;
+            self.acting.send_replace(Some((controller, number)));
+        }
+        // It ends only with the log, whose error is reported elsewhere.
+        let _ = self.told.wait_for(|told| *told >= number).await;
+    }
+
+    /// Another controller serves the brokers now, or none.
+    pub(super) fn stop(&self) {
+        self.acting.send_if_modified(|acting| acting.take().is_some());
+    }
+}
+
+/// What the sender needs besides the log.
+pub(super) struct PropagationSources {
+    pub(super) elected: ElectionWatch,
+    /// The brokers in `/brokers/ids`; `None` while they are unknown.
+    pub(super) present: watch::Receiver<Option<PresentBrokers>>,
+    pub(super) announcer: Option<Arc<dyn PeerAnnouncer>>,
+    pub(super) disclosure: TopicDisclosure,
+    pub(super) deleted_topics: DeletedTopics,
+}
+
+impl PropagationSources {
+    /// What brokers know from the previous active controller; nothing if yet another controller may have sent them
+    /// something since.
+    async fn read_inherited_progress(&self, log: &dyn MetadataLog, now: ActingController) -> InheritedProgress {
+        let taken = self.announcer.as_ref().and_then(|announcer| announcer.taken_before());
+        let Some(taken) = taken.filter(|taken| taken.zk_epoch.0.checked_add(1) == Some(now.zk_epoch.0)) else {
+            return InheritedProgress::default();
+        };
+        match tokio::time::timeout(READ_WITHIN, InheritedProgress::read(log, taken)).await {
+            Ok(Ok(before)) => before,
+            Ok(Err(error)) => {
+                let error = crate::failure::chain(&error);
+                tracing::warn!(error, "brokers are sent everything, not only what they lack");
+                InheritedProgress::default()
+            }
+            Err(_) => InheritedProgress::default(),
+        }
+    }
+
+    /// Follows what has happened under other leaders, because this controller must send their deletions to a broker that they did
+    /// not reach. Returns the end of the log.
+    async fn catch_up(&self, log: &dyn MetadataLog, departures: &mut ReplicaDepartures) -> Offset {
+        let (seen, image) = (departures.seen().clone(), log.image());
+        let mut follow = |image: &_| {
+            departures.follow(image);
+            self.deleted_topics.follow(image);
+        };
+        if let Err(error) = replay_deletions(log, &seen, &image, &mut follow).await {
+            tracing::warn!(error = crate::failure::chain(&error), "the log could not be searched for deleted topics");
+        }
+        if let Some(taken) = self.announcer.as_ref().and_then(|announcer| announcer.taken_before()) {
+            self.deleted_topics.confirm(taken.brokers.into_iter().map(|(id, (_, end))| (id, end)));
+        }
+        follow(&image);
+        image.position().end_offset
+    }
+
+    /// Notes which deletions brokers have answered. Returns whether any is still waited for.
+    fn confirm_deletions(&self, propagator: &MetadataPropagator, channel: &dyn BrokerChannel) -> bool {
+        self.deleted_topics.awaits_answers() && {
+            self.deleted_topics.confirm(propagator.answered(&channel.taken()).map(|(to, up_to)| (to.id, up_to.end)));
+            self.deleted_topics.awaits_answers()
+        }
+    }
+
+    fn announce(&self, propagator: &mut MetadataPropagator, controller: ActingController, channel: &dyn BrokerChannel) {
+        let brokers = propagator.taken(&channel.taken());
+        propagator.forget_taken_deletions(&brokers);
+        if let Some(announcer) = &self.announcer {
+            announcer.announce_progress(PropagationProgress { zk_epoch: controller.zk_epoch, brokers });
+        }
+    }
+
+    /// Waits for the first elections of this leadership, if brokers are to be sent everything.
+    async fn wait_for_elections(&mut self, epoch: KRaftLeaderEpoch) {
+        let elected = self.elected.wait_for(|elected| *elected >= Some(epoch));
+        if tokio::time::timeout(ELECTED_WITHIN, elected).await.is_err() {
+            tracing::debug!("brokers are sent metadata before it is known whether all partitions have a leader");
+        }
+    }
+}
+
+async fn run_propagation(
+    log: Arc<dyn MetadataLog>,
+    channel: Arc<dyn BrokerChannel>,
+    propagator_of: impl Fn(ActingController) -> MetadataPropagator,
+    mut acting: watch::Receiver<ActiveClaim>,
+    told: watch::Sender<u64>,
+    mut sources: PropagationSources,
+) {
+    let mut announces = tokio::time::interval(ANNOUNCED_EVERY);
+    announces.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut telling: Option<(MetadataPropagator, u64)> = None;
+    // When busy brokers are to be sent what they lack.
+    let mut later: Option<Instant> = None;
+    let mut departures = ReplicaDepartures::default();
+    loop {
+        let now = *acting.borrow_and_update();
+        let Some((controller, number)) = now else {
+            if let Some((mut propagator, _)) = telling.take() {
+                departures = propagator.take_departures();
+                propagator.end(&*channel).await;
+            }
+            let end = sources.catch_up(&*log, &mut departures).await;
+            tokio::select! {
+                changed = acting.changed() => if changed.is_err() { return },
+                committed = log.wait_for_commit(end) => if committed.is_err() { return },
+            }
+            continue;
+        };
+        if telling.is_none() {
+            sources.catch_up(&*log, &mut departures).await;
+            let before = sources.read_inherited_progress(&*log, controller).await;
+            let departures = std::mem::take(&mut departures);
+            let mut propagator = propagator_of(controller).after(departures).with_inherited_progress(before);
+            // A failure here is made up for below.
+            if propagator.send_greetings(&*channel, &log.image()).await.unwrap_or(true) {
+                sources.wait_for_elections(controller.kraft_epoch).await;
+            }
+            telling = Some((propagator, number));
+        }
+        let Some((propagator, claim)) = &mut telling else { continue };
+        if *claim != number {
+            propagator.note_claim(controller);
+            *claim = number;
+        }
+        if let Some(present) = &*sources.present.borrow_and_update() {
+            propagator.follow_log_dir_failures(present);
+        }
+        let image = log.image();
+        sources.deleted_topics.follow(&image);
+        sources.disclosure.disclose(&image).await;
+        let end = image.position().end_offset;
+        let began = Instant::now();
+        if later.is_some_and(|later| later <= began) {
+            propagator.resume();
+            later = None;
+        }
+        match propagator.propagate(&*channel, &image).await {
+            Ok(done) => {
+                told.send_replace(number);
+                let pause = (began.elapsed() * LATER_TIMES).clamp(LATER_MIN, LATER_MAX);
+                later = if done.waiting > 0 { later.or(Some(Instant::now() + pause)) } else { None };
+            }
+            Err(error) => {
+                tracing::warn!(error = crate::failure::chain(&error), "brokers could not be reached");
+                tokio::time::sleep(PAUSE).await;
+                continue;
+            }
+        }
+        loop {
+            let is_deleting = sources.confirm_deletions(propagator, &*channel);
+            tokio::select! {
+                changed = acting.changed() => if changed.is_err() { return },
+                committed = log.wait_for_commit(end) => if committed.is_err() { return },
+                Ok(()) = sources.present.changed() => {}
+                () = tokio::time::sleep_until(later.unwrap_or(began)), if later.is_some() => {}
+                () = tokio::time::sleep(CONFIRMED_EVERY), if is_deleting => continue,
+                _ = announces.tick() => {
+                    sources.announce(propagator, controller, &*channel);
+                    continue;
+                }
+            }
+            break;
+        }
+    }
+}
+
+/// Runs the sender. Never returns if no broker is served.
+pub(super) async fn drive_propagation(work: &mut Option<BoxFuture<'static, ()>>) {
+    if let Some(running) = work {
+        running.await;
+        *work = None;
+    }
+    std::future::pending::<()>().await;
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,277 @@
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+
+use async_trait::async_trait;
+use metadata_core::contract::MemLog;
+use metadata_core::error::{Error, ErrorKind, Result};
+use metadata_core::id::{BrokerEpoch, NodeId, Offset, Position, ZkControllerEpoch, ZkVersion};
+use metadata_core::leadership::{ClaimFollowUp, KraftLeadership, StoreLeadership, ZkClaim};
+use metadata_core::log::AppendRequest;
+use metadata_core::record::{
+    BrokerEndpoint, MetadataRecord, PartitionRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
+    VersionedRecord, ZkMigrationState,
+};
+use metadata_core::store::TransactionPart;
+
+use super::*;
+use crate::propagate::{BrokerRequest, EnqueueOutcome, RequestReceiver, RequestType};
+
+const OWN: NodeId = NodeId(3000);
+
+/// A log of the calls to the channel, as text.
+#[derive(Default)]
+struct RecordedChannel {
+    words: Mutex<Vec<String>>,
+    /// How many sends fail first.
+    failures: Mutex<usize>,
+}
+
+impl RecordedChannel {
+    fn say(&self, word: String) {
+        self.words.lock().unwrap_or_else(PoisonError::into_inner).push(word);
+    }
+
+    fn take(&self) -> Vec<String> {
+        std::mem::take(&mut self.words.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    async fn until(&self, count: usize) -> Vec<String> {
+        while self.words.lock().unwrap_or_else(PoisonError::into_inner).len() < count {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        self.take()
+    }
+}
+
+#[async_trait]
+impl BrokerChannel for RecordedChannel {
+    async fn probe(&self, _: &[RequestReceiver], _: NodeId) -> BTreeMap<NodeId, broker_registry::ProbeResult> {
+        BTreeMap::new()
+    }
+
+    fn troubles(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
+        watch::channel(BTreeMap::new()).1
+    }
+
+    async fn open(&self, receiver: &RequestReceiver, _: Option<Offset>) -> Result<()> {
+        self.say(format!("open {}", receiver.id));
+        Ok(())
+    }
+
+    async fn send(&self, receiver: NodeId, requests: Vec<BrokerRequest>, _: Offset) -> Result<EnqueueOutcome> {
+        {
+            let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+            if *failures > 0 {
+                *failures -= 1;
+                return Err(Error::not_applied(ErrorKind::Unavailable, "not now"));
+            }
+        }
+        for request in requests {
+            let (what, stamp, full) = match &request {
+                BrokerRequest::UpdateMetadata(it) => ("update", it.stamp, it.request_type == RequestType::Full),
+                BrokerRequest::LeaderAndIsr(it) => ("lead", it.stamp, it.request_type == RequestType::Full),
+                BrokerRequest::StopReplica(it) => ("stop", it.stamp, false),
+            };
+            let full = if full { "everything" } else { "a change" };
+            self.say(format!("{what} {receiver}: {full} in epoch {}", stamp.controller.zk_epoch));
+        }
+        Ok(EnqueueOutcome::Queued)
+    }
+
+    async fn close(&self, receiver: NodeId) -> Result<()> {
+        self.say(format!("close {receiver}"));
+        Ok(())
+    }
+}
+
+async fn append(log: &MemLog, record: impl Into<MetadataRecord>, version: i16) {
+    let epoch = log.wait_for_leadership(None).await.unwrap().epoch;
+    let expected = Some(log.image().position().end_offset);
+    let records = vec![VersionedRecord::new(record, version)];
+    log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }).await.unwrap();
+}
+
+async fn claimed(log: &MemLog, zk_epoch: i32) -> ClaimGrant {
+    let epoch = log.wait_for_leadership(None).await.unwrap().epoch;
+    let claim = ZkClaim { epoch: ZkControllerEpoch(zk_epoch), epoch_zk_version: ZkVersion(zk_epoch) };
+    ClaimGrant {
+        leadership: StoreLeadership { kraft: KraftLeadership { id: OWN, epoch }, fence: StoreFence::ZooKeeper(claim) },
+        position: Position::START,
+        batch_end: None,
+        next: ClaimFollowUp::Resume,
+    }
+}
+
+/// A log that this controller leads, with broker 1 in ZooKeeper mode.
+async fn led() -> MemLog {
+    let log = MemLog::new();
+    log.elect(OWN);
+    let end_point = BrokerEndpoint { name: "PLAINTEXT".into(), host: "h".into(), port: 9092, ..Default::default() };
+    let broker = RegisterBrokerRecord {
+        broker_id: NodeId(1),
+        broker_epoch: BrokerEpoch(1),
+        is_migrating_zk_broker: true,
+        fenced: false,
+        end_points: vec![end_point],
+        ..Default::default()
+    };
+    append(&log, broker, 3).await;
+    log
+}
+
+fn telling(log: &MemLog, channel: &Arc<RecordedChannel>) -> PropagationHandle {
+    telling_with(log, channel, DeletedTopics::fed())
+}
+
+fn telling_with(log: &MemLog, channel: &Arc<RecordedChannel>, deleted_topics: DeletedTopics) -> PropagationHandle {
+    let (telling, work) = PropagationHandle::new(
+        Arc::new(log.clone()),
+        Arc::<RecordedChannel>::clone(channel),
+        "PLAINTEXT".to_owned(),
+        BTreeMap::new(),
+        PropagationSources {
+            elected: watch::channel(Some(KRaftLeaderEpoch(i32::MAX))).1,
+            present: watch::channel(None).1,
+            announcer: None,
+            disclosure: TopicDisclosure::default(),
+            deleted_topics,
+        },
+    );
+    drop(tokio::spawn(work));
+    telling
+}
+
+#[tokio::test]
+async fn after_a_claim_everything_is_told_and_then_what_changes_until_another_leads() {
+    let (log, channel) = (led().await, Arc::<RecordedChannel>::default());
+    let telling = telling(&log, &channel);
+    tokio::time::sleep(Duration::from_millis(20)).await;
+    assert_eq!(channel.take(), Vec::<String>::new(), "no broker is sent anything before the claim");
+
+    telling.clone().send_full_update(claimed(&log, 5).await).await;
+    assert_eq!(channel.take(), ["open 1", "update 1: everything in epoch 5", "lead 1: everything in epoch 5"]);
+
+    // A change needs neither an order of the driver nor ZooKeeper.
+    let another = RegisterBrokerRecord { broker_id: NodeId(2), fenced: false, ..Default::default() };
+    append(&log, another, 3).await;
+    assert_eq!(channel.until(1).await, ["update 1: a change in epoch 5"]);
+    append(&log, TopicRecord { name: "t".into(), ..Default::default() }, 0).await;
+
+    telling.clone().send_full_update(claimed(&log, 6).await).await;
+    let again = channel.take();
+    assert!(again.ends_with(&["lead 1: everything in epoch 6".to_owned()]), "{again:?}");
+
+    telling.stop();
+    assert_eq!(channel.until(1).await, ["close 1"]);
+    telling.stop();
+    let broker = RegisterBrokerRecord { broker_id: NodeId(3), fenced: false, ..Default::default() };
+    append(&log, broker, 3).await;
+    tokio::time::sleep(Duration::from_millis(20)).await;
+    assert_eq!(channel.take(), Vec::<String>::new());
+    // Elected again, it starts over.
+    telling.clone().send_full_update(claimed(&log, 9).await).await;
+    assert_eq!(channel.take()[..2], ["open 1", "update 1: everything in epoch 9"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_channel_that_fails_is_tried_again_before_the_brokers_count_as_told() {
+    let (log, channel) = (led().await, Arc::<RecordedChannel>::default());
+    *channel.failures.lock().unwrap_or_else(PoisonError::into_inner) = 3;
+    telling(&log, &channel).send_full_update(claimed(&log, 5).await).await;
+    let words = channel.take();
+    assert_eq!(words.iter().filter(|word| word.starts_with("lead 1: everything")).count(), 1, "{words:?}");
+}
+
+/// Such a broker knows the topics, and sends requests to the new controller at once. A broker that starts knows none,
+/// and would report to clients that there are none.
+#[tokio::test(start_paused = true)]
+async fn a_broker_that_another_controller_has_told_of_topics_hears_first_who_the_new_one_is() {
+    let (log, channel) = (MemLog::new(), Arc::<RecordedChannel>::default());
+    let registered = |id, epoch| RegisterBrokerRecord {
+        broker_id: NodeId(id),
+        broker_epoch: BrokerEpoch(epoch),
+        is_migrating_zk_broker: true,
+        fenced: false,
+        ..Default::default()
+    };
+    let telling = telling(&log, &channel);
+    log.elect(NodeId(OWN.0 + 1));
+    append(&log, registered(1, 10), 3).await;
+    append(&log, registered(2, 20), 3).await;
+    tokio::time::sleep(PAUSE).await;
+    log.elect(OWN);
+    append(&log, registered(2, 21), 3).await;
+    tokio::time::sleep(PAUSE).await;
+    let everything = |id, epoch| ["update", "lead"].map(|what| format!("{what} {id}: everything in epoch {epoch}"));
+    telling.clone().send_full_update(claimed(&log, 5).await).await;
+    let words = channel.take();
+    let first = ["open 1".to_owned(), "update 1: a change in epoch 5".to_owned()];
+    assert_eq!(words, [&first[..], &everything(1, 5), &["open 2".to_owned()], &everything(2, 5)].concat());
+    // It knows this controller by now.
+    telling.clone().send_full_update(claimed(&log, 6).await).await;
+    assert_eq!(channel.take()[..3], [&first[..1], &everything(1, 6)].concat());
+}
+
+/// A log in migration, whose broker 1 has no migration settings.
+async fn led_without_migration_settings() -> MemLog {
+    let log = led().await;
+    let broker = RegisterBrokerRecord {
+        broker_id: NodeId(1),
+        broker_epoch: BrokerEpoch(2),
+        incarnation_id: broker_registry::watched_incarnation(2),
+        is_migrating_zk_broker: true,
+        fenced: false,
+        ..Default::default()
+    };
+    append(&log, broker, 3).await;
+    append(&log, ZkMigrationState::Migration.to_record(), 0).await;
+    log
+}
+
+async fn create_topic(log: &MemLog) {
+    append(log, TopicRecord { name: "t".into(), ..Default::default() }, 0).await;
+    append(log, PartitionRecord { replicas: vec![NodeId(1)], isr: vec![NodeId(1)], ..Default::default() }, 0).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_controller_that_has_started_since_a_deletion_sends_it_and_keeps_the_name() {
+    let (log, channel) = (led_without_migration_settings().await, Arc::<RecordedChannel>::default());
+    create_topic(&log).await;
+    append(&log, RemoveTopicRecord::default(), 0).await;
+    let deleted_topics = DeletedTopics::fed();
+    let telling = telling_with(&log, &channel, deleted_topics.clone());
+    deleted_topics.wait_for_history(log.image().position().epoch).await;
+    assert!(deleted_topics.is_being_deleted("t", &log.image()));
+    telling.send_full_update(claimed(&log, 5).await).await;
+    assert_eq!(channel.take().last().unwrap(), "stop 1: a change in epoch 5");
+}
+
+#[tokio::test]
+async fn a_topic_that_came_and_went_between_two_images_is_found() {
+    let log = led_without_migration_settings().await;
+    let seen = log.image();
+    create_topic(&log).await;
+    append(&log, RemoveTopicRecord::default(), 0).await;
+    let mut counts = Vec::new();
+    replay_deletions(&log, &seen, &log.image(), |it| counts.push(it.topics().all_partitions().count())).await.unwrap();
+    assert_eq!(counts, [0, 0, 1, 0]);
+}
+
+/// Paused time passes only once there is nothing else to do, so every step of the log has been seen.
+#[tokio::test(start_paused = true)]
+async fn what_is_deleted_under_another_leader_is_told_by_the_next_one() {
+    let (log, channel) = (led_without_migration_settings().await, Arc::<RecordedChannel>::default());
+    create_topic(&log).await;
+    let telling = telling(&log, &channel);
+    tokio::time::sleep(PAUSE).await;
+    append(&log, RemoveTopicRecord::default(), 0).await;
+    tokio::time::sleep(PAUSE).await;
+    for epoch in [5, 6] {
+        telling.clone().send_full_update(claimed(&log, epoch).await).await;
+        let words = channel.take();
+        let stops = format!("stop 1: a change in epoch {epoch}");
+        assert_eq!(words.last(), Some(&stops), "{words:?}");
+        telling.stop();
+        assert_eq!(channel.until(1).await, ["close 1"]);
+    }
+}

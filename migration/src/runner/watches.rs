@@ -1,0 +1,105 @@
+//! The watches beside the log: the brokers, and the other controllers.
+
+#![expect(clippy::disallowed_methods, reason = "a failed watch is retried later")]
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use broker_registry::ControllerExpectations;
+use futures::future::BoxFuture;
+use metadata_core::brokers::{BrokerIds, BrokerPresence};
+use metadata_core::controllers::{ControllerAnnouncement, ControllerWatch};
+use metadata_core::error::{Error, ErrorKind, Result};
+use metadata_core::id::NodeId;
+use tokio::sync::watch;
+
+use crate::driver::PeerSummary;
+
+pub(super) type PresentBrokers = BTreeMap<NodeId, BrokerPresence>;
+pub(super) type VoterAnnouncements = BTreeMap<NodeId, Option<ControllerAnnouncement>>;
+
+/// How long a decision waits for the first report about the voters.
+const VOTERS_WITHIN: Duration = Duration::from_secs(10);
+
+/// What a watch has reported so far.
+pub(super) enum WatchState<T> {
+    /// There was no report yet.
+    NotYet,
+    /// The watch works, and this is its latest report.
+    Known(T),
+    /// The watch failed, so the present state is unknown.
+    Lost(ErrorKind, String),
+}
+
+impl<T> WatchState<T> {
+    /// The present report, where there is one.
+    pub(super) const fn known(&self) -> Option<&T> {
+        match self {
+            Self::Known(present) => Some(present),
+            Self::NotYet | Self::Lost(..) => None,
+        }
+    }
+
+    /// Notes that the watch failed. A lasting failure is logged once, as `what`.
+    pub(super) fn lose(watched: &watch::Sender<Self>, error: &Error, what: &str) {
+        let text = crate::failure::chain(error);
+        let before = watched.send_replace(Self::Lost(error.kind(), text.clone()));
+        if !matches!(before, Self::Lost(_, said) if said == text) {
+            tracing::warn!(error = text, "{what}");
+        }
+    }
+}
+
+impl<T: Clone> WatchState<T> {
+    /// The present report, waiting for the first one. `what` is for the error's text.
+    pub(super) async fn wait_for_current(mut watched: watch::Receiver<Self>, what: &str) -> Result<T> {
+        let unknown = |kind, reason: &str| Error::not_applied(kind, format!("{what} is unknown: {reason}"));
+        let seen = watched.wait_for(|watched| !matches!(watched, Self::NotYet)).await;
+        match seen.as_deref() {
+            Ok(Self::Known(present)) => Ok(present.clone()),
+            Ok(Self::Lost(kind, reason)) => Err(unknown(*kind, reason)),
+            Ok(Self::NotYet) | Err(_) => Err(unknown(ErrorKind::Unavailable, "the watch has ended")),
+        }
+    }
+}
+
+impl WatchState<VoterAnnouncements> {
+    /// The voters other than this one, judged for entering the migration (`own`) or for leaving it. If they are
+    /// unknown, they count as disagreeing.
+    pub(super) fn peers(&self, expected: &ControllerExpectations, own: bool) -> PeerSummary {
+        self.known().map_or_else(PeerSummary::unknown, |voters| PeerSummary::of(voters, expected, own))
+    }
+
+    /// Waits for the first report or failure, but not for long, because a decision can be made without it.
+    pub(super) async fn wait_for_first(watched: &mut watch::Receiver<Self>) {
+        let seen = watched.wait_for(|watched| !matches!(watched, Self::NotYet));
+        // In either case the caller reads the present value.
+        let _ = tokio::time::timeout(VOTERS_WITHIN, seen).await;
+    }
+}
+
+/// The next report of a port, as a future that lives across turns of the loop: a look takes a few round trips, and if
+/// it started over at every turn it might never finish.
+pub(super) type NextReport<P, T> = BoxFuture<'static, (P, Result<T>)>;
+
+pub(super) fn next_brokers(
+    mut broker_ids: Box<dyn BrokerIds>,
+    pause: Duration,
+) -> NextReport<Box<dyn BrokerIds>, PresentBrokers> {
+    Box::pin(async move {
+        tokio::time::sleep(pause).await;
+        let seen = broker_ids.next_brokers().await;
+        (broker_ids, seen)
+    })
+}
+
+pub(super) fn next_voters(
+    mut controllers: Box<dyn ControllerWatch>,
+    pause: Duration,
+) -> NextReport<Box<dyn ControllerWatch>, VoterAnnouncements> {
+    Box::pin(async move {
+        tokio::time::sleep(pause).await;
+        let seen = controllers.next_announcements().await;
+        (controllers, seen)
+    })
+}

@@ -1,0 +1,173 @@
+//! Refuses messages that are well-formed, but that no correct controller sends. openraft trusts its peers, so such a
+//! message could stop it, or be stored for good.
+
+use metadata_core::id::NodeId;
+use openraft::raft::{AppendEntriesRequest, InstallSnapshotRequest, VoteRequest};
+
+use super::message::{AppendAnswer, PeerRequest, PeerResponse};
+use crate::quorum::types::{LogId, RaftNodeId, RaftTypes, RaftVote, raft_id};
+
+/// How far one message may raise the term. Kafka's epochs have 31 bits and can never be lowered. A voter that is cut off
+/// and stands for election every second takes half a year to get this far ahead.
+const TERM_STEP_MAX: u64 = 1 << 24;
+
+/// What is wrong with a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(super) enum ImplausibleMessage {
+    #[error("its epoch {found} is too far ahead of this controller's, {own}")]
+    Term { own: u64, found: u64 },
+    #[error("it claims a vote that its sender can't have")]
+    Vote,
+    #[error("its entries are not consecutive, or are from a later epoch than their leader")]
+    Entries,
+    #[error("no controller answers this request in that way")]
+    Answer,
+}
+
+/// The sender of a request, and the term of the controller that received it.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct RequestCheck {
+    pub(super) sender: NodeId,
+    pub(super) own_term: u64,
+}
+
+impl RequestCheck {
+    pub(super) fn append(self, request: &AppendEntriesRequest<RaftTypes>) -> Result<(), ImplausibleMessage> {
+        self.check_vote(&request.vote, true)?;
+        let mut previous = request.prev_log_id;
+        for id in request.entries.iter().map(|entry| entry.log_id) {
+            let next_index = previous.map_or(Some(0), |it| it.index.checked_add(1));
+            if Some(id.index) != next_index || term_of(Some(id)) < term_of(previous) {
+                return Err(ImplausibleMessage::Entries);
+            }
+            previous = Some(id);
+        }
+        check_log_id(previous, &request.vote).and(check_log_id(request.leader_commit, &request.vote))
+    }
+
+    pub(super) fn vote(self, request: &VoteRequest<RaftNodeId>) -> Result<(), ImplausibleMessage> {
+        self.check_vote(&request.vote, false).and(check_log_id(request.last_log_id, &request.vote))
+    }
+
+    pub(super) fn check_snapshot(self, request: &InstallSnapshotRequest<RaftTypes>) -> Result<(), ImplausibleMessage> {
+        self.check_vote(&request.vote, true).and(check_log_id(request.meta.last_log_id, &request.vote))
+    }
+
+    fn check_vote(self, vote: &RaftVote, is_from_leader: bool) -> Result<(), ImplausibleMessage> {
+        check_term(self.own_term, vote.leader_id.term)?;
+        let is_senders = vote.leader_id.voted_for == Some(raft_id(self.sender)) && vote.committed == is_from_leader;
+        is_senders.then_some(()).ok_or(ImplausibleMessage::Vote)
+    }
+}
+
+/// Checks an answer, because the controller that has asked adopts its term, and relies on what it says about the log.
+pub(super) fn check_answer(request: &PeerRequest, answer: &PeerResponse) -> Result<(), ImplausibleMessage> {
+    let (PeerRequest::Append { vote: own, .. }
+    | PeerRequest::Vote { vote: own, .. }
+    | PeerRequest::Snapshot { vote: own, .. }) = request
+    else {
+        return Ok(());
+    };
+    let own = RaftVote::from(*own);
+    match answer {
+        // A follower takes all entries of a request or none. Only the leader's own side reports a part (`network.rs`).
+        PeerResponse::Append(AppendAnswer::PartialSuccess(_)) => Err(ImplausibleMessage::Answer),
+        PeerResponse::Append(AppendAnswer::Conflict) if matches!(request, PeerRequest::Append { prev: None, .. }) => {
+            Err(ImplausibleMessage::Answer)
+        }
+        PeerResponse::Append(AppendAnswer::HigherVote(vote)) if RaftVote::from(*vote) <= own => {
+            Err(ImplausibleMessage::Answer)
+        }
+        PeerResponse::Append(AppendAnswer::HigherVote(vote))
+        | PeerResponse::Vote { vote, .. }
+        | PeerResponse::Snapshot { vote } => {
+            let vote = RaftVote::from(*vote);
+            check_term(own.leader_id.term, vote.leader_id.term)?;
+            // A committed vote names the leader.
+            (!vote.committed || vote.leader_id.voted_for.is_some()).then_some(()).ok_or(ImplausibleMessage::Answer)
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_term(own: u64, found: u64) -> Result<(), ImplausibleMessage> {
+    let is_near = found <= own.saturating_add(TERM_STEP_MAX) && i32::try_from(found).is_ok();
+    is_near.then_some(()).ok_or(ImplausibleMessage::Term { own, found })
+}
+
+/// openraft adds one to an index without a check, so the highest ones are refused too.
+fn check_log_id(id: Option<LogId>, vote: &RaftVote) -> Result<(), ImplausibleMessage> {
+    let is_possible = term_of(id) <= vote.leader_id.term && id.is_none_or(|id| i64::try_from(id.index).is_ok());
+    is_possible.then_some(()).ok_or(ImplausibleMessage::Entries)
+}
+
+fn term_of(id: Option<LogId>) -> u64 {
+    id.map_or(0, |id| id.leader_id.term)
+}
+
+#[cfg(test)]
+mod tests {
+    use openraft::{CommittedLeaderId, EntryPayload, LeaderId};
+
+    use super::*;
+    use crate::quorum::types::RaftEntry;
+
+    const CHECK: RequestCheck = RequestCheck { sender: NodeId(3001), own_term: 5 };
+
+    fn log_id((term, index): (u64, u64)) -> LogId {
+        LogId::new(CommittedLeaderId::new(term, 0), index)
+    }
+
+    fn vote(term: u64, voted_for: u64, committed: bool) -> RaftVote {
+        RaftVote { leader_id: LeaderId { term, voted_for: Some(voted_for) }, committed }
+    }
+
+    #[test]
+    fn no_single_message_uses_up_the_epochs() {
+        for (term, is_accepted) in [(1, true), (5 + TERM_STEP_MAX, true), (6 + TERM_STEP_MAX, false), (1 << 31, false)]
+        {
+            let candidate = VoteRequest::new(vote(term, 3001, false), None);
+            let leader = vote(term, 3001, true);
+            let append =
+                AppendEntriesRequest { vote: leader, prev_log_id: None, leader_commit: None, entries: Vec::new() };
+            let snapshot =
+                InstallSnapshotRequest { vote: leader, meta: <_>::default(), offset: 0, data: Vec::new(), done: true };
+            let mut results = vec![CHECK.vote(&candidate), CHECK.append(&append), CHECK.check_snapshot(&snapshot)];
+
+            let (asked, vote) = (PeerRequest::vote(&VoteRequest::new(vote(5, 3000, false), None)), (&leader).into());
+            let mut answers =
+                vec![PeerResponse::Vote { vote, granted: false, last: None }, PeerResponse::Snapshot { vote }];
+            answers.extend((term > 5).then_some(PeerResponse::Append(AppendAnswer::HigherVote(vote))));
+            results.extend(answers.iter().map(|answer| check_answer(&asked, answer)));
+            assert!(results.iter().all(|result| result.is_ok() == is_accepted), "{term}: {results:?}");
+        }
+        assert!(check_term(i32::MAX.unsigned_abs().into(), 1 << 31).is_err(), "Kafka's epochs end there");
+    }
+
+    #[test]
+    fn an_append_is_from_the_leader_itself_and_its_entries_follow_each_other() {
+        let leader = vote(6, 3001, true);
+        for (vote, previous, entries, expected) in [
+            (leader, None, vec![(0, 0), (1, 1)], Ok(())),
+            (leader, Some((5, 7)), vec![(5, 8), (6, 9)], Ok(())),
+            (vote(6, 3002, true), None, vec![], Err(ImplausibleMessage::Vote)),
+            (vote(6, 3001, false), None, vec![], Err(ImplausibleMessage::Vote)),
+            (leader, None, vec![(1, 1)], Err(ImplausibleMessage::Entries)),
+            (leader, Some((5, 7)), vec![(5, 9)], Err(ImplausibleMessage::Entries)),
+            (leader, Some((5, 7)), vec![(4, 8)], Err(ImplausibleMessage::Entries)),
+            (leader, Some((5, 7)), vec![(1 << 31, 8)], Err(ImplausibleMessage::Entries)),
+            (leader, Some((5, u64::MAX)), vec![], Err(ImplausibleMessage::Entries)),
+        ] {
+            let request = AppendEntriesRequest {
+                vote,
+                prev_log_id: previous.map(log_id),
+                leader_commit: None,
+                entries: entries
+                    .iter()
+                    .map(|id| RaftEntry { log_id: log_id(*id), payload: EntryPayload::Blank })
+                    .collect(),
+            };
+            assert_eq!(CHECK.append(&request), expected, "{vote}, {previous:?}, {entries:?}");
+        }
+    }
+}

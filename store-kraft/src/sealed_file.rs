@@ -1,0 +1,66 @@
+//! Small files that are replaced as a whole: a checksum followed by a value.
+
+use std::path::Path;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::codec::{self, CodecError, ValueKind};
+use crate::disk::{DiskContext, DiskError, FileSystem};
+use crate::log::FileDamage;
+use crate::log::damage::LogError;
+
+/// Why a small file could not be written.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SealError {
+    #[error(transparent)]
+    Disk(#[from] DiskError),
+    #[error("can't encode {kind:?}: {source}")]
+    Encode { kind: ValueKind, source: CodecError },
+}
+
+/// Durably replaces the file's value: after a crash it has either the old value or the new one.
+pub(crate) fn write<T: Serialize>(disk: &FileSystem, path: &Path, kind: ValueKind, value: &T) -> Result<(), SealError> {
+    let value = codec::encode(kind, value).map_err(|source| SealError::Encode { kind, source })?;
+    let mut bytes = crc32c::crc32c(&value).to_be_bytes().to_vec();
+    bytes.extend(value);
+    Ok(disk.replace(path, &bytes)?)
+}
+
+/// The value in the file, or `None` if there is no file.
+pub(crate) fn read<T: DeserializeOwned>(path: &Path, kind: ValueKind) -> Result<Option<T>, LogError> {
+    let bytes = match std::fs::read(path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        other => other.context("read", path)?,
+    };
+    let damage = |reason: String| FileDamage { file: path.to_owned(), position: 0, offset: None, reason };
+    let (stored, value) = bytes.split_first_chunk::<4>().ok_or_else(|| damage("it is cut off".to_owned()))?;
+    let (stored, computed) = (u32::from_be_bytes(*stored), crc32c::crc32c(value));
+    if stored != computed {
+        return Err(damage(format!("the checksum is {computed:08x}, but {stored:08x} is stored")).into());
+    }
+    codec::decode(kind, value).map(Some).map_err(|error| damage(error.to_string()).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_comes_back_and_damage_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("value");
+        assert_eq!(read::<u64>(&path, ValueKind::Vote).unwrap(), None);
+        write(&FileSystem::default(), &path, ValueKind::Vote, &77u64).unwrap();
+        assert_eq!(read::<u64>(&path, ValueKind::Vote).unwrap(), Some(77));
+        let sound = std::fs::read(&path).unwrap();
+        for at in 0..sound.len() {
+            let mut flipped = sound.clone();
+            flipped[at] ^= 1;
+            std::fs::write(&path, flipped).unwrap();
+            assert!(matches!(read::<u64>(&path, ValueKind::Vote), Err(LogError::Damage(_))), "byte {at}");
+            std::fs::write(&path, &sound[..at]).unwrap();
+            assert!(matches!(read::<u64>(&path, ValueKind::Vote), Err(LogError::Damage(_))), "cut at {at}");
+        }
+    }
+}

@@ -1,0 +1,406 @@
+//! The settings that brokers in ZooKeeper mode write too: `docs/two-writers.md`. ZooKeeper decides the order of
+//! changes, so this module reads the present settings, and the log follows. [`change`](super::change) is the other
+//! direction.
+//!
+//! Before brokers acknowledge a change, they announce it to each other by a numbered znode, and a new topic by the
+//! topic itself. The counter of a znode's children shows how many were ever created, so each look reads only the new
+//! ones, however many there are. The first look after a claim compares everything, and so does a look that can't
+//! determine what is new.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use metadata_core::error::{Error, ErrorKind, Result};
+use metadata_core::image::MetadataImage;
+use metadata_core::leadership::ClaimFollowUp;
+use metadata_core::record::VersionedRecord;
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+
+use super::actor::ChainActor;
+use super::difference::is_setting;
+use super::held_back::{self, ForeignChange, HeldBackZnode, ZnodesByPath};
+use super::sync::{DELETIONS_ALWAYS_ALLOWED, ENTITIES_PER_CHUNK, list_entities, read_entities};
+use crate::client::{Stat, WatchEvent, ZkSession, watch_children};
+use crate::compare::says_nothing;
+use crate::error::zk_error;
+use crate::import::{ImportProblem, ImportRemedy, ZnodeImporter, derived_topic_id};
+use crate::project::{EntityKind, ImageProjector, ProjectedEntity};
+use crate::read::{BulkReader, load_named_topics};
+use crate::znode::acl::PatternType;
+use crate::znode::notification::{decode_acl_change, decode_config_change, decode_extended_acl_change};
+use crate::znode::path::ZnodeKind;
+use crate::znode::{Znode, path};
+
+/// Where brokers announce changes, and the prefix of the announcements' names.
+const ANNOUNCEMENTS: [(&str, &str); 4] = [
+    (path::CONFIG_CHANGES, path::CONFIG_CHANGE_PREFIX),
+    (path::ACL_CHANGES, path::ACL_CHANGE_PREFIX),
+    (path::EXTENDED_ACL_CHANGES, path::EXTENDED_ACL_CHANGE_PREFIX),
+    (path::TOKEN_CHANGES, path::TOKEN_CHANGE_PREFIX),
+];
+
+/// What is known about the settings that brokers write too. It only saves work: where something is unknown, everything
+/// is compared.
+pub(super) struct SharedSettingsState {
+    noticed: Arc<Notify>,
+    /// The watching tasks, which end when this is dropped.
+    watching: JoinSet<()>,
+    /// How many children were ever created, by parent, as of the last look; empty while everything must be compared.
+    seen: HashMap<&'static str, i32>,
+    /// What brokers have written and the log can't hold, by entity and path.
+    held_back: BTreeMap<ProjectedEntity, BTreeMap<String, HeldBackZnode>>,
+    /// Entities whose settings the log has kept although ZooKeeper no longer has any.
+    missing: BTreeSet<ProjectedEntity>,
+}
+
+/// How many children were ever created below a znode, which is the number that ZooKeeper gives to the next one. The
+/// stat only shows creations and deletions together (`DataNode.copyStat`).
+fn ever_made(parent: Option<Stat>) -> i32 {
+    parent.map_or(0, |stat| stat.cversion.wrapping_add(stat.num_children) / 2)
+}
+
+impl SharedSettingsState {
+    pub(super) fn watch(session: &Arc<dyn ZkSession>, noticed: Arc<Notify>) -> Self {
+        let (watching, seen) = (JoinSet::new(), HashMap::new());
+        let mut this = Self { noticed, watching, seen, held_back: BTreeMap::new(), missing: BTreeSet::new() };
+        this.watch_anew(session);
+        this
+    }
+
+    pub(super) fn watch_anew(&mut self, session: &Arc<dyn ZkSession>) {
+        self.watching = JoinSet::new();
+        for root in ANNOUNCEMENTS.into_iter().map(|(root, _)| root).chain([path::TOPICS]) {
+            self.watching.spawn(follow(Arc::clone(session), root, Arc::clone(&self.noticed)));
+        }
+    }
+
+    pub(super) fn is_missing(&self, entity: &ProjectedEntity) -> bool {
+        self.missing.contains(entity)
+    }
+
+    /// Replaces the record of what is held back of an entity.
+    fn set_held_back(&mut self, entity: &ProjectedEntity, held_back: BTreeMap<String, HeldBackZnode>) {
+        if self.held_back.get(entity).unwrap_or(&BTreeMap::new()) != &held_back {
+            for problem in held_back.values().flat_map(|held| &held.problems) {
+                tracing::warn!(%problem, "a broker has written it, and the log can't hold it: it stays as it is in ZooKeeper");
+            }
+        }
+        if held_back.is_empty() {
+            self.held_back.remove(entity);
+        } else {
+            self.held_back.insert(entity.clone(), held_back);
+        }
+    }
+
+    /// What brokers have announced since the last call; `None` if that can't be determined, so that everything must be
+    /// compared.
+    async fn read_announced(
+        &mut self,
+        session: &Arc<dyn ZkSession>,
+        reader: &BulkReader,
+    ) -> Result<Option<BTreeSet<ProjectedEntity>>> {
+        let asked = ANNOUNCEMENTS.map(|(root, prefix)| (root, prefix, session.exists(root)));
+        let (mut unread, mut known) = (Vec::new(), true);
+        for (root, prefix, stat) in asked {
+            let made = ever_made(stat.await.map_err(|error| zk_error("look at the change notifications", error))?);
+            match self.seen.insert(root, made).filter(|seen| *seen <= made) {
+                Some(seen) => unread.extend((seen..made).map(|number| (root, format!("{prefix}{number:010}")))),
+                None => known = false,
+            }
+        }
+        if !known {
+            return Ok(None);
+        }
+        let found = reader.nodes(unread.iter().map(|(_, path)| path.clone()).collect()).await?;
+        let mut announced = BTreeSet::new();
+        for ((root, _), znode) in unread.iter().zip(found) {
+            // They are kept for a quarter of an hour. If one is gone, this look is too late.
+            let Some(znode) = znode else { return Ok(None) };
+            announced.extend(entity_of(root, &znode));
+        }
+        Ok(Some(announced))
+    }
+}
+
+/// The subjects of all notifications that still exist: those of the last quarter of an hour.
+async fn read_recently_announced(reader: &BulkReader) -> Result<BTreeSet<ProjectedEntity>> {
+    let mut announced = BTreeSet::new();
+    for (root, _) in ANNOUNCEMENTS {
+        let names = reader.children(root).await?;
+        let found = reader.nodes(names.iter().map(|name| format!("{root}/{name}")).collect()).await?;
+        announced.extend(found.iter().flatten().filter_map(|znode| entity_of(root, znode)));
+    }
+    Ok(announced)
+}
+
+/// The subject of a notification; `None` if it can't be read.
+fn entity_of(root: &str, notification: &Znode) -> Option<ProjectedEntity> {
+    let data = notification.content().unwrap_or_default();
+    match root {
+        path::CONFIG_CHANGES => ProjectedEntity::at(&format!("/config/{}", decode_config_change(data).ok()?)),
+        path::ACL_CHANGES => {
+            let (resource, name) = decode_acl_change(data).ok()?;
+            Some(ProjectedEntity::Acl(PatternType::Literal, resource, name.into()))
+        }
+        path::EXTENDED_ACL_CHANGES => {
+            let (pattern, resource, name) = decode_extended_acl_change(data).ok()?;
+            Some(ProjectedEntity::Acl(pattern, resource, name.into()))
+        }
+        _ => Some(ProjectedEntity::Token(std::str::from_utf8(data).ok()?.into())),
+    }
+}
+
+/// Signals whenever the children of `root` may have changed, for as long as the session lives.
+async fn follow(session: Arc<dyn ZkSession>, root: &'static str, noticed: Arc<Notify>) {
+    loop {
+        // The chain notices by itself that its session is over, and sets new watches.
+        let Ok((_, watch)) = watch_children(&session, root).await else { return };
+        // Signal only after the new watch is set: otherwise a change between a look and the next watch would be missed.
+        noticed.notify_one();
+        if watch.await == WatchEvent::Ended {
+            return;
+        }
+    }
+}
+
+/// An entity's settings according to the image.
+pub(super) fn expected(projector: &ImageProjector<'_>, entity: &ProjectedEntity) -> ZnodesByPath {
+    let znodes = projector.settings(entity).into_iter();
+    znodes.map(|znode| (znode.path.to_string(), Znode { data: znode.data, ..Znode::default() })).collect()
+}
+
+/// The settings among an entity's znodes.
+pub(super) fn only_settings(znodes: &ZnodesByPath) -> ZnodesByPath {
+    znodes.iter().filter(|(path, _)| is_setting(path)).map(|(path, znode)| (path.clone(), znode.clone())).collect()
+}
+
+/// Whether any of these znodes contains settings.
+fn says_something(znodes: &ZnodesByPath) -> bool {
+    znodes.iter().any(|(path, znode)| !says_nothing(&ZnodeKind::of(path), znode.content()))
+}
+
+impl ChainActor {
+    /// The records that a log at `image` lacks. ZooKeeper must be at that position.
+    pub(super) async fn read_missing_records(
+        &mut self,
+        image: &MetadataImage,
+        everything: bool,
+    ) -> Result<Vec<VersionedRecord>> {
+        loop {
+            self.settle_at(image).await?;
+            let Some(mut shared) = self.shared.take() else { return Ok(Vec::new()) };
+            if everything {
+                shared.seen.clear();
+            }
+            let looked = self.compare_settings(&mut shared, image).await;
+            if looked.is_err() {
+                shared.seen.clear();
+            }
+            self.shared = Some(shared);
+            self.tell_held_back();
+            match looked.map_err(|error| (self.classify_read_failure(&error), error)) {
+                Ok(records) => return Ok(records),
+                Err((Some(failure), _)) => self.settle(failure).await,
+                Err((None, error)) => return Err(error),
+            }
+        }
+    }
+
+    /// Waits until everything is settled, and checks that ZooKeeper is at `image`.
+    pub(super) async fn settle_at(&mut self, image: &MetadataImage) -> Result<()> {
+        self.settle_all().await;
+        if self.stopped.is_some() {
+            return Err(self.stop_error());
+        }
+        let at = self.window.confirmed().marker.position;
+        if self.next != ClaimFollowUp::Resume || self.begun().is_some() || at != image.position() {
+            let message = format!("ZooKeeper is at {at}, but its settings were requested at {}", image.position());
+            return Err(Error::not_applied(ErrorKind::Conflict, message));
+        }
+        Ok(())
+    }
+
+    async fn compare_settings(
+        &mut self,
+        shared: &mut SharedSettingsState,
+        image: &MetadataImage,
+    ) -> Result<Vec<VersionedRecord>> {
+        let (reader, context, import) = (self.reader(), self.context(true), self.import_context(image));
+        let session = Arc::clone(self.window.session());
+        let projector = ImageProjector::new(image, &context);
+        if self.is_restored() {
+            // Even a change that a broker has just made is on top of the old content of its znode.
+            return self.import_brokers_topics(shared, &session, &reader, image).await;
+        }
+        let announced = shared.read_announced(&session, &reader).await?;
+        let everything = announced.is_none();
+        let mut records = self.import_brokers_topics(shared, &session, &reader, image).await?;
+        let mut looked_at: Vec<ProjectedEntity> = announced.into_iter().flatten().collect();
+        if everything {
+            for kind in EntityKind::ALL {
+                looked_at.extend(list_entities(&reader, &projector, kind).await?);
+            }
+        }
+        looked_at.retain(|entity| match entity {
+            ProjectedEntity::Containers | ProjectedEntity::ProducerIds => false,
+            // The configs of a new topic are read together with it.
+            ProjectedEntity::Topic(name) => image.topics().id(name).is_some(),
+            _ => true,
+        });
+        let (mut settled, mut gone, mut missing) = (0, Vec::new(), Vec::new());
+        for chunk in looked_at.chunks(ENTITIES_PER_CHUNK) {
+            let mut found = read_settings(&reader, chunk).await?;
+            for entity in chunk {
+                let (from, to) = (expected(&projector, entity), found.remove(entity).unwrap_or_default());
+                if to.is_empty() && matches!(entity, ProjectedEntity::Topic(_)) {
+                    // Brokers never delete this znode while the topic exists, so it was never created, which means that
+                    // there are no configs.
+                    continue;
+                }
+                let ForeignChange { records: changes, held_back } =
+                    held_back::change(&from, &to, &from, image, &import);
+                shared.set_held_back(entity, held_back);
+                settled += usize::from(says_something(&from));
+                if changes.is_empty() {
+                    continue;
+                }
+                if says_something(&from) && !says_something(&to) {
+                    // When brokers remove configs, they leave an empty znode.
+                    let as_brokers_do =
+                        !to.is_empty() || matches!(entity, ProjectedEntity::Acl(..) | ProjectedEntity::Token(_));
+                    gone.push((entity.clone(), changes, as_brokers_do));
+                    continue;
+                }
+                tracing::info!(%entity, "a broker has changed it: updating the log");
+                records.extend(changes);
+            }
+        }
+        if everything {
+            if self.emptied(settled, gone.len()).is_some() {
+                // What a broker has removed it has also announced.
+                let named = read_recently_announced(&reader).await?;
+                let is_announced =
+                    |(entity, _, as_brokers_do): &(ProjectedEntity, _, bool)| *as_brokers_do && named.contains(entity);
+                (gone, missing) = gone.into_iter().partition(is_announced);
+            }
+            let emptied = self.emptied(settled, missing.len());
+            shared.set_held_back(
+                &ProjectedEntity::Containers,
+                emptied.iter().map(|held| ("/".to_owned(), held.clone())).collect(),
+            );
+            if emptied.is_none() {
+                gone.append(&mut missing);
+            }
+            shared.missing = missing.into_iter().map(|(entity, ..)| entity).collect();
+        }
+        for (entity, changes, _) in gone {
+            tracing::info!(%entity, "a broker has removed its settings: removing them from the log");
+            records.extend(changes);
+        }
+        Ok(records)
+    }
+
+    /// What is held back if too many of the entities with settings in the log have none in ZooKeeper. It is more likely
+    /// that ZooKeeper was emptied, or restored from a backup, than that all of them were deleted.
+    fn emptied(&self, settled: usize, gone: usize) -> Option<HeldBackZnode> {
+        if gone <= DELETIONS_ALWAYS_ALLOWED || gone as f64 <= self.options.deletions_share_max * settled as f64 {
+            return None;
+        }
+        let reason = format!(
+            "of {settled} topics, users and others that have configs, quotas or rights in the log, {gone} no longer have any here: the log \
+             keeps them"
+        );
+        Some(HeldBackZnode::whole(vec![ImportProblem {
+            path: "/".to_owned(),
+            reason,
+            remedy: ImportRemedy::RestoreSettings,
+        }]))
+    }
+
+    /// The records of topics that brokers have created. Topics without an id get one, as from a controller in ZooKeeper
+    /// mode.
+    async fn import_brokers_topics(
+        &mut self,
+        shared: &mut SharedSettingsState,
+        session: &Arc<dyn ZkSession>,
+        reader: &BulkReader,
+        image: &MetadataImage,
+    ) -> Result<Vec<VersionedRecord>> {
+        let topics = session.exists(path::TOPICS).await.map_err(|error| zk_error("look at the topics", error))?;
+        let made = ever_made(topics);
+        let is_new = |entity: &ProjectedEntity| matches!(entity, ProjectedEntity::Topic(name) if image.topics().id(name).is_none());
+        let mut new: Vec<String> = if shared.seen.insert(path::TOPICS, made) == Some(made) {
+            // Only topics that were held back, which may have been repaired.
+            let held_back = shared.held_back.keys().filter(|entity| is_new(entity));
+            held_back
+                .filter_map(
+                    |entity| if let ProjectedEntity::Topic(name) = entity { Some(name.to_string()) } else { None },
+                )
+                .collect()
+        } else {
+            reader.children(path::TOPICS).await?
+        };
+        new.retain(|name| image.topics().id(name).is_none());
+        if !new.is_empty() {
+            let leaving = reader.children(path::PENDING_DELETIONS).await?;
+            new.retain(|name| !leaving.contains(name));
+        }
+        shared.held_back.retain(|entity, _| !is_new(entity));
+        let mut records = Vec::new();
+        for name in new {
+            // The settings are read before they are imported, so they are no newer than what the log gets.
+            let config = path::topic_config(&name);
+            let there = reader.nodes(vec![config.clone()]).await?.pop().flatten();
+            let id = derived_topic_id(&format!("{} at {}", self.claimant.quorum.cluster_id, image.position()), &name);
+            let import = self.import_context(image);
+            // Configs that can't be imported must not hold back the topic, because without it brokers would set its
+            // messages aside.
+            let mut importer = ZnodeImporter::new(import.clone())
+                .with_known_topic_ids(Arc::new([(name.clone(), id)].into()))
+                .with_topic_configs_spared();
+            let mut made = Vec::new();
+            load_named_topics(reader, std::slice::from_ref(&name), &mut importer, &mut made).await?;
+            let held_back = match importer.finish() {
+                Ok(_) => {
+                    tracing::info!(topic = name, "a broker has created it: adding it to the log");
+                    records.append(&mut made);
+                    there.and_then(|there| Some((config.clone(), HeldBackZnode::of(&config, &there, &import)?)))
+                }
+                Err(error) => Some((path::topic(&name), HeldBackZnode::whole(error.problems))),
+            };
+            shared.set_held_back(&ProjectedEntity::Topic(name.into()), held_back.into_iter().collect());
+        }
+        Ok(records)
+    }
+
+    /// Publishes in the store what is held back now.
+    fn tell_held_back(&self) {
+        let (Some(shared), Ok(mut told)) = (&self.shared, self.options.held_back.lock()) else { return };
+        let held_back = shared.held_back.values().flat_map(BTreeMap::values);
+        *told = held_back.flat_map(|held| held.problems.iter().cloned()).collect();
+    }
+}
+
+/// The settings of these entities in ZooKeeper. For topics this excludes the partitions, of which there are many.
+pub(crate) async fn read_settings(
+    reader: &BulkReader,
+    of: &[ProjectedEntity],
+) -> Result<BTreeMap<ProjectedEntity, ZnodesByPath>> {
+    let (topics, others): (Vec<_>, Vec<_>) =
+        of.iter().cloned().partition(|entity| matches!(entity, ProjectedEntity::Topic(_)));
+    let mut found = read_entities(reader, &others).await?;
+    found.values_mut().for_each(|znodes| znodes.retain(|path, _| is_setting(path)));
+    let configs: Vec<String> = topics
+        .iter()
+        .filter_map(|entity| match entity {
+            ProjectedEntity::Topic(name) => Some(path::topic_config(name)),
+            _ => None,
+        })
+        .collect();
+    let there = reader.nodes(configs.clone()).await?;
+    for ((entity, path), there) in topics.into_iter().zip(configs).zip(there) {
+        found.insert(entity, there.map(|znode| (path, znode)).into_iter().collect());
+    }
+    Ok(found)
+}

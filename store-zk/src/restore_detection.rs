@@ -1,0 +1,114 @@
+//! A ZooKeeper that went back in time, for example because it was restored from a backup: `docs/two-writers.md`.
+//!
+//! A claim notices it by the [`ZkWatermark`] and records it in the marker, where every later leader finds it. From then
+//! on no setting is taken from ZooKeeper into the log, until an operator has had the log's settings written there.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use fencing::SyncState;
+use metadata_core::id::{Position, ZkControllerEpoch};
+use metadata_core::leadership::{ExpectedContent, ZkWatermark};
+
+use crate::znode::marker::MigrationMarker;
+
+/// What has happened, and what to do.
+pub const RESTORED: &str = "ZooKeeper went back in time, as after a restore from a backup, so it may have rights, \
+    passwords and configs that were changed since. The log keeps its own, and takes over none from ZooKeeper: `zk2kraft \
+    step verify` shows the differences, and `zk2kraft step verify --mend` writes the log's settings to ZooKeeper. Afterwards restart \
+    the brokers in ZooKeeper mode, because they ignore change notifications whose numbers they have seen before";
+
+/// What a store and its chain tell each other about a restore.
+#[derive(Debug, Default)]
+pub(crate) struct RestoreFlags {
+    /// Whether the chain's marker says that ZooKeeper was restored.
+    pub(crate) is_restored: AtomicBool,
+    /// Whether the operator wants the next full sync to write the log's settings.
+    pub(crate) is_repair_requested: AtomicBool,
+}
+
+impl RestoreFlags {
+    pub(crate) fn publish(&self, is_restored: bool) {
+        self.is_restored.store(is_restored, Ordering::Relaxed);
+        // A request is for the restore that the operator has seen, not for a later one.
+        self.is_repair_requested.fetch_and(is_restored, Ordering::Relaxed);
+    }
+}
+
+/// Whether a ZooKeeper with this `/controller_epoch` and this marker has less than it once confirmed.
+pub(crate) fn went_back(
+    confirmed: Option<ZkWatermark>,
+    epoch: ZkControllerEpoch,
+    marker: Option<&MigrationMarker>,
+    expected: &ExpectedContent,
+) -> bool {
+    let Some(confirmed) = confirmed.filter(|_| *expected != ExpectedContent::Nothing) else { return false };
+    let is_behind = match marker {
+        // A claim has replaced a marker that was deleted by hand.
+        Some(MigrationMarker { position: Position::START, chain: Some(chain), .. })
+            if matches!(chain.sync, SyncState::Running | SyncState::Overruling) =>
+        {
+            false
+        }
+        Some(marker) => marker.position.end_offset < confirmed.end_offset,
+        // Without permission the claim only succeeds while `/controller` is still ours. With it, this may be a backup
+        // from before the takeover, in which brokers have raised the epoch since.
+        None => matches!(expected, ExpectedContent::LogOverruling(_)),
+    };
+    is_behind || epoch < confirmed.epoch
+}
+
+#[cfg(test)]
+mod tests {
+    use fencing::QuorumIdentity;
+    use metadata_core::id::{KRaftLeaderEpoch, Offset, ZkVersion};
+    use metadata_core::leadership::LogExtent;
+
+    use super::*;
+    use crate::znode::marker::ChainState;
+
+    fn marker(position: Position, sync: SyncState) -> Option<MigrationMarker> {
+        let chain = ChainState {
+            quorum: QuorumIdentity::of_kafkas("c"),
+            epoch_zk_version: ZkVersion(1),
+            epoch_began: None,
+            sync,
+            batch_end: None,
+            next_op: 0,
+            notify: false,
+            projection: 1,
+            restored: false,
+            recreated: false,
+        };
+        Some(MigrationMarker { position, chain: Some(chain), ..MigrationMarker::default() })
+    }
+
+    #[test]
+    fn less_than_was_confirmed_is_a_restore() {
+        let confirmed = Some(ZkWatermark { epoch: ZkControllerEpoch(5), end_offset: Offset(75) });
+        let at = |end| marker(Position { epoch: KRaftLeaderEpoch(1), end_offset: Offset(end) }, SyncState::Done);
+        let (log, overruling) =
+            (ExpectedContent::Log(LogExtent::default()), ExpectedContent::LogOverruling(LogExtent::default()));
+        for (what, confirmed, epoch, marker, expected, is_restore) in [
+            ("as it was left", confirmed, 5, at(75), &log, false),
+            ("another leader has gone on", confirmed, 6, at(90), &log, false),
+            ("an older marker", confirmed, 5, at(71), &log, true),
+            ("an older epoch", confirmed, 4, at(75), &log, true),
+            (
+                "a backup from the time of the copy",
+                confirmed,
+                5,
+                marker(Position::START, SyncState::Copied),
+                &log,
+                true,
+            ),
+            ("the marker was deleted", confirmed, 5, None, &log, false),
+            ("and created again", confirmed, 6, marker(Position::START, SyncState::Running), &log, false),
+            ("a backup from before the takeover", confirmed, 5, None, &overruling, true),
+            ("a broker was the controller", confirmed, 6, at(75), &overruling, false),
+            ("nothing is known", None, 4, at(71), &log, false),
+            ("nothing was copied", confirmed, 4, None, &ExpectedContent::Nothing, false),
+        ] {
+            assert_eq!(went_back(confirmed, ZkControllerEpoch(epoch), marker.as_ref(), expected), is_restore, "{what}");
+        }
+    }
+}

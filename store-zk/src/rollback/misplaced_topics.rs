@@ -1,0 +1,195 @@
+//! Repairs topics that brokers have spread over a controller of ours which has given the role back.
+//!
+//! Brokers without migration settings take the controller for another broker until their own controller sends them metadata,
+//! and they create topics by themselves. Dual-write places such a topic anew, but it ends before that moment.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use metadata_core::error::{ErrorKind, Result};
+use metadata_core::id::{NodeId, PartitionId, ZkVersion};
+use metadata_core::image::MetadataImage;
+use metadata_core::placement::{ReplicaPlacer, start};
+use serde_json::json;
+
+use super::restarts::read_registrations;
+use crate::chain::acl_of;
+use crate::chain::claim::observe;
+use crate::client::{ZkCode, ZkOp};
+use crate::error::{malformed, zk_error};
+use crate::read::{BulkReader, READS_PER_REQUEST};
+use crate::store::ZkStore;
+use crate::znode::partition::PartitionState;
+use crate::znode::path;
+use crate::znode::topic::TopicZnode;
+
+/// The most partitions that one step moves, so that its multi stays far below ZooKeeper's limit.
+const MOVES_MAX: usize = 2_000;
+
+/// A topic with replicas on a controller.
+struct MisplacedTopic {
+    name: String,
+    znode: TopicZnode,
+    zk_version: ZkVersion,
+    /// The ISR of each partition that has a state. Kafka's controller writes the first once one of the replicas is live.
+    isrs: BTreeMap<PartitionId, Vec<NodeId>>,
+}
+
+impl ZkStore {
+    /// Waits, without a time limit, until Kafka's controller has started and has sent the brokers their metadata.
+    ///
+    /// It asks for a preferred election of no partition, because a controller deletes that request as the last step of its
+    /// start (`KafkaController.onControllerFailover`). If this call is cancelled, the next controller that starts deletes it.
+    ///
+    /// # Errors
+    /// `Unavailable`, `Unauthorized`. The call can be repeated.
+    pub async fn wait_for_controller_start(&self) -> Result<()> {
+        let (session, path) = (self.ensure_session().await?, path::PREFERRED_ELECTION);
+        let failed = |error| zk_error("the request that shows when the brokers' controller has started", error);
+        let request = ZkOp::create(path, r#"{"version":1,"partitions":[]}"#, acl_of(path, self.options().secure));
+        match session.multi(vec![request]).await {
+            Err(error) if error.code() != Some(ZkCode::NodeExists) => return Err(failed(error)),
+            _ => {}
+        }
+        while let (Some(_), change) = session.watch_exists(path).await.map_err(failed)? {
+            change.await;
+        }
+        Ok(())
+    }
+
+    /// Takes the next step to move replicas from this quorum's voters to live brokers, in topics that `image` does not
+    /// have. Returns the topics that had such replicas before the step; call it until there are none. Nothing is written
+    /// unless a broker is the controller.
+    ///
+    /// # Errors
+    /// `Unavailable`, `Unauthorized`; `Invalid` if a znode can't be parsed. If the write may have happened, the next call
+    /// finds out.
+    pub async fn repair_misplaced_topics(&self, image: &MetadataImage) -> Result<Vec<String>> {
+        let (session, reader) = (self.ensure_session().await?, self.open_reader().await?);
+        session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before the look at new topics", error))?;
+        // The epoch comes first, so that the multi fails if another controller has been elected since.
+        let observed = observe(&session).await?;
+        let brokers = Vec::from_iter(read_registrations(&reader).await?.into_keys());
+        let mut controllers = self.options().quorum.voters();
+        controllers.retain(|id| !brokers.contains(id));
+        let mut topics = read_new_topics(&reader, image, &controllers).await?;
+        let served_by = find_serving_replicas(&topics, &controllers);
+        controllers.retain(|id| !served_by.contains(id));
+        topics.retain(|topic| has_replica_on(&topic.znode, &controllers));
+
+        let is_a_brokers = observed.controller.is_some_and(|it| it.kraft_epoch.is_none() && brokers.contains(&it.id));
+        let repair =
+            plan_repair(&topics, &controllers, &ReplicaPlacer::over_live(image, &brokers), self.options().secure);
+        if let Some(epoch) = observed.controller_epoch.filter(|_| is_a_brokers && !repair.is_empty()) {
+            let guard = vec![ZkOp::check(path::CONTROLLER_EPOCH, epoch.zk_version)];
+            let ops = [guard, require_unregistered(&controllers, self.options().secure), repair].concat();
+            match session.multi(ops).await.map_err(|error| zk_error("the multi that repairs new topics", error)) {
+                Err(error) if error.kind() != ErrorKind::Conflict => return Err(error),
+                // After a conflict something has changed, or the controller has not finished an earlier reassignment.
+                _ => {}
+            }
+        }
+        Ok(topics.into_iter().map(|topic| topic.name).collect())
+    }
+}
+
+/// Operations that fail if a broker has registered with one of these ids, because its partitions may have messages by then.
+/// ZooKeeper has no check for absence, so each znode is created and deleted at once.
+fn require_unregistered(ids: &BTreeSet<NodeId>, secure: bool) -> Vec<ZkOp> {
+    let probe = |path: String| [ZkOp::create(&path, "", acl_of(&path, secure)), ZkOp::delete(&path, None)];
+    ids.iter().copied().map(path::broker).flat_map(probe).collect()
+}
+
+fn has_replica_on(topic: &TopicZnode, ids: &BTreeSet<NodeId>) -> bool {
+    topic.partitions.values().flat_map(|it| &it.replicas).any(|id| ids.contains(id))
+}
+
+/// The topics that `image` does not have, and that have a replica on one of `ids`.
+async fn read_new_topics(
+    reader: &BulkReader,
+    image: &MetadataImage,
+    ids: &BTreeSet<NodeId>,
+) -> Result<Vec<MisplacedTopic>> {
+    let mut names = reader.children(path::TOPICS).await?;
+    names.retain(|name| image.topics().id(name).is_none());
+    let mut topics = Vec::new();
+    for names in names.chunks(READS_PER_REQUEST) {
+        let nodes = reader.nodes_with_stats(names.iter().map(|name| path::topic(name)).collect()).await?;
+        for (name, node) in names.iter().zip(nodes).filter_map(|(name, node)| Some((name, node?))) {
+            let znode = TopicZnode::decode(&node.data).map_err(|error| malformed(error.at(path::topic(name))))?;
+            if has_replica_on(&znode, ids) {
+                let isrs = read_isrs(reader, name, &znode).await?;
+                topics.push(MisplacedTopic { name: name.clone(), znode, zk_version: node.stat.version, isrs });
+            }
+        }
+    }
+    Ok(topics)
+}
+
+async fn read_isrs(reader: &BulkReader, name: &str, topic: &TopicZnode) -> Result<BTreeMap<PartitionId, Vec<NodeId>>> {
+    let path_of = |partition: &PartitionId| path::partition_state(name, *partition);
+    let nodes = reader.nodes_with_stats(topic.partitions.keys().map(path_of).collect()).await?;
+    let mut isrs = BTreeMap::new();
+    for (partition, node) in topic.partitions.keys().zip(nodes).filter_map(|(partition, node)| Some((partition, node?)))
+    {
+        let state = PartitionState::decode(&node.data).map_err(|error| malformed(error.at(path_of(partition))))?;
+        isrs.insert(*partition, state.isr);
+    }
+    Ok(isrs)
+}
+
+/// The ids that belong to brokers according to the partitions' states, because a broker that is down may have been given
+/// the id of a former controller.
+fn find_serving_replicas(topics: &[MisplacedTopic], controllers: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+    let mut serving = BTreeSet::new();
+    for MisplacedTopic { znode, isrs, .. } in topics {
+        serving.extend(isrs.values().flatten());
+        let has_state = znode.partitions.iter().filter(|(partition, _)| isrs.contains_key(partition));
+        let replicas = has_state.map(|(_, it)| &it.replicas);
+        serving.extend(replicas.filter(|ids| ids.iter().all(|id| controllers.contains(id))).flatten());
+    }
+    serving
+}
+
+/// Kafka's controller can only reassign a partition that has a state; any other stays half reassigned. One that has no
+/// replica on a broker has never had a leader or a message, so its assignment is overwritten, which a controller only reads
+/// after an election. One whose broker is down has to wait, because it may get a leader at any moment.
+fn plan_repair(
+    topics: &[MisplacedTopic],
+    controllers: &BTreeSet<NodeId>,
+    placer: &ReplicaPlacer,
+    secure: bool,
+) -> Vec<ZkOp> {
+    let (mut overwritten, mut moves, mut size) = (Vec::new(), Vec::new(), 0);
+    for (number, MisplacedTopic { name, znode, zk_version, isrs }) in topics.iter().enumerate() {
+        let first = znode.topic_id.map_or(number, start);
+        let mut repaired = znode.clone();
+        for (partition, it) in &mut repaired.partitions {
+            let misplaced = it.replicas.iter().filter(|id| controllers.contains(id)).count();
+            if misplaced == 0 || !it.removing.is_empty() {
+                continue;
+            }
+            match placer.place_anyhow(*partition, first, it.replicas.len()) {
+                target if target.is_empty() => {}
+                target if misplaced == it.replicas.len() => it.replicas = target,
+                _ if !isrs.contains_key(partition) => {}
+                target => {
+                    let replicas: Vec<i32> = target.iter().map(|id| id.0).collect();
+                    moves.push(json!({ "topic": name, "partition": partition.0, "replicas": replicas }));
+                }
+            }
+        }
+        if repaired != *znode && size < MOVES_MAX {
+            size += znode.partitions.len();
+            overwritten.push(ZkOp::set_data(path::topic(name), repaired.encode(), *zk_version));
+        }
+    }
+    moves.truncate(MOVES_MAX);
+    if !overwritten.is_empty() {
+        [vec![ZkOp::delete(path::CONTROLLER, None)], overwritten].concat()
+    } else if !moves.is_empty() {
+        let request = json!({ "version": 1, "partitions": moves }).to_string();
+        vec![ZkOp::create(path::REASSIGNMENTS, request, acl_of(path::REASSIGNMENTS, secure))]
+    } else {
+        Vec::new()
+    }
+}

@@ -1,0 +1,246 @@
+//! Gives the controller role back to the brokers: `docs/claim.md`. [`fencing::decide_rollback`] decides whether that
+//! is allowed; this module reads the facts and writes the result in one multi.
+//!
+//! The multi sets `/controller_epoch` at the version that was read, deletes `/migration` at its version, and deletes
+//! `/controller` with its child. So ZooKeeper has either all of it or nothing, whatever crashes. Multis of the chain
+//! that are still in transit check a version that no longer exists, and an election that comes first changes that
+//! version and fails the multi.
+
+mod misplaced_topics;
+mod partitions;
+mod restarts;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use fencing::{RollbackDecision, decide_rollback};
+use metadata_core::error::{Error, ErrorKind, Result};
+use metadata_core::id::ZkControllerEpoch;
+use metadata_core::image::MetadataImage;
+use metadata_core::rollback::{
+    ActiveZkController, ControllerRole, KeptEntry, OwnLogState, PartitionSurvey, RollbackPlan, RollbackStage,
+};
+
+use self::partitions::look_at_partitions;
+use self::restarts::{list_registered_controllers, read_registrations};
+use crate::chain::claim::{ClaimZnodes, observe, read_decisive};
+use crate::client::{NodeData, ZkCode, ZkError, ZkOp, ZkSession};
+use crate::error::zk_error;
+use crate::restore_detection::RESTORED;
+use crate::store::ZkStore;
+use crate::znode::controller::encode_epoch;
+use crate::znode::path;
+
+/// How many times the znodes are read again because something changed meanwhile.
+const LOOKS_MAX: u32 = 5;
+
+/// The three znodes at one moment, decoded and raw.
+struct ObservedZnodes {
+    observed: ClaimZnodes,
+    raw: BTreeMap<&'static str, NodeData>,
+}
+
+/// Reads them behind a barrier: a multi that ZooKeeper commits if there is an epoch to check, otherwise only `sync`.
+async fn find(session: &Arc<dyn ZkSession>) -> Result<ObservedZnodes> {
+    session.sync(path::CONTROLLER_EPOCH).await.map_err(|error| zk_error("sync before the rollback", error))?;
+    for _ in 0..LOOKS_MAX {
+        if let Some(epoch) = observe(session).await?.controller_epoch {
+            match session.multi(vec![ZkOp::check(path::CONTROLLER_EPOCH, epoch.zk_version)]).await {
+                Ok(_) => {}
+                Err(ZkError::Definite { code: ZkCode::BadVersion | ZkCode::NoNode, .. }) => continue,
+                Err(error) => return Err(zk_error("barrier before the rollback", error)),
+            }
+        }
+        let mut raw = read_decisive(session).await?;
+        if raw.get(path::CONTROLLER).is_some_and(|controller| controller.stat.num_children > 0) {
+            match session.get_data(path::CONTROLLER_GUARD).await {
+                Ok(guard) => drop(raw.insert(path::CONTROLLER_GUARD, guard)),
+                Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => {}
+                Err(error) => return Err(zk_error("read of the child of /controller", error)),
+            }
+        }
+        return Ok(ObservedZnodes { observed: ClaimZnodes::of(&raw)?, raw });
+    }
+    Err(Error::not_applied(
+        ErrorKind::Unavailable,
+        format!("/controller_epoch kept changing during {LOOKS_MAX} looks at it; try again"),
+    ))
+}
+
+impl ObservedZnodes {
+    fn kept(&self, path: &str) -> Option<KeptEntry> {
+        let NodeData { data, stat } = self.raw.get(path)?;
+        Some(KeptEntry {
+            path: path.to_owned(),
+            data: data.to_vec(),
+            zk_version: stat.version,
+            czxid: stat.czxid,
+            mzxid: stat.mzxid,
+            ctime_ms: stat.ctime_ms,
+            mtime_ms: stat.mtime_ms,
+            ephemeral_owner: stat.ephemeral_owner,
+        })
+    }
+
+    /// The transaction that created the marker; `None` unless that was the first claim.
+    fn first_claim(&self) -> Option<i64> {
+        let (marker, _) = self.observed.marker.as_ref()?;
+        let is_recreated = marker.chain.as_ref().is_some_and(|chain| chain.recreated);
+        self.raw.get(path::MIGRATION).filter(|_| !is_recreated).map(|znode| znode.stat.czxid)
+    }
+
+    fn plan(&self, decision: RollbackDecision, partitions: PartitionSurvey) -> RollbackPlan {
+        let RollbackDecision { stage, raise, delete_controller, delete_marker, unfinished } = decision;
+        let marker = delete_marker.and_then(|_| self.kept(path::MIGRATION));
+        let guard = delete_controller.and_then(|_| self.kept(path::CONTROLLER_GUARD));
+        let controller = delete_controller.and_then(|_| self.kept(path::CONTROLLER));
+        RollbackPlan {
+            stage,
+            raise,
+            epoch_zk_version: self.observed.controller_epoch.map(|it| it.zk_version),
+            deleted: marker.into_iter().chain(guard).chain(controller).collect(),
+            epoch_entry: self.kept(path::CONTROLLER_EPOCH),
+            unfinished,
+            position: self.observed.marker.as_ref().map(|(marker, _)| marker.position),
+            partitions,
+            restarts: Vec::new(),
+            marked_for_deletion: Vec::new(),
+        }
+    }
+}
+
+/// The multi of a plan. The epoch comes first, so that a conflict with a newer controller is reported as such.
+fn ops(plan: &RollbackPlan) -> Vec<ZkOp> {
+    let epoch = match (&plan.raise, plan.epoch_zk_version) {
+        (Some(raise), _) => Some(ZkOp::set_data(path::CONTROLLER_EPOCH, encode_epoch(raise.raised), raise.zk_version)),
+        (None, Some(version)) => Some(ZkOp::check(path::CONTROLLER_EPOCH, version)),
+        (None, None) => None,
+    };
+    let deletions = plan.deleted.iter().map(|entry| ZkOp::delete(entry.path.as_str(), entry.zk_version));
+    epoch.into_iter().chain(deletions).collect()
+}
+
+impl ZkStore {
+    /// Whether ZooKeeper has this quorum's marker, or a KRaft controller without any marker, which may be ours. Unlike
+    /// a plan, this needs no log, so a member without a majority can find out that a rollback was finished.
+    ///
+    /// # Errors
+    /// `Unavailable`, `Unauthorized`; `Invalid` if a znode can't be parsed.
+    pub async fn has_trace_of_quorum(&self) -> Result<bool> {
+        let ClaimZnodes { marker, controller, .. } = find(&self.ensure_session().await?).await?.observed;
+        Ok(match marker {
+            Some((marker, _)) => marker.chain.is_some_and(|chain| chain.quorum == self.options().quorum.identity()),
+            None => controller.is_some_and(|controller| controller.kraft_epoch.is_some()),
+        })
+    }
+}
+
+#[async_trait]
+impl ControllerRole for ZkStore {
+    async fn plan_rollback(&self, own: &OwnLogState, image: &MetadataImage) -> Result<RollbackPlan> {
+        let session = self.ensure_session().await?;
+        // The states come first: while we hold the role only we write them, so the plan describes what will be stored.
+        session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before the rollback", error))?;
+        let reader = self.open_reader().await?;
+        let (partitions, isrs) = look_at_partitions(&reader, image).await?;
+        let marked_for_deletion = reader.children(path::PENDING_DELETIONS).await?;
+        let found = find(&session).await?;
+        let (quorum, voters) = (self.options().quorum.identity(), self.options().quorum.voters());
+        let facts = found.observed.to_facts();
+        let decision = decide_rollback(&facts, partitions.epoch_max, own, &quorum, &voters)?;
+        if decision.stage == RollbackStage::Migrating && found.observed.is_marked_restored() {
+            let message = format!("{RESTORED}. After a rollback its old settings would apply for good");
+            return Err(Error::not_applied(ErrorKind::Invalid, message));
+        }
+        let restarts = match decision.delete_controller {
+            // The brokers come last, because one may return while the states are read.
+            Some(_) => isrs.restarts(&read_registrations(&reader).await?, found.first_claim()),
+            // Nothing keeps the brokers from electing a controller, so a refusal would protect nothing.
+            None => Vec::new(),
+        };
+        Ok(RollbackPlan { restarts, marked_for_deletion, ..found.plan(decision, partitions) })
+    }
+
+    async fn roll_back(&self, plan: &RollbackPlan) -> Result<()> {
+        if let Some(reason) = &plan.unfinished {
+            return Err(Error::not_applied(
+                ErrorKind::Conflict,
+                format!("ZooKeeper is not at a whole batch: {reason}"),
+            ));
+        }
+        if !plan.writes() {
+            return Ok(());
+        }
+        let session = self.ensure_session().await?;
+        // Not in the same multi, because they may go with their sessions at any moment. A claim that creates another fails that multi.
+        for id in list_registered_controllers(&self.open_reader().await?).await? {
+            let unclaimed = plan.epoch_zk_version.map(|version| ZkOp::check(path::CONTROLLER_EPOCH, version));
+            match session.multi(unclaimed.into_iter().chain([ZkOp::delete(path::broker(id), None)]).collect()).await {
+                Ok(_) | Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => {}
+                Err(error) => return Err(zk_error("deletion of a controller's entry in /brokers/ids", error)),
+            }
+        }
+        session.multi(ops(plan)).await.map(drop).map_err(|error| zk_error("the multi that gives the role back", error))
+    }
+
+    async fn read_active_controller(&self) -> Result<ActiveZkController> {
+        let session = self.ensure_session().await?;
+        session.sync(path::CONTROLLER).await.map_err(|error| zk_error("sync before looking who governs", error))?;
+        let ClaimZnodes { controller_epoch, controller, marker, .. } = observe(&session).await?;
+        Ok(ActiveZkController {
+            controller: controller.map(|it| (it.id, it.kraft_epoch)),
+            epoch: controller_epoch.map(|it| it.epoch),
+            marker: marker.is_some(),
+            brokers: read_registrations(&self.open_reader().await?).await?.into_keys().collect(),
+        })
+    }
+
+    async fn read_partition_epoch_max(&self) -> Result<Option<ZkControllerEpoch>> {
+        let session = self.ensure_session().await?;
+        session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before the look at partitions", error))?;
+        let (partitions, _) = look_at_partitions(&self.open_reader().await?, &MetadataImage::empty()).await?;
+        Ok(partitions.epoch_max)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata_core::id::ZkVersion;
+    use metadata_core::rollback::RaisedEpoch;
+
+    use super::*;
+
+    #[test]
+    fn the_multi_checks_or_sets_the_epoch_before_it_deletes() {
+        let entry = |path: &str, version| KeptEntry {
+            path: path.to_owned(),
+            data: Vec::new(),
+            zk_version: ZkVersion(version),
+            czxid: 0,
+            mzxid: 0,
+            ctime_ms: 0,
+            mtime_ms: 0,
+            ephemeral_owner: 0,
+        };
+        let raise =
+            RaisedEpoch { present: ZkControllerEpoch(7), zk_version: ZkVersion(9), raised: ZkControllerEpoch(8) };
+        let plan = RollbackPlan {
+            stage: RollbackStage::Migrating,
+            raise: Some(raise),
+            epoch_zk_version: Some(ZkVersion(9)),
+            deleted: vec![entry("/migration", 33), entry("/controller", 0)],
+            epoch_entry: None,
+            unfinished: None,
+            position: None,
+            partitions: PartitionSurvey::default(),
+            restarts: Vec::new(),
+            marked_for_deletion: Vec::new(),
+        };
+        let deletions = [ZkOp::delete("/migration", ZkVersion(33)), ZkOp::delete("/controller", ZkVersion(0))].to_vec();
+        let set = ZkOp::set_data("/controller_epoch", "8", ZkVersion(9));
+        assert_eq!(ops(&plan), [vec![set], deletions.clone()].concat());
+        let plan = RollbackPlan { raise: None, ..plan };
+        assert_eq!(ops(&plan), [vec![ZkOp::check("/controller_epoch", ZkVersion(9))], deletions].concat());
+    }
+}

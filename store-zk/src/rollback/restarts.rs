@@ -1,0 +1,90 @@
+//! Finds the restarts of brokers, and those that no partition state reflects, by comparing ZooKeeper's transaction ids.
+
+use std::collections::BTreeMap;
+
+use metadata_core::error::Result;
+use metadata_core::id::NodeId;
+use metadata_core::rollback::BrokerRestart;
+
+use crate::client::NodeData;
+use crate::read::BulkReader;
+use crate::znode::broker::is_controller;
+use crate::znode::path;
+
+/// For each broker, the transaction that wrote the oldest ISR which it shares with another replica. A sole member does not
+/// count, because no controller has another choice.
+#[derive(Debug, Default)]
+pub(super) struct SharedIsrs(BTreeMap<NodeId, i64>);
+
+impl SharedIsrs {
+    /// Adds an ISR that transaction `written` wrote.
+    pub(super) fn add(&mut self, isr: &[NodeId], written: i64) {
+        for id in isr.iter().filter(|_| isr.len() > 1) {
+            let oldest = self.0.entry(*id).or_insert(written);
+            *oldest = written.min(*oldest);
+        }
+    }
+
+    /// The brokers that have registered since the first claim. Earlier restarts were the concern of the brokers' own
+    /// controller, but if that transaction is unknown, all of them count.
+    pub(super) fn restarts(&self, registered: &BTreeMap<NodeId, i64>, first_claim: Option<i64>) -> Vec<BrokerRestart> {
+        let since_claim = registered.iter().filter(|(_, czxid)| first_claim.is_none_or(|claim| **czxid > claim));
+        let restart = |(&id, &czxid)| BrokerRestart {
+            id,
+            czxid,
+            shares_older_isr: self.0.get(&id).is_some_and(|written| *written < czxid),
+        };
+        since_claim.map(restart).collect()
+    }
+}
+
+/// The entries in `/brokers/ids`.
+async fn read_entries(reader: &BulkReader) -> Result<impl Iterator<Item = (NodeId, NodeData)>> {
+    let names = reader.children(path::BROKER_IDS).await?;
+    let ids: Vec<_> = names.iter().filter_map(|name| name.parse().ok()).map(NodeId).collect();
+    let znodes = reader.nodes_with_stats(ids.iter().map(|id| path::broker(*id)).collect()).await?;
+    Ok(ids.into_iter().zip(znodes).filter_map(|(id, znode)| Some((id, znode?))))
+}
+
+/// The brokers there, each with the transaction in which it registered.
+pub(super) async fn read_registrations(reader: &BulkReader) -> Result<BTreeMap<NodeId, i64>> {
+    let brokers = read_entries(reader).await?.filter(|(_, znode)| !is_controller(&znode.data));
+    Ok(brokers.map(|(id, znode)| (id, znode.stat.czxid)).collect())
+}
+
+/// The controllers there.
+pub(super) async fn list_registered_controllers(reader: &BulkReader) -> Result<Vec<NodeId>> {
+    Ok(read_entries(reader).await?.filter(|(_, znode)| is_controller(&znode.data)).map(|(id, _)| id).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Broker 1 registered in transaction 10, brokers 2 and 3 in 50. Broker 4 is down.
+    #[test]
+    fn a_restart_is_unseen_if_the_isr_is_older_and_has_another_member() {
+        type Row = (&'static str, Option<i64>, &'static [(&'static [i32], i64)], &'static [i32]);
+        let rows: [Row; 10] = [
+            ("the ISR is older than the restart", Some(20), &[(&[2, 1], 30)], &[2]),
+            ("and older than the claim", Some(20), &[(&[1, 2, 3], 5)], &[2, 3]),
+            ("a controller has written it since", Some(20), &[(&[2, 1], 60)], &[]),
+            ("but not another one", Some(20), &[(&[2, 1], 60), (&[1, 2], 30), (&[2, 3], 70)], &[2]),
+            ("the restart came before the claim", Some(55), &[(&[2, 1], 30)], &[]),
+            ("the time of the claim is unknown", None, &[(&[2, 1], 30)], &[2]),
+            ("and the ISR is newer than the restart", None, &[(&[2, 1], 60)], &[]),
+            ("all members were restarted", Some(20), &[(&[2, 3], 30)], &[2, 3]),
+            ("the other member is down, or in KRaft mode", Some(20), &[(&[2, 4], 30)], &[2]),
+            ("it is the only member", Some(20), &[(&[2], 30)], &[]),
+        ];
+        for (what, first_claim, written, expected) in rows {
+            let registered = [(NodeId(1), 10), (NodeId(2), 50), (NodeId(3), 50)].into();
+            let mut isrs = SharedIsrs::default();
+            for (isr, transaction) in written {
+                isrs.add(&isr.iter().copied().map(NodeId).collect::<Vec<_>>(), *transaction);
+            }
+            let found = isrs.restarts(&registered, first_claim);
+            assert!(found.iter().filter(|it| it.shares_older_isr).map(|it| &it.id.0).eq(expected), "{what}: {found:?}");
+        }
+    }
+}

@@ -1,0 +1,304 @@
+//! Compares the tests that were meant to run with those that did, and their results.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use super::libtest::{FinishedTest, LibtestOutput, TestVerdict};
+use crate::columns::columns;
+
+/// The final result of a test.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum TestResult {
+    /// The test ran and passed.
+    Passed,
+    /// The test failed, or did not run although it should have; with the reason or its output.
+    Failed(String),
+    /// The test could not run here, with the reason that it printed.
+    Skipped(String),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct TestEntry {
+    /// The crate that it belongs to.
+    pub(crate) package: String,
+    /// The test program: `lib`, `doc`, or the name of its file in `tests`.
+    pub(crate) binary: String,
+    /// Its path within the program.
+    pub(crate) name: String,
+    /// The test's result.
+    pub(crate) account: TestResult,
+}
+
+impl TestEntry {
+    /// The test's full path.
+    pub(crate) fn path(&self) -> String {
+        path(&self.package, &self.binary, &self.name)
+    }
+}
+
+/// Crate, program and test as one path.
+pub(crate) fn path(package: &str, binary: &str, name: &str) -> String {
+    format!("{package}::{binary}::{name}")
+}
+
+/// Matches the listed names with the output. `how` describes how the program ended.
+///
+/// A test's result line is lost if the test writes to standard output directly, bypassing the harness. So a test
+/// without a result has passed if the program's own summary counts all such tests as passed.
+pub(crate) fn join(
+    package: &str,
+    binary: &str,
+    listed: Vec<String>,
+    printed: LibtestOutput,
+    how: &str,
+) -> Vec<TestEntry> {
+    let seen_to_pass = printed.finished.iter().filter(|test| test.verdict == TestVerdict::Passed).count();
+    let mut finished: BTreeMap<String, FinishedTest> =
+        printed.finished.into_iter().map(|test| (test.name.clone(), test)).collect();
+    let lost = listed.iter().filter(|name| !finished.contains_key(*name)).count();
+    let all_passed = printed.passed == seen_to_pass + lost;
+    let account = |name: &str| match finished.remove(name) {
+        Some(ended) => classify_result(&ended),
+        None if all_passed => TestResult::Passed,
+        None => TestResult::Failed(format!("it did not end: the test program {how}")),
+    };
+    let accounts: Vec<TestResult> = listed.iter().map(String::as_str).map(account).collect();
+    let tests = listed.into_iter().zip(accounts).map(|(name, account)| TestEntry {
+        package: package.to_owned(),
+        binary: binary.to_owned(),
+        name,
+        account,
+    });
+    tests.collect()
+}
+
+/// The result of a test that has ended.
+pub(crate) fn classify_result(test: &FinishedTest) -> TestResult {
+    match &test.verdict {
+        TestVerdict::Failed => TestResult::Failed(test.output.clone()),
+        TestVerdict::Ignored(reason) if reason.is_empty() => {
+            TestResult::Failed("it is marked to be ignored: every test runs".to_owned())
+        }
+        TestVerdict::Ignored(reason) => {
+            TestResult::Failed(format!("it is marked to be ignored ({reason}): every test runs"))
+        }
+        TestVerdict::Passed => match not_run(test) {
+            Some(reason) => TestResult::Skipped(reason),
+            None => TestResult::Passed,
+        },
+    }
+}
+
+/// The reason in `contract case NAME: not run, REASON`, printed by the test of that very case, or in `case NAME: not
+/// run, REASON`, printed by a test that needs something which only some machines allow.
+fn not_run(test: &FinishedTest) -> Option<String> {
+    let own_name = test.name.rsplit("::").next().unwrap_or(&test.name);
+    let said = format!("case {own_name}: not run, ");
+    let lines = test.output.lines().map(|line| line.strip_prefix("contract ").unwrap_or(line));
+    lines.filter_map(|line| line.strip_prefix(&said)).next().map(str::to_owned)
+}
+
+/// A row of the table: the tests of one program.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct ProgramRow {
+    #[serde(rename = "crate")]
+    pub(crate) package: String,
+    /// The test program.
+    pub(crate) binary: String,
+    /// The number of tests that passed.
+    pub(crate) passed: u64,
+    /// The number of tests that failed, or did not run although they should have.
+    pub(crate) failed: u64,
+    pub(crate) skipped: u64,
+}
+
+/// A test's path with a remark.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct TestRemark {
+    /// Crate, program and name of the test.
+    pub(crate) test: String,
+    /// The remark.
+    pub(crate) reason: String,
+}
+
+/// The report about a whole run.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct SuiteReport {
+    /// The rows of the table, by crate and program.
+    pub(crate) rows: Vec<ProgramRow>,
+    /// Every test that failed.
+    pub(crate) failures: Vec<TestRemark>,
+    /// Every test that could not run here.
+    pub(crate) not_run: Vec<TestRemark>,
+}
+
+impl SuiteReport {
+    pub(crate) fn of(tests: &[TestEntry]) -> Self {
+        let mut rows: BTreeMap<(&str, &str), ProgramRow> = BTreeMap::new();
+        let mut report = Self::default();
+        for test in tests {
+            let path = test.path();
+            let row = rows.entry((&test.package, &test.binary)).or_insert_with(|| ProgramRow {
+                package: test.package.clone(),
+                binary: test.binary.clone(),
+                ..ProgramRow::default()
+            });
+            match &test.account {
+                TestResult::Passed => row.passed += 1,
+                TestResult::Failed(reason) => {
+                    row.failed += 1;
+                    report.failures.push(TestRemark { test: path, reason: reason.clone() });
+                }
+                TestResult::Skipped(reason) => {
+                    row.skipped += 1;
+                    report.not_run.push(TestRemark { test: path, reason: reason.clone() });
+                }
+            }
+        }
+        report.rows = rows.into_values().collect();
+        report
+    }
+
+    /// How many passed.
+    pub(crate) fn passed(&self) -> u64 {
+        self.rows.iter().map(|row| row.passed).sum()
+    }
+
+    /// How many failed.
+    pub(crate) fn failed(&self) -> u64 {
+        self.rows.iter().map(|row| row.failed).sum()
+    }
+
+    /// How many had nothing to do.
+    pub(crate) fn skipped(&self) -> u64 {
+        self.rows.iter().map(|row| row.skipped).sum()
+    }
+
+    /// The failures with their output, the table, the tests that did not run with the reasons, and the totals.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for failure in &self.failures {
+            lines.push(format!("FAILED {}", failure.test));
+            lines.extend(excerpt(&failure.reason).into_iter().map(|line| format!("    {line}")));
+        }
+        let mut table = vec![["crate", "tests", "passed", "failed", "not run"].map(str::to_owned)];
+        table.extend(self.rows.iter().map(|row| {
+            let ProgramRow { package, binary, passed, failed, skipped } = row;
+            [package.clone(), binary.clone(), passed.to_string(), failed.to_string(), skipped.to_string()]
+        }));
+        lines.extend(columns(&table, 2));
+        let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for remark in &self.not_run {
+            by_reason.entry(&remark.reason).or_default().push(&remark.test);
+        }
+        for (reason, tests) in by_reason {
+            lines.push(format!("not run, {reason}:"));
+            lines.extend(tests.into_iter().map(|test| format!("    {test}")));
+        }
+        lines.push(self.sum());
+        lines
+    }
+
+    /// `N passed, N failed`, and `, N skipped` if there are any.
+    pub(crate) fn sum(&self) -> String {
+        let sum = format!("{} passed, {} failed", self.passed(), self.failed());
+        if self.skipped() == 0 { sum } else { format!("{sum}, {} skipped", self.skipped()) }
+    }
+}
+
+/// How many lines of a failed test's output are shown.
+const EXCERPT_LINES: usize = 60;
+
+/// The end of a long output, because the failure is printed last.
+fn excerpt(output: &str) -> Vec<String> {
+    let lines: Vec<&str> = output.trim().lines().collect();
+    let left_out = lines.len().saturating_sub(EXCERPT_LINES);
+    let head = (left_out > 0).then(|| format!("({left_out} lines left out)"));
+    head.into_iter().chain(lines.into_iter().skip(left_out).map(str::to_owned)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn finished(name: &str, verdict: TestVerdict, output: &str) -> FinishedTest {
+        FinishedTest { name: name.to_owned(), verdict, output: output.to_owned() }
+    }
+
+    #[test]
+    fn each_end_has_its_account() {
+        let skipped = "contract case sync: not run, the store cannot sync";
+        for (test, account) in [
+            (finished("a", TestVerdict::Passed, "contract case b: not run, no"), TestResult::Passed),
+            (
+                finished("x::sync", TestVerdict::Passed, skipped),
+                TestResult::Skipped("the store cannot sync".to_owned()),
+            ),
+            (finished("x", TestVerdict::Passed, "case x: not run, no root"), TestResult::Skipped("no root".to_owned())),
+            (finished("x::sync", TestVerdict::Failed, skipped), TestResult::Failed(skipped.to_owned())),
+            (
+                finished("a", TestVerdict::Ignored(String::new()), ""),
+                TestResult::Failed("it is marked to be ignored: every test runs".to_owned()),
+            ),
+            (
+                finished("a", TestVerdict::Ignored("slow".to_owned()), ""),
+                TestResult::Failed("it is marked to be ignored (slow): every test runs".to_owned()),
+            ),
+        ] {
+            assert_eq!(classify_result(&test), account, "{test:?}");
+        }
+    }
+
+    #[test]
+    fn a_test_that_was_listed_and_did_not_end_has_failed_unless_the_count_says_otherwise() {
+        let accounts = |passed| {
+            let listed = vec!["a".to_owned(), "b".to_owned()];
+            let printed =
+                LibtestOutput { announced: 2, passed, finished: vec![finished("a", TestVerdict::Passed, "")] };
+            let tests = join("fencing", "lib", listed, printed, "died of signal 6");
+            tests.into_iter().map(|test| test.account).collect::<Vec<_>>()
+        };
+        let unfinished = TestResult::Failed("it did not end: the test program died of signal 6".to_owned());
+        assert_eq!(accounts(0), [TestResult::Passed, unfinished.clone()]);
+        assert_eq!(accounts(1), [TestResult::Passed, unfinished]);
+        assert_eq!(accounts(2), [TestResult::Passed, TestResult::Passed]);
+    }
+
+    #[test]
+    fn the_table_the_reasons_and_the_sum() {
+        let test = |name: &str, account| TestEntry {
+            package: "store-zk".to_owned(),
+            binary: "contract".to_owned(),
+            name: name.to_owned(),
+            account,
+        };
+        let report = SuiteReport::of(&[
+            test("real::a", TestResult::Passed),
+            test("fake::a", TestResult::Passed),
+            test("fake::b", TestResult::Failed("first\nsecond".to_owned())),
+            test("real::b", TestResult::Skipped("it has one node".to_owned())),
+        ]);
+        assert_eq!(
+            report.lines(),
+            [
+                "FAILED store-zk::contract::fake::b",
+                "    first",
+                "    second",
+                "crate     tests     passed  failed  not run",
+                "store-zk  contract       2       1        1",
+                "not run, it has one node:",
+                "    store-zk::contract::real::b",
+                "2 passed, 1 failed, 1 skipped",
+            ]
+        );
+        assert_eq!(SuiteReport::default().sum(), "0 passed, 0 failed");
+    }
+
+    #[test]
+    fn of_a_long_output_the_end_is_shown() {
+        let long: Vec<String> = (0..100).map(|i| i.to_string()).collect();
+        let shown = excerpt(&long.join("\n"));
+        assert_eq!((shown[0].as_str(), shown[1].as_str(), shown.len()), ("(40 lines left out)", "40", 61));
+    }
+}

@@ -1,0 +1,94 @@
+//! `zk2kraft.toml` together with its folder.
+
+use std::collections::BTreeMap;
+
+use controller::failure::Failure;
+use controller::hand_over::SuccessorConfig;
+use controller::look_first;
+use kafka_config::Properties;
+use kafka_config::controller_config::ControllerConfig;
+use metadata_core::id::NodeId;
+
+use super::{FILE_NAME, MigrationFile, MigrationFolder};
+use crate::cli::{ZooKeeperArgs, ZooKeeperTarget};
+
+/// All that the operator has of a migration.
+#[derive(Debug, Clone)]
+pub(crate) struct MigrationSetup {
+    pub(crate) folder: MigrationFolder,
+    pub(crate) file: MigrationFile,
+    /// The files that only the operator can supply, each with what to do.
+    pub(crate) missing: BTreeMap<String, String>,
+}
+
+impl MigrationSetup {
+    /// That of the working directory; `None` if it has no `zk2kraft.toml`. Keys and certificates that are due are made.
+    ///
+    /// # Errors
+    /// The file or a secret can't be read or used.
+    pub(crate) fn find() -> Result<Option<Self>, Failure> {
+        let folder = MigrationFolder::open_current()?;
+        folder.read()?.map(|file| Ok(Self { missing: folder.complete_secrets(&file)?, folder, file })).transpose()
+    }
+
+    /// # Errors
+    /// As [`Self::find`], or there is no such file.
+    pub(crate) fn require() -> Result<Self, Failure> {
+        Self::find()?.ok_or_else(|| {
+            Failure::usage(format!("there is no {FILE_NAME} in this folder"))
+                .next("change into the folder that has it, or run `zk2kraft init`")
+        })
+    }
+
+    /// The flags that name its ZooKeeper.
+    ///
+    /// # Errors
+    /// That ZooKeeper can't be reached, or has another cluster.
+    pub(crate) async fn zookeeper_args(&self) -> Result<ZooKeeperArgs, Failure> {
+        let args = ZooKeeperArgs::in_file(self.folder.write_local_file(&self.file, &self.missing)?);
+        let found = look_first(args.open_quietly()?.connector.as_ref()).await?;
+        if found.cluster_id != self.file.cluster {
+            return Err(self.file.refuse_cluster(&found.cluster_id, &format!("ZooKeeper at {}", found.place)));
+        }
+        Ok(ZooKeeperArgs { setup: Some(Box::new(self.clone())), ..args })
+    }
+
+    /// # Errors
+    /// As [`Self::zookeeper_args`].
+    pub(crate) async fn open_zookeeper(&self) -> Result<ZooKeeperTarget, Failure> {
+        self.zookeeper_args().await?.open_quietly()
+    }
+
+    fn member(&self, id: NodeId) -> (NodeId, &str) {
+        self.file.controllers.members().find(|(it, _)| *it == id).unwrap_or((id, ""))
+    }
+
+    /// The files that belong on a controller's machine, each by its path there.
+    ///
+    /// # Errors
+    /// One is missing, or can't be read.
+    pub(crate) fn collect_files_for(&self, id: NodeId) -> Result<BTreeMap<String, Vec<u8>>, Failure> {
+        if !self.missing.is_empty() {
+            let failure = Failure::blocked("files for the controllers are missing, or can't be used");
+            let failure = failure.whys(self.missing.iter().map(|(name, how)| format!("secrets/{name}: {how}")));
+            return Err(failure.next("do that, then run the same command again").field("missing", &self.missing));
+        }
+        self.folder.collect_files_for(&self.file, self.member(id))
+    }
+
+    /// Only their paths.
+    pub(crate) fn paths_for(&self, id: NodeId) -> Vec<String> {
+        let directory = &self.file.controllers.directory;
+        let needs = self.file.controller_file(self.member(id), &Properties::new(), directory).needs;
+        needs.iter().map(|name| format!("{directory}/{name}")).chain([self.file.controllers.own_file(id)]).collect()
+    }
+
+    /// The file of Kafka's controller in the place of this one, with the paths of this machine.
+    ///
+    /// # Errors
+    /// A setting or a secret can't be used.
+    pub(crate) fn derive_kafka_file(&self, id: NodeId) -> Result<Properties, Failure> {
+        let config = ControllerConfig::of(self.folder.derive_local_file(&self.file, self.member(id))?)?;
+        Ok(SuccessorConfig::of(&config)?.properties().clone())
+    }
+}
