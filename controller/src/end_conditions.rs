@@ -1,10 +1,11 @@
 //! What must be so before the migration ends, beyond the guards of `migration::finalization`.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use metadata_core::image::MetadataImage;
 use migration::finalization::{FinalizationCheck, FinalizeOptions};
+use parking_lot::Mutex;
 use store_kraft::QuorumLog;
 use store_zk::ZkStore;
 
@@ -33,7 +34,7 @@ impl EndConditions {
 
     /// The ways past the last objections. They are kept here because `migration` knows objections only as texts.
     pub(crate) fn remedies(&self) -> Vec<NextStep> {
-        self.remedies.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.remedies.lock().clone()
     }
 }
 
@@ -52,7 +53,7 @@ impl FinalizationCheck for EndConditions {
         }
         // The last broker may have written one after its permit, or while the brokers were asked above.
         objections.extend(sentences(&settings.find_restart_blockers(&self.log.image(), self.store.held_back())));
-        *self.remedies.lock().unwrap_or_else(PoisonError::into_inner) = remedies;
+        *self.remedies.lock() = remedies;
         objections
     }
 }

@@ -6,7 +6,7 @@
 //! the way out of it leads forward.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker_registry::{controllers_with_other_settings, watched_czxid};
@@ -22,6 +22,7 @@ use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::image::{BrokerRegistration, MetadataImage};
 use migration::gate::LogPhase;
 use migration::propagate::{ControllerMode, RequestReceiver};
+use parking_lot::{Mutex, MutexGuard};
 use store_kraft::QuorumLog;
 use store_zk::import::ImportProblem;
 use tokio::time::{Instant, sleep, timeout};
@@ -94,7 +95,7 @@ impl SettingsCheck {
     }
 
     fn found(&self) -> MutexGuard<'_, SettingsComparison> {
-        self.found.lock().unwrap_or_else(PoisonError::into_inner)
+        self.found.lock()
     }
 
     /// Asks the brokers for a controller that starts after the takeover, before it can become the leader.

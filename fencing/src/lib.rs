@@ -1,5 +1,5 @@
 //! Which controller may write. Pure rules: the order of epochs, and the decision whether a new leader of the KRaft
-//! quorum may claim a ZooKeeper.
+//! quorum may claim a ZooKeeper ([`decide_claim`]), or any other store ([`StoreState`]).
 //!
 //! During a migration two kinds of controllers exist, and each can be slow, paused or cut off while another takes over.
 //! ZooKeeper's version checks keep them apart, not this crate. It decides *whether to try*, by tables that can be read
@@ -20,6 +20,7 @@ mod claim;
 mod epoch;
 mod quorum;
 mod rollback;
+mod store_claim;
 
 pub use claim::{
     ClaimPlan, ClaimRefusal, ControllerStep, MarkerStep, MarkerWriter, ObservedController, ObservedControllerEpoch,
@@ -28,3 +29,4 @@ pub use claim::{
 pub use epoch::ControllerEpoch;
 pub use quorum::{FixedQuorum, QuorumMembership};
 pub use rollback::{RollbackDecision, RollbackRefusal, decide_rollback};
+pub use store_claim::{StoreState, StoredClaim};

@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 /// The first port to try. Linux takes ports for outgoing connections from 32768 on.
 const PORT_MIN: u16 = 12_000;
@@ -63,7 +64,7 @@ pub fn free_port() -> io::Result<u16> {
 /// As [`free_port`].
 pub fn take_port() -> io::Result<(u16, TcpListener)> {
     static RESERVATION: Mutex<PortReservation> = Mutex::new(PortReservation { locks: VecDeque::new(), unused: 0..0 });
-    let mut reservation = RESERVATION.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut reservation = RESERVATION.lock();
     for _ in 0..BLOCK_COUNT {
         if let Some(taken) = reservation.unused.find_map(listen) {
             return Ok(taken);

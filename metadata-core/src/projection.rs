@@ -23,7 +23,7 @@ pub struct FamilyCounts {
 /// One entity that differs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EntityDifference {
-    /// The path of the znode.
+    /// Its name in the store, for example the path of a znode.
     pub entity: String,
     /// The expected value, with secrets redacted; `None` if the entity should not exist.
     pub oracle: Option<String>,

@@ -31,14 +31,16 @@ pub struct StoreCapability {
     pub transactions: bool,
     /// Whether the backend keeps everything that an image can hold. Otherwise see [`SyncReport::unrepresentable`].
     pub lossless: bool,
-    /// How many batches may be in flight before [`StoreWriter::ready`] waits.
+    /// How many batches may be in flight before [`StoreWriter::wait_until_ready`] waits.
     pub batches_in_flight_max: usize,
+    /// Whether brokers register in this store, and lose their controller when it is claimed. Then a migration must watch them.
+    pub has_brokers: bool,
 }
 
 impl StoreCapability {
     /// A lossless backend that supports everything, with one batch in flight.
     pub fn new(name: &'static str) -> Self {
-        Self { name, full_sync: true, transactions: true, lossless: true, batches_in_flight_max: 1 }
+        Self { name, full_sync: true, transactions: true, lossless: true, batches_in_flight_max: 1, has_brokers: false }
     }
 
     /// The same with or without [`Self::full_sync`].
@@ -59,6 +61,13 @@ impl StoreCapability {
     #[must_use]
     pub fn with_lossless(mut self, lossless: bool) -> Self {
         self.lossless = lossless;
+        self
+    }
+
+    /// The same with or without [`Self::has_brokers`].
+    #[must_use]
+    pub fn with_brokers(mut self, has_brokers: bool) -> Self {
+        self.has_brokers = has_brokers;
         self
     }
 
@@ -170,6 +179,7 @@ impl Future for WriteReceipt {
 
 /// The result of a claim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ClaimGrant {
     /// The proof that [`MetadataStore::open_writer`] requires.
     pub leadership: StoreLeadership,
@@ -182,8 +192,16 @@ pub struct ClaimGrant {
     pub next: ClaimFollowUp,
 }
 
+impl ClaimGrant {
+    /// A claim of a store in which no batch is half written.
+    pub fn new(leadership: StoreLeadership, position: Position, next: ClaimFollowUp) -> Self {
+        Self { leadership, position, batch_end: None, next }
+    }
+}
+
 /// The expected result of a claim: a look at the store, before anything is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ClaimSurvey {
     /// Whether our quorum has the controller role: one of its controllers has claimed the store, and no other
     /// controller has been active since.
@@ -192,6 +210,13 @@ pub struct ClaimSurvey {
     pub position: Position,
     /// What would follow the claim.
     pub next: ClaimFollowUp,
+}
+
+impl ClaimSurvey {
+    /// A survey with these findings.
+    pub fn new(holds_role: bool, position: Position, next: ClaimFollowUp) -> Self {
+        Self { holds_role, position, next }
+    }
 }
 
 /// Metadata in an image that the store can't hold.
@@ -203,8 +228,9 @@ pub struct UnrepresentableEntity {
     pub reason: String,
 }
 
-/// The result of a full sync.
+/// The result of a full sync. Begin with the default, and set what applies.
 #[derive(Debug, Clone, Default, PartialEq)]
+#[non_exhaustive]
 pub struct SyncReport {
     /// Entities (for example, znodes) that were read and compared.
     pub compared: u64,
@@ -219,7 +245,7 @@ pub struct SyncReport {
     pub ahead: Vec<VersionedRecord>,
     /// Metadata that the store can't hold. It never blocks the sync.
     pub unrepresentable: Vec<UnrepresentableEntity>,
-    /// What an operator must know before a rollback to ZooKeeper, a sentence each.
+    /// What an operator must know before a rollback to this store, a sentence each.
     pub warnings: Vec<String>,
 }
 
@@ -253,7 +279,7 @@ pub trait MetadataStore: Send + Sync {
     async fn read_position(&self) -> Result<Position>;
 
     /// What [`Self::claim`] with the same arguments would find. Nothing is written, and no writer is fenced.
-    /// Linearizable, like [`Self::position`]. The result may be outdated a moment later, so the claim decides again.
+    /// Linearizable, like [`Self::read_position`]. The result may be outdated a moment later, so the claim decides again.
     ///
     /// # Errors
     /// Those of [`Self::claim`], for the same reasons; the outcome is always `NotApplied`.
@@ -305,10 +331,10 @@ pub trait StoreWriter: Send {
     async fn wait_until_ready(&mut self) -> Result<()>;
 
     /// Submits one batch. Deliberately not async: the order of writes is the order of the calls, no matter in which
-    /// order the receipts are awaited. Call [`Self::ready`] first; without it the queue may grow.
+    /// order the receipts are awaited. Call [`Self::wait_until_ready`] first; without it the queue may grow.
     ///
     /// On return nothing is durable. Once the receipt has resolved with the batch's end, the whole batch is durable, on
-    /// a majority if there are several servers, and visible to [`MetadataStore::position`] and [`MetadataStore::load`].
+    /// a majority if there are several servers, and visible to [`MetadataStore::read_position`] and [`MetadataStore::load`].
     /// For a batch of an open transaction, the receipt resolves with the position before it, and nothing is visible.
     /// Writes are checked against the claim when they are made, not here. Kafka:
     /// `KafkaZkClient.retryMigrationRequestsUntilConnected`; KIP-868 for the transactions.
@@ -331,7 +357,8 @@ pub trait StoreWriter: Send {
 
     /// Makes the store equal to `image`, at `image.position()`: compares, writes only differences, and deletes before
     /// it creates. Right after a finished sync, another one writes nothing. Kafka:
-    /// `KRaftMigrationZkWriter.handleSnapshot`. One exception: what [`SyncReport::ahead`] lists is left as it is.
+    /// `KRaftMigrationZkWriter.handleSnapshot`. One exception: what [`SyncReport::ahead`] lists is left as it is. Such a
+    /// sync is not finished: the store must durably keep its position, and answer the next claim with [`ClaimFollowUp::FullSync`].
     ///
     /// Everything is durable on return. The sync is not atomic: if it is interrupted, part of it is in the store, whose
     /// position then indicates that it can't be resumed batch by batch ([`ClaimFollowUp::FullSync`]); run the sync again
@@ -372,8 +399,11 @@ pub trait StoreWriter: Send {
         Ok(())
     }
 
-    /// The settings that others write into the store as well; `None` if only this writer does.
-    fn shared_settings(&mut self) -> Option<&mut dyn SharedSettings>;
+    /// The settings that others write into the store as well; `None` if only this writer does, which is the default. A writer that
+    /// wraps another must pass this on.
+    fn shared_settings(&mut self) -> Option<&mut dyn SharedSettings> {
+        None
+    }
 }
 
 /// Settings that others write into a store without a claim on it: configs, quotas, credentials, access control entries

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::ControlFlow;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -19,6 +19,7 @@ use metadata_core::producer_ids::ReservedRange;
 use metadata_core::projection::StoreProjection;
 use metadata_core::record::{VersionedRecord, ZkMigrationState};
 use metadata_core::store::{MetadataBatch, StoreWriter, TransactionPart, WriteReceipt};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::copy::is_transaction_record;
@@ -75,7 +76,7 @@ impl AcknowledgedImage {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<MetadataImage>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -39,13 +39,14 @@ mod meter;
 #[cfg(test)]
 mod tests;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use metadata_core::error::{Error, ErrorKind};
 use metadata_core::id::Position;
 use metadata_core::image::MetadataImage;
 use metadata_core::log::MetadataLog;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -130,7 +131,7 @@ struct GateCounters {
 
 impl GateState {
     fn books(&self) -> MutexGuard<'_, GateCounters> {
-        self.books.lock().unwrap_or_else(PoisonError::into_inner)
+        self.books.lock()
     }
 
     fn now(&self) -> Duration {

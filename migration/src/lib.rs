@@ -1,33 +1,40 @@
 //! The migration of a Kafka cluster's metadata from ZooKeeper to KRaft (KIP-866), as a library for controllers.
 //!
-//! - [`driver`]: decides what to do next, as a pure step function over a table.
-//! - [`Migration`]: the runner, which carries it out over the [`MigrationPorts`] that the application provides.
-//! - [`mod@copy`]: the one transaction that copies everything; [`dual_write`]: every later change, written to both
-//!   sides.
-//! - [`resignation`]: a leader that can't reach ZooKeeper resigns in favour of one that can.
-//! - [`rollback`]: the way back, until the migration is finalized.
-//! - [`MigrationHandle`]: shows the [`MigrationStatus`] of a migration, and pauses or finalizes it.
+//! - [`Migration`] runs it, and [`MigrationHandle`] shows its [`MigrationStatus`], pauses it, or finalizes it.
+//! - [`store`] has all that it takes to write a store, and [`log`] all that it takes to write a log.
+//! - [`gate`] holds changes back while the store lags; [`finalization`] and [`rollback`] are the two ways to end.
+//! - [`propagate`] plans the requests to brokers in ZooKeeper mode; [`driver`] has the tables that decide each step.
 //!
-//! This crate depends on no particular store: it uses ZooKeeper as a
-//! [`MetadataStore`](metadata_core::store::MetadataStore) and the log as a
-//! [`MetadataLog`](metadata_core::log::MetadataLog). With both in place, a migration runs like this:
+//! This crate depends on no particular store or log. It re-exports the crates whose types its signatures name, so it is the only
+//! dependency that a plug-in needs. Here both sides are in memory:
 //!
-//! ```no_run
-//! # async fn example(ports: migration::MigrationPorts) -> Result<(), metadata_core::error::Error> {
-//! use migration::{Migration, MigrationOptions, DriverState};
+//! ```
+//! use std::sync::Arc;
 //!
-//! let (migration, handle) = Migration::new(ports, MigrationOptions::new("MkU3OEVBNTcwNTJENDM2Qg"));
+//! use migration::metadata_core::contract::{MemLog, MemStore};
+//! use migration::store::NodeId;
+//! use migration::{DriverState, Migration, MigrationOptions};
+//!
+//! # tokio::runtime::Runtime::new()?.block_on(async {
+//! let (node, log, store) = (NodeId(3000), MemLog::new(), Arc::new(MemStore::new()));
+//! log.elect(node);
+//! let options = MigrationOptions::new("MkU3OEVBNTcwNTJENDM2Qg");
+//! let (migration, handle) = Migration::builder(options, Arc::new(log), store).sole_voter(node).without_brokers().build()?;
 //! let running = tokio::spawn(migration.run());
 //!
-//! let mut status = handle.watch();
-//! let _ = status.wait_for(|status| status.state == DriverState::DualWrite).await;
+//! // From here on every change of the log reaches the store.
+//! handle.watch().wait_for(|status| status.state == DriverState::DualWrite).await?;
 //! handle.stop();
-//! let _ = running.await;
-//! # Ok(())
-//! # }
+//! running.await??;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! # })?;
+//! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+//!
+//! The feature `contract` adds these two, and the test suites for stores and logs. `examples/file_store.rs` is a whole store.
 
 mod authority;
+mod builder;
 pub mod copy;
 pub mod driver;
 pub mod dual_write;
@@ -36,6 +43,7 @@ pub mod finalization;
 mod first_configs;
 mod fixed_voters;
 pub mod gate;
+pub mod log;
 mod metadata_type;
 mod ports;
 pub mod propagate;
@@ -45,14 +53,17 @@ pub mod rollback;
 mod runner;
 mod shared_settings;
 mod status;
+pub mod store;
 mod store_answers;
 
 pub use authority::LeaderAuthority;
-pub use driver::DriverDecision;
-pub use driver::DriverState;
+pub use broker_registry::{self, BrokerServiceKind, OperatorsSettings};
+pub use builder::{MigrationBuilder, SetupError};
+pub use driver::{DriverDecision, DriverState};
 pub use failure::chain as error_chain;
 pub use fixed_voters::FixedVoters;
 pub use metadata_type::{MetadataType, NodeKind};
 pub use ports::MigrationPorts;
 pub use runner::{DualWritePause, Migration, MigrationHandle, MigrationOptions, PRODUCER_IDS_LEFT_OUT, RetryPolicy};
 pub use status::{MigrationStatus, WaitCause, WaitReasons};
+pub use {async_trait::async_trait, fencing, metadata_core};

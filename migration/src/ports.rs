@@ -1,5 +1,4 @@
-//! What the runner needs from outside. An application provides its log, its ZooKeeper and its view of the brokers here;
-//! nothing in this crate depends on an implementation.
+//! What the runner needs from outside. Nothing in this crate depends on an implementation.
 
 use std::sync::Arc;
 
@@ -12,17 +11,18 @@ use metadata_core::store::MetadataStore;
 use crate::finalization::FinalizationCheck;
 use crate::propagate::BrokerChannel;
 
-/// The implementations that carry out the orders.
+/// The implementations that carry out the orders, as a [`MigrationBuilder`](crate::MigrationBuilder) has collected them.
+#[non_exhaustive]
 pub struct MigrationPorts {
     /// The metadata log: the truth.
     pub log: Arc<dyn MetadataLog>,
-    /// ZooKeeper: read for the rehearsal and the copy, and then kept in step.
-    pub zookeeper: Arc<dyn MetadataStore>,
-    /// ZooKeeper again, for the comparison with the log before the migration is finalized.
+    /// The store that the cluster leaves, usually ZooKeeper: read for the rehearsal and the copy, and then kept in step.
+    pub store: Arc<dyn MetadataStore>,
+    /// That store again, for the comparison with the log before the migration is finalized.
     pub projection: Arc<dyn StoreProjection>,
     /// The voters of the quorum, and what they announce.
     pub controllers: Box<dyn ControllerWatch>,
-    /// The brokers in `/brokers/ids`.
+    /// The brokers that are alive; with ZooKeeper, those in `/brokers/ids`.
     pub broker_ids: Box<dyn BrokerIds>,
     /// The brokers that have replicas.
     pub assigned_replicas: Arc<dyn AssignedReplicas>,

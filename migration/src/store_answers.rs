@@ -3,23 +3,6 @@
 
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::leadership::{ClaimFollowUp, ExpectedContent};
-use metadata_core::store::StoreCapability;
-
-/// Checks that the store supports everything that a migration needs.
-///
-/// # Errors
-/// `Unsupported`: it has no full sync, which follows every copy.
-pub(crate) fn check_capability(store: &StoreCapability) -> Result<()> {
-    if store.full_sync {
-        return Ok(());
-    }
-    let message = format!(
-        "the store `{}` does not support full syncs, which a migration needs right after the copy: implement \
-         `StoreWriter::full_sync`",
-        store.name
-    );
-    Err(Error::not_applied(ErrorKind::Unsupported, message))
-}
 
 /// Checks that the store asks for the copy exactly if the log has copied nothing.
 ///
@@ -55,12 +38,5 @@ mod tests {
         assert_eq!(allowed(ExpectedContent::Nothing), [true, false, false]);
         assert_eq!(allowed(ExpectedContent::Log(LogExtent::default())), [false, true, true]);
         assert_eq!(allowed(ExpectedContent::LogOverruling(LogExtent::default())), [false, true, true]);
-    }
-
-    #[test]
-    fn a_store_without_full_syncs_is_named() {
-        assert!(check_capability(&StoreCapability::new("etcd")).is_ok());
-        let refused = check_capability(&StoreCapability::new("etcd").with_full_sync(false)).unwrap_err();
-        assert!(refused.to_string().contains("`etcd`"), "{refused}");
     }
 }

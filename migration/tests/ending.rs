@@ -221,7 +221,8 @@ async fn by_the_operators_word_it_is_finalized_and_zookeeper_is_written_no_more(
     cluster.log.resign();
     for flag in [true, false] {
         cluster.voters.send_replace([voter(3000, Some(flag))].into());
-        let options = MigrationOptions { migration_enable: flag, ..MigrationOptions::new("cluster") };
+        let mut options = MigrationOptions::new("cluster");
+        options.migration_enable = flag;
         let (handle, task) = Cluster { options, ..cluster.clone() }.start(BrokerServiceKind::None);
         cluster.log.elect(CONTROLLER);
         let status = reach(&handle, |status| status.decision.is_some()).await;

@@ -74,7 +74,7 @@ impl MigratingCluster {
     }
 
     fn empty_configs(&self) {
-        self.cluster.calls.emptied.lock().expect("no panic").insert(TOPIC.into());
+        self.cluster.calls.emptied.lock().insert(TOPIC.into());
     }
 
     fn is_broker_told(&self) -> bool {
@@ -86,7 +86,7 @@ impl MigratingCluster {
         sleep(LONG).await;
         self.cluster.in_step(&self.handle).await;
         let is_in_log = self.cluster.log.image().config(&ConfigResource::topic(TOPIC)).is_some();
-        assert_eq!(is_in_log, self.cluster.calls.emptied.lock().expect("no panic").is_empty());
+        assert_eq!(is_in_log, self.cluster.calls.emptied.lock().is_empty());
         is_in_log
     }
 }
@@ -159,7 +159,7 @@ async fn a_new_leader_puts_nothing_back_because_the_last_one_may_have_told_the_b
 #[tokio::test(start_paused = true)]
 async fn a_tool_may_remove_the_configs_of_a_topic_that_it_has_just_created_in_zookeeper() {
     let migration = MigratingCluster::new().await;
-    *migration.cluster.calls.created_by_tools.lock().expect("no panic") = creation(Some("60000"));
+    *migration.cluster.calls.created_by_tools.lock() = creation(Some("60000"));
     migration.cluster.calls.shared.send_replace(Some(BTreeMap::new()));
     sleep(MOMENT).await;
     assert!(migration.is_broker_told());

@@ -591,8 +591,7 @@ async fn what_others_have_changed_in_zookeeper_since_the_copy_is_in_the_log_befo
         ..Default::default()
     };
     let ids = ProducerIdsRecord { next_producer_id, ..Default::default() };
-    *cluster.calls.ahead.lock().expect("no panic") =
-        vec![VersionedRecord::new(ids, 0), VersionedRecord::new(config.clone(), 0)];
+    *cluster.calls.ahead.lock() = vec![VersionedRecord::new(ids, 0), VersionedRecord::new(config.clone(), 0)];
     let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
     cluster.in_step(&handle).await;
@@ -689,7 +688,7 @@ async fn what_others_have_changed_is_taken_over_although_leaders_change_meanwhil
     let cluster = Cluster::new();
     let next_producer_id = ProducerId(zookeeper_content().producer_id().map_or(0, |next| next.0) + 2_000);
     let ids = ProducerIdsRecord { next_producer_id, ..Default::default() };
-    *cluster.calls.ahead.lock().expect("no panic") = vec![VersionedRecord::new(ids, 0)];
+    *cluster.calls.ahead.lock() = vec![VersionedRecord::new(ids, 0)];
     cluster.calls.syncing.send_replace(false);
     let (handle, task) = cluster.start(BrokerServiceKind::None);
     cluster.log.elect(CONTROLLER);
@@ -796,7 +795,7 @@ async fn more_changes_of_brokers_than_one_append_holds_leave_the_controller_dual
         let cluster = Cluster::new();
         if ahead {
             let records = there.iter().map(|(broker, value)| shared(broker, Some(value)));
-            *cluster.calls.ahead.lock().expect("no panic") = records.collect();
+            *cluster.calls.ahead.lock() = records.collect();
         } else {
             cluster.calls.shared.send_replace(Some(there.clone()));
         }
@@ -877,7 +876,7 @@ async fn nothing_is_claimed_before_every_broker_has_taken_a_request_over_the_way
     let mut cluster = Cluster::holding(&MetadataImage::empty());
     let channel = Arc::new(Channel::default());
     let why = "its listener is SASL_PLAINTEXT, but no user is configured";
-    channel.deaf.lock().expect("no panic").insert(NodeId(4), why.to_owned());
+    channel.deaf.lock().insert(NodeId(4), why.to_owned());
     cluster.channel = Some(Arc::clone(&channel));
     cluster.watch_reports(broker(4));
     let (handle, task) = cluster.start(BrokerServiceKind::Served);
@@ -890,7 +889,7 @@ async fn nothing_is_claimed_before_every_broker_has_taken_a_request_over_the_way
     let standing = &status.assessment.expect("the brokers are known").brokers[0];
     assert!(standing.unready.iter().any(|reason| reason.to_string().contains(why)), "{standing:?}");
 
-    channel.deaf.lock().expect("no panic").clear();
+    channel.deaf.lock().clear();
     cluster.in_step(&handle).await;
     end(handle, task).await;
 }
@@ -942,7 +941,7 @@ async fn the_word_to_take_brokers_over_holds_until_it_is_taken_back_or_the_claim
     let at = ListenerEndpoint { host: "h".to_owned(), port: 9092, security_protocol: 0 };
     cluster.options.among_brokers = [("PLAINTEXT".to_owned(), at)].into();
     let channel = cluster.channel.clone().expect("it is there");
-    channel.deaf.lock().expect("no panic").insert(NodeId(4), "it is asleep".to_owned());
+    channel.deaf.lock().insert(NodeId(4), "it is asleep".to_owned());
     cluster.watch_reports(broker(4));
     let (handle, task) = cluster.start(BrokerServiceKind::Served);
     cluster.log.elect(CONTROLLER);
@@ -962,7 +961,7 @@ async fn the_word_to_take_brokers_over_holds_until_it_is_taken_back_or_the_claim
     assert_eq!(handle.withdraw_go().await.expect("it runs"), DriverState::WaitForBrokers);
 
     // The obstacle is gone, but nothing happens without the operator's go.
-    channel.deaf.lock().expect("no panic").clear();
+    channel.deaf.lock().clear();
     waits_for("zk2kraft step go").await;
     tokio::time::sleep(std::time::Duration::from_secs(3600)).await;
     assert_eq!(handle.watch().borrow().state, DriverState::WaitForBrokers);

@@ -2,7 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests fail the test, as the tests do")]
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -20,6 +20,7 @@ use metadata_core::rollback::{
 use metadata_core::store::TransactionPart;
 use metadata_core::uuid::Uuid;
 use migration::rollback::{RollbackOptions, RollbackPorts, roll_back};
+use parking_lot::Mutex;
 
 /// The result of one attempt to write.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -55,11 +56,11 @@ impl Script {
     }
 
     fn tell(&self, what: &'static str) {
-        self.told.lock().unwrap().push(what);
+        self.told.lock().push(what);
     }
 
     fn told(&self) -> Vec<&'static str> {
-        self.told.lock().unwrap().clone()
+        self.told.lock().clone()
     }
 }
 
@@ -67,7 +68,7 @@ impl Script {
 impl ControllerRole for Script {
     async fn plan_rollback(&self, _: &OwnLogState, _: &MetadataImage) -> Result<RollbackPlan> {
         {
-            let mut ahead = self.ahead.lock().unwrap();
+            let mut ahead = self.ahead.lock();
             if *ahead > 0 {
                 *ahead -= 1;
                 if let Some(log) = &self.growing {
@@ -76,7 +77,7 @@ impl ControllerRole for Script {
                 return Err(Error::not_applied(ErrorKind::Corrupt, "the marker is ahead of the log"));
             }
         }
-        let held = !*self.given_back.lock().unwrap();
+        let held = !*self.given_back.lock();
         let raise =
             RaisedEpoch { present: ZkControllerEpoch(7), zk_version: ZkVersion(9), raised: ZkControllerEpoch(8) };
         Ok(RollbackPlan {
@@ -95,9 +96,9 @@ impl ControllerRole for Script {
 
     async fn roll_back(&self, _: &RollbackPlan) -> Result<()> {
         self.tell("write");
-        let answer = self.answers.lock().unwrap().pop().unwrap_or(Answer::Done);
+        let answer = self.answers.lock().pop().unwrap_or(Answer::Done);
         if matches!(answer, Answer::Done | Answer::LostDone) {
-            *self.given_back.lock().unwrap() = true;
+            *self.given_back.lock() = true;
         }
         match answer {
             Answer::Done => Ok(()),
@@ -108,7 +109,7 @@ impl ControllerRole for Script {
     }
 
     async fn read_active_controller(&self) -> Result<ActiveZkController> {
-        let mut left = self.elected_after.lock().unwrap();
+        let mut left = self.elected_after.lock();
         let elected = *left == 0;
         *left = left.saturating_sub(1);
         Ok(ActiveZkController {

@@ -1,111 +1,17 @@
-//! What followers that are not members of the quorum get: snapshots, and batches exactly as they are in the files. In
-//! Kafka these are the brokers, which fetch as observers (KIP-595, KIP-630). They only get what is committed.
+//! Decides what a follower that is not a member of the quorum gets: batches, a snapshot, or the place where its log diverges.
 
-use std::time::Duration;
-
-use async_trait::async_trait;
-use bytes::Bytes;
-use metadata_core::error::Result;
-use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset};
+use metadata_core::id::{KRaftLeaderEpoch, Offset};
 use metadata_core::leadership::LogExtent;
-use metadata_core::log::MetadataLog;
-
-use crate::log::SnapshotId;
-
-/// A metadata log that brokers read. To serve them from your own log, implement this trait and [`MetadataLog`].
-///
-/// Any member can answer. Whether it must be the leader is up to the caller.
-#[async_trait]
-pub trait ObservedLog: MetadataLog {
-    /// What a follower gets if its log ends at `follower`: see [`FetchOutcome`]. If there are batches, it gets at least one,
-    /// and as many as fit into `bytes_max`. Uncommitted batches are never returned.
-    ///
-    /// # Errors
-    /// `Corrupt`: damage, with the place. `Unavailable`: the log can't be read, or was stopped.
-    async fn fetch(&self, follower: FollowerEnd, bytes_max: usize) -> Result<FetchOutcome>;
-
-    /// A piece of a snapshot: at most `bytes_max` bytes from byte `position` (inclusive) on. `None` if the snapshot
-    /// does not exist, or no longer exists. A position at or after the end returns no bytes.
-    ///
-    /// # Errors
-    /// `Unavailable`: the snapshot can't be read.
-    async fn fetch_snapshot(&self, id: SnapshotId, position: u64, bytes_max: usize) -> Result<Option<SnapshotPiece>>;
-
-    /// Writes a snapshot that covers at least what is committed now, for [`Self::fetch`] to return. If the future is
-    /// dropped, the snapshot is still completed.
-    ///
-    /// # Errors
-    /// `Unavailable`: it can't be written. `Unavailable` or `Corrupt`: the log was stopped.
-    async fn renew_snapshot(&self) -> Result<()>;
-
-    /// The voters, as Kafka's tools show them (`DescribeQuorum`).
-    fn voters(&self) -> Vec<VoterState>;
-}
-
-/// The state of a voter, as this member sees it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct VoterState {
-    /// The voter's id.
-    pub id: NodeId,
-    /// The data directory by which it is known.
-    pub directory_id: Option<DirectoryId>,
-    /// The end of its log (exclusive), if it has reported it recently.
-    pub end_offset: Option<Offset>,
-    /// How long ago the last message came from it; zero for this member, `None` if there never was one.
-    pub silent: Option<Duration>,
-}
-
-/// Where a follower's log ends, according to its Fetch request.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct FollowerEnd {
-    /// The offset that it needs next (inclusive), which is the end of its log.
-    pub offset: Offset,
-    /// The epoch of its last record; 0 if it has none.
-    pub epoch: KRaftLeaderEpoch,
-}
-
-/// What a follower gets.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum FetchOutcome {
-    /// The follower's log is a prefix of ours. It gets whole batches, byte for byte, starting with the one that
-    /// contains the offset; none at the end of the log.
-    Batches {
-        /// The batches, one after the other.
-        bytes: Bytes,
-        /// Where the last of them ends (exclusive); if there are none, the requested offset.
-        end_offset: Offset,
-        /// The end of what was committed at the time of the request (exclusive): Kafka's high watermark.
-        high_watermark: Offset,
-    },
-    /// The follower's log is not a prefix of ours: they diverge at the end of this epoch or earlier. The follower
-    /// truncates its log there and fetches again.
-    Diverging {
-        /// The newest of our epochs that is not newer than the follower's last one.
-        epoch: KRaftLeaderEpoch,
-        /// Where that epoch ends in our log (exclusive).
-        end_offset: Offset,
-    },
-    /// What the follower needs next is no longer in the log, so it must start with this snapshot.
-    Snapshot(SnapshotId),
-}
-
-/// A piece of a snapshot's file.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SnapshotPiece {
-    /// The size of the whole file, in bytes.
-    pub size: u64,
-    /// The bytes from the requested position on. They may end anywhere.
-    pub bytes: Bytes,
-}
+use metadata_core::log::{FollowerEnd, SnapshotId};
 
 /// How a follower's log relates to ours.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FollowerPosition {
     /// It is a prefix of ours.
     Within,
-    /// See [`FetchOutcome::Diverging`].
+    /// See `FetchOutcome::Diverging`.
     Diverging { epoch: KRaftLeaderEpoch, end_offset: Offset },
-    /// See [`FetchOutcome::Snapshot`].
+    /// See `FetchOutcome::Snapshot`.
     Behind(SnapshotId),
 }
 
@@ -120,7 +26,7 @@ pub(crate) fn is_within(extent: &LogExtent, start: Offset, FollowerEnd { offset,
 /// are ascending.
 ///
 /// Source: `KafkaRaftClient.validateFetchOffsetAndEpoch`, `ReplicatedLog.validateOffsetAndEpoch`.
-pub(crate) fn standing(
+pub(crate) fn locate_follower(
     extent: &LogExtent,
     start: Offset,
     snapshots: &[SnapshotId],
@@ -178,7 +84,7 @@ mod tests {
         for (offset, epoch, expected) in cases {
             let follower = FollowerEnd { offset: Offset(*offset), epoch: KRaftLeaderEpoch(*epoch) };
             assert_eq!(
-                standing(extent, Offset(start), snapshots, follower),
+                locate_follower(extent, Offset(start), snapshots, follower),
                 *expected,
                 "offset {offset} epoch {epoch}"
             );

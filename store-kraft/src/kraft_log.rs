@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -17,6 +17,7 @@ use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog, R
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{VersionedRecord, ZkMigrationState};
 use metadata_core::store::{TransactionPart, WriteReceipt};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
@@ -517,10 +518,10 @@ impl KraftLog {
     /// `Unavailable` or `Corrupt`: the log had already stopped for another reason, or the last sync failed. No
     /// acknowledged record is lost.
     pub async fn shutdown(&self) -> Result<()> {
-        let ending = self.ending.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let ending = self.ending.lock().take();
         let Some(ShutdownHandles { proposer, threads }) = ending else { return Ok(()) };
         // Without a sender, the proposer ends once all appends are answered.
-        self.appends.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.appends.lock().take();
         let _ = proposer.await;
         let stopped_before = self.health.stopped();
         self.health.stop(ErrorKind::Unavailable, "it was shut down");
@@ -570,7 +571,7 @@ impl KraftLog {
     }
 
     fn submit(&self, arriving: ProposerMessage) -> Result<()> {
-        let appends = self.appends.lock().unwrap_or_else(PoisonError::into_inner);
+        let appends = self.appends.lock();
         let sent = appends.as_ref().is_some_and(|appends| appends.send(arriving).is_ok());
         if sent { Ok(()) } else { Err(self.health.error(WriteOutcome::NotApplied)) }
     }

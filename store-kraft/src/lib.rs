@@ -42,8 +42,8 @@
 //! - [`batch`]: builds and reads Kafka's record batches.
 //! - [`log`]: the files of a controller's `metadata.log.dir`, and [`log::LogDump`] to inspect them.
 //! - `raftlog`: Raft's own log. `sidecar`: connects the two logs.
-//! - [`fetch`]: what brokers get from the log.
-//! - `peer`: communication between controllers. `pem` (feature `tls`): their certificates and keys.
+//! - `fetch`: what brokers get from the log.
+//! - `peer`: communication between controllers.
 //! - `quorum`: openraft's types, group commit, and the state machine that derives the Kafka log from Raft's.
 //! - `watermark`: what ZooKeeper has confirmed, as entries of Raft's log.
 //! - `cache`: the image in sled, never the only copy.
@@ -54,7 +54,7 @@ pub mod batch;
 mod cache;
 mod codec;
 mod disk;
-pub mod fetch;
+mod fetch;
 mod format;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
@@ -65,8 +65,6 @@ mod open;
 mod options;
 mod own_threads;
 mod peer;
-#[cfg(feature = "tls")]
-pub mod pem;
 mod quorum;
 mod quorum_log;
 mod raftlog;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -10,6 +10,8 @@ use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset};
 use metadata_core::image::MetadataImage;
 use metadata_core::log::LeaderAndEpoch;
+use metadata_core::log::SnapshotId;
+use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 
@@ -19,7 +21,7 @@ use crate::format;
 use crate::health::LogHealth;
 use crate::kraft_log::{KraftLog, ShutdownHandles};
 use crate::log::damage::LogError;
-use crate::log::layout::{DirectoryLayout, SnapshotId, partition_metadata};
+use crate::log::layout::{DirectoryLayout, partition_metadata};
 use crate::log::lock::DirectoryLock;
 use crate::log::properties::random_directory_id;
 use crate::log::quorum_state::QuorumState;

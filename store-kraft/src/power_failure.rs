@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use metadata_core::id::Offset;
@@ -13,6 +13,7 @@ use metadata_core::image::ConfigResource;
 use metadata_core::log::{AppendRequest, MetadataLog};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::store::TransactionPart;
+use parking_lot::Mutex;
 
 use crate::KraftLog;
 use crate::disk::FileSystem;
@@ -39,15 +40,15 @@ pub(crate) struct DiskJournal(Arc<Mutex<Vec<DiskOperation>>>);
 
 impl DiskJournal {
     pub(crate) fn note(&self, operation: DiskOperation) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(operation);
+        self.0.lock().push(operation);
     }
 
     fn len(&self) -> usize {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).len()
+        self.0.lock().len()
     }
 
     fn operations(&self) -> Vec<DiskOperation> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 }
 

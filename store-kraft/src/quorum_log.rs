@@ -12,9 +12,9 @@ use metadata_core::controllers::ControllerWatch;
 use metadata_core::error::Result;
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::leadership::ZkWatermark;
+use metadata_core::log::ObservedLog;
 use tokio::sync::watch;
 
-use crate::fetch::ObservedLog;
 use crate::{CommitCounter, KraftLog, QuorumSeal, QuorumStatus, StandingOrder, SupervisedTask};
 
 /// The task of [`QuorumLog::attend_boxed`].

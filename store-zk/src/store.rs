@@ -1,8 +1,8 @@
 //! ZooKeeper as a [`MetadataStore`].
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError};
 use std::time::SystemTime;
 
 use async_trait::async_trait;
@@ -128,12 +128,12 @@ pub struct ZkStore {
     options: ZkStoreOptions,
     counters: Arc<ReadCounters>,
     foreign_writes: Arc<AtomicU64>,
-    left_out: Arc<std::sync::Mutex<Vec<UnrepresentableEntity>>>,
-    held_back: Arc<std::sync::Mutex<Vec<ImportProblem>>>,
+    left_out: Arc<parking_lot::Mutex<Vec<UnrepresentableEntity>>>,
+    held_back: Arc<parking_lot::Mutex<Vec<ImportProblem>>>,
     /// A session for reading and claiming. A writer takes over the session of its claim, and a new one is opened here.
     session: Mutex<Option<Arc<dyn ZkSession>>>,
     waiting: Mutex<Option<PendingClaim>>,
-    imported: std::sync::Mutex<Option<ImportResult>>,
+    imported: parking_lot::Mutex<Option<ImportResult>>,
     /// Whether the store was loaded since the last claim.
     loaded: Arc<AtomicBool>,
     restore: Arc<RestoreFlags>,
@@ -151,7 +151,7 @@ impl ZkStore {
             held_back: Arc::default(),
             session: Mutex::new(None),
             waiting: Mutex::new(None),
-            imported: std::sync::Mutex::new(None),
+            imported: parking_lot::Mutex::new(None),
             loaded: Arc::default(),
             restore: Arc::default(),
         }
@@ -175,13 +175,13 @@ impl ZkStore {
     /// What the last writer of this store left as it is in ZooKeeper because it is too large for a request. It is
     /// synchronized once it fits.
     pub fn left_out(&self) -> Vec<UnrepresentableEntity> {
-        self.left_out.lock().map(|told| told.clone()).unwrap_or_default()
+        self.left_out.lock().clone()
     }
 
     /// What brokers have written into ZooKeeper while the last writer of this store was active and the log can't hold,
     /// with the reason and the remedy. It stays as it is in ZooKeeper, and is listed here for as long as it exists.
     pub fn held_back(&self) -> Vec<ImportProblem> {
-        self.held_back.lock().map(|told| told.clone()).unwrap_or_default()
+        self.held_back.lock().clone()
     }
 
     /// Whether the last writer of this store knows that ZooKeeper went back in time ([`RESTORED`](crate::RESTORED)).
@@ -211,7 +211,7 @@ impl ZkStore {
 
     /// The findings of the last completed load: counts and warnings.
     pub fn last_import(&self) -> Option<ImportResult> {
-        self.imported.lock().ok().and_then(|imported| imported.clone())
+        self.imported.lock().clone()
     }
 
     /// The options that the store was created with.
@@ -256,6 +256,7 @@ impl MetadataStore for ZkStore {
     fn capability(&self) -> StoreCapability {
         StoreCapability::new("zookeeper")
             .with_transactions(false)
+            .with_brokers(true)
             .with_lossless(false)
             .with_batches_in_flight_max(BATCHES_IN_FLIGHT_MAX)
     }
@@ -278,9 +279,7 @@ impl MetadataStore for ZkStore {
         }
         let imported = load(&reader, importer, sink).await?;
         self.loaded.store(true, Ordering::Relaxed);
-        if let Ok(mut last) = self.imported.lock() {
-            *last = Some(imported);
-        }
+        *self.imported.lock() = Some(imported);
         Ok(position)
     }
 
@@ -298,12 +297,9 @@ impl MetadataStore for ZkStore {
         let held = claim(&session, &claimant, expected, (self.options.now)()).await?;
         claimant.settings = held.settings;
         self.loaded.store(false, Ordering::Relaxed);
-        let claimed = ClaimGrant {
-            leadership: StoreLeadership { kraft: *leadership, fence: StoreFence::ZooKeeper(held.zk) },
-            position: held.marker.position,
-            batch_end: held.chain().and_then(|chain| chain.batch_end),
-            next: held.next,
-        };
+        let leadership = StoreLeadership { kraft: *leadership, fence: StoreFence::ZooKeeper(held.zk) };
+        let mut claimed = ClaimGrant::new(leadership, held.marker.position, held.next);
+        claimed.batch_end = held.chain().and_then(|chain| chain.batch_end);
         self.restore.publish(held.chain().is_some_and(|chain| chain.restored));
         *self.waiting.lock().await = Some(PendingClaim { session, claimant, expected: expected.clone(), held });
         Ok(claimed)
@@ -331,7 +327,7 @@ impl MetadataStore for ZkStore {
         }
         let noticed = (held.settings == SettingsAuthority::InZooKeeper).then(Arc::<Notify>::default);
         // The new writer compares everything again.
-        self.held_back.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.held_back.lock().clear();
         let options = ActorOptions {
             secret: self.options.secret.clone(),
             secure: self.options.secure,

@@ -18,24 +18,15 @@
 use std::error::Error as StdError;
 use std::io::Write;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
-use async_trait::async_trait;
-use broker_registry::BrokerServiceKind;
-use fencing::{FixedQuorum, QuorumIdentity};
-use metadata_core::controllers::ControllerAnnouncement;
-use metadata_core::error::{Error, ErrorKind, Result};
-use metadata_core::id::{
-    KRaftLeaderEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionId, Position, TimestampMs, TopicId,
-};
-use metadata_core::image::{ImageLoader, MetadataImage};
-use metadata_core::leadership::LogExtent;
-use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog};
-use metadata_core::metadata_version::MetadataVersionRange;
-use metadata_core::record::{PartitionRecord, TopicRecord, VersionedRecord};
-use metadata_core::store::{TransactionPart, WriteReceipt};
-use metadata_core::uuid::Uuid;
-use migration::{DriverState, FixedVoters, Migration, MigrationHandle, MigrationOptions, MigrationPorts};
+use migration::fencing::{FixedQuorum, QuorumIdentity};
+use migration::log::*;
+use migration::metadata_core::id::{LeaderEpoch, PartitionEpoch, PartitionId, TopicId};
+use migration::metadata_core::record::{PartitionRecord, TopicRecord};
+use migration::metadata_core::uuid::Uuid;
+use migration::{BrokerServiceKind, DriverState, Migration, MigrationHandle, MigrationOptions};
+use parking_lot::{Mutex, MutexGuard};
 use store_zk::client::ZkConnector;
 use store_zk::client::config::{ZkClientConfig, ZkSettings};
 use store_zk::znode::cluster::decode_cluster_id;
@@ -140,7 +131,7 @@ impl ApplicationLog {
     }
 
     fn state(&self) -> MutexGuard<'_, LogState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 
@@ -270,17 +261,6 @@ impl ZooKeeperSetup {
     }
 }
 
-/// What this controller announces to the others, if there are any: the migration starts once all of them have the flag.
-fn announcement() -> ControllerAnnouncement {
-    ControllerAnnouncement {
-        migration_enabled: true,
-        metadata_versions: MetadataVersionRange::production(),
-        zookeeper_fingerprint: None,
-        zookeeper_reachable: None,
-        settings: Default::default(),
-    }
-}
-
 /// Runs the whole example on the ZooKeeper at `place`, an address or a configuration file. `service` tells what serves
 /// brokers in ZooKeeper mode. Output goes to `out`.
 ///
@@ -304,24 +284,18 @@ pub(crate) async fn run(
     let quorum = QuorumIdentity { cluster_id: cluster_id.clone(), log_id: "log-of-the-example".to_owned() };
     options.quorum = Arc::new(FixedQuorum::new(quorum, [CONTROLLER].into()));
 
-    // 3. Create the two sides and the two views of the brokers, each behind its port.
+    // 3. Create the two sides.
     let log = Arc::new(ApplicationLog::new());
     let store = Arc::new(ZkStore::new(connector, options));
-    let ports = MigrationPorts {
-        log: Arc::<ApplicationLog>::clone(&log),
-        zookeeper: Arc::<ZkStore>::clone(&store),
-        projection: Arc::<ZkStore>::clone(&store),
-        controllers: Box::new(FixedVoters::sole(CONTROLLER, announcement())),
-        broker_ids: Box::new(store.broker_ids()),
-        assigned_replicas: Arc::<ZkStore>::clone(&store),
-        channel: None,
-        finalization_check: None,
-    };
 
     // 4. Run the migration as a task. With `BrokerServiceKind::None`, live brokers block it, because this program can't serve
     //    them.
-    let options = MigrationOptions { service, ..MigrationOptions::new(&cluster_id) };
-    let (migration, handle) = Migration::new(ports, options);
+    let mut options = MigrationOptions::new(&cluster_id);
+    options.service = service;
+    let (migration, handle) = Migration::builder(options, Arc::<ApplicationLog>::clone(&log), Arc::clone(&store))
+        .sole_voter(CONTROLLER)
+        .brokers(Box::new(store.broker_ids()), store)
+        .build()?;
     let running = tokio::task::spawn(migration.run());
     let told = run_story(&log, &handle, &cluster_id, out).await;
 

@@ -11,14 +11,12 @@ use broker_service::write::{MetadataWriter, WriteLocks};
 use controller::failure::Failure;
 use fencing::QuorumIdentity;
 use metadata_core::contract::MemLog;
-use metadata_core::controllers::ControllerAnnouncement;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::log::MetadataLog;
-use metadata_core::metadata_version::MetadataVersionRange;
 use metadata_core::record::MetadataRecord;
 use migration::gate::{DivergenceBudget, Gate, WriteClass};
-use migration::{DriverState, FixedVoters, Migration, MigrationHandle, MigrationOptions, MigrationPorts};
+use migration::{DriverState, Migration, MigrationHandle, MigrationOptions};
 use store_zk::client::{CreateMode, ZkAcl, ZkOp};
 use store_zk::fake::FakeZooKeeper;
 use store_zk::znode::path;
@@ -105,27 +103,13 @@ impl InMemoryCluster {
         let quorum = QuorumIdentity { cluster_id: CLUSTER.into(), log_id: "log".into() };
         let options = ZkStoreOptions { brokers_write: self.brokers_write, ..ZkStoreOptions::new(quorum, voters) };
         let store = Arc::new(ZkStore::new(Arc::new(self.zookeeper.connector()), options));
-        let announcement = ControllerAnnouncement {
-            migration_enabled: true,
-            metadata_versions: MetadataVersionRange::production(),
-            zookeeper_fingerprint: None,
-            zookeeper_reachable: None,
-            settings: Default::default(),
-        };
         let log: Arc<dyn MetadataLog> = Arc::new(self.log.clone());
-        let ports = MigrationPorts {
-            log: Arc::clone(&log),
-            zookeeper: Arc::<ZkStore>::clone(&store),
-            projection: Arc::<ZkStore>::clone(&store),
-            controllers: Box::new(FixedVoters::sole(id, announcement)),
-            broker_ids: Box::new(store.broker_ids()),
-            assigned_replicas: Arc::<ZkStore>::clone(&store),
-            channel: None,
-            finalization_check: None,
-        };
-        let options =
-            MigrationOptions { service: BrokerServiceKind::UnservedAccepted, ..MigrationOptions::new(CLUSTER) };
-        let (migration, handle) = Migration::new(ports, options);
+        let mut options = MigrationOptions::new(CLUSTER);
+        options.service = BrokerServiceKind::UnservedAccepted;
+        let builder = Migration::builder(options, Arc::clone(&log), Arc::clone(&store)).sole_voter(id);
+        let built = builder.brokers(Box::new(store.broker_ids()), Arc::<ZkStore>::clone(&store)).build();
+        let (migration, handle) =
+            built.map_err(|error| Failure::failed("no migration can be built").because(&error))?;
         let gate = Gate::over(&log.image(), DivergenceBudget::default());
         let writer = MetadataWriter::new(Arc::clone(&log), gate.clone(), WriteLocks::default());
         let writer = writer.sharing_settings(handle.clone(), self.brokers_write);

@@ -28,6 +28,9 @@ pub(crate) fn target_folder() -> PathBuf {
     repository_root().join(set.unwrap_or_else(|| "target".into()))
 }
 
+/// What the package of a library has before the name of its folder.
+pub(crate) const PACKAGE_PREFIX: &str = "zk2kraft-";
+
 /// The packages of the workspace and all of their dependencies, with all features, as printed by `cargo metadata`.
 ///
 /// # Errors

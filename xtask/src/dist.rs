@@ -1,8 +1,10 @@
 //! `cargo xtask dist`: builds the release files from this checkout: a static program for any Linux; an archive, a Debian
-//! package and the content of an image, each with the documents; and checksums.
+//! package and the content of an image, each with the documents and the notices of third parties; a bill of materials; and checksums.
 //!
 //! With the same compilers one commit always gives the same bytes, so no path, time, user or umask of this machine may get
 //! into them (<https://reproducible-builds.org/docs/>).
+
+mod third_parties;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -11,6 +13,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, bail, ensure};
 
+use self::third_parties::{ThirdParty, format_notices, format_sbom, list_third_parties};
 use crate::cargo::{cargo, command, target_folder};
 use crate::outcome::{TaskOutcome, note};
 use crate::repository_root;
@@ -22,8 +25,16 @@ const DOCUMENTS_AT: &str = "usr/share/doc/zk2kraft";
 
 /// The documents, and what they link to. They keep their paths, so that the links work, and so do messages such as "see
 /// docs/kerberos.md".
-const DOCUMENTS: [&str; 7] =
-    ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE", "docs", "zk2kraft/package"];
+const DOCUMENTS: [&str; 8] = [
+    "README.md",
+    "ARCHITECTURE.md",
+    "CHANGELOG.md",
+    "CONTRIBUTING.md",
+    "LICENSE",
+    "SECURITY.md",
+    "docs",
+    "zk2kraft/package",
+];
 
 /// What the program prints about itself: its arguments, and the file.
 const PRINTED: [(&[&str], &str); 4] = [
@@ -74,15 +85,16 @@ pub(crate) fn run() -> anyhow::Result<TaskOutcome> {
     if folder.exists() {
         fs::remove_dir_all(&folder).context("the previous one can't be removed")?;
     }
-    let release = ReleaseBuild { program: &program, version: &version, architecture: here, time };
-    let [archive, package] = release.pack(&folder)?;
+    let third_parties = &list_third_parties(&target)?;
+    let release = ReleaseBuild { program: &program, version: &version, architecture: here, time, third_parties };
+    let [archive, package, sbom] = release.pack(&folder)?;
     let size = fs::metadata(&program).context("the program is gone")?.len();
     Ok(TaskOutcome::default()
         .add_line(format!("in {}:", folder.display()))
-        .add_line(format!("  {archive}, {package}, SHA256SUMS; an image: docker build {}", folder.display()))
+        .add_line(format!("  {archive}, {package}, {sbom}, SHA256SUMS; an image: docker build {}", folder.display()))
         .add_line(format!("  the program has {:.1} MiB and needs nothing else", size as f64 / f64::from(1 << 20)))
         .field("folder", &folder)
-        .field("files", [&archive, &package])
+        .field("files", [&archive, &package, &sbom])
         .field("program_bytes", size))
 }
 
@@ -131,11 +143,12 @@ struct ReleaseBuild<'a> {
     architecture: CpuArchitecture,
     /// The time of all files, in seconds since 1970.
     time: u64,
+    third_parties: &'a [ThirdParty],
 }
 
 impl ReleaseBuild<'_> {
-    /// Writes all release files into `folder`. Returns the names of the archive and of the Debian package.
-    fn pack(&self, folder: &Path) -> anyhow::Result<[String; 2]> {
+    /// Writes all release files into `folder`. Returns the names of the archive, the Debian package and the bill of materials.
+    fn pack(&self, folder: &Path) -> anyhow::Result<[String; 3]> {
         let image = folder.join("image");
         self.install(&image)?;
         self.level(&image)?;
@@ -143,7 +156,9 @@ impl ReleaseBuild<'_> {
         fs::create_dir(image.join("tmp"))?;
         fs::set_permissions(image.join("tmp"), fs::Permissions::from_mode(0o1777))?;
         copy(&repository_root().join("zk2kraft/package/Dockerfile"), &folder.join("Dockerfile"))?;
-        let names = [self.archive(folder)?, self.package(folder)?];
+        let sbom = format!("{NAME}-{}-{}.cdx.json", self.version, self.architecture.target());
+        fs::write(folder.join(&sbom), format_sbom(self.version, self.third_parties))?;
+        let names = [self.archive(folder)?, self.package(folder)?, sbom];
         let sums = run_for_output(command("sha256sum").args(&names).current_dir(folder), "sha256sum")?;
         fs::write(folder.join("SHA256SUMS"), sums).context("the checksums can't be written")?;
         Ok(names)
@@ -159,7 +174,8 @@ impl ReleaseBuild<'_> {
             command("git").args(["archive", "--output"]).arg(&committed).arg("HEAD").args(DOCUMENTS),
             "git archive",
         )?;
-        run_to_success(command("tar").arg("-xf").arg(&committed).arg("-C").arg(documents), "tar")?;
+        run_to_success(command("tar").arg("-xf").arg(&committed).arg("-C").arg(&documents), "tar")?;
+        fs::write(documents.join("THIRD-PARTY-NOTICES"), format_notices(self.third_parties))?;
         fs::remove_file(committed)?;
         for (arguments, file) in PRINTED {
             fs::write(
@@ -244,13 +260,19 @@ mod on_files {
             return println!("case packages: not run, it needs dpkg-deb and a git clone");
         }
         let architecture = CpuArchitecture::here().unwrap();
-        let release =
-            ReleaseBuild { program: Path::new("/bin/echo"), version: "1.2.3", architecture, time: 1_000_000_000 };
+        let release = ReleaseBuild {
+            program: Path::new("/bin/echo"),
+            version: "1.2.3",
+            architecture,
+            time: 1_000_000_000,
+            third_parties: &[],
+        };
         let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        let [archive, package] = release.pack(first.path()).unwrap();
+        let [archive, package, sbom] = release.pack(first.path()).unwrap();
         release.pack(second.path()).unwrap();
         let sums = |folder: &Path| fs::read_to_string(folder.join("SHA256SUMS")).unwrap();
         assert_eq!(sums(first.path()), sums(second.path()));
+        assert!(sums(first.path()).contains(&sbom));
         let temporary = fs::metadata(first.path().join("image/tmp")).unwrap().permissions().mode();
         assert_eq!(temporary & 0o7777, 0o1777, "`rehearse` writes there, as any user");
         for (program, flag, file) in [("tar", "-tvf", archive), ("dpkg-deb", "--contents", package)] {
@@ -259,6 +281,7 @@ mod on_files {
                     .unwrap();
             assert!(listed.lines().all(|line| line.contains(" 2001-09-09 01:46 ")), "{listed}");
             assert!(listed.contains("/share/doc/zk2kraft/docs/migration-mode.md"), "{listed}");
+            assert!(listed.contains("/share/doc/zk2kraft/THIRD-PARTY-NOTICES"), "{listed}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What `cargo install` puts into the program.
+//! What gets into the installed program, and into programs that use the libraries.
 
 use std::process::Command;
 
@@ -11,5 +11,18 @@ fn the_installed_program_has_no_feature_that_is_for_tests() {
     assert!(features.contains(&"kerberos"), "{}", String::from_utf8_lossy(&output.stderr));
     for feature in ["contract", "fuzzing", "test-requests", "testkit"] {
         assert!(!features.contains(&feature), "{feature}");
+    }
+}
+
+#[test]
+fn a_controller_with_its_own_consensus_serves_brokers_without_our_stores() {
+    let arguments = ["tree", "--locked", "--offline", "--package", "zk2kraft-broker-service", "--all-features"];
+    let output =
+        Command::new(env!("CARGO")).args(arguments).args(["--edges", "normal", "--prefix", "none"]).output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    let packages: Vec<_> = text.split_whitespace().collect();
+    assert!(packages.contains(&"zk2kraft-migration"), "{}", String::from_utf8_lossy(&output.stderr));
+    for package in ["openraft", "sled", "zookeeper-client"] {
+        assert!(!packages.contains(&package), "{package}");
     }
 }

@@ -2,4 +2,6 @@
 FROM scratch
 COPY image/ /
 ENV PATH=/usr/bin
+# Not root. To convert a broker's volume, run it as that volume's owner, with --user.
+USER 65532:65532
 ENTRYPOINT ["/usr/bin/zk2kraft"]

@@ -1,10 +1,11 @@
 //! What each broker in ZooKeeper mode has accepted of the requests sent to it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use metadata_core::id::{NodeId, Offset};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
@@ -70,7 +71,7 @@ impl DeliveryMonitor {
 
     fn queues(&self) -> Vec<(NodeId, Arc<RequestQueue>)> {
         let Some(brokers) = self.brokers.upgrade() else { return Vec::new() };
-        let brokers = brokers.lock().unwrap_or_else(PoisonError::into_inner);
+        let brokers = brokers.lock();
         brokers.iter().map(|(id, open)| (*id, Arc::clone(&open.queue))).collect()
     }
 }

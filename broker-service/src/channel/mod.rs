@@ -37,7 +37,7 @@ mod topic_ids;
 mod update_encoding;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use broker_registry::ProbeResult;
@@ -47,6 +47,7 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::metadata_version::MetadataVersion;
 use migration::propagate::{BrokerChannel, BrokerRequest, EnqueueOutcome, QueueProgress, RequestReceiver};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
@@ -140,7 +141,7 @@ impl TcpBrokerChannel {
     }
 
     fn brokers(&self) -> MutexGuard<'_, BTreeMap<NodeId, OpenQueue>> {
-        self.brokers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.brokers.lock()
     }
 }
 

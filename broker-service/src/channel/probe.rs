@@ -1,7 +1,7 @@
 //! Tests the connections to brokers before anything depends on them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker_registry::ProbeResult;
@@ -11,6 +11,7 @@ use kafka_protocol::messages::{InitProducerIdRequest, StopReplicaRequest};
 use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::metadata_version::MetadataVersion;
 use migration::propagate::{ControllerMode, RequestReceiver};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -103,7 +104,7 @@ struct ProbeAttempt {
 
 impl ProbeCache {
     fn known(&self) -> MutexGuard<'_, BTreeMap<NodeId, ProbeAttempt>> {
-        self.tried.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tried.lock()
     }
 
     /// Makes the brokers due that have passed. Those that have refused the controller keep their pause.

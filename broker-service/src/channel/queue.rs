@@ -1,11 +1,12 @@
 //! The requests that wait for one broker, and what it has accepted.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use kafka_protocol::messages::LeaderAndIsrResponse;
 use metadata_core::id::Offset;
 use migration::propagate::{EnqueueOutcome, LeaderAndIsrRequest, QueueProgress, RequestType};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -49,7 +50,7 @@ impl RequestQueue {
     }
 
     fn inner(&self) -> MutexGuard<'_, QueueState> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     /// Appends requests: all or none. They reflect the log up to `end`.

@@ -414,7 +414,7 @@ impl Disks {
     }
 
     fn names(&self) -> Vec<String> {
-        self.replicas.lock().unwrap().keys().map(|(name, partition)| format!("{name}-{partition}")).collect()
+        self.replicas.lock().keys().map(|(name, partition)| format!("{name}-{partition}")).collect()
     }
 
     async fn serve(&self, mut stream: TcpStream) {
@@ -453,7 +453,7 @@ impl Disks {
 
     /// The ids are checked before the leader.
     fn fetch(&self, request: &FetchRequest) -> FetchResponse {
-        let replicas = self.replicas.lock().unwrap();
+        let replicas = self.replicas.lock();
         let topics = request.topics.iter().map(|topic| {
             let id = TopicId(from_kafka(topic.topic_id));
             let partitions = topic.partitions.iter().map(|partition| {
@@ -472,7 +472,7 @@ impl Disks {
 
     /// Ids are checked first, then epochs: an existing replica has epoch 5.
     fn lead(&self, request: &LeaderAndIsrRequest) -> LeaderAndIsrResponse {
-        let mut replicas = self.replicas.lock().unwrap();
+        let mut replicas = self.replicas.lock();
         let topics = request.topic_states.iter().map(|topic| {
             let id = TopicId(from_kafka(topic.topic_id));
             let errors = topic.partition_states.iter().map(|partition| {
@@ -497,7 +497,7 @@ impl Disks {
 
     /// By name: deletes whatever is there.
     fn stop(&self, request: &StopReplicaRequest) -> StopReplicaResponse {
-        let mut replicas = self.replicas.lock().unwrap();
+        let mut replicas = self.replicas.lock();
         for topic in &request.topic_states {
             for partition in topic.partition_states.iter().filter(|partition| partition.delete_partition) {
                 replicas.remove(&(topic.topic_name.0.to_string(), partition.partition_index));
@@ -601,7 +601,7 @@ struct Looks(Mutex<Vec<Vec<AssignedTopic>>>);
 #[async_trait]
 impl AssignedTopics for Looks {
     async fn list_assigned_topics(&self) -> Result<Vec<AssignedTopic>> {
-        Ok(self.0.lock().unwrap().remove(0))
+        Ok(self.0.lock().remove(0))
     }
 }
 

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use metadata_core::error::Result;
-use store_kraft::pem::{self, ReloadingValue, unusable};
+use pem_files::{ReloadingValue, unusable};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -42,8 +42,8 @@ impl BrokerTls {
 
     fn connector(files: &BrokerFiles) -> Result<TlsConnector> {
         let BrokerFiles { authorities, identity, verify_host } = files;
-        let provider = pem::provider();
-        let roots = pem::authorities(authorities)?;
+        let provider = pem_files::provider();
+        let roots = pem_files::read_authorities(authorities)?;
         let verifier: Arc<dyn ServerCertVerifier> = if *verify_host {
             let verifier = WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider)).build();
             verifier.map_err(|error| unusable(authorities, error))?
@@ -58,7 +58,7 @@ impl BrokerTls {
         let config = match identity {
             None => config.with_no_client_auth(),
             Some(IdentityFiles { certificate, key }) => config
-                .with_client_auth_cert(pem::certificates(certificate)?, pem::private_key(key)?)
+                .with_client_auth_cert(pem_files::read_certificates(certificate)?, pem_files::read_private_key(key)?)
                 .map_err(|error| unusable(certificate, error))?,
         };
         Ok(TlsConnector::from(Arc::new(config)))
@@ -97,7 +97,7 @@ pub(super) async fn inspect_server(
     tcp: Box<dyn ConnectionStream>,
     host: &str,
 ) -> std::result::Result<(Box<dyn ConnectionStream>, Option<Vec<u8>>), ChannelError> {
-    let provider = pem::provider();
+    let provider = pem_files::provider();
     let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
         .map_err(|error| ChannelError::Passing(error.to_string()))?

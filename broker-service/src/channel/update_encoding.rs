@@ -2,7 +2,7 @@
 //! partitions. So it is encoded once, and kept until it was sent to all of them.
 
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::Encodable as _;
@@ -10,6 +10,7 @@ use metadata_core::id::NodeId;
 use migration::propagate::{
     BrokerRequest, LeaderAndIsrRequest, RequestStamp, RequestType, StopReplicaRequest, UpdateMetadataRequest,
 };
+use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use super::requests::{broker_epoch, update_metadata};
@@ -82,7 +83,7 @@ impl EncodingCache {
     }
 
     fn shared(&self, request: UpdateMetadataRequest) -> Arc<EncodedUpdate> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.retain(|encoded| encoded.strong_count() > 0);
         let known = all.iter().filter_map(Weak::upgrade).find(|encoded| encoded.is_of(&request));
         known.unwrap_or_else(|| {
@@ -163,7 +164,7 @@ mod tests {
         assert_eq!(bodies[0][2].as_ptr(), bodies[1][2].as_ptr());
         drop(kept);
         let another = encodings.shared(request(&Topics::from([]), &live, 50));
-        assert_eq!(encodings.0.lock().unwrap().len(), 1, "a request that every broker got is dropped");
+        assert_eq!(encodings.0.lock().len(), 1, "a request that every broker got is dropped");
         drop(another);
     }
 }

@@ -1,8 +1,8 @@
 //! Whether a client's ticket is accepted (RFC 4120, 3.2.3), and whose it is.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use rasn_kerberos::{Authenticator, EncApRepPart, EncTicketPart, PrincipalName, Realm, Ticket};
 use rskrb5::ap_req::{ap_options_to_bits, decode_ap_req, decrypt_ap_req_authenticator};
 use rskrb5::client::{self, AP_REQ_AUTHENTICATOR_USAGE};
@@ -102,7 +102,7 @@ impl TicketAcceptor {
         let client = principal(&ticket.cname, &ticket.crealm)?;
         let user = self.user(&client)?;
         let valid_until = authenticator.ctime.0.timestamp().saturating_add(skew);
-        let mut replays = REPLAYS.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut replays = REPLAYS.lock();
         replays.remember(&shown(&client), &request.authenticator.cipher, valid_until, now)?;
         drop(replays);
 

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::SystemTime;
 
+use parking_lot::{Mutex, MutexGuard};
 use rskrb5::client::{Principal, TgsRepSession};
 use rskrb5::spnego::{
     CONTEXT_FLAG_INTEG, CONTEXT_FLAG_MUTUAL, GSS_TOKEN_FLAG_ACCEPTOR_SUBKEY, InitiatorContext, InitiatorContextOptions,
@@ -41,7 +42,7 @@ impl LoginInitiator {
     }
 
     fn tickets(&self) -> MutexGuard<'_, BTreeMap<String, TgsRepSession>> {
-        self.tickets.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tickets.lock()
     }
 
     /// The first message for the service at `host`. Asks the KDC unless the last ticket is still good.

@@ -17,7 +17,6 @@
 //! a registration it stays fenced, so it neither leads a partition nor coordinates a group.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use broker_registry::RegistrationRefusal;
@@ -25,6 +24,7 @@ use kafka_config::OldestRelease;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
 
 use super::CurrentBrokers;
@@ -101,7 +101,7 @@ impl BrokerAdmission {
 
     /// The brokers that were refused in the last minutes because they lack the agent.
     fn without_agent(&self) -> MutexGuard<'_, BTreeMap<NodeId, Instant>> {
-        let mut refused = self.without_agent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut refused = self.without_agent.lock();
         refused.retain(|_, asked| asked.elapsed() < APPLICANT_KEPT);
         refused
     }
@@ -127,7 +127,7 @@ impl BrokerAdmission {
     }
 
     fn applicants(&self) -> MutexGuard<'_, BTreeMap<NodeId, LogApplicant>> {
-        self.applicants.lock().unwrap_or_else(PoisonError::into_inner)
+        self.applicants.lock()
     }
 
     /// Notes a request for the log.

@@ -7,12 +7,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
 use kafka_config::address_limits::{AddressLimits, parse_address};
 use metadata_core::image::{ConfigResource, MetadataImage};
+use parking_lot::Mutex;
 use tokio::net::lookup_host;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -87,7 +87,7 @@ impl BannedHosts {
             return vec![address];
         }
         let mut addresses = {
-            let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut names = self.names.lock();
             let name = names.entry(host.to_owned()).or_insert_with(|| (None, watch::Sender::new(None)));
             if name.0.is_none_or(|asked| asked.elapsed() >= RESOLVED_FOR) {
                 name.0 = Some(Instant::now());

@@ -11,7 +11,7 @@
 //! left out are not asked anything.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker_registry::watched_czxid;
@@ -24,6 +24,7 @@ use metadata_core::image::{ListenerEndpoint, MetadataImage};
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
 use migration::gate::WriteClass;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::admin::fresh_id;
@@ -89,7 +90,7 @@ pub(super) struct DiscoveryLog(Mutex<BTreeMap<NodeId, RunEvidence>>);
 
 impl DiscoveryLog {
     fn all(&self) -> MutexGuard<'_, BTreeMap<NodeId, RunEvidence>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// A broker has asked, and was answered.

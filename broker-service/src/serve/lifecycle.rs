@@ -4,7 +4,7 @@
 mod heartbeats;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker_registry::{BrokerHeartbeat, RegistrationRequest, ShutdownProgress};
@@ -18,6 +18,7 @@ use metadata_core::image::{BrokerRegistration, FeatureRange, ListenerEndpoint, M
 use metadata_core::log::{LeaderAndEpoch, MetadataLog};
 use migration::MigrationHandle;
 use migration::gate::WriteClass;
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use self::heartbeats::HeartbeatTracker;
@@ -195,7 +196,7 @@ impl LifecycleService {
     }
 
     fn note_heartbeat(&self, id: NodeId, epoch: KRaftLeaderEpoch) {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner).record(id, epoch, Instant::now());
+        self.heard.lock().record(id, epoch, Instant::now());
     }
 
     /// Ends the sessions of brokers that were not heard for `session`. A broker that is unfenced in the log has a
@@ -204,7 +205,7 @@ impl LifecycleService {
         while let Ok(LeaderAndEpoch { epoch, active, .. }) = self.log.wait_for_leadership(None).await {
             match active {
                 true => self.end_sessions(epoch, session),
-                false => *self.heard.lock().unwrap_or_else(PoisonError::into_inner) = HeartbeatTracker::default(),
+                false => *self.heard.lock() = HeartbeatTracker::default(),
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }
@@ -218,12 +219,7 @@ impl LifecycleService {
             sends_heartbeats && !(broker.fenced && broker.is_migrating_zk_broker)
         };
         let expected = image.cluster().brokers().filter(|(_, it)| may_be_running(it)).map(|(id, _)| id);
-        let ended = self.heard.lock().unwrap_or_else(PoisonError::into_inner).take_expired(
-            epoch,
-            expected,
-            session,
-            Instant::now(),
-        );
+        let ended = self.heard.lock().take_expired(epoch, expected, session, Instant::now());
         for id in ended {
             // A fenced broker has shut down cleanly, or was never unfenced.
             if image.cluster().broker(id).is_some_and(|broker| !broker.fenced) {

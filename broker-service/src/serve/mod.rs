@@ -27,10 +27,10 @@ use metadata_core::brokers::BrokerPresence;
 use metadata_core::id::{BrokerEpoch, NodeId, TimestampMs};
 use metadata_core::image::ListenerEndpoint;
 use metadata_core::log::MetadataLog;
+use metadata_core::log::ObservedLog;
 use metadata_core::record::ZkMigrationState;
 use migration::MigrationHandle;
 use migration::gate::WriteClass;
-use store_kraft::fetch::ObservedLog;
 
 pub use self::admin::AdminOptions;
 pub use self::partitions::{UncleanElections, alive};

@@ -18,7 +18,7 @@
 //! [`super::admission`].
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker;
@@ -30,10 +30,11 @@ use kafka_protocol::messages::{
 };
 use metadata_core::error::ErrorKind;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, TimestampMs};
+use metadata_core::log::SnapshotId;
+use metadata_core::log::{FetchOutcome, FollowerEnd, ObservedLog, SnapshotPiece};
 use metadata_core::log::{LeaderAndEpoch, METADATA_TOPIC};
 use metadata_core::uuid::Uuid;
-use store_kraft::fetch::{FetchOutcome, FollowerEnd, ObservedLog, SnapshotPiece};
-use store_kraft::log::SnapshotId;
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
 use super::admission::BrokerAdmission;
@@ -256,7 +257,7 @@ impl ObserverService {
     /// far, while the log grows.
     fn began_at(&self, replica: NodeId, epoch: KRaftLeaderEpoch) -> Offset {
         let now = CatchUpStart { epoch, end_offset: self.log.extent().end_offset };
-        let mut beginnings = self.beginnings.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut beginnings = self.beginnings.lock();
         let beginning = beginnings.entry(replica).or_insert(now);
         if beginning.epoch != epoch {
             // Another controller has led since, and the broker may have got further.
@@ -270,9 +271,9 @@ impl ObserverService {
         if replica.0 < 0 {
             return;
         }
-        self.beginnings.lock().unwrap_or_else(PoisonError::into_inner).remove(&replica);
+        self.beginnings.lock().remove(&replica);
         let (now, at) = (Instant::now(), now());
-        let mut observers = self.observers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut observers = self.observers.lock();
         observers.retain(|_, observer| now.duration_since(observer.fetched) < OBSERVER_KEPT);
         let before = observers.get(&replica).and_then(|observer| observer.caught_up_at);
         let caught_up_at = if end_offset >= high_watermark { Some(at) } else { before };
@@ -433,7 +434,7 @@ impl ObserverService {
     }
 
     fn described_observers(&self) -> Vec<describe_quorum_response::ReplicaState> {
-        let observers = self.observers.lock().unwrap_or_else(PoisonError::into_inner);
+        let observers = self.observers.lock();
         observers
             .iter()
             .map(|(id, observer)| {

@@ -2,7 +2,7 @@
 //! come and go.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::messages::alter_partition_request::PartitionData as Asked;
@@ -20,6 +20,7 @@ use metadata_core::image::{BrokerRegistration, LeaderRecoveryState, MetadataImag
 use metadata_core::log::{LeaderAndEpoch, MetadataLog, RECORDS_PER_BATCH_MAX};
 use migration::MigrationHandle;
 use migration::gate::WriteClass;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::channel::{DeliveryMonitor, DeliveryState};
@@ -144,7 +145,7 @@ impl PartitionService {
         while let Ok(now) = self.log.wait_for_leadership(None).await {
             if last_periodic_look.elapsed() >= self.unclean.look_every {
                 last_periodic_look = tokio::time::Instant::now();
-                elections.get_mut().unwrap_or_else(PoisonError::into_inner).reconsider_leaderless();
+                elections.get_mut().reconsider_leaderless();
             }
             let image = self.log.image();
             // Changes from here on count as new.
@@ -218,7 +219,7 @@ impl PartitionService {
         let decide = |image: &_| {
             let there = alive(&self.migration, image);
             let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
-            let mut elections = elections.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut elections = elections.lock();
             let records = elections.find_due(&fitness, self.unclean.by_default, RECORDS_PER_BATCH_MAX);
             // A broker that is down keeps its partitions until it is fenced.
             let is_gone = |id, broker: &BrokerRegistration| {

@@ -2,13 +2,14 @@
 
 use std::io::Cursor;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{LazyLock, Mutex};
+use std::sync::LazyLock;
 
 use async_trait::async_trait;
 use connection_slots::{ConnectionSlot, ConnectionSlots};
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
 use kafka_protocol::messages::{ApiVersionsResponse, MetadataResponse};
 use metadata_core::id::NodeId;
+use parking_lot::Mutex;
 use tokio::io::{join, sink};
 
 use super::connection::{RequestExchange, converse};
@@ -55,7 +56,7 @@ struct ScriptedBroker(Mutex<Vec<Box<dyn ConnectionStream>>>);
 #[async_trait]
 impl RelayTargets for ScriptedBroker {
     async fn connect(&self) -> Result<UpstreamConnection, String> {
-        let stream = self.0.lock().ok().and_then(|mut streams| streams.pop());
+        let stream = self.0.lock().pop();
         Ok(UpstreamConnection { id: NodeId(1), stream: stream.ok_or("the script has no further connection")? })
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use metadata_core::error::{Error, ErrorKind, Result};
-use store_kraft::pem::{self, ReloadingValue, unusable};
+use pem_files::{ReloadingValue, unusable};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -30,7 +30,7 @@ const HANDSHAKE_WITHIN: Duration = Duration::from_secs(10);
 /// # Errors
 /// `Invalid`: a file or the rules can't be used, with the reason.
 pub(super) fn principal_of(files: &ListenerFiles) -> Result<KafkaPrincipal> {
-    let shown = pem::certificates(&files.certificate)?;
+    let shown = pem_files::read_certificates(&files.certificate)?;
     let rules = rules_of(files)?;
     let named = shown.first().ok_or_else(|| "it has no certificate".to_owned()).and_then(|it| named(it, &rules));
     named.map_err(|reason| unusable(&files.certificate, reason))
@@ -39,7 +39,7 @@ pub(super) fn principal_of(files: &ListenerFiles) -> Result<KafkaPrincipal> {
 /// Whether Java takes the first certificate in these files for that of `host`. Unlike rustls, it falls back on the subject if there is no DNS
 /// name among the alternative ones (`sun.security.util.HostnameChecker`).
 pub(super) fn names_host(files: &ListenerFiles, host: &str) -> Result<bool> {
-    let shown = pem::certificates(&files.certificate)?;
+    let shown = pem_files::read_certificates(&files.certificate)?;
     let first = shown.first().ok_or_else(|| unusable(&files.certificate, "it has no certificate".to_owned()))?;
     let parsed = ParsedCertificate::try_from(first).map_err(|error| unusable(&files.certificate, error.to_string()))?;
     let Ok(name) = ServerName::try_from(host) else { return Ok(false) };
@@ -97,11 +97,11 @@ impl ListenerTls {
 
     fn acceptor(files: &ListenerFiles) -> Result<TlsAcceptor> {
         let ListenerFiles { certificate, key, clients, .. } = files;
-        let provider = pem::provider();
+        let provider = pem_files::provider();
         let verifier = match clients {
             ClientCertificates::NotAsked => WebPkiClientVerifier::no_client_auth(),
             ClientCertificates::Requested(authorities) | ClientCertificates::Required(authorities) => {
-                let roots = pem::authorities(authorities)?;
+                let roots = pem_files::read_authorities(authorities)?;
                 let verifier = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(&provider));
                 let optional = matches!(clients, ClientCertificates::Requested(_));
                 let verifier = if optional { verifier.allow_unauthenticated() } else { verifier };
@@ -112,7 +112,7 @@ impl ListenerTls {
             .with_safe_default_protocol_versions()
             .map_err(|error| unusable(certificate, error))?
             .with_client_cert_verifier(verifier)
-            .with_single_cert(pem::certificates(certificate)?, pem::private_key(key)?)
+            .with_single_cert(pem_files::read_certificates(certificate)?, pem_files::read_private_key(key)?)
             .map_err(|error| unusable(certificate, error))?;
         Ok(TlsAcceptor::from(Arc::new(config)))
     }

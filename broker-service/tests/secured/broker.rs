@@ -1,6 +1,6 @@
 //! A simulated broker in ZooKeeper mode, which may require TLS and SASL.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -22,6 +22,7 @@ use migration::propagate::{
     ActingController, BrokerChannel as _, BrokerRequest, ControllerMode, RequestReceiver, RequestStamp, RequestType,
     TopicStates, UpdateMetadataRequest as Planned,
 };
+use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256, Sha512};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -96,7 +97,7 @@ impl Broker {
         serving.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((tcp, _)) = listener.accept().await {
-                let login = logins.lock().unwrap().clone();
+                let login = logins.lock().clone();
                 connections.spawn(serve(tcp, speaks.clone(), login, told.clone()));
             }
         });

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, OnceLock};
 
-use store_kraft::pem;
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::{ClientConfig, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -58,15 +57,18 @@ pub(crate) fn file(name: &str) -> PathBuf {
 
 /// A client that trusts our authority, with or without a certificate.
 pub(crate) fn connector(shown: Option<&str>) -> TlsConnector {
-    let config = ClientConfig::builder_with_provider(pem::provider())
+    let config = ClientConfig::builder_with_provider(pem_files::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
-        .with_root_certificates(pem::authorities(&file("ours-ca")).unwrap());
+        .with_root_certificates(pem_files::read_authorities(&file("ours-ca")).unwrap());
     let config = match shown.map(file) {
         None => config.with_no_client_auth(),
-        Some(file) => {
-            config.with_client_auth_cert(pem::certificates(&file).unwrap(), pem::private_key(&file).unwrap()).unwrap()
-        }
+        Some(file) => config
+            .with_client_auth_cert(
+                pem_files::read_certificates(&file).unwrap(),
+                pem_files::read_private_key(&file).unwrap(),
+            )
+            .unwrap(),
     };
     TlsConnector::from(Arc::new(config))
 }
@@ -74,17 +76,17 @@ pub(crate) fn connector(shown: Option<&str>) -> TlsConnector {
 /// A server with this certificate, which may require a client certificate from our authority.
 pub(crate) fn acceptor(shown: &str, demanding: bool) -> TlsAcceptor {
     let verifier = if demanding {
-        let roots = pem::authorities(&file("ours-ca")).unwrap();
-        WebPkiClientVerifier::builder_with_provider(roots, pem::provider()).build().unwrap()
+        let roots = pem_files::read_authorities(&file("ours-ca")).unwrap();
+        WebPkiClientVerifier::builder_with_provider(roots, pem_files::provider()).build().unwrap()
     } else {
         WebPkiClientVerifier::no_client_auth()
     };
     let file = file(shown);
-    let config = ServerConfig::builder_with_provider(pem::provider())
+    let config = ServerConfig::builder_with_provider(pem_files::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_client_cert_verifier(verifier)
-        .with_single_cert(pem::certificates(&file).unwrap(), pem::private_key(&file).unwrap())
+        .with_single_cert(pem_files::read_certificates(&file).unwrap(), pem_files::read_private_key(&file).unwrap())
         .unwrap();
     TlsAcceptor::from(Arc::new(config))
 }

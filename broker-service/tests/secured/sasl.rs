@@ -30,7 +30,7 @@ async fn a_wrong_password_is_not_shown_again_at_once_and_a_right_one_mends_it() 
         let channel = channel(&broker, SASL_PLAINTEXT, security).await;
         broker.sees([Seen::Connected, Seen::Refused, Seen::Ended]).await;
         broker.is_left_alone().await;
-        *broker.login.lock().unwrap() = Some(Login::by(mechanism));
+        *broker.login.lock() = Some(Login::by(mechanism));
         // A broker that is opened again gets the requests again.
         channel.open(&broker.receiver(SASL_PLAINTEXT), None).await.unwrap();
         tell(&channel, 2).await;

@@ -16,17 +16,15 @@ use broker_service::wire::{ListenerLimits, ListenerSecurity, PlainUsers};
 use broker_service::write::{MetadataWriter, WriteLocks};
 use metadata_core::brokers::{AssignedReplicas, BrokerIds, BrokerPresence};
 use metadata_core::contract::MemStore;
-use metadata_core::controllers::ControllerAnnouncement;
 use metadata_core::error::Result;
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
 use metadata_core::log::{AppendRequest, MetadataLog};
-use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
-use metadata_core::projection::{StoreComparison, StoreProjection};
+use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{VersionedRecord, ZkMigrationState};
 use metadata_core::store::TransactionPart;
 use migration::gate::{DivergenceBudget, Gate, LogPhase};
-use migration::{FixedVoters, Migration, MigrationOptions, MigrationPorts};
+use migration::{Migration, MigrationOptions};
 use store_kraft::{KraftLog, KraftLogOptions};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -44,13 +42,6 @@ struct Nobody;
 #[async_trait]
 impl BrokerIds for Nobody {
     async fn next_brokers(&mut self) -> Result<BTreeMap<NodeId, BrokerPresence>> {
-        std::future::pending().await
-    }
-}
-
-#[async_trait]
-impl StoreProjection for Nobody {
-    async fn compare(&self, _: &MetadataImage, _: usize) -> Result<StoreComparison> {
         std::future::pending().await
     }
 }
@@ -99,26 +90,10 @@ impl Served {
         KraftLog::format(dir.path(), OWN, CLUSTER, MetadataVersion::V3_9_IV0).unwrap();
         let log = KraftLog::open(KraftLogOptions::new(dir.path(), OWN, CLUSTER)).await.unwrap();
         let log = Arc::new(log);
-        let announcement = ControllerAnnouncement {
-            migration_enabled: migration_enable,
-            metadata_versions: MetadataVersionRange::production(),
-            zookeeper_fingerprint: None,
-            zookeeper_reachable: None,
-            settings: Default::default(),
-        };
-        let ports = MigrationPorts {
-            log: Arc::<KraftLog>::clone(&log),
-            zookeeper: Arc::new(MemStore::new()),
-            projection: Arc::new(Nobody),
-            controllers: Box::new(FixedVoters::sole(OWN, announcement)),
-            broker_ids: Box::new(Nobody),
-            assigned_replicas: Arc::new(Nobody),
-            channel: None,
-            finalization_check: None,
-        };
-        let options =
-            MigrationOptions { migration_enable, service: BrokerServiceKind::Served, ..MigrationOptions::new(CLUSTER) };
-        let (migration, handle) = Migration::new(ports, options);
+        let mut options = MigrationOptions::new(CLUSTER);
+        (options.migration_enable, options.service) = (migration_enable, BrokerServiceKind::Served);
+        let builder = Migration::builder(options, Arc::<KraftLog>::clone(&log), Arc::new(MemStore::new()));
+        let (migration, handle) = builder.sole_voter(OWN).brokers(Box::new(Nobody), Arc::new(Nobody)).build().unwrap();
         let gate = Gate::over(&log.image(), DivergenceBudget::default());
         let mut running = JoinSet::new();
         running.spawn(async move { drop(migration.run().await) });

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// How long after a scrape the next one is expected: Prometheus' default `scrape_interval` and `scrape_timeout`.
@@ -19,7 +19,7 @@ pub(crate) struct ScraperTracker(Mutex<BTreeMap<IpAddr, Instant>>);
 
 impl ScraperTracker {
     fn expected(&self, now: Instant) -> MutexGuard<'_, BTreeMap<IpAddr, Instant>> {
-        let mut behind = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut behind = self.0.lock();
         behind.retain(|_, scraped| now - *scraped < EXPECTED_WITHIN);
         behind
     }

@@ -123,7 +123,7 @@ pub struct Controller {
     settings: ZkSettings,
     _attended: Vec<SupervisedTask>,
     /// Answers brokers, until the controller stops.
-    serving: std::sync::Mutex<Option<(BrokerServer, SupervisedTask)>>,
+    serving: parking_lot::Mutex<Option<(BrokerServer, SupervisedTask)>>,
 }
 
 impl Controller {
@@ -210,13 +210,13 @@ impl Controller {
 
     /// The service that answers brokers, if there is one.
     fn service(&self) -> Option<Arc<BrokerService>> {
-        let serving = self.serving.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let serving = self.serving.lock();
         serving.as_ref().map(|(serving, _)| Arc::clone(&serving.service))
     }
 
     /// Stops serving brokers, and stops writing.
     async fn suspend(&self) {
-        self.serving.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
+        self.serving.lock().take();
         self.handle.stop();
         if let Some(running) = self.running.lock().await.take() {
             match running.await {

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use connection_slots::ConnectionSlots;
@@ -14,6 +14,7 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use metadata_core::record::ZkMigrationState;
+use parking_lot::Mutex;
 use prometheus_client::encoding::prometheus_text;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -146,8 +147,8 @@ impl MonitoringState {
         }
     }
 
-    fn rates(&self) -> std::sync::MutexGuard<'_, RateWindow> {
-        self.rates.lock().unwrap_or_else(PoisonError::into_inner)
+    fn rates(&self) -> parking_lot::MutexGuard<'_, RateWindow> {
+        self.rates.lock()
     }
 
     async fn answer(self: Arc<Self>, request: &Request<Incoming>, client: IpAddr) -> Response<Full<Bytes>> {

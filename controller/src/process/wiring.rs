@@ -14,7 +14,7 @@ use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersionRange;
 use migration::gate::{DivergenceBudget, Gate};
 use migration::propagate::BrokerChannel;
-use migration::{Migration, MigrationHandle, MigrationOptions, MigrationPorts};
+use migration::{MigrationBuilder, MigrationHandle, MigrationOptions};
 use store_kraft::{QuorumLog, SupervisedTask};
 use store_zk::{ControllerZnodeRegistration, ZkStore, ZkStoreOptions};
 use tokio::sync::{Mutex, watch};
@@ -99,8 +99,13 @@ impl ControllerBuilder {
         let measured = Arc::new(MeasuredStore::new(Arc::clone(&store)));
         let brokers = self.settings_check.clone().zip(self.restarts.clone());
         let end_conditions = Arc::new(EndConditions::new(Arc::clone(&self.log), Arc::clone(&store), brokers));
-        let (ports, deliveries) = self.ports(&store, &measured, &end_conditions, secret_check);
-        let (migration, handle) = Migration::new(ports, self.migration_options());
+        let (builder, deliveries) = self.assemble_migration(&store, &measured, &end_conditions, secret_check);
+        let built = builder.build_with(|ports| match &self.options.interceptor {
+            Some(interceptor) => interceptor.ports(ports),
+            None => ports,
+        });
+        let (migration, handle) =
+            built.map_err(|error| Failure::failed("the migration can't be started").because(&error))?;
         let chronicle = StateChronicle::start(handle.watch());
         let tool_requests = ToolRequests::watch(self.store(), &self.log, handle.watch());
         let running = Mutex::new(Some(tokio::spawn(migration.run())));
@@ -134,7 +139,7 @@ impl ControllerBuilder {
             found_at: self.among_brokers().iter().flat_map(|it| it.listeners.keys().cloned()).collect(),
             takeover: verdict,
             giving_back,
-            serving: std::sync::Mutex::new(serving),
+            serving: parking_lot::Mutex::new(serving),
             log: self.log,
             store,
             measured,
@@ -191,15 +196,15 @@ impl ControllerBuilder {
         ZkStore::new(Arc::clone(connector), options)
     }
 
-    /// The migration's ports, and what its channel has delivered to the brokers.
-    fn ports(
+    /// The migration's parts, and what its channel has delivered to the brokers.
+    fn assemble_migration(
         &self,
         store: &Arc<ZkStore>,
         measured: &Arc<MeasuredStore>,
         end_conditions: &Arc<EndConditions>,
         secret_check: SecretCheck,
-    ) -> (MigrationPorts, DeliveryMonitor) {
-        let ControllerOptions { connector, settings, brokers, metadata_version, interceptor, .. } = &self.options;
+    ) -> (MigrationBuilder, DeliveryMonitor) {
+        let ControllerOptions { connector, settings, brokers, metadata_version, .. } = &self.options;
         let log = || Arc::<dyn QuorumLog>::clone(&self.log);
         let channel = brokers.as_ref().zip(self.settings_check.clone()).map(|(brokers, rules)| {
             let channel = TcpBrokerChannel::new(brokers.channel.clone()).with_settings_rules(rules);
@@ -216,47 +221,39 @@ impl ControllerBuilder {
             fits: AtomicBool::new(false),
         });
         let lists = brokers.is_some().then(|| AccessListCheck::new(log(), Arc::clone(connector), settings.clone()));
-        let ports = MigrationPorts {
-            log: log(),
-            zookeeper: Arc::new(CheckedStore { inner: Arc::<MeasuredStore>::clone(measured), secret, lists }),
-            projection: Arc::<ZkStore>::clone(store),
-            controllers: self.log.controllers(),
-            broker_ids: Box::new(store.broker_ids()),
-            assigned_replicas: Arc::new(ReplicaCounter(Arc::clone(store))),
-            channel: channel.map(|channel| Arc::new(channel) as Arc<dyn BrokerChannel>),
-            finalization_check: Some(Arc::<EndConditions>::clone(end_conditions)),
-        };
-        match interceptor {
-            Some(interceptor) => (interceptor.ports(ports), deliveries),
-            None => (ports, deliveries),
-        }
+        let checked = Arc::new(CheckedStore { inner: Arc::<MeasuredStore>::clone(measured), secret, lists });
+        let builder = MigrationBuilder::new(self.migration_options(), log(), checked, Arc::<ZkStore>::clone(store))
+            .voters(self.log.controllers())
+            .brokers(Box::new(store.broker_ids()), Arc::new(ReplicaCounter(Arc::clone(store))))
+            .channel(channel.map(|channel| Arc::new(channel) as Arc<dyn BrokerChannel>))
+            .finalization_check(Some(Arc::<EndConditions>::clone(end_conditions)));
+        (builder, deliveries)
     }
 
     fn migration_options(&self) -> MigrationOptions {
         let (options, cluster_id) = (&self.options, &self.data_dir.cluster_id);
         // Brokers that are taken over are asked directly for what matters about it.
         let protocol = if self.takes_over() { Some(options.metadata_version) } else { options.inter_broker_protocol };
-        MigrationOptions {
-            migration_enable: enabled(&options.settings),
-            metadata_version: options.metadata_version,
-            service: match &options.brokers {
-                Some(_) => BrokerServiceKind::Served,
-                None if options.unserved_brokers => BrokerServiceKind::UnservedAccepted,
-                None => BrokerServiceKind::None,
-            },
-            registers_brokers: options.registers_brokers,
-            overrule_zk_governed: options.overrule_zk_governed,
-            zookeeper_fingerprint: Some(options.settings.fingerprint()),
-            inter_broker_listener: options.brokers.as_ref().map(|brokers| brokers.inter_broker_listener.clone()),
-            among_brokers: self.among_brokers().map(BrokerPresenceOptions::endpoints).unwrap_or_default(),
-            operator: OperatorsSettings {
-                // The id in /cluster/id, which every broker compares with its own.
-                cluster_id: Some(cluster_id.clone()),
-                inter_broker_protocol: protocol.map(MetadataVersionRange::only),
-                ..OperatorsSettings::default()
-            },
-            ..MigrationOptions::new(cluster_id)
-        }
+        let mut migration = MigrationOptions::new(cluster_id);
+        migration.migration_enable = enabled(&options.settings);
+        migration.metadata_version = options.metadata_version;
+        migration.service = match &options.brokers {
+            Some(_) => BrokerServiceKind::Served,
+            None if options.unserved_brokers => BrokerServiceKind::UnservedAccepted,
+            None => BrokerServiceKind::None,
+        };
+        migration.registers_brokers = options.registers_brokers;
+        migration.overrule_zk_governed = options.overrule_zk_governed;
+        migration.zookeeper_fingerprint = Some(options.settings.fingerprint());
+        migration.inter_broker_listener = options.brokers.as_ref().map(|brokers| brokers.inter_broker_listener.clone());
+        migration.among_brokers = self.among_brokers().map(BrokerPresenceOptions::endpoints).unwrap_or_default();
+        migration.operator = OperatorsSettings {
+            // The id in /cluster/id, which every broker compares with its own.
+            cluster_id: Some(cluster_id.clone()),
+            inter_broker_protocol: protocol.map(MetadataVersionRange::only),
+            ..OperatorsSettings::default()
+        };
+        migration
     }
 
     fn giving_back(&self, store: &Arc<ZkStore>, handle: &MigrationHandle, turns: &WriteLocks) -> RollbackContext {

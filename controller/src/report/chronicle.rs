@@ -1,11 +1,12 @@
 //! How long the migration has been in its present state.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use metadata_core::id::TimestampMs;
 use migration::{DriverState, MigrationStatus};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -55,7 +56,7 @@ impl StateChronicle {
             loop {
                 {
                     let status = status.borrow_and_update();
-                    let mut present = followed.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut present = followed.lock();
                     let reason = status.reason.as_ref().map(ToString::to_string);
                     present.follow(status.state, reason.as_deref(), Instant::now(), SystemTime::now());
                 }
@@ -69,13 +70,13 @@ impl StateChronicle {
 
     /// When the state, or the reason for staying in it, last changed, in milliseconds since 1970.
     pub(crate) fn since_ms(&self) -> i64 {
-        let since = self.present.lock().unwrap_or_else(PoisonError::into_inner).since;
+        let since = self.present.lock().since;
         TimestampMs::from(since).0
     }
 
     /// The total time spent in a state so far.
     pub(crate) fn spent_in(&self, state: DriverState) -> Duration {
-        let present = self.present.lock().unwrap_or_else(PoisonError::into_inner);
+        let present = self.present.lock();
         let before = present.spent.get(&state).copied().unwrap_or_default();
         before + if present.state == state { present.entered.elapsed() } else { Duration::ZERO }
     }

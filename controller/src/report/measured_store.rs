@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -18,6 +18,7 @@ use metadata_core::store::{
     ClaimGrant, ClaimSurvey, MetadataBatch, MetadataStore, RecordSink, SharedSettings, StoreCapability, StoreWriter,
     SyncReport, WriteReceipt,
 };
+use parking_lot::{Mutex, MutexGuard};
 use store_zk::{ReadTotals, ZkStore};
 
 use crate::monitoring::WriteTimes;
@@ -55,7 +56,7 @@ struct WriteStopwatch(Mutex<(u64, VecDeque<Duration>)>);
 
 impl WriteStopwatch {
     fn note(&self, time: Duration) {
-        let (count, last) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (count, last) = &mut *self.0.lock();
         *count += 1;
         if last.len() >= WRITES_KEPT {
             last.pop_front();
@@ -65,7 +66,7 @@ impl WriteStopwatch {
 
     fn times(&self) -> WriteTimes {
         let (count, mut last) = {
-            let (count, last) = &*self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let (count, last) = &*self.0.lock();
             (*count, Vec::from_iter(last.iter().copied()))
         };
         last.sort_unstable();
@@ -102,7 +103,7 @@ impl MeasuredStore {
     }
 
     fn lock(&self) -> MutexGuard<'_, CopyTimes> {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last.lock()
     }
 }
 

@@ -81,66 +81,17 @@ pub fn reasons_of(status: &MigrationStatus) -> Vec<String> {
 mod tests {
     use std::sync::Arc;
 
-    use metadata_core::brokers::{AssignedReplicas, BrokerIds, BrokerPresence};
     use metadata_core::contract::{MemLog, MemStore};
     use metadata_core::id::NodeId;
-    use migration::{Migration, MigrationOptions, MigrationPorts};
+    use migration::{Migration, MigrationOptions};
 
     use super::*;
     use crate::failure::ExitStatus;
 
-    struct Nobody;
-
-    type Voters = std::collections::BTreeMap<NodeId, Option<metadata_core::controllers::ControllerAnnouncement>>;
-
-    #[async_trait::async_trait]
-    impl BrokerIds for Nobody {
-        async fn next_brokers(
-            &mut self,
-        ) -> metadata_core::error::Result<std::collections::BTreeMap<NodeId, BrokerPresence>> {
-            std::future::pending().await
-        }
-    }
-
-    #[async_trait::async_trait]
-    impl metadata_core::controllers::ControllerWatch for Nobody {
-        async fn next_announcements(&mut self) -> metadata_core::error::Result<Voters> {
-            std::future::pending().await
-        }
-    }
-
-    #[async_trait::async_trait]
-    impl metadata_core::projection::StoreProjection for Nobody {
-        async fn compare(
-            &self,
-            _: &metadata_core::image::MetadataImage,
-            _: usize,
-        ) -> metadata_core::error::Result<metadata_core::projection::StoreComparison> {
-            std::future::pending().await
-        }
-    }
-
-    #[async_trait::async_trait]
-    impl AssignedReplicas for Nobody {
-        async fn count_assigned_replicas(
-            &self,
-        ) -> metadata_core::error::Result<std::collections::BTreeMap<NodeId, u64>> {
-            Ok(Default::default())
-        }
-    }
-
     fn status() -> MigrationStatus {
-        let ports = MigrationPorts {
-            log: Arc::new(MemLog::new()),
-            zookeeper: Arc::new(MemStore::new()),
-            projection: Arc::new(Nobody),
-            controllers: Box::new(Nobody),
-            broker_ids: Box::new(Nobody),
-            assigned_replicas: Arc::new(Nobody),
-            channel: None,
-            finalization_check: None,
-        };
-        let (_, handle) = Migration::new(ports, MigrationOptions::new("c"));
+        let builder =
+            Migration::builder(MigrationOptions::new("c"), Arc::new(MemLog::new()), Arc::new(MemStore::new()));
+        let (_, handle) = builder.sole_voter(NodeId(1)).without_brokers().build().unwrap();
         handle.watch().borrow().clone()
     }
 

@@ -2,9 +2,9 @@
 //! time because both were asked before either was down. Another controller does not know it.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use crate::failure::{Failure, OperatorAction};
@@ -41,7 +41,7 @@ pub(crate) struct RestartPermits(Mutex<BTreeMap<i32, RestartPermit>>);
 
 impl RestartPermits {
     fn held(&self) -> MutexGuard<'_, BTreeMap<i32, RestartPermit>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn valid(&self, now: Instant, is_back: impl Fn(i32) -> bool) -> MutexGuard<'_, BTreeMap<i32, RestartPermit>> {

@@ -1,6 +1,6 @@
 //! Reads the access list of every znode before the claim. With a million partitions that takes too long for the start of a controller.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker_service::channel::BrokerSettings;
@@ -9,6 +9,7 @@ use checks::{CheckStage, ClusterFacts, check};
 use metadata_core::error::{Error, ErrorKind, Result as StoreResult};
 use metadata_core::id::KRaftLeaderEpoch;
 use metadata_core::log::MetadataLog;
+use parking_lot::{Mutex, MutexGuard};
 use store_zk::access_lists::AccessLists;
 use store_zk::client::ZkConnector;
 use store_zk::client::config::ZkSettings;
@@ -81,7 +82,7 @@ impl AccessListCheck {
     }
 
     fn reading(&self) -> MutexGuard<'_, Option<RunningCheck>> {
-        self.reading.lock().unwrap_or_else(PoisonError::into_inner)
+        self.reading.lock()
     }
 
     /// Whether there is something to migrate, and nothing is copied yet.

@@ -1,8 +1,9 @@
 //! A metadata log in memory, for tests of code that uses the port.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use crate::error::{Error, ErrorKind, Result};
@@ -117,7 +118,7 @@ impl MemLog {
     }
 
     fn state(&self) -> MutexGuard<'_, MemLogState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Makes `id` the leader of a new epoch, whose first batch is a control record. An open transaction is discarded.

@@ -1,9 +1,10 @@
 //! The reference store: everything in memory, and every promise kept unless it is told to break one.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 use super::mutant::StoreMutant;
@@ -15,8 +16,8 @@ use crate::metadata_version::MetadataVersion;
 use crate::projection::{FamilyCounts, StoreComparison, StoreProjection};
 use crate::record::{MetadataRecord, ProducerIdsRecord, VersionedRecord};
 use crate::store::{
-    ClaimGrant, ClaimSurvey, MetadataBatch, MetadataStore, RecordSink, SharedSettings, StoreCapability, StoreWriter,
-    SyncReport, TransactionPart, WriteReceipt,
+    ClaimGrant, ClaimSurvey, MetadataBatch, MetadataStore, RecordSink, StoreCapability, StoreWriter, SyncReport,
+    TransactionPart, WriteReceipt,
 };
 
 /// Records handed to the sink at a time.
@@ -60,6 +61,7 @@ impl MemStoreState {
 pub struct MemStore {
     state: Arc<Mutex<MemStoreState>>,
     mutant: Option<StoreMutant>,
+    declared: Option<StoreCapability>,
 }
 
 impl MemStore {
@@ -78,6 +80,12 @@ impl MemStore {
         let store = Self::default();
         store.fill(image);
         store
+    }
+
+    /// The same store, which reports this capability. It behaves as before.
+    #[must_use]
+    pub fn declaring(self, capability: StoreCapability) -> Self {
+        Self { declared: Some(capability), ..self }
     }
 
     /// Replaces the content without a claim, as a controller in ZooKeeper mode writes it before the migration.
@@ -102,7 +110,7 @@ impl MemStore {
     }
 
     fn state(&self) -> MutexGuard<'_, MemStoreState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn is(&self, mutant: StoreMutant) -> bool {
@@ -240,7 +248,7 @@ impl StoreProjection for MemStore {
 #[async_trait]
 impl MetadataStore for MemStore {
     fn capability(&self) -> StoreCapability {
-        StoreCapability::new("memory").with_batches_in_flight_max(8)
+        self.declared.clone().unwrap_or_else(|| StoreCapability::new("memory").with_batches_in_flight_max(8))
     }
 
     async fn load(&self, sink: &mut (dyn RecordSink + Send)) -> Result<Position> {
@@ -380,7 +388,7 @@ struct MemWriter {
 
 impl MemWriter {
     fn queue(&self) -> MutexGuard<'_, BatchQueue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 }
 
@@ -404,7 +412,7 @@ impl StoreWriter for MemWriter {
         };
         let queue = Arc::clone(&self.queue);
         WriteReceipt::new(async move {
-            queue.lock().unwrap_or_else(PoisonError::into_inner).write_all();
+            queue.lock().write_all();
             let answer = receiver.await.unwrap_or_else(|_| {
                 Err(Error::unknown(ErrorKind::Unavailable, "the writer was dropped before the answer came"))
             });
@@ -460,10 +468,6 @@ impl StoreWriter for MemWriter {
             state.position = image.position();
         }
         Ok(SyncReport { compared: 1, written: u64::from(writes), ahead, ..SyncReport::default() })
-    }
-
-    fn shared_settings(&mut self) -> Option<&mut dyn SharedSettings> {
-        None
     }
 }
 

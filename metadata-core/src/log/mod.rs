@@ -16,11 +16,13 @@ use crate::store::{TransactionPart, WriteReceipt};
 mod adapter;
 mod chunker;
 mod credentials;
+mod observed;
 mod rules;
 
 pub use adapter::LogStore;
 pub use chunker::{AppendChunker, BYTES_PER_APPEND, RECORDS_PER_APPEND};
 pub use credentials::{in_transaction, isolate_credentials};
+pub use observed::{FetchOutcome, FollowerEnd, ObservedLog, SnapshotId, SnapshotPiece, VoterState};
 
 /// The leader, as far as this member knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

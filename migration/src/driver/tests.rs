@@ -50,12 +50,7 @@ fn waiting() -> DriverEvent {
 fn claimed(next: ClaimFollowUp) -> DriverEvent {
     let fence = StoreFence::ZooKeeper(ZkClaim { epoch: ZkControllerEpoch(8), epoch_zk_version: ZkVersion(8) });
     let kraft = KraftLeadership { id: NodeId(3000), epoch: KRaftLeaderEpoch(1) };
-    DriverEvent::Claimed(ClaimGrant {
-        leadership: StoreLeadership { kraft, fence },
-        position: Position::START,
-        batch_end: None,
-        next,
-    })
+    DriverEvent::Claimed(ClaimGrant::new(StoreLeadership { kraft, fence }, Position::START, next))
 }
 
 fn failed(kind: ErrorKind) -> DriverEvent {

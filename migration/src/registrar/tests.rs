@@ -1,5 +1,3 @@
-use std::sync::Mutex;
-
 use async_trait::async_trait;
 use broker_registry::{ClusterContext, RegistrationRequest, UnreadyReason, watched_incarnation};
 use metadata_core::brokers::BrokerListener;
@@ -16,6 +14,7 @@ use metadata_core::record::{
 };
 use metadata_core::store::WriteReceipt;
 use metadata_core::uuid::Uuid;
+use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
 use super::*;
@@ -52,8 +51,8 @@ impl MetadataLog for Troubled {
     }
 
     fn append(&self, append: AppendRequest) -> WriteReceipt {
-        self.appends.lock().unwrap().push(append.records.clone());
-        let trouble = self.troubles.lock().unwrap().pop();
+        self.appends.lock().push(append.records.clone());
+        let trouble = self.troubles.lock().pop();
         match trouble {
             None => return self.log.append(append),
             Some(Trouble::AnswerLost) => self.log.lose_replies(1),
@@ -157,7 +156,7 @@ impl Cluster {
     /// Sets the failures of the next appends, in order.
     fn trouble(&self, mut troubles: Vec<Trouble>) {
         troubles.reverse();
-        *self.log.troubles.lock().unwrap() = troubles;
+        *self.log.troubles.lock() = troubles;
     }
 
     fn comes(&self, id: i32, czxid: i64) {
@@ -217,7 +216,7 @@ impl Cluster {
     }
 
     fn appends(&self) -> usize {
-        self.log.appends.lock().unwrap().len()
+        self.log.appends.lock().len()
     }
 }
 

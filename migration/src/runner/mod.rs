@@ -130,8 +130,7 @@ struct RunnerInputs {
 }
 
 impl Migration {
-    /// A migration over these ports, and a handle on it.
-    pub fn new(ports: MigrationPorts, options: MigrationOptions) -> (Self, MigrationHandle) {
+    pub(crate) fn new(ports: MigrationPorts, options: MigrationOptions) -> (Self, MigrationHandle) {
         let (stop_sender, stop) = watch::channel(false);
         let (word_sender, words) = mpsc::channel(8);
         let (turn_sender, turns) = mpsc::channel(1);
@@ -168,7 +167,7 @@ impl Migration {
         let migration = Self {
             shared: OrderContext {
                 log: ports.log,
-                zookeeper: ports.zookeeper,
+                store: ports.store,
                 projection: ports.projection,
                 assigned_replicas: ports.assigned_replicas,
                 registry,

@@ -40,8 +40,9 @@ const RESIGN_AFTER: Duration = Duration::from_secs(5);
 /// or by a mistake in the configuration.
 const FINALIZE_AFTER: Duration = Duration::from_secs(60);
 
-/// The settings that the operator chooses.
+/// The settings that the operator chooses. Begin with [`Self::new`], and change the fields that differ.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct MigrationOptions {
     /// This controller's own flag, `zookeeper.metadata.migration.enable`. The decision table defines its effect
     /// ([`crate::driver::decide`]): entering needs the flag on every controller, leaving needs it on none.

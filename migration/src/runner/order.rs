@@ -14,7 +14,7 @@ use metadata_core::log::{AppendRequest, MetadataLog, RECORDS_PER_BATCH_MAX};
 use metadata_core::producer_ids::ReservedRange;
 use metadata_core::projection::StoreProjection;
 use metadata_core::record::{MetadataRecord, ProducerIdsRecord, VersionedRecord, ZkMigrationState};
-use metadata_core::store::{ClaimGrant, MetadataStore, StoreWriter, SyncReport, TransactionPart};
+use metadata_core::store::{ClaimGrant, MetadataStore, StoreWriter, TransactionPart};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::timeout;
 
@@ -31,7 +31,7 @@ use crate::dual_write::{
 use crate::first_configs::TopicDisclosure;
 use crate::propagate::{BrokerChannel, DeletedTopics, in_zookeeper_mode};
 use crate::shared_settings;
-use crate::store_answers::{check_capability, check_next};
+use crate::store_answers::check_next;
 
 /// How many producer ids the log leaves to a controller in ZooKeeper mode that may be active without our knowledge: a
 /// thousand blocks. The ids suffice for nine million million such steps.
@@ -64,7 +64,7 @@ pub(super) type OrderFuture = BoxFuture<'static, (DriverEvent, ClaimState)>;
 #[derive(Clone)]
 pub(super) struct OrderContext {
     pub(super) log: Arc<dyn MetadataLog>,
-    pub(super) zookeeper: Arc<dyn MetadataStore>,
+    pub(super) store: Arc<dyn MetadataStore>,
     pub(super) projection: Arc<dyn StoreProjection>,
     pub(super) assigned_replicas: Arc<dyn metadata_core::brokers::AssignedReplicas>,
     pub(super) registry: BrokerRegistry,
@@ -145,13 +145,12 @@ impl OrderContext {
         let mut facts = DecisionFacts { log, own, peers, marker: MarkerFinding::NotAsked, refusal: None };
         if facts.decision() == DriverDecision::LookAtZooKeeper {
             let expected = self.expected();
-            let look = timeout(look_max, self.zookeeper.survey(&leadership, &expected));
+            let look = timeout(look_max, self.store.survey(&leadership, &expected));
             let survey = look.await.unwrap_or_else(|_| {
                 let message = format!("ZooKeeper has not answered within {} s", look_max.as_secs());
                 Err(Error::not_applied(ErrorKind::Unavailable, message))
             });
             if let Ok(survey) = &survey {
-                check_capability(&self.zookeeper.capability())?;
                 check_next(&expected, survey.next)?;
             }
             (facts.marker, facts.refusal) = MarkerFinding::of(survey)?;
@@ -210,7 +209,7 @@ impl OrderContext {
     ) -> OrderFuture {
         let options = options.clone();
         let rehearsing = async move {
-            rehearse(&*self.zookeeper).await?;
+            rehearse(&*self.store).await?;
             let judged = self.assess_brokers(leadership).await?;
             if !matches!(judged, DriverEvent::BrokersJudged(ClaimReadiness::Ready { .. })) {
                 return Ok(judged);
@@ -251,8 +250,7 @@ impl OrderContext {
     async fn claim_zookeeper(&self, leadership: KraftLeadership) -> Result<(ClaimGrant, ClaimState)> {
         self.read_image_of(leadership).await?;
         let expected = self.expected();
-        check_capability(&self.zookeeper.capability())?;
-        let mut claimed = self.zookeeper.claim(&leadership, &expected).await?;
+        let mut claimed = self.store.claim(&leadership, &expected).await?;
         check_next(&expected, claimed.next)?;
         let mut image = None;
         if claimed.next == ClaimFollowUp::Resume && *self.mends.borrow() {
@@ -273,7 +271,7 @@ impl OrderContext {
         }
         let overrules = matches!(expected, ExpectedContent::LogOverruling(_));
         let base = if overrules { rebuild_image_at(&*self.log, claimed.position).await? } else { None };
-        let mut writer = self.zookeeper.open_writer(claimed).await?;
+        let mut writer = self.store.open_writer(claimed).await?;
         if expected != ExpectedContent::Nothing
             && let Some(range) = writer.reserve_producer_ids(self.log.image().producer_id()).await?
         {
@@ -286,7 +284,7 @@ impl OrderContext {
     pub(super) fn copy(self, mut claim: ClaimState, leadership: KraftLeadership) -> OrderFuture {
         Box::pin(async move {
             let copied = match claim.writer.as_deref_mut() {
-                Some(writer) => copy(&*self.log, &*self.zookeeper, writer, leadership.epoch, &self.copy).await,
+                Some(writer) => copy(&*self.log, &*self.store, writer, leadership.epoch, &self.copy).await,
                 None => Err(no_claim()),
             };
             (event(copied.map(|_| DriverEvent::Copied)), claim)
@@ -328,7 +326,8 @@ impl OrderContext {
                         self.mends.send_replace(false);
                         self.acknowledged.keep(now.clone());
                         (claim.image, claim.base) = (Some(now), None);
-                        return Ok(DriverEvent::Synced(SyncReport { written, deleted, ..report }));
+                        (report.written, report.deleted) = (written, deleted);
+                        return Ok(DriverEvent::Synced(report));
                     }
                     self.take_over(ahead, &now, leadership).await?;
                 }

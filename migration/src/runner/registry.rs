@@ -1,7 +1,7 @@
 //! The broker side of the runner: which brokers there are, their state, and the registrar that writes it into the log.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use broker_registry::{
     BrokerServiceKind, BrokerSessions, ClusterView, PresenceTracker, ProbeResult, ReadinessAssessment,
@@ -15,6 +15,7 @@ use metadata_core::image::MetadataImage;
 use metadata_core::leadership::KraftLeadership;
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::handle::TakeoverOrder;
@@ -94,7 +95,7 @@ impl BrokerRegistry {
 
     /// Takes the leadership of this controller. Returns whether it is a new one, which has sessions of its own.
     pub(super) fn lead(&self, leadership: Option<KraftLeadership>) -> bool {
-        let mut led = self.led.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut led = self.led.lock();
         if led.as_ref().map(|led| led.leadership) == leadership {
             return false;
         }
@@ -109,7 +110,7 @@ impl BrokerRegistry {
     /// Changes the sessions of the present leadership. Changes are serialized, so that none is lost. `None` if this
     /// controller does not lead.
     pub(super) fn change_sessions<T>(&self, change: impl FnOnce(&mut BrokerSessions) -> T) -> Option<T> {
-        let led = self.led.lock().unwrap_or_else(PoisonError::into_inner);
+        let led = self.led.lock();
         let sender = &led.as_ref()?.sessions;
         let mut sessions = sender.borrow().clone();
         let answer = change(&mut sessions);
@@ -125,7 +126,7 @@ impl BrokerRegistry {
     /// The sessions of the present leadership, to read or to wait on. Without a leadership there are none, and never
     /// will be.
     pub(super) fn sessions(&self) -> watch::Receiver<BrokerSessions> {
-        let led = self.led.lock().unwrap_or_else(PoisonError::into_inner);
+        let led = self.led.lock();
         led.as_ref().map_or_else(|| watch::channel(BrokerSessions::new()).1, |led| led.sessions.subscribe())
     }
 
@@ -191,7 +192,7 @@ impl BrokerRegistry {
 
     /// Takes the results of a probe of these brokers.
     pub(super) fn record_probes(&self, receivers: &[RequestReceiver], mut results: BTreeMap<NodeId, ProbeResult>) {
-        if let Some(led) = self.led.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
+        if let Some(led) = self.led.lock().as_mut() {
             led.probes
                 .extend(receivers.iter().filter_map(|it| Some((it.id, (it.incarnation_id, results.remove(&it.id)?)))));
         }
@@ -199,7 +200,7 @@ impl BrokerRegistry {
 
     /// Forgets every result that could let the claim go on.
     pub(super) fn expire_probes(&self) {
-        if let Some(led) = self.led.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
+        if let Some(led) = self.led.lock().as_mut() {
             led.probes.retain(|_, (_, result)| matches!(result, ProbeResult::Failed(_)));
         }
     }
@@ -230,7 +231,7 @@ impl BrokerRegistry {
 
     /// The probes of the runs that the log has, and the brokers that are left out, under the present leadership.
     fn probes_and_left_out(&self, image: &MetadataImage) -> (BTreeMap<NodeId, ProbeResult>, BTreeSet<NodeId>) {
-        let led = self.led.lock().unwrap_or_else(PoisonError::into_inner);
+        let led = self.led.lock();
         let Some(led) = led.as_ref() else { return Default::default() };
         let is_registered = |id, run| image.cluster().broker(id).is_some_and(|it| it.incarnation_id == run);
         let probes = led.probes.iter().filter(|(id, (run, _))| is_registered(**id, *run));

@@ -4,7 +4,7 @@
 #![allow(dead_code, reason = "each test program uses a part of it")]
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use broker_registry::BrokerServiceKind;
@@ -21,7 +21,8 @@ use metadata_core::record::{RegisterBrokerRecord, VersionedRecord};
 use metadata_core::store::TransactionPart;
 use migration::finalization::FinalizationCheck;
 use migration::propagate::{BrokerChannel, BrokerRequest, EnqueueOutcome, RequestReceiver};
-use migration::{DriverState, Migration, MigrationHandle, MigrationOptions, MigrationPorts};
+use migration::{DriverState, MigrationBuilder, MigrationHandle, MigrationOptions};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -111,7 +112,7 @@ pub(crate) struct Channel {
 impl BrokerChannel for Channel {
     async fn probe(&self, receivers: &[RequestReceiver], own: NodeId) -> BTreeMap<NodeId, ProbeResult> {
         assert_eq!(own, CONTROLLER);
-        let deaf = self.deaf.lock().expect("no panic");
+        let deaf = self.deaf.lock();
         let result = |id| deaf.get(&id).cloned().map_or(ProbeResult::Passed, ProbeResult::Unreachable);
         receivers.iter().map(|receiver| (receiver.id, result(receiver.id))).collect()
     }
@@ -170,17 +171,18 @@ impl Cluster {
         broker_ids.mark_changed();
         let mut voters = self.voters.subscribe();
         voters.mark_changed();
-        let ports = MigrationPorts {
-            projection: Arc::new(ports::Compared(self.store.clone(), Arc::clone(&self.calls))),
-            controllers: Box::new(Announced(voters, Arc::clone(&self.calls))),
-            log: Arc::new(ports::Log(self.log.clone(), Arc::clone(&self.calls))),
-            zookeeper: Arc::new(ports::Store(self.store.clone(), Arc::clone(&self.calls))),
-            broker_ids: Box::new(Brokers(broker_ids)),
-            assigned_replicas: Arc::new(NoReplicas),
-            channel: self.channel.clone().map(|channel| channel as Arc<dyn BrokerChannel>),
-            finalization_check: self.finalization_check.clone(),
-        };
-        let (migration, handle) = Migration::new(ports, MigrationOptions { service, ..self.options.clone() });
+        let mut options = self.options.clone();
+        options.service = service;
+        let log = Arc::new(ports::Log(self.log.clone(), Arc::clone(&self.calls)));
+        let store = Arc::new(ports::Store(self.store.clone(), Arc::clone(&self.calls)));
+        let projection = Arc::new(ports::Compared(self.store.clone(), Arc::clone(&self.calls)));
+        let (migration, handle) = MigrationBuilder::new(options, log, store, projection)
+            .voters(Box::new(Announced(voters, Arc::clone(&self.calls))))
+            .brokers(Box::new(Brokers(broker_ids)), Arc::new(NoReplicas))
+            .channel(self.channel.clone().map(|channel| channel as Arc<dyn BrokerChannel>))
+            .finalization_check(self.finalization_check.clone())
+            .build()
+            .expect("it has every part");
         (handle, tokio::spawn(migration.run()))
     }
 

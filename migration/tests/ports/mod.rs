@@ -4,8 +4,8 @@
 #![allow(dead_code, reason = "each test program uses a part of it")]
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use metadata_core::contract::{ChangeWorkload, MemLog, MemStore};
@@ -20,6 +20,7 @@ use metadata_core::store::{
     ClaimGrant, ClaimSurvey, EmptyConfigs, MetadataBatch, MetadataStore, RecordSink, SharedSettings, StoreCapability,
     StoreWriter, SyncReport, TransactionPart, WriteReceipt,
 };
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 /// The most encoded bytes that a log accepts in one append.
@@ -120,7 +121,7 @@ impl Calls {
 
     /// Every call so far, in order.
     pub(crate) fn journal(&self) -> Vec<&'static str> {
-        self.journal.lock().expect("no panic").clone()
+        self.journal.lock().clone()
     }
 
     pub(crate) fn count(&self, call: &str) -> usize {
@@ -142,7 +143,7 @@ impl Calls {
     }
 
     fn note(&self, call: &'static str) {
-        self.journal.lock().expect("no panic").push(call);
+        self.journal.lock().push(call);
     }
 
     async fn pass(&self, call: &'static str) {
@@ -375,7 +376,7 @@ impl SharedSettings for WritingBrokers {
     async fn read_missing_records(&mut self, image: &MetadataImage, _everything: bool) -> Result<Vec<VersionedRecord>> {
         self.calls.pass("lacking").await;
         let there = self.there.borrow().clone().unwrap_or_default();
-        let created = std::mem::take(&mut *self.calls.created_by_tools.lock().expect("no panic"));
+        let created = std::mem::take(&mut *self.calls.created_by_tools.lock());
         Ok([leads_to(&shared_in(image), &there), self.removals(image), created].concat())
     }
 
@@ -393,7 +394,7 @@ impl SharedSettings for WritingBrokers {
     async fn find_empty_configs(&mut self, _: &MetadataImage, topics: Vec<Arc<str>>) -> Result<Vec<EmptyConfigs>> {
         self.calls.pass("find_empty_configs").await;
         self.calls.finding.subscribe().wait_for(|finding| *finding).await.expect("the sender is ours");
-        let emptied = self.calls.emptied.lock().expect("no panic");
+        let emptied = self.calls.emptied.lock();
         let empty = topics.into_iter().filter(|topic| emptied.contains(topic));
         Ok(empty.map(|topic| EmptyConfigs { topic, version: 1 }).collect())
     }
@@ -401,7 +402,7 @@ impl SharedSettings for WritingBrokers {
     async fn restore_configs(&mut self, _: &MetadataImage, empty: Vec<EmptyConfigs>) -> Result<()> {
         self.calls.pass("restore_configs").await;
         if !take(&self.calls.restores_lost) {
-            self.calls.emptied.lock().expect("no panic").retain(|topic| empty.iter().all(|it| it.topic != *topic));
+            self.calls.emptied.lock().retain(|topic| empty.iter().all(|it| it.topic != *topic));
         }
         Ok(())
     }
@@ -410,7 +411,7 @@ impl SharedSettings for WritingBrokers {
 impl WritingBrokers {
     /// The records that remove the configs of the emptied topics from `image`.
     fn removals(&self, image: &MetadataImage) -> Vec<VersionedRecord> {
-        let emptied = self.calls.emptied.lock().expect("no panic");
+        let emptied = self.calls.emptied.lock();
         let configured = emptied.iter().filter(|topic| image.config(&ConfigResource::topic(&***topic)).is_some());
         configured.map(|topic| retention(topic, None)).collect()
     }
@@ -445,10 +446,12 @@ impl StoreWriter for Writer {
         let synced = self.0.full_sync(image).await;
         self.1.pass("synced").await;
         let mut with_it = MetadataDelta::new(image);
-        let ahead = self.1.ahead.lock().expect("no panic").clone();
+        let ahead = self.1.ahead.lock().clone();
         with_it.replay_all(&ahead).expect("a change that fits");
         let known = with_it.image().same_metadata(image);
-        synced.map(|report| SyncReport { ahead: if known { Vec::new() } else { ahead }, ..report })
+        let mut report = synced?;
+        report.ahead = if known { Vec::new() } else { ahead };
+        Ok(report)
     }
 
     fn shared_settings(&mut self) -> Option<&mut dyn SharedSettings> {

@@ -1,13 +1,13 @@
 //! Brokers behind queues, as a channel that a test can inspect.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::Mutex;
 
 use async_trait::async_trait;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
 use migration::propagate::{BrokerChannel, BrokerRequest, EnqueueOutcome, QueueProgress, RequestReceiver, RequestType};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::model::{Broker, cache_of, logs_of};
@@ -37,8 +37,8 @@ impl Cluster {
         Self { room, inner: Mutex::default() }
     }
 
-    fn inner(&self) -> std::sync::MutexGuard<'_, Inner> {
-        self.inner.lock().expect("no panic")
+    fn inner(&self) -> parking_lot::MutexGuard<'_, Inner> {
+        self.inner.lock()
     }
 
     /// Makes the cluster match the image: registered brokers run, and those that registered again have restarted.

@@ -21,12 +21,13 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Mutex, PoisonError, mpsc};
+use std::sync::mpsc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use metadata_core::id::{Offset, Position, TimestampMs};
 use metadata_core::image::MetadataImage;
+use parking_lot::Mutex;
 
 use self::tree::CacheDatabase;
 
@@ -163,7 +164,7 @@ impl ImageCache {
     /// Waits until everything stored so far is written, and ends the thread. Images that are stored later are lost. A
     /// thread that does not end in time is left running.
     pub(crate) fn close(&self) {
-        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let thread = self.thread.lock().take();
         let _ = self.orders.send(CacheCommand::Close);
         let Some(CacheThread { handle, ended }) = thread else { return };
         if ended.recv_timeout(self.wait_max) == Err(mpsc::RecvTimeoutError::Timeout) {

@@ -1,4 +1,4 @@
-//! Serves followers that are not members: see [`crate::fetch`].
+//! Serves followers that are not members: see [`ObservedLog`].
 
 use std::io::{Read, Seek, SeekFrom};
 use std::path::Path;
@@ -7,11 +7,10 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::Offset;
+use metadata_core::log::{FetchOutcome, FollowerEnd, ObservedLog, SnapshotPiece, VoterState};
 
 use super::KraftLog;
-use crate::fetch::{
-    FetchOutcome, FollowerEnd, FollowerPosition, ObservedLog, SnapshotPiece, VoterState, is_within, standing,
-};
+use crate::fetch::{FollowerPosition, is_within, locate_follower};
 use crate::log::SnapshotId;
 use crate::log::read::read_bytes;
 use crate::log::snapshot::list_snapshots;
@@ -31,7 +30,7 @@ impl ObservedLog for KraftLog {
                 };
                 let within = is_within(&extent, start, follower);
                 let snapshots = if within { Vec::new() } else { list_snapshots(&dir)? };
-                match standing(&extent, start, &snapshots, follower) {
+                match locate_follower(&extent, start, &snapshots, follower) {
                     FollowerPosition::Diverging { epoch, end_offset } => {
                         return Ok(FetchOutcome::Diverging { epoch, end_offset });
                     }

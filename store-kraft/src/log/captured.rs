@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 
 use metadata_core::id::{DirectoryId, NodeId, Offset};
 use metadata_core::image::{ImageLoader, MetadataDelta, MetadataImage};
+use metadata_core::log::SnapshotId;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{ControlRecord, VersionedRecord};
 
 use super::dump::{DumpItem, DumpedBatch, LogDump, RecordContent};
-use super::layout::SnapshotId;
 use super::quorum_state::FoundQuorumState;
 use super::snapshot::SnapshotReader;
 

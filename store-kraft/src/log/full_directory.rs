@@ -14,10 +14,11 @@ use std::path::{Path, PathBuf};
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::Position;
 use metadata_core::image::MetadataImage;
+use metadata_core::log::SnapshotId;
 use metadata_core::metadata_version::MetadataVersion;
 
 use super::layout::{
-    BOOTSTRAP_CHECKPOINT, DirectoryLayout, META_PROPERTIES, PARTITION_DIR, SnapshotId, finished_name, list_names,
+    BOOTSTRAP_CHECKPOINT, DirectoryLayout, META_PROPERTIES, PARTITION_DIR, finished_name, list_names,
     partition_metadata,
 };
 use super::lock::DirectoryLock;

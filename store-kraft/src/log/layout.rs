@@ -1,9 +1,9 @@
 //! The names of files and directories.
 
 use std::path::{Path, PathBuf};
-use std::{fmt, fs, io};
+use std::{fs, io};
 
-use metadata_core::id::{KRaftLeaderEpoch, Offset, Position};
+use metadata_core::id::Offset;
 use metadata_core::uuid::Uuid;
 
 use crate::disk::{DiskContext as _, DiskResult};
@@ -128,49 +128,11 @@ fn parse_number(digits: &str, length: usize) -> Option<i64> {
     (digits.len() == length && digits.bytes().all(|b| b.is_ascii_digit())).then(|| digits.parse().ok()).flatten()
 }
 
-/// Identifies a snapshot. It covers all records before `end_offset` (exclusive), and the last of them has `epoch`. This
-/// is Kafka's `OffsetAndEpoch`, and the name of the snapshot's file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct SnapshotId {
-    /// The offset after the last record (exclusive).
-    pub end_offset: Offset,
-    /// The last record's epoch.
-    pub epoch: KRaftLeaderEpoch,
-}
-
-impl SnapshotId {
-    /// The position of the snapshot's image.
-    pub fn position(self) -> Position {
-        Position { epoch: self.epoch, end_offset: self.end_offset }
-    }
-
-    /// The snapshot with Kafka's file name `<end offset, 20 digits>-<epoch, 10 digits>.checkpoint`.
-    pub fn from_file_name(name: &str) -> Option<Self> {
-        let (end_offset, epoch) = name.strip_suffix(".checkpoint")?.split_once('-')?;
-        let epoch = i32::try_from(parse_number(epoch, 10)?).ok()?;
-        Some(Self { end_offset: Offset(parse_number(end_offset, 20)?), epoch: KRaftLeaderEpoch(epoch) })
-    }
-
-    /// Kafka's file name of the snapshot.
-    pub fn file_name(self) -> String {
-        format!("{self}.checkpoint")
-    }
-}
-
-impl From<Position> for SnapshotId {
-    fn from(position: Position) -> Self {
-        Self { end_offset: position.end_offset, epoch: position.epoch }
-    }
-}
-
-impl fmt::Display for SnapshotId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:020}-{:010}", self.end_offset.0, self.epoch.0)
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use metadata_core::id::KRaftLeaderEpoch;
+    use metadata_core::log::SnapshotId;
+
     use super::*;
 
     #[test]

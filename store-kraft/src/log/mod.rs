@@ -37,8 +37,8 @@ pub use combined::{
 pub use damage::FileDamage;
 pub use dump::{DumpItem, DumpedBatch, DumpedRecord, LogDump, RecordContent, UnknownRecord, UnreadableRecord};
 pub use full_directory::{DirectoryOccupancy, files_of_whole, occupancy, write_whole};
-pub use layout::SnapshotId;
 pub use lock::DirectoryLock;
+pub use metadata_core::log::SnapshotId;
 pub use properties::{MetaProperties, MetaPropertiesVersion};
 pub use quorum_state::FoundQuorumState;
 

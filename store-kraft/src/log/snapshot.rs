@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs};
 use metadata_core::image::{MetadataDelta, MetadataImage, UnwritableMetadata};
+use metadata_core::log::SnapshotId;
 use metadata_core::record::{ControlRecord, SnapshotFooterRecord, SnapshotHeaderRecord, VersionedRecord};
 
 use super::damage::{FileDamage, LogError};
-use super::layout::{SnapshotId, finished_name};
+use super::layout::finished_name;
 use super::segment::{BatchReader, BatchSequence};
 use crate::batch::{BatchBuilder, BatchFull, BatchRecord, RecordBatch};
 use crate::disk::{DiskContext, DiskFile, DiskResult, FileSystem};

@@ -3,6 +3,7 @@ use std::path::{Path, PathBuf};
 
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs, TopicId};
 use metadata_core::image::{MetadataDelta, MetadataImage};
+use metadata_core::log::SnapshotId;
 use metadata_core::record::{
     AbortTransactionRecord, BeginTransactionRecord, DelegationTokenRecord, FeatureLevelRecord, MetadataRecord,
     NoOpRecord, SnapshotFooterRecord, SnapshotHeaderRecord, TopicRecord, VersionedRecord,
@@ -13,7 +14,6 @@ use proptest::prelude::*;
 use super::damage::LogError;
 use super::dump::{DumpItem, LogDump, RecordContent, UnreadableRecord};
 use super::epochs::EpochCheckpoint;
-use super::layout::SnapshotId;
 use super::segment::BatchReader;
 use super::snapshot::{SnapshotReader, SnapshotWriter, list_snapshots, remove_unfinished, write_snapshot};
 use super::writer::{KnownLogState, LogTruncation, SegmentWriter};

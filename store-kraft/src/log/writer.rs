@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs};
+use parking_lot::RwLock;
 
 use super::damage::{FileDamage, LogError};
 use super::epochs::EpochCheckpoint;
@@ -50,7 +51,7 @@ impl LogSegments {
     /// A file and a byte position from which a forward scan finds the batch at `offset`, or `None` if the log has no
     /// such batch.
     pub(crate) fn locate(&self, offset: Offset) -> Option<(PathBuf, u64)> {
-        let segments = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let segments = self.0.read();
         let after = segments.partition_point(|segment| segment.base <= offset);
         let segment = segments.get(after.checked_sub(1)?)?;
         let after = segment.index.partition_point(|(base, _)| *base <= offset);
@@ -59,18 +60,18 @@ impl LogSegments {
     }
 
     fn with<T>(&self, change: impl FnOnce(&mut VecDeque<LogSegment>) -> T) -> T {
-        change(&mut self.0.write().unwrap_or_else(PoisonError::into_inner))
+        change(&mut self.0.write())
     }
 
     /// Whether the log has a batch at `offset`, committed or not yet.
     pub(crate) fn reaches(&self, offset: Offset) -> bool {
-        let segments = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let segments = self.0.read();
         segments.back().is_some_and(|last| last.end > offset)
     }
 
     /// The total size of all segments, in bytes.
     pub(crate) fn bytes(&self) -> u64 {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).iter().map(|segment| segment.size).sum()
+        self.0.read().iter().map(|segment| segment.size).sum()
     }
 }
 

@@ -1,7 +1,7 @@
 //! What controllers announce about themselves, and how all voters learn it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -9,6 +9,7 @@ use metadata_core::controllers::{ControllerAnnouncement, ControllerWatch, PeerAn
 use metadata_core::error::{Result, WriteOutcome};
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::log::LeaderAndEpoch;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -42,7 +43,7 @@ impl OwnAnnouncement {
     }
 
     fn taken(&self) -> MutexGuard<'_, Option<PropagationProgress>> {
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner)
+        self.taken.lock()
     }
 
     pub(crate) fn now(&self) -> ControllerAnnouncement {

@@ -1,10 +1,11 @@
 //! Connects to other controllers, and keeps idle connections for the next call.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use metadata_core::id::{DirectoryId, NodeId};
 use metadata_core::uuid::Uuid;
+use parking_lot::Mutex;
 use tokio::io::BufStream;
 use tokio::net::TcpStream;
 
@@ -93,7 +94,7 @@ impl PeerDialer {
     fn answered(&self, target: NodeId, link: PeerLink, answer: PeerResponse) -> (PeerResponse, u64) {
         let incarnation = link.found.incarnation;
         self.roster.heard(target, incarnation);
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.idle.lock();
         let kept = idle.entry(target).or_default();
         if kept.len() < IDLE_MAX {
             kept.push(link);
@@ -102,12 +103,12 @@ impl PeerDialer {
     }
 
     fn take_idle(&self, target: NodeId) -> Option<PeerLink> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&target)?.pop()
+        self.idle.lock().get_mut(&target)?.pop()
     }
 
     /// Drops the idle connections to `target`.
     pub(crate) fn forget(&self, target: NodeId) {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner).remove(&target);
+        self.idle.lock().remove(&target);
     }
 
     async fn dial(&self, target: NodeId, member: &MemberAddress) -> Result<PeerLink, PeerError> {

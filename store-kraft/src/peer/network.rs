@@ -1,7 +1,7 @@
 //! How openraft reaches other members.
 
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::error::{
@@ -12,6 +12,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse, VoteRequest,
     VoteResponse,
 };
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::dialer::PeerDialer;
@@ -136,7 +137,7 @@ impl RaftNetwork<RaftTypes> for PeerClient {
         });
         // If this future is dropped while it waits, the exchange stays here for the next call.
         let pending = self.pending.insert(begun);
-        let exchange = pending.exchange.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let exchange = pending.exchange.get_mut();
         let answer = exchange.as_mut().await;
         let answer = answer.map(|answer| match answer {
             PeerResponse::Append(answer) => Ok(pending.answer(answer.into(), &request)),

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use metadata_core::id::{DirectoryId, NodeId};
 use metadata_core::uuid::Uuid;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -114,7 +114,7 @@ impl PeerRoster {
     }
 
     fn state(&self) -> MutexGuard<'_, RosterState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Notifies whenever something was heard or the members changed.

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use metadata_core::error::Result;
+use pem_files::{ReloadingValue, unusable};
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::client::verify_server_name;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -14,7 +15,6 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::link::PeerStream;
 use crate::options::PeerTls;
-use crate::pem::{self, ReloadingValue, unusable};
 
 /// This controller's certificate and the authorities that it trusts.
 #[derive(Clone)]
@@ -83,9 +83,9 @@ impl PeerTls {
 impl TlsConfigs {
     fn read(files: &PeerTls) -> Result<Self> {
         let PeerTls { authorities, certificate, key } = files;
-        let (roots, chain) = (pem::authorities(authorities)?, pem::certificates(certificate)?);
-        let private = pem::private_key(key)?;
-        let provider = pem::provider();
+        let (roots, chain) = (pem_files::read_authorities(authorities)?, pem_files::read_certificates(certificate)?);
+        let private = pem_files::read_private_key(key)?;
+        let provider = pem_files::provider();
 
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), Arc::clone(&provider)).build();
         let verifier = verifier.map_err(|error| unusable(authorities, error))?;

@@ -4,13 +4,14 @@
 //! MiB are grouped. A Begin starts its own entry, so that the state before a transaction is the state before an entry.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{KRaftLeaderEpoch, Position, TimestampMs};
 use metadata_core::log::LeaderAndEpoch;
 use openraft::error::ClientWriteError;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
@@ -51,11 +52,11 @@ pub(crate) struct CommitTimes(Mutex<CommitCounter>);
 
 impl CommitTimes {
     pub(crate) fn so_far(&self) -> CommitCounter {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.lock()
     }
 
     fn add(&self, time: Duration) {
-        let mut commits = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut commits = self.0.lock();
         commits.count += 1;
         commits.time += time;
     }

@@ -5,10 +5,10 @@
 //! takes time in proportion to the size of the cluster.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use metadata_core::id::Offset;
 use metadata_core::image::MetadataImage;
+use parking_lot::{Mutex, MutexGuard};
 
 /// The maximum number of images. Beyond it, the image is dropped that leaves the smallest gap, which would have to be
 /// replayed.
@@ -20,7 +20,7 @@ pub(crate) struct RecentImages(Mutex<VecDeque<MetadataImage>>);
 
 impl RecentImages {
     fn images(&self) -> MutexGuard<'_, VecDeque<MetadataImage>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Keeps an image. If it is not newer than the last one, the log has restarted, and all others are dropped.

@@ -1,7 +1,8 @@
 //! The place of each entry, shared by the writing thread and all readers.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{PoisonError, RwLock};
+
+use parking_lot::RwLock;
 
 use super::entry;
 use super::frame::{self, FRAME_HEADER_LEN};
@@ -131,11 +132,11 @@ impl RaftLogTable {
     }
 
     pub(super) fn with<T>(&self, look: impl FnOnce(&TableState) -> T) -> T {
-        look(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+        look(&self.0.read())
     }
 
     pub(super) fn change<T>(&self, change: impl FnOnce(&mut TableState) -> T) -> T {
-        change(&mut self.0.write().unwrap_or_else(PoisonError::into_inner))
+        change(&mut self.0.write())
     }
 
     /// The last purged entry, and the last entry or the last purged one.

@@ -1,6 +1,6 @@
 //! Runs the public test suites: the one for logs, and the one for stores on top of the log's adapter.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use metadata_core::contract::{LogHarness, StoreHarness};
@@ -11,6 +11,7 @@ use metadata_core::leadership::{KraftLeadership, LogExtent};
 use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, LogStore, MetadataLog};
 use metadata_core::store::{MetadataStore, WriteReceipt};
 use metadata_core::{contract_tests, log_contract_tests};
+use parking_lot::RwLock;
 use store_kraft::KraftLog;
 
 use crate::common::*;
@@ -20,7 +21,7 @@ struct Restarting(RwLock<Arc<KraftLog>>);
 
 impl Restarting {
     fn now(&self) -> Arc<KraftLog> {
-        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.0.read())
     }
 }
 
@@ -86,7 +87,7 @@ impl StoreHarness for Harness {
         self.log.now().shutdown().await.unwrap();
         let again = Arc::new(open(self.dir.path()).await);
         let epoch = epoch(&again).await;
-        *self.log.0.write().unwrap_or_else(PoisonError::into_inner) = again;
+        *self.log.0.write() = again;
         KraftLeadership { id: NODE, epoch }
     }
 

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use crate::common::*;
 use metadata_core::id::{KRaftLeaderEpoch, Offset};
 use metadata_core::log::MetadataLog;
+use metadata_core::log::{FetchOutcome, FollowerEnd, ObservedLog as _};
 use store_kraft::KraftLog;
 use store_kraft::batch::RecordBatch;
-use store_kraft::fetch::{FetchOutcome, FollowerEnd, ObservedLog as _};
 use store_kraft::log::SnapshotId;
 
 fn at_the_start() -> FollowerEnd {

@@ -1,6 +1,6 @@
 //! Runs the public test suites on a quorum of three, and stops the leader to have another one elected.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use metadata_core::contract::{LogHarness, StoreHarness};
@@ -11,6 +11,7 @@ use metadata_core::leadership::{KraftLeadership, LogExtent};
 use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, LogStore, MetadataLog};
 use metadata_core::store::{MetadataStore, WriteReceipt};
 use metadata_core::{contract_tests, log_contract_tests};
+use parking_lot::RwLock;
 use store_kraft::KraftLog;
 
 use crate::quorum::Quorum;
@@ -20,7 +21,7 @@ struct Leading(RwLock<Arc<KraftLog>>);
 
 impl Leading {
     fn now(&self) -> Arc<KraftLog> {
-        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.0.read())
     }
 }
 
@@ -80,7 +81,7 @@ impl Harness {
         let before = self.leading.now().options().node_id;
         self.quorum.stop(before).await;
         let (next, _) = self.quorum.leader().await;
-        *self.leading.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&next);
+        *self.leading.0.write() = Arc::clone(&next);
         self.quorum.start(before).await;
         next.wait_for_leadership(None).await.unwrap()
     }

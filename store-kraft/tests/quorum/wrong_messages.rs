@@ -4,13 +4,14 @@
 //! voter here is a follower whose own requests never arrive.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use metadata_core::id::NodeId;
 use metadata_core::log::MetadataLog as _;
+use parking_lot::Mutex;
 use store_kraft::KraftLog;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
@@ -108,7 +109,7 @@ async fn wrong_answers_with_a_right_checksum_do_not_stop_the_leader() {
     let taken = Arc::clone(&pending);
     let (mut quorum, faulty) = start_with_faulty_voter(move |message| {
         if message.strip_prefix(&ANSWER).is_some_and(|rest| rest[0] == 0)
-            && let Some(wrong) = taken.lock().unwrap().take()
+            && let Some(wrong) = taken.lock().take()
         {
             *message = [&ANSWER[..], &wrong].concat();
         }
@@ -116,9 +117,9 @@ async fn wrong_answers_with_a_right_checksum_do_not_stop_the_leader() {
     .await;
     let mut topics = 0;
     for (name, answer) in wrong_answers {
-        *pending.lock().unwrap() = Some(answer);
+        *pending.lock() = Some(answer);
         make_topic(&quorum, topics).await;
-        until(name, || pending.lock().unwrap().is_none()).await;
+        until(name, || pending.lock().is_none()).await;
         make_topic(&quorum, topics + 1).await;
         topics += 2;
     }
@@ -133,7 +134,7 @@ async fn wrong_requests_with_a_right_checksum_harm_only_the_voter_that_gets_them
     let changes_left = Arc::new(AtomicUsize::new(0));
     let (noted, left) = (Arc::clone(&seen), Arc::clone(&changes_left));
     let (mut quorum, faulty) = start_with_faulty_voter(move |message| {
-        noted.lock().unwrap().insert((message[..4].to_vec(), message.len() / 16), message.clone());
+        noted.lock().insert((message[..4].to_vec(), message.len() / 16), message.clone());
         if message.starts_with(&REQUEST)
             && let Ok(turn) = left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1))
         {
@@ -154,7 +155,7 @@ async fn wrong_requests_with_a_right_checksum_harm_only_the_voter_that_gets_them
 
     // The seeds of the fuzzer: see `fuzz/captures/capture.sh`.
     if let Some(file) = std::env::var_os("CAPTURE_TO") {
-        let lines: String = seen.lock().unwrap().values().map(|message| STANDARD.encode(message) + "\n").collect();
+        let lines: String = seen.lock().values().map(|message| STANDARD.encode(message) + "\n").collect();
         std::fs::write(file, lines).unwrap();
     }
 }

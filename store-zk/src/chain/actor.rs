@@ -1,8 +1,8 @@
 //! The only task that issues requests, in the order of submission, on one session.
 
 use std::collections::{HashSet, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 
 use fencing::SyncState;
 use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
@@ -10,6 +10,7 @@ use metadata_core::id::{Position, TimestampMs, ZkVersion};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, LogExtent, ZkClaim, ZkWatermark};
 use metadata_core::store::{MetadataBatch, UnrepresentableEntity};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit, mpsc, oneshot};
 
 use super::batch::{BatchPlan, MULTI_SIZE_MAX, MultiSlice, QueuedBatch};

@@ -136,7 +136,7 @@ pub(crate) async fn survey(
     session.sync(path::CONTROLLER_EPOCH).await.map_err(|error| zk_error("sync before the look", error))?;
     let facts = observe(session).await?;
     let (plan, _) = claimant.decide(&facts, expected)?;
-    Ok(ClaimSurvey { holds_role: facts.to_facts().is_role_as_claimed(), position: plan.position, next: plan.next })
+    Ok(ClaimSurvey::new(facts.to_facts().is_role_as_claimed(), plan.position, plan.next))
 }
 
 /// The three znodes that decide about a claim, read in one request.

@@ -70,10 +70,9 @@ impl ChainActor {
 
     /// Publishes in the store what is left out now.
     pub(super) fn tell_left_out(&self) {
-        if let Ok(mut told) = self.options.left_out.lock() {
-            *told = self.left_out.iter().map(|entity| self.too_large(entity)).collect();
-            told.sort();
-        }
+        let mut left_out: Vec<_> = self.left_out.iter().map(|entity| self.too_large(entity)).collect();
+        left_out.sort();
+        *self.options.left_out.lock() = left_out;
     }
 
     /// Finds the entities in the plan at the cursor that were left out before and now fit.

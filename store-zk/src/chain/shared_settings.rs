@@ -376,9 +376,9 @@ impl ChainActor {
 
     /// Publishes in the store what is held back now.
     fn tell_held_back(&self) {
-        let (Some(shared), Ok(mut told)) = (&self.shared, self.options.held_back.lock()) else { return };
+        let Some(shared) = &self.shared else { return };
         let held_back = shared.held_back.values().flat_map(BTreeMap::values);
-        *told = held_back.flat_map(|held| held.problems.iter().cloned()).collect();
+        *self.options.held_back.lock() = held_back.flat_map(|held| held.problems.iter().cloned()).collect();
     }
 }
 

@@ -31,12 +31,13 @@ mod session;
 mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use sha1::{Digest as _, Sha1};
 
 use self::server::FakeServer;
@@ -271,7 +272,7 @@ fn shown(node: &tree::TreeNode) -> FakeNode {
 
 fn lock(server: &Mutex<FakeServer>) -> MutexGuard<'_, FakeServer> {
     // If a test's thread panicked, the tree is still consistent, because each change is made in one step.
-    server.lock().unwrap_or_else(PoisonError::into_inner)
+    server.lock()
 }
 
 /// Opens sessions with a [`FakeZooKeeper`].

@@ -1,10 +1,11 @@
 //! The client's side of the fake: sessions with the same life cycle as real ones.
 
 use std::future::ready;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use super::lock;
@@ -120,7 +121,7 @@ fn prepare_request<T: Send + 'static>(
     let (answer, answered) = oneshot::channel();
     let to_answer = Arc::new(Mutex::new(Some(answer)));
     let to_silence = Arc::clone(&to_answer);
-    let take = |slot: &Mutex<Option<oneshot::Sender<T>>>| slot.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let take = |slot: &Mutex<Option<oneshot::Sender<T>>>| slot.lock().take();
     let job = move |server: &mut FakeServer, actor: &RequestSender| {
         // Take the channel before the request is processed, because closing a session cuts its own connection.
         let answer = take(&to_answer);

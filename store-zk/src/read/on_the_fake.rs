@@ -2,11 +2,11 @@
 //! meanwhile.
 
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{MetadataRecord, VersionedRecord};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::*;
@@ -31,7 +31,7 @@ struct CountingSession {
 
 impl ZkSession for CountingSession {
     fn multi_read(&self, reads: Vec<ZkRead>) -> ZkFuture<Vec<ReadOutcome>> {
-        let mut meanwhile = self.meanwhile.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut meanwhile = self.meanwhile.lock();
         let due = |(path, _): &(String, Vec<ZkOp>)| reads.iter().any(|read| read.path() == path);
         if let Some(at) = meanwhile.iter().position(due) {
             let (_, ops) = meanwhile.remove(at);

@@ -7,9 +7,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -90,7 +91,7 @@ struct ProxyState {
 
 impl ProxyState {
     fn switches(&self) -> MutexGuard<'_, ProxySwitches> {
-        self.switches.lock().unwrap_or_else(PoisonError::into_inner)
+        self.switches.lock()
     }
 
     /// Counts a request and returns the fault for it, if any.
@@ -253,7 +254,7 @@ struct ProgressState {
 
 impl ConnectionProgress {
     fn state(&self) -> MutexGuard<'_, ProgressState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn note_sent(&self, xid: Option<i32>) {

@@ -101,15 +101,13 @@ impl PortInterceptor for CrashInterceptor {
         Arc::new(CrashingConnector { inner, fate: Arc::clone(&self.0) })
     }
 
-    fn ports(&self, ports: MigrationPorts) -> MigrationPorts {
+    fn ports(&self, mut ports: MigrationPorts) -> MigrationPorts {
         let fate = || Arc::clone(&self.0);
-        MigrationPorts {
-            log: Arc::new(CrashingLog { inner: ports.log, fate: fate() }),
-            zookeeper: Arc::new(CrashingStore { inner: ports.zookeeper, fate: fate() }),
-            assigned_replicas: Arc::new(CrashingReplicas { inner: ports.assigned_replicas, fate: fate() }),
-            projection: Arc::new(CrashingProjection { inner: ports.projection, fate: fate() }),
-            ..ports
-        }
+        ports.log = Arc::new(CrashingLog { inner: ports.log, fate: fate() });
+        ports.store = Arc::new(CrashingStore { inner: ports.store, fate: fate() });
+        ports.assigned_replicas = Arc::new(CrashingReplicas { inner: ports.assigned_replicas, fate: fate() });
+        ports.projection = Arc::new(CrashingProjection { inner: ports.projection, fate: fate() });
+        ports
     }
 
     fn rollback(&self, RollbackPorts { log, role, keeper }: RollbackPorts) -> RollbackPorts {

@@ -2,11 +2,11 @@
 //! of a lagging follower may be.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use metadata_core::id::{NodeId, Position};
 use metadata_core::log::MetadataLog;
+use parking_lot::{Mutex, MutexGuard};
 use store_zk::client::{NodeData, SessionId};
 use store_zk::fake::FakeZooKeeper;
 use store_zk::znode::path;
@@ -84,7 +84,7 @@ impl SimNetwork {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, NetworkState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     pub(super) fn is(&self, mutant: SimMutant) -> bool {

@@ -1,7 +1,6 @@
 //! A process that can be suspended or killed at any of its calls.
 
-use std::sync::{Mutex, PoisonError};
-
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,11 +23,11 @@ impl SimProcess {
     }
 
     fn life(&self) -> ProcessState {
-        *self.life.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.life.lock()
     }
 
     fn set(&self, to: ProcessState) {
-        let mut life = self.life.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut life = self.life.lock();
         if *life != ProcessState::Dead {
             *life = to;
         }

@@ -1,7 +1,7 @@
 //! The metadata quorum: one committed log, and what each member knows of it and of the leader.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::FutureExt as _;
@@ -12,6 +12,7 @@ use metadata_core::image::MetadataImage;
 use metadata_core::leadership::LogExtent;
 use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog};
 use metadata_core::store::WriteReceipt;
+use parking_lot::{Mutex, MutexGuard};
 use store_kraft::{QuorumSeal, StandingOrder};
 use tokio::sync::{Notify, oneshot};
 
@@ -115,7 +116,7 @@ impl SimQuorum {
     }
 
     fn state(&self) -> MutexGuard<'_, SimQuorumState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn log(&self) -> MemLog {

@@ -10,7 +10,7 @@ use metadata_core::controllers::{ControllerAnnouncement, ControllerWatch, PeerAn
 use metadata_core::id::{NodeId, Offset, Position, TimestampMs};
 use metadata_core::log::MetadataLog;
 use metadata_core::metadata_version::MetadataVersionRange;
-use migration::{DriverState, Migration, MigrationHandle, MigrationOptions, MigrationPorts, RetryPolicy};
+use migration::{DriverState, MigrationBuilder, MigrationHandle, MigrationOptions, RetryPolicy};
 use store_zk::fake::FakeZooKeeper;
 use store_zk::{ZkBrokerIds, ZkStore, ZkStoreOptions};
 use tokio::sync::watch;
@@ -228,22 +228,16 @@ impl SimWorld {
             process: Arc::clone(&process),
             mutant: self.net.mutant,
         });
-        let ports = MigrationPorts {
-            log: Arc::clone(&log),
-            zookeeper: Arc::new(SimStore { inner: Arc::clone(&store), watched: Arc::clone(&watched) }),
-            projection: Arc::<ZkStore>::clone(&store),
-            controllers: Box::new(AnnouncedControllers::of(&self.flags, None)),
-            broker_ids: Box::new(ZkBrokerIds::new(Arc::new(connector()))),
-            assigned_replicas: store,
-            channel: None,
-            finalization_check: None,
-        };
-        let options = MigrationOptions {
-            service: self.brokers.service(self.log.state()),
-            retry: RetryPolicy { first: Duration::from_millis(20), longest: Duration::from_millis(800) },
-            ..MigrationOptions::new(content::quorum().cluster_id)
-        };
-        let (migration, handle) = Migration::new(ports, options);
+        let mut options = MigrationOptions::new(content::quorum().cluster_id);
+        options.service = self.brokers.service(self.log.state());
+        options.retry = RetryPolicy { first: Duration::from_millis(20), longest: Duration::from_millis(800) };
+        let checked = Arc::new(SimStore { inner: Arc::clone(&store), watched: Arc::clone(&watched) });
+        let built = MigrationBuilder::new(options, Arc::clone(&log), checked, Arc::<ZkStore>::clone(&store))
+            .voters(Box::new(AnnouncedControllers::of(&self.flags, None)))
+            .brokers(Box::new(ZkBrokerIds::new(Arc::new(connector()))), store)
+            .build();
+        #[expect(clippy::expect_used, reason = "the parts are the same in every history")]
+        let (migration, handle) = built.expect("it has every part");
         // It is only set here.
         _ = watched.status.set(handle.watch());
         let task = tokio::spawn(migration.run());

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 
 use imbl::ordmap::DiffItem;
 use kafka_protocol::messages::{BrokerId, TopicName};
@@ -148,7 +148,7 @@ impl StandIns {
     /// Compares the brokers' metadata with the controllers' log, as far as the log has been read. This takes seconds
     /// for a million partitions.
     pub fn unaware_of_any(&self) -> MetadataLag {
-        *self.compared.lock().unwrap_or_else(PoisonError::into_inner) = LastComparison::default();
+        *self.compared.lock() = LastComparison::default();
         self.unaware()
     }
 
@@ -174,7 +174,7 @@ impl StandIns {
                 None => told = Some(topics),
             }
         }
-        let mut compared = self.compared.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut compared = self.compared.lock();
         unaware.and(compared.check_partitions(self, &image, &alive, told.as_ref()))
     }
 
@@ -182,7 +182,7 @@ impl StandIns {
     /// checked.
     pub fn unled(&self) -> MetadataLag {
         let (image, alive) = (self.image(), self.alive());
-        let mut compared = self.leaders_compared.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut compared = self.leaders_compared.lock();
         compared.check_partitions(self, &image, &alive, None)
     }
 

@@ -1,7 +1,7 @@
 //! The content of the metadata log, read once for all brokers in this process.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use imbl::ordmap::DiffItem;
@@ -9,6 +9,7 @@ use kafka_protocol::messages::BrokerId;
 use metadata_core::id::NodeId;
 use metadata_core::image::{ImageLoader, MetadataImage, PartitionRegistration, TopicPartition};
 use metadata_core::record::VersionedRecord;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::controllers::ControllerAddresses;
@@ -87,7 +88,7 @@ pub(crate) struct LogView(Mutex<IndexedImage>);
 
 impl LogView {
     pub(super) fn now(&self) -> MutexGuard<'_, IndexedImage> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// The image, once the end of the log was reached.

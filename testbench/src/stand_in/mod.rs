@@ -37,7 +37,7 @@ mod zookeeper;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use broker_service::network::TcpTransport;
@@ -46,6 +46,7 @@ use kafka_protocol::messages::{ApiKey, BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use local_process::take_port;
 use metadata_core::image::MetadataImage;
+use parking_lot::{Mutex, MutexGuard};
 use store_zk::client::ZkConnector;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -91,7 +92,7 @@ struct StandInBroker {
 
 impl StandInBroker {
     fn memory(&self) -> MutexGuard<'_, BrokerMemory> {
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
+        self.memory.lock()
     }
 
     async fn listen(&self) -> Result<TcpListener, Failure> {
@@ -187,7 +188,7 @@ impl StandIns {
     }
 
     fn running(&self) -> MutexGuard<'_, BTreeMap<i32, JoinSet<()>>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+        self.running.lock()
     }
 
     /// Waits until all know a controller, and makes them remember it as one that they have sent requests to.

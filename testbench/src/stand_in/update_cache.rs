@@ -2,11 +2,12 @@
 //! decode it once, and compute the resulting changes once.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use kafka_protocol::messages::UpdateMetadataRequest;
 use kafka_protocol::protocol::Decodable as _;
+use parking_lot::Mutex;
 
 use super::metadata::{CachedTopics, FULL, updated};
 
@@ -44,7 +45,7 @@ impl DecodedUpdate {
 
     /// The topics of a broker that had `before`, and has applied the request.
     pub(super) fn after(&self, before: &CachedTopics) -> CachedTopics {
-        let mut changed = self.changed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut changed = self.changed.lock();
         if let Some((_, after)) = changed.iter().find(|(known, _)| known.ptr_eq(before)) {
             return after.clone();
         }
@@ -86,7 +87,7 @@ impl UpdateCache {
         let epoch = body.get(start..end).and_then(|epoch| epoch.try_into().ok()).map(i64::from_be_bytes);
         let epoch = epoch.ok_or("an UpdateMetadata without a broker epoch")?;
         // Brokers that receive the same request meanwhile wait here, and then find it.
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.0.lock();
         if let Some(known) = last.iter().find(|known| known.is(&body)) {
             return Ok((epoch, Arc::clone(known)));
         }

@@ -1,10 +1,11 @@
 //! The state that brokers in one process share: which of them fetch, and the requests that all of them get.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
 use kafka_protocol::messages::BrokerId;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 
 use super::update_cache::UpdateCache;
@@ -37,7 +38,7 @@ impl Default for StandInWorld {
 
 impl StandInWorld {
     fn lock(&self) -> MutexGuard<'_, Arc<BTreeMap<BrokerId, i64>>> {
-        self.following.lock().unwrap_or_else(PoisonError::into_inner)
+        self.following.lock()
     }
 
     /// The brokers that currently fetch from their leaders, each with its epoch.
@@ -47,11 +48,11 @@ impl StandInWorld {
 
     /// A broker has taken in metadata from a controller, or from the log.
     pub(super) fn note_update(&self) {
-        *self.last_told.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *self.last_told.lock() = Some(Instant::now());
     }
 
     pub(super) fn last_told(&self) -> Option<Instant> {
-        *self.last_told.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.last_told.lock()
     }
 
     /// A broker starts to fetch.

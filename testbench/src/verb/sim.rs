@@ -1,10 +1,10 @@
 //! `cargo xtask sim`: runs histories of the simulator and reports the results.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use controller::failure::Failure;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use zk2kraft::cli::{Shell, VerbOutcome, VerbResult};
 
@@ -233,7 +233,7 @@ fn many(time: Duration, from: Option<u32>, only_messages: bool, shell: &Shell) -
                 _ => HistoryKind::OneWriter,
             };
             let history = quietly(|| sim::run(old.map_or_else(fresh, |kept| kept.seed), play, None));
-            let mut account = account.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut account = account.lock();
             account.take(history);
             stop.fetch_or(account.is_over(), Ordering::Relaxed);
             let seconds = began.elapsed().as_secs().min(time.as_secs());
@@ -247,7 +247,7 @@ fn many(time: Duration, from: Option<u32>, only_messages: bool, shell: &Shell) -
         }
     });
     drop(progress);
-    let account = account.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let account = account.into_inner();
     conclude(account, sim::kinds(only_messages), kept.len(), first_fresh, began.elapsed())
 }
 

@@ -3,7 +3,6 @@
 
 use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _, stream};
@@ -14,6 +13,7 @@ use kafka_protocol::messages::ApiKey::{
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
+use parking_lot::Mutex;
 use serde_json::json;
 use store_zk::client::ZkOp;
 use testbench::kafka::KafkaConnection;
@@ -74,7 +74,7 @@ async fn go(old: &OldCluster, flags: &[&str]) -> (Ended, Vec<String>) {
         ended = old.cluster.ask("go", flags) => ended,
         never = create_topics(&old.controller_at, &acknowledged) => match never {},
     };
-    (ended, acknowledged.into_inner().unwrap_or_else(PoisonError::into_inner))
+    (ended, acknowledged.into_inner())
 }
 
 /// Creates topics one by one, and records those that the controller acknowledged.
@@ -94,7 +94,7 @@ async fn create_topics(at: &str, acknowledged: &Mutex<Vec<String>>) -> Infallibl
             Err(reason) => Err(reason),
         };
         if answer.is_ok_and(|answer| answer.topics.iter().all(|topic| topic.error_code == 0)) {
-            acknowledged.lock().unwrap().push(name);
+            acknowledged.lock().push(name);
         }
     }
 }

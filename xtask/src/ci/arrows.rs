@@ -4,16 +4,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use crate::cargo::PACKAGE_PREFIX;
+
 /// All of our crates, each with those of our crates that it may use. Development dependencies count.
-const ARROWS: [(&str, &[&str]); 17] = [
+const ARROWS: [(&str, &[&str]); 18] = [
     ("metadata-core", &[]),
     ("kafka-config", &["metadata-core"]),
     ("fencing", &["metadata-core"]),
+    ("pem-files", &["metadata-core"]),
     ("broker-registry", &["fencing", "metadata-core"]),
     ("local-process", &[]),
     ("connection-slots", &[]),
     ("store-zk", &["fencing", "kafka-config", "local-process", "metadata-core"]),
-    ("store-kraft", &["connection-slots", "fencing", "kafka-config", "metadata-core"]),
+    ("store-kraft", &["connection-slots", "fencing", "kafka-config", "metadata-core", "pem-files"]),
     ("migration", &["broker-registry", "fencing", "metadata-core"]),
     (
         "broker-service",
@@ -24,8 +27,8 @@ const ARROWS: [(&str, &[&str]); 17] = [
             "kafka-config",
             "metadata-core",
             "migration",
+            "pem-files",
             "store-kraft",
-            "store-zk",
         ],
     ),
     ("checks", &["broker-service", "kafka-config", "metadata-core", "store-zk"]),
@@ -110,7 +113,8 @@ impl DependencyGraph {
     fn read(metadata: &Value) -> Option<Self> {
         let mut graph = Self::default();
         for package in metadata["packages"].as_array()? {
-            graph.names.insert(text(&package["id"])?, text(&package["name"])?);
+            let name = package["name"].as_str()?;
+            graph.names.insert(text(&package["id"])?, name.strip_prefix(PACKAGE_PREFIX).unwrap_or(name).to_owned());
         }
         for id in metadata["workspace_members"].as_array()? {
             graph.ours.insert(text(id)?);

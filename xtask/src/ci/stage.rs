@@ -268,10 +268,10 @@ async fn check_features() -> StageResult {
         "broker-service",
         "checks",
         "controller",
-        "zk2kraft",
     ];
-    let mut arguments = vec!["check", "--no-default-features"];
-    arguments.extend(libraries.iter().flat_map(|library| ["--package", library]));
+    let packages = libraries.map(|library| format!("{}{library}", crate::cargo::PACKAGE_PREFIX));
+    let mut arguments = vec!["check", "--no-default-features", "--package", "zk2kraft"];
+    arguments.extend(packages.iter().flat_map(|package| ["--package", package]));
     let libraries = command_output::run_without_warnings(yielding(&arguments), "cargo check of the libraries").await;
     if !matches!(libraries, StageResult::Passed(_)) {
         return libraries;

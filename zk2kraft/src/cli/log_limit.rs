@@ -1,10 +1,11 @@
 //! Limits the rate of log lines that any client can cause, so that a flood can't fill the disk.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use metadata_core::foreign_text::SECURITY_LOG;
+use parking_lot::Mutex;
 use tracing::callsite::Identifier;
 use tracing::{Event, Subscriber};
 use tracing_subscriber::Layer;
@@ -40,7 +41,7 @@ impl SecurityLogLimit {
 
     /// Returns how many events were left out in the period.
     fn end_period(&self) -> u64 {
-        let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.counts.lock();
         std::mem::take(&mut *counts).into_values().map(|count| count.saturating_sub(LINES_MAX)).sum()
     }
 }
@@ -50,7 +51,7 @@ impl<S: Subscriber> Layer<S> for SecurityLogLimit {
         if event.metadata().target() != SECURITY_LOG {
             return true;
         }
-        let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.counts.lock();
         let count = counts.entry(event.metadata().callsite()).or_default();
         *count += 1;
         *count <= LINES_MAX

@@ -2,10 +2,10 @@
 
 use std::fmt::Write;
 use std::io::IsTerminal;
-use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use indicatif::{MultiProgress, ProgressBar, ProgressState, ProgressStyle};
+use parking_lot::Mutex;
 
 use super::log;
 
@@ -50,10 +50,7 @@ impl ProgressDisplay {
             DisplayKind::Hidden => {}
             DisplayKind::Bar(bar) => bar.inc(count),
             DisplayKind::Lines(lines) => {
-                let line = match lines.lock() {
-                    Ok(mut lines) => lines.advance(count, Instant::now()),
-                    Err(_) => None,
-                };
+                let line = lines.lock().advance(count, Instant::now());
                 if let Some(line) = line {
                     log::print_remark(&line);
                 }

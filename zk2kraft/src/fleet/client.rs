@@ -3,7 +3,6 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use controller::StatusReport;
@@ -11,6 +10,7 @@ use controller::control::{ControlRequest, NoAnswer, RequestProgress, ask, ask_ov
 use controller::failure::Failure;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use metadata_core::id::NodeId;
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, join};
 use tokio::process::{Child, Command};
@@ -166,7 +166,7 @@ impl<'a> ControllerClient<'a> {
     /// # Errors
     /// As [`ControllersArgs::leader`] and [`ControllerTarget::ask`]. The next request looks for the leader again.
     pub async fn ask<T: DeserializeOwned>(&self, request: &ControlRequest) -> Result<T, Failure> {
-        let led = || self.led.lock().unwrap_or_else(PoisonError::into_inner);
+        let led = || self.led.lock();
         let known = led().clone();
         let leader = match known {
             Some(leader) => leader,

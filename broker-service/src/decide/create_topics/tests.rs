@@ -52,9 +52,9 @@ fn charged(
 
 #[test]
 fn each_topic_that_could_be_made_is_charged_and_one_beyond_the_quota_is_not_made() {
-    let paid = std::sync::Mutex::new(Vec::new());
+    let paid = parking_lot::Mutex::new(Vec::new());
     let charge = |partitions| {
-        let mut paid = paid.lock().unwrap();
+        let mut paid = paid.lock();
         paid.push(partitions);
         if paid.len() < 2 { Ok(()) } else { Err(KafkaError::ThrottlingQuotaExceeded.into()) }
     };
@@ -63,7 +63,7 @@ fn each_topic_that_could_be_made_is_charged_and_one_beyond_the_quota_is_not_made
     let errors: Vec<_> = decided.answer.iter().map(|it| it.as_ref().err().map(|refused| refused.error)).collect();
     use KafkaError::*;
     assert_eq!(errors, [Some(InvalidReplicationFactor), None, Some(ThrottlingQuotaExceeded)]);
-    assert_eq!((decided.records.len(), paid.into_inner().unwrap()), (3, vec![2, 2]));
+    assert_eq!((decided.records.len(), paid.into_inner()), (3, vec![2, 2]));
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! What clients have left of their quotas for creating and deleting partitions.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use metadata_core::image::MetadataImage;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::decide::mutation_quota::{MutationBucket, QuotaSharers, mutation_rate};
 use crate::error::{ApiError, KafkaError};
@@ -35,7 +35,7 @@ impl MutationBuckets {
 
     fn locked(&self) -> MutexGuard<'_, BTreeMap<QuotaSharers, (f64, MutationBucket)>> {
         // A slightly wrong number does less harm than no response.
-        self.buckets.lock().unwrap_or_else(PoisonError::into_inner)
+        self.buckets.lock()
     }
 }
 
@@ -104,7 +104,7 @@ impl RequestQuota<'_> {
     }
 
     fn taken(&self) -> MutexGuard<'_, QuotaCharge> {
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner)
+        self.taken.lock()
     }
 }
 

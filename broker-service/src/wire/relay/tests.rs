@@ -1,4 +1,4 @@
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -9,6 +9,7 @@ use kafka_protocol::messages::{
     SaslHandshakeResponse,
 };
 use kafka_protocol::protocol::{Decodable as _, Encodable, HeaderVersion};
+use parking_lot::Mutex;
 use tokio::io::DuplexStream;
 use tokio::net::{TcpListener, TcpStream};
 
@@ -26,7 +27,7 @@ struct Controller(Mutex<Vec<String>>);
 impl RequestHandler for Controller {
     async fn answer(&self, caller: &RequestCaller, request: Request, _: i16) -> Response {
         let how = if caller.token_authenticated { " with a token" } else { "" };
-        self.0.lock().unwrap().push(format!("{} by {}{how}", request.name(), caller.principal));
+        self.0.lock().push(format!("{} by {}{how}", request.name(), caller.principal));
         match request {
             Request::AlterPartition(_) => Response::AlterPartition(AlterPartitionResponse::default()),
             Request::CreateTopics(_) => Response::CreateTopics(CreateTopicsResponse::default()),
@@ -200,7 +201,7 @@ async fn a_controllers_business_is_answered_and_all_else_is_passed_on() {
     client.ask(&CreateTopicsRequest::default(), 5).await.unwrap();
     let passed_on = client.ask(&FindCoordinatorRequest::default(), 3).await.unwrap();
     assert_eq!(passed_on, FindCoordinatorRequest::KEY.to_be_bytes());
-    let asked = controller.0.lock().unwrap().clone();
+    let asked = controller.0.lock().clone();
     assert_eq!(asked, ["AlterPartition", "AlterPartition", "CreateTopics"].map(|it| format!("{it} by User:ANONYMOUS")));
 }
 
@@ -289,7 +290,7 @@ async fn a_broker_judges_the_login_and_whoever_it_lets_in_is_known_here() {
         let altered = client.ask(&AlterPartitionRequest::default(), 3).await;
         assert_eq!(altered.is_some(), known.is_some(), "{mechanism} {messages:?}");
         match known {
-            Some(user) => assert!(controller.0.lock().unwrap().iter().all(|asked| asked.ends_with(user))),
+            Some(user) => assert!(controller.0.lock().iter().all(|asked| asked.ends_with(user))),
             None => assert!(relaying.await.unwrap().unwrap_err().contains("must authenticate")),
         }
     }
@@ -348,7 +349,7 @@ async fn a_response_without_an_error_is_not_always_consent() {
         tokio::time::sleep(Duration::from_millis(2)).await;
         client.ask(&AlterPartitionRequest::default(), 3).await;
         let expected = Vec::from_iter(is_known.then_some("AlterPartition by User:admin"));
-        assert_eq!(*controller.0.lock().unwrap(), expected, "{case}");
+        assert_eq!(*controller.0.lock(), expected, "{case}");
     }
 }
 
@@ -372,7 +373,7 @@ async fn a_broker_checks_a_change_of_the_brokers_configs_unless_it_would_need_th
         let (mut client, controller, _relaying) =
             Client::of(One { authorizes_by_host, ..One::at(broker(|_| None).await) }, false);
         client.ask(&request, 1).await.unwrap();
-        assert_eq!(controller.0.lock().unwrap().is_empty(), is_relayed, "{resources:?}");
+        assert_eq!(controller.0.lock().is_empty(), is_relayed, "{resources:?}");
     }
 }
 
@@ -383,7 +384,7 @@ async fn a_request_that_needs_the_brokers_classes_ends_the_connection() {
     client.ask(&CreateTopicsRequest::default(), 5).await.expect("only a controller can answer that");
     assert_eq!(client.ask(&kafka_protocol::messages::IncrementalAlterConfigsRequest::default(), 1).await, None);
     assert!(relaying.await.unwrap().is_err_and(|why| why.contains("left to the brokers")));
-    assert_eq!(*controller.0.lock().unwrap(), ["CreateTopics by User:ANONYMOUS"]);
+    assert_eq!(*controller.0.lock(), ["CreateTopics by User:ANONYMOUS"]);
 }
 
 #[tokio::test]
@@ -391,7 +392,7 @@ async fn only_a_login_reaches_a_broker_that_may_authorize_by_host() {
     let relayed = Arc::new(Mutex::new(Vec::new()));
     let seen = Arc::clone(&relayed);
     let port = broker(move |key| {
-        seen.lock().unwrap().push(key);
+        seen.lock().push(key);
         None
     })
     .await;
@@ -407,7 +408,7 @@ async fn only_a_login_reaches_a_broker_that_may_authorize_by_host() {
             answered.extend(client.0.read_u32().await.ok().map(|_| key));
         }
         let login = [ApiKey::SaslHandshake, ApiKey::ApiVersions, ApiKey::SaslAuthenticate].map(|key| key as i16);
-        assert_eq!(std::mem::take(&mut *relayed.lock().unwrap()), login);
+        assert_eq!(std::mem::take(&mut *relayed.lock()), login);
         answered.retain(|key| !login.contains(key));
         assert_eq!(answered, lists.iter().map(|key| *key as i16).collect::<Vec<_>>());
     }
@@ -448,7 +449,7 @@ async fn a_session_whose_end_the_broker_has_not_named_lasts_as_long_as_the_broke
                     body.extend((version == 2).then_some(0));
                     answer.encode(&mut body, version).unwrap();
                 }
-                _ if *refuses.lock().unwrap() => {}
+                _ if *refuses.lock() => {}
                 _ => return None,
             }
             Some(body.to_vec())
@@ -460,8 +461,8 @@ async fn a_session_whose_end_the_broker_has_not_named_lasts_as_long_as_the_broke
             client.ask(&SaslAuthenticateRequest::default().with_auth_bytes((*message).into()), version).await.unwrap();
         }
         client.ask(&CreateTopicsRequest::default(), 5).await.unwrap();
-        assert_eq!(controller.0.lock().unwrap().len(), 1, "{case}");
-        *has_ended.lock().unwrap() = true;
+        assert_eq!(controller.0.lock().len(), 1, "{case}");
+        *has_ended.lock() = true;
         assert_eq!(client.ask(&CreateTopicsRequest::default(), 5).await.is_some(), outlasts_broker, "{case}");
     }
 }

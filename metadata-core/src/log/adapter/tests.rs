@@ -1,7 +1,7 @@
 use std::future::poll_fn;
-use std::sync::Mutex;
 use std::task::Poll;
 
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::*;
@@ -27,7 +27,7 @@ impl MetadataLog for SlowLog {
 
     fn append(&self, append: AppendRequest) -> WriteReceipt {
         let (answer, answered) = oneshot::channel();
-        self.answers.lock().unwrap().push(answer);
+        self.answers.lock().push(answer);
         let receipt = self.log.append(append);
         WriteReceipt::new(async move {
             answered.await.unwrap();
@@ -104,7 +104,7 @@ async fn room_for_one_more_comes_with_the_first_answer_whoever_holds_the_receipt
             receipts.clear();
         }
         assert!(!is_ready(&mut writer).await, "as many as there may be are unresolved");
-        log.answers.lock().unwrap().remove(0).send(()).unwrap();
+        log.answers.lock().remove(0).send(()).unwrap();
         assert!(is_ready(&mut writer).await, "the first has its answer");
         receipts.push(writer.submit(batch(&log.log)));
         assert!(!is_ready(&mut writer).await, "and another one took its place");
@@ -117,7 +117,7 @@ async fn who_waits_for_room_is_woken_and_the_receipts_have_their_answers_all_the
     log.log.elect(NodeId(3000));
     let mut writer = claimed(Arc::clone(&log), 1).await;
     let receipts = full(&log, &mut writer);
-    let answers = std::mem::take(&mut *log.answers.lock().unwrap());
+    let answers = std::mem::take(&mut *log.answers.lock());
     // Each waits on its own; none may swallow the other's wake.
     let (room, ends, ()) = tokio::join!(
         writer.wait_until_ready(),

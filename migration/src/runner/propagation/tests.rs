@@ -1,5 +1,4 @@
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use async_trait::async_trait;
 use metadata_core::contract::MemLog;
@@ -12,6 +11,7 @@ use metadata_core::record::{
     VersionedRecord, ZkMigrationState,
 };
 use metadata_core::store::TransactionPart;
+use parking_lot::Mutex;
 
 use super::*;
 use crate::propagate::{BrokerRequest, EnqueueOutcome, RequestReceiver, RequestType};
@@ -28,15 +28,15 @@ struct RecordedChannel {
 
 impl RecordedChannel {
     fn say(&self, word: String) {
-        self.words.lock().unwrap_or_else(PoisonError::into_inner).push(word);
+        self.words.lock().push(word);
     }
 
     fn take(&self) -> Vec<String> {
-        std::mem::take(&mut self.words.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.words.lock())
     }
 
     async fn until(&self, count: usize) -> Vec<String> {
-        while self.words.lock().unwrap_or_else(PoisonError::into_inner).len() < count {
+        while self.words.lock().len() < count {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         self.take()
@@ -60,7 +60,7 @@ impl BrokerChannel for RecordedChannel {
 
     async fn send(&self, receiver: NodeId, requests: Vec<BrokerRequest>, _: Offset) -> Result<EnqueueOutcome> {
         {
-            let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut failures = self.failures.lock();
             if *failures > 0 {
                 *failures -= 1;
                 return Err(Error::not_applied(ErrorKind::Unavailable, "not now"));
@@ -94,12 +94,8 @@ async fn append(log: &MemLog, record: impl Into<MetadataRecord>, version: i16) {
 async fn claimed(log: &MemLog, zk_epoch: i32) -> ClaimGrant {
     let epoch = log.wait_for_leadership(None).await.unwrap().epoch;
     let claim = ZkClaim { epoch: ZkControllerEpoch(zk_epoch), epoch_zk_version: ZkVersion(zk_epoch) };
-    ClaimGrant {
-        leadership: StoreLeadership { kraft: KraftLeadership { id: OWN, epoch }, fence: StoreFence::ZooKeeper(claim) },
-        position: Position::START,
-        batch_end: None,
-        next: ClaimFollowUp::Resume,
-    }
+    let leadership = StoreLeadership { kraft: KraftLeadership { id: OWN, epoch }, fence: StoreFence::ZooKeeper(claim) };
+    ClaimGrant::new(leadership, Position::START, ClaimFollowUp::Resume)
 }
 
 /// A log that this controller leads, with broker 1 in ZooKeeper mode.
@@ -176,7 +172,7 @@ async fn after_a_claim_everything_is_told_and_then_what_changes_until_another_le
 #[tokio::test(start_paused = true)]
 async fn a_channel_that_fails_is_tried_again_before_the_brokers_count_as_told() {
     let (log, channel) = (led().await, Arc::<RecordedChannel>::default());
-    *channel.failures.lock().unwrap_or_else(PoisonError::into_inner) = 3;
+    *channel.failures.lock() = 3;
     telling(&log, &channel).send_full_update(claimed(&log, 5).await).await;
     let words = channel.take();
     assert_eq!(words.iter().filter(|word| word.starts_with("lead 1: everything")).count(), 1, "{words:?}");

@@ -9,9 +9,10 @@
 //! [`serve`] after every poll of a task (`event_interval(1)`). The crate's task announces the loss and then has to wait
 //! for a new socket at least once; before it runs again, [`serve`] has returned and the runtime is gone.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::{self, Handle, Runtime};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
@@ -95,8 +96,7 @@ impl ServerLink {
     }
 
     fn slot(&self) -> MutexGuard<'_, ClientSlot> {
-        // No code panics while it holds the slot, so a poisoned one is still valid.
-        self.client.lock().unwrap_or_else(PoisonError::into_inner)
+        self.client.lock()
     }
 
     /// The client, while the link is connected.

@@ -9,12 +9,13 @@ mod tls;
 mod translator;
 
 use std::future::{Future, ready};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use futures::future::{Either, TryFutureExt as _};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex as AsyncMutex, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
@@ -84,12 +85,12 @@ struct NewestConnection {
 
 impl SessionCore {
     fn over(&self) -> Option<UnknownCause> {
-        *self.over.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.over.lock()
     }
 
     /// Records why the session is over. The first reason is kept.
     fn set_over(&self, cause: UnknownCause) {
-        self.over.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(cause);
+        self.over.lock().get_or_insert(cause);
     }
 }
 

@@ -1,7 +1,7 @@
 //! Clients with tickets of a real KDC, at a controller that stands in for a listener with Kerberos.
 
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -14,6 +14,7 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{AlterPartitionRequest, CreateTopicsRequest, MetadataRequest};
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{sleep, timeout};
 
@@ -117,7 +118,7 @@ struct RecordingNetwork(Arc<Mutex<Vec<u8>>>);
 impl RecordingNetwork {
     /// Sends the recording on a new connection, and returns what comes back until it ends.
     async fn replay(&self, endpoint: &ListenerEndpoint) -> io::Result<String> {
-        let recording = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let recording = self.0.lock().clone();
         let mut stream = TcpTransport.connect(&endpoint.host, endpoint.port).await?;
         stream.write_all(&recording).await?;
         let mut responses = Vec::new();
@@ -136,7 +137,7 @@ impl NetworkTransport for RecordingNetwork {
         tokio::spawn(async move {
             let mut bytes = Vec::new();
             while sent.read_buf(&mut bytes).await.is_ok_and(|count| count > 0) {
-                recording.lock().unwrap_or_else(PoisonError::into_inner).extend(&bytes);
+                recording.lock().extend(&bytes);
                 if onward.write_all(&std::mem::take(&mut bytes)).await.is_err() {
                     break;
                 }

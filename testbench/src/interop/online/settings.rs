@@ -5,8 +5,8 @@
 //! waiting for one. So changes by different brokers don't conflict.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
@@ -20,6 +20,7 @@ use kafka_protocol::messages::{
     DescribeConfigsRequest, IncrementalAlterConfigsRequest,
 };
 use kafka_protocol::protocol::StrBytes;
+use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -170,7 +171,7 @@ impl SettingsLedger {
     }
 
     fn note(&self, setting: &ChurnedSetting, change: impl FnOnce(&mut Vec<SettingWrite>)) {
-        change(self.writes.lock().unwrap_or_else(PoisonError::into_inner).entry(setting.clone()).or_default());
+        change(self.writes.lock().entry(setting.clone()).or_default());
     }
 }
 
@@ -215,7 +216,7 @@ impl SettingsChurn {
     pub(super) async fn stop(mut self) -> ChurnResults {
         self.over.store(true, Ordering::SeqCst);
         while self.clients.join_next().await.is_some() {}
-        let writes = std::mem::take(&mut *self.ledger.writes.lock().unwrap_or_else(PoisonError::into_inner));
+        let writes = std::mem::take(&mut *self.ledger.writes.lock());
         let mut changed = ChurnResults::default();
         for (setting, writes) in writes {
             // The first write stands for the initial state.

@@ -2,10 +2,10 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use controller::failure::Failure;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
 
 use crate::interop::lab::failed;
@@ -53,7 +53,7 @@ impl KafkaTools {
     }
 
     fn sent(&self) -> MutexGuard<'_, BTreeMap<String, usize>> {
-        self.sent.lock().unwrap_or_else(PoisonError::into_inner)
+        self.sent.lock()
     }
 
     /// Runs a tool against the cluster, and returns its output.

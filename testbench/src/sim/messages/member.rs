@@ -14,10 +14,10 @@ use metadata_core::id::{NodeId, Offset, Position};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{LogExtent, ZkWatermark};
 use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog, RECORDS_PER_BATCH_MAX};
+use metadata_core::log::{FetchOutcome, FollowerEnd, ObservedLog, SnapshotPiece, VoterState};
 use metadata_core::record::{NoOpRecord, VersionedRecord};
 use metadata_core::store::WriteReceipt;
 use store_kraft::batch::BatchBuilder;
-use store_kraft::fetch::{FetchOutcome, FollowerEnd, ObservedLog, SnapshotPiece, VoterState};
 use store_kraft::log::SnapshotId;
 use store_kraft::{
     BoxedTask, CommitCounter, QuorumLog, QuorumMember, QuorumSeal, QuorumStatus, StandingOrder, SupervisedTask,

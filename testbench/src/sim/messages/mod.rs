@@ -32,9 +32,10 @@ mod requests;
 mod znodes;
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use store_zk::fake::FakeZooKeeper;
 use tokio::time::{Instant, sleep};
 
@@ -77,7 +78,7 @@ impl<T> SharedState<T> {
     }
 
     fn lock(&self) -> MutexGuard<'_, T> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

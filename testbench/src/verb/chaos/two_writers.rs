@@ -7,14 +7,15 @@ use std::fs;
 use std::io::Write as _;
 use std::path::Path;
 use std::process::Stdio;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use controller::LogOnDisk;
 use controller::failure::Failure;
 use kafka_config::Properties;
 use local_process::free_port;
+use parking_lot::{Mutex, MutexGuard};
 use store_zk::client::config::ZkClientConfig;
 use store_zk::client::{CreateMode, OpResult, ZkAcl, ZkConnector, ZkError, ZkOp, ZkSession};
 use tokio::process::Child;
@@ -80,7 +81,7 @@ struct WriteLedger {
 
 impl WriteLedger {
     fn open(&self) -> MutexGuard<'_, WritesBySetting> {
-        self.books.lock().unwrap_or_else(PoisonError::into_inner)
+        self.books.lock()
     }
 
     fn begin(&self, setting: SimSetting, random: &mut SeededRandom) -> (LedgerEntry, Option<u32>) {

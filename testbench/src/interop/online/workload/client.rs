@@ -5,12 +5,13 @@ use std::io::{self, BufRead as _, BufReader, PipeReader, Read as _, Seek as _, S
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 use std::process::{ExitStatus, Stdio};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use controller::failure::Failure;
 use local_process::ChildProcess;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::sleep;
 
 use super::client_events::to_event;
@@ -45,7 +46,7 @@ impl SharedLedger {
     }
 
     pub(super) fn ledger(&self) -> MutexGuard<'_, ClientLedger> {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ledger.lock()
     }
 }
 

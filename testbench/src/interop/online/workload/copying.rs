@@ -5,10 +5,11 @@
 //! takes longer than its client's timeout of a minute. The next copier, with the same transactional id, fences the
 //! unfinished transaction and continues. These cases are counted.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use controller::failure::Failure;
+use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -85,7 +86,7 @@ impl Drop for TransactionalCopy {
 }
 
 fn lock(rounds: &Mutex<RoundCounts>) -> MutexGuard<'_, RoundCounts> {
-    rounds.lock().unwrap_or_else(PoisonError::into_inner)
+    rounds.lock()
 }
 
 async fn copy(

@@ -4,10 +4,11 @@
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use metadata_core::error::{Error, ErrorKind, Result};
+use parking_lot::Mutex;
 use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::crypto::{CryptoProvider, aws_lc_rs};
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
@@ -21,8 +22,8 @@ pub fn unusable(file: &Path, reason: impl Display) -> Error {
 /// The certificates in a file, in their order; at least one.
 ///
 /// # Errors
-/// See the module.
-pub fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>> {
+/// See the crate.
+pub fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>> {
     let found = CertificateDer::pem_file_iter(file).map_err(|error| unusable(file, error))?;
     let found = found.collect::<std::result::Result<Vec<_>, _>>().map_err(|error| unusable(file, error))?;
     if found.is_empty() {
@@ -34,10 +35,10 @@ pub fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>> {
 /// The authorities in a file. Certificates that one of them has signed are trusted.
 ///
 /// # Errors
-/// See the module.
-pub fn authorities(file: &Path) -> Result<Arc<RootCertStore>> {
+/// See the crate.
+pub fn read_authorities(file: &Path) -> Result<Arc<RootCertStore>> {
     let mut roots = RootCertStore::empty();
-    for authority in certificates(file)? {
+    for authority in read_certificates(file)? {
         roots.add(authority).map_err(|error| unusable(file, error))?;
     }
     Ok(Arc::new(roots))
@@ -46,8 +47,8 @@ pub fn authorities(file: &Path) -> Result<Arc<RootCertStore>> {
 /// The private key in a file. It must not be encrypted.
 ///
 /// # Errors
-/// See the module.
-pub fn private_key(file: &Path) -> Result<PrivateKeyDer<'static>> {
+/// See the crate.
+pub fn read_private_key(file: &Path) -> Result<PrivateKeyDer<'static>> {
     PrivateKeyDer::from_pem_file(file).map_err(|error| {
         let encrypted = std::fs::read(file).is_ok_and(|bytes| {
             let marks: [&[u8]; 2] = [b"BEGIN ENCRYPTED PRIVATE KEY", b"Proc-Type: 4,ENCRYPTED"];
@@ -109,7 +110,7 @@ impl<T: Clone> ReloadingValue<T> {
 
     /// The current value. If the changed files can't be used, the old value is kept and a warning is logged.
     pub fn now(&self) -> T {
-        let mut present = self.present.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut present = self.present.lock();
         if present.looked.elapsed() >= LOOK_EVERY {
             self.reload_if_changed(&mut present);
         }
@@ -149,7 +150,7 @@ mod tests {
         };
         let made = ReloadingValue::new(vec![file.clone()], read).unwrap();
         let look = || {
-            let mut present = made.present.lock().unwrap();
+            let mut present = made.present.lock();
             made.reload_if_changed(&mut present);
             present.value.clone()
         };

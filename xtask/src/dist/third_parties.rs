@@ -1,0 +1,117 @@
+//! The crates of others in the program: their licences and notices, and a software bill of materials (CycloneDX 1.5).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::fs;
+use std::path::Path;
+
+use anyhow::Context as _;
+use serde_json::{Value, json};
+
+use super::{NAME, run_for_output};
+use crate::cargo::cargo;
+
+/// The beginnings of the names of files with terms, in lower case.
+const NOTICE_FILES: [&str; 5] = ["licence", "license", "copying", "copyright", "notice"];
+
+const INTRODUCTION: &str = "\
+The program contains the crates below, unchanged. Their sources are in Rust's public registry, under these names and versions.
+It also contains Rust's standard library (MIT OR Apache-2.0) and the C library musl (MIT).
+";
+
+/// A crate of others that is compiled into the program.
+pub(super) struct ThirdParty {
+    name: String,
+    version: String,
+    /// An SPDX expression.
+    license: String,
+    /// The content of its files with terms.
+    notices: Vec<String>,
+}
+
+/// The crates that the program has for this target, by name. Those that only run while it is built are left out.
+pub(super) fn list_third_parties(target: &str) -> anyhow::Result<Vec<ThirdParty>> {
+    let mut tree = cargo();
+    tree.args(["tree", "--locked", "--package", NAME, "--target", target]);
+    let tree = run_for_output(tree.args(["--edges", "normal,no-proc-macro", "--prefix", "none"]), "cargo tree")?;
+    let used: BTreeSet<_> =
+        tree.lines().filter_map(|line| line.split(' ').next().zip(line.split(' ').nth(1))).collect();
+    let mut metadata = cargo();
+    metadata.args(["metadata", "--locked", "--format-version", "1", "--all-features", "--filter-platform", target]);
+    let metadata: Value = serde_json::from_str(&run_for_output(&mut metadata, "cargo metadata")?)?;
+    let packages = metadata["packages"].as_array().context("cargo metadata lists no packages")?;
+    let find = |(name, version): (&str, &str)| {
+        let package = packages.iter().find(|it| it["name"] == name && it["version"] == version.trim_start_matches('v'));
+        package.with_context(|| format!("cargo metadata lacks {name} {version}"))
+    };
+    let found: Vec<&Value> = used.into_iter().map(find).collect::<anyhow::Result<_>>()?;
+    // Our own crates have no source.
+    found.into_iter().filter(|it| !it["source"].is_null()).map(read_third_party).collect()
+}
+
+fn read_third_party(package: &Value) -> anyhow::Result<ThirdParty> {
+    let text = |key: &str| package[key].as_str().with_context(|| format!("{} has no {key}", package["name"]));
+    let mut files = Vec::new();
+    for entry in fs::read_dir(Path::new(text("manifest_path")?).with_file_name(""))? {
+        let path = entry?.path();
+        let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+        files.extend((path.is_file() && NOTICE_FILES.iter().any(|it| name.starts_with(it))).then_some(path));
+    }
+    files.sort();
+    let read = |path| Ok(String::from_utf8_lossy(&fs::read(path)?).trim().to_owned());
+    Ok(ThirdParty {
+        name: text("name")?.to_owned(),
+        version: text("version")?.to_owned(),
+        // Old manifests have a slash for OR.
+        license: text("license")?.split('/').map(str::trim).collect::<Vec<_>>().join(" OR "),
+        notices: files.into_iter().map(read).collect::<anyhow::Result<_>>()?,
+    })
+}
+
+/// Every crate with its licence, and then each distinct text with the crates that have it.
+pub(super) fn format_notices(crates: &[ThirdParty]) -> String {
+    let (mut text, mut by_notice) = (format!("{INTRODUCTION}\n"), BTreeMap::<&str, Vec<&str>>::new());
+    for ThirdParty { name, version, license, notices } in crates {
+        let remark = if notices.is_empty() { " (its package has no file with the terms)" } else { "" };
+        _ = writeln!(text, "{name} {version}: {license}{remark}");
+        notices.iter().for_each(|notice| by_notice.entry(notice).or_default().push(name));
+    }
+    for (notice, names) in by_notice {
+        _ = write!(text, "\n{}\n{}\n\n{notice}\n", "=".repeat(80), names.join(", "));
+    }
+    text
+}
+
+/// The bill of materials of this version of the program. It has no time and no serial number, so that it can be reproduced.
+pub(super) fn format_sbom(version: &str, crates: &[ThirdParty]) -> String {
+    let component = |ThirdParty { name, version, license, .. }: &ThirdParty| {
+        let purl = format!("pkg:cargo/{name}@{}", version.replace('+', "%2B"));
+        json!({"type": "library", "name": name, "version": version, "purl": purl, "licenses": [{"expression": license}]})
+    };
+    let sbom = json!({
+        "bomFormat": "CycloneDX",
+        "specVersion": "1.5",
+        "version": 1,
+        "metadata": {"component": {"type": "application", "name": NAME, "version": version}},
+        "components": crates.iter().map(component).collect::<Vec<_>>(),
+    });
+    format!("{sbom:#}\n")
+}
+
+#[cfg(test)]
+mod on_files {
+    use super::*;
+
+    #[test]
+    fn the_programs_crates_are_listed_with_their_terms_and_those_for_tests_are_not() {
+        let crates = list_third_parties(&format!("{}-unknown-linux-musl", std::env::consts::ARCH)).unwrap();
+        let sbom: Value = serde_json::from_str(&format_sbom("1.2.3", &crates)).unwrap();
+        let has = |name: &str| sbom["components"].as_array().unwrap().iter().any(|it| it["name"] == name);
+        assert_eq!(["openraft", "mimalloc", "proptest", "zk2kraft-migration"].map(has), [true, true, false, false]);
+        let notices = format_notices(&crates);
+        assert!(
+            notices.contains(": MPL-2.0") && notices.contains("Mozilla Public License"),
+            "imbl's terms are missing"
+        );
+    }
+}
