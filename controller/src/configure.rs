@@ -263,8 +263,9 @@ fn secure_listener(
                 service.login.principal
             )));
         }
-        security =
-            security.with_kerberos(service).map_err(|why| unusable(format!("{key}: {why}: see docs/kerberos.md")))?;
+        security = security
+            .with_kerberos(service)
+            .map_err(|why| unusable(format!("{key}: {why}: see docs/guides/kerberos.md")))?;
     }
     match listener_files(&quorum.properties, name).map_err(unusable)? {
         Some(files) => {

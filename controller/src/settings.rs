@@ -1,4 +1,4 @@
-//! Whether this controller has the brokers' settings, and the other controllers have the same (`docs/settings.md`).
+//! Whether this controller has the brokers' settings, and the other controllers have the same (`docs/reference/settings.md`).
 //!
 //! Before the claim the migration checks both by itself: the probe of each broker, and the announcements of the voters.
 //! But any broker or controller can be restarted with another file afterwards. So the leader keeps comparing, and

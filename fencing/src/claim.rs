@@ -288,7 +288,7 @@ pub enum ClaimRefusal {
          {}, log {}). Nothing was written.\n\
          Continue with the data directory of that migration; if its disk is full, move the directory to a larger one.\n\
          To end that migration, run `rollback` with its directory; if that is lost, see \"Without a data \
-         directory\" in docs/cli/rollback.md",
+         directory\" in docs/guides/going-back.md",
         ours.cluster_id, ours.log_id
     )]
     ForeignMarker {

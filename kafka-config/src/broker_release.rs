@@ -1,4 +1,4 @@
-//! The releases that brokers on ZooKeeper run, as far as a migration has to tell them apart (`docs/old-releases.md`).
+//! The releases that brokers on ZooKeeper run, as far as a migration has to tell them apart (`docs/guides/old-releases.md`).
 
 use std::fmt;
 use std::sync::Arc;

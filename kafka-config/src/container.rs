@@ -203,7 +203,7 @@ mod tests {
 
     #[test]
     fn the_page_shows_what_is_printed() {
-        let blocks = include_str!("../../docs/containers.md").split("```yaml").skip(1);
+        let blocks = include_str!("../../docs/guides/containers.md").split("```yaml").skip(1);
         let mut variables = blocks.map(|block| {
             let lines = block
                 .split("```")

@@ -1,4 +1,4 @@
-//! Ranges of producer ids that belong to the log alone, while brokers may take others from ZooKeeper (`docs/old-releases.md`).
+//! Ranges of producer ids that belong to the log alone, while brokers may take others from ZooKeeper (`docs/guides/old-releases.md`).
 //!
 //! Below `inter.broker.protocol.version` 3.0 a broker raises ZooKeeper's counter itself, and no controller can stop it. So the log gets
 //! its ids *below* the counter: the counter is raised once by a whole range, as if for one large block. It then stays above every id in

@@ -217,6 +217,7 @@ impl StoreWriter for FileWriter {
 
 /// Fills the file with made-up metadata, copies that into a log, writes ten more changes to both, and finalizes. Returns the log's
 /// metadata.
+#[expect(clippy::disallowed_methods, reason = "a program starts tasks")]
 pub(crate) async fn migrate(store: FileStore) -> std::result::Result<MetadataImage, Box<dyn std::error::Error>> {
     let (node, log, mut workload) = (NodeId(3000), MemLog::new(), ChangeWorkload::new(1));
     let mut delta = MetadataDelta::new(&MetadataImage::empty());

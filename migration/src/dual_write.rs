@@ -108,7 +108,7 @@ pub(crate) async fn take_turn(turns: &mpsc::Sender<TurnRequest>) -> Option<Setti
     turn.await.ok()
 }
 
-/// The turn to change settings that brokers in ZooKeeper mode may change as well (`docs/two-writers.md`). The log has
+/// The turn to change settings that brokers in ZooKeeper mode may change as well (`docs/design/two-writers.md`). The log has
 /// everything that was acknowledged before, and no other settings are written into it until this is dropped, so don't
 /// hold it for long.
 pub struct SettingsTurn {

@@ -1,7 +1,5 @@
 //! A rollback over scripted ports: what is saved before what is written, and what a lost answer means.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests fail the test, as the tests do")]
-
 use std::sync::Arc;
 use std::time::Duration;
 

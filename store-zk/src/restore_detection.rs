@@ -1,4 +1,4 @@
-//! A ZooKeeper that went back in time, for example because it was restored from a backup: `docs/two-writers.md`.
+//! A ZooKeeper that went back in time, for example because it was restored from a backup: `docs/design/two-writers.md`.
 //!
 //! A claim notices it by the [`ZkWatermark`] and records it in the marker, where every later leader finds it. From then
 //! on no setting is taken from ZooKeeper into the log, until an operator has had the log's settings written there.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
 
 use clap::ValueEnum as _;
 use zk2kraft::program::{all_verbs, command_line};
@@ -13,10 +14,8 @@ use crate::repository_root;
 /// Each document, by name, with its text.
 fn documents() -> Vec<(String, String)> {
     let root = repository_root();
-    let entries = [root.clone(), root.join("docs"), root.join("docs/cli")]
-        .into_iter()
-        .filter_map(|folder| fs::read_dir(folder).ok())
-        .flatten();
+    let folders = ["", "docs", "docs/guides", "docs/reference", "docs/reference/cli", "docs/design", "docs/evidence"];
+    let entries = folders.into_iter().flat_map(|folder| fs::read_dir(root.join(folder)).unwrap());
     let files = entries.map(|entry| entry.unwrap().path()).filter(|file| file.extension().is_some_and(|it| it == "md"));
     let documents: Vec<_> =
         files.map(|file| (file.display().to_string(), fs::read_to_string(&file).unwrap())).collect();
@@ -72,7 +71,7 @@ fn every_verb_that_the_documents_name_exists() {
 #[test]
 fn every_run_that_proves_a_promise_exists() {
     let read = |page| fs::read_to_string(repository_root().join(page)).unwrap();
-    let text = read("docs/promises.md") + &read("docs/duties.md");
+    let text = read("docs/evidence/promises.md") + &read("docs/evidence/duties.md");
     let rows = text.lines().filter(|line| line.starts_with('|'));
     let parts = rows.flat_map(|row| row.split("`interop ").skip(1)).filter_map(|rest| rest.split('`').next());
     let known: Vec<&str> = InteropPart::value_variants().iter().map(|part| part.name()).collect();
@@ -82,17 +81,17 @@ fn every_run_that_proves_a_promise_exists() {
     }
 }
 
-/// The headings of docs/cli.md and docs/testbench.md, with the section of each verb.
+/// The headings of docs/reference/cli.md and docs/evidence/testbench.md, with the section of each verb.
 fn reference() -> Vec<(String, String)> {
     let docs = repository_root().join("docs");
-    let read = |file: &std::path::Path| fs::read_to_string(file).unwrap();
+    let read = |file: &Path| fs::read_to_string(file).unwrap();
     let mut sections = Vec::new();
-    for document in ["cli.md", "testbench.md"] {
+    for document in ["reference/cli.md", "evidence/testbench.md"] {
         let text = read(&docs.join(document));
         let found = text.split("\n## ").map(|section| section.split_once('\n').unwrap_or((section, "")));
         sections.extend(found.map(|(heading, text)| (heading.to_owned(), text.to_owned())));
     }
-    for page in fs::read_dir(docs.join("cli")).unwrap() {
+    for page in fs::read_dir(docs.join("reference/cli")).unwrap() {
         let page = page.unwrap().path();
         sections.push((page.file_stem().unwrap().to_str().unwrap().to_owned(), read(&page)));
     }
@@ -144,6 +143,45 @@ fn every_file_that_the_documents_name_exists() {
         for file in files_named(&text) {
             assert!(repository_root().join(file).exists(), "{document} names {file}, which does not exist");
         }
+    }
+}
+
+/// The targets of a document's links, without those into the web.
+fn links(text: &str) -> impl Iterator<Item = &str> {
+    text.split("](").skip(1).filter_map(|rest| rest.split(')').next()).filter(|target| !target.contains("://"))
+}
+
+/// The anchors that GitHub and mdBook give a document's headings.
+fn anchors(text: &str) -> BTreeSet<String> {
+    let prose = text.split("```").step_by(2).flat_map(str::lines);
+    let headings = prose.filter(|line| line.starts_with('#')).map(|line| line.trim_start_matches('#').trim());
+    let keep = |it: &char| it.is_alphanumeric() || " -_".contains(*it);
+    headings.map(|heading| heading.to_lowercase().chars().filter(keep).collect::<String>().replace(' ', "-")).collect()
+}
+
+#[test]
+fn every_link_leads_to_a_file_and_to_a_heading_that_exist() {
+    let mut broken = Vec::new();
+    for (document, text) in documents() {
+        for link in links(&text) {
+            let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let file =
+                if path.is_empty() { document.clone().into() } else { Path::new(&document).with_file_name(path) };
+            let has_anchor = || fs::read_to_string(&file).is_ok_and(|text| anchors(&text).contains(anchor));
+            broken
+                .extend((!file.exists() || !anchor.is_empty() && !has_anchor()).then(|| format!("{document}: {link}")));
+        }
+    }
+    assert_eq!(broken, Vec::<String>::new());
+}
+
+#[test]
+fn every_page_is_in_the_table_of_contents() {
+    let docs = repository_root().join("docs");
+    let contents = fs::read_to_string(docs.join("README.md")).unwrap();
+    let listed: BTreeSet<_> = links(&contents).chain(["SUMMARY.md"]).map(|link| docs.join(link)).collect();
+    for (document, _) in documents().iter().filter(|(document, _)| Path::new(document).starts_with(&docs)) {
+        assert!(listed.contains(Path::new(document)), "docs/README.md lacks {document}");
     }
 }
 

@@ -32,23 +32,23 @@ pub(crate) fn fragments() -> Vec<GeneratedFragment> {
         content: Box::new(content),
     };
     let mut fragments = vec![
-        fragment("docs/driver.md", "driver-table", |_| Ok(migration::driver::as_markdown())),
-        fragment("docs/driver.md", "decision-table", |_| Ok(migration::driver::decisions_as_markdown())),
-        fragment("docs/driver.md", "gate-table", |_| Ok(migration::gate::as_markdown())),
-        fragment("docs/claim.md", "give-back-table", |root| table_of(root, "fencing/src/rollback.rs")),
-        fragment("docs/claim.md", "claim-table", |root| table_of(root, "fencing/src/claim.rs")),
-        fragment("docs/configurations.md", "configurations", |_| configurations()),
-        fragment("docs/what-changes.md", "differences", |_| Ok(crate::twin::differences_as_markdown())),
-        fragment("docs/monitoring.md", "metrics", |_| Ok(metrics())),
-        fragment("docs/settings.md", "decisive-settings", |_| Ok(decisive_settings())),
-        fragment("docs/settings.md", "topic-defaults", |_| Ok(settings_with(SettingOwner::TopicDefault))),
-        fragment("docs/settings.md", "kafka-4-settings", |_| Ok(settings_with(SettingOwner::Kafka4))),
-        fragment("docs/settings.md", "own-settings", |_| Ok(settings_with(SettingOwner::Own))),
+        fragment("docs/design/driver.md", "driver-table", |_| Ok(migration::driver::as_markdown())),
+        fragment("docs/design/driver.md", "decision-table", |_| Ok(migration::driver::decisions_as_markdown())),
+        fragment("docs/design/driver.md", "gate-table", |_| Ok(migration::gate::as_markdown())),
+        fragment("docs/design/claim.md", "give-back-table", |root| table_of(root, "fencing/src/rollback.rs")),
+        fragment("docs/design/claim.md", "claim-table", |root| table_of(root, "fencing/src/claim.rs")),
+        fragment("docs/evidence/configurations.md", "configurations", |_| configurations()),
+        fragment("docs/reference/what-changes.md", "differences", |_| Ok(crate::twin::differences_as_markdown())),
+        fragment("docs/reference/monitoring.md", "metrics", |_| Ok(metrics())),
+        fragment("docs/reference/settings.md", "decisive-settings", |_| Ok(decisive_settings())),
+        fragment("docs/reference/settings.md", "topic-defaults", |_| Ok(settings_with(SettingOwner::TopicDefault))),
+        fragment("docs/reference/settings.md", "kafka-4-settings", |_| Ok(settings_with(SettingOwner::Kafka4))),
+        fragment("docs/reference/settings.md", "own-settings", |_| Ok(settings_with(SettingOwner::Own))),
     ];
     let program = command_line::<zk2kraft::ProgramVerb>("zk2kraft");
     let shared = flags(program.get_arguments());
     fragments.push(GeneratedFragment {
-        document: "docs/cli.md".to_owned(),
+        document: "docs/reference/cli.md".to_owned(),
         name: "shared-flags",
         content: Box::new(move |_| Ok(shared.clone())),
     });
@@ -58,7 +58,7 @@ pub(crate) fn fragments() -> Vec<GeneratedFragment> {
         let usage = usage.trim_start_matches("Usage: ").trim();
         let content = format!("```text\n{usage}\n```\n\n{}", flags(verb.get_arguments()));
         fragments.push(GeneratedFragment {
-            document: format!("docs/cli/{}.md", verb.get_name()),
+            document: format!("docs/reference/cli/{}.md", verb.get_name()),
             name: "flags",
             content: Box::new(move |_| Ok(content.clone())),
         });

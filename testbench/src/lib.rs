@@ -1,6 +1,6 @@
 //! Tests, trials and benchmarks of zk2kraft, in a binary with all of its verbs built in. The binary only calls
 //! [`main`]; the rest is a library so that its own tests can use it. It has no other users, so there is no example
-//! here: docs/testbench.md shows the commands.
+//! here: docs/evidence/testbench.md shows the commands.
 //!
 //! - `verb` has a thin module for each verb; those for operators are in [`zk2kraft`];
 //! - [`seed`] generates a cluster and writes it to a ZooKeeper;
@@ -75,9 +75,9 @@ pub fn typed<T: AsRef<str>>(arguments: &[T]) -> Vec<String> {
     homes.next().into_iter().chain(arguments.iter().map(AsRef::as_ref)).map(str::to_owned).collect()
 }
 
-/// Compiles the code in docs/library.md.
+/// Compiles the code in docs/guides/library.md.
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/library.md")]
+#[doc = include_str!("../../docs/guides/library.md")]
 pub struct Library;
 
 /// The root of the repository: the folder above this crate.

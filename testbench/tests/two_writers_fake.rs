@@ -1,4 +1,4 @@
-//! Brokers and clients of the log change the same settings, and then something fails: `docs/two-writers.md`. It covers
+//! Brokers and clients of the log change the same settings, and then something fails: `docs/design/two-writers.md`. It covers
 //! the whole path of a change, with an in-memory ZooKeeper and log.
 
 #![expect(clippy::expect_used, reason = "a test fails by panicking, in its supporting functions too")]

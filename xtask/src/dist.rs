@@ -24,7 +24,7 @@ const NAME: &str = "zk2kraft";
 const DOCUMENTS_AT: &str = "usr/share/doc/zk2kraft";
 
 /// The documents, and what they link to. They keep their paths, so that the links work, and so do messages such as "see
-/// docs/kerberos.md".
+/// docs/guides/kerberos.md".
 const DOCUMENTS: [&str; 8] = [
     "README.md",
     "ARCHITECTURE.md",
@@ -280,7 +280,7 @@ mod on_files {
                 run_for_output(command(program).arg(flag).arg(first.path().join(file)).env("TZ", "UTC"), program)
                     .unwrap();
             assert!(listed.lines().all(|line| line.contains(" 2001-09-09 01:46 ")), "{listed}");
-            assert!(listed.contains("/share/doc/zk2kraft/docs/migration-mode.md"), "{listed}");
+            assert!(listed.contains("/share/doc/zk2kraft/docs/guides/migration-mode.md"), "{listed}");
             assert!(listed.contains("/share/doc/zk2kraft/THIRD-PARTY-NOTICES"), "{listed}");
         }
     }

@@ -17,7 +17,7 @@ import javassist.expr.ExprEditor;
 import javassist.expr.FieldAccess;
 
 /**
- * Lets a broker in KRaft mode work beside brokers of Kafka 2.8 to 3.4. docs/old-releases.md explains each change.
+ * Lets a broker in KRaft mode work beside brokers of Kafka 2.8 to 3.4. docs/guides/old-releases.md explains each change.
  *
  * <p>It changes up to four classes in memory before the broker starts, with the Javassist that Kafka ships, and does nothing afterwards:
  * it has no thread, file or connection. If anything is not as expected, the broker does not start.

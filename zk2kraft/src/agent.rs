@@ -1,4 +1,4 @@
-//! The Java agent for brokers in KRaft mode beside releases before 3.5 (`docs/old-releases.md`). This program has its source, which is
+//! The Java agent for brokers in KRaft mode beside releases before 3.5 (`docs/guides/old-releases.md`). This program has its source, which is
 //! built where the new release is.
 
 use std::fs;
@@ -35,7 +35,7 @@ pub fn build(libs: &Path, folder: &Path) -> Result<PathBuf, Failure> {
     }
     Err(failed()
         .why(find_reason(&String::from_utf8_lossy(&output.stderr)))
-        .next("use a release of Kafka that docs/old-releases.md names, and a Java with the module jdk.compiler on which that release runs"))
+        .next("use a release of Kafka that docs/guides/old-releases.md names, and a Java with the module jdk.compiler on which that release runs"))
 }
 
 /// The line of a failed build that says why.

@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::Path;
 
-/// Checks that docs/cli.md, the pages behind it, or docs/companion.md have the fields that a verb prints.
+/// Checks that docs/reference/cli.md, the pages behind it, or docs/guides/companion.md have the fields that a verb prints.
 pub(crate) fn assert_fields_are_documented<'a>(fields: impl IntoIterator<Item = &'a str>) {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
-    let pages = fs::read_dir(docs.join("cli")).unwrap().map(|page| page.unwrap().path());
+    let pages = fs::read_dir(docs.join("reference/cli")).unwrap().map(|page| page.unwrap().path());
     let text: String = pages
-        .chain(["cli.md", "companion.md"].map(|page| docs.join(page)))
+        .chain(["reference/cli.md", "guides/companion.md"].map(|page| docs.join(page)))
         .map(|page| fs::read_to_string(page).unwrap())
         .collect();
     for field in fields {

@@ -199,7 +199,7 @@ impl fmt::Display for RegistrationRefusal {
             ),
             Self::AgentMissing => f.write_str(
                 "was started without the Java agent, so it could not replicate from brokers before Kafka 3.5, and they would lose \
-                 the offsets that it commits: start it with -javaagent in KAFKA_OPTS, as docs/old-releases.md shows",
+                 the offsets that it commits: start it with -javaagent in KAFKA_OPTS, as docs/guides/old-releases.md shows",
             ),
             Self::LogNotAskedFor => f.write_str("has not asked for the metadata log yet: it will retry"),
             Self::NoInterBrokerListener { wanted } => write!(

@@ -122,7 +122,7 @@ impl TopicIds {
         Err(ChannelError::Passing(format!(
             "the znodes of these topics have other ids than the brokers use for them: {}. Write the id from \
              partition.metadata in a topic's directory into its znode as \"topic_id\" before any other controller is \
-             elected: docs/one-restart.md has the commands",
+             elected: docs/guides/troubleshooting.md has the commands",
             list(misnamed.into_iter())
         )))
     }
@@ -236,7 +236,7 @@ impl TopicIdMismatches {
             };
             return Some(format!(
                 "it keeps these partitions under other topic ids than their znodes have: {}. Their messages would \
-                 become inaccessible. {advice}: docs/one-restart.md has the commands for a znode and for single \
+                 become inaccessible. {advice}: docs/guides/troubleshooting.md has the commands for a znode and for single \
                  replicas",
                 directories(&self.on_disks)
             ));
@@ -282,7 +282,7 @@ pub(super) fn of_other_topics(answer: &LeaderAndIsrResponse, request: &LeaderAnd
     Some(format!(
         "it keeps its replicas of these topics under other ids than the log has: {}. They are kept, but the broker \
          refuses the controller's requests for them. Don't restart it into KRaft mode, where it would set them aside: \
-         roll back with `zk2kraft rollback`, correct the ids as docs/one-restart.md describes, and start again",
+         roll back with `zk2kraft rollback`, correct the ids as docs/guides/troubleshooting.md describes, and start again",
         list(named.map(|topic| (&*topic.name, topic.id)))
     ))
 }

@@ -13,7 +13,7 @@
 //! Brokers with migration settings ask for the log too, and Kafka's controllers give it to them. They don't use it, and
 //! if they had it, the last case could not be recognized: offsets and epochs of two attempts may be the same.
 //!
-//! Beside brokers before Kafka 3.5, one in KRaft mode must also run with the Java agent (`docs/old-releases.md`), at every start. Without
+//! Beside brokers before Kafka 3.5, one in KRaft mode must also run with the Java agent (`docs/guides/old-releases.md`), at every start. Without
 //! a registration it stays fenced, so it neither leads a partition nor coordinates a group.
 
 use std::collections::{BTreeMap, BTreeSet};

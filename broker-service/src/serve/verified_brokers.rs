@@ -2,7 +2,7 @@
 //!
 //! A controller believes the broker to which it relays a login, and any client that can write to ZooKeeper can register one. So that
 //! broker must first accept the controller's own login, and then answer for its id, which a real broker whose address was borrowed
-//! does not do. This does not stop a client that changes a real broker's znode (`docs/threat-model.md`).
+//! does not do. This does not stop a client that changes a real broker's znode (`docs/guides/security.md`).
 
 use std::collections::BTreeMap;
 

@@ -209,7 +209,8 @@ fn sasl(keys: &SettingsReader<'_>) -> Result<Option<SaslSettings>, String> {
         }
         Some(OAUTHBEARER) => SaslSettings::OAuth(oauth::login(&module, keys.0)?),
         Some(other) => {
-            let unknown = |_| format!("sasl.mechanism is {other:?}: use one of {known}, or see docs/migration-mode.md");
+            let unknown =
+                |_| format!("sasl.mechanism is {other:?}: use one of {known}, or see docs/guides/migration-mode.md");
             SaslSettings::Password(password(other.parse().map_err(unknown)?, &module)?)
         }
     }))

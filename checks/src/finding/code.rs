@@ -80,19 +80,19 @@ codes! {
          messages could not be read, or no broker could be restarted";
     SettingDiffers = "SETTING_DIFFERS", Blocker,
         "the controllers' file lacks a setting of the brokers that controllers act on, or has another value: for \
-         example, new topics would get a single replica. The finding has the lines to add; see docs/settings.md";
+         example, new topics would get a single replica. The finding has the lines to add; see docs/reference/settings.md";
     SettingUnverified = "SETTING_UNVERIFIED", Blocker,
         "running brokers hide the value of a setting such as `super.users`, so the controllers can't compare it with \
-         theirs. Name a copy of a broker's file in `zk2kraft.brokers.config`; see docs/settings.md";
+         theirs. Name a copy of a broker's file in `zk2kraft.brokers.config`; see docs/reference/settings.md";
     AuthorizerMissing = "AUTHORIZER_MISSING", Blocker,
         "the cluster has access control entries, and the controllers' file does not say which authorizer enforces \
          them, so any client could do anything through a controller";
     BrokersDisagree = "BROKERS_DISAGREE", Blocker,
         "brokers have different values of a setting that controllers act on. Make them the same, or choose the \
-         controllers' value and accept it by name; see docs/settings.md";
+         controllers' value and accept it by name; see docs/reference/settings.md";
     PluginNotLoaded = "PLUGIN_NOT_LOADED", Blocker,
         "brokers have a policy or a quota callback, which zk2kraft's controllers can't load. You may accept by name \
-         that it lapses from the takeover until the hand-over; see docs/settings.md";
+         that it lapses from the takeover until the hand-over; see docs/reference/settings.md";
     ZnodesOpen = "ZNODES_OPEN", Blocker,
         "only the brokers can change their znodes (`zookeeper.set.acl`), and the controllers' file lacks that \
          setting: SCRAM credentials and everything else created from then on would be open to every client of \
@@ -118,20 +118,20 @@ codes! {
     AccessDenied = "ACCESS_DENIED", Blocker,
         "ZooKeeper's access lists would not let the controllers write, with the credentials that this command has";
     BrokerTooOld = "BROKER_TOO_OLD", Blocker,
-        "the broker runs a release before 2.8, or one before 3.5 is to get migration settings. The finding has the way: see docs/old-releases.md";
+        "the broker runs a release before 2.8, or one before 3.5 is to get migration settings. The finding has the way: see docs/guides/old-releases.md";
     AgentUnusable = "AGENT_UNUSABLE", Blocker,
-        "beside brokers of Kafka 2.8 to 3.4 a broker in KRaft mode needs the Java agent, and can't be started with it: see docs/old-releases.md";
+        "beside brokers of Kafka 2.8 to 3.4 a broker in KRaft mode needs the Java agent, and can't be started with it: see docs/guides/old-releases.md";
     BrokerLogin = "BROKER_LOGIN", Blocker,
-        "a listener has Kerberos, and the controllers' file lacks a keytab or the same rules (docs/kerberos.md) for \
+        "a listener has Kerberos, and the controllers' file lacks a keytab or the same rules (docs/guides/kerberos.md) for \
          it. Or brokers authenticate to each other with a mechanism that is not \
-         Kafka's own: migration mode (docs/migration-mode.md) works. Or the controllers' file lacks the brokers' \
+         Kafka's own: migration mode (docs/guides/migration-mode.md) works. Or the controllers' file lacks the brokers' \
          `ssl.client.auth` or `principal.builder.class`";
     AuthorizerUnknown = "AUTHORIZER_UNKNOWN", Blocker,
         "a broker has an authorizer with rules of its own, for example Ranger's, and the controllers' file does not name \
          that class";
     NamedUsersOnly = "NAMED_USERS_ONLY", Blocker,
         "an authorizer or a principal builder is not Kafka's own, so until the hand-over the controllers change metadata \
-         only for the users that you name (docs/plug-ins.md); accept that by name";
+         only for the users that you name (docs/guides/plug-ins.md); accept that by name";
     BrokerUsersMissing = "BROKER_USERS_MISSING", Blocker,
         "with such a class, `zk2kraft.broker.users` must name the users as which brokers log in at each other";
     PluginTrialFailed = "PLUGIN_TRIAL_FAILED", Blocker,
@@ -177,9 +177,9 @@ codes! {
     NodeIdTaken = "NODE_ID_TAKEN", Blocker,
         "a controller would have the id of a broker";
     OldClients = "OLD_CLIENTS", Blocker,
-        "within the last day clients have sent requests in versions that Kafka 4 refuses, so they would fail at each restarted broker; see docs/kafka-4.md";
+        "within the last day clients have sent requests in versions that Kafka 4 refuses, so they would fail at each restarted broker; see docs/guides/kafka-4.md";
     ClientsUnknown = "CLIENTS_UNKNOWN", Blocker,
-        "a broker's counts of requests can't be read, so it may have clients that Kafka 4 refuses. You may accept that by name; see docs/kafka-4.md";
+        "a broker's counts of requests can't be read, so it may have clients that Kafka 4 refuses. You may accept that by name; see docs/guides/kafka-4.md";
     TopicNameReserved = "TOPIC_NAME_RESERVED", Blocker,
         "a topic is called `__cluster_metadata`, as KRaft's own log is. Don't move or delete its directories: they have your messages";
     ClassMissing = "CLASS_MISSING", Blocker,
@@ -200,7 +200,7 @@ codes! {
         "a default quota in the file of a broker of Kafka 2.8, which later releases ignore. The finding has the command that keeps it";
     BrokerListOpen = "BROKER_LIST_OPEN", Warning,
         "brokers ask for a login, but every client of ZooKeeper may register a broker, and so get at logins \
-         (docs/threat-model.md), with or without the migration. Let only brokers and controllers reach ZooKeeper";
+         (docs/guides/security.md), with or without the migration. Let only brokers and controllers reach ZooKeeper";
     RelayOpen = "RELAY_OPEN", Warning,
         "the controllers stand in for a listener without a login, while others have one. Give that port the firewall \
          that it has at the brokers, and name it in `zk2kraft.firewalled.listeners`";
@@ -258,7 +258,7 @@ codes! {
     ListenerUnreachable = "LISTENER_UNREACHABLE", Warning,
         "this machine can't connect to a broker's listener";
     OldRelease = "OLD_RELEASE", Note,
-        "a broker runs Kafka 2.8 to 3.4, so it takes a Java agent, or one more restart: see docs/old-releases.md";
+        "a broker runs Kafka 2.8 to 3.4, so it takes a Java agent, or one more restart: see docs/guides/old-releases.md";
     ClientsCounted = "CLIENTS_COUNTED", Note,
         "for how long the brokers have counted requests, without any that Kafka 4 refuses";
     MonitoringChanges = "MONITORING_CHANGES", Note,
@@ -297,7 +297,7 @@ mod tests {
 
     #[test]
     fn every_code_is_explained() {
-        let page = include_str!("../../../docs/cli/check.md");
+        let page = include_str!("../../../docs/reference/cli/check.md");
         for code in Code::ALL {
             let row = format!("| `{}` | {} | {} |", code.name(), code.severity().name(), code.meaning());
             assert!(page.contains(&row), "{row}");

@@ -40,7 +40,7 @@ pub const OLDEST_VERSIONS: [(&str, i16); 19] = [
 /// although the counts only begin anew when a broker is restarted.
 const RATE_AFTER_A_DAY: f64 = 1e-45;
 
-const GO_TO_3_9: &str = "or go to Kafka 3.9, which serves them all: see docs/kafka-4.md";
+const GO_TO_3_9: &str = "or go to Kafka 3.9, which serves them all: see docs/guides/kafka-4.md";
 
 pub(super) fn old_clients(facts: &ClusterFacts) -> Vec<Finding> {
     let counted: Vec<_> = counts_of(facts).filter_map(|(id, counts)| Some((id, counts.as_ref().ok()?))).collect();

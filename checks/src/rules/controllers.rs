@@ -66,7 +66,7 @@ pub(super) fn open_listener(facts: &ClusterFacts) -> Vec<Finding> {
         "{between}, the listener between brokers, is protected, but any client could use this one without a login"
     );
     let remedy = format!(
-        "give it SASL in listener.security.protocol.map, as in docs/crossing.md, or SSL and ssl.client.auth=required; or, if only \
+        "give it SASL in listener.security.protocol.map, as in docs/tutorial.md, or SSL and ssl.client.auth=required; or, if only \
          brokers and controllers can reach that port, write {own}:PLAINTEXT there"
     );
     is_open.then(|| Finding::new(Code::ControllerListenerOpen, listener(own), cause, remedy)).into_iter().collect()
@@ -176,7 +176,7 @@ pub(super) fn untranslated_relays(facts: &ClusterFacts) -> Vec<Finding> {
                      can't reach them could not create or delete topics until the last broker is restarted";
         let remedy = format!(
             "unless they can, give the controllers such addresses too: {name} under [controllers.addresses] in zk2kraft.toml, as in \
-             docs/cli/init.md"
+             docs/reference/cli/init.md"
         );
         Finding::new(Code::RelayUntranslated, listener(name), cause, remedy)
     };
@@ -228,7 +228,7 @@ pub(super) fn missing_super_user(ClusterFacts { controllers, .. }: &ClusterFacts
                     "have brokers and controllers log in there, as `zk2kraft init` arranges it".to_owned()
                 }
                 false => format!(
-                    "have brokers and controllers log in there, as in docs/crossing.md; or, if no other machine can reach that port, \
+                    "have brokers and controllers log in there, as in docs/tutorial.md; or, if no other machine can reach that port, \
                      add {principal} to super.users in the controllers' file"
                 ),
             },

@@ -39,7 +39,7 @@ fn explain(fault: &MachineFault) -> (Code, String, String) {
         MachineFault::Unusable { cause, remedy } => unfit(cause.clone(), remedy),
         MachineFault::NoSystemd => unfit(
             "it has no systemd".to_owned(),
-            "add commands that start and stop the controllers to zk2kraft.toml: see docs/cli/migrate.md",
+            "add commands that start and stop the controllers to zk2kraft.toml: see docs/reference/cli/migrate.md",
         ),
         MachineFault::NoRelease => unfit(
             "it has no release of Kafka in the folder of brokers.release".to_owned(),
@@ -93,7 +93,7 @@ fn explain(fault: &MachineFault) -> (Code, String, String) {
         MachineFault::NoAgent(why) => (
             Code::AgentUnusable,
             format!("beside its old release it needs the Java agent in KRaft mode: {why}"),
-            "docs/old-releases.md has what the agent needs, and the way without it".to_owned(),
+            "docs/guides/old-releases.md has what the agent needs, and the way without it".to_owned(),
         ),
         MachineFault::ChangedFile(what) => (
             Code::FileChanged,

@@ -59,7 +59,7 @@ pub(super) fn monitors(facts: &ClusterFacts) -> Vec<Finding> {
         Code::MonitoringChanges,
         FindingSubject::Other("your alerts".to_owned()),
         "from the takeover on no broker reports the metrics kafka.controller, such as OfflinePartitionsCount, so alerts on them go quiet",
-        "before the takeover, scrape the controllers, as in docs/monitoring.md; before the hand-over, give Kafka's an exporter",
+        "before the takeover, scrape the controllers, as in docs/reference/monitoring.md; before the hand-over, give Kafka's an exporter",
     );
     let has_groups = facts.image.as_ref().is_some_and(|it| it.topics().id("__consumer_offsets").is_some());
     let lag = (has_groups && facts.controllers.target == TargetRelease::Kafka4).then(|| {

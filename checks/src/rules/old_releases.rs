@@ -1,4 +1,4 @@
-//! Rules for the releases that brokers run, and for what only old ones obey (`docs/old-releases.md`).
+//! Rules for the releases that brokers run, and for what only old ones obey (`docs/guides/old-releases.md`).
 
 use broker_service::channel::keys::{MESSAGE_FORMAT, PROTOCOL_VERSION};
 use kafka_config::controller_config::keys;
@@ -41,7 +41,7 @@ pub(super) fn releases_to_follow(ClusterFacts { brokers, controllers, .. }: &Clu
     let version = controllers.metadata_version;
     let way = match &brokers.interim_release {
         Some(folder) => format!("`migrate` first restarts it with the release in {folder}, so no broker gets the Java agent"),
-        None => "new brokers run with a small Java agent until the end of the migration. docs/old-releases.md has what it changes, \
+        None => "new brokers run with a small Java agent until the end of the migration. docs/guides/old-releases.md has what it changes, \
                  and the way without it, which takes one more restart"
             .to_owned(),
     };

@@ -1,4 +1,4 @@
-//! Rules for an authorizer or a principal builder that is not Kafka's own (`docs/plug-ins.md`).
+//! Rules for an authorizer or a principal builder that is not Kafka's own (`docs/guides/plug-ins.md`).
 
 use broker_service::channel::BrokerSettings;
 use kafka_config::controller_config::keys;

@@ -1,4 +1,4 @@
-//! Rules for the settings that controllers must share with the brokers (`docs/settings.md`).
+//! Rules for the settings that controllers must share with the brokers (`docs/reference/settings.md`).
 
 use std::collections::BTreeSet;
 

@@ -55,7 +55,7 @@ pub(super) fn access_lists(facts: &ClusterFacts) -> Vec<Finding> {
             ),
         };
         let remedy = "give the controllers the brokers' user for ZooKeeper (zookeeper.auth.sasl.file); if the brokers \
-                      use Kerberos, see docs/kerberos.md";
+                      use Kerberos, see docs/guides/kerberos.md";
         Finding::new(Code::AccessDenied, FindingSubject::Znode(znodes.to_string()), cause, remedy)
     });
     let owned = lists.owned.iter().filter(|_| !secure_acls).map(|znodes| {
@@ -67,7 +67,7 @@ pub(super) fn access_lists(facts: &ClusterFacts) -> Vec<Finding> {
     locked.chain(owned).collect()
 }
 
-/// The brokers' logins are then worth no more than the way to ZooKeeper (`docs/threat-model.md`).
+/// The brokers' logins are then worth no more than the way to ZooKeeper (`docs/guides/security.md`).
 pub(super) fn open_broker_list(facts: &ClusterFacts) -> Vec<Finding> {
     let has_logins =
         facts.brokers.listeners.values().flat_map(|listeners| listeners.values()).any(|protocol| protocol.sasl);

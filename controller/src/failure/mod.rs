@@ -22,7 +22,7 @@ pub type FailureFields = serde_json::Map<String, serde_json::Value>;
 
 /// The next step when ZooKeeper refuses the credentials.
 pub const CHECK_CREDENTIALS: &str = "check the credentials for ZooKeeper in the configuration file: they must be the brokers'; if the \
-                                     brokers use a keytab, see docs/kerberos.md";
+                                     brokers use a keytab, see docs/guides/kerberos.md";
 
 /// The failure of a command.
 ///

@@ -75,8 +75,9 @@ fn not_opened(error: Error, path: &Path, of_several: bool) -> Failure {
     // The error says how to rebuild one of several controllers. A copy of its directory must not take part again.
     match of_several {
         true => failure,
-        false => failure
-            .next("go on with the newest sound copy, or without one as docs/cli/rollback.md says for lost directories"),
+        false => failure.next(
+            "go on with the newest sound copy, or without one as docs/guides/going-back.md says for lost directories",
+        ),
     }
 }
 

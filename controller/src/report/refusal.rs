@@ -34,7 +34,7 @@ pub fn explain_stop(status: &MigrationStatus) -> Option<Failure> {
                 )
                 .next_by(
                     OperatorAction::OverruleZooKeeper,
-                    "to go on with the migration, read \"If /controller was deleted\" in docs/claim.md. Then stop all controllers, and \
+                    "to go on with the migration, read \"If /controller was deleted\" in docs/design/claim.md. Then stop all controllers, and \
                      start all of them so that the log takes over ZooKeeper's leaders, ISRs and new topics before any broker is served",
                 )
                 .next(

@@ -427,7 +427,7 @@ pub async fn check_nothing_to_roll_back(
         .whys(traces)
         .next("name the data directory of the controller that took over")
         .next(format!(
-            "only if the directories are lost: follow \"Without a data directory\" in docs/cli/rollback.md, with epoch {raised}"
+            "only if the directories are lost: follow \"Without a data directory\" in docs/guides/going-back.md, with epoch {raised}"
         ))
         .field("epoch_raised", raised))
 }

@@ -1,4 +1,4 @@
-//! The file from which a controller is started (`docs/cli/controller.md`).
+//! The file from which a controller is started (`docs/reference/cli/controller.md`).
 //!
 //! [`QuorumConfig`] is the part that is the same for all controllers, and can be checked before any of them exists.
 //! [`ControllerConfig`] adds what belongs to one of them. Neither reads the certificates and other files that it names.

@@ -192,7 +192,7 @@ fn refuse_unknown_keys(properties: &Properties) -> Result<(), ConfigError> {
             || [keys::RELAY_PREFIX, keys::CLIENT_PREFIX, ACCEPT_PREFIX].iter().any(|it| key.starts_with(it))
     };
     match properties.keys().find(|key| key.starts_with(keys::OUR_PREFIX) && !is_known(key)) {
-        Some(key) => Err(invalid(key, "there is no such setting: see docs/cli/controller.md")),
+        Some(key) => Err(invalid(key, "there is no such setting: see docs/reference/cli/controller.md")),
         None => Ok(()),
     }
 }

@@ -85,7 +85,7 @@ fn the_shared_part_needs_no_id_and_shows_no_secret() {
 
 #[test]
 fn every_key_of_ours_is_in_the_reference() {
-    let page = include_str!("../../../docs/cli/controller.md");
+    let page = include_str!("../../../docs/reference/cli/controller.md");
     for key in keys::OURS.into_iter().chain([keys::RELAY_PREFIX, keys::CLIENT_PREFIX]) {
         assert!(page.contains(&format!("`{key}")), "{key}");
     }

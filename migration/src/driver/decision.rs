@@ -232,7 +232,7 @@ decisions! {
     Migration, false, Nowhere, _ => DualWriteToFinalize, "finalize, after checking brokers, lag and divergence";
 }
 
-/// The table as `docs/driver.md` prints it.
+/// The table as `docs/design/driver.md` prints it.
 pub fn decisions_as_markdown() -> String {
     let mut text = String::from(
         "| log | own flag | other voters' flags | marker | decision | why |\n| --- | --- | --- | --- | --- | --- |\n",

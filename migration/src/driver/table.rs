@@ -166,7 +166,7 @@ pub fn transition(state: DriverState, event: EventKind) -> Option<&'static State
     fits(Some(state)).or_else(|| fits(None))
 }
 
-/// The table as `docs/driver.md` prints it.
+/// The table as `docs/design/driver.md` prints it.
 pub fn as_markdown() -> String {
     let mut text = String::from("| state | event | next state | orders |\n| --- | --- | --- | --- |\n");
     for t in TRANSITIONS {

@@ -109,7 +109,7 @@ impl MigrationHandle {
     }
 
     /// Waits for the turn to change settings. During dual-write, while brokers in ZooKeeper mode may change settings as
-    /// well, this is the only way to change them (`docs/two-writers.md`).
+    /// well, this is the only way to change them (`docs/design/two-writers.md`).
     ///
     /// It waits until dual-write runs, which may be forever, so the caller should set a timeout.
     ///

@@ -1,4 +1,4 @@
-//! Claims the controller role in ZooKeeper: `docs/claim.md`. [`fencing::decide_claim`] decides what may be claimed.
+//! Claims the controller role in ZooKeeper: `docs/design/claim.md`. [`fencing::decide_claim`] decides what may be claimed.
 //! This module reads the facts, writes the claim, and recognises it if the answer was lost.
 
 use std::collections::{BTreeMap, BTreeSet};

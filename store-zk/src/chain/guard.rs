@@ -1,4 +1,4 @@
-//! The child of `/controller` that keeps an operator from deleting it by habit: `docs/claim.md`. A claim creates it;
+//! The child of `/controller` that keeps an operator from deleting it by habit: `docs/design/claim.md`. A claim creates it;
 //! giving the role back and finalizing remove it.
 
 use metadata_core::error::{Error, ErrorKind, Result};

@@ -13,7 +13,7 @@
 //! - [`newer_states`]: leaders and ISRs that another controller has written; [`guard`]: the child of `/controller`.
 //! - [`writer`]: the chain's handle, which implements [`StoreWriter`](metadata_core::store::StoreWriter).
 //!
-//! The rules, and the experiments behind each of them, are in `docs/write-chain.md`.
+//! The rules, and the experiments behind each of them, are in `docs/design/write-chain.md`.
 
 mod actor;
 mod batch;

@@ -1,4 +1,4 @@
-//! Interprets failures and recovers from them: `docs/write-chain.md`, 7.
+//! Interprets failures and recovers from them: `docs/design/write-chain.md`, 7.
 //!
 //! | answer | meaning | action |
 //! | --- | --- | --- |

@@ -1,4 +1,4 @@
-//! The settings that brokers in ZooKeeper mode write too: `docs/two-writers.md`. ZooKeeper decides the order of
+//! The settings that brokers in ZooKeeper mode write too: `docs/design/two-writers.md`. ZooKeeper decides the order of
 //! changes, so this module reads the present settings, and the log follows. [`change`](super::change) is the other
 //! direction.
 //!

@@ -1,5 +1,5 @@
 //! The full sync: makes ZooKeeper equal to an image, entity by entity. It writes only differences, through the same
-//! chained multis: `docs/write-chain.md`, 10.
+//! chained multis: `docs/design/write-chain.md`, 10.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::atomic::Ordering;
@@ -72,7 +72,7 @@ fn refuse_disputed(partitions: &[String]) -> Error {
     let message = format!(
         "partitions may have had two leaders, and each may have acknowledged messages that the other lacks ({} in all, each \
          named in a warning): {some}. Going on can truncate one side. Stop their producers, save the messages of both \
-         leaders as \"If /controller was deleted\" in docs/claim.md describes, then start with \
+         leaders as \"If /controller was deleted\" in docs/design/claim.md describes, then start with \
          --overrule-zk-governed --despite-loss. That page also shows the way back to ZooKeeper",
         partitions.len()
     );

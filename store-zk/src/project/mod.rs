@@ -85,7 +85,7 @@ pub enum SettingsAuthority {
     /// The log decides, and plans write them.
     FromTheLog,
     /// ZooKeeper decides, because brokers write them there too. Plans leave them alone, except for configs that are
-    /// created and deleted with their topic. See `docs/two-writers.md`.
+    /// created and deleted with their topic. See `docs/design/two-writers.md`.
     InZooKeeper,
 }
 

@@ -1,4 +1,4 @@
-//! Gives the controller role back to the brokers: `docs/claim.md`. [`fencing::decide_rollback`] decides whether that
+//! Gives the controller role back to the brokers: `docs/design/claim.md`. [`fencing::decide_rollback`] decides whether that
 //! is allowed; this module reads the facts and writes the result in one multi.
 //!
 //! The multi sets `/controller_epoch` at the version that was read, deletes `/migration` at its version, and deletes

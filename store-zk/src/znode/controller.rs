@@ -12,7 +12,7 @@ const UNTOLD_EPOCH: &str = "kraftEpoch";
 
 /// The content of `/controller`. Kafka only creates and deletes this node and never sets its data, so its version has
 /// no meaning. Our controllers set it to the same content, to keep brokers from writing back what they had read before
-/// (`docs/two-writers.md`).
+/// (`docs/design/two-writers.md`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ControllerZnode {
     /// The id of a ZooKeeper-mode broker, or of the active KRaft controller.

@@ -87,8 +87,35 @@ pub(crate) struct LocalMachines<'a> {
     pub(crate) broker_starts: BTreeMap<usize, usize>,
 }
 
+/// Makes a folder like that of Kafka's archive, because Maven has its jars but not its scripts.
+pub(crate) fn lay_out_release(kafka: &KafkaInstallation, release: &Path) -> Result<(), Failure> {
+    let unwritten = || Failure::unwritten(release);
+    fs::create_dir_all(release.join("bin")).and(fs::create_dir_all(release.join("libs"))).map_err(unwritten())?;
+    for jar in kafka.class_path().split(':').map(Path::new) {
+        symlink(jar, release.join("libs").join(jar.file_name().unwrap_or_default())).map_err(unwritten())?;
+    }
+    fs::write(release.join("log4j"), ERRORS_ONLY).map_err(unwritten())?;
+    let logging = format!("-Dlog4j.configuration=file:{}", release.join("log4j").display());
+    for (name, program) in [
+        ("server-start", KafkaProgram::Server),
+        ("storage", KafkaProgram::Storage),
+        ("features", KafkaProgram::Features),
+        ("topics", KafkaProgram::Topics),
+        ("console-producer", KafkaProgram::ConsoleProducer),
+        ("console-consumer", KafkaProgram::ConsoleConsumer),
+    ] {
+        let options = Vec::from_iter((program == KafkaProgram::Server).then_some(logging.as_str()));
+        let arguments = kafka.arguments(program, &options).map_err(Failure::failed)?;
+        let arguments: String = arguments.iter().map(|it| shell_command!(" {}", it).to_string()).collect();
+        let script = release.join(format!("bin/kafka-{name}.sh"));
+        fs::write(&script, format!("#!/bin/sh\nexec java{arguments} \"$@\"\n")).map_err(unwritten())?;
+        fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).map_err(unwritten())?;
+    }
+    Ok(())
+}
+
 impl<'a> LocalMachines<'a> {
-    /// Makes a folder like that of Kafka's archive, because Maven has its jars but not its scripts.
+    /// Machines with Kafka 4.
     pub(crate) async fn new(run: &'a ScenarioRun) -> Result<Self, Failure> {
         Self::with_release(run, TestedRelease::V4).await
     }
@@ -114,27 +141,8 @@ impl<'a> LocalMachines<'a> {
             kafkas: BTreeMap::new(),
             broker_starts: BTreeMap::new(),
         };
-        let release = machines.release();
-        let unwritten = || Failure::unwritten(&release);
-        fs::create_dir_all(release.join("bin")).and(fs::create_dir_all(machines.requests())).map_err(unwritten())?;
-        fs::create_dir(release.join("libs")).map_err(unwritten())?;
-        for jar in machines.kafka.class_path().split(':').map(Path::new) {
-            symlink(jar, release.join("libs").join(jar.file_name().unwrap_or_default())).map_err(unwritten())?;
-        }
-        fs::write(release.join("log4j"), ERRORS_ONLY).map_err(unwritten())?;
-        let logging = format!("-Dlog4j.configuration=file:{}", release.join("log4j").display());
-        for (name, program) in [
-            ("server-start", KafkaProgram::Server),
-            ("storage", KafkaProgram::Storage),
-            ("features", KafkaProgram::Features),
-        ] {
-            let options = Vec::from_iter((program == KafkaProgram::Server).then_some(logging.as_str()));
-            let arguments = machines.kafka.arguments(program, &options).map_err(Failure::failed)?;
-            let arguments: String = arguments.iter().map(|it| shell_command!(" {}", it).to_string()).collect();
-            let script = release.join(format!("bin/kafka-{name}.sh"));
-            fs::write(&script, format!("#!/bin/sh\nexec java{arguments} \"$@\"\n")).map_err(unwritten())?;
-            fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).map_err(unwritten())?;
-        }
+        fs::create_dir_all(machines.requests()).map_err(Failure::unwritten(&machines.requests()))?;
+        lay_out_release(&machines.kafka, &machines.release())?;
         Ok(machines)
     }
 

@@ -24,7 +24,7 @@ pub(crate) use self::client::{check_code, topic_name};
 pub(crate) use self::cluster::{ClusterSetup, TestCluster};
 pub(crate) use self::controllers::FIRST_CONTROLLER;
 pub(crate) use self::firewall::NameFirewall;
-pub(crate) use self::machines::{HOSTS, LocalMachines};
+pub(crate) use self::machines::{HOSTS, LocalMachines, lay_out_release};
 pub(crate) use self::operator::{CommandOutput, ScriptedOperator};
 pub(crate) use self::plugins::{SWAPPING_BUILDER, build_plugins};
 pub(crate) use self::roll::RunningRoll;

@@ -1,4 +1,4 @@
-//! Brokers without migration settings, and clients of the log, that change the same settings: `docs/two-writers.md`.
+//! Brokers without migration settings, and clients of the log, that change the same settings: `docs/design/two-writers.md`.
 //!
 //! A broker does what Kafka's do: it reads a znode, writes all of it back a moment later, writes a notification, and
 //! answers. A client keeps asking the leading controller until its change is acknowledged. At the end each setting must

@@ -1,4 +1,4 @@
-//! The differences that are known and announced. docs/what-changes.md is generated from this list.
+//! The differences that are known and announced. docs/reference/what-changes.md is generated from this list.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -96,7 +96,7 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         period: DifferencePeriod::UntilTheLastRestart,
         text: "With a principal builder of your own, only the users that you name can create and delete topics, add and move partitions, \
                elect leaders, and change SCRAM users. Other users get the error for a missing right, and in librdkafka their changes of \
-               configs and ACLs time out ([plug-ins.md](plug-ins.md)).",
+               configs and ACLs time out ([plug-ins.md](../guides/plug-ins.md)).",
         covers: |it, when| {
             let is_refused = match when.request {
                 Some(TwinRequest::AlterConfig { .. } | TwinRequest::AlterAcl { .. }) => {
@@ -116,13 +116,13 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         name: "requests of old tools",
         period: DifferencePeriod::UntilFinalize,
         text: "Deletions, reassignments and elections that a tool writes into ZooKeeper are not carried out. `status` names each, \
-               with the command that does the same ([duties.md](duties.md#requests-of-old-tools)).",
+               with the command that does the same ([duties.md](../evidence/duties.md#requests-of-old-tools)).",
         covers: |it, _| it.question == "ZooKeeper: request" && it.migrated == "named by status",
     },
     AnnouncedDifference {
         name: "delete /controller",
         period: DifferencePeriod::UntilFinalize,
-        text: "`delete /controller` fails. To get another controller, restart the leading one ([claim.md](claim.md#if-controller-was-deleted)).",
+        text: "`delete /controller` fails. To get another controller, restart the leading one ([claim.md](../design/claim.md#if-controller-was-deleted)).",
         covers: |it, _| it.question == "ZooKeeper: delete /controller" && it.migrated == "refused",
     },
     AnnouncedDifference {
@@ -328,7 +328,7 @@ pub(super) fn explain(difference: &AnswerDifference, circumstances: &DifferenceC
     EXPLANATIONS.iter().find(applies).map(|it| it.name)
 }
 
-/// The table of docs/what-changes.md.
+/// The table of docs/reference/what-changes.md.
 pub(crate) fn differences_as_markdown() -> String {
     let row = |it: &AnnouncedDifference| format!("| {} | {} | {} |\n", it.name, it.period.in_words(), it.text);
     format!(

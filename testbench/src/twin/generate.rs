@@ -54,7 +54,7 @@ pub(super) fn broker_configs_changed_by(request: &TwinRequest) -> Vec<&'static s
 const OF_PARTITIONS: u32 = 35;
 const ALL_KINDS: u32 = 100;
 
-/// Old releases refuse writes to a topic with fewer replicas than this, and new ones don't (`docs/what-changes.md`). Every later answer
+/// Old releases refuse writes to a topic with fewer replicas than this, and new ones don't (`docs/reference/what-changes.md`). Every later answer
 /// about such a topic would differ, so their histories leave it at 1.
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 

@@ -120,7 +120,7 @@ impl TwinCluster<'_> {
         wait_until("the controllers have ended", async || !self.cluster.controllers.exit_codes().is_empty()).await
     }
 
-    /// Follows docs/cli/rollback.md.
+    /// Follows docs/guides/going-back.md.
     pub(super) async fn roll_back(&mut self, without_controller: bool) -> Result<(), Failure> {
         while let TwinStage::DualWrite(moved @ 1..) = self.stage {
             self.restart_in_zookeeper_mode(moved - 1).await?;

@@ -310,7 +310,7 @@ async fn live_brokers_that_elect_nobody_are_told_of_and_the_next_run_sees_the_el
     migrates_anew(&cluster, "second").await;
 }
 
-/// The steps are those of "Without a data directory" in docs/cli/rollback.md.
+/// The steps are those of "Without a data directory" in docs/guides/going-back.md.
 #[tokio::test]
 async fn with_a_lost_directory_nothing_is_deleted_and_the_advice_leads_to_a_new_migration() {
     let cluster = Cluster::seeded(59).await;

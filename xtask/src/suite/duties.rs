@@ -1,4 +1,4 @@
-//! Checks docs/duties.md: each duty of ZooKeeper's controller names the code that does it, and the tests that prove it.
+//! Checks docs/evidence/duties.md: each duty of ZooKeeper's controller names the code that does it, and the tests that prove it.
 //!
 //! A row is `| name | what Kafka does | what we do | paths | proof |`, with a proof as in [`promises`](super::promises).
 //! Each row counts as one test in the account of a whole run.
@@ -10,7 +10,7 @@ use std::path::Path;
 use super::promises::{check_proof, read_proof, table_rows};
 use super::results::{TestEntry, TestResult};
 
-const DOCUMENT: &str = "docs/duties.md";
+const DOCUMENT: &str = "docs/evidence/duties.md";
 
 /// The tables from this heading on have no proofs.
 const END: &str = "\n## Settings";

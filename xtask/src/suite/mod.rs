@@ -3,9 +3,9 @@
 //! - [`libtest`]: parses the output of a test program;
 //! - [`run`](mod@run): builds and runs the test programs;
 //! - [`results`]: compares the tests that should have run with those that did, and prints the table;
-//! - [`promises`]: after a whole run, each row of docs/promises.md counts as a test: the tests that it names must have
+//! - [`promises`]: after a whole run, each row of docs/evidence/promises.md counts as a test: the tests that it names must have
 //!   passed;
-//! - [`duties`]: the same for docs/duties.md.
+//! - [`duties`]: the same for docs/evidence/duties.md.
 //!
 //! No test is skipped silently: a listed test that did not end counts as failed, and so does one with an `ignore`
 //! attribute. Only two kinds may be skipped, with a reason: cases of a contract suite that the store does not support,

@@ -1,4 +1,4 @@
-# Prometheus alerts for a migration: docs/monitoring.md. They are quiet until the takeover, and after the hand-over.
+# Prometheus alerts for a migration: docs/reference/monitoring.md. They are quiet until the takeover, and after the hand-over.
 #
 # The labels `job` and `instance` say which cluster and which controller an alert is about. DIR is the controller's data
 # directory, with the Debian package /var/lib/zk2kraft/ID.

@@ -158,7 +158,7 @@ fn unnamed() -> Failure {
 pub fn unusable_file(file: &Path, error: &ConfigError) -> Failure {
     Failure::usage(format!("{} can't be used", file.display()))
         .because(error)
-        .next("correct the file; docs/cli/controller.md describes its keys")
+        .next("correct the file; docs/reference/cli/controller.md describes its keys")
 }
 
 /// How to connect to brokers, by the file of `--broker-client-config`, if there is one.

@@ -43,10 +43,10 @@ pub(crate) fn describe_warnings(report: &GoReport) -> impl Iterator<Item = Strin
         .iter()
         .map(|id| format!("broker {id} is left out: it is not known whether it works with the new controllers"));
     let listeners = report.without_controller.iter().map(|listener| {
-        format!("clients at {listener} won't be able to create or delete topics until a broker runs in KRaft mode: see zk2kraft.relay.* in docs/cli/controller.md")
+        format!("clients at {listener} won't be able to create or delete topics until a broker runs in KRaft mode: see zk2kraft.relay.* in docs/reference/cli/controller.md")
     });
     let agent = report.old_release.map(|release| {
-        format!("beside {release}, brokers in KRaft mode need a Java agent until the migration is finalized: see docs/old-releases.md")
+        format!("beside {release}, brokers in KRaft mode need a Java agent until the migration is finalized: see docs/guides/old-releases.md")
     });
     report
         .out_of_step

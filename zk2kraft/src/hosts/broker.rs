@@ -110,7 +110,7 @@ impl<'a> BrokerHost<'a> {
     fn read_unit(&self, output: &ScriptOutput) -> Result<String, Failure> {
         let refusal = |why: String| {
             Failure::failed(format!("it is not known how to restart broker {}", self.id)).why(why).next(format!(
-                "name its systemd service in brokers.service of {FILE_NAME}, or add commands that stop and start it: see docs/cli/migrate.md"
+                "name its systemd service in brokers.service of {FILE_NAME}, or add commands that stop and start it: see docs/reference/cli/migrate.md"
             ))
         };
         let service = self.service().ok_or_else(|| refusal("no service is named".to_owned()))?;

@@ -30,7 +30,7 @@ read_checksums() { for path; do if [ -f "$path" ]; then sha256sum "$path"; fi; d
 check_program() {
     [ "$(sha256sum <"$1" | cut -c 1-64)" = "$2" ] || { rm -f "$1"; fail "zk2kraft did not arrive completely"; }
     chmod 755 "$1"
-    "$1" --version >/dev/null || { rm -f "$1"; fail "zk2kraft does not run there: use the static program of docs/install.md"; }
+    "$1" --version >/dev/null || { rm -f "$1"; fail "zk2kraft does not run there: use the static program of docs/guides/install.md"; }
 }
 
 # Has the copy $1 listen at the other arguments. The copy is deleted at once, and the process ends by itself.

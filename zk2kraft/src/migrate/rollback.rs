@@ -116,7 +116,7 @@ impl ClusterMigration<'_> {
             _ if is_rolled_back(&survey) && !order.dry_run => self.check_rollback_again(&survey).await?,
             None if !is_over => {
                 return Err(Failure::blocked("the migration may have begun, and no controller leads")
-                    .next("without --dry-run those that have a log are started; if all logs are lost, see docs/cli/rollback.md"));
+                    .next("without --dry-run those that have a log are started; if all logs are lost, see docs/guides/going-back.md"));
             }
             _ => self.shell.print_line("the brokers have their own controller, so only zk2kraft is left to remove"),
         }
@@ -170,7 +170,7 @@ impl ClusterMigration<'_> {
             return Err(Failure::blocked(format!("broker {} can't be returned", broker.id))
                 .why(format!("{} is for KRaft mode, and has no copy from before", broker.place()))
                 .next(format!(
-                    "put its old file at {}.zookeeper, or return it by hand as in docs/cli/rollback.md",
+                    "put its old file at {}.zookeeper, or return it by hand as in docs/guides/going-back.md",
                     broker.place()
                 )));
         }

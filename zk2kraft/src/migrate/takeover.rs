@@ -54,8 +54,9 @@ impl ClusterMigration<'_> {
     /// Takes the brokers over, for good or for a trial of this many seconds. Returns whether the controllers are in charge afterwards.
     pub(super) async fn take_over(&self, trial_seconds: Option<u64>) -> Result<bool, Failure> {
         if self.setup.file.brokers.migration_mode {
-            return Err(Failure::blocked("the controllers take over once every broker has migration settings")
-                .next("restart each broker with them, as in docs/migration-mode.md; then run the same command again"));
+            return Err(Failure::blocked("the controllers take over once every broker has migration settings").next(
+                "restart each broker with them, as in docs/guides/migration-mode.md; then run the same command again",
+            ));
         }
         let lines = self.check_takeover().await?;
         let question = trial_seconds

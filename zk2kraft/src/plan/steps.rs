@@ -1,4 +1,4 @@
-//! The steps of a migration. Times and memory are rounded up from the measurements in `docs/proof.md`.
+//! The steps of a migration. Times and memory are rounded up from the measurements in `docs/evidence/proof.md`.
 
 use kafka_config::{BrokerRelease, ProtocolVersion};
 use metadata_core::foreign_text::ShellCommand;
@@ -8,9 +8,9 @@ use super::{RestartGroup, Runbook, RunbookFacts, RunbookPrerequisite, RunbookSte
 
 pub(crate) const HALF_WAY: &str = "You can stop after any broker and go on days later, as long as ZooKeeper and the \
                                    controllers keep running.";
-/// The figures are from docs/kafka-4.md.
+/// The figures are from docs/guides/kafka-4.md.
 pub(crate) const ADMIN_CLIENTS: &str = "Until the last broker is restarted, librdkafka and sarama may fail with NOT_CONTROLLER to create or delete topics, \
-                                        or to add partitions: in our tests that hit up to 3 of 100 changes, or 21 if each came from a new client. It is worse at a listener for mTLS. See docs/kafka-4.md.";
+                                        or to add partitions: in our tests that hit up to 3 of 100 changes, or 21 if each came from a new client. It is worse at a listener for mTLS. See docs/guides/kafka-4.md.";
 pub(crate) const WORST_CASE: &str = "If most of the controllers fail, brokers keep serving clients, but no partition \
                                      gets a new leader and topics can't be changed until the controllers are back.";
 pub(crate) const ROLLBACK: &str = "`zk2kraft rollback`, and a broker is the controller again within seconds";
@@ -126,7 +126,7 @@ impl RunbookFacts {
         let what = "Restart each broker with Kafka 3.9, on ZooKeeper, so that none needs the agent. Answer the next question with no to pause here";
         (self.needs_agent_or_interim_release() && self.has_interim_release()).then(|| RunbookStep {
             clients: OF_A_RESTART,
-            back: "restart each broker with its old release, as in docs/old-releases.md".to_owned(),
+            back: "restart each broker with its old release, as in docs/guides/old-releases.md".to_owned(),
             minutes: self.minutes_for_each_broker(),
             ..RunbookStep::new(what, shell_command!("zk2kraft migrate --until takeover"))
         })
@@ -170,7 +170,7 @@ impl RunbookFacts {
     fn takeover(&self) -> RunbookStep {
         let copy_minutes = 1 + self.partitions as u64 / 500_000;
         if self.choices.migration_mode {
-            let what = "The night: restart each broker with migration settings (docs/migration-mode.md). After the last one the controllers take over";
+            let what = "The night: restart each broker with migration settings (docs/guides/migration-mode.md). After the last one the controllers take over";
             return RunbookStep {
                 clients: OF_A_RESTART,
                 back: "`zk2kraft rollback`, then restart the brokers without these settings, which takes as long again"
@@ -213,7 +213,7 @@ impl RunbookFacts {
             command += shell_command!(" --at-once {}", self.choices.at_once);
         }
         let has_agent = self.needs_agent_or_interim_release() && !self.has_interim_release();
-        let agent = if has_agent { " and the agent of docs/old-releases.md" } else { "" };
+        let agent = if has_agent { " and the agent of docs/guides/old-releases.md" } else { "" };
         RunbookStep {
             clients: OF_THE_NEW_RELEASE,
             back: format!("{RETURN_BROKERS}: {} after the last broker", in_hours(minutes(all))),

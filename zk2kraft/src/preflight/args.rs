@@ -57,7 +57,7 @@ pub(crate) struct WayArgs {
     #[arg(long, value_name = "NAME")]
     inter_broker_listener: Option<String>,
 
-    /// The brokers will get migration settings first, as in docs/migration-mode.md: leave out what matters only for
+    /// The brokers will get migration settings first, as in docs/guides/migration-mode.md: leave out what matters only for
     /// brokers without them
     #[arg(long)]
     migration_mode: bool,

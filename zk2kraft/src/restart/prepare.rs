@@ -172,7 +172,7 @@ mod on_files {
             let before = RestartBaseline {
                 needed_at_start: [].into(),
                 started_with: Err(String::new()),
-                controller: Ok("controller.quorum.voters=9@c:1\ncontroller.listener.names=C\nlistener.security.protocol.map=C:PLAINTEXT".to_owned()),
+                controller: Ok("controller.quorum.voters=9@c:1\ncontroller.listener.names=CONTROLLER\nlistener.security.protocol.map=CONTROLLER:PLAINTEXT".to_owned()),
                 silent: Vec::new(),
                 old_release: Some(BrokerRelease::V2_8),
                 replicas_to_check: replicas.iter().map(|it| (*it).to_owned()).collect(),

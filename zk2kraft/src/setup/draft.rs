@@ -191,7 +191,7 @@ impl<'a> ControllerDraft<'a> {
                 self.notes.extend(self.known.translated_address(&name).map(|address| {
                     format!(
                         "clients of {name} reach this broker at {address}. Unless they can reach the controllers' hosts too, add {name} to \
-                         [controllers.addresses], as in docs/cli/init.md"
+                         [controllers.addresses], as in docs/reference/cli/init.md"
                     )
                 }));
                 self.listeners.insert(name, protocol);
@@ -374,7 +374,7 @@ impl<'a> ControllerDraft<'a> {
         self.settings.set(keys::ADMIN_USERS, "");
         self.notes.push(format!(
             "the controllers can't run the brokers' authorizer or principal builder, so they serve only the users that you name in {}: \
-             see docs/plug-ins.md",
+             see docs/guides/plug-ins.md",
             keys::ADMIN_USERS
         ));
     }

@@ -69,7 +69,7 @@ impl MigrationFolder {
         let unusable = |why: String| {
             Failure::usage(format!("{FILE_NAME} can't be used"))
                 .why(why)
-                .next("correct it; docs/cli/init.md describes it")
+                .next("correct it; docs/reference/cli/init.md describes it")
         };
         read_if_present(&self.path.join(FILE_NAME))?
             .map(|text| MigrationFile::parse(&text).map_err(unusable))
@@ -279,7 +279,7 @@ fn explain_missing(name: &str, host: &str) -> (String, String) {
     }
     let how = match name {
         "zookeeper-login" => {
-            "the lines username= and password= of a user of ZooKeeper. If only an observer knows that user, as in docs/kerberos.md, name it in --zookeeper".to_owned()
+            "the lines username= and password= of a user of ZooKeeper. If only an observer knows that user, as in docs/guides/kerberos.md, name it in --zookeeper".to_owned()
         }
         "zookeeper.pem" => "the key and the certificate with which the brokers log in at ZooKeeper, as PEM".to_owned(),
         _ if name.ends_with(".keytab") => {

@@ -267,7 +267,9 @@ impl MigrationFile {
             ("start_old_broker", start_old_broker, "{interim_release}", brokers.interim_release.is_some()),
         ] {
             if is_needed && command.as_ref().is_some_and(|it| !it.contains(placeholder)) {
-                return Err(format!("commands.{name}: it must contain {placeholder}, as in docs/old-releases.md"));
+                return Err(format!(
+                    "commands.{name}: it must contain {placeholder}, as in docs/guides/old-releases.md"
+                ));
             }
         }
         if self.accepted_codes().len() < self.accept.len() {
@@ -352,13 +354,13 @@ impl MigrationFile {
             value.as_ref().map(|it| format!("{comment}{key} = {}\n", quoted(it))).unwrap_or_default()
         };
         let about_agent = "# Beside Kafka 2.8 to 3.4 they need either `agent`, the folder for a Java agent that is removed at the end, or\n\
-                           # `interim_release`, the folder of Kafka 3.9 for one more restart: see docs/old-releases.md.\n";
+                           # `interim_release`, the folder of Kafka 3.9 for one more restart: see docs/guides/old-releases.md.\n";
         let for_old_releases = line(about_agent, "agent", &brokers.agent)
             + &line(about_agent, "interim_release", &brokers.interim_release);
         let settings: String =
             self.settings().map(|(key, value)| format!("{} = {}\n", quoted(key), quoted(&value))).collect();
         format!(
-            "# The migration of one Kafka cluster from ZooKeeper to KRaft. docs/cli/init.md describes this file.
+            "# The migration of one Kafka cluster from ZooKeeper to KRaft. docs/reference/cli/init.md describes this file.
 # It has no secrets: those are in the folder beside it.
 
 # Any other cluster is refused.

@@ -1,4 +1,4 @@
-//! `zk2kraft.toml` and the folder of secrets beside it: all that the operator has to know of a migration (`docs/cli/init.md`).
+//! `zk2kraft.toml` and the folder of secrets beside it: all that the operator has to know of a migration (`docs/reference/cli/init.md`).
 //!
 //! - `migration_file` is that file, and `controller_file` derives each controller's own from it;
 //! - `broker_machine` reads how a broker is configured, and `draft` concludes what the controllers need. `certificates` makes theirs;

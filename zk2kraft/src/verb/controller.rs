@@ -54,7 +54,7 @@ fn after_rollback(config: &ControllerConfig) -> String {
 
 #[derive(clap::Args)]
 pub struct ControllerArgs {
-    /// The controller's file, with Kafka's keys such as node.id and log.dirs, and ours: see docs/cli/controller.md
+    /// The controller's file, with Kafka's keys such as node.id and log.dirs, and ours: see docs/reference/cli/controller.md
     #[arg(value_name = "FILE")]
     file: PathBuf,
 

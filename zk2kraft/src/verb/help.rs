@@ -36,7 +36,7 @@ const EXAMPLES: [&str; 28] = [
 ];
 
 /// Where to read on.
-pub(super) const DOCUMENTS: &str = "Pages such as docs/crossing.md are in /usr/share/doc/zk2kraft, in share/doc of the archive, and in the repository.";
+pub(super) const DOCUMENTS: &str = "Pages such as docs/tutorial.md are in /usr/share/doc/zk2kraft, in share/doc of the archive, and in the repository.";
 
 /// The words that name each verb, and its example, in order.
 pub(super) fn examples() -> impl Iterator<Item = (Vec<&'static str>, String)> {

@@ -55,7 +55,7 @@ pub struct InitArgs {
     #[arg(long, value_name = "HOST:PORT[,..][/chroot]")]
     zookeeper: Option<String>,
 
-    /// The brokers will get migration settings first, as in docs/migration-mode.md
+    /// The brokers will get migration settings first, as in docs/guides/migration-mode.md
     #[arg(long)]
     migration_mode: bool,
 
@@ -91,7 +91,7 @@ async fn describe_cluster(args: InitArgs, folder: &MigrationFolder, shell: &Shel
     let service =
         machine.read_service().await.filter(|(_, unit)| find_start_script(unit).is_some()).map(|(name, _)| name);
     if service.is_none() {
-        draft.notes.push(format!("no systemd service has started the broker with kafka-server-start.sh: add commands to {FILE_NAME}, as in docs/cli/migrate.md"));
+        draft.notes.push(format!("no systemd service has started the broker with kafka-server-start.sh: add commands to {FILE_NAME}, as in docs/reference/cli/migrate.md"));
     }
     let mut file = MigrationFile {
         cluster: String::new(),
@@ -151,7 +151,7 @@ async fn describe_cluster(args: InitArgs, folder: &MigrationFolder, shell: &Shel
     if let Some(release) = facts.brokers.old_release().filter(|it| it.crosses_with_agent()) {
         file.brokers.agent = Some(AGENT_FOLDER.to_owned());
         draft.notes.push(format!(
-            "beside {release}, new brokers will run with a small Java agent until the end of the migration. docs/old-releases.md has what it \
+            "beside {release}, new brokers will run with a small Java agent until the end of the migration. docs/guides/old-releases.md has what it \
              changes, and the way without it"
         ));
     }

@@ -80,7 +80,7 @@ async fn go_whole_way(args: &RollbackArgs, shell: &Shell) -> VerbResult {
     Ok(outcome.add_line(match (dry_run, setup.file.brokers.migration_mode) {
         (true, _) => "this was a dry run: nothing was changed",
         (false, false) => "the cluster runs on ZooKeeper, and zk2kraft is removed from its machines",
-        (false, true) => "the cluster runs on ZooKeeper; now restart the brokers without migration settings, as in docs/cli/rollback.md",
+        (false, true) => "the cluster runs on ZooKeeper; now restart the brokers without migration settings, as in docs/guides/going-back.md",
     }))
 }
 

@@ -38,7 +38,7 @@ fn differs_at(listener: &str, broker: &BrokerSettings, controllers: &ControllerF
         ),
         (true, None) => (
             format!("listener {listener} accepts Kerberos (GSSAPI), but the controllers have no keytab for it"),
-            format!("write {module} into {FILE}, as in docs/kerberos.md"),
+            format!("write {module} into {FILE}, as in docs/guides/kerberos.md"),
         ),
         (true, Some(ours)) if let Some(theirs) = broker.at(listener, KERBEROS_SERVICE).filter(|it| *it != ours) => (
             format!("{KERBEROS_SERVICE} is {theirs}, but the controllers' principal at {listener} begins with {ours}"),

@@ -48,8 +48,7 @@ use crate::{BrokerMode, ClusterFacts, Code, ControllerFacts, Finding, MigrationP
 /// Enough for three listeners with 1,000 connections each, which is the default, and for the controller itself.
 const RELAYED_CONNECTIONS_MAX: u32 = 4_000;
 
-const MIGRATION_MODE: &str =
-    "remove the keys zk2kraft.relay.*, and restart each broker into migration mode first: see docs/migration-mode.md";
+const MIGRATION_MODE: &str = "remove the keys zk2kraft.relay.*, and restart each broker into migration mode first: see docs/guides/migration-mode.md";
 
 /// A cause, in words that fit one broker as well as many with the same settings, and its remedy.
 type SettingFault = (String, String);

@@ -231,7 +231,7 @@ fn read_credentials(
     if text.contains("LoginModule") {
         return Err(in_file(
             "this is a JAAS file, which is not supported: put the lines username=.. and password=.. into another file. If it names a \
-             keytab, see docs/kerberos.md",
+             keytab, see docs/guides/kerberos.md",
         ));
     }
     let properties = Properties::parse(&text).map_err(|error| in_file(&error.to_string()))?;
@@ -456,7 +456,7 @@ mod tests {
             (format!("zookeeper.set.acl=true\n{tls}"), &["needs an identity"]),
             ("zookeeper.auth.sasl.file=gone".to_owned(), &["zookeeper.auth.sasl.file", "no such file"]),
             ("zookeeper.auth.sasl.file=half".to_owned(), &["password=... is missing"]),
-            ("zookeeper.auth.sasl.file=jaas".to_owned(), &["JAAS file", "docs/kerberos.md"]),
+            ("zookeeper.auth.sasl.file=jaas".to_owned(), &["JAAS file", "docs/guides/kerberos.md"]),
             ("zookeeper.ssl.client.enable=true".to_owned(), &["truststore.location is missing"]),
             (format!("{tls}zookeeper.ssl.endpoint.identification.algorithm="), &["always verified"]),
             (format!("{tls}zookeeper.ssl.enabled.protocols=TLSv1.1"), &["only TLSv1.2 and TLSv1.3"]),

@@ -23,7 +23,7 @@ use crate::subprocess::{
 
 const CONTROLLER: &str = "3000";
 
-/// The users at the controllers' listener, as in docs/crossing.md. The passwords protect nothing.
+/// The users at the controllers' listener, as in docs/tutorial.md. The passwords protect nothing.
 const USERS: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"controller\" \
                      password=\"first-secret\" user_controller=\"first-secret\" user_broker=\"second-secret\";";
 

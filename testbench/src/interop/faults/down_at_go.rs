@@ -100,7 +100,7 @@ pub(super) async fn run_on_old_release(run: &ScenarioRun) -> Result<(), Failure>
 }
 
 async fn repair_and_cross(run: &ScenarioRun, cluster: &mut TestCluster<'_>, original: &Value) -> Result<(), Failure> {
-    run.step("the id is put back, as docs/one-restart.md describes");
+    run.step("the id is put back, as docs/guides/troubleshooting.md describes");
     write_and_elect(cluster, original).await?;
     cluster.wait_until_in_sync().await?;
     cluster.take_over().await?;

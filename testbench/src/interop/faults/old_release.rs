@@ -1,4 +1,4 @@
-//! The traps beside brokers of Kafka 2.8 (`docs/old-releases.md`).
+//! The traps beside brokers of Kafka 2.8 (`docs/guides/old-releases.md`).
 
 use controller::failure::Failure;
 use kafka_protocol::messages::AlterReplicaLogDirsRequest;

@@ -1,4 +1,4 @@
-//! Attacks on real controllers and brokers, by those whom docs/threat-model.md does not trust.
+//! Attacks on real controllers and brokers, by those whom docs/guides/security.md does not trust.
 //!
 //! All traffic stays on the loopback interface, and every flood has a fixed number of connections and ends with its check.
 

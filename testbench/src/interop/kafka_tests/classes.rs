@@ -18,7 +18,7 @@ pub(super) const QUICK: [&str; 4] = [
 pub(super) enum TestException {
     /// It can't test a controller that is not one of Kafka's Java objects, or has a cluster that we refuse.
     NotApplicable(&'static str),
-    /// It shows a difference that `docs/duties.md` announces.
+    /// It shows a difference that `docs/evidence/duties.md` announces.
     Differs(&'static str),
 }
 

@@ -7,6 +7,7 @@ mod old_release;
 mod plugins;
 mod rights;
 mod translated;
+mod tutorial;
 
 use store_zk::testkit::ZooKeeperRelease;
 
@@ -47,6 +48,7 @@ pub(super) const KINDS: ScenarioCatalog = ScenarioCatalog {
             run: |run| Box::pin(plugins::run(run, PluginClasses::OpaAndBuilder)),
         },
         FaultScenario { name: "translated-addresses", labels: &[], run: |run| Box::pin(translated::run(run)) },
+        FaultScenario { name: "tutorial", labels: &[], run: |run| Box::pin(tutorial::run(run)) },
     ],
     sample: &["own-authorizer"],
 };

@@ -145,7 +145,7 @@ impl ChangeTools {
     async fn ask(&self, call: &ToolCall) -> Result<String, String> {
         let arguments: Vec<&str> = call.arguments.iter().map(String::as_str).collect();
         let mut outcome = self.asked.run_tool(call.program, &arguments, "").await;
-        // The second error is a broker's answer if one of our changes came first (docs/two-writers.md).
+        // The second error is a broker's answer if one of our changes came first (docs/design/two-writers.md).
         let passes = ["NotControllerException", "UnknownServerException"];
         for _ in 0..self.misdirected_max {
             if !outcome.as_ref().is_err_and(|reason| passes.iter().any(|it| reason.contains(it))) {

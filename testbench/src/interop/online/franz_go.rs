@@ -45,7 +45,7 @@ pub(super) struct FranzGoResult {
     /// Number of tests that need a newer broker.
     pub(super) skipped: usize,
     pub(super) failed: Vec<String>,
-    /// Tests that found no controller, because the two kinds of brokers name different ones (docs/one-restart.md).
+    /// Tests that found no controller, because the two kinds of brokers name different ones (docs/reference/limits.md).
     pub(super) misled: Vec<String>,
 }
 

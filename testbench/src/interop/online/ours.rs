@@ -140,7 +140,7 @@ impl OwnControllers {
         run_to_success("finalize", command).await.map(drop)
     }
 
-    /// Follows docs/cli/hand-over.md: runs `hand-over`, then starts Kafka's controllers with the files that it names.
+    /// Follows docs/reference/cli/hand-over.md: runs `hand-over`, then starts Kafka's controllers with the files that it names.
     ///
     /// With `killed`, the leading controller dies after that time, in whatever step, and is restarted. The operator
     /// then follows the instructions.

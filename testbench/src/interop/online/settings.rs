@@ -1,5 +1,5 @@
 //! Settings that are changed continuously, through one broker after the other, while controllers die and brokers change
-//! their mode. Acknowledged changes must take effect, in order (`docs/two-writers.md`).
+//! their mode. Acknowledged changes must take effect, in order (`docs/design/two-writers.md`).
 //!
 //! Each setting has its own znode and one client. The client changes it again once it has an answer, or has given up
 //! waiting for one. So changes by different brokers don't conflict.

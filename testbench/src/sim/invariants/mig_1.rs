@@ -1,6 +1,6 @@
 //! MIG-1. At most one effective writer per controller epoch.
 //!
-//! Source: KIP-866 ("at most one active controller") and `docs/write-chain.md`, 6: every new session makes a new claim,
+//! Source: KIP-866 ("at most one active controller") and `docs/design/write-chain.md`, 6: every new session makes a new claim,
 //! so an epoch of `/controller_epoch` belongs to one session. If another session writes under it, fencing has failed.
 
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! MIG-10. A multi of a batch contains exactly the next ops of the batch's plan.
 //!
-//! Source: `docs/write-chain.md`, 4: a repeated create fails the multi, a repeated set changes a version, and an
+//! Source: `docs/design/write-chain.md`, 4: a repeated create fails the multi, a repeated set changes a version, and an
 //! omitted op loses a change. So a successor continues exactly at `next_op`.
 
 use fencing::SyncState;

@@ -1,6 +1,6 @@
 //! MIG-15. Every change by brokers and clients takes effect exactly once, and in order.
 //!
-//! Source: `docs/two-writers.md`. It is checked at the end of a history with two writers: both sides must then have the
+//! Source: `docs/design/two-writers.md`. It is checked at the end of a history with two writers: both sides must then have the
 //! same value for each setting, and the acknowledged changes must allow it. A deleted topic must not come back.
 
 use super::SimInvariant;

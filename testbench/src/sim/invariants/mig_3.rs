@@ -1,6 +1,6 @@
 //! MIG-3. `/migration` never claims more than is committed, nor more than ZooKeeper contains.
 //!
-//! Source: `docs/write-chain.md`, 1 and 4: ZooKeeper contains exactly a prefix of the chain, and the marker has its
+//! Source: `docs/design/write-chain.md`, 1 and 4: ZooKeeper contains exactly a prefix of the chain, and the marker has its
 //! length. Kafka writes the marker separately from the changes, and retries both (L10, L11).
 
 use super::{ComparisonCause, InvariantResult, SimInvariant, WholeStep, equal};

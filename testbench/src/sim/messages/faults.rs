@@ -43,7 +43,7 @@ enum FaultKind {
     LostZooKeeper,
     /// `delete /controller`, the usual cure on a ZooKeeper cluster.
     DeletedController,
-    /// `deleteall /controller`; then the operator follows docs/claim.md.
+    /// `deleteall /controller`; then the operator follows docs/design/claim.md.
     RemovedController,
     /// ZooKeeper is backed up, and a client changes a config. The "cure" restores the backup.
     RestoredZooKeeper,
@@ -320,7 +320,7 @@ impl FaultInjector {
     }
 }
 
-/// What docs/claim.md tells the operator to do once the controllers run with `--overrule-zk-governed`.
+/// What docs/design/claim.md tells the operator to do once the controllers run with `--overrule-zk-governed`.
 fn follow_overruling(cluster: &mut SimCluster, controllers: &mut SimControllers) {
     let Some(leader) = controllers.leader().and_then(|(_, node)| node.controller()) else { return };
     let status = leader.watch().borrow().clone();

@@ -1,6 +1,6 @@
 //! `chaos --two-writers`: brokers without migration settings and clients of the controller change the same settings,
 //! while the controller is killed repeatedly. At the end each setting must have a value that the acknowledged changes
-//! allow (`docs/two-writers.md`).
+//! allow (`docs/design/two-writers.md`).
 
 use std::collections::BTreeMap;
 use std::fs;

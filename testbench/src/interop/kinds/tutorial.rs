@@ -1,0 +1,60 @@
+//! Types the commands of `docs/tutorial.md` into a shell, on the ports that it names.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use controller::failure::Failure;
+use metadata_core::shell_command;
+
+use crate::harness::{ScenarioRun, lay_out_release};
+use crate::kafka::TestedRelease;
+use crate::subprocess::find_own_program;
+
+const PAGE: &str = include_str!("../../../../docs/tutorial.md");
+
+/// Stands in for the reader. The program is installed already, and ZooKeeper gets no terminal of its own.
+const PROLOGUE: &str = r#"set -e
+trap 'kill -9 $(jobs -p) 2> /dev/null' EXIT
+PATH=$PWD/bin:$PATH
+cargo() {
+  [ "$1" = xtask ] || return 0
+  shift
+  "$TESTBENCH" "$@" > zookeeper.log 2>&1 &
+  until (: < /dev/tcp/127.0.0.1/2181) 2> /dev/null; do sleep 1; done
+}
+"#;
+
+pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
+    for (release, folder) in [(TestedRelease::V3_9, "kafka_2.13-3.9.2"), (TestedRelease::V4, "kafka_2.13-4.4.0")] {
+        lay_out_release(&run.lab.install_kafka(release).await?, &run.folder.join(folder))?;
+    }
+    // The reader types yes.
+    let program =
+        shell_command!("#!/bin/sh\n[ \"$2\" != finalize ] || set -- \"$@\" --yes\nexec {} \"$@\"\n", run.program);
+    let (wrapper, script) = (run.folder.join("bin/zk2kraft"), run.folder.join("tutorial.sh"));
+    fs::create_dir(run.folder.join("bin"))
+        .and_then(|()| fs::write(&wrapper, &*program))
+        .and_then(|()| fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)))
+        .and_then(|()| fs::write(&script, PROLOGUE.to_owned() + &to_script(PAGE).replace("=/opt/", "=$PWD/")))
+        .map_err(Failure::unwritten(&script))?;
+
+    run.step("the commands of the tutorial are typed");
+    let printed = run.run_shell(&shell_command!("TESTBENCH={} timeout 900 bash tutorial.sh", find_own_program()?))?;
+    let last = printed.lines().last().unwrap_or_default().trim();
+    run.check("its last command prints 1000", last == "1000", last);
+    Ok(())
+}
+
+/// The page's commands, in order. A block of properties is written to the file that the paragraph before it names first.
+fn to_script(page: &str) -> String {
+    let parts: Vec<_> = page.split("```").collect();
+    let blocks = parts.chunks_exact(2).filter_map(|pair| Some((pair[0].trim_end(), pair[1].split_once('\n')?)));
+    let to_commands = |(before, (language, content)): (&str, (&str, &str))| match language {
+        "properties" => {
+            let file = before.rsplit("\n\n").next().and_then(|it| it.split('`').nth(1)).unwrap_or_default();
+            format!("cat > {file} <<'END'\n{content}END\n")
+        }
+        _ => content.to_owned(),
+    };
+    blocks.map(to_commands).collect()
+}
