@@ -232,7 +232,7 @@ impl UnreadyReason {
     /// Whether this reason is waived if the operator has confirmed that no controller needs to serve the brokers
     /// (`--unserved-brokers`). That covers only reasons about serving them, not a risk of mixing up two clusters or two
     /// brokers with one id.
-    pub fn is_waived_when_unserved(&self) -> bool {
+    pub(crate) fn is_waived_when_unserved(&self) -> bool {
         match self {
             Self::Unserved
             | Self::Missing { .. }

@@ -194,7 +194,7 @@ impl BrokerSessions {
     }
 
     /// Whether the broker's session was reported as expired.
-    pub fn has_expired(&self, id: NodeId) -> bool {
+    pub(crate) fn has_expired(&self, id: NodeId) -> bool {
         matches!(self.sessions.get(&id), Some(None))
     }
 

@@ -34,7 +34,7 @@ pub const RESERVED_BROKER_MAX_ID: NodeId = NodeId(1000);
 
 impl OperatorsSettings {
     /// `reserved.broker.max.id`, or Kafka's default.
-    pub fn reserved_max(&self) -> NodeId {
+    pub(crate) fn reserved_max(&self) -> NodeId {
         self.reserved_broker_max_id.unwrap_or(RESERVED_BROKER_MAX_ID)
     }
 }

@@ -70,14 +70,14 @@ impl<'a> ClusterView<'a> {
 
     /// The broker's registration, if the broker asked for it itself. From then on the broker is responsible for it, and
     /// the watch only reports.
-    pub fn registered_by_itself(&self, id: NodeId) -> Option<&'a Arc<BrokerRegistration>> {
+    pub(crate) fn registered_by_itself(&self, id: NodeId) -> Option<&'a Arc<BrokerRegistration>> {
         self.registered(id).filter(|it| watched_czxid(it.incarnation_id).is_none())
     }
 
     /// The broker's last request, if it was refused and really came from that broker: in ZooKeeper mode, without a
     /// valid session, and with the listeners of its entry in `/brokers/ids`. Another client that uses its id must not
     /// harm it, for example a broker of another cluster that was configured with our controllers' addresses.
-    pub fn refused_itself(&self, id: NodeId) -> Option<&'a RefusedRequest> {
+    pub(crate) fn refused_itself(&self, id: NodeId) -> Option<&'a RefusedRequest> {
         let refused = self.sessions.refused(id)?;
         let is_another = refused.refusal.error() == ResponseError::DuplicateBrokerRegistration;
         let request = &refused.request;
@@ -88,7 +88,7 @@ impl<'a> ClusterView<'a> {
 
     /// Whether a KRaft broker with this id counts as live: it has a session, or it is registered, unfenced, and its
     /// session was not reported as expired.
-    pub fn live_kraft_broker(&self, id: NodeId) -> bool {
+    pub(crate) fn live_kraft_broker(&self, id: NodeId) -> bool {
         match self.sessions.live(id) {
             Some(session) => !session.request.is_migrating_zk_broker,
             None => {

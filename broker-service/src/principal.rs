@@ -27,7 +27,7 @@ impl KafkaPrincipal {
     }
 
     /// Whether it is a user.
-    pub fn is_user(&self) -> bool {
+    pub(crate) fn is_user(&self) -> bool {
         self.kind == USER
     }
 }

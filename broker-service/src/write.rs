@@ -147,7 +147,7 @@ impl MetadataWriter {
     /// # Errors
     /// NOT_CONTROLLER: another controller is the leader, or there is none, or the [`WriteLocks`] are closed, or a broker may
     /// be the controller in ZooKeeper.
-    pub async fn check_leads(&self) -> Result<LeaderAndEpoch, KafkaError> {
+    pub(crate) async fn check_leads(&self) -> Result<LeaderAndEpoch, KafkaError> {
         Ok(self.check_leadership().await?)
     }
 

@@ -150,7 +150,7 @@ impl Default for ControllerFacts {
 
 impl ControllerFacts {
     /// The protocol that they use at a listener with this name.
-    pub fn protocol_at(&self, listener: &str) -> SecurityProtocol {
+    pub(crate) fn protocol_at(&self, listener: &str) -> SecurityProtocol {
         self.relays.get(listener).copied().or(self.file.protocol_of(listener)).unwrap_or(SecurityProtocol::PLAINTEXT)
     }
 }
@@ -306,7 +306,7 @@ impl BrokerFacts {
     }
 
     /// The file of a broker, if it is known.
-    pub fn file_of(&self, id: NodeId) -> Option<&BrokerConfig> {
+    pub(crate) fn file_of(&self, id: NodeId) -> Option<&BrokerConfig> {
         self.files.iter().map(|file| &file.config).find(|config| config.id() == Some(id))
     }
 

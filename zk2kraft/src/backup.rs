@@ -16,7 +16,7 @@ use crate::cli::{Shell, ZooKeeperArgs, ZooKeeperTarget};
 ///
 /// # Errors
 /// As [`load_in_memory`] and [`ZooKeeperArgs::open`].
-pub fn open_live_or_backup(
+pub(crate) fn open_live_or_backup(
     args: &ZooKeeperArgs,
     from: Option<&Path>,
     shell: &Shell,
@@ -39,7 +39,7 @@ pub async fn read(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
 ///
 /// # Errors
 /// As [`read`].
-pub async fn read_without_access_lists(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
+pub(crate) async fn read_without_access_lists(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
     ZkBackup::read_without_lists(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(unread)
 }
 
@@ -47,7 +47,7 @@ pub async fn read_without_access_lists(zookeeper: &ZooKeeperTarget) -> Result<Zk
 ///
 /// # Errors
 /// As [`read`].
-pub async fn read_at_rest(zookeeper: &ZooKeeperTarget) -> Result<(ZkBackup, Vec<String>), Failure> {
+pub(crate) async fn read_at_rest(zookeeper: &ZooKeeperTarget) -> Result<(ZkBackup, Vec<String>), Failure> {
     ZkBackup::read_at_rest(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(unread)
 }
 

@@ -26,7 +26,7 @@ pub trait VerbSet: Subcommand {
 }
 
 /// The verbs that only hold other verbs.
-pub const HOMES: [&str; 2] = ["step", "tool"];
+pub(crate) const HOMES: [&str; 2] = ["step", "tool"];
 
 /// Every verb that does something, with the words that name it, for example `step go`.
 pub fn all_verbs(program: &Command) -> impl Iterator<Item = (Vec<&str>, &Command)> {

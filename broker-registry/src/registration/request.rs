@@ -31,7 +31,7 @@ pub struct RegistrationRequest {
 
 impl RegistrationRequest {
     /// The request that led to a registration. A registered broker has passed the check of the cluster id.
-    pub fn of_registered(id: NodeId, registration: &BrokerRegistration, cluster_id: &str) -> Self {
+    pub(crate) fn of_registered(id: NodeId, registration: &BrokerRegistration, cluster_id: &str) -> Self {
         Self {
             id,
             incarnation_id: registration.incarnation_id,

@@ -63,7 +63,7 @@ impl BrokerConnection {
     ///
     /// # Errors
     /// As [`Self::ask`].
-    pub async fn read_setting(&mut self, id: NodeId, name: &str) -> Result<Option<String>, String> {
+    pub(crate) async fn read_setting(&mut self, id: NodeId, name: &str) -> Result<Option<String>, String> {
         read_setting(&mut self.link, self.own, id, name).await.map_err(|trouble| trouble.to_string())
     }
 
@@ -77,7 +77,12 @@ impl BrokerConnection {
     ///
     /// # Errors
     /// As [`Self::ask`]. Some of the requests may have taken effect.
-    pub async fn ask_often<R>(&mut self, request: &R, count: usize, version: i16) -> Result<Vec<R::Response>, String>
+    pub(crate) async fn ask_often<R>(
+        &mut self,
+        request: &R,
+        count: usize,
+        version: i16,
+    ) -> Result<Vec<R::Response>, String>
     where
         R: Request,
         R::Response: Decodable + HeaderVersion,

@@ -117,7 +117,7 @@ impl ChannelSecurity {
     ///
     /// # Errors
     /// The provider's address or its authorities can't be used.
-    pub fn with_oauth(mut self, login: OAuthLogin) -> std::result::Result<Self, String> {
+    pub(crate) fn with_oauth(mut self, login: OAuthLogin) -> std::result::Result<Self, String> {
         self.sasl = Some(SaslLogin::OAuth(Arc::new(TokenSupplier::new(login)?)));
         Ok(self)
     }

@@ -24,9 +24,9 @@ pub mod keys {
     /// The listener between brokers.
     pub const BETWEEN_BROKERS: &str = "inter.broker.listener.name";
     /// Determines the listener between brokers if [`BETWEEN_BROKERS`] is not set.
-    pub const PROTOCOL_BETWEEN_BROKERS: &str = "security.inter.broker.protocol";
+    pub(crate) const PROTOCOL_BETWEEN_BROKERS: &str = "security.inter.broker.protocol";
     /// The addresses that it binds.
-    pub const LISTENERS: &str = "listeners";
+    pub(crate) const LISTENERS: &str = "listeners";
     /// The addresses that it gives to clients, if they are others.
     pub const ADVERTISED_LISTENERS: &str = "advertised.listeners";
     /// If empty, a certificate need not name its host.
@@ -54,7 +54,7 @@ pub mod keys {
     /// Confluent Server's default for new topics.
     pub const TIERED: &str = "confluent.tier.enable";
     /// The default for topics.
-    pub const MIN_IN_SYNC: &str = "min.insync.replicas";
+    pub(crate) const MIN_IN_SYNC: &str = "min.insync.replicas";
 }
 
 /// The settings that decide whether a broker can be taken over, and later restarted.
@@ -138,7 +138,7 @@ impl BrokerSettings {
     }
 
     /// Whether it takes producer ids from ZooKeeper, and never asks a controller for them.
-    pub fn takes_producer_ids_itself(&self) -> bool {
+    pub(crate) fn takes_producer_ids_itself(&self) -> bool {
         self.protocol().is_some_and(ProtocolVersion::is_before_3_0)
     }
 

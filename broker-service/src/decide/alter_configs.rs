@@ -250,7 +250,7 @@ pub(super) fn new_topic_configs(
 }
 
 /// The record that sets a config, or deletes it if there is no value.
-pub fn config_record(resource: &ConfigResource, key: &str, value: Option<String>) -> MetadataRecord {
+pub(crate) fn config_record(resource: &ConfigResource, key: &str, value: Option<String>) -> MetadataRecord {
     ConfigRecord {
         resource_type: resource.resource_type.code(),
         resource_name: resource.name.to_string(),

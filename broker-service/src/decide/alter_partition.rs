@@ -43,7 +43,7 @@ pub type IsrChangeResults = Vec<(TopicPartition, IsrChangeResult)>;
 /// # Errors
 /// STALE_BROKER_EPOCH: the broker is not registered with this epoch. NOT_CONTROLLER: it knows a newer state, and would not ask again
 /// if only a partition were refused.
-pub fn alter_partitions(
+pub(crate) fn alter_partitions(
     fitness: &ClusterFitness<'_>,
     broker: NodeId,
     epoch: BrokerEpoch,

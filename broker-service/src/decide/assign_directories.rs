@@ -21,7 +21,7 @@ pub type DirectoryResults = Vec<Result<(), KafkaError>>;
 /// # Errors
 /// UNSUPPORTED_VERSION: the metadata version does not support directories. STALE_BROKER_EPOCH: the broker is not
 /// registered with this epoch.
-pub fn assign_directories(
+pub(crate) fn assign_directories(
     fitness: &ClusterFitness<'_>,
     unclean: bool,
     broker: NodeId,

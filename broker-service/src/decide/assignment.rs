@@ -51,7 +51,7 @@ pub fn check(image: &MetadataImage, replicas: &[NodeId], count: Option<usize>) -
 ///
 /// # Errors
 /// As for [`check`]; a partition is listed twice, or one is missing.
-pub fn consecutive(
+pub(crate) fn consecutive(
     image: &MetadataImage,
     assignments: &[ManualAssignment],
     first: i32,

@@ -9,9 +9,9 @@ use metadata_core::image::{AccessControlEntry, AclsImage, ResourcePattern};
 use crate::principal::KafkaPrincipal;
 
 /// The only name that the cluster has as a resource.
-pub const CLUSTER_NAME: &str = "kafka-cluster";
+pub(crate) const CLUSTER_NAME: &str = "kafka-cluster";
 /// Any name, any host.
-pub const WILDCARD: &str = "*";
+pub(crate) const WILDCARD: &str = "*";
 /// Any user.
 const ANY_USER: &str = "User:*";
 
@@ -86,24 +86,24 @@ pub struct AclAction<'a> {
 
 impl<'a> AclAction<'a> {
     /// On the cluster.
-    pub fn on_cluster(operation: Operation) -> Self {
+    pub(crate) fn on_cluster(operation: Operation) -> Self {
         Self { operation, resource_type: ResourceType::Cluster, name: CLUSTER_NAME }
     }
 
     /// On a topic.
-    pub fn on_topic(operation: Operation, name: &'a str) -> Self {
+    pub(crate) fn on_topic(operation: Operation, name: &'a str) -> Self {
         Self { operation, resource_type: ResourceType::Topic, name }
     }
 }
 
 impl AclAuthorizer {
     /// Whether the rights of `who` may depend on the address that it connects from.
-    pub fn may_depend_on_host(&self, acls: &AclsImage, who: &KafkaPrincipal) -> bool {
+    pub(crate) fn may_depend_on_host(&self, acls: &AclsImage, who: &KafkaPrincipal) -> bool {
         !self.super_users.contains(who) && (acls.names_a_host_for(&who.to_string()) || acls.names_a_host_for(ANY_USER))
     }
 
     /// Whether `who`, connecting from `host`, may do this. A deny entry takes precedence over an allow entry.
-    pub fn allows(&self, acls: &AclsImage, who: &KafkaPrincipal, host: IpAddr, action: &AclAction<'_>) -> bool {
+    pub(crate) fn allows(&self, acls: &AclsImage, who: &KafkaPrincipal, host: IpAddr, action: &AclAction<'_>) -> bool {
         if self.super_users.contains(who) {
             return true;
         }

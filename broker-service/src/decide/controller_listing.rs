@@ -15,7 +15,7 @@ use metadata_core::record::{MetadataRecord, RegisterBrokerRecord, ZkMigrationSta
 ///
 /// At other listeners it is not listed, although brokers in ZooKeeper mode name a broker's address for it there: clients that check a
 /// node's id (KIP-1242) could then never finish a request that goes to all brokers.
-pub fn list_controller(
+pub(crate) fn list_controller(
     image: &MetadataImage,
     active: NodeId,
     relays: &BTreeMap<String, ListenerEndpoint>,

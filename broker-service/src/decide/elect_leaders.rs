@@ -60,7 +60,7 @@ pub fn elect_leaders(
 /// Restores preferred leaders without a request. During the migration a broker gets its partitions back only if others
 /// lead more than `imbalance_percent` of them, as under ZooKeeper's controller
 /// (`KafkaController.checkAndTriggerAutoLeaderRebalance`). KRaft has no such threshold.
-pub fn rebalance_leaders(fitness: &ClusterFitness<'_>, imbalance_percent: i32) -> Vec<MetadataRecord> {
+pub(crate) fn rebalance_leaders(fitness: &ClusterFitness<'_>, imbalance_percent: i32) -> Vec<MetadataRecord> {
     let has_threshold = fitness.image.zk_migration_state() == ZkMigrationState::Migration;
     let mut by_preferred: BTreeMap<NodeId, (i64, Vec<_>)> = BTreeMap::new();
     for (place, now) in fitness.image.topics().all_partitions() {

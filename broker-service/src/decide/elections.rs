@@ -76,7 +76,7 @@ impl BrokerFitness for ClusterFitness<'_> {
 impl<'a> ClusterFitness<'a> {
     /// The same for one partition: a replica in a failed log directory counts like one on a dead broker (KIP-858,
     /// `ClusterControlManager.hasOnlineDir`).
-    pub fn of_partition(self, now: &'a PartitionRegistration) -> PartitionFitness<'a> {
+    pub(crate) fn of_partition(self, now: &'a PartitionRegistration) -> PartitionFitness<'a> {
         PartitionFitness { cluster: self, now }
     }
 }
@@ -161,14 +161,14 @@ pub(super) fn needs_new_epoch(image: &MetadataImage, now: &PartitionRegistration
 /// Whether leader epochs must be raised when the ISR shrinks or the assignment changes: for brokers in ZooKeeper mode,
 /// and for those that would keep waiting for a replica that left the ISR (KAFKA-15021; Kafka:
 /// `PartitionChangeBuilder.triggerLeaderEpochBumpForIsrShrinkIfNeeded`).
-pub fn raises_epoch_for_old_brokers(image: &MetadataImage) -> bool {
+pub(crate) fn raises_epoch_for_old_brokers(image: &MetadataImage) -> bool {
     matches!(image.zk_migration_state(), ZkMigrationState::PreMigration | ZkMigrationState::Migration)
         || image.metadata_version_or_lowest().requires_leader_epoch_bump_on_isr_shrink()
 }
 
 /// Whether elections may be due in `after` that were not in `before`: brokers or the migration's state have changed, or a
 /// config that allows an unclean election was set (`KafkaController.processTopicUncleanLeaderElectionEnable`).
-pub fn may_need_elections(before: &MetadataImage, after: &MetadataImage) -> bool {
+pub(crate) fn may_need_elections(before: &MetadataImage, after: &MetadataImage) -> bool {
     has_unclean_config_changed(before, after)
         || !before.cluster().brokers().eq(after.cluster().brokers())
         || before.zk_migration_state() != after.zk_migration_state()

@@ -24,7 +24,7 @@ use crate::channel::OfflineReplicas;
 
 /// The records after which the log agrees with what `broker` has answered; none if the answers are of another run.
 /// `unclean` is as in [`allows_unclean`](super::elections::allows_unclean).
-pub fn follow_offline_replicas(
+pub(crate) fn follow_offline_replicas(
     fitness: &ClusterFitness<'_>,
     unclean: bool,
     broker: NodeId,
@@ -52,7 +52,7 @@ pub fn follow_offline_replicas(
 }
 
 /// The partitions whose replica on `broker` is offline, according to the log or to its answers.
-pub fn offline_partitions(
+pub(crate) fn offline_partitions(
     image: &MetadataImage,
     broker: NodeId,
     offline: &OfflineReplicas,

@@ -118,7 +118,7 @@ pub(crate) fn check_texts(records: &[MetadataRecord]) -> Result<(), ApiError> {
 }
 
 /// The records in the versions that belong to the image's metadata version.
-pub fn versioned(records: Vec<MetadataRecord>, image: &MetadataImage) -> Vec<VersionedRecord> {
+pub(crate) fn versioned(records: Vec<MetadataRecord>, image: &MetadataImage) -> Vec<VersionedRecord> {
     let version = image.metadata_version_or_lowest();
     let versioned = |record: MetadataRecord| {
         let version = record_version(&record, version);

@@ -36,7 +36,7 @@ pub struct QuotaSharers {
 
 /// A client's quota: partitions per second, and the clients that share it. `None` if it has no limit. The most specific
 /// quota counts (`ClientQuotaManager`).
-pub fn mutation_rate(image: &MetadataImage, user: &str, client_id: &str) -> Option<(QuotaSharers, f64)> {
+pub(crate) fn mutation_rate(image: &MetadataImage, user: &str, client_id: &str) -> Option<(QuotaSharers, f64)> {
     const USER: &str = "user";
     const CLIENT: &str = "client-id";
     let (named_user, any_user) = ((USER, Some(user)), (USER, None));
@@ -87,12 +87,12 @@ impl MutationBucket {
     }
 
     /// Returns partitions that were charged but not used.
-    pub fn put_back(&mut self, partitions: usize) {
+    pub(crate) fn put_back(&mut self, partitions: usize) {
         self.partitions += partitions as f64;
     }
 
     /// How long it takes to get back to zero; zero if it is not below.
-    pub fn exhausted_for(&self, rate: f64) -> Duration {
+    pub(crate) fn exhausted_for(&self, rate: f64) -> Duration {
         let seconds = (-self.partitions / rate).max(0.0);
         Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
     }

@@ -32,12 +32,12 @@ pub struct NamedUsers {
 
 impl NamedUsers {
     /// Whether only a Java class could say what `who` may do.
-    pub fn is_in_charge_of(&self, who: &KafkaPrincipal) -> bool {
+    pub(crate) fn is_in_charge_of(&self, who: &KafkaPrincipal) -> bool {
         self.has_foreign_authorizer || who.kind == LOGIN
     }
 
     /// Whether `who` may do this; `None` if the access control entries decide.
-    pub fn allows(&self, who: &KafkaPrincipal, action: &AclAction<'_>) -> Option<bool> {
+    pub(crate) fn allows(&self, who: &KafkaPrincipal, action: &AclAction<'_>) -> Option<bool> {
         let is_for_brokers = match (action.operation, action.resource_type) {
             (Operation::ClusterAction, _) => true,
             (Operation::Create, ResourceType::Topic) => INTERNAL_TOPICS.contains(&action.name),
@@ -48,7 +48,7 @@ impl NamedUsers {
 }
 
 /// The principal of a client that has logged in as `who` at a listener with a principal builder.
-pub fn as_login(who: &KafkaPrincipal) -> KafkaPrincipal {
+pub(crate) fn as_login(who: &KafkaPrincipal) -> KafkaPrincipal {
     KafkaPrincipal { kind: LOGIN.to_owned(), name: who.name.clone() }
 }
 

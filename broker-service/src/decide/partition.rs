@@ -6,7 +6,7 @@ use metadata_core::record::{NO_LEADER_CHANGE, PartitionChangeRecord};
 
 /// The log directory of a new replica, as Kafka's controller sets it (`ClusterControlManager.defaultDir`): the broker's
 /// directory if it has only one, UNASSIGNED if it has several, MIGRATING if it has reported none.
-pub fn new_directory(image: &MetadataImage, broker: NodeId) -> DirectoryId {
+pub(crate) fn new_directory(image: &MetadataImage, broker: NodeId) -> DirectoryId {
     match image.cluster().broker(broker).map(|broker| broker.directories.as_slice()) {
         None | Some([]) => DirectoryId::MIGRATING,
         Some([only]) => *only,
@@ -16,7 +16,7 @@ pub fn new_directory(image: &MetadataImage, broker: NodeId) -> DirectoryId {
 
 /// The directories of a new partition's replicas for its record: empty if none is known, or if the metadata version
 /// does not support them (KIP-858).
-pub fn new_directories(image: &MetadataImage, replicas: &[NodeId]) -> Vec<DirectoryId> {
+pub(crate) fn new_directories(image: &MetadataImage, replicas: &[NodeId]) -> Vec<DirectoryId> {
     let directories: Vec<_> = replicas.iter().map(|id| new_directory(image, *id)).collect();
     let known = directories.iter().any(|id| *id != DirectoryId::MIGRATING);
     let has_directories = image.metadata_version_or_lowest().partition_record_version() >= 1;

@@ -20,7 +20,7 @@ pub const BLOCK: i32 = 1000;
 ///
 /// # Errors
 /// STALE_BROKER_EPOCH: the broker is not registered with this epoch. UNKNOWN_SERVER_ERROR: there are no ids left.
-pub fn allocate(
+pub(crate) fn allocate(
     image: &MetadataImage,
     broker: NodeId,
     epoch: BrokerEpoch,

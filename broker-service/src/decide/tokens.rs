@@ -30,7 +30,7 @@ pub struct TokenSettings {
 }
 
 /// Kafka's default for `delegation.token.expiry.check.interval.ms`.
-pub const EXPIRY_CHECK_DEFAULT: Duration = Duration::from_secs(3600);
+pub(crate) const EXPIRY_CHECK_DEFAULT: Duration = Duration::from_secs(3600);
 
 impl TokenSettings {
     /// Settings with this key and Kafka's default lifetimes: 7 days in total, 1 day between renewals.
@@ -166,7 +166,7 @@ pub fn expire(
 }
 
 /// Deletes expired tokens, at most as many at a time as fit into one append.
-pub fn sweep(image: &MetadataImage, now: TimestampMs) -> Vec<MetadataRecord> {
+pub(crate) fn sweep(image: &MetadataImage, now: TimestampMs) -> Vec<MetadataRecord> {
     let expired = image.tokens().iter().filter(|(_, token)| has_expired(token, now));
     expired.map(|(token_id, _)| removal(token_id)).take(RECORDS_PER_BATCH_MAX).collect()
 }

@@ -66,7 +66,7 @@ impl<'a> TakenNames<'a> {
 ///
 /// # Errors
 /// INVALID_TOPIC_EXCEPTION.
-pub fn check_legal(name: &str) -> Result<(), ApiError> {
+pub(crate) fn check_legal(name: &str) -> Result<(), ApiError> {
     let illegal = |c: char| !(c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-'));
     if !(name.is_empty() || name == "." || name == ".." || name.len() > LENGTH_MAX || name.contains(illegal)) {
         return Ok(());

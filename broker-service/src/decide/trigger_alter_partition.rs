@@ -26,7 +26,7 @@ use super::elections::ClusterFitness;
 use super::partition::{PartitionChangeBuilder, new_directories};
 
 /// How many replicas must be in sync for a write with `acks=all`: a config of topics and of brokers.
-pub const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
+pub(crate) const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 /// The fewest replicas that a prompt leaves in an ISR, whatever `min.insync.replicas` allows. With one, a failure of the
 /// leader at that moment would take the partition offline, and its newest messages would have no second copy.
@@ -41,7 +41,7 @@ pub const PROOF_TOPIC_PREFIX: &str = "__zk2kraft_proof_";
 ///
 /// `brokers` have the `min.insync.replicas` that each reports for itself, if it does. Only `followers` are left out of
 /// an ISR: they must be brokers that fetch as soon as they are told to. `topic_id` must be unused.
-pub fn prompts(
+pub(crate) fn prompts(
     fitness: &ClusterFitness<'_>,
     brokers: &BTreeMap<NodeId, Option<usize>>,
     followers: &BTreeSet<NodeId>,
@@ -135,7 +135,7 @@ pub fn proof_topics(image: &MetadataImage) -> impl Iterator<Item = TopicId> {
 }
 
 /// Deletes the topics of prompts, except those in which one of the `awaited` brokers has yet to ask for its follower.
-pub fn delete_proof_topics(image: &MetadataImage, awaited: &BTreeSet<NodeId>) -> ControllerResult<()> {
+pub(crate) fn delete_proof_topics(image: &MetadataImage, awaited: &BTreeSet<NodeId>) -> ControllerResult<()> {
     let is_awaited = |now: &PartitionRegistration| {
         now.isr.len() < now.replicas.len() && now.leader.is_some_and(|leader| awaited.contains(&leader))
     };

@@ -11,7 +11,7 @@ use crate::error::KafkaError;
 ///
 /// # Errors
 /// BROKER_ID_NOT_REGISTERED: there is no such broker.
-pub fn unregister(image: &MetadataImage, broker: NodeId) -> Result<ControllerResult<()>, KafkaError> {
+pub(crate) fn unregister(image: &MetadataImage, broker: NodeId) -> Result<ControllerResult<()>, KafkaError> {
     let registered = image.cluster().broker(broker).ok_or(KafkaError::BrokerIdNotRegistered)?;
     let record = UnregisterBrokerRecord {
         broker_id: broker,

@@ -159,7 +159,7 @@ const SASL_PLAINTEXT: i16 = 2;
 const LISTING_LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// Kafka's default for `broker.session.timeout.ms`.
-pub const BROKER_SESSION_DEFAULT: Duration = Duration::from_secs(9);
+pub(crate) const BROKER_SESSION_DEFAULT: Duration = Duration::from_secs(9);
 
 /// Answers the requests of brokers.
 pub struct BrokerService {

@@ -33,7 +33,7 @@ pub enum FindingSubject {
 
 impl FindingSubject {
     /// Something of a broker that has a name of its own.
-    pub fn of_broker(id: NodeId, name: impl Into<String>) -> Self {
+    pub(crate) fn of_broker(id: NodeId, name: impl Into<String>) -> Self {
         Self::Broker { id, name: name.into() }
     }
 

@@ -66,7 +66,7 @@ impl From<Failure> for NoAnswer {
 
 impl NoAnswer {
     /// The failure for an operator. `next` is what to do if the connection was lost.
-    pub fn into_failure(self, next: NextStep) -> Failure {
+    pub(crate) fn into_failure(self, next: NextStep) -> Failure {
         match self {
             Self::Failed(failure) => failure,
             Self::Lost(reason) => {

@@ -162,7 +162,7 @@ impl HandOverRecord {
     ///
     /// # Errors
     /// The note can't be removed.
-    pub fn forget(data_dir: &Path) -> Result<(), Failure> {
+    pub(crate) fn forget(data_dir: &Path) -> Result<(), Failure> {
         remove(&apart(data_dir))
     }
 

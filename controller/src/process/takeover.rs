@@ -132,7 +132,7 @@ impl Controller {
     ///
     /// # Errors
     /// This controller does not lead, the brokers were already taken over, or something is in the way.
-    pub async fn check_go(&self, without: &BTreeSet<i32>) -> Result<GoReport, Failure> {
+    pub(crate) async fn check_go(&self, without: &BTreeSet<i32>) -> Result<GoReport, Failure> {
         lead(&*self.log).await?;
         if self.takeover.is_none() {
             return Err(not_taken_over_by_go(self.rules.serves));

@@ -38,7 +38,7 @@ impl SettingOwner {
     }
 
     /// Whether it is copied into the configuration of Kafka's controllers.
-    pub fn is_handed_over(self) -> bool {
+    pub(crate) fn is_handed_over(self) -> bool {
         !matches!(self, Self::Process | Self::Broker)
     }
 }

@@ -48,7 +48,7 @@ pub const TARGET_RELEASE: &str = "zk2kraft.target.release";
 /// How long a broker in KRaft mode may be silent until it loses its partitions, in milliseconds.
 pub const BROKER_SESSION: &str = "broker.session.timeout.ms";
 /// The share of ZooKeeper's topics that a full sync may delete.
-pub const DELETED_TOPICS_SHARE: &str = "zk2kraft.max.deleted.topics.share";
+pub(crate) const DELETED_TOPICS_SHARE: &str = "zk2kraft.max.deleted.topics.share";
 /// The path of a copy of any broker's file.
 pub const BROKER_FILE: &str = "zk2kraft.brokers.config";
 /// The brokers' `inter.broker.protocol.version`.
@@ -61,7 +61,7 @@ pub const BROKER_USERS: &str = "zk2kraft.broker.users";
 pub const NAMED_USERS_ONLY: &str = "zk2kraft.named.users.only";
 
 /// Our keys, except for those that only have a prefix in common.
-pub const OURS: [&str; 17] = [
+pub(crate) const OURS: [&str; 17] = [
     ADMIN_USERS,
     BROKER_USERS,
     NAMED_USERS_ONLY,

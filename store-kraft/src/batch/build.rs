@@ -71,7 +71,7 @@ impl BatchBuilder {
     ///
     /// # Errors
     /// The batch is full, or the record can't be encoded.
-    pub fn push_control(&mut self, record: &ControlRecord) -> Result<(), BuildError> {
+    pub(crate) fn push_control(&mut self, record: &ControlRecord) -> Result<(), BuildError> {
         debug_assert!(self.attributes & CONTROL_BIT != 0, "a control record in a data batch");
         let (mut key, mut message) = (Vec::new(), Vec::new());
         record.encode(&mut key, &mut message)?;

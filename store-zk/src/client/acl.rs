@@ -12,23 +12,23 @@ impl ZkPermissions {
     /// The right to read data and list children.
     pub const READ: Self = Self(1);
     /// The right to set data.
-    pub const WRITE: Self = Self(2);
+    pub(crate) const WRITE: Self = Self(2);
     /// The right to create children.
-    pub const CREATE: Self = Self(4);
+    pub(crate) const CREATE: Self = Self(4);
     /// The right to delete children.
-    pub const DELETE: Self = Self(8);
+    pub(crate) const DELETE: Self = Self(8);
     /// The right to change the list.
-    pub const ADMIN: Self = Self(16);
+    pub(crate) const ADMIN: Self = Self(16);
     /// All five rights.
     pub const ALL: Self = Self(31);
 
     /// The known bits among `bits`.
-    pub fn from_bits(bits: i32) -> Self {
+    pub(crate) fn from_bits(bits: i32) -> Self {
         Self(bits & Self::ALL.0)
     }
 
     /// The number that ZooKeeper stores.
-    pub fn bits(self) -> i32 {
+    pub(crate) fn bits(self) -> i32 {
         self.0
     }
 

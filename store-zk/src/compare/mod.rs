@@ -96,7 +96,7 @@ impl ZnodeComparer {
     }
 
     /// Compares the expected znode at `path` with the existing one.
-    pub fn compare_znode(&mut self, path: &str, oracle: Option<&ExpectedZnode>, candidate: Option<&Znode>) {
+    pub(crate) fn compare_znode(&mut self, path: &str, oracle: Option<&ExpectedZnode>, candidate: Option<&Znode>) {
         let place = ZnodeKind::of(path);
         let family = place.family();
         let counts = self.families.entry(family).or_default();

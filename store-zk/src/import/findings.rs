@@ -78,7 +78,7 @@ impl ImportFindings {
     }
 
     /// How many problems there are.
-    pub fn problem_count(&self) -> u64 {
+    pub(crate) fn problem_count(&self) -> u64 {
         self.problem_count
     }
 

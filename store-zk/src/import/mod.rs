@@ -153,7 +153,7 @@ impl ZnodeImporter {
     /// Makes a problem of each feature of another distribution of Kafka without which messages or availability would be
     /// lost, and a warning of each config that no release of Apache Kafka has.
     #[must_use]
-    pub fn with_vendor_features_found(mut self) -> Self {
+    pub(crate) fn with_vendor_features_found(mut self) -> Self {
         self.vendors = Some(VendorFindings::default());
         self
     }
@@ -225,7 +225,7 @@ impl ZnodeImporter {
     /// Returns the records of one znode: under `/config`, the producer id block, an access control resource or a token.
     /// Other znodes give no records, and neither do topics: see [`Self::topic`]. A requested reassignment gives a
     /// warning.
-    pub fn import_znode(&mut self, znode_path: &str, znode: &Znode) -> Vec<VersionedRecord> {
+    pub(crate) fn import_znode(&mut self, znode_path: &str, znode: &Znode) -> Vec<VersionedRecord> {
         let step = match ZnodeKind::of(znode_path) {
             ZnodeKind::TopicConfig(name) => self.import_topic_config(name, znode_path, znode),
             ZnodeKind::BrokerConfig(name) => self.import_broker_config(name, znode_path, znode),
@@ -250,7 +250,7 @@ impl ZnodeImporter {
 
     /// Records that a znode passed to [`Self::znode`] has children where Kafka creates none. They are not read, and a
     /// full sync keeps them.
-    pub fn has_children(&mut self, parent: &str) {
+    pub(crate) fn has_children(&mut self, parent: &str) {
         if let ZnodeKind::Acl(..) = ZnodeKind::of(parent) {
             let reason = "access control entries stand below it, for names with a slash, which brokers forget when they are restarted";
             self.findings
@@ -262,7 +262,7 @@ impl ZnodeImporter {
 
     /// Returns which of the topics listed in `/admin/delete_topics` are left out: all or none. A warning is recorded
     /// for each topic that is kept.
-    pub fn select_leaving(&mut self, marked: impl IntoIterator<Item = String>) -> BTreeSet<String> {
+    pub(crate) fn select_leaving(&mut self, marked: impl IntoIterator<Item = String>) -> BTreeSet<String> {
         if self.deletes_topics {
             return marked.into_iter().collect();
         }
@@ -275,14 +275,14 @@ impl ZnodeImporter {
 
     /// Records that a topic was left out because it is listed in `/admin/delete_topics`. The first full sync completes
     /// the deletion.
-    pub fn note_pending_deletion(&mut self, topic: &str) {
+    pub(crate) fn note_pending_deletion(&mut self, topic: &str) {
         self.manifest.pending_deletions += 1;
         self.findings.warn(path::pending_deletion(topic), "the topic is being deleted and is not copied");
     }
 
     /// Records which directories below `parent`, which holds access control entries, are not `known`. Their content is
     /// not copied, because Kafka doesn't read it either.
-    pub fn note_acl_directories<'n>(
+    pub(crate) fn note_acl_directories<'n>(
         &mut self,
         parent: &str,
         names: impl IntoIterator<Item = &'n str>,

@@ -94,7 +94,7 @@ impl ZnodeImporter {
     }
 
     /// Records that a whole topic was left out because it was deleted after it was listed.
-    pub fn note_deleted_meanwhile(&mut self, topic: &str) {
+    pub(crate) fn note_deleted_meanwhile(&mut self, topic: &str) {
         self.findings.warn(path::topic(topic), "the topic was deleted while ZooKeeper was read, and is not copied");
     }
 

@@ -74,7 +74,7 @@ impl EntityKind {
 
     /// The parents of entities of this kind: [`ProjectedEntity::at`] returns the entity for each of their children. Empty for
     /// the two kinds with a single entity.
-    pub fn parents(self) -> Vec<String> {
+    pub(crate) fn parents(self) -> Vec<String> {
         let fixed = |paths: &[&str]| paths.iter().map(|path| (*path).to_owned()).collect();
         match self {
             Self::Containers | Self::ProducerIds => Vec::new(),

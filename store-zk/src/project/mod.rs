@@ -92,7 +92,7 @@ pub enum SettingsAuthority {
 impl SettingsAuthority {
     /// [`PROJECTION_VERSION`] as the marker contains it. It differs for the two values, because a successor must count
     /// the same operations.
-    pub const fn projection_version(self) -> u32 {
+    pub(crate) const fn projection_version(self) -> u32 {
         match self {
             Self::FromTheLog => 2 * PROJECTION_VERSION,
             Self::InZooKeeper => 2 * PROJECTION_VERSION + 1,
@@ -100,7 +100,7 @@ impl SettingsAuthority {
     }
 
     /// The value for a marker with this version; `None` if the marker is older than this distinction.
-    pub const fn of_marker(projection_version: u32) -> Option<Self> {
+    pub(crate) const fn of_marker(projection_version: u32) -> Option<Self> {
         match projection_version {
             0..4 => None,
             even if even.is_multiple_of(2) => Some(Self::FromTheLog),

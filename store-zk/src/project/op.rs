@@ -116,7 +116,7 @@ impl ZnodeOp {
     /// Returns how to get the same effect in the present state. This is one table of Kafka's rules for results ("exists
     /// is fine", "no node is fine", "set, else create"): a leftover node doesn't prevent the creation of a topic, a
     /// missing state is created, and deleting a missing node succeeds.
-    pub fn replan(&self, found: PathState, access: ZnodeAccess) -> ReplacementOps {
+    pub(crate) fn replan(&self, found: PathState, access: ZnodeAccess) -> ReplacementOps {
         match self {
             Self::Create { .. } | Self::Set { .. } if !found.parent_exists => ReplacementOps::FullSync,
             Self::Create { mode: ZnodeLifetime::PersistentSequential, .. } => ReplacementOps::Instead(self.clone()),

@@ -48,7 +48,7 @@ pub struct ReadTotals {
 
 impl ReadCounters {
     /// The totals so far.
-    pub fn totals(&self) -> ReadTotals {
+    pub(crate) fn totals(&self) -> ReadTotals {
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         ReadTotals { requests: load(&self.requests), znodes: load(&self.znodes), bytes: load(&self.bytes) }
     }

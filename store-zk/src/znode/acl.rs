@@ -87,12 +87,12 @@ impl ResourceType {
     }
 
     /// The type with this directory.
-    pub fn from_directory(name: &str) -> Option<Self> {
+    pub(crate) fn from_directory(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|resource| resource.directory() == name)
     }
 
     /// The type's name in change notifications.
-    pub fn notification_name(self) -> &'static str {
+    pub(crate) fn notification_name(self) -> &'static str {
         match self {
             Self::Topic => "TOPIC",
             Self::Group => "GROUP",

@@ -33,7 +33,7 @@ pub fn sanitise(name: &str) -> String {
 ///
 /// # Errors
 /// A `%` is not followed by two hexadecimal digits, or the bytes are not UTF-8.
-pub fn desanitise(text: &str) -> Result<String, MalformedData> {
+pub(crate) fn desanitise(text: &str) -> Result<String, MalformedData> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let Some((first, tail)) = rest.split_first() {
@@ -99,7 +99,7 @@ pub fn parse_entity(znode: &str) -> Result<Option<String>, BadName> {
 ///
 /// The rules are ZooKeeper's (`PathUtils.java`) with inclusive ranges: no `/`, no `.` or `..`, no control characters,
 /// and no characters that Java stores as a surrogate pair.
-pub fn not_a_component(name: &str) -> Option<&'static str> {
+pub(crate) fn not_a_component(name: &str) -> Option<&'static str> {
     match name {
         "" => return Some("it is empty"),
         "." | ".." => return Some("ZooKeeper has no relative paths"),

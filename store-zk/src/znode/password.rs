@@ -222,7 +222,7 @@ pub fn decode(encoded: &str, secret: &PasswordSecret) -> Result<String, Malforme
 /// The passwords in a config node that `secret` doesn't decrypt, by key, each with the reason: Kafka has encrypted them
 /// with another secret, or in a way that is not supported. Check this before writing, because overwriting such a
 /// password destroys it for the brokers.
-pub fn undecryptable(config: &ConfigZnode, secret: Option<&PasswordSecret>) -> BTreeMap<String, MalformedData> {
+pub(crate) fn undecryptable(config: &ConfigZnode, secret: Option<&PasswordSecret>) -> BTreeMap<String, MalformedData> {
     let passwords = config.0.iter().filter(|(key, _)| is_password_key(key));
     let refused = passwords.filter_map(|(key, text)| {
         let parameters = CipherParameters::parse(text).ok()?;

@@ -25,27 +25,27 @@ pub const BROKER_IDS: &str = "/brokers/ids";
 /// The parent of the topics.
 pub const TOPICS: &str = "/brokers/topics";
 /// The parent of the topics' configs.
-pub const TOPIC_CONFIGS: &str = "/config/topics";
+pub(crate) const TOPIC_CONFIGS: &str = "/config/topics";
 /// The parent of the brokers' configs.
 pub const BROKER_CONFIGS: &str = "/config/brokers";
 /// The parent of the users' quotas and credentials.
 pub const USERS: &str = "/config/users";
 /// The parent of the client ids' quotas.
-pub const CLIENTS: &str = "/config/clients";
+pub(crate) const CLIENTS: &str = "/config/clients";
 /// The parent of the IP addresses' quotas.
 pub const IPS: &str = "/config/ips";
 /// The parent of the topics that are being deleted.
-pub const PENDING_DELETIONS: &str = "/admin/delete_topics";
+pub(crate) const PENDING_DELETIONS: &str = "/admin/delete_topics";
 /// A reassignment that an old tool has requested. Kafka deletes it when all of it is done.
 pub const REASSIGNMENTS: &str = "/admin/reassign_partitions";
 /// An election of preferred leaders that an old tool has requested.
 pub const PREFERRED_ELECTION: &str = "/admin/preferred_replica_election";
 /// The parent of the brokers' reports of failed log directories.
-pub const LOG_DIR_EVENTS: &str = "/log_dir_event_notification";
+pub(crate) const LOG_DIR_EVENTS: &str = "/log_dir_event_notification";
 /// The last block of producer ids.
 pub const PRODUCER_IDS: &str = "/latest_producer_id_block";
 /// The parent of the delegation tokens.
-pub const TOKENS: &str = "/delegation_token/tokens";
+pub(crate) const TOKENS: &str = "/delegation_token/tokens";
 /// The parent of config change notifications.
 pub const CONFIG_CHANGES: &str = "/config/changes";
 /// The parent of change notifications for literal access control resources.
@@ -67,7 +67,7 @@ const LITERAL_ACLS: &str = "/kafka-acl";
 const PREFIXED_ACLS: &str = "/kafka-acl-extended/prefixed";
 
 /// The parent of [`PREFIXED_ACLS`](acl_root). Kafka has no other znode below it.
-pub const EXTENDED_ACLS: &str = "/kafka-acl-extended";
+pub(crate) const EXTENDED_ACLS: &str = "/kafka-acl-extended";
 
 /// The parent of the directories of access control resources, one for each resource type.
 pub fn acl_root(pattern: PatternType) -> &'static str {
@@ -144,12 +144,12 @@ pub fn user(znode: &str) -> String {
 }
 
 /// `/config/users/U/clients`.
-pub fn user_clients(znode: &str) -> String {
+pub(crate) fn user_clients(znode: &str) -> String {
     format!("{USERS}/{znode}/clients")
 }
 
 /// `/config/users/U/clients/C`.
-pub fn user_client(user: &str, client: &str) -> String {
+pub(crate) fn user_client(user: &str, client: &str) -> String {
     format!("{USERS}/{user}/clients/{client}")
 }
 
@@ -164,7 +164,7 @@ pub fn ip(znode: &str) -> String {
 }
 
 /// The directory of the resources of one type.
-pub fn acl_directory(pattern: PatternType, resource: ResourceType) -> String {
+pub(crate) fn acl_directory(pattern: PatternType, resource: ResourceType) -> String {
     let root = match pattern {
         PatternType::Literal => LITERAL_ACLS,
         PatternType::Prefixed => PREFIXED_ACLS,
@@ -178,7 +178,7 @@ pub fn acl(pattern: PatternType, resource: ResourceType, name: &str) -> String {
 }
 
 /// `/delegation_token/tokens/<id>`.
-pub fn token(id: &str) -> String {
+pub(crate) fn token(id: &str) -> String {
     format!("{TOKENS}/{id}")
 }
 
@@ -395,7 +395,7 @@ impl<'p> ZnodeKind<'p> {
     }
 
     /// Whether the znode contains a config: names with values, of a topic, broker, user, client id or IP address.
-    pub fn has_properties(&self) -> bool {
+    pub(crate) fn has_properties(&self) -> bool {
         matches!(
             self,
             Self::TopicConfig(_)
@@ -487,7 +487,7 @@ pub enum ZnodeFamily {
 
 impl ZnodeFamily {
     /// Whether the image determines the family's znodes. Other families are neither written nor compared.
-    pub fn is_projected(self) -> bool {
+    pub(crate) fn is_projected(self) -> bool {
         matches!(
             self,
             Self::Containers

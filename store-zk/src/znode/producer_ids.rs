@@ -7,7 +7,7 @@ use super::MalformedData;
 use super::json::{JsonObject, ObjectWriter};
 
 /// The number of ids in a block (Kafka: `ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
-pub const BLOCK_SIZE: i64 = 1000;
+pub(crate) const BLOCK_SIZE: i64 = 1000;
 
 /// A block of producer ids, both ends inclusive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

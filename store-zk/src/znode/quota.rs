@@ -1,11 +1,11 @@
 //! Client quotas as text in config nodes (Kafka: `QuotaConfigs.java`, `ZkConfigMigrationClient.scala`).
 
 /// The entity type of users in records.
-pub const USER: &str = "user";
+pub(crate) const USER: &str = "user";
 /// The entity type of client ids in records.
-pub const CLIENT_ID: &str = "client-id";
+pub(crate) const CLIENT_ID: &str = "client-id";
 /// The entity type of IP addresses in records.
-pub const IP: &str = "ip";
+pub(crate) const IP: &str = "ip";
 
 /// The number format that ZooKeeper-mode brokers require for a quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,15 +5,15 @@ use metadata_core::image::ScramCredential;
 use super::{MalformedData, base64};
 
 /// The mechanisms that ZooKeeper supports, as Kafka's code and the property's name.
-pub const MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")];
+pub(crate) const MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")];
 
 /// The name of the mechanism with this code.
-pub fn mechanism_name(code: i8) -> Option<&'static str> {
+pub(crate) fn mechanism_name(code: i8) -> Option<&'static str> {
     MECHANISMS.iter().find(|(known, _)| *known == code).map(|(_, name)| *name)
 }
 
 /// The code of the mechanism with this name.
-pub fn mechanism_code(name: &str) -> Option<i8> {
+pub(crate) fn mechanism_code(name: &str) -> Option<i8> {
     MECHANISMS.iter().find(|(_, known)| *known == name).map(|(code, _)| *code)
 }
 

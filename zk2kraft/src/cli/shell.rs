@@ -51,7 +51,7 @@ impl Shell {
     }
 
     /// The same, after the time of day.
-    pub fn print_with_time(&self, line: impl Display) {
+    pub(crate) fn print_with_time(&self, line: impl Display) {
         self.print_line(format_args!("{}  {line}", chrono::Local::now().format("%H:%M:%S")));
     }
 

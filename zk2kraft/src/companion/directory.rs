@@ -98,7 +98,7 @@ impl KafkaDir {
 
     /// The controllers that seem to run: this one if its directory is held, and those whose listeners accept a
     /// connection.
-    pub async fn find_running(&self, image: &MetadataImage) -> Vec<String> {
+    pub(crate) async fn find_running(&self, image: &MetadataImage) -> Vec<String> {
         let here = self.is_held().then(|| format!("controller {} runs, in {}", self.node_id, self.path.display()));
         let others = image.cluster().controllers().filter(|(id, _)| *id != self.node_id);
         let others =

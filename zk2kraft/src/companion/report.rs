@@ -78,7 +78,7 @@ impl CompanionReport {
     }
 
     /// The most important lines, which `status --follow` prints whenever they change.
-    pub fn headline(&self) -> Vec<String> {
+    pub(crate) fn headline(&self) -> Vec<String> {
         let CompanionStatus { stage, brokers, waits_for, next } = &self.standing;
         let mut lines =
             vec![format!("{} (log: {}), by Apache Kafka's own controllers", stage.name(), self.migration_state)];

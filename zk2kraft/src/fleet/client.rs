@@ -109,7 +109,7 @@ impl ControllersArgs {
     ///
     /// # Errors
     /// None of those that answer leads.
-    pub async fn find_leader(&self) -> Result<ControllerTarget, Failure> {
+    pub(crate) async fn find_leader(&self) -> Result<ControllerTarget, Failure> {
         let Some(places) = self.list_remote()? else {
             return Ok(ControllerTarget::Here(find_leader_dir(&self.data_dir).await?));
         };
@@ -235,7 +235,7 @@ impl ControllerTarget {
     ///
     /// # Errors
     /// As [`Self::ask`].
-    pub async fn ask_if_running<T: DeserializeOwned>(
+    pub(crate) async fn ask_if_running<T: DeserializeOwned>(
         &self,
         request: &ControlRequest,
         progress: impl FnMut(RequestProgress),

@@ -69,7 +69,7 @@ impl FleetView {
     }
 
     /// The same, without the controller that is shown in full.
-    pub fn lines_without(&self, told: Option<NodeId>) -> Vec<String> {
+    pub(crate) fn lines_without(&self, told: Option<NodeId>) -> Vec<String> {
         let leader = self.leader().map(|(id, _)| id);
         let line = |(id, view): (&NodeId, &MemberView)| match view {
             MemberView::Answers(status) => {

@@ -51,7 +51,7 @@ pub struct MigrationReport {
 
 impl MigrationReport {
     /// How many findings must be fixed before the migration can start, or go on.
-    pub fn blockers(&self) -> usize {
+    pub(crate) fn blockers(&self) -> usize {
         self.findings.iter().filter(|finding| finding.severity == Severity::Blocker).count()
     }
 }

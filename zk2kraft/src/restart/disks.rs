@@ -32,7 +32,7 @@ impl BrokerDisks {
     ///
     /// # Errors
     /// A `meta.properties` can't be read.
-    pub fn inspect(dirs: &[PathBuf]) -> Result<Self, Error> {
+    pub(crate) fn inspect(dirs: &[PathBuf]) -> Result<Self, Error> {
         let look = |dir: &PathBuf| {
             Ok(BrokerDir::of_listing(dir, MetaProperties::read_versioned(&dir.join(META_PROPERTIES))?, [].into_iter()))
         };
@@ -52,7 +52,7 @@ impl BrokerDisks {
 
     /// Directories that would keep the broker from starting: a reason and a command for each. Empty if the directories
     /// are on another machine, because then this machine has none of them.
-    pub fn to_prepare(&self) -> Vec<(String, String)> {
+    pub(crate) fn to_prepare(&self) -> Vec<(String, String)> {
         let Some(used) = &self.used else { return Vec::new() };
         let prepared = |dir: &PathBuf| {
             let reason = format!(

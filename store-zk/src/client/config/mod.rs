@@ -18,11 +18,11 @@ pub use self::settings::{MAX_IN_FLIGHT_DEFAULT, PasswordEncoderSettings, ZkSetti
 pub use metadata_core::secret::Secret;
 
 /// Kafka's default of `zookeeper.session.timeout.ms` (`ZkConfigs`).
-pub const SESSION_TIMEOUT_DEFAULT: Duration = Duration::from_millis(18_000);
+pub(crate) const SESSION_TIMEOUT_DEFAULT: Duration = Duration::from_millis(18_000);
 
 /// How long an answer may take before the connection counts as lost. Kafka has no such limit, but a server that is
 /// alive and silent for this long is useless.
-pub const REQUEST_TIMEOUT_DEFAULT: Duration = Duration::from_millis(30_000);
+pub(crate) const REQUEST_TIMEOUT_DEFAULT: Duration = Duration::from_millis(30_000);
 
 /// The error if TLS is requested but not compiled in.
 pub(super) const TLS_MISSING: &str = "TLS to ZooKeeper is not compiled in: build store-zk with its feature \"tls\"";
