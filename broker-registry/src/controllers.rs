@@ -100,7 +100,7 @@ pub struct ControllerExpectations {
 }
 
 /// Every reason why the controllers are not ready to enter a migration, by id; empty if all are ready. `voters` comes
-/// from the port [`Controllers`](metadata_core::controllers::Controllers). An empty list of voters is not ready. Kafka
+/// from the port [`ControllerWatch`](metadata_core::controllers::ControllerWatch). An empty list of voters is not ready. Kafka
 /// 3.9 takes it for ready, although quorums of KIP-853 have no static list.
 pub fn unready_controllers(
     voters: &BTreeMap<NodeId, Option<ControllerAnnouncement>>,

@@ -136,7 +136,7 @@ pub struct RegistrationPlan {
 /// | heartbeats: caught up, or wants to be fenced | this process | unfenced, or fenced |
 /// | heartbeats: caught up, but in ZooKeeper mode and not in `/brokers/ids` | this process, fenced | nothing |
 /// | heartbeats: wants to shut down | this process, unfenced | in controlled shutdown |
-/// | may shut down ([`Departure::MayGo`](crate::Departure)) | this process, unfenced | fenced |
+/// | may shut down ([`ShutdownProgress::MayGo`](crate::ShutdownProgress)) | this process, unfenced | fenced |
 /// | its session ended | by itself, unfenced | fenced |
 /// | KRaft broker whose id is in `/brokers/ids` | by itself, unfenced | fenced |
 ///

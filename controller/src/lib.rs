@@ -12,7 +12,7 @@
 //! - [`LogOnDisk`] reads the directory while no process holds it;
 //! - [`failure`] is how all of it reports what went wrong.
 //!
-//! It prints nothing, and knows no command line: where an operator has to ask for something, it names a [`failure::Action`].
+//! It prints nothing, and knows no command line: where an operator has to ask for something, it names a [`failure::OperatorAction`].
 
 pub mod audit;
 pub mod change;

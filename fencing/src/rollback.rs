@@ -219,7 +219,7 @@ pub fn decide_rollback(
     });
     // Node ids don't tell logs apart: after a rollback only the marker shows that something is ours.
     if own.sealed && !matches!(ours, Some(Ok(()))) {
-        return Ok(RollbackDecision::nothing(RollbackStage::GivenBack));
+        return Ok(RollbackDecision::nothing(RollbackStage::RolledBack));
     }
     if let Some(Err(foreign)) = ours {
         return Err(RollbackRefusal::NotOurs(foreign));
@@ -280,7 +280,7 @@ impl RollbackTable<'_> {
                 raise: Some(self.raise()?),
                 ..RollbackDecision::nothing(RollbackStage::EpochTooLow)
             }),
-            _ if migrating => Ok(RollbackDecision::nothing(RollbackStage::GivenBack)),
+            _ if migrating => Ok(RollbackDecision::nothing(RollbackStage::RolledBack)),
             _ => Ok(RollbackDecision::nothing(RollbackStage::NothingTaken)),
         }
     }

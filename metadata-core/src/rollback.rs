@@ -51,7 +51,7 @@ pub enum RollbackStage {
     /// Nothing of this log is left, but the next ZooKeeper-mode controller can't change some partitions.
     EpochTooLow,
     /// Nothing of this log is left.
-    GivenBack,
+    RolledBack,
 }
 
 impl RollbackStage {
@@ -63,7 +63,7 @@ impl RollbackStage {
         Self::ControllerLeft,
         Self::MarkerLeft,
         Self::EpochTooLow,
-        Self::GivenBack,
+        Self::RolledBack,
     ];
 
     /// The name in reports.
@@ -75,7 +75,7 @@ impl RollbackStage {
             Self::ControllerLeft => "CONTROLLER_LEFT",
             Self::MarkerLeft => "MARKER_LEFT",
             Self::EpochTooLow => "EPOCH_TOO_LOW",
-            Self::GivenBack => "GIVEN_BACK",
+            Self::RolledBack => "ROLLED_BACK",
         }
     }
 }
@@ -230,7 +230,7 @@ pub trait ControllerRole: Send + Sync {
     /// # Errors
     /// `Conflict`, not applied: something in the plan has changed, or the plan is unfinished; plan again. `Unavailable`
     /// with `WriteOutcome::Unknown`: it happened as a whole or not at all; plan again to find out
-    /// ([`RollbackStage::GivenBack`]). `Unauthorized` as usual.
+    /// ([`RollbackStage::RolledBack`]). `Unauthorized` as usual.
     async fn roll_back(&self, plan: &RollbackPlan) -> Result<()>;
 
     /// The present controller and marker. Linearizable.

@@ -51,7 +51,7 @@ pub struct DualWriteProgress {
     /// Records in them.
     pub records: u64,
     /// Whether brokers write settings as well, so that clients must change them through
-    /// [`MigrationHandle::settings_turn`](crate::MigrationHandle::settings_turn).
+    /// [`MigrationHandle::wait_for_settings_turn`](crate::MigrationHandle::wait_for_settings_turn).
     pub shares_settings: bool,
 }
 

@@ -91,7 +91,7 @@ impl Default for RollbackOptions {
 /// A finished rollback: nothing of this log is left in ZooKeeper, and the log is sealed.
 #[derive(Debug, Clone)]
 pub struct RollbackOutcome {
-    /// The plan that was carried out. Its stage is `GivenBack` if everything was done before, and `NothingTaken` if
+    /// The plan that was carried out. Its stage is `RolledBack` if everything was done before, and `NothingTaken` if
     /// there was nothing to do.
     pub plan: RollbackPlan,
     /// Whether this call wrote to ZooKeeper.
@@ -240,7 +240,7 @@ pub async fn check_rollback(
 /// dual-write can't be paused, and a ZooKeeper in the middle of a batch is refused. On return the migration is stopped.
 ///
 /// # Errors
-/// Those of [`ControllerRole::plan_rollback`] and [`ControllerRole::give_back`]. If the outcome is `NotApplied`,
+/// Those of [`ControllerRole::plan_rollback`] and [`ControllerRole::roll_back`]. If the outcome is `NotApplied`,
 /// nothing was given back, and the migration goes on unless it had copied nothing yet. If the outcome is unknown, or
 /// the keeper failed, call this again. `Unavailable`: dual-write was not reached within the limit. `Unsupported`: a
 /// broker runs in KRaft mode, no controller has seen the restart of one, or the migration is finalized.

@@ -39,7 +39,7 @@ enum Answer {
 struct Script {
     told: Mutex<Vec<&'static str>>,
     answers: Mutex<Vec<Answer>>,
-    given_back: Mutex<bool>,
+    rolled_back: Mutex<bool>,
     elected_after: Mutex<u32>,
     /// How many plans find ZooKeeper ahead of the log, while this log grows or does not.
     ahead: Mutex<u32>,
@@ -75,7 +75,7 @@ impl ControllerRole for Script {
                 return Err(Error::not_applied(ErrorKind::Corrupt, "the marker is ahead of the log"));
             }
         }
-        let held = !*self.given_back.lock();
+        let held = !*self.rolled_back.lock();
         let raise =
             RaisedEpoch { present: ZkControllerEpoch(7), zk_version: ZkVersion(9), raised: ZkControllerEpoch(8) };
         Ok(RollbackPlan {
@@ -96,7 +96,7 @@ impl ControllerRole for Script {
         self.tell("write");
         let answer = self.answers.lock().pop().unwrap_or(Answer::Done);
         if matches!(answer, Answer::Done | Answer::LostDone) {
-            *self.given_back.lock() = true;
+            *self.rolled_back.lock() = true;
         }
         match answer {
             Answer::Done => Ok(()),

@@ -147,7 +147,7 @@ impl KraftLog {
     }
 
     /// Opens a formatted data directory. If this is the only voter, it is the leader when this returns, and everything
-    /// that was ever acknowledged has been applied. With more voters, wait for [`leadership`](MetadataLog::leadership)
+    /// that was ever acknowledged has been applied. With more voters, wait for [`MetadataLog::wait_for_leadership`]
     /// before appending. Must be called within a tokio runtime with its timers enabled. Raft has its own threads, so
     /// other work on that runtime can't delay heartbeats.
     ///

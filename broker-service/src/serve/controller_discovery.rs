@@ -6,7 +6,7 @@
 //! So each of them is made to ask while all brokers still run in ZooKeeper mode.
 //!
 //! Producer ids come first, because that request changes no partition. Only a broker that has shown by it that it
-//! reaches this controller is prompted for an ISR ([`crate::decide::prompt`]), and each run of it only once. One with
+//! reaches this controller is prompted for an ISR ([`crate::decide::trigger_alter_partition`]), and each run of it only once. One with
 //! protocol 2.8 never asks for ids, so it is prompted with an empty topic, and no ISR of yours is touched. Brokers that the operator has
 //! left out are not asked anything.
 

@@ -133,7 +133,9 @@ impl Controller {
         let end = match sealing.await {
             Ok(end) => end,
             Err(error) => {
-                self.giving_back.over.send_replace(Some(Err(format!("a hand-over was begun and failed: {error}"))));
+                self.rollback_context
+                    .over
+                    .send_replace(Some(Err(format!("a hand-over was begun and failed: {error}"))));
                 return Err(Failure::from(error)
                     .while_doing(
                         "the hand-over was begun and may not be finished: the cluster has no active \
@@ -149,7 +151,7 @@ impl Controller {
             tokio::time::sleep(COMMITTED_WITHIN).await;
             left_behind.extend(there.difference(&complete));
         }
-        self.giving_back.over.send_replace(Some(Ok(ShutdownReason::HandedOver)));
+        self.rollback_context.over.send_replace(Some(Ok(ShutdownReason::HandedOver)));
         Ok(report(end, complete, left_behind))
     }
 

@@ -107,7 +107,7 @@ pub struct Controller {
     data_dir: DataDir,
     connector: Arc<dyn ZkConnector>,
     /// Everything that a rollback needs.
-    giving_back: RollbackContext,
+    rollback_context: RollbackContext,
     /// How the takeover of brokers without migration settings ended; `None` if this controller can't take any over.
     takeover: Option<Arc<watch::Sender<Option<TakeoverVerdict>>>>,
     /// How brokers were before their restart; `None` if this controller serves none.

@@ -28,7 +28,7 @@ const PROOF_ENDS_WITHIN: Duration = Duration::from_secs(10);
 const PROOF_POLL: Duration = Duration::from_millis(100);
 
 impl Controller {
-    /// Rolls the migration back, or only plans that. Once it is done, the migration has stopped and [`Self::over`]
+    /// Rolls the migration back, or only plans that. Once it is done, the migration has stopped and [`Self::wait_until_over`]
     /// returns.
     ///
     /// # Errors
@@ -38,15 +38,15 @@ impl Controller {
     pub async fn roll_back(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
         // A broker that has just been restarted is proving itself, and no controller would delete its topic afterwards.
         let deadline = Instant::now() + if order.dry_run { Duration::ZERO } else { PROOF_ENDS_WITHIN };
-        while proof_topic_names(&self.giving_back.log.image()).next().is_some() && Instant::now() < deadline {
+        while proof_topic_names(&self.rollback_context.log.image()).next().is_some() && Instant::now() < deadline {
             sleep(PROOF_POLL).await;
         }
-        self.giving_back.run(order).await
+        self.rollback_context.run(order).await
     }
 
     /// Whether a rollback has begun, so that it is no fault if a broker is the controller in ZooKeeper.
     pub fn is_rolling_back(&self) -> bool {
-        self.giving_back.may_have_given_back()
+        self.rollback_context.may_have_rolled_back()
     }
 
     /// Returns once there is nothing left to control, because a rollback or a hand-over is done.
@@ -54,7 +54,7 @@ impl Controller {
     /// # Errors
     /// One of them stopped the migration but was not finished. The client that asked for it got the full failure.
     pub async fn wait_until_over(&self) -> Result<ShutdownReason, Failure> {
-        let mut over = self.giving_back.over.subscribe();
+        let mut over = self.rollback_context.over.subscribe();
         let over = over.wait_for(Option::is_some).await.map(|over| over.clone());
         match over {
             Ok(Some(Err(reason))) => {
@@ -72,7 +72,7 @@ impl Controller {
 /// is half written, as a controller would.
 ///
 /// # Errors
-/// As [`Controller::rollback`]; or the directory is in use, damaged or can't be read.
+/// As [`Controller::roll_back`]; or the directory is in use, damaged or can't be read.
 pub async fn roll_back_on_disk(
     options: ControllerOptions,
     data_dir: DataDir,
@@ -210,6 +210,6 @@ mod on_the_fake_zookeeper {
         let seal = r#"{"version":1,"begun_ms":1,"done_ms":2,"stage":"MIGRATING","raised_to":8,"voters":[3000,3001,3002],"kept":[]}"#;
         std::fs::write(path.join(ROLLBACK_FILE), seal).unwrap();
         let report = roll_back_on_disk(options, data_dir, order).await.unwrap();
-        assert_eq!((report.rolled_back, report.wrote, report.stage.name()), (true, false, "GIVEN_BACK"), "{report:?}");
+        assert_eq!((report.rolled_back, report.wrote, report.stage.name()), (true, false, "ROLLED_BACK"), "{report:?}");
     }
 }

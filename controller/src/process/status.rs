@@ -164,7 +164,7 @@ impl Controller {
     /// Why no controller is active on a sealed log; `None` if one may be.
     pub(super) fn why_sealed(&self) -> Option<String> {
         // The only member of a quorum records a rollback in its directory, not in the log.
-        let seal = if self.giving_back.has_begun() { QuorumSeal::RollbackBegun } else { self.log.seal()? };
+        let seal = if self.rollback_context.has_begun() { QuorumSeal::RollbackBegun } else { self.log.seal()? };
         let is_taken_back = || HandOverRecord::read(&self.data_dir.path).ok().flatten().is_some_and(|it| it.taken_back);
         describe_seal(seal, seal == QuorumSeal::HandedOver && is_taken_back())
     }

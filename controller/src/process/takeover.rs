@@ -46,7 +46,7 @@ pub struct GoReport {
     /// Controllers that don't respond, a sentence for each.
     pub out_of_step: Vec<String>,
     /// After a trial, the broker that is the controller in ZooKeeper again.
-    pub given_back_to: Option<i32>,
+    pub rolled_back_to: Option<i32>,
     /// The oldest release among the brokers, if brokers in KRaft mode need the Java agent because of it.
     pub old_release: Option<BrokerRelease>,
 }
@@ -190,7 +190,7 @@ impl Controller {
             left_out,
             without_controller,
             out_of_step,
-            given_back_to: None,
+            rolled_back_to: None,
             old_release: self.old_release(),
         }
     }
@@ -296,24 +296,24 @@ fn report_verdict(
                 .next("fix these problems, then run the same command again; until then nothing happens"),
             status,
         )),
-        TakeoverVerdict::GivenBack { lacks, given_back }
-            if is_trial && lacks.is_empty() && given_back.troubles.is_empty() =>
+        TakeoverVerdict::RolledBack { lacks, rolled_back }
+            if is_trial && lacks.is_empty() && rolled_back.troubles.is_empty() =>
         {
-            Ok(GoReport { given_back_to: given_back.controller, ..report })
+            Ok(GoReport { rolled_back_to: rolled_back.controller, ..report })
         }
-        TakeoverVerdict::GivenBack { lacks, given_back } => {
+        TakeoverVerdict::RolledBack { lacks, rolled_back } => {
             let what = match &lacks[..] {
                 [] => "the trial is over",
                 _ => "the brokers did not work with the new controllers",
             };
-            let now = match given_back.controller {
+            let now = match rolled_back.controller {
                 Some(id) => format!("broker {id} is the controller again"),
                 None => "the brokers can elect a controller, but have not done so yet".to_owned(),
             };
             Err(Failure::blocked(format!("{what}, and {now}"))
-                .field("given_back_to", given_back.controller)
+                .field("rolled_back_to", rolled_back.controller)
                 .whys(lacks)
-                .whys(given_back.troubles)
+                .whys(rolled_back.troubles)
                 .next(match is_trial {
                     true => "fix these problems, then run the same command again",
                     false => {
@@ -321,11 +321,11 @@ fn report_verdict(
                     }
                 }))
         }
-        TakeoverVerdict::NotGivenBack { lacks, why } => Err(not_given_back(lacks, why)),
+        TakeoverVerdict::RollbackFailed { lacks, why } => Err(failed_rollback(lacks, why)),
     }
 }
 
-fn not_given_back(lacks: Vec<String>, why: Vec<String>) -> Failure {
+fn failed_rollback(lacks: Vec<String>, why: Vec<String>) -> Failure {
     let what = match &lacks[..] {
         [] => "the trial is over, but the brokers can't get their own controller back now",
         _ => "the brokers don't work with the new controllers, and can't get their own one back now",
@@ -355,7 +355,7 @@ mod tests {
 
     #[test]
     fn brokers_are_not_blamed_for_a_trial_that_cannot_end() {
-        let blames = |lacks| not_given_back(lacks, Vec::new()).what().contains("brokers don't work");
+        let blames = |lacks| failed_rollback(lacks, Vec::new()).what().contains("brokers don't work");
         assert_eq!([blames(Vec::new()), blames(vec!["broker 1 has left".to_owned()])], [false, true]);
     }
 

@@ -111,8 +111,8 @@ impl ControllerBuilder {
         let running = Mutex::new(Some(tokio::spawn(migration.run())));
 
         let (gate, turns) = (Gate::over(&self.log.image(), DivergenceBudget::default()), WriteLocks::default());
-        let giving_back = self.giving_back(&store, &handle, &turns);
-        let mut attended = self.attend_log(&giving_back, &gate)?;
+        let rollback_context = self.rollback_context(&store, &handle, &turns);
+        let mut attended = self.attend_log(&rollback_context, &gate)?;
         let writer = self.writer(&gate, &turns, &handle);
         attended.extend(self.attend_brokers());
         let serving = match &self.options.brokers {
@@ -121,14 +121,14 @@ impl ControllerBuilder {
         };
         attended.push(self.log.attend(
             "finishing a rollback",
-            giving_back.clone().finish_interrupted_rollbacks(crate::takeover::StoredOrder::is_on_trial),
+            rollback_context.clone().finish_interrupted_rollbacks(crate::takeover::StoredOrder::is_on_trial),
         ));
         let takeover = serving.as_ref().filter(|_| self.takes_over()).map(|(serving, _)| TakeoverContext {
             own: self.data_dir.node_id,
             log: Arc::clone(&self.log),
             handle: handle.clone(),
             service: Arc::clone(&serving.service),
-            giving_back: giving_back.clone(),
+            rollback_context: rollback_context.clone(),
             verdict: Arc::new(watch::Sender::new(None)),
         });
         let verdict = takeover.as_ref().map(|takeover| Arc::clone(&takeover.verdict));
@@ -138,7 +138,7 @@ impl ControllerBuilder {
             rules: ChangeRules { admin: self.admin_settings(), serves: self.options.brokers.is_some() },
             found_at: self.among_brokers().iter().flat_map(|it| it.listeners.keys().cloned()).collect(),
             takeover: verdict,
-            giving_back,
+            rollback_context,
             serving: parking_lot::Mutex::new(serving),
             log: self.log,
             store,
@@ -256,7 +256,7 @@ impl ControllerBuilder {
         migration
     }
 
-    fn giving_back(&self, store: &Arc<ZkStore>, handle: &MigrationHandle, turns: &WriteLocks) -> RollbackContext {
+    fn rollback_context(&self, store: &Arc<ZkStore>, handle: &MigrationHandle, turns: &WriteLocks) -> RollbackContext {
         RollbackContext {
             log: Arc::clone(&self.log),
             store: Arc::clone(store),
@@ -270,9 +270,9 @@ impl ControllerBuilder {
     }
 
     /// Starts the tasks that follow the log: for its seal, and for the gate.
-    fn attend_log(&self, giving_back: &RollbackContext, gate: &Gate) -> Result<Vec<SupervisedTask>, Failure> {
+    fn attend_log(&self, rollback_context: &RollbackContext, gate: &Gate) -> Result<Vec<SupervisedTask>, Failure> {
         let (log, path) = (&self.log, &self.data_dir.path);
-        let RollbackContext { over, turns, handle, .. } = giving_back;
+        let RollbackContext { over, turns, handle, .. } = rollback_context;
         let opens_again = HandOverRecord::read(path)?.is_some_and(|noted| noted.taken_back);
         let sealed = follow_seal(Arc::clone(log), path.clone(), over.clone(), Arc::clone(&turns.closed), opens_again);
         let mut attended = vec![log.attend("following the log's seal", sealed)];

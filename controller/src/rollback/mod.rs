@@ -203,7 +203,7 @@ impl RollbackContext {
     }
 
     /// Whether the brokers may have the role, because a rollback is done, or was begun and not abandoned.
-    pub(crate) fn may_have_given_back(&self) -> bool {
+    pub(crate) fn may_have_rolled_back(&self) -> bool {
         let alone = self.log.quorum().members.len() == 1;
         matches!(self.log.seal(), Some(QuorumSeal::RollbackBegun | QuorumSeal::RolledBack))
             || alone && !matches!(RollbackSeal::read(&self.data_dir.path), Ok(None))
@@ -215,7 +215,7 @@ impl RollbackContext {
         Ok(self.run(plan).await?.stage != RollbackStage::NothingTaken)
     }
 
-    /// See [`crate::Controller::rollback`].
+    /// See [`crate::Controller::roll_back`].
     pub(crate) async fn run(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
         self.carry_out(order, false).await
     }
@@ -241,7 +241,7 @@ impl RollbackContext {
             let result = work.run().await;
             if !order.dry_run {
                 // Two controllers would hand out the same producer ids, and each accept its own ISR.
-                this.turns.closed.store(result.is_ok() || this.may_have_given_back(), Ordering::SeqCst);
+                this.turns.closed.store(result.is_ok() || this.may_have_rolled_back(), Ordering::SeqCst);
             }
             match &result {
                 Ok(_) if !order.dry_run => drop(over.send_replace(Some(Ok(ShutdownReason::RolledBack)))),
@@ -379,7 +379,7 @@ pub(crate) type EndingResult = Option<Result<ShutdownReason, String>>;
 /// Rolls back other controllers than ours, which have stopped.
 ///
 /// # Errors
-/// As [`crate::Controller::rollback`].
+/// As [`crate::Controller::roll_back`].
 pub async fn roll_back_for_others(
     ports: RollbackPorts,
     store: Arc<ZkStore>,

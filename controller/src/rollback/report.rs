@@ -148,7 +148,7 @@ impl RollbackReport {
     ) -> Self {
         let report = Self {
             dry_run: true,
-            rolled_back: matches!(plan.stage, RollbackStage::GivenBack),
+            rolled_back: matches!(plan.stage, RollbackStage::RolledBack),
             epoch: now.epoch.map(|epoch| epoch.0),
             elected: now.elected_broker().map(|id| id.0),
             ..Self::of(place, state, plan)

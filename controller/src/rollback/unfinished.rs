@@ -64,7 +64,7 @@ impl RollbackContext {
 
     /// Whether a rollback has begun, and no task of this controller works on it: such a task holds the turn.
     fn is_interrupted(&self) -> bool {
-        self.may_have_given_back() && self.turns.turn.try_lock().is_ok()
+        self.may_have_rolled_back() && self.turns.turn.try_lock().is_ok()
     }
 }
 
@@ -140,7 +140,7 @@ mod on_the_fake_zookeeper {
         }
     }
 
-    async fn give_back_without_an_answer(is_applied: bool) {
+    async fn roll_back_without_an_answer(is_applied: bool) {
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../store-zk/testdata/captured/kafka-3.9.2.jsonl");
         let backup = ZkBackup::parse(&std::fs::read_to_string(file).unwrap()).unwrap();
         let zookeeper = FakeZooKeeper::holding(&backup);
@@ -185,6 +185,6 @@ mod on_the_fake_zookeeper {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn after_a_give_back_without_an_answer_nothing_is_written_and_the_rollback_finishes_by_itself() {
-        tokio::join!(give_back_without_an_answer(true), give_back_without_an_answer(false));
+        tokio::join!(roll_back_without_an_answer(true), roll_back_without_an_answer(false));
     }
 }

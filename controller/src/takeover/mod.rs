@@ -48,10 +48,10 @@ pub(crate) enum TakeoverVerdict {
     NotTakenOver { why: Vec<String> },
     /// The brokers have their own controller back, because they did not work with this one, or, if `lacks` is empty,
     /// because a trial is over.
-    GivenBack { lacks: Vec<String>, given_back: TakeoverRollback },
+    RolledBack { lacks: Vec<String>, rolled_back: TakeoverRollback },
     /// The role can't be given back now. This is retried until it succeeds, or until the brokers have shown what they
     /// lack.
-    NotGivenBack { lacks: Vec<String>, why: Vec<String> },
+    RollbackFailed { lacks: Vec<String>, why: Vec<String> },
 }
 
 /// The brokers have their own controller again.
@@ -69,7 +69,7 @@ pub(crate) struct TakeoverContext {
     pub(crate) log: Arc<dyn QuorumLog>,
     pub(crate) handle: MigrationHandle,
     pub(crate) service: Arc<BrokerService>,
-    pub(crate) giving_back: RollbackContext,
+    pub(crate) rollback_context: RollbackContext,
     /// How the last takeover under this leader ended; `None` while there is no verdict.
     pub(crate) verdict: Arc<watch::Sender<Option<TakeoverVerdict>>>,
 }
@@ -88,7 +88,7 @@ struct OrderProgress {
     /// `/brokers/ids`, and has proved nothing.
     alive: BTreeSet<NodeId>,
     proved: Option<Instant>,
-    not_given_back: Option<Instant>,
+    failed_rollback: Option<Instant>,
     /// Why the migration was stopped to give the role back. After that nothing else is left to do.
     gives_back: Option<Vec<String>>,
 }
@@ -103,7 +103,7 @@ impl OrderProgress {
             spent: TimeSpent::default(),
             alive: BTreeSet::new(),
             proved: None,
-            not_given_back: None,
+            failed_rollback: None,
             gives_back: None,
         }
     }
@@ -138,7 +138,8 @@ impl TakeoverContext {
             };
             let known = last.take().filter(|known: &OrderProgress| known.order == order && known.epoch == epoch);
             let mut known = known.unwrap_or_else(|| OrderProgress::new(order, epoch));
-            if known.not_given_back.is_none_or(|at| at.elapsed() >= TRIED_AGAIN_AFTER) && self.is_over(&mut known).await
+            if known.failed_rollback.is_none_or(|at| at.elapsed() >= TRIED_AGAIN_AFTER)
+                && self.is_over(&mut known).await
             {
                 return;
             }
@@ -150,7 +151,7 @@ impl TakeoverContext {
     /// unfinished rollback, but the leader must still finish it.
     async fn wait_for_leader_epoch(&self) -> Option<KRaftLeaderEpoch> {
         let now = self.log.wait_for_leadership(None).await.ok()?;
-        (now.leader == Some(self.own) && (now.active || self.giving_back.has_begun())).then_some(now.epoch)
+        (now.leader == Some(self.own) && (now.active || self.rollback_context.has_begun())).then_some(now.epoch)
     }
 
     /// Takes the next step. Returns whether there is nothing left to control.
@@ -158,7 +159,7 @@ impl TakeoverContext {
         if let Some(lacks) = known.gives_back.clone() {
             return self.roll_back(known, lacks).await;
         }
-        if self.giving_back.has_begun() {
+        if self.rollback_context.has_begun() {
             // What brokers show now does not count, because the next leader could not become active.
             let mut lacks = self.lacks(known);
             lacks.push("the controllers had already begun to give the role back to the brokers".to_owned());
@@ -175,7 +176,7 @@ impl TakeoverContext {
             TakeoverStep::Proved if known.order.trial_seconds.is_some() => known.proved = Some(Instant::now()),
             TakeoverStep::Proved => self.prove(known).await,
             TakeoverStep::GiveUp => return self.give_up(known).await,
-            TakeoverStep::GiveBack(lacks) => {
+            TakeoverStep::RollBack(lacks) => {
                 self.service.abandon_proof().await;
                 return self.roll_back(known, lacks).await;
             }
@@ -251,14 +252,14 @@ impl TakeoverContext {
         if state != status.state {
             return false;
         }
-        match self.giving_back.has_taken().await {
+        match self.rollback_context.has_taken().await {
             Ok(true) if has_waited_for_zookeeper(&status) => known.spent.waiting = Duration::ZERO,
             Ok(true) => return self.roll_back(known, why).await,
             Ok(false) => match self.log.set_standing_order(None).await {
                 Ok(()) => drop(self.verdict.send_replace(Some(TakeoverVerdict::NotTakenOver { why }))),
                 Err(error) => tracing::debug!(%error, "the order stands until it can be taken back"),
             },
-            Err(failure) => self.is_not_given_back(known, why, &failure),
+            Err(failure) => self.note_failed_rollback(known, why, &failure),
         }
         false
     }
@@ -269,26 +270,26 @@ impl TakeoverContext {
             tracing::warn!(?lacks, "brokers don't work with this controller, so the role is to go back to them");
         }
         let order = RollbackOrder { dry_run: false, election_max: ELECTED_WITHIN, despite_brokers: false };
-        match self.giving_back.run_again_and_again(order).await {
+        match self.rollback_context.run_again_and_again(order).await {
             Ok(report) => {
-                let given_back = TakeoverRollback { controller: report.elected, troubles: report.troubles };
-                self.verdict.send_replace(Some(TakeoverVerdict::GivenBack { lacks, given_back }));
+                let rolled_back = TakeoverRollback { controller: report.elected, troubles: report.troubles };
+                self.verdict.send_replace(Some(TakeoverVerdict::RolledBack { lacks, rolled_back }));
                 true
             }
             Err(failure) => {
                 if self.handle.watch().has_changed().is_err() {
                     known.gives_back = Some(lacks.clone());
                 }
-                self.is_not_given_back(known, lacks, &failure);
+                self.note_failed_rollback(known, lacks, &failure);
                 false
             }
         }
     }
 
-    fn is_not_given_back(&self, known: &mut OrderProgress, lacks: Vec<String>, failure: &Failure) {
+    fn note_failed_rollback(&self, known: &mut OrderProgress, lacks: Vec<String>, failure: &Failure) {
         tracing::warn!(%failure, reasons = ?failure.reasons(), "the role can't be given back now; this is retried");
         let why = std::iter::once(failure.what().to_owned()).chain(failure.reasons().iter().cloned());
-        self.verdict.send_replace(Some(TakeoverVerdict::NotGivenBack { lacks, why: why.collect() }));
-        known.not_given_back = Some(Instant::now());
+        self.verdict.send_replace(Some(TakeoverVerdict::RollbackFailed { lacks, why: why.collect() }));
+        known.failed_rollback = Some(Instant::now());
     }
 }

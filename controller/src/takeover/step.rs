@@ -115,7 +115,7 @@ pub(crate) enum TakeoverStep {
     GiveUp,
     /// The brokers get their own controller back, because they have not shown this with the present one; if the list is
     /// empty, because a trial is over.
-    GiveBack(Vec<String>),
+    RollBack(Vec<String>),
 }
 
 /// Decides the next step by the table above.
@@ -126,13 +126,13 @@ pub(crate) fn step(order: &GoOrder, moment: TakeoverState) -> TakeoverStep {
         (TakeoverActivity::Waits, ..) if spent.waiting >= WAITS_MAX => TakeoverStep::GiveUp,
         (TakeoverActivity::Copies, ..) if spent.copying >= COPIES_MAX => TakeoverStep::GiveUp,
         (TakeoverActivity::Waits | TakeoverActivity::Copies, ..) => TakeoverStep::Wait,
-        (TakeoverActivity::Writes, Some(proved), Some(trial)) if proved >= trial => TakeoverStep::GiveBack(lacks),
+        (TakeoverActivity::Writes, Some(proved), Some(trial)) if proved >= trial => TakeoverStep::RollBack(lacks),
         (TakeoverActivity::Writes, Some(_), _) => TakeoverStep::Wait,
         (TakeoverActivity::Writes, None, _) if lacks.is_empty() => TakeoverStep::Proved,
         (TakeoverActivity::Writes, None, _)
             if spent.writing >= order.within() || spent.ever_writing >= order.within() * CLAIMS_MAX =>
         {
-            TakeoverStep::GiveBack(lacks)
+            TakeoverStep::RollBack(lacks)
         }
         (TakeoverActivity::Writes, None, _) => TakeoverStep::Wait,
     }
@@ -177,13 +177,13 @@ mod tests {
         for (what, order, moment, expected) in [
             ("all have shown it", &go, moment(0, &[], None), TakeoverStep::Proved),
             ("one has time left", &go, moment(59, &lacks(), None), TakeoverStep::Wait),
-            ("one has none left", &go, moment(60, &lacks(), None), TakeoverStep::GiveBack(lacks())),
+            ("one has none left", &go, moment(60, &lacks(), None), TakeoverStep::RollBack(lacks())),
             ("all have shown it at the last moment", &go, moment(60, &[], None), TakeoverStep::Proved),
-            ("on trial, one has none left", &trial, moment(60, &lacks(), None), TakeoverStep::GiveBack(lacks())),
+            ("on trial, one has none left", &trial, moment(60, &lacks(), None), TakeoverStep::RollBack(lacks())),
             ("on trial, all have shown it", &trial, moment(9, &[], None), TakeoverStep::Proved),
             ("the trial goes on", &trial, moment(90, &lacks(), Some(29)), TakeoverStep::Wait),
-            ("the trial is over", &trial, moment(90, &[], Some(30)), TakeoverStep::GiveBack(vec![])),
-            ("and one has stopped working", &trial, moment(90, &lacks(), Some(30)), TakeoverStep::GiveBack(lacks())),
+            ("the trial is over", &trial, moment(90, &[], Some(30)), TakeoverStep::RollBack(vec![])),
+            ("and one has stopped working", &trial, moment(90, &lacks(), Some(30)), TakeoverStep::RollBack(lacks())),
         ] {
             assert_eq!(step(order, moment), expected, "{what}");
         }
@@ -212,6 +212,6 @@ mod tests {
             spent.add_time(TakeoverActivity::Writes, second);
         }
         let moment = TakeoverState { does: TakeoverActivity::Writes, spent, lacks: lacks(), proved: None };
-        assert_eq!(step(&GoOrder::default(), moment), TakeoverStep::GiveBack(lacks()), "but not for ever");
+        assert_eq!(step(&GoOrder::default(), moment), TakeoverStep::RollBack(lacks()), "but not for ever");
     }
 }

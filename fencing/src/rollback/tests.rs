@@ -197,7 +197,7 @@ fn what_another_log_wrote_is_left_alone() {
         for epoch in [1, 9] {
             let facts = ZkFacts { controller: Some(controller(3000, Some(epoch))), ..zk.facts.clone() };
             let zk = Zk { facts, ..zk.clone() };
-            assert_eq!(brief(&zk, &sealed), (RollbackStage::GivenBack, None, "nothing", false), "{epoch}");
+            assert_eq!(brief(&zk, &sealed), (RollbackStage::RolledBack, None, "nothing", false), "{epoch}");
         }
     }
 }
@@ -229,11 +229,11 @@ fn a_controller_without_its_marker_goes_too() {
 fn what_is_given_back_stays_so() {
     for holder in [None, Some(controller(1, None))] {
         let zk = with(|zk| (zk.facts.marker, zk.facts.controller) = (None, holder));
-        assert_eq!(brief(&zk, &migrating()), (RollbackStage::GivenBack, None, "nothing", false));
+        assert_eq!(brief(&zk, &migrating()), (RollbackStage::RolledBack, None, "nothing", false));
         for state in [ZkMigrationState::None, ZkMigrationState::PreMigration] {
             assert_eq!(brief(&zk, &log(state)), (RollbackStage::NothingTaken, None, "nothing", false), "{state}");
             let sealed = OwnLogState { sealed: true, ..log(state) };
-            assert_eq!(brief(&zk, &sealed).0, RollbackStage::GivenBack, "{state}");
+            assert_eq!(brief(&zk, &sealed).0, RollbackStage::RolledBack, "{state}");
         }
     }
 }
@@ -249,7 +249,7 @@ fn an_epoch_that_a_rollback_by_hand_left_too_low_is_raised_while_nobody_governs(
     assert_eq!(brief(&by_hand(None), &migrating()), (RollbackStage::EpochTooLow, Some(9), "nothing", false));
     // The active controller checks that version with each write.
     let governed = by_hand(Some(controller(1, None)));
-    assert_eq!(brief(&governed, &migrating()), (RollbackStage::GivenBack, None, "nothing", false));
+    assert_eq!(brief(&governed, &migrating()), (RollbackStage::RolledBack, None, "nothing", false));
     let governed = by_hand(None);
     assert_eq!(brief(&governed, &log(ZkMigrationState::PreMigration)).0, RollbackStage::NothingTaken);
 }

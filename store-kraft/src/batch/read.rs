@@ -226,7 +226,7 @@ impl<'a> BatchRecords<'a> {
 
 /// A control record's key consists of its version and type. Types 0 and 1 end producers' transactions and can't occur
 /// in a metadata log (`ControlRecordType.java`, `RecordsIterator.java`). Unknown higher types are left to the reader of
-/// the record: [`Record::control`] refuses them by number.
+/// the record: [`BatchRecord::control`] refuses them by number.
 fn check_control_key(key: &[u8]) -> Result<(), &'static str> {
     let [v0, v1, t0, t1] = *key.first_chunk::<4>().ok_or("the control record's key is shorter than 4 bytes")?;
     if i16::from_be_bytes([v0, v1]) < 0 {

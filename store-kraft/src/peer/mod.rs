@@ -14,7 +14,7 @@
 //!
 //! No message is trusted: sizes are checked before anything is read, and a controller that is not a member, belongs to
 //! another cluster, or has another directory is refused with the reason. With TLS, a controller's certificate must name the
-//! host of the member that it claims to be. `plausible` refuses messages that no correct controller sends.
+//! host of the member that it claims to be. `validation` refuses messages that no correct controller sends.
 
 pub(crate) mod announcer;
 pub(crate) mod dialer;

@@ -5,7 +5,7 @@
 //!
 //! - a batch that was decided under another epoch than its entry's term, or before the term's LeaderStart;
 //! - a batch with an expected offset that is not the log's end;
-//! - what [`Append::check`] refuses, records that the image can't accept, or a transaction that is not open or has the
+//! - what [`AppendRequest::check`] refuses, records that the image can't accept, or a transaction that is not open or has the
 //!   wrong number of batches.
 //!
 //! The batches of a transaction stay in Raft's log until its End. Then either all of them are streamed from Raft's log

@@ -6,7 +6,7 @@
 //! [`ZkSession`] is the order on the wire, and ZooKeeper applies one session's requests in that order.
 //!
 //! **A [`ZkSession`] is one session over one connection.** When the connection is lost, the object is finished:
-//! requests in flight are answered with [`ZkError::VendorFinding`] and never sent again, and new requests are refused. The
+//! requests in flight are answered with [`ZkError::Unknown`] and never sent again, and new requests are refused. The
 //! session itself may still exist in ZooKeeper, and [`ZkSession::resume`] returns a *new* object for it. So a writer
 //! that holds the object can't accidentally write behind a hole: it must notice the loss, find out what was applied,
 //! and continue explicitly. (The underlying crate keeps requests that are issued while it is disconnected and sends
@@ -90,7 +90,7 @@ pub enum WatchEvent {
 ///
 /// Every request method issues its request before it returns (see the module's documentation), so none of them is
 /// `async`. Paths are absolute within the session's chroot. Requests are answered in the order of their calls. **After
-/// an answer of [`ZkError::VendorFinding`] the object is finished**: its state is final, and requests are refused. If a
+/// an answer of [`ZkError::Unknown`] the object is finished**: its state is final, and requests are refused. If a
 /// request times out while its future is awaited, the object ends as [`SessionState::Lost`].
 ///
 /// Dropping the last reference closes the session in the background, as [`ZkSession::close`] does.
@@ -155,7 +155,7 @@ pub trait ZkSession: Send + Sync {
     /// connected, that one is returned: two owners who both resume get the same successor.
     ///
     /// # Errors
-    /// All are [`ZkError::VendorFinding`]. `SessionExpired`: the session no longer exists in ZooKeeper, so connect and claim
+    /// All are [`ZkError::Unknown`]. `SessionExpired`: the session no longer exists in ZooKeeper, so connect and claim
     /// again; its ephemeral nodes may still be there. `ConnectionLost`: no server was reached within the connection
     /// timeout; try again. `AuthFailed` and `Closed` are final.
     fn resume(&self) -> ZkFuture<Arc<dyn ZkSession>>;
@@ -165,7 +165,7 @@ pub trait ZkSession: Send + Sync {
     /// the connection open.
     ///
     /// # Errors
-    /// [`ZkError::VendorFinding`] if the server did not confirm within the request timeout, or if the object was already
+    /// [`ZkError::Unknown`] if the server did not confirm within the request timeout, or if the object was already
     /// finished: the session is left to expire.
     fn close(&self) -> ZkFuture<()>;
 }

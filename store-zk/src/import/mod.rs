@@ -223,7 +223,7 @@ impl ZnodeImporter {
     }
 
     /// Returns the records of one znode: under `/config`, the producer id block, an access control resource or a token.
-    /// Other znodes give no records, and neither do topics: see [`Self::topic`]. A requested reassignment gives a
+    /// Other znodes give no records, and neither do topics: see [`Self::import_topic`]. A requested reassignment gives a
     /// warning.
     pub(crate) fn import_znode(&mut self, znode_path: &str, znode: &Znode) -> Vec<VersionedRecord> {
         let step = match ZnodeKind::of(znode_path) {
@@ -248,7 +248,7 @@ impl ZnodeImporter {
         self.conclude(znode_path, step)
     }
 
-    /// Records that a znode passed to [`Self::znode`] has children where Kafka creates none. They are not read, and a
+    /// Records that a znode passed to [`Self::import_znode`] has children where Kafka creates none. They are not read, and a
     /// full sync keeps them.
     pub(crate) fn has_children(&mut self, parent: &str) {
         if let ZnodeKind::Acl(..) = ZnodeKind::of(parent) {

@@ -37,7 +37,7 @@ pub struct TopicZnodes<'a> {
 
 impl ZnodeImporter {
     /// Returns the records of one topic: the topic, its configs by name, its partitions by number. If the topic is
-    /// pending for deletion, call [`ZnodeImporter::pending_deletion`] instead.
+    /// pending for deletion, call [`ZnodeImporter::note_pending_deletion`] instead.
     ///
     /// A topic with any problem gives no records; all its problems are recorded.
     pub fn import_topic(&mut self, znodes: &TopicZnodes<'_>) -> Vec<VersionedRecord> {

@@ -38,7 +38,7 @@ pub struct SyncPlan {
 }
 
 /// Plans the operations that make an entity's znodes equal to the image. `actual` contains every znode at and below the
-/// entity's [roots](ProjectedEntity::roots), by path; for [`ProjectedEntity::ClusterContainers`] only the roots that exist.
+/// entity's [roots](ProjectedEntity::roots), by path; for [`ProjectedEntity::Containers`] only the roots that exist.
 ///
 /// Only znodes with another meaning are written, so a second plan on the result is empty. If a topic has another id, it
 /// is deleted completely and created again. A partition's state is written only if its meaning differs, and then as

@@ -29,7 +29,7 @@ fn image() -> MetadataImage {
 }
 
 /// Broker 0 is down, and broker 1 is the controller. Topic `t` has one partition, which has a state if it has an ISR.
-async fn given_back(replicas: &[i32], isr: Option<&[i32]>) -> (FakeZooKeeper, ZkStore) {
+async fn rolled_back(replicas: &[i32], isr: Option<&[i32]>) -> (FakeZooKeeper, ZkStore) {
     let (zookeeper, store) = cluster().await;
     let mut ops = ["/admin", "/brokers/ids/1", "/brokers/ids/2"].map(|path| create(path, "")).to_vec();
     ops.push(create(path::CONTROLLER, r#"{"version":2,"brokerid":1,"timestamp":"5","kraftControllerEpoch":-1}"#));
@@ -63,7 +63,7 @@ async fn replicas_move_to_live_brokers_and_only_a_partition_that_can_have_no_mes
         ("and that has a follower", &[3000, 1], Some(&[3000]), false, json!([[3000, 1], null, false])),
     ];
     for (what, replicas, isr, is_misplaced, expected) in rows {
-        let (zookeeper, store) = given_back(replicas, isr).await;
+        let (zookeeper, store) = rolled_back(replicas, isr).await;
         let found = store.repair_misplaced_topics(&image()).await.expect("a step");
         assert_eq!((!found.is_empty(), outcome(&zookeeper)), (is_misplaced, expected), "{what}");
     }
@@ -71,7 +71,7 @@ async fn replicas_move_to_live_brokers_and_only_a_partition_that_can_have_no_mes
 
 #[tokio::test]
 async fn a_reassignment_that_is_requested_or_under_way_is_not_requested_again() {
-    let (zookeeper, store) = given_back(&[3000, 1], Some(&[1])).await;
+    let (zookeeper, store) = rolled_back(&[3000, 1], Some(&[1])).await;
     for _ in 0..2 {
         assert_eq!(store.repair_misplaced_topics(&image()).await.expect("a step"), ["t"]);
     }
@@ -84,7 +84,7 @@ async fn a_reassignment_that_is_requested_or_under_way_is_not_requested_again() 
 
 #[tokio::test]
 async fn nothing_is_written_if_a_broker_registers_with_the_controllers_id_after_the_last_read() {
-    let (zookeeper, store) = given_back(&[3000], None).await;
+    let (zookeeper, store) = rolled_back(&[3000], None).await;
     let before = zookeeper.snapshot();
     store.repair_misplaced_topics(&image()).await.expect("a step");
     let repair = zookeeper.history().pop().expect("the repair").ops;
@@ -97,7 +97,7 @@ async fn nothing_is_written_if_a_broker_registers_with_the_controllers_id_after_
 #[tokio::test]
 async fn after_a_lost_request_or_answer_the_next_step_finds_out() {
     for (fault, is_left) in [(InjectedFault::DropRequest, true), (InjectedFault::LoseReply, false)] {
-        let (zookeeper, store) = given_back(&[3000], None).await;
+        let (zookeeper, store) = rolled_back(&[3000], None).await;
         zookeeper.fail_multi(0, fault);
         let error = store.repair_misplaced_topics(&image()).await.expect_err("no server answers");
         assert_eq!(error.outcome(), WriteOutcome::Unknown, "{fault:?}");
@@ -108,7 +108,7 @@ async fn after_a_lost_request_or_answer_the_next_step_finds_out() {
 
 #[tokio::test]
 async fn a_repair_that_an_acl_forbids_is_reported_as_that() {
-    let (zookeeper, store) = given_back(&[3000], None).await;
+    let (zookeeper, store) = rolled_back(&[3000], None).await;
     let broker = zookeeper.connector().with_digest("kafka", "secret").connect().await.expect("a broker's session");
     let topic = ZkOp::create(TOPIC, r#"{"partitions":{"0":[3000]}}"#, ZkAcl::creator_all_world_read());
     broker.multi(vec![ZkOp::delete(TOPIC, None), topic]).await.expect("a protected topic");
@@ -119,7 +119,7 @@ async fn a_repair_that_an_acl_forbids_is_reported_as_that() {
 #[tokio::test(start_paused = true)]
 async fn the_controller_has_started_when_it_deletes_the_request() {
     for fault in [None, Some(InjectedFault::DropRequest), Some(InjectedFault::LoseReply)] {
-        let (zookeeper, store) = given_back(&[1], None).await;
+        let (zookeeper, store) = rolled_back(&[1], None).await;
         if let Some(fault) = fault {
             zookeeper.fail_multi(0, fault);
             store.wait_for_controller_start().await.expect_err("no server answers");

@@ -17,7 +17,7 @@ use store_zk::{ControllerZnodeRegistration, ZkStore, ZkStoreOptions};
 
 use crate::fake_ahead::{copied, used};
 use crate::fake_faults::cluster;
-use crate::fake_give_back::plan;
+use crate::fake_rollback::plan;
 use crate::story::{Story, leader, options};
 
 fn counter(zookeeper: &FakeZooKeeper) -> i64 {

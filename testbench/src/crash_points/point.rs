@@ -46,7 +46,7 @@ pub(crate) enum CrashStep {
     /// Saving what a rollback removes, and recording that one has begun.
     RollbackKeep,
     /// The single multi of a rollback.
-    RollbackGiveBack,
+    RollbackWrite,
     /// Recording that the rollback is complete.
     RollbackSeal,
 }
@@ -82,7 +82,7 @@ impl CrashStep {
         Self::FinalizeCompare,
         Self::FinalizeAppend,
         Self::RollbackKeep,
-        Self::RollbackGiveBack,
+        Self::RollbackWrite,
         Self::RollbackSeal,
     ];
 
@@ -108,7 +108,7 @@ impl CrashStep {
             Self::FinalizeCompare => "finalize-compare",
             Self::FinalizeAppend => "finalize-append",
             Self::RollbackKeep => "rollback-keep",
-            Self::RollbackGiveBack => "rollback-give-back",
+            Self::RollbackWrite => "rollback-write",
             Self::RollbackSeal => "rollback-seal",
         }
     }
@@ -127,7 +127,7 @@ impl CrashStep {
             Self::Sync | Self::SyncMulti => "Sync",
             Self::DualWriteMulti => "DualWrite",
             Self::FinalizeCompare | Self::FinalizeAppend => "Finalize",
-            Self::RollbackKeep | Self::RollbackGiveBack | Self::RollbackSeal => "(rollback)",
+            Self::RollbackKeep | Self::RollbackWrite | Self::RollbackSeal => "(rollback)",
         }
     }
 
@@ -153,7 +153,7 @@ impl CrashStep {
             Self::FinalizeCompare => "the comparison of every znode before the end",
             Self::FinalizeAppend => "the append of POST_MIGRATION",
             Self::RollbackKeep => "saving what will be removed, and recording that a rollback has begun",
-            Self::RollbackGiveBack => "the one multi that gives the role back",
+            Self::RollbackWrite => "the one multi that gives the role back",
             Self::RollbackSeal => "recording that the rollback is complete",
         }
     }

@@ -29,9 +29,9 @@ impl ControllerRole for CrashingRole {
     }
 
     async fn roll_back(&self, plan: &RollbackPlan) -> Result<()> {
-        self.fate.meet(CrashStep::RollbackGiveBack, CrashTiming::Before);
+        self.fate.meet(CrashStep::RollbackWrite, CrashTiming::Before);
         let given = self.inner.roll_back(plan).await;
-        self.fate.meet(CrashStep::RollbackGiveBack, CrashTiming::After);
+        self.fate.meet(CrashStep::RollbackWrite, CrashTiming::After);
         given
     }
 

@@ -77,7 +77,7 @@ impl InteropLab {
     /// The release for brokers in KRaft mode in a cluster that comes from `old`: with the agent if they need it.
     ///
     /// # Errors
-    /// As for [`Self::kafka`], or the agent refuses that release.
+    /// As for [`Self::install_kafka`], or the agent refuses that release.
     pub(crate) async fn install_kafka_beside(
         &self,
         old: TestedRelease,

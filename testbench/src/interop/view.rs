@@ -22,7 +22,7 @@ pub struct ClusterAddress<'a> {
     pub bootstrap: String,
     /// The address of the listener with SCRAM.
     pub sasl_bootstrap: String,
-    /// The client settings of a user whose delegation tokens are shown, see [`login`].
+    /// The client settings of a user whose delegation tokens are shown, see [`write_login`].
     pub login: PathBuf,
     /// The owners of delegation tokens, for example `User:alice`. By default the tool only shows the user's own tokens.
     pub owners: Vec<String>,

@@ -5,7 +5,7 @@
 //! - [`KafkaServer`] is a running broker or controller;
 //! - [`KafkaDump`] is the parsed output of `DumpLogSegments`;
 //! - [`dump_comparison`] compares it with the output of our `dump-log` for the same file;
-//! - [`partitions`] asks a broker for the leader and the replicas of each partition, and [`find_quorum_leader`] asks
+//! - [`read_partitions`] asks a broker for the leader and the replicas of each partition, and [`find_quorum_leader`] asks
 //!   controllers for their leader;
 //! - `OffsetLedger` commits offsets, and finds out whether they are still there;
 //! - [`StandIn`] only registers with a controller in place of a broker; those in [`crate::stand_in`] also answer;

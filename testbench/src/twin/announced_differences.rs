@@ -86,7 +86,7 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         period: DifferencePeriod::DuringTheRestarts,
         text: "The two kinds of brokers name different controllers, so a change of topics may fail with `NOT_CONTROLLER`. Repeat it; \
                Kafka's Java client does that by itself, except for elections. In librdkafka it may fail with `_DESTROY_BROKER`, \
-               and have been carried out all the same, as after a timeout ([how often](kafka-4.md#admin-clients-half-way)).",
+               and have been carried out all the same, as after a timeout ([how often](../guides/kafka-4.md#admin-clients-half-way)).",
         covers: |it, _| {
             it.about() == "first answer" && it.migrated == "NOT_CONTROLLER" || it.migrated == CONNECTION_DROPPED
         },
@@ -211,7 +211,7 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
     AnnouncedDifference {
         name: "the limit for timestamps",
         period: DifferencePeriod::WithKafka4,
-        text: "Topics show the same limits as before, now as settings of the broker, so `kafka-topics.sh --describe` lists them. Its new file [keeps the old default](kafka-4.md#defaults) of \
+        text: "Topics show the same limits as before, now as settings of the broker, so `kafka-topics.sh --describe` lists them. Its new file [keeps the old default](../guides/kafka-4.md#defaults) of \
                `log.message.timestamp.after.max.ms`, and has that and `log.message.timestamp.before.max.ms` in place of \
                `log.message.timestamp.difference.max.ms`.",
         covers: |it, _| {

@@ -39,7 +39,7 @@ async fn ends_well(cluster: &Cluster) {
     }
     let epoch = session.get_data("/controller_epoch").await.unwrap();
     let again = roll_back(cluster, &[]).await;
-    assert_done(&again, "GIVEN_BACK", false);
+    assert_done(&again, "ROLLED_BACK", false);
     assert_eq!(again.object["epoch"].to_string().as_bytes(), epoch.data, "the second run changes nothing");
 
     let refused = cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await;
@@ -55,7 +55,7 @@ async fn ends_well(cluster: &Cluster) {
     migrates_anew(cluster, "second").await;
     // Later work of another log does not concern this one.
     let again = roll_back(cluster, &[]).await;
-    assert_done(&again, "GIVEN_BACK", false);
+    assert_done(&again, "ROLLED_BACK", false);
     assert_eq!(again.object["migrating_anew"], 3000, "{again:#?}");
 }
 
@@ -188,7 +188,7 @@ async fn a_rollback_that_was_interrupted_anywhere_is_finished_by_the_next() {
     let mut seal: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
     seal["done_ms"] = Value::Null;
     fs::write(&file, seal.to_string()).unwrap();
-    assert_done(&roll_back(&cluster, &[]).await, "GIVEN_BACK", false);
+    assert_done(&roll_back(&cluster, &[]).await, "ROLLED_BACK", false);
     ends_well(&cluster).await;
 }
 
@@ -303,7 +303,7 @@ async fn live_brokers_that_elect_nobody_are_told_of_and_the_next_run_sees_the_el
     };
     session.multi(vec![registration]).await.unwrap();
     let again = roll_back(&cluster, &["--election-seconds", "1"]).await;
-    assert_done(&again, "GIVEN_BACK", false);
+    assert_done(&again, "ROLLED_BACK", false);
     assert_eq!(again.object["elected"], 2, "{again:#?}");
     brokers.release().await;
     drop(session);

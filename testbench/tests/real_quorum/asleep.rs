@@ -172,7 +172,7 @@ async fn a_leader_that_dies_while_it_copies_and_stays_dead_keeps_nobody_waiting(
 async fn a_rollback_whose_leader_died_is_finished_by_the_next_one() {
     let folder = tempfile::tempdir().unwrap();
     let (server, settings) = seeded(424).await;
-    std::fs::write(folder.path().join("fate"), "rollback-give-back:before").unwrap();
+    std::fs::write(folder.path().join("fate"), "rollback-write:before").unwrap();
     let mut fleet = started_as(mortal(folder.path()), folder.path(), &server.address());
     let leader = dual_writer(&fleet, None).await;
     let order = ControlRequest::Rollback { dry_run: false, election_seconds: 0, despite_brokers: false };
@@ -207,7 +207,7 @@ async fn until_ended(fleet: &LocalQuorum, ids: &[NodeId]) {
 async fn a_leader_that_died_in_a_rollback_learns_from_zookeeper_that_it_is_done() {
     let folder = tempfile::tempdir().unwrap();
     let (server, _) = seeded(425).await;
-    std::fs::write(folder.path().join("fate"), "rollback-give-back:after").unwrap();
+    std::fs::write(folder.path().join("fate"), "rollback-write:after").unwrap();
     let mut fleet = started_as(mortal(folder.path()), folder.path(), &server.address());
     let leader = dual_writer(&fleet, None).await;
     let order = ControlRequest::Rollback { dry_run: false, election_seconds: 0, despite_brokers: false };

@@ -77,5 +77,5 @@ async fn a_trial_that_is_under_way_can_be_made_one_for_good() {
     let (trial, for_good) = tokio::join!(old.cluster.ask("go", &["--trial", "3600"]), for_good);
     assert_eq!((trial.code, for_good.code), (Some(3), Some(0)), "{trial:#?} {for_good:#?}");
     assert!(trial.object["reasons"].to_string().contains("taken them over for good"), "{trial:#?}");
-    assert!(for_good.object["given_back_to"].is_null());
+    assert!(for_good.object["rolled_back_to"].is_null());
 }

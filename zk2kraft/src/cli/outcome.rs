@@ -21,7 +21,7 @@ impl VerbOutcome {
         Self::default()
     }
 
-    /// Success, when [`Shell::object`](super::Shell::object) has already printed the object: a verb that stays in the
+    /// Success, when [`Shell::print_object`](super::Shell::print_object) has already printed the object: a verb that stays in the
     /// foreground prints it when it is ready, and nothing at its end.
     pub fn printed() -> Self {
         Self { printed: true, ..Self::default() }

@@ -126,7 +126,7 @@ impl ZooKeeperArgs {
     /// The ZooKeeper that the flags name, if they name one. Notes on the configuration go to stderr.
     ///
     /// # Errors
-    /// As [`ZooKeeperArgs::settings`] and [`ZooKeeperTarget::new`].
+    /// As [`ZooKeeperArgs::read_settings`] and [`ZooKeeperTarget::new`].
     pub fn resolve(&self, shell: &Shell) -> Result<Option<ZooKeeperTarget>, Failure> {
         let Some(settings) = self.read_settings()? else { return Ok(None) };
         for note in &settings.notes {

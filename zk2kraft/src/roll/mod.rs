@@ -466,7 +466,7 @@ struct PreparedBroker<'a> {
     new: Properties,
     min_in_sync: Option<usize>,
     remarks: Vec<String>,
-    /// As in [`BeforeRestart`].
+    /// As in [`RestartBaseline`].
     replicas_to_check: BTreeSet<String>,
 }
 

@@ -72,7 +72,8 @@ fn describe_report(report: &GoReport, trial: Option<u64>) -> VerbOutcome {
     let proved = proved(report);
     let warnings = left_out(report).map(|why| format!("WARNING: {why}"));
     if let Some(seconds) = trial {
-        let controller = report.given_back_to.map_or_else(String::new, |id| format!(": broker {id} is the controller"));
+        let controller =
+            report.rolled_back_to.map_or_else(String::new, |id| format!(": broker {id} is the controller"));
         let outcome = VerbOutcome::done().add_line(format!("{proved} worked with the new controllers for {seconds} s"));
         return warnings.fold(outcome, VerbOutcome::add_line)
             .add_line(format!("They have their own controller again{controller}. To take them over for good, run `zk2kraft step go` without --trial."));

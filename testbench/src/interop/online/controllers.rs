@@ -271,7 +271,7 @@ impl OnlineControllers {
         }
     }
 
-    /// Apache Kafka's own controllers replace ours. `killed`: see [`Ours::hand_over`].
+    /// Apache Kafka's own controllers replace ours. `killed`: see [`OwnControllers::hand_over`].
     pub(super) async fn hand_over(
         &mut self,
         kafka: &KafkaInstallation,

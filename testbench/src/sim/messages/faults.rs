@@ -71,7 +71,7 @@ const FAULTS: [(FaultKind, &str, usize); 15] = [
 const REWRITTEN_ID: &str = "rewritten topic ids";
 pub(super) const SECOND_MIGRATION: &str = "second migrations";
 const RESTORE: &str = "restores of ZooKeeper";
-const UNANSWERED_GIVE_BACK: &str = "unanswered give-backs";
+const UNANSWERED_ROLLBACK: &str = "unanswered give-backs";
 
 /// The events that a long run must have covered.
 pub(in crate::sim) fn kinds() -> impl Iterator<Item = &'static str> {
@@ -79,7 +79,7 @@ pub(in crate::sim) fn kinds() -> impl Iterator<Item = &'static str> {
         REWRITTEN_ID,
         RESTORE,
         SECOND_MIGRATION,
-        UNANSWERED_GIVE_BACK,
+        UNANSWERED_ROLLBACK,
         "claims",
         "finalized",
         "given back",
@@ -111,7 +111,7 @@ pub(super) struct FaultInjector {
     /// No fault begins after this.
     end: Instant,
     incidents: Vec<ActiveIncident>,
-    give_back: RollbackFault,
+    rollback: RollbackFault,
     backup: Option<fake::FakeSnapshot>,
     calm_since: Option<Instant>,
 }
@@ -132,7 +132,7 @@ impl FaultInjector {
             next: now + draw_seconds(&mut random, 3, 30),
             end: now + draw_seconds(&mut random, 90, 300),
             incidents: Vec::new(),
-            give_back: if random.draw_chance(50) { RollbackFault::Planned } else { RollbackFault::Absent },
+            rollback: if random.draw_chance(50) { RollbackFault::Planned } else { RollbackFault::Absent },
             backup: None,
             calm_since: None,
             random,
@@ -303,17 +303,17 @@ impl FaultInjector {
     pub(super) fn spoil_rollback(&mut self, cluster: &SimCluster, controllers: &SimControllers) {
         let zookeeper = &cluster.net.zookeeper;
         let has_begun = controllers.quorum.agreed().seal == Some(QuorumSeal::RollbackBegun);
-        match self.give_back {
+        match self.rollback {
             RollbackFault::Planned if has_begun => {
                 zookeeper.fail_multi(u64::from(self.random.draw_below(2)), fake::InjectedFault::LoseReply);
-                self.give_back = RollbackFault::Armed;
+                self.rollback = RollbackFault::Armed;
             }
             RollbackFault::Armed if has_begun && zookeeper.node(path::MIGRATION).is_none() => {
                 controllers.set_zookeeper_link(NodeLink::Down);
                 let until = Instant::now() + draw_seconds(&mut self.random, 10, 60);
                 self.incidents.push(ActiveIncident { fault: FaultKind::LostZooKeeper, node: VOTERS[0].0, until });
-                cluster.net.state().trace.count(UNANSWERED_GIVE_BACK, "the controllers are cut off");
-                self.give_back = RollbackFault::Absent;
+                cluster.net.state().trace.count(UNANSWERED_ROLLBACK, "the controllers are cut off");
+                self.rollback = RollbackFault::Absent;
             }
             _ => {}
         }

@@ -69,7 +69,7 @@ impl SimOperator {
             }
             return "finalized";
         }
-        while !self.is_given_back() {
+        while !self.is_rolled_back() {
             let order = RollbackOrder { dry_run: false, election_max: Duration::from_secs(30), despite_brokers: false };
             self.ask("rollback", async |it| it.roll_back(order).await).await;
         }
@@ -77,7 +77,7 @@ impl SimOperator {
     }
 
     /// Whether the brokers have the role again. The controllers may have stopped without recording it.
-    fn is_given_back(&self) -> bool {
+    fn is_rolled_back(&self) -> bool {
         let seal = self.controllers.lock().quorum.agreed().seal;
         seal == Some(QuorumSeal::RolledBack)
             || seal.is_some() && matches!(self.cluster.lock().read_znodes().holder, RoleHolder::Broker(_))
@@ -130,7 +130,7 @@ impl SimOperator {
 
     /// Returns whether the brokers are taken over for good.
     async fn go(&mut self) -> bool {
-        while !self.is_given_back() {
+        while !self.is_rolled_back() {
             let down = self.cluster.lock().brokers.values().filter(|it| it.run.is_none()).map(|it| it.id).collect();
             let without = if self.random.draw_chance(60) { down } else { BTreeSet::new() };
             self.cluster.lock().note(format_args!("go, without {without:?}"));

@@ -7,7 +7,7 @@
 //!
 //! - [`WorkloadPlan`] defines the clients, and creates what they need;
 //! - [`ClientWorkload`] runs them;
-//! - [`Ledger`] stores their output in compact form, with the longest pauses of each phase;
+//! - [`ClientLedger`] stores their output in compact form, with the longest pauses of each phase;
 //! - [`WorkloadVerdict`] lists messages that were lost, moved, duplicated, only partly committed or never read, after every
 //!   topic was read again from its beginning.
 

@@ -42,7 +42,7 @@ impl ClusterStory {
         match step {
             CrashStep::Register | CrashStep::Fence => Self::Registration,
             CrashStep::FinalizeCompare | CrashStep::FinalizeAppend => Self::Finalization,
-            CrashStep::RollbackKeep | CrashStep::RollbackGiveBack | CrashStep::RollbackSeal => Self::Rollback,
+            CrashStep::RollbackKeep | CrashStep::RollbackWrite | CrashStep::RollbackSeal => Self::Rollback,
             _ => Self::Migration,
         }
     }
@@ -99,13 +99,13 @@ pub(super) fn must_leave(CrashPoint { step, when, .. }: CrashPoint) -> Option<&'
         ) => Some("MIGRATION"),
         (CrashStep::FinalizeAppend, CrashTiming::After) => Some("POST_MIGRATION"),
         (CrashStep::RollbackKeep, CrashTiming::Before) => Some("MIGRATING, open"),
-        (CrashStep::RollbackKeep, CrashTiming::After) | (CrashStep::RollbackGiveBack, CrashTiming::Before) => {
+        (CrashStep::RollbackKeep, CrashTiming::After) | (CrashStep::RollbackWrite, CrashTiming::Before) => {
             Some("MIGRATING, begun")
         }
-        (CrashStep::RollbackGiveBack, CrashTiming::After) | (CrashStep::RollbackSeal, CrashTiming::Before) => {
-            Some("GIVEN_BACK, begun")
+        (CrashStep::RollbackWrite, CrashTiming::After) | (CrashStep::RollbackSeal, CrashTiming::Before) => {
+            Some("ROLLED_BACK, begun")
         }
-        (CrashStep::RollbackSeal, CrashTiming::After) => Some("GIVEN_BACK, sealed"),
+        (CrashStep::RollbackSeal, CrashTiming::After) => Some("ROLLED_BACK, sealed"),
     }
 }
 
@@ -200,7 +200,7 @@ impl ClusterLife {
             }
             ClusterStory::Registration => self.end_fenced().await,
             ClusterStory::Finalization => self.end_finalized().await,
-            ClusterStory::Rollback => self.end_given_back().await,
+            ClusterStory::Rollback => self.end_rolled_back().await,
         }
     }
 

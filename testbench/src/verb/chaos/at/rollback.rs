@@ -48,7 +48,7 @@ impl ClusterLife {
     }
 
     /// Rolls back, or completes what killed processes have begun; then migrates with another directory.
-    pub(super) async fn end_given_back(&mut self) -> Result<LifeEnd, Failure> {
+    pub(super) async fn end_rolled_back(&mut self) -> Result<LifeEnd, Failure> {
         if self.died {
             self.cluster.ask("rollback", &[]).await?;
         } else {
@@ -58,14 +58,14 @@ impl ClusterLife {
             rolled_back.and(ended)?;
         }
         let again = self.cluster.ask("rollback", &[]).await?;
-        let mut broken = self.not_given_back(&again);
+        let mut broken = self.failed_rollback(&again);
         let stage = self.read_rollback_stage().await?;
-        if stage != "GIVEN_BACK, sealed" {
+        if stage != "ROLLED_BACK, sealed" {
             broken.push(format!("the rollback has finished, but its stage is {stage}"));
         }
         broken.extend(self.check_refuses_to_migrate().await?);
-        let given_back = EndState::read(&self.cluster.config, &self.cluster.data_dir).await?;
-        let still_there = [MIGRATION, CONTROLLER].into_iter().filter(|path| given_back.has(path));
+        let end_state = EndState::read(&self.cluster.config, &self.cluster.data_dir).await?;
+        let still_there = [MIGRATION, CONTROLLER].into_iter().filter(|path| end_state.has(path));
         broken.extend(still_there.map(|path| format!("{path} is still there after the rollback")));
 
         let second = ChaosCluster {
@@ -77,11 +77,11 @@ impl ClusterLife {
     }
 
     /// What is wrong with the report of a rollback that had nothing left to do.
-    fn not_given_back(&self, report: &Value) -> Vec<String> {
+    fn failed_rollback(&self, report: &Value) -> Vec<String> {
         let number = |field: &str| report.get(field).and_then(Value::as_i64);
         let mut broken = Vec::new();
         let says = |field: &str, value: Value| report.get(field) == Some(&value);
-        if !(says("rolled_back", true.into()) && says("wrote", false.into()) && says("stage", "GIVEN_BACK".into())) {
+        if !(says("rolled_back", true.into()) && says("wrote", false.into()) && says("stage", "ROLLED_BACK".into())) {
             broken.push(format!("`rollback` run once more still had something to do: {report}"));
         }
         match (self.epoch_before, number("epoch"), number("partition_epoch_max")) {

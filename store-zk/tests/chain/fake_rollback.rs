@@ -42,7 +42,7 @@ pub(crate) async fn plan(store: &ZkStore, story: &Story, epoch: i32, drained: bo
 }
 
 /// Checks that there is no marker and no controller, and that the epoch is this one.
-fn assert_given_back(zookeeper: &FakeZooKeeper, epoch: &str) {
+fn assert_rolled_back(zookeeper: &FakeZooKeeper, epoch: &str) {
     let tree = zookeeper.dump();
     assert!(!tree.contains_key(MARKER) && !tree.contains_key(CONTROLLER), "something of ours is left");
     assert_eq!(tree[EPOCH].data, epoch);
@@ -85,7 +85,7 @@ async fn dual_writing_is_given_back_in_one_multi_and_late_writes_bounce() {
     let multis = zookeeper.multi_count();
     store.roll_back(&planned).await.expect("given back");
     assert_eq!(zookeeper.multi_count() - multis, 1, "one multi");
-    assert_given_back(&zookeeper, "8");
+    assert_rolled_back(&zookeeper, "8");
     // Everything else is unchanged.
     let mut after = zookeeper.dump();
     for path in [MARKER, CONTROLLER, "/controller/zk2kraft", EPOCH] {
@@ -99,7 +99,7 @@ async fn dual_writing_is_given_back_in_one_multi_and_late_writes_bounce() {
     let late = store.claim(&leader(8), &story.log()).await.expect_err("no claim follows");
     assert_eq!(late.kind(), ErrorKind::GovernedElsewhere, "{late}");
     let again = plan(&store, &story, 8, false).await;
-    assert_eq!((again.stage, again.writes()), (RollbackStage::GivenBack, false));
+    assert_eq!((again.stage, again.writes()), (RollbackStage::RolledBack, false));
     store.roll_back(&again).await.expect("nothing to do");
 }
 
@@ -120,10 +120,10 @@ async fn a_lost_request_or_answer_leaves_all_of_it_or_nothing_and_the_next_plan_
         );
         assert_eq!(!zookeeper.dump().contains_key(MARKER), happened, "{fault:?}");
         let next = plan(&store, &story, 1, true).await;
-        let expected = if happened { RollbackStage::GivenBack } else { RollbackStage::Migrating };
+        let expected = if happened { RollbackStage::RolledBack } else { RollbackStage::Migrating };
         assert_eq!(next.stage, expected, "{fault:?}");
         store.roll_back(&next).await.expect("the rest");
-        assert_given_back(&zookeeper, "3");
+        assert_rolled_back(&zookeeper, "3");
     }
 }
 
@@ -219,7 +219,7 @@ async fn partitions_whose_znode_version_is_not_their_epoch_are_counted_and_named
     assert_eq!(planned.raise.expect("raised").raised, ZkControllerEpoch(41));
     store.roll_back(&planned).await.expect("given back");
     assert_eq!(store.read_partition_epoch_max().await.expect("an epoch"), Some(ZkControllerEpoch(40)));
-    assert_given_back(&zookeeper, "41");
+    assert_rolled_back(&zookeeper, "41");
 }
 
 /// The claim table lets a log that has copied nothing claim again even then, but the brokers must be checked first.
