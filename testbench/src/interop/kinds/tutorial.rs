@@ -8,9 +8,8 @@ use metadata_core::shell_command;
 
 use crate::harness::{ScenarioRun, lay_out_release};
 use crate::kafka::TestedRelease;
+use crate::repository_root;
 use crate::subprocess::find_own_program;
-
-const PAGE: &str = include_str!("../../../../docs/tutorial.md");
 
 /// Stands in for the reader. The program is installed already, and ZooKeeper gets no terminal of its own.
 const PROLOGUE: &str = r#"set -e
@@ -28,6 +27,8 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     for (release, folder) in [(TestedRelease::V3_9, "kafka_2.13-3.9.2"), (TestedRelease::V4, "kafka_2.13-4.4.0")] {
         lay_out_release(&run.lab.install_kafka(release).await?, &run.folder.join(folder))?;
     }
+    let page = fs::read_to_string(repository_root().join("docs/tutorial.md"));
+    let page = page.map_err(|error| Failure::failed("the tutorial can't be read").because(&error))?;
     // The reader types yes.
     let program =
         shell_command!("#!/bin/sh\n[ \"$2\" != finalize ] || set -- \"$@\" --yes\nexec {} \"$@\"\n", run.program);
@@ -35,7 +36,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     fs::create_dir(run.folder.join("bin"))
         .and_then(|()| fs::write(&wrapper, &*program))
         .and_then(|()| fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)))
-        .and_then(|()| fs::write(&script, PROLOGUE.to_owned() + &to_script(PAGE).replace("=/opt/", "=$PWD/")))
+        .and_then(|()| fs::write(&script, PROLOGUE.to_owned() + &to_script(&page).replace("=/opt/", "=$PWD/")))
         .map_err(Failure::unwritten(&script))?;
 
     run.step("the commands of the tutorial are typed");
