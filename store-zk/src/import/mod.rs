@@ -275,7 +275,7 @@ impl ZnodeImporter {
 
     /// Records that a topic was left out because it is listed in `/admin/delete_topics`. The first full sync completes
     /// the deletion.
-    pub(crate) fn note_pending_deletion(&mut self, topic: &str) {
+    pub fn note_pending_deletion(&mut self, topic: &str) {
         self.manifest.pending_deletions += 1;
         self.findings.warn(path::pending_deletion(topic), "the topic is being deleted and is not copied");
     }

@@ -164,7 +164,7 @@ impl<'a> ControllerClient<'a> {
     /// Asks the one that leads.
     ///
     /// # Errors
-    /// As [`ControllersArgs::find_leader`] and [`ControllerTarget::ask`]. The next request looks for the leader again.
+    /// No controller leads, or as [`ControllerTarget::ask`]. The next request looks for the leader again.
     pub async fn ask<T: DeserializeOwned>(&self, request: &ControlRequest) -> Result<T, Failure> {
         let led = || self.led.lock();
         let known = led().clone();
