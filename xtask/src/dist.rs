@@ -186,11 +186,11 @@ impl ReleaseBuild<'_> {
         run_to_success(command("gzip").arg("-9n").arg(root.join(MANUAL)), "gzip")
     }
 
-    /// Gives all files below `root` the same time, and permissions that don't depend on the umask.
+    /// Gives all files and links below `root` the same time, and permissions that don't depend on the umask.
     fn level(&self, root: &Path) -> anyhow::Result<()> {
         run_to_success(command("chmod").args(["-R", "u=rwX,go=rX,a-s"]).arg(root), "chmod")?;
         let time = format!("--date=@{}", self.time);
-        run_to_success(command("find").arg(root).args(["-exec", "touch", &time, "{}", "+"]), "touch")
+        run_to_success(command("find").arg(root).args(["-exec", "touch", "-h", &time, "{}", "+"]), "touch")
     }
 
     /// Packs `usr` of the image, to be unpacked into `/usr/local`, for example.
