@@ -17,7 +17,7 @@ use migration::{LeaderAuthority, MigrationHandle, MigrationStatus};
 use tokio::sync::Mutex;
 
 use crate::decide::{ControllerResult, versioned};
-use crate::error::KafkaError;
+use crate::error::{ApiError, KafkaError};
 
 /// How often a write is decided again because the log has grown in the meantime.
 const ATTEMPTS_MAX: u32 = 50;
@@ -188,19 +188,33 @@ impl MetadataWriter {
         }
     }
 
-    /// Applies the rules of [`DeletedTopics`](migration::propagate::DeletedTopics) to a decision, whoever has made it.
+    /// Checks that no broker in ZooKeeper mode may still serve a deleted topic of this name. Every write is checked; a decision that
+    /// asks by itself can give the reason.
+    ///
+    /// # Errors
+    /// TOPIC_ALREADY_EXISTS if one may. REQUEST_TIMED_OUT if that is not known yet: clients retry, whereas many take the former for
+    /// success.
+    pub fn check_topic_name(&self, name: &str, image: &MetadataImage) -> Result<(), ApiError> {
+        let Some((migration, _)) = &self.migration else { return Ok(()) };
+        migration.deleted_topics().check_name(name, image).map_err(|error| {
+            let code = if error.is_name_taken() { KafkaError::TopicAlreadyExists } else { KafkaError::RequestTimedOut };
+            ApiError::new(code, format!("topic {name} can't be created: {error}"))
+        })
+    }
+
+    /// Applies the rules of [`DeletedTopics`](migration::propagate::DeletedTopics) to a decision.
     fn keep_apart_from_deleted_topics<A>(
         &self,
         mut decided: ControllerResult<A>,
         image: &MetadataImage,
     ) -> Result<ControllerResult<A>, KafkaError> {
         let Some((migration, _)) = &self.migration else { return Ok(decided) };
-        let deleted = migration.deleted_topics();
-        let is_too_early = |record: &MetadataRecord| matches!(record, MetadataRecord::Topic(it) if deleted.is_being_deleted(&it.name, image));
-        if decided.records.iter().any(is_too_early) {
-            return Err(KafkaError::TopicAlreadyExists);
+        for record in &decided.records {
+            if let MetadataRecord::Topic(topic) = record {
+                self.check_topic_name(&topic.name, image).map_err(|refused| refused.error)?;
+            }
         }
-        deleted.raise_leader_epochs(&mut decided.records, image);
+        migration.deleted_topics().raise_leader_epochs(&mut decided.records, image);
         Ok(decided)
     }
 
@@ -211,8 +225,8 @@ impl MetadataWriter {
     /// The errors of `decide`. NOT_CONTROLLER: this controller is not the leader, or no longer is, or may not write any
     /// more; in the second case the change may have been written, and the client should ask the next leader. From the
     /// gate: REQUEST_TIMED_OUT, or NOT_CONTROLLER before the copy. UNKNOWN_SERVER_ERROR: the log refuses the records;
-    /// if they need several appends, the first ones may be in the log. TOPIC_ALREADY_EXISTS: the records create a topic while a
-    /// broker in ZooKeeper mode may still serve a deleted one of that name.
+    /// if they need several appends, the first ones may be in the log. Those of [`Self::check_topic_name`], if the records
+    /// create a topic.
     pub async fn write<A>(
         &self,
         class: WriteClass,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use broker_service::decide::ControllerResult;
 use broker_service::decide::elections::ClusterFitness;
 use broker_service::serve::AdminOptions;
 use broker_service::write::{GATE_WAIT_MAX, MetadataWriteError, MetadataWriter};
@@ -68,6 +69,12 @@ pub(crate) async fn make(
         let there = alive(image);
         let known = if rules.serves { image.clone() } else { with_all_brokers(image, &there) };
         let fitness = ClusterFitness { image: &known, in_zookeeper: Some(&there) };
+        if let MetadataChange::CreateTopic { name, .. } = change
+            && image.topics().id(name).is_none()
+            && let Err(refused) = writer.check_topic_name(name, image)
+        {
+            return Ok(ControllerResult { records: Vec::new(), answer: Err(refused) });
+        }
         Ok(decide(change, &ChangeContext { fitness, rules: &rules.admin, serves: rules.serves, fresh_id }))
     };
     let written = writer.try_write(change.write_class(), GATE_WAIT_MAX, decide).await.map_err(not_written)?;
@@ -88,6 +95,7 @@ fn refused(refused: ApiError) -> Failure {
         KafkaError::InvalidReplicationFactor
         | KafkaError::InvalidReplicaAssignment
         | KafkaError::BrokerIdNotRegistered => "name brokers that are registered",
+        KafkaError::RequestTimedOut => "try again once that is resolved",
         KafkaError::ElectionNotNeeded => "there is nothing to do",
         KafkaError::PreferredLeaderNotAvailable | KafkaError::EligibleLeadersNotAvailable => {
             "start its broker and wait until it has caught up, then try again"

@@ -277,7 +277,7 @@ impl DualWriter {
             self.let_change(turn).await?;
             return Ok(ControlFlow::Continue(()));
         }
-        let is_free = |name: &String| !self.deleted_topics.is_being_deleted(name, &self.before);
+        let is_free = |name: &String| self.deleted_topics.check_name(name, &self.log.image()).is_ok();
         if self.postponed_topics.extract_if(.., is_free).count() > 0 {
             self.take_over(true).await?;
             return Ok(ControlFlow::Continue(()));
@@ -510,8 +510,9 @@ impl DualWriter {
     async fn postpone_namesakes(&mut self, names: Vec<&str>) {
         let unseen: Vec<_> = names.iter().copied().filter(|name| !self.postponed_topics.remove(*name)).collect();
         // It is usually a matter of milliseconds, and only a look at everything finds a postponed topic again.
-        _ = tokio::time::timeout(DELETED_WITHIN, self.deleted_topics.wait_until_deleted(&unseen, &self.before)).await;
-        let taken = names.into_iter().filter(|name| self.deleted_topics.is_being_deleted(name, &self.before));
+        let image = self.log.image();
+        _ = tokio::time::timeout(DELETED_WITHIN, self.deleted_topics.wait_until_free(&unseen, &image)).await;
+        let taken = names.into_iter().filter(|name| self.deleted_topics.check_name(name, &image).is_err());
         self.postponed_topics.extend(taken.map(str::to_owned));
     }
 

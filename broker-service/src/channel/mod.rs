@@ -20,6 +20,7 @@ mod end_offsets;
 mod error;
 #[cfg(feature = "fuzzing")]
 pub(crate) mod fuzzing;
+mod hosted_topics;
 mod link;
 mod listener_probe;
 mod offline_replicas;
@@ -36,7 +37,7 @@ mod tls;
 mod topic_ids;
 mod update_encoding;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -179,6 +180,15 @@ impl BrokerChannel for TcpBrokerChannel {
 
     fn taken(&self) -> BTreeMap<NodeId, QueueProgress> {
         self.brokers().iter().filter_map(|(id, open)| Some((*id, open.queue.taken()?))).collect()
+    }
+
+    async fn list_topics(&self, receiver: &RequestReceiver) -> Result<BTreeSet<String>> {
+        // The queue's own attempts find out when it is over, with pauses that keep the account from being locked.
+        if let Some(reason) = self.troubles.0.borrow().get(&receiver.id) {
+            return Err(Error::not_applied(ErrorKind::Unavailable, reason.clone()));
+        }
+        let topics = hosted_topics::list_topics(receiver, &self.security).await;
+        topics.map_err(|error| Error::not_applied(ErrorKind::Unavailable, error.to_string()))
     }
 
     async fn close(&self, receiver: NodeId) -> Result<()> {

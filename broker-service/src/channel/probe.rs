@@ -28,7 +28,7 @@ use super::settings::BrokerSettings;
 use super::topic_ids::TopicIds;
 
 /// In a probe, a broker responds to each request within this time.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(15);
+pub(super) const ANSWERED_WITHIN: Duration = Duration::from_secs(15);
 
 /// For how long a successful probe counts.
 const GOOD_FOR: Duration = Duration::from_secs(30);

@@ -94,14 +94,14 @@ pub struct CreatedTopic {
 /// The result for each topic, in the order of the request.
 pub type TopicCreationResults = Vec<Result<CreatedTopic, ApiError>>;
 
-/// Decides about all topics of a request. A refused one does not affect the others. The names for which `is_being_deleted` holds are
-/// still taken.
+/// Decides about all topics of a request. A refused one does not affect the others. `check_name` knows the names that brokers
+/// still have.
 pub fn create_topics(
     fitness: &ClusterFitness<'_>,
     defaults: &TopicDefaults,
     wanted: &[NewTopic],
     charge: MutationCharge<'_>,
-    is_being_deleted: impl Fn(&str) -> bool,
+    check_name: impl Fn(&str) -> Result<(), ApiError>,
 ) -> ControllerResult<TopicCreationResults> {
     let (placer, taken) = (ReplicaPlacer::over(fitness.image), TakenNames::of(fitness.image.topics()));
     super::each(
@@ -109,10 +109,7 @@ pub fn create_topics(
         |topic| topic.name.clone(),
         |topic| {
             taken.check(&topic.name)?;
-            if is_being_deleted(&topic.name) {
-                let why = format!("topic {} is marked for deletion", topic.name);
-                return Err(ApiError::new(KafkaError::TopicAlreadyExists, why));
-            }
+            check_name(&topic.name)?;
             create(fitness, &placer, defaults, topic, charge)
         },
     )

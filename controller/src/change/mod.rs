@@ -185,8 +185,7 @@ pub fn decide(change: &MetadataChange, ground: &ChangeContext<'_>) -> Controller
                 assignments: Vec::new(),
                 configs: configs.collect(),
             };
-            // The writer refuses the name of a topic that brokers have not deleted yet.
-            only(create_topics(fitness, &rules.topics, &[wanted], &free, |_| false), |topic| {
+            only(create_topics(fitness, &rules.topics, &[wanted], &free, |_| Ok(())), |topic| {
                 format!("topic {name} created with {}, id {}", count(topic.partitions, "partition"), topic.id)
             })
         }

@@ -73,6 +73,9 @@ struct MemLogState {
     epochs: Vec<(KRaftLeaderEpoch, Offset)>,
     staged: Option<Vec<Vec<VersionedRecord>>>,
     reply_lost: usize,
+    /// Nothing before this offset can be read.
+    start: Offset,
+    fails_reads: bool,
 }
 
 /// A log of one member that elects the given node. Clones are the same log.
@@ -93,7 +96,7 @@ impl Default for MemLog {
 impl MemLog {
     /// An empty log without a leader.
     pub fn new() -> Self {
-        let nobody = LeaderAndEpoch { leader: None, epoch: KRaftLeaderEpoch(0), active: false };
+        let leaderless = LeaderAndEpoch { leader: None, epoch: KRaftLeaderEpoch(0), active: false };
         Self {
             state: Arc::new(Mutex::new(MemLogState {
                 batches: Vec::new(),
@@ -101,8 +104,10 @@ impl MemLog {
                 epochs: Vec::new(),
                 staged: None,
                 reply_lost: 0,
+                start: Offset::ZERO,
+                fails_reads: false,
             })),
-            leader: Arc::new(watch::Sender::new(nobody)),
+            leader: Arc::new(watch::Sender::new(leaderless)),
             end: Arc::new(watch::Sender::new(Offset::ZERO)),
             broken: None,
         }
@@ -169,6 +174,17 @@ impl MemLog {
     /// Loses the answers of the next `count` appends: the append happens, but its receipt reports an unknown outcome.
     pub fn lose_replies(&self, count: usize) {
         self.state().reply_lost = count;
+    }
+
+    /// Keeps only the present image, as after a snapshot, whatever is held.
+    pub fn purge(&self) {
+        let mut state = self.state();
+        state.start = state.end();
+    }
+
+    /// Fails every read of batches from now on, as a damaged segment does.
+    pub fn fail_reads(&self) {
+        self.state().fails_reads = true;
     }
 
     fn publish(&self) {
@@ -333,6 +349,12 @@ impl MetadataLog for MemLog {
 
     async fn read(&self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>> {
         let state = self.state();
+        if state.fails_reads {
+            return Err(Error::not_applied(ErrorKind::Corrupt, format!("the batch at offset {from} is damaged")));
+        }
+        if from < state.start {
+            return Err(Error::not_applied(ErrorKind::Conflict, format!("the log starts at offset {}", state.start)));
+        }
         let mut records = 0;
         let wanted = state.batches.iter().filter(|batch| batch.base_offset >= from).take_while(|batch| {
             let first = records == 0;
@@ -348,14 +370,14 @@ impl MetadataLog for MemLog {
         }
         let state = self.state();
         let image = state.images.iter().rev().find(|image| image.position().end_offset <= end_offset);
-        Ok(Some(image.cloned().unwrap_or_default()))
+        Ok(Some(image.cloned().unwrap_or_default()).filter(|it| it.position().end_offset >= state.start))
     }
 
     fn image(&self) -> MetadataImage {
         self.state().image()
     }
 
-    /// Nothing is ever purged.
+    /// Nothing is purged by itself.
     fn hold(&self, _end_offset: Offset) {
         if self.is(LogMutant::HeldIsRemoved) {
             let mut state = self.state();

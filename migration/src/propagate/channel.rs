@@ -1,10 +1,10 @@
 //! The port to the brokers in ZooKeeper mode.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
 use broker_registry::ProbeResult;
-use metadata_core::error::Result;
+use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{BrokerEpoch, IncarnationId, NodeId, Offset};
 use metadata_core::image::ListenerEndpoint;
 use tokio::sync::watch;
@@ -105,6 +105,18 @@ pub trait BrokerChannel: Send + Sync {
     /// A deleted topic's name stays taken while one of its brokers is missing here.
     fn taken(&self) -> BTreeMap<NodeId, QueueProgress> {
         BTreeMap::new()
+    }
+
+    /// The names of the topics of which this broker has a replica. It is asked only if it may have missed a deletion that the log no
+    /// longer tells of, and no topic is created until it has answered.
+    ///
+    /// # Errors
+    /// `Unavailable`: the broker can't be reached, refuses, or takes too long; or the channel can't ask, which is the default.
+    async fn list_topics(&self, receiver: &RequestReceiver) -> Result<BTreeSet<String>> {
+        Err(Error::not_applied(
+            ErrorKind::Unavailable,
+            format!("this channel can't ask broker {} for them", receiver.id),
+        ))
     }
 
     /// Closes the queue; its remaining requests are never sent. A broker without a queue is not an error.

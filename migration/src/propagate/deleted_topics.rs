@@ -8,6 +8,7 @@
 //! | that broker acknowledges the new topic's messages, and deletes them with the old topic | the new topic does not enter the log until every running broker in ZooKeeper mode has answered the deletion |
 //! | so does a broker that has only lost its session, if it needs no follower for `acks=all` | a broker that was a partition's only replica in sync is waited for even while it is fenced |
 //! | a follower copies messages from one of the two topics into the other, because both have leader epoch 0 | the new topic begins above the leader epochs of the old one |
+//! | the same happens with a deletion that this controller does not know of | brokers are asked which topics they have |
 //!
 //! Kafka's controller in ZooKeeper mode waits for every replica, also on brokers that are down.
 
@@ -20,10 +21,50 @@ use metadata_core::image::MetadataImage;
 use metadata_core::record::{MetadataRecord, ZkMigrationState};
 use tokio::sync::watch;
 
-use super::plan::is_running;
+use super::channel::RequestReceiver;
+use super::plan::{in_zookeeper_mode, is_running};
+use super::stray_replicas::StrayReplicas;
 
-/// How many names are remembered. Beyond that the older half is forgotten.
+/// How many names are remembered. Beyond that the older half is forgotten, and brokers that have not answered it are asked.
 const NAMES_MAX: usize = 100_000;
+
+/// Why a topic can't be created now, although the log has none of its name. The text continues "the topic can't be created:".
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum TopicCreationError {
+    /// A broker has not answered the deletion of a topic with that name.
+    #[error("it is marked for deletion")]
+    BeingDeleted,
+    /// This broker has a replica under that name, and will not be told to delete it.
+    #[error(
+        "broker {0} still has a replica of an earlier topic with this name; choose another name, or wait until that broker runs in \
+         KRaft mode"
+    )]
+    StrayReplica(NodeId),
+    /// The controller has just become the leader.
+    #[error("the controller is still reading which topics were deleted")]
+    HistoryUnknown,
+    /// A broker may have missed deletions, and has not listed its topics.
+    #[error("broker {broker} may still serve a deleted topic, and has not listed its topics: {reason}")]
+    TopicsUnknown {
+        /// The broker.
+        broker: NodeId,
+        /// Why it has not.
+        reason: String,
+    },
+    /// The same for a broker that is fenced.
+    #[error(
+        "broker {0} may still serve a deleted topic, and is fenced; start it, or unregister it if it is gone for good"
+    )]
+    BrokerAbsent(NodeId),
+}
+
+impl TopicCreationError {
+    /// Whether only this name is affected. Otherwise no topic can be created.
+    pub fn is_name_taken(&self) -> bool {
+        matches!(self, Self::BeingDeleted | Self::StrayReplica(_))
+    }
+}
 
 /// The topics that were deleted during the migration. Clones share their state.
 #[derive(Debug, Clone, Default)]
@@ -40,6 +81,9 @@ struct DeletionState {
     newest: Option<Offset>,
     /// The offset (exclusive) up to which each broker has answered any controller.
     answered: BTreeMap<NodeId, Offset>,
+    /// Deletions up to here (exclusive) are no longer sent to brokers.
+    unsent_until: Option<Offset>,
+    strays: StrayReplicas,
 }
 
 #[derive(Debug)]
@@ -51,7 +95,7 @@ struct TopicDeletion {
     sole_replicas: BTreeSet<NodeId>,
 }
 
-fn is_migrating(image: &MetadataImage) -> bool {
+pub(super) fn is_migrating(image: &MetadataImage) -> bool {
     image.zk_migration_state() == ZkMigrationState::Migration
 }
 
@@ -60,8 +104,11 @@ fn find_last_epoch(image: &MetadataImage, topic: TopicId) -> Option<LeaderEpoch>
 }
 
 impl DeletionState {
-    fn follow(&mut self, image: &MetadataImage) {
+    fn follow(&mut self, image: &MetadataImage, unsent_until: Option<Offset>) {
         let before = std::mem::replace(&mut self.seen, image.clone());
+        if !is_migrating(image) {
+            self.strays = StrayReplicas::default();
+        }
         if !is_migrating(image) || !is_migrating(&before) {
             self.by_name.clear();
             self.newest = None;
@@ -82,13 +129,43 @@ impl DeletionState {
             let mut ends: Vec<_> = self.by_name.values().map(|it| it.end_offset).collect();
             let median = *ends.select_nth_unstable(NAMES_MAX / 2).1;
             self.by_name.retain(|_, it| it.end_offset >= median);
+            self.suspect_brokers_behind(median, true);
         }
+        if let Some(until) = unsent_until.filter(|_| unsent_until > self.unsent_until) {
+            let deletions = self.by_name.values().map(|it| it.end_offset);
+            if let Some(last) = deletions.filter(|end| *end <= until && Some(*end) > self.unsent_until).max() {
+                self.suspect_brokers_behind(last, false);
+            }
+            self.unsent_until = unsent_until;
+        }
+    }
+
+    fn suspect_brokers_behind(&mut self, end_offset: Offset, has_unknown_topics: bool) {
+        for broker in self.list_brokers_behind(end_offset).collect::<Vec<_>>() {
+            self.strays.suspect(broker, end_offset, has_unknown_topics);
+        }
+    }
+
+    fn has_answered(&self, broker: NodeId, end_offset: Offset) -> bool {
+        self.answered.get(&broker) >= Some(&end_offset)
+    }
+
+    /// The suspects that can be asked for their topics, at `listener`.
+    fn list_suspects(&self, listener: &str) -> Vec<(RequestReceiver, Offset)> {
+        let due = self.strays.list_running(&self.seen).filter(|(id, until)| self.has_answered(*id, *until));
+        let due: BTreeMap<_, _> = due.collect();
+        if due.is_empty() {
+            return Vec::new();
+        }
+        in_zookeeper_mode(&self.seen, listener)
+            .filter_map(|(to, _)| due.get(&to.id).map(|until| (to, *until)))
+            .collect()
     }
 
     /// The brokers in ZooKeeper mode that have not answered up to `end_offset`.
     fn list_brokers_behind(&self, end_offset: Offset) -> impl Iterator<Item = NodeId> {
         let brokers = self.seen.cluster().brokers().filter(|(_, it)| it.is_migrating_zk_broker).map(|(id, _)| id);
-        brokers.filter(move |id| self.answered.get(id).is_none_or(|answered| *answered < end_offset))
+        brokers.filter(move |id| !self.has_answered(*id, end_offset))
     }
 
     /// The topic of that name that `seen` still has, although it has left `image`.
@@ -96,12 +173,22 @@ impl DeletionState {
         self.seen.topics().id(name).filter(|id| is_migrating(image) && image.topics().name(*id).is_none())
     }
 
-    fn is_being_deleted(&self, name: &str, image: &MetadataImage) -> bool {
+    fn knows_history(&self, epoch: KRaftLeaderEpoch) -> bool {
+        !self.is_fed || self.seen.position().epoch >= epoch
+    }
+
+    fn check_name(&self, name: &str, image: &MetadataImage) -> Result<(), TopicCreationError> {
+        if is_migrating(image) && !self.knows_history(image.position().epoch) {
+            return Err(TopicCreationError::HistoryUnknown);
+        }
         let may_be_served = |deletion: &TopicDeletion| {
             let mut behind = self.list_brokers_behind(deletion.end_offset);
             behind.any(|id| is_running(&self.seen, id) || deletion.sole_replicas.contains(&id))
         };
-        self.by_name.get(name).is_some_and(may_be_served) || self.find_just_deleted(name, image).is_some()
+        if self.by_name.get(name).is_some_and(may_be_served) || self.find_just_deleted(name, image).is_some() {
+            return Err(TopicCreationError::BeingDeleted);
+        }
+        self.strays.check_name(name, &self.seen)
     }
 }
 
@@ -111,9 +198,39 @@ impl DeletedTopics {
         Self(Arc::new(watch::Sender::new(DeletionState { is_fed: true, ..DeletionState::default() })))
     }
 
-    /// Takes the next image of the log. It must get every image that brokers are sent, before they are.
-    pub(crate) fn follow(&self, image: &MetadataImage) {
-        self.0.send_modify(|it| it.follow(image));
+    /// Takes the next image of the log. It must get every image that brokers are sent, before they are. Deletions up to
+    /// `unsent_until` (exclusive) will not be sent to brokers again.
+    pub(super) fn follow(&self, image: &MetadataImage, unsent_until: Option<Offset>) {
+        self.0.send_modify(|it| it.follow(image, unsent_until));
+    }
+
+    /// Deletions before `image` may be unknown. Must be called before that image is followed.
+    pub(super) fn note_gap(&self, image: &MetadataImage) {
+        self.0.send_modify(|it| {
+            for (id, _) in image.cluster().brokers().filter(|(_, it)| it.is_migrating_zk_broker) {
+                it.strays.suspect(id, image.position().end_offset, true);
+            }
+        });
+    }
+
+    /// The brokers that must be asked for their topics, once there is one besides those that were just `asked`.
+    pub(super) async fn wait_for_suspects(
+        &self,
+        listener: &str,
+        asked: &[(RequestReceiver, Offset)],
+    ) -> Vec<(RequestReceiver, Offset)> {
+        let mut due = Vec::new();
+        let has_news = |state: &DeletionState| {
+            due = state.list_suspects(listener);
+            due.iter().any(|it| !asked.contains(it))
+        };
+        _ = self.0.subscribe().wait_for(has_news).await;
+        due
+    }
+
+    /// Takes the topics that a broker of [`Self::wait_for_suspects`] has, or why it has not listed them.
+    pub(super) fn note_topics(&self, suspect: (NodeId, Offset), topics: Result<BTreeSet<String>, String>) {
+        self.0.send_if_modified(|it| it.strays.note_answer(suspect, topics, &it.seen));
     }
 
     /// Takes offsets (exclusive) up to which brokers have answered.
@@ -130,28 +247,37 @@ impl DeletedTopics {
         });
     }
 
-    /// Whether a running broker has yet to answer some deletion.
+    /// Whether a running broker has yet to answer some deletion, known or not.
     pub(crate) fn awaits_answers(&self) -> bool {
         let deletions = self.0.borrow();
         let mut behind = deletions.newest.into_iter().flat_map(|newest| deletions.list_brokers_behind(newest));
         behind.any(|id| is_running(&deletions.seen, id))
+            || deletions.strays.list_running(&deletions.seen).any(|(id, until)| !deletions.has_answered(id, until))
+    }
+
+    /// Whether the deletions of all leaders before `epoch` are known.
+    pub(super) fn knows_history(&self, epoch: KRaftLeaderEpoch) -> bool {
+        self.0.borrow().knows_history(epoch)
     }
 
     /// Returns once the deletions of all leaders before `epoch` are known. Until then no name may be taken for free.
     pub async fn wait_for_history(&self, epoch: KRaftLeaderEpoch) {
         // This value is the sender, so the channel stays open.
-        _ = self.0.subscribe().wait_for(|it| !it.is_fed || it.seen.position().epoch >= epoch).await;
+        _ = self.0.subscribe().wait_for(|it| it.knows_history(epoch)).await;
     }
 
-    /// Whether a broker in ZooKeeper mode may still serve a topic of this name that has left the log, which is at `image`.
-    pub fn is_being_deleted(&self, name: &str, image: &MetadataImage) -> bool {
-        self.0.borrow().is_being_deleted(name, image)
+    /// Checks that a topic of this name may be added to the log, which is at `image`.
+    ///
+    /// # Errors
+    /// A broker in ZooKeeper mode may still serve a topic of this name that has left the log.
+    pub fn check_name(&self, name: &str, image: &MetadataImage) -> Result<(), TopicCreationError> {
+        self.0.borrow().check_name(name, image)
     }
 
-    /// Returns once [`Self::is_being_deleted`] holds for none of these names. That may be never, so set a timeout.
-    pub async fn wait_until_deleted(&self, names: &[&str], image: &MetadataImage) {
-        let are_deleted = |it: &DeletionState| names.iter().all(|name| !it.is_being_deleted(name, image));
-        _ = self.0.subscribe().wait_for(are_deleted).await;
+    /// Returns once all of these names pass [`Self::check_name`]. That may be never, so set a timeout.
+    pub async fn wait_until_free(&self, names: &[&str], image: &MetadataImage) {
+        let are_free = |it: &DeletionState| names.iter().all(|name| it.check_name(name, image).is_ok());
+        _ = self.0.subscribe().wait_for(are_free).await;
     }
 
     /// Raises the leader epochs of the new partitions in `records` above those of a deleted topic of the same name. The records are to
@@ -224,8 +350,8 @@ mod tests {
         let migration = ZkMigrationState::Migration.to_record().into();
         let records = [&brokers[..], &topic_in_sync_on(isr, "t", OLD, 4), &[migration]].concat();
         let (deleted, before) = (DeletedTopics::fed(), apply(&MetadataImage::empty(), &records, 10));
-        deleted.follow(&before);
-        assert!(!deleted.is_being_deleted("t", &before) && !deleted.awaits_answers());
+        deleted.follow(&before, None);
+        assert!(deleted.check_name("t", &before).is_ok() && !deleted.awaits_answers());
         (deleted, apply(&before, &[RemoveTopicRecord { topic_id: OLD, ..Default::default() }.into()], 20))
     }
 
@@ -241,13 +367,98 @@ mod tests {
             ("a broker in KRaft mode reads the log", &[2], &[(1, 20)], false, false),
         ] {
             let (deleted, image) = before_deletion(isr);
-            assert!(deleted.is_being_deleted("t", &image), "no broker has been sent the deletion yet");
-            deleted.follow(&image);
+            assert!(deleted.check_name("t", &image).is_err(), "no broker has been sent the deletion yet");
+            deleted.follow(&image, None);
             deleted.confirm(answers.iter().map(|(id, end)| (NodeId(*id), Offset(*end))));
-            let found = (deleted.awaits_answers(), deleted.is_being_deleted("t", &image));
+            let found = (deleted.awaits_answers(), deleted.check_name("t", &image).is_err());
             assert_eq!(found, (awaits_answers, is_taken), "{what}");
-            assert!(!deleted.is_being_deleted("u", &image));
+            assert!(deleted.check_name("u", &image).is_ok());
         }
+    }
+
+    fn list(names: &[&str]) -> BTreeSet<String> {
+        names.iter().map(|it| (*it).to_owned()).collect()
+    }
+
+    fn list_due(deleted: &DeletedTopics) -> Vec<i32> {
+        deleted.0.borrow().list_suspects("PLAINTEXT").iter().map(|(to, _)| to.id.0).collect()
+    }
+
+    fn unfence(id: i32) -> MetadataRecord {
+        RegisterBrokerRecord {
+            broker_id: NodeId(id),
+            is_migrating_zk_broker: true,
+            fenced: false,
+            ..Default::default()
+        }
+        .into()
+    }
+
+    #[test]
+    fn after_a_gap_in_the_history_only_names_that_no_broker_has_are_free() {
+        let (_, image) = before_deletion(&[1, 2, 3]);
+        let deleted = DeletedTopics::fed();
+        deleted.note_gap(&image);
+        deleted.follow(&image, None);
+        let check = |name| deleted.check_name(name, &image);
+        let unknown =
+            |reason: &str| Err(TopicCreationError::TopicsUnknown { broker: NodeId(1), reason: reason.into() });
+        assert_eq!((check("u"), list_due(&deleted)), (unknown("it has not answered yet"), vec![]));
+        assert!(deleted.awaits_answers());
+
+        deleted.confirm([(NodeId(1), Offset(20))]);
+        assert_eq!((deleted.awaits_answers(), list_due(&deleted)), (false, vec![1]));
+        deleted.note_topics((NodeId(1), Offset(20)), Err("refused".into()));
+        deleted.note_topics((NodeId(1), Offset(10)), Ok(list(&[])));
+        assert_eq!(check("u"), unknown("refused"), "a list from before the gap does not count");
+
+        deleted.note_topics((NodeId(1), Offset(20)), Ok(list(&["t"])));
+        assert_eq!(check("u"), Err(TopicCreationError::BrokerAbsent(NodeId(3))));
+        deleted.follow(&apply(&image, &[&[unfence(3)][..], &topic("known", NEW, 0)].concat(), 30), None);
+        deleted.confirm([(NodeId(3), Offset(30))]);
+        deleted.note_topics((NodeId(3), Offset(20)), Ok(list(&["known"])));
+        deleted.note_topics((NodeId(1), Offset(20)), Err("it is busy".into()));
+        assert_eq!((check("t"), check("u")), (Err(TopicCreationError::StrayReplica(NodeId(1))), Ok(())));
+
+        deleted.note_topics((NodeId(1), Offset(20)), Ok(list(&["u"])));
+        assert_eq!((check("t"), check("u"), list_due(&deleted)), (Ok(()), Ok(()), vec![]));
+    }
+
+    #[test]
+    fn a_broker_that_will_not_be_sent_a_deletion_is_asked_when_it_returns() {
+        let (deleted, image) = before_deletion(&[1, 2, 3]);
+        deleted.follow(&image, None);
+        deleted.confirm([(NodeId(1), Offset(20))]);
+        deleted.follow(&image, Some(Offset(20)));
+        assert_eq!((deleted.check_name("t", &image), list_due(&deleted)), (Ok(()), vec![]));
+        deleted.follow(&apply(&image, &[unfence(3)], 30), Some(Offset(20)));
+        deleted.confirm([(NodeId(3), Offset(30))]);
+        assert_eq!((deleted.check_name("t", &image).is_err(), list_due(&deleted)), (true, vec![3]));
+    }
+
+    #[test]
+    fn a_name_that_is_forgotten_before_a_broker_has_answered_is_not_free() {
+        let (deleted, image) = before_deletion(&[1, 2, 3]);
+        deleted.follow(&image, None);
+        let ids = || (0..NAMES_MAX as u64).map(|number| (number, TopicId(Uuid::from_u64_pair(2, number))));
+        let topics = ids()
+            .map(|(number, topic_id)| TopicRecord { name: number.to_string(), topic_id, ..Default::default() }.into());
+        let image = apply(&image, &topics.collect::<Vec<_>>(), 30);
+        deleted.follow(&image, None);
+        let removals = ids().map(|(_, topic_id)| RemoveTopicRecord { topic_id, ..Default::default() }.into());
+        let image = apply(&image, &removals.collect::<Vec<_>>(), 40);
+        deleted.follow(&image, None);
+        assert!(matches!(deleted.check_name("t", &image), Err(TopicCreationError::TopicsUnknown { .. })));
+    }
+
+    #[test]
+    fn no_name_is_free_before_the_deletions_of_earlier_leaders_are_known() {
+        let (deleted, image) = before_deletion(&[1, 2, 3]);
+        let position = Position { epoch: KRaftLeaderEpoch(image.position().epoch.0 + 1), ..image.position() };
+        let image = MetadataDelta::new(&image).apply(position, TimestampMs(0));
+        assert_eq!(deleted.check_name("u", &image), Err(TopicCreationError::HistoryUnknown));
+        deleted.follow(&image, None);
+        assert_eq!(deleted.check_name("u", &image), Ok(()));
     }
 
     #[test]
@@ -259,7 +470,7 @@ mod tests {
             assert_eq!(records, topic(name, NEW, epoch));
         };
         check("t", 5);
-        deleted.follow(&image);
+        deleted.follow(&image, None);
         deleted.confirm([(NodeId(1), Offset(20))]);
         check("t", 5);
         check("u", 0);
@@ -267,7 +478,7 @@ mod tests {
         let [created, mut added] = topic("t", NEW, 0);
         deleted.raise_leader_epochs([&mut added], &apply(&image, &[created], 30));
         assert_eq!(added, topic("t", NEW, 5)[1], "a partition that is added later");
-        deleted.follow(&apply(&image, &[ZkMigrationState::PostMigration.to_record().into()], 40));
+        deleted.follow(&apply(&image, &[ZkMigrationState::PostMigration.to_record().into()], 40), None);
         check("t", 0);
     }
 }

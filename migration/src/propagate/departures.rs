@@ -42,7 +42,8 @@ pub(crate) struct ReplicaDepartures {
     /// See [`Self::was_told_by_another`].
     told_by_another: BTreeMap<NodeId, BrokerEpoch>,
     partitions: VecDeque<(TopicPartition, ReplicaDeparture)>,
-    has_forgotten: bool,
+    /// The newest [`ReplicaDeparture::by`] that was forgotten.
+    forgotten_until: Option<Offset>,
     /// Brokers that were registered or unregistered.
     pub(super) came_or_went: BTreeSet<NodeId>,
 }
@@ -81,8 +82,9 @@ impl ReplicaDepartures {
         &self.seen
     }
 
-    pub(super) fn has_forgotten(&self) -> bool {
-        self.has_forgotten
+    /// Replicas that have left brokers up to here (exclusive) may be forgotten.
+    pub(super) fn forgotten_until(&self) -> Option<Offset> {
+        self.forgotten_until
     }
 
     /// `taken` returns the offset (exclusive) up to which a broker has accepted everything.
@@ -97,8 +99,7 @@ impl ReplicaDepartures {
         let is_old =
             |(_, it): &&(_, ReplicaDeparture)| self.seen.timestamp().0.saturating_sub(it.time.0) > KEPT_AT_LEAST_MS;
         let forgotten = self.partitions.iter().take(too_many).take_while(is_old).count();
-        self.partitions.drain(..forgotten);
-        self.has_forgotten |= forgotten > 0;
+        self.forgotten_until = self.partitions.drain(..forgotten).map(|(_, it)| it.by).max().max(self.forgotten_until);
     }
 
     /// Whether this run of a broker was already served by another controller, possibly one in ZooKeeper mode, and
@@ -209,7 +210,7 @@ mod tests {
             let mut delta = MetadataDelta::new(&departures.seen);
             records.iter().for_each(|record| delta.replay(record).unwrap());
             departures.follow(&delta.apply(Position::START, TimestampMs(time)));
-            (departures.partitions.len(), departures.has_forgotten())
+            (departures.partitions.len(), departures.forgotten_until().is_some())
         };
         let partition = |number| {
             PartitionRecord { partition_id: PartitionId(number), replicas: vec![NodeId(1)], ..Default::default() }

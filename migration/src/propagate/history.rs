@@ -1,37 +1,67 @@
 //! Finds the deletions that a controller has not watched: it was not running, or it has applied many batches at once.
 //!
 //! The previous leader may have died before a broker was sent such a deletion. That broker then goes on leading the topic, and would
-//! acknowledge the messages of a new one with the same name.
+//! acknowledge the messages of a new one with the same name. Where the log can't tell, [the brokers are asked](super::stray_replicas).
 
 use metadata_core::error::Result;
 use metadata_core::id::Offset;
 use metadata_core::image::{ImageLoader, MetadataImage};
 use metadata_core::log::{LogBatch, MetadataLog};
-use metadata_core::record::{MetadataRecord, ZkMigrationState};
+use metadata_core::record::MetadataRecord;
 
+use super::deleted_topics::{DeletedTopics, is_migrating};
+use super::departures::ReplicaDepartures;
 use super::inherited::RECORDS_MAX;
 use crate::dual_write::{RECORDS_PER_BATCH, replay};
 
-/// Gives `follow` the images between `seen` and `image` that it needs to know every deleted topic as it last was. An empty `seen`
-/// stands for the start of the controller. At most the last [`RECORDS_MAX`] records are certain to be covered.
-///
-/// # Errors
-/// Those of the log.
-pub(crate) async fn replay_deletions(
+/// Brings both records up to `image`, with every deletion since the image that they saw last.
+pub(crate) async fn follow_history(
     log: &dyn MetadataLog,
-    seen: &MetadataImage,
     image: &MetadataImage,
-    mut follow: impl FnMut(&MetadataImage) + Send,
-) -> Result<()> {
-    let (start, end) = (seen.position().end_offset, image.position().end_offset);
-    // A step of that size is the copy, which is not worth reading again.
-    if image.zk_migration_state() != ZkMigrationState::Migration
-        || start > Offset::ZERO && end.0 - start.0 > RECORDS_MAX
-    {
-        return Ok(());
+    departures: &mut ReplicaDepartures,
+    deleted_topics: &DeletedTopics,
+) {
+    if !deleted_topics.knows_history(departures.seen().position().epoch) {
+        // Another leader came while brokers were being greeted, and only `departures` was given that image.
+        deleted_topics.note_gap(image);
     }
-    let first = if start == Offset::ZERO { read_older_image(log, end).await? } else { Some(seen.clone()) };
-    let Some(first) = first else { return Ok(()) };
+    if is_migrating(image)
+        && !is_own_step(log, departures.seen(), image).await
+        && let Err(error) = replay_deletions(log, image, departures, deleted_topics).await
+    {
+        tracing::warn!(error = crate::failure::chain(&error), "the log could not be searched for deleted topics");
+        deleted_topics.note_gap(image);
+    }
+    follow_image(image, departures, deleted_topics);
+}
+
+/// The same for an image that comes right after the last one, or whose topics no broker was sent in between.
+pub(crate) fn follow_image(image: &MetadataImage, departures: &mut ReplicaDepartures, deleted_topics: &DeletedTopics) {
+    departures.follow(image);
+    deleted_topics.follow(image, departures.forgotten_until());
+}
+
+/// Whether this controller has written all records between the two images, as it does with the copy. No other controller has sent
+/// brokers anything meanwhile, so the difference between the images is all that matters.
+async fn is_own_step(log: &dyn MetadataLog, seen: &MetadataImage, image: &MetadataImage) -> bool {
+    let epoch = image.position().epoch;
+    seen.position().epoch == epoch && log.wait_for_leadership(None).await.is_ok_and(|it| it.active && it.epoch == epoch)
+}
+
+/// Follows each step of the log up to the last deletion before `image`.
+async fn replay_deletions(
+    log: &dyn MetadataLog,
+    image: &MetadataImage,
+    departures: &mut ReplicaDepartures,
+    deleted_topics: &DeletedTopics,
+) -> Result<()> {
+    let (mut first, end) = (departures.seen().clone(), image.position().end_offset);
+    if first.position().end_offset == Offset::ZERO {
+        first = read_older_image(log, end).await?.unwrap_or_else(|| image.clone());
+        if is_migrating(&first) {
+            deleted_topics.note_gap(image);
+        }
+    }
     let is_deletion =
         |batch: &LogBatch| batch.records.iter().any(|it| matches!(it.record, MetadataRecord::RemoveTopic(_)));
     let mut last_deletion = None;
@@ -41,11 +71,11 @@ pub(crate) async fn replay_deletions(
     })
     .await?;
     let Some(last_deletion) = last_deletion else { return Ok(()) };
-    follow(&first);
-    let mut loader = ImageLoader::new(first);
+    let mut loader = ImageLoader::new(first.clone());
+    follow_image(&first, departures, deleted_topics);
     visit_batches(log, loader.replayed_end(), last_deletion, |batch| {
         replay(&mut loader, batch)?;
-        follow(loader.image());
+        follow_image(loader.image(), departures, deleted_topics);
         Ok(())
     })
     .await

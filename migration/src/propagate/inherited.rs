@@ -71,7 +71,7 @@ impl InheritedProgress {
                 }
             }
         }
-        let is_too_much = before.departures.as_ref().is_some_and(ReplicaDepartures::has_forgotten);
+        let is_too_much = before.departures.as_ref().and_then(ReplicaDepartures::forgotten_until).is_some();
         Ok(if is_too_much { Self::default() } else { before })
     }
 }

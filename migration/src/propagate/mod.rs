@@ -48,11 +48,12 @@ mod plan;
 mod propagator;
 mod proxy_brokers;
 mod request;
+mod stray_replicas;
 
 pub use channel::{BrokerChannel, EnqueueOutcome, QueueProgress, RequestReceiver};
-pub use deleted_topics::DeletedTopics;
+pub use deleted_topics::{DeletedTopics, TopicCreationError};
 pub(crate) use departures::ReplicaDepartures;
-pub(crate) use history::replay_deletions;
+pub(crate) use history::{follow_history, follow_image};
 pub use inherited::InheritedProgress;
 pub(crate) use plan::in_zookeeper_mode;
 pub use propagator::{ChannelOrder, MetadataPropagator, PropagationReport};
@@ -62,3 +63,4 @@ pub use request::{
     LiveLeader, RequestStamp, RequestType, StopReplicaPartition, StopReplicaRequest, TopicStates,
     UpdateMetadataPartition, UpdateMetadataRequest,
 };
+pub(crate) use stray_replicas::find_stray_replicas;

@@ -127,9 +127,9 @@ impl MetadataPropagator {
         self
     }
 
-    /// Takes the record of departures out, to continue it while another controller leads.
-    pub(crate) fn take_departures(&mut self) -> ReplicaDepartures {
-        std::mem::take(&mut self.departures)
+    /// What this controller has seen leave brokers.
+    pub(crate) fn departures_mut(&mut self) -> &mut ReplicaDepartures {
+        &mut self.departures
     }
 
     /// Adds the addresses at which brokers that take this controller for one in ZooKeeper mode find it, and their

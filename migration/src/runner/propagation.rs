@@ -20,7 +20,7 @@ use super::watches::PresentBrokers;
 use crate::first_configs::TopicDisclosure;
 use crate::propagate::{
     ActingController, BrokerChannel, DeletedTopics, InheritedProgress, MetadataPropagator, ReplicaDepartures,
-    replay_deletions,
+    find_stray_replicas, follow_history, follow_image,
 };
 
 /// How long to wait after a failure of the channel.
@@ -76,10 +76,16 @@ impl PropagationHandle {
     ) -> (Self, BoxFuture<'static, ()>) {
         let acting = Arc::new(watch::Sender::new(None));
         let (done, told) = watch::channel(0);
-        let propagator = move |controller| {
-            MetadataPropagator::new(controller, listener.clone()).among_brokers(among_brokers.clone())
+        let (claims, deleted_topics) = (acting.subscribe(), sources.deleted_topics.clone());
+        let work = async move {
+            let propagator =
+                |controller| MetadataPropagator::new(controller, &listener).among_brokers(among_brokers.clone());
+            tokio::select! {
+                biased;
+                () = run_propagation(log, Arc::clone(&channel), propagator, claims, done, sources) => {}
+                () = find_stray_replicas(&deleted_topics, &*channel, &listener) => {}
+            }
         };
-        let work = run_propagation(log, channel, propagator, acting.subscribe(), done, sources);
         (Self { acting, claims: Arc::default(), told }, Box::pin(work))
     }
 
@@ -136,18 +142,11 @@ impl PropagationSources {
     /// Follows what has happened under other leaders, because this controller must send their deletions to a broker that they did
     /// not reach. Returns the end of the log.
     async fn catch_up(&self, log: &dyn MetadataLog, departures: &mut ReplicaDepartures) -> Offset {
-        let (seen, image) = (departures.seen().clone(), log.image());
-        let mut follow = |image: &_| {
-            departures.follow(image);
-            self.deleted_topics.follow(image);
-        };
-        if let Err(error) = replay_deletions(log, &seen, &image, &mut follow).await {
-            tracing::warn!(error = crate::failure::chain(&error), "the log could not be searched for deleted topics");
-        }
         if let Some(taken) = self.announcer.as_ref().and_then(|announcer| announcer.taken_before()) {
             self.deleted_topics.confirm(taken.brokers.into_iter().map(|(id, (_, end))| (id, end)));
         }
-        follow(&image);
+        let image = log.image();
+        follow_history(log, &image, departures, &self.deleted_topics).await;
         image.position().end_offset
     }
 
@@ -194,7 +193,7 @@ async fn run_propagation(
         let now = *acting.borrow_and_update();
         let Some((controller, number)) = now else {
             if let Some((mut propagator, _)) = telling.take() {
-                departures = propagator.take_departures();
+                departures = std::mem::take(propagator.departures_mut());
                 propagator.end(&*channel).await;
             }
             let end = sources.catch_up(&*log, &mut departures).await;
@@ -224,7 +223,15 @@ async fn run_propagation(
             propagator.follow_log_dir_failures(present);
         }
         let image = log.image();
-        sources.deleted_topics.follow(&image);
+        let departures = propagator.departures_mut();
+        // The log may have had another leader before this loop has heard that the claim is over.
+        if image.position().epoch == controller.kraft_epoch
+            && departures.seen().position().epoch == controller.kraft_epoch
+        {
+            follow_image(&image, departures, &sources.deleted_topics);
+        } else {
+            follow_history(&*log, &image, departures, &sources.deleted_topics).await;
+        }
         sources.disclosure.disclose(&image).await;
         let end = image.position().end_offset;
         let began = Instant::now();

@@ -4,11 +4,14 @@ use std::collections::{BTreeMap, HashMap};
 
 use broker_service::KafkaError;
 use kafka_protocol::messages::alter_partition_request::{BrokerState, PartitionData, TopicData};
+use kafka_protocol::messages::describe_log_dirs_response::{
+    DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
+};
 use kafka_protocol::messages::leader_and_isr_response::{LeaderAndIsrPartitionError, LeaderAndIsrTopicError};
 use kafka_protocol::messages::stop_replica_response::StopReplicaPartitionError;
 use kafka_protocol::messages::{
-    AlterPartitionResponse, BrokerId, LeaderAndIsrRequest, LeaderAndIsrResponse, StopReplicaRequest,
-    StopReplicaResponse, TopicName,
+    AlterPartitionResponse, BrokerId, DescribeLogDirsResponse, LeaderAndIsrRequest, LeaderAndIsrResponse,
+    StopReplicaRequest, StopReplicaResponse, TopicName,
 };
 use uuid::Uuid;
 
@@ -49,6 +52,19 @@ impl LocalReplicas {
             }
         }
         replicas
+    }
+
+    /// All replicas, in one log directory.
+    pub(super) fn describe(&self) -> DescribeLogDirsResponse {
+        let mut topics: BTreeMap<&TopicName, Vec<_>> = BTreeMap::new();
+        for (name, number) in self.all.keys() {
+            topics.entry(name).or_default().push(DescribeLogDirsPartition::default().with_partition_index(*number));
+        }
+        let topics = topics
+            .into_iter()
+            .map(|(name, all)| DescribeLogDirsTopic::default().with_name(name.clone()).with_partitions(all));
+        DescribeLogDirsResponse::default()
+            .with_results(vec![DescribeLogDirsResult::default().with_topics(topics.collect())])
     }
 
     fn take(&mut self, place: ReplicaKey, replica: LocalReplica) {

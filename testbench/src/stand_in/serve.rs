@@ -7,9 +7,10 @@ use broker_service::KafkaError;
 use bytes::Bytes;
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterPartitionRequest, AlterPartitionResponse, ApiKey,
-    ApiVersionsRequest, ApiVersionsResponse, BrokerId, DescribeConfigsRequest, DescribeConfigsResponse, FetchRequest,
-    FetchResponse, InitProducerIdRequest, InitProducerIdResponse, LeaderAndIsrResponse, MetadataRequest,
-    MetadataResponse, StopReplicaResponse, UpdateMetadataResponse,
+    ApiVersionsRequest, ApiVersionsResponse, BrokerId, DescribeConfigsRequest, DescribeConfigsResponse,
+    DescribeLogDirsRequest, DescribeLogDirsResponse, FetchRequest, FetchResponse, InitProducerIdRequest,
+    InitProducerIdResponse, LeaderAndIsrResponse, MetadataRequest, MetadataResponse, StopReplicaResponse,
+    UpdateMetadataResponse,
 };
 use kafka_protocol::protocol::Request;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -101,6 +102,11 @@ impl RequestFrame {
                 DescribeConfigsResponse::default(),
                 |memory, request: &DescribeConfigsRequest| describe(memory.own, request),
             ),
+            ApiKey::DescribeLogDirs => {
+                self.reply(memory, DescribeLogDirsResponse::default(), |memory, _: &DescribeLogDirsRequest| {
+                    memory.replicas.describe()
+                })
+            }
             ApiKey::Metadata => {
                 // And this one only has errors for each topic.
                 let refusal = MetadataResponse::default().with_controller_id(BrokerId(-1));

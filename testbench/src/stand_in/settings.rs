@@ -6,8 +6,8 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult};
 use kafka_protocol::messages::{
     AllocateProducerIdsRequest, AlterPartitionRequest, ApiVersionsRequest, ApiVersionsResponse, BrokerId,
-    DescribeConfigsRequest, DescribeConfigsResponse, FetchRequest, InitProducerIdRequest, LeaderAndIsrRequest,
-    MetadataRequest, StopReplicaRequest, UpdateMetadataRequest,
+    DescribeConfigsRequest, DescribeConfigsResponse, DescribeLogDirsRequest, FetchRequest, InitProducerIdRequest,
+    LeaderAndIsrRequest, MetadataRequest, StopReplicaRequest, UpdateMetadataRequest,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 
@@ -41,6 +41,7 @@ pub(crate) fn api_versions() -> ApiVersionsResponse {
         known::<ApiVersionsRequest>(),
         known::<InitProducerIdRequest>(),
         known::<DescribeConfigsRequest>(),
+        known::<DescribeLogDirsRequest>(),
         known::<AlterPartitionRequest>(),
         known::<AllocateProducerIdsRequest>(),
     ])

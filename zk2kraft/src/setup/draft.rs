@@ -201,7 +201,7 @@ impl<'a> ControllerDraft<'a> {
         }
         if self.known.has_mtls_at(&between) && self.broker.get(AUTHORIZER).is_some() {
             self.notes.push(
-                "the brokers will know each controller by its certificate: allow those users ClusterAction, DescribeConfigs and IdempotentWrite on the cluster"
+                "the brokers will know each controller by its certificate: allow those users ClusterAction, Describe, DescribeConfigs and IdempotentWrite on the cluster"
                     .to_owned(),
             );
         }

@@ -47,7 +47,7 @@ fn charged(
 ) -> ControllerResult<TopicCreationResults> {
     let fitness = ClusterFitness { image, in_zookeeper: None };
     let defaults = TopicDefaults { partitions: 3, replication_factor: 2, ..TopicDefaults::default() };
-    create_topics(&fitness, &defaults, wanted, charge, |_| false)
+    create_topics(&fitness, &defaults, wanted, charge, |_| Ok(()))
 }
 
 #[test]

@@ -42,10 +42,10 @@ impl AdminService {
         let quota = self.mutations.request(&self.log.image(), caller, version >= 6);
         let (deleted, names) = (self.migration.deleted_topics(), wanted.iter().map(|it| &*it.name).collect::<Vec<_>>());
         // A name that is still taken afterwards is refused below.
-        _ = tokio::time::timeout(TOLD_WITHIN, deleted.wait_until_deleted(&names, &self.log.image())).await;
+        _ = tokio::time::timeout(TOLD_WITHIN, deleted.wait_until_free(&names, &self.log.image())).await;
         let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
-            let is_being_deleted = |name: &str| deleted.is_being_deleted(name, fitness.image);
-            create_topics::create_topics(fitness, &self.topic_defaults(), &wanted, charge, is_being_deleted)
+            let check_name = |name: &str| self.writer.check_topic_name(name, fitness.image);
+            create_topics::create_topics(fitness, &self.topic_defaults(), &wanted, charge, check_name)
         };
         let outcomes = self.write_charged(&quota, request.timeout_ms, request.validate_only, decide).await?;
         let denied =

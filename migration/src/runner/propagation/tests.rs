@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
 use metadata_core::contract::MemLog;
@@ -14,7 +14,9 @@ use metadata_core::store::TransactionPart;
 use parking_lot::Mutex;
 
 use super::*;
-use crate::propagate::{BrokerRequest, EnqueueOutcome, RequestReceiver, RequestType};
+use crate::propagate::{
+    BrokerRequest, EnqueueOutcome, QueueProgress, RequestReceiver, RequestType, TopicCreationError,
+};
 
 const OWN: NodeId = NodeId(3000);
 
@@ -24,6 +26,10 @@ struct RecordedChannel {
     words: Mutex<Vec<String>>,
     /// How many sends fail first.
     failures: Mutex<usize>,
+    /// How far each broker has answered.
+    answers: Mutex<BTreeMap<NodeId, QueueProgress>>,
+    /// The topics of every broker.
+    topics: Mutex<BTreeSet<String>>,
 }
 
 impl RecordedChannel {
@@ -76,6 +82,14 @@ impl BrokerChannel for RecordedChannel {
             self.say(format!("{what} {receiver}: {full} in epoch {}", stamp.controller.zk_epoch));
         }
         Ok(EnqueueOutcome::Queued)
+    }
+
+    fn taken(&self) -> BTreeMap<NodeId, QueueProgress> {
+        self.answers.lock().clone()
+    }
+
+    async fn list_topics(&self, _: &RequestReceiver) -> Result<BTreeSet<String>> {
+        Ok(self.topics.lock().clone())
     }
 
     async fn close(&self, receiver: NodeId) -> Result<()> {
@@ -237,20 +251,53 @@ async fn a_controller_that_has_started_since_a_deletion_sends_it_and_keeps_the_n
     let deleted_topics = DeletedTopics::fed();
     let telling = telling_with(&log, &channel, deleted_topics.clone());
     deleted_topics.wait_for_history(log.image().position().epoch).await;
-    assert!(deleted_topics.is_being_deleted("t", &log.image()));
+    assert_eq!(deleted_topics.check_name("t", &log.image()), Err(TopicCreationError::BeingDeleted));
     telling.send_full_update(claimed(&log, 5).await).await;
     assert_eq!(channel.take().last().unwrap(), "stop 1: a change in epoch 5");
 }
 
 #[tokio::test]
-async fn a_topic_that_came_and_went_between_two_images_is_found() {
+async fn a_topic_that_came_and_went_under_another_leader_is_found() {
     let log = led_without_migration_settings().await;
-    let seen = log.image();
+    let (mut departures, deleted_topics) = (ReplicaDepartures::default(), DeletedTopics::fed());
+    follow_history(&log, &log.image(), &mut departures, &deleted_topics).await;
+    log.elect(NodeId(OWN.0 + 1));
     create_topic(&log).await;
     append(&log, RemoveTopicRecord::default(), 0).await;
-    let mut counts = Vec::new();
-    replay_deletions(&log, &seen, &log.image(), |it| counts.push(it.topics().all_partitions().count())).await.unwrap();
-    assert_eq!(counts, [0, 0, 1, 0]);
+    log.elect(OWN);
+    follow_history(&log, &log.image(), &mut departures, &deleted_topics).await;
+    assert_eq!(deleted_topics.check_name("t", &log.image()), Err(TopicCreationError::BeingDeleted));
+    assert_eq!(deleted_topics.check_name("u", &log.image()), Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_broker_is_asked_for_its_topics_if_the_log_does_not_tell_of_a_deletion() {
+    for is_damaged in [false, true] {
+        let (log, channel) = (led_without_migration_settings().await, Arc::<RecordedChannel>::default());
+        create_topic(&log).await;
+        append(&log, RemoveTopicRecord::default(), 0).await;
+        channel.topics.lock().insert("t".to_owned());
+        if is_damaged {
+            log.fail_reads()
+        } else {
+            log.purge()
+        }
+        let deleted_topics = DeletedTopics::fed();
+        let telling = telling_with(&log, &channel, deleted_topics.clone());
+        telling.clone().send_full_update(claimed(&log, 5).await).await;
+        let image = log.image();
+        let check = |name| deleted_topics.check_name(name, &image);
+        assert!(matches!(check("u"), Err(TopicCreationError::TopicsUnknown { .. })), "{:?}", check("u"));
+
+        let all = QueueProgress { end: image.position().end_offset, is_all: true, has_refused: false };
+        channel.answers.lock().insert(NodeId(1), all);
+        tokio::time::sleep(PAUSE).await;
+        assert_eq!((check("t"), check("u")), (Err(TopicCreationError::StrayReplica(NodeId(1))), Ok(())));
+        assert!(!channel.take().iter().any(|word| word.starts_with("stop")), "nothing is deleted by inference");
+
+        channel.topics.lock().clear();
+        deleted_topics.wait_until_free(&["t"], &image).await;
+    }
 }
 
 /// Paused time passes only once there is nothing else to do, so every step of the log has been seen.

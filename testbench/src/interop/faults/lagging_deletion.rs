@@ -5,8 +5,10 @@
 use std::time::Duration;
 
 use controller::failure::Failure;
-use kafka_protocol::messages::create_topics_request::CreatableTopic;
-use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest};
+use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
+use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, DeleteTopicsRequest};
+use serde_json::{Map, json};
+use store_zk::client::{ZkAcl, ZkOp};
 use store_zk::znode::path;
 
 use crate::harness::{
@@ -22,6 +24,11 @@ const SINGLE: &str = "single";
 /// How often the leader is made busy, and with how many new partitions.
 const BUSY_ROUNDS: usize = 2;
 const BUSY_PARTITIONS: usize = 1_500;
+
+/// Rounds of [`grow_log`], each with the length of its values: first enough bytes for a snapshot (20 MiB), and then more records than a
+/// controller reads when it starts (200,000).
+const GROWTH: [(usize, usize); 2] = [(28, 200), (52, 3)];
+const RECORDS_PER_ROUND: usize = 4_000;
 
 /// Much longer than a broker's topic takes to reach clients otherwise.
 const WATCHED_FOR: Duration = Duration::from_secs(2);
@@ -64,6 +71,52 @@ pub(super) async fn run_with_lost_session(run: &ScenarioRun) -> Result<(), Failu
     cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
     cluster.client.write(1, SINGLE, 0, 100).await?;
     cluster.check_works().await
+}
+
+/// The restarted controller does not find the deletion, because it begins with a snapshot that was written later.
+pub(super) async fn run_with_long_log(run: &ScenarioRun) -> Result<(), Failure> {
+    let setup = ClusterSetup::brokers(2).broker_setting("zookeeper.session.timeout.ms", SHORT_SESSION_MS);
+    let mut cluster = TestCluster::start(run, setup).await?;
+    cluster.fill_topic("kept", &[&[0, 1], &[1, 0]], 100).await?;
+    cluster.take_over().await?;
+    cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
+    pause_leader_and_delete(run, &mut cluster, &[SINGLE]).await?;
+    run.step("the log grows, and the controller is restarted");
+    grow_log(&cluster).await?;
+    wait_until("ZooKeeper has dropped the leader", async || cluster.zookeeper.lacks(&cluster.brokers[0].znode()).await)
+        .await?;
+    cluster.controllers.kill();
+    cluster.start_controllers().await?;
+    wait_until("the controller writes to ZooKeeper again", async || cluster.is_dual_writing().await).await?;
+    check_creation(run, &cluster, "early", Err("RequestTimedOut")).await?;
+
+    run.step("the leader goes on");
+    cluster.brokers[0].signal("CONT")?;
+    cluster.client.create_topic(1, "other", &[&[0, 1]]).await?;
+    let is_created = holds_within(WATCHED_FOR, async || create(&cluster, SINGLE, &[0]).await == Ok(())).await;
+    run.check("the name stays taken", !is_created, if is_created { "it is free" } else { "it is taken" });
+    if is_created {
+        cluster.client.write(1, SINGLE, 0, 100).await?;
+    }
+    cluster.move_to_kraft_mode(0, &[]).await?;
+    cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
+    cluster.client.write(1, SINGLE, 0, 100).await?;
+    cluster.check_works().await
+}
+
+/// Changes many configs of a broker that does not exist. Each `verify` takes them into the log.
+async fn grow_log(cluster: &TestCluster<'_>) -> Result<(), Failure> {
+    const ZNODE: &str = "/config/brokers/99";
+    let lengths = GROWTH.into_iter().flat_map(|(rounds, length)| std::iter::repeat_n(length, rounds));
+    for (round, length) in lengths.enumerate() {
+        let configs = (0..RECORDS_PER_ROUND).map(|key| (format!("k{key}"), format!("{round:0length$}").into()));
+        let data = json!({ "version": 1, "config": configs.collect::<Map<_, _>>() }).to_string();
+        let write =
+            if round == 0 { ZkOp::create(ZNODE, data, ZkAcl::world_all()) } else { ZkOp::set_data(ZNODE, data, None) };
+        cluster.zookeeper.write(vec![write]).await?;
+        cluster.operator.run(&["verify"]).await?;
+    }
+    Ok(())
 }
 
 /// No broker is paused: the leader lags because it has just been given many replicas.
@@ -110,16 +163,24 @@ async fn delete(cluster: &TestCluster<'_>, topics: &[&str]) -> Result<(), Failur
         .await
 }
 
+/// Asks once for a topic with one partition on these brokers.
+async fn create(cluster: &TestCluster<'_>, name: &str, brokers: &[i32]) -> Result<(), String> {
+    let replicas =
+        CreatableReplicaAssignment::default().with_broker_ids(brokers.iter().copied().map(BrokerId).collect());
+    let topic =
+        CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(-1).with_replication_factor(-1);
+    let creation = CreateTopicsRequest::default().with_topics(vec![topic.with_assignments(vec![replicas])]);
+    let response = cluster.client.ask_controller(1, &creation.with_timeout_ms(10_000), 5).await?;
+    response.topics.iter().try_for_each(|it| check_code(it.error_code))
+}
+
 async fn check_creation(
     run: &ScenarioRun,
     cluster: &TestCluster<'_>,
     name: &str,
     expected: Result<(), &str>,
 ) -> Result<(), Failure> {
-    let topic = CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(1).with_replication_factor(2);
-    let creation = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
-    let response = cluster.client.ask_controller(1, &creation, 5).await.map_err(Failure::failed)?;
-    let answer = response.topics.iter().try_for_each(|it| check_code(it.error_code));
+    let answer = create(cluster, name, &[1, 0]).await;
     let holds = answer == expected.map_err(str::to_owned);
     run.check(&format!("the creation of {name} gets {expected:?}"), holds, format_args!("{answer:?}"));
     Ok(())

@@ -142,6 +142,11 @@ const SCENARIOS: &[FaultScenario] = &[
         labels: &[],
         run: |run| Box::pin(lagging_deletion::run_with_lost_session(run)),
     },
+    FaultScenario {
+        name: "forgotten-deletion",
+        labels: &[],
+        run: |run| Box::pin(lagging_deletion::run_with_long_log(run)),
+    },
     FaultScenario { name: "deleted-user", labels: &[], run: |run| Box::pin(deleted_user::run(run)) },
     FaultScenario {
         name: "user-deleted-later",

@@ -1,0 +1,119 @@
+//! Asks brokers which topics they have, if the log can't tell which deletions they have missed.
+//!
+//! That is rare: a controller starts after the log has grown by hundreds of thousands of records, or it is sent a snapshot, or it
+//! can't read the log. A *stray replica* is one of a topic that the log does not have. It is never deleted, because it may be the only
+//! copy of messages, but its name is not given to a new topic.
+//!
+//! | a broker in ZooKeeper mode that may have missed a deletion | topics that can't be created |
+//! | --- | --- |
+//! | has not listed its topics yet | all |
+//! | is fenced, and may have been the only replica in sync of an unknown topic | all |
+//! | has listed them | those of its stray replicas |
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures::future::join_all;
+use metadata_core::id::{NodeId, Offset};
+use metadata_core::image::MetadataImage;
+
+use super::channel::BrokerChannel;
+use super::deleted_topics::{DeletedTopics, TopicCreationError};
+use super::plan::is_running;
+
+/// The pause before a broker is asked again that has stray replicas, or has not answered.
+const ASKED_EVERY: Duration = Duration::from_secs(5);
+
+/// The brokers that may have replicas of deleted topics, without being sent the deletion.
+#[derive(Debug, Default)]
+pub(super) struct StrayReplicas(BTreeMap<NodeId, BrokerInventory>);
+
+#[derive(Debug)]
+struct BrokerInventory {
+    /// It may have missed deletions up to here (exclusive).
+    until: Offset,
+    /// Whether their topics are unknown too, so that it may be the only replica of any name.
+    has_unknown_topics: bool,
+    /// The names of its stray replicas, or why they are not known.
+    strays: Result<BTreeSet<String>, String>,
+}
+
+impl StrayReplicas {
+    /// This broker may have missed deletions up to `until` (exclusive). What it has listed before no longer counts.
+    pub(super) fn suspect(&mut self, broker: NodeId, until: Offset, has_unknown_topics: bool) {
+        let earlier = self.0.remove(&broker).filter(|it| it.strays.is_err());
+        let inventory = BrokerInventory {
+            until: earlier.as_ref().map_or(until, |it| it.until.max(until)),
+            has_unknown_topics: has_unknown_topics || earlier.is_some_and(|it| it.has_unknown_topics),
+            strays: Err("it has not answered yet".to_owned()),
+        };
+        self.0.insert(broker, inventory);
+    }
+
+    /// The suspects that `image` has in ZooKeeper mode. A broker in KRaft mode has set its stray replicas aside.
+    fn list_suspects(&self, image: &MetadataImage) -> impl Iterator<Item = (NodeId, &BrokerInventory)> {
+        let all = self.0.iter().map(|(id, inventory)| (*id, inventory));
+        all.filter(|(id, _)| image.cluster().broker(*id).is_some_and(|it| it.is_migrating_zk_broker))
+    }
+
+    /// The suspects that run, each with the offset up to which it must have answered before its list counts. Until then it may still
+    /// create a replica for a controller that has died.
+    pub(super) fn list_running(&self, image: &MetadataImage) -> impl Iterator<Item = (NodeId, Offset)> {
+        self.list_suspects(image).filter(|(id, _)| is_running(image, *id)).map(|(id, it)| (id, it.until))
+    }
+
+    /// Takes the topics of a broker that was asked when it was suspected `until` that offset, or why it has not listed them. Returns
+    /// whether that is news.
+    pub(super) fn note_answer(
+        &mut self,
+        (broker, until): (NodeId, Offset),
+        topics: Result<BTreeSet<String>, String>,
+        image: &MetadataImage,
+    ) -> bool {
+        let Some(inventory) = self.0.get_mut(&broker).filter(|it| it.until == until) else { return false };
+        let is_stray = |name: &String| match &inventory.strays {
+            // Any other topic that it has since then is known, and so is its deletion.
+            Ok(before) => before.contains(name),
+            Err(_) => image.topics().id(name).is_none(),
+        };
+        let strays = topics.map(|topics| topics.into_iter().filter(is_stray).collect::<BTreeSet<_>>());
+        if strays == inventory.strays || strays.is_err() && inventory.strays.is_ok() {
+            return false;
+        }
+        match &strays {
+            Ok(names) if names.is_empty() => return self.0.remove(&broker).is_some(),
+            Ok(names) => {
+                let (count, example) = (names.len(), names.first());
+                tracing::warn!(%broker, count, example, "a broker has replicas of topics that don't exist; their names stay taken");
+            }
+            Err(reason) => tracing::warn!(%broker, reason, "no topic can be created until a broker has listed its own"),
+        }
+        inventory.strays = strays;
+        true
+    }
+
+    pub(super) fn check_name(&self, name: &str, image: &MetadataImage) -> Result<(), TopicCreationError> {
+        self.list_suspects(image).try_for_each(|(broker, inventory)| match &inventory.strays {
+            Ok(strays) if strays.contains(name) => Err(TopicCreationError::StrayReplica(broker)),
+            Err(reason) if is_running(image, broker) => {
+                Err(TopicCreationError::TopicsUnknown { broker, reason: reason.clone() })
+            }
+            Err(_) if inventory.has_unknown_topics => Err(TopicCreationError::BrokerAbsent(broker)),
+            Ok(_) | Err(_) => Ok(()),
+        })
+    }
+}
+
+/// Asks each suspect at `listener`, until it has no stray replicas. Never returns. A standby asks too, so that a broker which dies
+/// later does not hold it up as the leader.
+pub(crate) async fn find_stray_replicas(deleted_topics: &DeletedTopics, channel: &dyn BrokerChannel, listener: &str) {
+    loop {
+        let due = deleted_topics.wait_for_suspects(listener, &[]).await;
+        let asking = due.iter().map(async |(broker, until)| {
+            let topics = channel.list_topics(broker).await.map_err(|error| crate::failure::chain(&error));
+            deleted_topics.note_topics((broker.id, *until), topics);
+        });
+        join_all(asking).await;
+        _ = tokio::time::timeout(ASKED_EVERY, deleted_topics.wait_for_suspects(listener, &due)).await;
+    }
+}
