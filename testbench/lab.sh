@@ -1,6 +1,6 @@
 #!/bin/bash
 # A ZooKeeper-mode cluster on machines that are containers with systemd and sshd: broker1 to brokerN in three racks, c1, c2 and c3 for
-# the controllers, and zk1 for ZooKeeper, a producer and the operator. Run it as root. docs/evidence/testbench.md has what it needs.
+# the controllers, and zk1 for ZooKeeper, a producer and the operator. Run it as root. testbench/README.md has what it needs.
 #
 #   lab.sh up [plain | scram | kerberos] [BROKERS] [VERSION] | install PROGRAM | run COMMAND | count | down
 set -euo pipefail

@@ -14,7 +14,16 @@ use crate::repository_root;
 /// Each document, by name, with its text.
 fn documents() -> Vec<(String, String)> {
     let root = repository_root();
-    let folders = ["", "docs", "docs/guides", "docs/reference", "docs/reference/cli", "docs/design", "docs/evidence"];
+    let folders = [
+        "",
+        "docs",
+        "docs/guides",
+        "docs/reference",
+        "docs/reference/cli",
+        "docs/design",
+        "docs/evidence",
+        "testbench",
+    ];
     let entries = folders.into_iter().flat_map(|folder| fs::read_dir(root.join(folder)).unwrap());
     let files = entries.map(|entry| entry.unwrap().path()).filter(|file| file.extension().is_some_and(|it| it == "md"));
     let documents: Vec<_> =
@@ -71,7 +80,7 @@ fn every_verb_that_the_documents_name_exists() {
 #[test]
 fn every_run_that_proves_a_promise_exists() {
     let read = |page| fs::read_to_string(repository_root().join(page)).unwrap();
-    let text = read("docs/evidence/promises.md") + &read("docs/evidence/duties.md");
+    let text = read("testbench/PROMISES.md") + &read("docs/evidence/duties.md");
     let rows = text.lines().filter(|line| line.starts_with('|'));
     let parts = rows.flat_map(|row| row.split("`interop ").skip(1)).filter_map(|rest| rest.split('`').next());
     let known: Vec<&str> = InteropPart::value_variants().iter().map(|part| part.name()).collect();
@@ -81,12 +90,12 @@ fn every_run_that_proves_a_promise_exists() {
     }
 }
 
-/// The headings of docs/reference/cli.md and docs/evidence/testbench.md, with the section of each verb.
+/// The headings of docs/reference/cli.md and testbench/README.md, with the section of each verb.
 fn reference() -> Vec<(String, String)> {
     let docs = repository_root().join("docs");
     let read = |file: &Path| fs::read_to_string(file).unwrap();
     let mut sections = Vec::new();
-    for document in ["reference/cli.md", "evidence/testbench.md"] {
+    for document in ["reference/cli.md", "../testbench/README.md"] {
         let text = read(&docs.join(document));
         let found = text.split("\n## ").map(|section| section.split_once('\n').unwrap_or((section, "")));
         sections.extend(found.map(|(heading, text)| (heading.to_owned(), text.to_owned())));

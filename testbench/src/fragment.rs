@@ -37,7 +37,7 @@ pub(crate) fn fragments() -> Vec<GeneratedFragment> {
         fragment("docs/design/driver.md", "gate-table", |_| Ok(migration::gate::as_markdown())),
         fragment("docs/design/claim.md", "give-back-table", |root| table_of(root, "fencing/src/rollback.rs")),
         fragment("docs/design/claim.md", "claim-table", |root| table_of(root, "fencing/src/claim.rs")),
-        fragment("docs/evidence/configurations.md", "configurations", |_| configurations()),
+        fragment("testbench/CONFIGURATIONS.md", "configurations", |_| configurations()),
         fragment("docs/reference/what-changes.md", "differences", |_| Ok(crate::twin::differences_as_markdown())),
         fragment("docs/reference/monitoring.md", "metrics", |_| Ok(metrics())),
         fragment("docs/reference/settings.md", "decisive-settings", |_| Ok(decisive_settings())),

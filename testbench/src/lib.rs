@@ -1,6 +1,6 @@
 //! Tests, trials and benchmarks of zk2kraft, in a binary with all of its verbs built in. The binary only calls
 //! [`main`]; the rest is a library so that its own tests can use it. It has no other users, so there is no example
-//! here: docs/evidence/testbench.md shows the commands.
+//! here: testbench/README.md shows the commands.
 //!
 //! - `verb` has a thin module for each verb; those for operators are in [`zk2kraft`];
 //! - [`seed`] generates a cluster and writes it to a ZooKeeper;

@@ -117,16 +117,16 @@ mod tests {
     #[test]
     fn every_verb_and_flag_is_in_the_reference() {
         XtaskCli::command().debug_assert();
-        let text = std::fs::read_to_string(repository_root().join("docs/evidence/testbench.md")).unwrap();
+        let text = std::fs::read_to_string(repository_root().join("testbench/README.md")).unwrap();
         let (_, tools) = text.split_once("\n## For developers").unwrap();
         for verb in XtaskCli::command().get_subcommands() {
             assert!(
                 tools.contains(&format!("| `{}", verb.get_name())),
-                "docs/evidence/testbench.md does not have {}",
+                "testbench/README.md does not have {}",
                 verb.get_name()
             );
             for flag in verb.get_arguments().filter_map(clap::Arg::get_long) {
-                assert!(tools.contains(&format!("--{flag}")), "docs/evidence/testbench.md does not have --{flag}");
+                assert!(tools.contains(&format!("--{flag}")), "testbench/README.md does not have --{flag}");
             }
         }
     }

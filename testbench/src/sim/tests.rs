@@ -39,7 +39,7 @@ fn no_rule_is_broken() {
     }
 }
 
-/// docs/evidence/testbench.md has a table that is made with this patch.
+/// testbench/README.md has a table that is made with this patch.
 #[test]
 fn the_patch_that_takes_mends_out_still_applies() {
     let patch = std::fs::read_to_string(crate::repository_root().join("testbench/unmended.patch")).unwrap();

@@ -3,7 +3,7 @@
 //! - [`libtest`]: parses the output of a test program;
 //! - [`run`](mod@run): builds and runs the test programs;
 //! - [`results`]: compares the tests that should have run with those that did, and prints the table;
-//! - [`promises`]: after a whole run, each row of docs/evidence/promises.md counts as a test: the tests that it names must have
+//! - [`promises`]: after a whole run, each row of testbench/PROMISES.md counts as a test: the tests that it names must have
 //!   passed;
 //! - [`duties`]: the same for docs/evidence/duties.md.
 //!

@@ -1,4 +1,4 @@
-//! Checks docs/evidence/promises.md: each promise there names the tests that prove it.
+//! Checks testbench/PROMISES.md: each promise there names the tests that prove it.
 //!
 //! A row is `| id | promise | proof |`. The proof is one of:
 //!
@@ -16,7 +16,7 @@ use std::path::Path;
 use super::results::{TestEntry, TestResult};
 
 /// The path of the document, relative to the root of the repository.
-pub(crate) const DOCUMENT: &str = "docs/evidence/promises.md";
+pub(crate) const DOCUMENT: &str = "testbench/PROMISES.md";
 
 /// The lists of questions and gaps that must each have a row: prefix and last number, from 1.
 const LISTS: [(&str, u32); 3] = [("S", 82), ("G", 27), ("L", 20)];

@@ -2,6 +2,7 @@
 //!
 //! That broker would acknowledge the new topic's messages in the old topic's log, and its followers would copy the old messages.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use controller::failure::Failure;
@@ -28,7 +29,8 @@ const BUSY_PARTITIONS: usize = 1_500;
 /// Rounds of [`grow_log`], each with the length of its values: first enough bytes for a snapshot (20 MiB), and then more records than a
 /// controller reads when it starts (200,000).
 const GROWTH: [(usize, usize); 2] = [(28, 200), (52, 3)];
-const RECORDS_PER_ROUND: usize = 4_000;
+const ABSENT_BROKERS: Range<i32> = 100..300;
+const CONFIGS_PER_BROKER: usize = 20;
 
 /// Much longer than a broker's topic takes to reach clients otherwise.
 const WATCHED_FOR: Duration = Duration::from_secs(2);
@@ -104,16 +106,17 @@ pub(super) async fn run_with_long_log(run: &ScenarioRun) -> Result<(), Failure> 
     cluster.check_works().await
 }
 
-/// Changes many configs of a broker that does not exist. Each `verify` takes them into the log.
+/// Changes the configs of brokers that don't exist. Each `verify` takes them into the log.
 async fn grow_log(cluster: &TestCluster<'_>) -> Result<(), Failure> {
-    const ZNODE: &str = "/config/brokers/99";
     let lengths = GROWTH.into_iter().flat_map(|(rounds, length)| std::iter::repeat_n(length, rounds));
     for (round, length) in lengths.enumerate() {
-        let configs = (0..RECORDS_PER_ROUND).map(|key| (format!("k{key}"), format!("{round:0length$}").into()));
+        let configs = (0..CONFIGS_PER_BROKER).map(|key| (format!("k{key}"), format!("{round:0length$}").into()));
         let data = json!({ "version": 1, "config": configs.collect::<Map<_, _>>() }).to_string();
-        let write =
-            if round == 0 { ZkOp::create(ZNODE, data, ZkAcl::world_all()) } else { ZkOp::set_data(ZNODE, data, None) };
-        cluster.zookeeper.write(vec![write]).await?;
+        let write = |id| match (format!("/config/brokers/{id}"), round) {
+            (znode, 0) => ZkOp::create(znode, data.clone(), ZkAcl::world_all()),
+            (znode, _) => ZkOp::set_data(znode, data.clone(), None),
+        };
+        cluster.zookeeper.write(ABSENT_BROKERS.map(write).collect()).await?;
         cluster.operator.run(&["verify"]).await?;
     }
     Ok(())

@@ -2,7 +2,7 @@
 //!
 //! Each scenario is a module with one function, which provokes a fault in a small cluster of its own, checks the effects,
 //! follows the program's advice, and ends with a cluster that works. [`crate::harness`] has what they share. To add one, write
-//! its module and give it a row in [`SCENARIOS`] and in docs/evidence/testbench.md.
+//! its module and give it a row in [`SCENARIOS`] and in testbench/README.md.
 
 mod awaited_topic;
 mod broker_configs;

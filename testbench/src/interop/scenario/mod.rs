@@ -124,10 +124,10 @@ mod tests {
 
     #[test]
     fn every_scenario_is_documented() {
-        let page = include_str!("../../../../docs/evidence/testbench.md");
+        let page = include_str!("../../../README.md");
         for FaultScenario { name, .. } in [FAULTS, ATTACKS, CLIENTS, COMBINED, KINDS].iter().flat_map(|it| it.scenarios)
         {
-            assert!(page.contains(&format!("\n| `{name}` |")), "docs/evidence/testbench.md has no row for {name}");
+            assert!(page.contains(&format!("\n| `{name}` |")), "testbench/README.md has no row for {name}");
         }
     }
 }
