@@ -11,12 +11,13 @@ use metadata_core::error::ErrorKind;
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{LogExtent, ZkWatermark};
+use openraft::{AnyError, StorageIOError};
 use tokio::sync::{oneshot, watch};
 
 use super::apply::{ApplyError, SnapshotBase, StateMachine};
 use super::proposal::ApplyOutcome;
 use super::recent::RecentImages;
-use super::types::{LogId, RaftEntry, RaftPayload, StoredMembership, node_id};
+use super::types::{LogId, RaftEntry, RaftPayload, StorageError, StoredMembership, node_id};
 use super::view::AppliedView;
 use crate::disk::{DiskContext, DiskError, DiskResult, FileSystem};
 use crate::health::{LogHealth, StopReason};
@@ -59,9 +60,9 @@ enum MachineJob {
 #[derive(Debug, Clone)]
 pub(crate) struct MachineError(pub(crate) StopReason);
 
-impl From<MachineError> for std::io::Error {
+impl From<MachineError> for StorageError {
     fn from(failed: MachineError) -> Self {
-        Self::other(failed.0)
+        StorageIOError::write_state_machine(AnyError::new(&failed.0)).into()
     }
 }
 
