@@ -17,6 +17,8 @@ use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog, R
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{VersionedRecord, ZkMigrationState};
 use metadata_core::store::{TransactionPart, WriteReceipt};
+use openraft::ReadPolicy;
+use openraft::async_runtime::WatchReceiver as _;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -37,6 +39,7 @@ use crate::own_threads::OwnThreads;
 use crate::peer::announcer::{OwnAnnouncement, QuorumControllers};
 use crate::peer::message::{PeerAnnouncement, PeerRequest};
 use crate::quorum::change::{MemberChanges, MembershipChanger, not_leader};
+use crate::quorum::lease::confirmation_age;
 use crate::quorum::machine::{MachineError, MachineHandle};
 use crate::quorum::members::QuorumMembers;
 use crate::quorum::proposal::{ProposedBatch, ProposedTxn};
@@ -97,6 +100,9 @@ pub struct KraftLog {
 
 /// How long to wait for a snapshot before triggering it again.
 const SNAPSHOT_RETRY: Duration = Duration::from_millis(100);
+
+/// How long a leader waits for its successor before it stops.
+const TRANSFERRED_WITHIN: Duration = Duration::from_secs(1);
 
 /// What [`KraftLog::shutdown`] waits for.
 pub(crate) struct ShutdownHandles {
@@ -161,7 +167,8 @@ impl KraftLog {
 
     pub(crate) async fn open_on(disk: FileSystem, options: KraftLogOptions) -> Result<Self> {
         let threads = OwnThreads::start(options.node_id).map_err(open::unavailable)?;
-        let (mut log, is_only_voter) = threads.run(open::open(disk, options)).await.map_err(open::unavailable)??;
+        let (mut log, is_only_voter) =
+            threads.run(Box::pin(open::open(disk, options))).await.map_err(open::unavailable)??;
         log.threads = Some(threads);
         if !is_only_voter {
             return Ok(log);
@@ -301,13 +308,10 @@ impl KraftLog {
             }
         });
         let members = described.collect::<Vec<_>>();
-        let confirmed = {
-            let metrics = self.raft.metrics();
-            let now = metrics.borrow();
-            let several = members.iter().filter(|member| member.voter).count() > 1;
-            now.millis_since_quorum_ack.filter(|_| several).map(Duration::from_millis)
-        };
-        let voted_for = self.raft.metrics().borrow().vote.leader_id.voted_for().map(node_id);
+        let metrics = self.raft.metrics().borrow_watched().clone();
+        let confirmed = confirmation_age(&metrics).filter(|_| members.iter().filter(|it| it.voter).count() > 1);
+        // Before the first election openraft has a vote for this member, which it has never cast.
+        let voted_for = (metrics.vote.leader_id.term > 0).then(|| node_id(metrics.vote.leader_id.voted_for));
         QuorumStatus { own, leader, epoch, voted_for, members, confirmed }
     }
 
@@ -428,7 +432,7 @@ impl KraftLog {
     /// have, including this one.
     pub async fn wait_until_replicated(&self, of: &BTreeSet<NodeId>, within: Duration) -> BTreeSet<NodeId> {
         let mut metrics = self.raft.metrics();
-        let wanted = metrics.borrow().last_log_index;
+        let wanted = metrics.borrow_watched().last_log_index;
         let own = self.options.node_id;
         let have = |now: &RaftMetrics| -> BTreeSet<NodeId> {
             let others = now.replication.iter().flatten();
@@ -436,9 +440,8 @@ impl KraftLog {
             complete.map(|(id, _)| node_id(*id)).chain([own]).collect()
         };
         // A member that is not up to date in time is missing from the result.
-        let _ = tokio::time::timeout(within, metrics.wait_for(|now| have(now).is_superset(of))).await;
-        let now = metrics.borrow();
-        have(&now)
+        let _ = tokio::time::timeout(within, metrics.wait_until(|now| have(now).is_superset(of))).await;
+        have(&metrics.borrow_watched())
     }
 
     fn changing(&self) -> Result<MembershipChanger<'_>> {
@@ -508,6 +511,18 @@ impl KraftLog {
                 // openraft ignores a trigger while it is still processing the previous snapshot.
                 () = tokio::time::sleep(SNAPSHOT_RETRY) => {}
             }
+        }
+    }
+
+    /// Passes the leadership to another voter, so that this one can be stopped without the pause of an election timeout. Returns once
+    /// that voter leads, or after a second. Does nothing if this member is not the active leader, is the only voter, or the log is sealed.
+    pub async fn transfer_leadership(&self) {
+        let mut leadership = self.leadership.clone();
+        let LeaderAndEpoch { epoch, active, .. } = *leadership.borrow();
+        if active && !self.is_sealed() && self.voters().len() > 1 {
+            self.resign(epoch);
+            let has_successor = leadership.wait_for(|now| now.epoch > epoch && now.leader.is_some());
+            _ = tokio::time::timeout(TRANSFERRED_WITHIN, has_successor).await;
         }
     }
 
@@ -632,7 +647,7 @@ impl MetadataLog for KraftLog {
         self.submit(ProposerMessage::Barrier(answer))?;
         answered.await.map_err(|_| self.health.error(WriteOutcome::NotApplied))?;
         if self.leadership.borrow().active {
-            let confirmed = self.raft.ensure_linearizable().await;
+            let confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
             confirmed.map_err(|error| {
                 let unconfirmed = || {
                     let message = format!("this controller can't confirm that it still leads: {error}");

@@ -1,4 +1,4 @@
-//! Tests that the voter with the longest log is elected as soon as any voter starts an election.
+//! Tests that a member with a shorter log neither wins nor disturbs an election.
 
 use std::collections::BTreeMap;
 
@@ -27,10 +27,9 @@ async fn append_one(log: &KraftLog) {
     log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records: vec![config(1)] }).await.unwrap();
 }
 
-/// The leader dies, and the first candidate lacks its last entries. In this test, the other voter's election timeout is
-/// too long to wait for.
+/// The leader dies, and the first candidate lacks its last entries.
 #[tokio::test(flavor = "multi_thread")]
-async fn who_refuses_a_shorter_log_stands_for_election_itself() {
+async fn a_candidate_with_a_shorter_log_costs_no_epoch() {
     let dir = tempfile::tempdir().unwrap();
     let options = three_voters(dir.path());
     let mut logs = start_all(&options).await;
@@ -41,16 +40,20 @@ async fn who_refuses_a_shorter_log_stands_for_election_itself() {
     logs.remove(&shorter).unwrap().shutdown().await.unwrap();
     append_one(&logs[&leader]).await;
 
+    let epoch = logs[&leader].active().unwrap();
     logs[&longer].raft.runtime_config().elect(false);
     logs.remove(&leader).unwrap().shutdown().await.unwrap();
     logs.insert(shorter, KraftLog::open(options[&shorter].clone()).await.unwrap());
+    tokio::time::sleep(options[&shorter].peers.as_ref().unwrap().timeouts.election_max * 3).await;
+    assert_eq!(logs[&shorter].quorum().epoch, epoch);
+    logs[&longer].raft.runtime_config().elect(true);
     assert_eq!(wait_for(|| leads(&logs)).await, longer);
     for (_, log) in logs {
         log.shutdown().await.unwrap();
     }
 }
 
-/// A removed member no longer hears from the others, lacks entries, and becomes a candidate again and again.
+/// A removed member no longer hears from the others, lacks entries, and asks for votes again and again.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_was_removed_deposes_nobody() {
     let dir = tempfile::tempdir().unwrap();
@@ -60,9 +63,10 @@ async fn who_was_removed_deposes_nobody() {
     let epoch = logs[&leader].active();
     logs[&leader].remove_voter(removed).await.unwrap();
     append_one(&logs[&leader]).await;
-    let term = |id| logs[&id].raft.metrics().borrow().vote.leader_id().term;
-    let before = term(removed);
-    wait_for(|| (term(removed) > before + 3).then_some(())).await;
+    for _ in 0..3 {
+        logs[&removed].raft.trigger().elect(false).await.unwrap();
+        append_one(&logs[&leader]).await;
+    }
     assert_eq!(logs[&leader].active(), epoch);
     for (_, log) in logs {
         log.shutdown().await.unwrap();

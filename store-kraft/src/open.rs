@@ -11,6 +11,7 @@ use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset};
 use metadata_core::image::MetadataImage;
 use metadata_core::log::LeaderAndEpoch;
 use metadata_core::log::SnapshotId;
+use openraft::async_runtime::WatchReceiver as _;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -32,6 +33,7 @@ use crate::log::{FileDamage, MetaProperties};
 use crate::options::{KraftLogOptions, PeerOptions, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 use crate::peer::announcer::{AnnouncementSource, OwnAnnouncement, announce};
 use crate::peer::dialer::PeerDialer;
+use crate::peer::incoming_snapshot::IncomingSnapshot;
 use crate::peer::network::PeerNetwork;
 use crate::peer::roster::{OwnIdentity, PeerRoster};
 use crate::peer::security::TransportSecurity;
@@ -484,7 +486,7 @@ async fn start(
             Err(error) => return Err(threads.end(error).await),
         },
     };
-    let (raft_log, thread) = match RaftLogStore::start(raft_log, own, health.clone(), Arc::clone(&lock)) {
+    let (raft_log, thread) = match RaftLogStore::start(raft_log, health.clone(), Arc::clone(&lock)) {
         Ok(started) => started,
         Err(error) => return Err(threads.end(unavailable(error)).await),
     };
@@ -527,7 +529,8 @@ async fn start(
     };
     threads.applying = Some(thread);
     let configured = configured_members(&options);
-    let network = PeerNetwork(meeting.as_ref().map(|meeting| Arc::clone(&meeting.dialer)));
+    let network =
+        PeerNetwork { dialer: meeting.as_ref().map(|meeting| Arc::clone(&meeting.dialer)), health: health.clone() };
     let election_timeout = Duration::from_millis(config.election_timeout_max);
     let raft = match start_raft(own, config, network, raft_log, machine.clone(), &configured).await {
         Ok(raft) => raft,
@@ -541,7 +544,7 @@ async fn start(
 
     let initial = LeaderAndEpoch { leader: None, epoch: KRaftLeaderEpoch(0), active: false };
     let (leadership, leadership_receiver) = watch::channel(initial);
-    let members = QuorumMembers::from(raft.metrics().borrow().membership_config.membership());
+    let members = QuorumMembers::from(raft.metrics().borrow_watched().membership_config.membership());
     let (members, members_receiver) = watch::channel(members);
     let is_only_voter = {
         let now = members_receiver.borrow();
@@ -606,6 +609,7 @@ async fn start(
             dialer: Arc::clone(&dialer),
             announcing: Arc::clone(&announcing),
             security,
+            snapshot: IncomingSnapshot::default(),
         };
         tasks.push(attendant.attend("answering other controllers", serve(listener, Arc::new(answering))));
         let announce = announce(Arc::clone(&dialer), Arc::clone(&announcing));
@@ -677,7 +681,7 @@ pub(crate) fn store_image(cache: &ImageCache, segments: &Arc<LogSegments>, start
     }
 }
 
-/// Starts Raft, and an election if this is the only voter. If it fails, Raft has stopped.
+/// Starts Raft, and forms the quorum if it is new. If it fails, Raft has stopped.
 async fn start_raft(
     own: RaftNodeId,
     config: Arc<openraft::Config>,
@@ -686,7 +690,7 @@ async fn start_raft(
     machine: MachineHandle,
     configured: &BTreeMap<NodeId, MemberAddress>,
 ) -> Result<Raft> {
-    let has_peers = network.0.is_some();
+    let has_peers = network.dialer.is_some();
     let patience = Duration::from_millis(config.election_timeout_max);
     let raft = Raft::new(own, config, network, raft_log, machine).await.map_err(unavailable)?;
     let started = start_voting(&raft, own, has_peers, patience, configured).await;
@@ -706,12 +710,8 @@ async fn start_voting(
 ) -> Result<()> {
     let members: BTreeMap<_, _> = configured.iter().map(|(id, member)| (raft_id(*id), member.clone())).collect();
     if raft.is_initialized().await.map_err(unavailable)? {
-        let voters: Vec<_> = raft.metrics().borrow().membership_config.voter_ids().collect();
-        // The only voter does not have to wait for others.
-        if voters == [own] {
-            return raft.trigger().elect().await.map_err(unavailable);
-        }
-        if !has_peers {
+        let voters: Vec<_> = raft.metrics().borrow_watched().membership_config.voter_ids().collect();
+        if !has_peers && voters != [own] {
             let ids = voters.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
             let message = format!(
                 "this log is that of a quorum with the voters {ids}: say where this controller listens and where the others are"

@@ -114,7 +114,7 @@ pub struct PeerTls {
 /// Heartbeat and election timeouts of a quorum. The range from `election_min` to `election_max` is divided into five
 /// parts, and each voter uses one of them, according to its place among [`PeerOptions::voters`], so that two voters
 /// don't keep competing. When the leader goes silent, a voter waits until the end of its part (the leader's lease),
-/// then for a random time within its part, which it chose when it was started, and then becomes a candidate. After
+/// then for a random time within its part, and then asks whether it would be elected. After
 /// elections without a winner it waits longer, up to four times `election_max`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct QuorumTimeouts {

@@ -81,6 +81,9 @@ pub trait QuorumLog: ObservedLog + QuorumMembership {
     /// See [`KraftLog::attend`]. Callers use `attend`, which boxes the task.
     fn attend_boxed(&self, what: &'static str, task: BoxedTask) -> SupervisedTask;
 
+    /// See [`KraftLog::transfer_leadership`]. By default nothing is done, and the others elect a leader after a timeout.
+    async fn transfer_leadership(&self) {}
+
     /// See [`KraftLog::shutdown`].
     async fn shutdown(&self) -> Result<()>;
 }
@@ -160,6 +163,10 @@ impl QuorumLog for KraftLog {
 
     fn attend_boxed(&self, what: &'static str, task: BoxedTask) -> SupervisedTask {
         Self::attend(self, what, task)
+    }
+
+    async fn transfer_leadership(&self) {
+        Self::transfer_leadership(self).await;
     }
 
     async fn shutdown(&self) -> Result<()> {

@@ -9,6 +9,7 @@ use metadata_core::leadership::ZkWatermark;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
+use crate::quorum::lease::wait_for_lease;
 use crate::quorum::proposal::RaftProposal;
 use crate::quorum::types::Raft;
 use crate::quorum::view::AppliedView;
@@ -70,6 +71,7 @@ impl WatermarkCommitter {
     async fn commit(&self) -> Result<()> {
         let committed = self.view.borrow().watermark;
         let Some(known) = (*self.known.borrow()).filter(|known| Some(*known) != committed) else { return Ok(()) };
+        wait_for_lease(&self.raft).await;
         let written = self.raft.client_write(RaftProposal::Watermark(known.into())).await;
         written.map(drop).map_err(|error| {
             Error::unknown(ErrorKind::Unavailable, format!("ZooKeeper's position was not committed: {error}"))

@@ -199,13 +199,14 @@ impl Controller {
         }
     }
 
-    /// Stops the controller: what is in flight is given up or settled, the log is synced and closed, and the directory
+    /// Stops the controller: what is in flight is given up or settled, another voter is made the leader, the log is synced and closed, and the directory
     /// is released.
     ///
     /// # Errors
     /// The log had stopped before, or could not be synced. Nothing that was acknowledged is lost.
     pub async fn stop(&self) -> Result<(), Failure> {
         self.suspend().await;
+        self.log.transfer_leadership().await;
         self.log.shutdown().await.map_err(|error| Failure::from(error).while_doing("the log did not close cleanly"))
     }
 

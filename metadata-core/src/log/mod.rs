@@ -142,7 +142,7 @@ pub trait MetadataLog: Send + Sync {
     /// A persistent log keeps the hold across restarts, because the holder may come back later than the log.
     fn hold(&self, end_offset: Offset);
 
-    /// Gives up the leadership of `epoch`, so that another member is elected: for a leader that can't do its work.
+    /// Gives up the leadership of `epoch`, so that another member takes over: for a leader that can't do its work.
     /// Returns at once; the loss of the leadership is reported like any other. Does nothing if this member does not
     /// lead in that epoch, or if there is no other member. Kafka: `RaftClient.resign`.
     fn resign(&self, epoch: KRaftLeaderEpoch) {

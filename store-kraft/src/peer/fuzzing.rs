@@ -1,14 +1,11 @@
 //! Messages of another controller, as far as they get before openraft sees them.
 
 use metadata_core::id::NodeId;
-use openraft::raft::VoteRequest;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::frame::{self, MESSAGE_BYTES_MAX};
-use super::message::{
-    HandshakeRequest, HandshakeResponse, PeerRequest, PeerResponse, append_request, snapshot_request,
-};
+use super::message::{HandshakeRequest, HandshakeResponse, PeerRequest, PeerResponse, append_request};
 use super::validation::RequestCheck;
 use crate::codec::{self, ValueKind};
 
@@ -32,10 +29,9 @@ pub fn read_peer_message(message: &[u8]) {
         Some(PeerRequest::Append { vote, prev, committed, entries }) => {
             drop(append_request(vote, prev, committed, &entries).map(|request| check.append(&request)));
         }
-        Some(PeerRequest::Vote { vote, last }) => _ = check.vote(&VoteRequest::new(vote.into(), last.map(Into::into))),
-        Some(PeerRequest::Snapshot { vote, meta, offset, data, done }) => {
-            _ = check.check_snapshot(&snapshot_request(vote, meta, offset, &data, done));
-        }
+        Some(PeerRequest::Vote(request) | PeerRequest::PreVote(request)) => _ = check.vote(&request.into()),
+        Some(PeerRequest::Snapshot(chunk)) => _ = check.check_leader(chunk.vote, chunk.meta.last),
+        Some(PeerRequest::Transfer { vote, last, .. }) => _ = check.check_leader(vote, last),
         Some(PeerRequest::Announce(announced)) => drop((announced.announcement(), announced.taken())),
         None => {}
     }

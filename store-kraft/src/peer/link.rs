@@ -33,6 +33,12 @@ pub(crate) enum PeerError {
     Nonsense { address: String, reason: String },
     #[error("{address} could not process the request: {reason}")]
     Failed { address: String, reason: String },
+    #[error("{address} did not answer within {} s", patience.as_secs())]
+    Silent { address: String, patience: std::time::Duration },
+    #[error("the snapshot can't be read: {0}")]
+    Snapshot(io::Error),
+    #[error("this controller's log has stopped")]
+    Stopped,
     #[error("it can't be asked: {0}")]
     Encode(#[from] CodecError),
     #[error("controller {0} has no address, or this controller has no peers")]
@@ -42,7 +48,14 @@ pub(crate) enum PeerError {
 impl PeerError {
     /// Whether nothing reached the other side, so that a retry should wait a while.
     pub(crate) fn is_unreachable(&self) -> bool {
-        matches!(self, Self::Connect { .. } | Self::Refused { .. } | Self::NotSpokenWith { .. } | Self::NoAddress(_))
+        matches!(
+            self,
+            Self::Connect { .. }
+                | Self::Refused { .. }
+                | Self::NotSpokenWith { .. }
+                | Self::NoAddress(_)
+                | Self::Stopped
+        )
     }
 }
 

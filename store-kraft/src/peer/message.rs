@@ -15,16 +15,15 @@ use std::collections::BTreeSet;
 use metadata_core::controllers::{ControllerAnnouncement, PropagationProgress, ZooKeeperFingerprint};
 use metadata_core::id::{BrokerEpoch, KRaftLeaderEpoch, NodeId, Offset, Position, ZkControllerEpoch};
 use metadata_core::metadata_version::MetadataVersionRange;
-use openraft::error::SnapshotMismatch;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse, VoteRequest,
-    VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
 
 use crate::codec::{ByteBlob, CodecError};
-use crate::quorum::types::{RaftNodeId, RaftTypes, SnapshotMeta};
+use crate::quorum::proposal::StoredPosition;
+use crate::quorum::storage::{RaftSnapshot, SnapshotFile};
+use crate::quorum::types::{RaftTypes, SnapshotMeta};
 use crate::raftlog::{StoredLastMembership, StoredLogId, StoredVote, decode_entry, encode_entry};
+use crate::watermark::StoredWatermark;
 
 /// The versions that this program supports for the messages after the first two: the lowest and the highest, inclusive.
 pub(super) const VERSIONS: ProtocolRange = ProtocolRange { lowest: 1, highest: 1 };
@@ -76,10 +75,23 @@ pub(crate) enum HandshakeResponse {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum PeerRequest {
-    Append { vote: StoredVote, prev: Option<StoredLogId>, committed: Option<StoredLogId>, entries: Vec<ByteBlob> },
-    Vote { vote: StoredVote, last: Option<StoredLogId> },
-    Snapshot { vote: StoredVote, meta: StoredSnapshotMeta, offset: u64, data: ByteBlob, done: bool },
+    Append {
+        vote: StoredVote,
+        prev: Option<StoredLogId>,
+        committed: Option<StoredLogId>,
+        entries: Vec<ByteBlob>,
+    },
+    Vote(StoredVoteRequest),
+    Snapshot(SnapshotChunk),
     Announce(PeerAnnouncement),
+    /// Asks whether the vote would be granted, without starting an epoch.
+    PreVote(StoredVoteRequest),
+    /// The leader with this vote gives up its leadership, and `to` is to start an election once it has the entries up to `last`.
+    Transfer {
+        vote: StoredVote,
+        to: u64,
+        last: Option<StoredLogId>,
+    },
 }
 
 /// The answer, of the same kind as the request.
@@ -94,11 +106,8 @@ pub(crate) enum PeerResponse {
     Snapshot {
         vote: StoredVote,
     },
-    /// The pieces of a snapshot are not consecutive, so it must be sent again from the start.
-    SnapshotMismatch {
-        expected: (String, u64),
-        got: (String, u64),
-    },
+    /// A chunk of a snapshot other than the last has been stored, or a transfer of the leadership has been accepted.
+    Done,
     Announce(PeerAnnouncement),
     /// The request failed, with the reason.
     Failed(String),
@@ -107,17 +116,53 @@ pub(crate) enum PeerResponse {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum AppendAnswer {
     Success,
-    PartialSuccess(Option<StoredLogId>),
     Conflict,
     HigherVote(StoredVote),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredVoteRequest {
+    pub(super) vote: StoredVote,
+    last: Option<StoredLogId>,
+    /// The leader that has asked for this election, so that voters don't wait for the end of its lease.
+    transfer_from: Option<StoredVote>,
+}
+
+/// A piece of a snapshot's file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SnapshotChunk {
+    pub(super) vote: StoredVote,
+    pub(super) meta: StoredSnapshotMeta,
+    /// The position of `data` in the file, in bytes.
+    pub(super) offset: u64,
+    pub(super) data: ByteBlob,
+    pub(super) is_last: bool,
 }
 
 /// The state that a snapshot represents.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredSnapshotMeta {
-    last: Option<StoredLogId>,
+    pub(super) last: Option<StoredLogId>,
     membership: StoredLastMembership,
-    id: String,
+    position: StoredPosition,
+    watermark: Option<StoredWatermark>,
+}
+
+impl StoredSnapshotMeta {
+    pub(super) fn of(RaftSnapshot { meta, snapshot }: &RaftSnapshot) -> Self {
+        Self {
+            last: meta.last_log_id.map(Into::into),
+            membership: (&meta.last_membership).into(),
+            position: snapshot.position,
+            watermark: snapshot.watermark,
+        }
+    }
+
+    pub(super) fn with_file(self, file: tokio::fs::File) -> RaftSnapshot {
+        let Self { last, membership, position, watermark } = self;
+        let meta = SnapshotMeta { last_log_id: last.map(Into::into), last_membership: membership.into() };
+        RaftSnapshot { meta, snapshot: SnapshotFile { position, watermark, file } }
+    }
 }
 
 /// What a controller regularly announces about itself.
@@ -209,20 +254,6 @@ impl PeerRequest {
             entries: entries.collect::<Result<_, CodecError>>()?,
         })
     }
-
-    pub(crate) fn vote(request: &VoteRequest<RaftNodeId>) -> Self {
-        Self::Vote { vote: (&request.vote).into(), last: request.last_log_id.map(Into::into) }
-    }
-
-    pub(crate) fn snapshot(request: InstallSnapshotRequest<RaftTypes>) -> Self {
-        let InstallSnapshotRequest { vote, meta, offset, data, done } = request;
-        let meta = StoredSnapshotMeta {
-            last: meta.last_log_id.map(Into::into),
-            membership: (&meta.last_membership).into(),
-            id: meta.snapshot_id,
-        };
-        Self::Snapshot { vote: (&vote).into(), meta, offset, data: ByteBlob(data.into()), done }
-    }
 }
 
 /// The openraft request that was sent.
@@ -240,46 +271,38 @@ pub(crate) fn append_request(
     })
 }
 
-/// As [`append_request`].
-pub(crate) fn snapshot_request(
-    vote: StoredVote,
-    meta: StoredSnapshotMeta,
-    offset: u64,
-    data: &ByteBlob,
-    done: bool,
-) -> InstallSnapshotRequest<RaftTypes> {
-    let meta = SnapshotMeta {
-        last_log_id: meta.last.map(Into::into),
-        last_membership: meta.membership.into(),
-        snapshot_id: meta.id,
-    };
-    InstallSnapshotRequest { vote: vote.into(), meta, offset, data: data.0.to_vec(), done }
-}
-
-impl From<AppendEntriesResponse<RaftNodeId>> for AppendAnswer {
-    fn from(response: AppendEntriesResponse<RaftNodeId>) -> Self {
-        match response {
-            AppendEntriesResponse::Success => Self::Success,
-            AppendEntriesResponse::PartialSuccess(matching) => Self::PartialSuccess(matching.map(Into::into)),
-            AppendEntriesResponse::Conflict => Self::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => Self::HigherVote((&vote).into()),
+impl From<&VoteRequest<RaftTypes>> for StoredVoteRequest {
+    fn from(request: &VoteRequest<RaftTypes>) -> Self {
+        Self {
+            vote: (&request.vote).into(),
+            last: request.last_log_id.map(Into::into),
+            transfer_from: request.leadership_transfer_from.as_ref().map(Into::into),
         }
     }
 }
 
-impl From<AppendAnswer> for AppendEntriesResponse<RaftNodeId> {
-    fn from(answer: AppendAnswer) -> Self {
-        match answer {
-            AppendAnswer::Success => Self::Success,
-            AppendAnswer::PartialSuccess(matching) => Self::PartialSuccess(matching.map(Into::into)),
-            AppendAnswer::Conflict => Self::Conflict,
-            AppendAnswer::HigherVote(vote) => Self::HigherVote(vote.into()),
+impl From<StoredVoteRequest> for VoteRequest<RaftTypes> {
+    fn from(StoredVoteRequest { vote, last, transfer_from }: StoredVoteRequest) -> Self {
+        Self {
+            vote: vote.into(),
+            last_log_id: last.map(Into::into),
+            leadership_transfer_from: transfer_from.map(Into::into),
         }
     }
 }
 
-impl From<VoteResponse<RaftNodeId>> for PeerResponse {
-    fn from(response: VoteResponse<RaftNodeId>) -> Self {
+impl From<AppendResult<RaftTypes>> for PeerResponse {
+    fn from(result: AppendResult<RaftTypes>) -> Self {
+        Self::Append(match result {
+            Ok(_) => AppendAnswer::Success,
+            Err(AppendError::Conflict { .. }) => AppendAnswer::Conflict,
+            Err(AppendError::HigherVote(vote)) => AppendAnswer::HigherVote((&vote).into()),
+        })
+    }
+}
+
+impl From<VoteResponse<RaftTypes>> for PeerResponse {
+    fn from(response: VoteResponse<RaftTypes>) -> Self {
         Self::Vote {
             vote: (&response.vote).into(),
             granted: response.vote_granted,
@@ -288,34 +311,16 @@ impl From<VoteResponse<RaftNodeId>> for PeerResponse {
     }
 }
 
-impl From<InstallSnapshotResponse<RaftNodeId>> for PeerResponse {
-    fn from(response: InstallSnapshotResponse<RaftNodeId>) -> Self {
-        Self::Snapshot { vote: (&response.vote).into() }
-    }
-}
-
-impl From<SnapshotMismatch> for PeerResponse {
-    fn from(mismatch: SnapshotMismatch) -> Self {
-        let SnapshotMismatch { expect, got } = mismatch;
-        Self::SnapshotMismatch { expected: (expect.id, expect.offset), got: (got.id, got.offset) }
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use openraft::{CommittedLeaderId, LeaderId, LogId, Vote};
     use proptest::prelude::*;
 
     use super::*;
     use crate::codec::{self, ValueKind};
-    use crate::quorum::types::{RaftEntry, RaftPayload};
+    use crate::quorum::types::{RaftEntry, RaftPayload, RaftVote, log_id};
 
-    fn log_id(term: u64, index: u64) -> LogId<RaftNodeId> {
-        LogId::new(CommittedLeaderId::new(term, 0), index)
-    }
-
-    fn vote(term: u64, node: u64, committed: bool) -> Vote<RaftNodeId> {
-        Vote { leader_id: LeaderId { term, voted_for: Some(node) }, committed }
+    fn vote(term: u64, node: u64, committed: bool) -> RaftVote {
+        RaftVote { committed, ..RaftVote::new(term, node) }
     }
 
     fn introduction() -> PeerIntroduction {
@@ -356,11 +361,11 @@ mod tests {
             leader_commit: None,
         };
         let append = PeerRequest::append(&append).unwrap();
-        let golden = [1, 10, 1, 0, 2, 1, 5, 1, 1, 1, 3, 0, 1, 6, 1, 1, 1, 2, 4, 0];
+        let golden = [1, 10, 1, 0, 2, 5, 1, 1, 1, 3, 0, 1, 6, 1, 1, 1, 2, 4, 0];
         assert_eq!(codec::encode(ValueKind::PeerRequest, &append).unwrap(), golden);
 
-        let asked = PeerRequest::vote(&VoteRequest::new(vote(3, 5, false), Some(log_id(2, 4))));
-        assert_eq!(codec::encode(ValueKind::PeerRequest, &asked).unwrap(), [1, 10, 1, 1, 3, 1, 5, 0, 1, 2, 4]);
+        let asked = PeerRequest::Vote((&VoteRequest::new(vote(3, 5, false), Some(log_id(2, 4)))).into());
+        assert_eq!(codec::encode(ValueKind::PeerRequest, &asked).unwrap(), [1, 10, 1, 1, 3, 5, 0, 1, 2, 4, 0]);
 
         let announcement = ControllerAnnouncement {
             migration_enabled: true,
@@ -385,8 +390,8 @@ mod tests {
         );
 
         let answers = [
-            (PeerResponse::Append(AppendAnswer::Conflict), vec![0, 2]),
-            (VoteResponse::new(vote(3, 5, false), None, true).into(), vec![1, 3, 1, 5, 0, 1, 0]),
+            (PeerResponse::Append(AppendAnswer::Conflict), vec![0, 1]),
+            (VoteResponse::new(vote(3, 5, false), None, true).into(), vec![1, 3, 5, 0, 1, 0]),
             (PeerResponse::Failed("x".into()), vec![5, 1, b'x']),
         ];
         for (answer, body) in answers {

@@ -10,6 +10,7 @@
 //! - [`roster`]: the controllers that this one communicates with. A controller is identified by its data directory:
 //!   with a new one it has forgotten how it voted, and may only vote again after it was removed and added.
 //! - `link`, [`dialer`]: outgoing connections. [`network`]: the same for openraft. [`server`]: incoming connections.
+//!   [`incoming_snapshot`]: a snapshot that arrives in chunks.
 //! - [`announcer`]: flags and versions, sent to all others every second; an announcement expires after fifteen seconds.
 //!
 //! No message is trusted: sizes are checked before anything is read, and a controller that is not a member, belongs to
@@ -21,6 +22,7 @@ pub(crate) mod dialer;
 mod frame;
 #[cfg(feature = "fuzzing")]
 pub(crate) mod fuzzing;
+pub(crate) mod incoming_snapshot;
 mod link;
 pub(crate) mod message;
 pub(crate) mod network;

@@ -10,9 +10,8 @@ use std::time::Duration;
 use connection_slots::ConnectionSlots;
 use metadata_core::foreign_text::SECURITY_LOG;
 use metadata_core::id::NodeId;
-use openraft::ServerState;
-use openraft::error::{InstallSnapshotError, RaftError};
-use openraft::raft::VoteRequest;
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::raft::TransferLeaderRequest;
 use tokio::io::BufStream;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -21,16 +20,17 @@ use tokio::time::timeout;
 use super::announcer::AnnouncementSource;
 use super::dialer::PeerDialer;
 use super::frame::{self, HELLO_BYTES_MAX, MESSAGE_BYTES_MAX};
+use super::incoming_snapshot::IncomingSnapshot;
 use super::link::BoxedStream;
 use super::message::{
-    HandshakeRequest, HandshakeResponse, PeerIntroduction, PeerRequest, PeerResponse, append_request, snapshot_request,
+    HandshakeRequest, HandshakeResponse, PeerIntroduction, PeerRequest, PeerResponse, SnapshotChunk, append_request,
 };
 use super::refusal::PeerRefusal;
 use super::roster::PeerRoster;
 use super::security::TransportSecurity;
 use super::validation::{ImplausibleMessage, RequestCheck};
 use crate::codec::{self, CodecError, ValueKind};
-use crate::quorum::types::{Raft, RaftNodeId};
+use crate::quorum::types::{Raft, RaftVote};
 
 /// The maximum number of connections that have not identified themselves yet.
 const STRANGERS_MAX: usize = 32;
@@ -52,6 +52,7 @@ pub(crate) struct PeerServer {
     pub(crate) dialer: Arc<PeerDialer>,
     pub(crate) announcing: Arc<AnnouncementSource>,
     pub(crate) security: TransportSecurity,
+    pub(crate) snapshot: IncomingSnapshot,
 }
 
 /// Accepts connections until it is dropped, which ends all of them.
@@ -174,39 +175,31 @@ impl PeerServer {
         incarnation: u64,
         request: PeerRequest,
     ) -> Result<PeerResponse, DisconnectReason> {
-        let check = RequestCheck { sender: id, own_term: self.raft.metrics().borrow().current_term };
+        let check = RequestCheck { sender: id, own_term: self.raft.metrics().borrow_watched().current_term };
         Ok(match request {
             PeerRequest::Append { vote, prev, committed, entries } => {
                 let request = append_request(vote, prev, committed, &entries)?;
                 drop(entries);
                 check.append(&request)?;
-                match self.raft.append_entries(request).await {
-                    Ok(response) => PeerResponse::Append(response.into()),
-                    Err(error) => PeerResponse::Failed(error.to_string()),
-                }
+                respond(self.raft.append_entries(request).await)
             }
-            PeerRequest::Vote { vote, last } => {
-                let request = VoteRequest::new(vote.into(), last.map(Into::into));
-                check.vote(&request)?;
-                match self.raft.vote(request.clone()).await {
-                    Ok(response) => {
-                        if !response.vote_granted && response.last_log_id > request.last_log_id {
-                            self.start_election_instead(VoteRequest { last_log_id: response.last_log_id, ..request })
-                                .await;
-                        }
-                        response.into()
-                    }
-                    Err(error) => PeerResponse::Failed(error.to_string()),
-                }
+            PeerRequest::Vote(request) => {
+                check.vote(&request.into())?;
+                respond(self.raft.vote(request.into()).await)
             }
-            PeerRequest::Snapshot { vote, meta, offset, data, done } => {
-                let request = snapshot_request(vote, meta, offset, &data, done);
-                check.check_snapshot(&request)?;
-                match self.raft.install_snapshot(request).await {
-                    Ok(response) => response.into(),
-                    Err(RaftError::APIError(InstallSnapshotError::SnapshotMismatch(mismatch))) => mismatch.into(),
-                    Err(error) => PeerResponse::Failed(error.to_string()),
-                }
+            PeerRequest::PreVote(request) => {
+                check.vote(&request.into())?;
+                respond(self.raft.pre_vote(request.into()).await)
+            }
+            PeerRequest::Transfer { vote, to, last } => {
+                check.check_leader(vote, last)?;
+                let request = TransferLeaderRequest::new(vote.into(), to, last.map(Into::into));
+                let accepted = self.raft.handle_transfer_leader(request).await;
+                respond(accepted.map(|accepted| respond(accepted.map(|()| PeerResponse::Done))))
+            }
+            PeerRequest::Snapshot(chunk) => {
+                check.check_leader(chunk.vote, chunk.meta.last)?;
+                respond(self.receive_chunk(chunk, check.own_term).await)
             }
             PeerRequest::Announce(announced) => {
                 self.announcing.follow_leader_hold(id, &announced);
@@ -216,19 +209,20 @@ impl PeerServer {
         })
     }
 
-    /// Called if a candidate lacks entries that this member has, and so can't win. openraft ignores such a candidate's
-    /// term, and the two would compete in the same terms for seconds (20 were seen).
-    ///
-    /// `request` is the candidate's, changed as if it had our log. openraft then adopts its term, but still refuses the
-    /// vote as long as there may be a leader. The vote does not count, because it is not sent to the candidate.
-    async fn start_election_instead(&self, request: VoteRequest<RaftNodeId>) {
-        // A leader has no lease that would refuse the vote. Removed members never get this far.
-        if !matches!(self.raft.metrics().borrow().state, ServerState::Follower | ServerState::Candidate) {
-            return;
+    async fn receive_chunk(&self, chunk: SnapshotChunk, own_term: u64) -> io::Result<PeerResponse> {
+        let vote = RaftVote::from(chunk.vote);
+        // Otherwise a deposed leader could keep replacing the transfer of its successor.
+        if vote.leader_id.term < own_term {
+            return Err(io::Error::other(format!("this controller is in the later epoch {own_term}")));
         }
-        if self.raft.vote(request).await.is_ok_and(|noted| noted.vote_granted) {
-            // This fails only if Raft has stopped.
-            let _ = self.raft.trigger().elect().await;
-        }
+        let Some(snapshot) = self.snapshot.add(chunk, &self.announcing.machine).await? else {
+            return Ok(PeerResponse::Done);
+        };
+        let installed = self.raft.install_full_snapshot(vote, snapshot).await.map_err(io::Error::other)?;
+        Ok(PeerResponse::Snapshot { vote: (&installed.vote).into() })
     }
+}
+
+fn respond(result: Result<impl Into<PeerResponse>, impl std::error::Error>) -> PeerResponse {
+    result.map_or_else(|error| PeerResponse::Failed(error.to_string()), Into::into)
 }

@@ -2,10 +2,11 @@
 //! message could stop it, or be stored for good.
 
 use metadata_core::id::NodeId;
-use openraft::raft::{AppendEntriesRequest, InstallSnapshotRequest, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, VoteRequest};
 
-use super::message::{AppendAnswer, PeerRequest, PeerResponse};
-use crate::quorum::types::{LogId, RaftNodeId, RaftTypes, RaftVote, raft_id};
+use super::message::{AppendAnswer, PeerRequest, PeerResponse, SnapshotChunk, StoredVoteRequest};
+use crate::quorum::types::{LogId, RaftTypes, RaftVote, raft_id};
+use crate::raftlog::{StoredLogId, StoredVote};
 
 /// How far one message may raise the term. Kafka's epochs have 31 bits and can never be lowered. A voter that is cut off
 /// and stands for election every second takes half a year to get this far ahead.
@@ -45,17 +46,18 @@ impl RequestCheck {
         check_log_id(previous, &request.vote).and(check_log_id(request.leader_commit, &request.vote))
     }
 
-    pub(super) fn vote(self, request: &VoteRequest<RaftNodeId>) -> Result<(), ImplausibleMessage> {
+    pub(super) fn vote(self, request: &VoteRequest<RaftTypes>) -> Result<(), ImplausibleMessage> {
         self.check_vote(&request.vote, false).and(check_log_id(request.last_log_id, &request.vote))
     }
 
-    pub(super) fn check_snapshot(self, request: &InstallSnapshotRequest<RaftTypes>) -> Result<(), ImplausibleMessage> {
-        self.check_vote(&request.vote, true).and(check_log_id(request.meta.last_log_id, &request.vote))
+    /// Checks a request that only a leader sends, about its log up to `last`.
+    pub(super) fn check_leader(self, vote: StoredVote, last: Option<StoredLogId>) -> Result<(), ImplausibleMessage> {
+        self.check_vote(&vote.into(), true).and(check_log_id(last.map(Into::into), &vote.into()))
     }
 
     fn check_vote(self, vote: &RaftVote, is_from_leader: bool) -> Result<(), ImplausibleMessage> {
         check_term(self.own_term, vote.leader_id.term)?;
-        let is_senders = vote.leader_id.voted_for == Some(raft_id(self.sender)) && vote.committed == is_from_leader;
+        let is_senders = vote.leader_id.voted_for == raft_id(self.sender) && vote.committed == is_from_leader;
         is_senders.then_some(()).ok_or(ImplausibleMessage::Vote)
     }
 }
@@ -63,15 +65,14 @@ impl RequestCheck {
 /// Checks an answer, because the controller that has asked adopts its term, and relies on what it says about the log.
 pub(super) fn check_answer(request: &PeerRequest, answer: &PeerResponse) -> Result<(), ImplausibleMessage> {
     let (PeerRequest::Append { vote: own, .. }
-    | PeerRequest::Vote { vote: own, .. }
-    | PeerRequest::Snapshot { vote: own, .. }) = request
+    | PeerRequest::Vote(StoredVoteRequest { vote: own, .. })
+    | PeerRequest::PreVote(StoredVoteRequest { vote: own, .. })
+    | PeerRequest::Snapshot(SnapshotChunk { vote: own, .. })) = request
     else {
         return Ok(());
     };
     let own = RaftVote::from(*own);
     match answer {
-        // A follower takes all entries of a request or none. Only the leader's own side reports a part (`network.rs`).
-        PeerResponse::Append(AppendAnswer::PartialSuccess(_)) => Err(ImplausibleMessage::Answer),
         PeerResponse::Append(AppendAnswer::Conflict) if matches!(request, PeerRequest::Append { prev: None, .. }) => {
             Err(ImplausibleMessage::Answer)
         }
@@ -80,12 +81,7 @@ pub(super) fn check_answer(request: &PeerRequest, answer: &PeerResponse) -> Resu
         }
         PeerResponse::Append(AppendAnswer::HigherVote(vote))
         | PeerResponse::Vote { vote, .. }
-        | PeerResponse::Snapshot { vote } => {
-            let vote = RaftVote::from(*vote);
-            check_term(own.leader_id.term, vote.leader_id.term)?;
-            // A committed vote names the leader.
-            (!vote.committed || vote.leader_id.voted_for.is_some()).then_some(()).ok_or(ImplausibleMessage::Answer)
-        }
+        | PeerResponse::Snapshot { vote } => check_term(own.leader_id.term, RaftVote::from(*vote).leader_id.term),
         _ => Ok(()),
     }
 }
@@ -107,7 +103,7 @@ fn term_of(id: Option<LogId>) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use openraft::{CommittedLeaderId, EntryPayload, LeaderId};
+    use openraft::EntryPayload;
 
     use super::*;
     use crate::quorum::types::RaftEntry;
@@ -115,11 +111,11 @@ mod tests {
     const CHECK: RequestCheck = RequestCheck { sender: NodeId(3001), own_term: 5 };
 
     fn log_id((term, index): (u64, u64)) -> LogId {
-        LogId::new(CommittedLeaderId::new(term, 0), index)
+        crate::quorum::types::log_id(term, index)
     }
 
     fn vote(term: u64, voted_for: u64, committed: bool) -> RaftVote {
-        RaftVote { leader_id: LeaderId { term, voted_for: Some(voted_for) }, committed }
+        RaftVote { committed, ..RaftVote::new(term, voted_for) }
     }
 
     #[test]
@@ -130,11 +126,11 @@ mod tests {
             let leader = vote(term, 3001, true);
             let append =
                 AppendEntriesRequest { vote: leader, prev_log_id: None, leader_commit: None, entries: Vec::new() };
-            let snapshot =
-                InstallSnapshotRequest { vote: leader, meta: <_>::default(), offset: 0, data: Vec::new(), done: true };
-            let mut results = vec![CHECK.vote(&candidate), CHECK.append(&append), CHECK.check_snapshot(&snapshot)];
+            let mut results =
+                vec![CHECK.vote(&candidate), CHECK.append(&append), CHECK.check_leader((&leader).into(), None)];
 
-            let (asked, vote) = (PeerRequest::vote(&VoteRequest::new(vote(5, 3000, false), None)), (&leader).into());
+            let (asked, vote) =
+                (PeerRequest::Vote((&VoteRequest::new(vote(5, 3000, false), None)).into()), (&leader).into());
             let mut answers =
                 vec![PeerResponse::Vote { vote, granted: false, last: None }, PeerResponse::Snapshot { vote }];
             answers.extend((term > 5).then_some(PeerResponse::Append(AppendAnswer::HigherVote(vote))));

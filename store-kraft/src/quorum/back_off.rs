@@ -7,6 +7,8 @@
 
 use std::time::Duration;
 
+use openraft::async_runtime::WatchReceiver as _;
+
 use crate::quorum::types::Raft;
 
 /// The maximum factor by which voters wait longer.
@@ -50,7 +52,7 @@ pub(crate) async fn back_off(raft: Raft, usually: Duration) {
             None => metrics.changed().await.is_ok(),
             Some(times) => {
                 raft.runtime_config().elect(false);
-                let news = metrics.wait_for(|now| now.current_term > term || now.current_leader.is_some());
+                let news = metrics.wait_until(|now| now.current_term > term || now.current_leader.is_some());
                 let waited = tokio::time::timeout(usually * times, news).await.map_or(true, |news| news.is_ok());
                 raft.runtime_config().elect(true);
                 waited

@@ -7,13 +7,17 @@ use std::time::Duration;
 use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{DirectoryId, NodeId};
 use openraft::ChangeMembers;
-use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use super::lease::wait_for_lease;
 use super::members::QuorumMembers;
-use super::types::{MemberAddress, QuorumSeal, Raft, RaftMembership, RaftNodeId, StandingOrder, node_id, raft_id};
+use super::types::{
+    MemberAddress, QuorumSeal, Raft, RaftMembership, RaftNodeId, RaftTypes, StandingOrder, node_id, raft_id,
+};
 use crate::health::LogHealth;
 use crate::peer::dialer::PeerDialer;
 use crate::peer::message::PeerRequest;
@@ -58,6 +62,7 @@ impl MemberChanges {
         let Self { raft, turn } = self.clone();
         tokio::spawn(async move {
             let _turn = turn.lock().await;
+            wait_for_lease(&raft).await;
             // Use the members that Raft itself uses at this moment, because its metrics may lag behind.
             let due = raft.with_raft_state(|state| plan(state.membership_state.effective().membership())).await?;
             match due {
@@ -80,7 +85,7 @@ pub(crate) struct MembershipChanger<'a> {
     pub(crate) health: &'a LogHealth,
 }
 
-pub(crate) type RaftWriteError = RaftError<RaftNodeId, ClientWriteError<RaftNodeId, MemberAddress>>;
+pub(crate) type RaftWriteError = RaftError<RaftTypes, ClientWriteError<RaftTypes>>;
 
 fn invalid(message: String) -> Error {
     Error::not_applied(ErrorKind::Invalid, message)
@@ -144,8 +149,8 @@ impl MembershipChanger<'_> {
     async fn wait_until_caught_up(&self, id: NodeId) -> Result<()> {
         let raft = raft_id(id);
         let mut metrics = self.raft.metrics();
-        let wanted = metrics.borrow().last_log_index.unwrap_or(0);
-        let caught_up = metrics.wait_for(|now| {
+        let wanted = metrics.borrow_watched().last_log_index.unwrap_or(0);
+        let caught_up = metrics.wait_until(|now| {
             let matched = now.replication.as_ref().map(|all| all.get(&raft).copied().flatten());
             // Either this controller is no longer the leader, or the member has reached the end that the log had when
             // it was added.
@@ -228,14 +233,22 @@ impl MembershipChanger<'_> {
     }
 }
 
-fn not_changed(error: ClientWriteError<RaftNodeId, MemberAddress>) -> Error {
+fn not_changed(error: ClientWriteError<RaftTypes>) -> Error {
     match error {
         ClientWriteError::ForwardToLeader(forward) => not_leader(forward.leader_id.map(node_id)),
-        ClientWriteError::ChangeMembershipError(error @ ChangeMembershipError::InProgress(_)) => {
+        ClientWriteError::ChangeMembershipError(
+            error @ (ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_)),
+        ) => {
             let message = format!("another change of the members is under way: {error}; try again");
             Error::not_applied(ErrorKind::Conflict, message)
         }
-        ClientWriteError::ChangeMembershipError(error) => invalid(error.to_string()),
+        ClientWriteError::LogEntryDiscarded(_) => {
+            let message = "the leadership was lost before the change of the members was decided; look at the members";
+            Error::unknown(ErrorKind::Unavailable, message)
+        }
+        ClientWriteError::ChangeMembershipError(_) | ClientWriteError::PreconditionFailed(_) => {
+            invalid(error.to_string())
+        }
     }
 }
 

@@ -14,12 +14,6 @@ use crate::options::{KraftLogOptions, PeerOptions, QuorumTimeouts};
 /// With up to this many voters, no two have the same election timeout.
 const ELECTION_PARTS: u64 = 5;
 
-/// The size of the pieces in which snapshots are sent.
-const SNAPSHOT_CHUNK_BYTES: u64 = 1 << 20;
-
-/// How long a piece of a snapshot may take to be answered.
-const SNAPSHOT_PIECE_MS: u64 = 60_000;
-
 /// The configuration of the controller with these `options`; `voters` are those in its log.
 pub(crate) fn raft_config(options: &KraftLogOptions, voters: &BTreeSet<NodeId>) -> Result<Config> {
     let timeouts = options.peers.as_ref().map(|peers| peers.timeouts).unwrap_or_default();
@@ -31,9 +25,12 @@ pub(crate) fn raft_config(options: &KraftLogOptions, voters: &BTreeSet<NodeId>) 
         heartbeat_interval: millis(timeouts.heartbeat),
         // Snapshots depend on the size of the Kafka log, which openraft does not know.
         snapshot_policy: SnapshotPolicy::Never,
-        snapshot_max_chunk_size: SNAPSHOT_CHUNK_BYTES,
-        // The last piece of a snapshot is only answered once the whole snapshot is verified and loaded.
-        install_snapshot_timeout: SNAPSHOT_PIECE_MS,
+        // A voter that was cut off or paused does not depose a leader that the others still follow.
+        enable_pre_vote: Some(true),
+        // Without a pre-vote, a leader that was restarted would disturb the election of its successor.
+        enable_leader_restore: Some(false),
+        // The leader goes on if a follower's directory was put back from a copy.
+        allow_log_reversion: Some(true),
         // Entries that snapshots cover are purged explicitly: see `LeadershipTracker`.
         max_in_snapshot_log_to_keep: u64::MAX,
         ..Config::default()
@@ -51,9 +48,8 @@ fn place(own: NodeId, voters: &BTreeSet<NodeId>, peers: Option<&PeerOptions>) ->
     }
 }
 
-/// The milliseconds from which a voter chooses its election timeout. openraft chooses once per process, so two voters
-/// with nearly the same value would compete again and again (46 s were seen). Therefore each voter has its own part of
-/// the range, according to its place among the voters.
+/// The milliseconds from which a voter chooses its election timeout. Each voter has its own part of the range, according to its place
+/// among the voters, so that two never split the votes, and the first needs only a short time to notice that the leader is gone.
 fn election_part(timeouts: &QuorumTimeouts, place: u64) -> Range<u64> {
     let (min, max) = (millis(timeouts.election_min), millis(timeouts.election_max));
     let length = ((max - min) / ELECTION_PARTS).max(1);

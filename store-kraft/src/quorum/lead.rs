@@ -7,13 +7,16 @@ use std::time::Duration;
 use metadata_core::error::ErrorKind;
 use metadata_core::id::{DirectoryId, NodeId};
 use metadata_core::log::LeaderAndEpoch;
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{ChangeMembers, ServerState};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 
 use super::apply::{StartedLeader, epoch_of};
 use super::change::{MemberChanges, RaftWriteError};
+use super::lease::{confirmation_age, has_lease};
 use super::members::QuorumMembers;
 use super::proposal::RaftProposal;
 use super::propose::now;
@@ -59,6 +62,7 @@ struct MemberKnowledge {
 struct ObservedRaftState {
     term: u64,
     leads: bool,
+    has_lease: bool,
     leader: Option<NodeId>,
     /// How long ago a majority confirmed that this member leads.
     confirmed: Option<Duration>,
@@ -73,22 +77,15 @@ struct ObservedRaftState {
 impl LeadershipTracker {
     pub(crate) async fn run(mut self) {
         let mut metrics = self.raft.metrics();
-        let mut proposed_in = None;
-        // The answer is not needed, because the applied entry shows in the view. The receiver is only kept so that the
-        // answer can be sent.
-        let mut _answer = None;
+        let (mut proposed_in, mut starting) = (None, JoinSet::new());
         let mut leads_since: Option<(u64, Instant)> = None;
         let mut snapshot = None;
         let mut changing: Option<JoinHandle<Result<(), RaftWriteError>>> = None;
-        let mut resigned = false;
-        let mut told_at = Instant::now();
+        let mut resigned_in = None;
         // Without updates from Raft, for example while its disk hangs, its last confirmation must still age.
         let mut ageing = tokio::time::interval(self.unconfirmed_max / 8);
         ageing.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
-            if metrics.has_changed().unwrap_or(false) {
-                told_at = Instant::now();
-            }
             let seen = {
                 let now = metrics.borrow_and_update();
                 if let Err(fatal) = &now.running_state {
@@ -102,23 +99,19 @@ impl LeadershipTracker {
                 ObservedRaftState {
                     term: now.current_term,
                     leads: now.state == ServerState::Leader,
+                    has_lease: has_lease(&self.raft, &now),
                     leader: now.current_leader.map(node_id),
-                    confirmed: now.millis_since_quorum_ack.map(|ms| Duration::from_millis(ms) + told_at.elapsed()),
+                    confirmed: confirmation_age(&now),
                     members: membership.membership().into(),
                     members_applied: *membership.log_id() <= now.last_applied,
                     half_done,
                     snapshot: now.snapshot,
                 }
             };
-            if seen.leads && proposed_in != Some(seen.term) {
+            if seen.has_lease && proposed_in != Some(seen.term) {
                 proposed_in = Some(seen.term);
-                _answer = match self.raft.client_write_ff(self.start(&seen.members)).await {
-                    Ok(answer) => Some(answer),
-                    Err(fatal) => {
-                        self.health.stop(ErrorKind::Unavailable, fatal.to_string());
-                        return;
-                    }
-                };
+                let (raft, term, start) = (self.raft.clone(), seen.term, self.start(&seen.members));
+                starting.spawn(async move { (term, raft.client_write(start).await) });
             }
             let (started, snapshot_due) = {
                 let view = self.view.borrow_and_update();
@@ -138,11 +131,13 @@ impl LeadershipTracker {
                 _ => (seen.term, Instant::now()),
             });
             let resigns = seen.leads && *self.resigning.borrow_and_update() == Some(seen.term);
-            if resigns != resigned {
-                // openraft can't transfer leadership. So the leader stops its heartbeats, the others elect a new one,
-                // and this member learns of it from the new leader.
-                self.raft.runtime_config().heartbeat(!resigns);
-                resigned = resigns;
+            if resigns
+                && resigned_in.replace(seen.term) != Some(seen.term)
+                && let Some(successor) = self.choose_successor(&seen.members)
+            {
+                // If that voter does not take over within an election timeout, there is an ordinary election. This fails only if Raft
+                // has stopped, which shows in the metrics.
+                _ = self.raft.trigger().transfer_leader(successor).await;
             }
             if seen.members_applied {
                 self.decided_name = seen.members.log_id();
@@ -153,19 +148,40 @@ impl LeadershipTracker {
                 changing = self.change_due(&seen);
             }
             self.publish(&seen, started, leads_since.map(|(_, since)| since), resigns);
-            let changed = tokio::select! {
-                changed = metrics.changed() => {
-                    told_at = Instant::now();
-                    changed
+            let goes_on = tokio::select! {
+                changed = metrics.changed() => changed.is_ok(),
+                changed = self.view.changed() => changed.is_ok(),
+                changed = self.resigning.changed() => changed.is_ok(),
+                Some(started) = starting.join_next() => {
+                    // The lease ended on the way, so the entry was not written.
+                    if let Ok((term, Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))))) = started {
+                        proposed_in = proposed_in.filter(|proposed| *proposed != term);
+                    }
+                    true
                 }
-                changed = self.view.changed() => changed,
-                changed = self.resigning.changed() => changed,
-                _ = ageing.tick(), if seen.leads => Ok(()),
+                _ = ageing.tick(), if seen.leads => true,
             };
-            if changed.is_err() {
+            if !goes_on {
                 return;
             }
         }
+    }
+
+    /// The voter that is best suited to lead next: it answers, reaches ZooKeeper, and has most of the log.
+    fn choose_successor(&self, members: &QuorumMembers) -> Option<RaftNodeId> {
+        let news = self.roster.as_ref()?.describe_members();
+        let metrics = self.raft.metrics().borrow_watched().clone();
+        let patience = Duration::from_millis(self.raft.config().election_timeout_min);
+        let rank = |id: &&NodeId| {
+            let answered_at = metrics.heartbeat.as_ref().and_then(|all| *all.get(&raft_id(**id))?);
+            let announced = news.get(*id).and_then(|news| news.as_ref()?.announced.as_ref()?.announcement());
+            (
+                answered_at.is_some_and(|at| openraft::Instant::elapsed(&at.into_inner()) < patience),
+                announced.is_some_and(|it| it.zookeeper_reachable == Some(true)),
+                metrics.replication.as_ref().and_then(|all| *all.get(&raft_id(**id))?),
+            )
+        };
+        members.voters.iter().filter(|id| **id != self.own).max_by_key(rank).copied().map(raft_id)
     }
 
     /// The leader's first entry.

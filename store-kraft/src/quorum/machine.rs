@@ -11,13 +11,12 @@ use metadata_core::error::ErrorKind;
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{LogExtent, ZkWatermark};
-use openraft::{AnyError, StorageIOError};
 use tokio::sync::{oneshot, watch};
 
 use super::apply::{ApplyError, SnapshotBase, StateMachine};
 use super::proposal::ApplyOutcome;
 use super::recent::RecentImages;
-use super::types::{LogId, RaftEntry, RaftPayload, StorageError, StoredMembership, node_id};
+use super::types::{LogId, RaftEntry, RaftPayload, StoredMembership, node_id};
 use super::view::AppliedView;
 use crate::disk::{DiskContext, DiskError, DiskResult, FileSystem};
 use crate::health::{LogHealth, StopReason};
@@ -60,9 +59,9 @@ enum MachineJob {
 #[derive(Debug, Clone)]
 pub(crate) struct MachineError(pub(crate) StopReason);
 
-impl From<MachineError> for StorageError {
+impl From<MachineError> for std::io::Error {
     fn from(failed: MachineError) -> Self {
-        StorageIOError::write_state_machine(AnyError::new(&failed.0)).into()
+        Self::other(failed.0)
     }
 }
 

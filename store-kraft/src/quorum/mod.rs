@@ -8,8 +8,8 @@
 //!
 //! - [`types`]: openraft's type parameters. [`proposal`]: the content of entries, and the answers of `apply`.
 //! - [`propose`]: groups appends into entries.
-//! - [`apply`]: the state machine itself. [`machine`]: the thread that owns it. `storage`: openraft's interface to it.
-//! - [`lead`]: follows elections and starts each epoch. [`view`]: the state that readers see; [`recent`]: slightly
+//! - [`apply`]: the state machine itself. [`machine`]: the thread that owns it. [`storage`]: openraft's interface to it.
+//! - [`lead`]: follows elections and starts each epoch. [`lease`]: whether the leader may propose. [`view`]: the state that readers see; [`recent`]: slightly
 //!   older images.
 //! - [`members`]: the quorum's members; [`change`]: adds and removes voters; [`status`]: the state of the quorum.
 //!   Communication with other members is in [`crate::peer`].
@@ -19,13 +19,14 @@ pub(crate) mod back_off;
 pub(crate) mod change;
 pub(crate) mod config;
 pub(crate) mod lead;
+pub(crate) mod lease;
 pub(crate) mod machine;
 pub(crate) mod members;
 pub(crate) mod proposal;
 pub(crate) mod propose;
 pub(crate) mod recent;
 pub(crate) mod status;
-mod storage;
+pub(crate) mod storage;
 pub(crate) mod types;
 pub(crate) mod view;
 

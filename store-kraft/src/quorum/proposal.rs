@@ -1,5 +1,7 @@
 //! The content of proposals to Raft, and the answers of `apply`.
 
+use std::fmt;
+
 use metadata_core::id::{KRaftLeaderEpoch, Position};
 use metadata_core::store::TransactionPart;
 use serde::{Deserialize, Serialize};
@@ -34,6 +36,17 @@ pub(crate) enum RaftProposal {
     },
     /// What ZooKeeper has confirmed to the leader.
     Watermark(StoredWatermark),
+}
+
+/// For openraft's log lines, so without any record.
+impl fmt::Display for RaftProposal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::LeaderStart { leader, .. } => write!(f, "the start of leader {leader}"),
+            Self::Append { epoch, batches } => write!(f, "{} batches of epoch {epoch}", batches.len()),
+            Self::Watermark(watermark) => write!(f, "ZooKeeper's position {}", watermark.end_offset),
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,14 +10,17 @@ use std::time::{Duration, SystemTime};
 use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{KRaftLeaderEpoch, Position, TimestampMs};
 use metadata_core::log::LeaderAndEpoch;
-use openraft::error::ClientWriteError;
+use openraft::impls::ProgressResponder;
+use openraft::raft::ClientWriteResult;
+use openraft::type_config::alias::OneshotReceiverOf;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use super::GROUP_BYTES_MAX;
+use super::lease::wait_for_lease;
 use super::proposal::{ApplyOutcome, BatchRefusal, ProposedBatch, ProposedTxn, RaftProposal};
-use super::types::Raft;
+use super::types::{Raft, RaftTypes};
 use crate::batch::BATCH_RECORDS_MAX;
 use crate::health::LogHealth;
 
@@ -81,12 +84,7 @@ fn take_group(waiting: &mut VecDeque<QueuedAppend>) -> Vec<QueuedAppend> {
     group
 }
 
-type WriteReceiver = oneshot::Receiver<
-    std::result::Result<
-        openraft::raft::ClientWriteResponse<super::types::RaftTypes>,
-        ClientWriteError<super::types::RaftNodeId, super::types::MemberAddress>,
-    >,
->;
+type WriteReceiver = OneshotReceiverOf<RaftTypes, ClientWriteResult<RaftTypes>>;
 
 /// A message to the proposer.
 pub(crate) enum ProposerMessage {
@@ -199,6 +197,12 @@ impl AppendProposer {
     /// leader.
     async fn propose(&self, group: Vec<QueuedAppend>) -> Option<InFlightEntry> {
         let decided = group.first()?.epoch;
+        let mut leadership = self.leadership.clone();
+        tokio::select! {
+            biased;
+            () = wait_for_lease(&self.raft) => {}
+            _ = leadership.wait_for(|now| active_epoch(*now) != Some(decided)) => {}
+        }
         let active = active_epoch(*self.leadership.borrow());
         if active != Some(decided) {
             for waiting in group {
@@ -208,8 +212,9 @@ impl AppendProposer {
         }
         let (batches, answers) =
             group.into_iter().map(|waiting| (waiting.batch, (waiting.since, waiting.answer))).unzip();
-        match self.raft.client_write_ff(RaftProposal::Append { epoch: decided.0, batches }).await {
-            Ok(written) => Some(InFlightEntry { written, answers }),
+        let (responder, written) = ProgressResponder::complete_only();
+        match self.raft.client_write_ff(RaftProposal::Append { epoch: decided.0, batches }, Some(responder)).await {
+            Ok(()) => Some(InFlightEntry { written, answers }),
             Err(fatal) => {
                 self.health.stop(ErrorKind::Unavailable, fatal.to_string());
                 self.answer(answers, Err(LostProposal));

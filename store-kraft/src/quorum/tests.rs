@@ -10,13 +10,14 @@ use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{NoOpRecord, VersionedRecord};
 use openraft::ChangeMembers;
-use openraft::testing::{StoreBuilder, Suite};
+use openraft::StorageError;
+use openraft::testing::log::{StoreBuilder, Suite};
 use tokio::sync::watch;
 
 use super::apply::{SidecarImages, StateMachine};
 use super::machine::{MachineError, MachineHandle, MachineLimits, MachineParts};
 use super::proposal::{ApplyOutcome, ProposedBatch, ProposedTxn, RaftProposal};
-use super::types::{MemberAddress, QuorumSeal, RaftEntry, RaftPayload, RaftTypes, StorageError, log_id};
+use super::types::{MemberAddress, QuorumSeal, RaftEntry, RaftPayload, RaftTypes, log_id};
 use super::view::AppliedView;
 use crate::batch::BatchBuilder;
 use crate::codec::ByteBlob;
@@ -34,7 +35,7 @@ use crate::{KraftLog, KraftLogOptions};
 struct Builder;
 
 impl StoreBuilder<RaftTypes, RaftLogStore, MachineHandle, tempfile::TempDir> for Builder {
-    async fn build(&self) -> Result<(tempfile::TempDir, RaftLogStore, MachineHandle), StorageError> {
+    async fn build(&self) -> Result<(tempfile::TempDir, RaftLogStore, MachineHandle), StorageError<RaftTypes>> {
         Ok(built(FileSystem::default(), LogHealth::new()))
     }
 }
@@ -50,7 +51,7 @@ fn built(disk: FileSystem, health: LogHealth) -> (tempfile::TempDir, RaftLogStor
     let (log, _) = SegmentWriter::open(&disk, &layout.partition(), 1 << 20, kept).unwrap();
     // Small segments, so that purging and truncating affect several.
     let opened = OpenedRaftLog::open(&disk, &layout.raft(), 100).unwrap();
-    let (raft_log, _) = RaftLogStore::start(opened, 0, health.clone(), Arc::clone(&lock)).unwrap();
+    let (raft_log, _) = RaftLogStore::start(opened, health.clone(), Arc::clone(&lock)).unwrap();
     let images = SidecarImages { end: MetadataImage::empty(), before: MetadataImage::empty() };
     let parts = MachineParts {
         watermark: watch::Sender::new(None),
@@ -68,9 +69,9 @@ fn built(disk: FileSystem, health: LogHealth) -> (tempfile::TempDir, RaftLogStor
     (dir, raft_log, machine)
 }
 
-#[test]
-fn openrafts_suite_for_stores_passes() {
-    Suite::test_all(Builder).unwrap();
+#[tokio::test]
+async fn openrafts_suite_for_stores_passes() {
+    Suite::test_all(Builder).await.unwrap();
 }
 
 /// The member received a snapshot of epoch 7, and then an append of that epoch.

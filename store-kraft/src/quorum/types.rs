@@ -4,8 +4,11 @@ use std::fmt;
 
 use metadata_core::id::{DirectoryId, NodeId};
 use metadata_core::uuid::Uuid;
+use openraft::type_config::alias;
+use openraft::vote::leader_id_std::{CommittedLeaderId, LeaderId};
 use serde::{Deserialize, Serialize};
 
+use super::machine::MachineHandle;
 use super::proposal::{ApplyOutcome, RaftProposal};
 
 /// Raft's id of a node, which is its Kafka node id.
@@ -142,23 +145,23 @@ openraft::declare_raft_types!(
         R = ApplyOutcome,
         NodeId = RaftNodeId,
         Node = MemberAddress,
-        SnapshotData = tokio::fs::File,
+        // A term has at most one leader, so that it can be Kafka's epoch.
+        LeaderId = LeaderId<u64, RaftNodeId>,
 );
 
-pub(crate) type LogId = openraft::LogId<RaftNodeId>;
-pub(crate) type RaftEntry = openraft::Entry<RaftTypes>;
-pub(crate) type RaftPayload = openraft::EntryPayload<RaftTypes>;
-pub(crate) type RaftMembership = openraft::Membership<RaftNodeId, MemberAddress>;
-pub(crate) type StoredMembership = openraft::StoredMembership<RaftNodeId, MemberAddress>;
-pub(crate) type RaftVote = openraft::Vote<RaftNodeId>;
-pub(crate) type StorageError = openraft::StorageError<RaftNodeId>;
-pub(crate) type Raft = openraft::Raft<RaftTypes>;
-pub(crate) type RaftMetrics = openraft::RaftMetrics<RaftNodeId, MemberAddress>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<RaftNodeId, MemberAddress>;
+pub(crate) type LogId = alias::LogIdOf<RaftTypes>;
+pub(crate) type RaftEntry = alias::EntryOf<RaftTypes>;
+pub(crate) type RaftPayload = alias::EntryPayloadOf<RaftTypes>;
+pub(crate) type RaftMembership = alias::MembershipOf<RaftTypes>;
+pub(crate) type StoredMembership = alias::StoredMembershipOf<RaftTypes>;
+pub(crate) type RaftVote = alias::VoteOf<RaftTypes>;
+pub(crate) type Raft = openraft::Raft<RaftTypes, MachineHandle>;
+pub(crate) type RaftMetrics = openraft::RaftMetrics<RaftTypes>;
+pub(crate) type SnapshotMeta = alias::SnapshotMetaOf<RaftTypes>;
 
-/// The log id for a term. In single-term mode a term has at most one leader, so the leader is not part of it.
+/// The log id for a term. A term has at most one leader, so the leader is not part of it.
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
-    LogId::new(openraft::CommittedLeaderId::new(term, 0), index)
+    LogId::new(CommittedLeaderId::new(term), index)
 }
 
 #[cfg(test)]

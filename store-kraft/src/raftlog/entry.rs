@@ -59,7 +59,10 @@ impl From<&RaftMembership> for StoredMembers {
 
 impl From<StoredMembers> for RaftMembership {
     fn from(stored: StoredMembers) -> Self {
-        Self::new(stored.configs, stored.members)
+        // No leader writes a voter without an address. If one did, the voters would still count, and be out of reach.
+        let ids: Vec<u64> = stored.members.keys().copied().collect();
+        Self::new(stored.configs.clone(), stored.members)
+            .unwrap_or_else(|_| Self::new_with_defaults(stored.configs, ids))
     }
 }
 
@@ -120,7 +123,7 @@ mod tests {
         };
         let watermark = crate::watermark::StoredWatermark { epoch: 5, end_offset: 39 };
         let address = MemberAddress::at("h:1");
-        let membership = RaftMembership::new(vec![BTreeSet::from([1])], BTreeMap::from([(1, address)]));
+        let membership = RaftMembership::from(BTreeMap::from([(1, address)]));
         let entry = |index, payload| RaftEntry { log_id: log_id(2, index), payload };
         vec![
             (entry(4, RaftPayload::Blank), vec![1, 1, 1, 2, 4, 0]),

@@ -2,21 +2,23 @@
 
 use std::collections::Bound;
 use std::fmt::Debug;
+use std::io;
 use std::ops::RangeBounds;
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 
 use metadata_core::error::ErrorKind;
-use openraft::storage::{LogFlushed, RaftLogStorage};
-use openraft::{AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError};
+use openraft::storage::{IOFlushed, RaftLogStorage};
+use openraft::{LogState, OptionalSend, RaftLogReader};
+use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use super::open::OpenedRaftLog;
 use super::table::{EntryError, RaftLogTable};
-use super::writer::{self, RaftLogWriteError, WriterCommand};
+use super::writer::{self, WriterCommand};
 use crate::health::LogHealth;
 use crate::log::lock::DirectoryLock;
-use crate::quorum::types::{LogId, RaftEntry, RaftNodeId, RaftTypes, RaftVote, StorageError};
+use crate::quorum::types::{LogId, RaftEntry, RaftTypes, RaftVote};
 
 /// The maximum size of the groups in which entries are sent to other members; a larger entry is sent alone.
 const BYTES_AT_ONCE: u64 = 1 << 20;
@@ -26,7 +28,7 @@ const BYTES_AT_ONCE: u64 = 1 << 20;
 pub(crate) struct RaftLogStore {
     orders: mpsc::Sender<WriterCommand>,
     table: Arc<RaftLogTable>,
-    vote: Option<RaftVote>,
+    vote: Arc<Mutex<Option<RaftVote>>>,
     health: LogHealth,
     /// The last entry (inclusive) up to which the applied state is durable. No later entry is purged.
     durable: Option<watch::Receiver<Option<u64>>>,
@@ -35,25 +37,14 @@ pub(crate) struct RaftLogStore {
 impl RaftLogStore {
     /// Starts the thread that owns the files of an opened log.
     ///
-    /// A leader's own vote is passed to openraft as that of a candidate. Otherwise the node would remain the leader in
-    /// the term in which it stopped. But a term is Kafka's leader epoch and starts with a LeaderChange batch, so each
-    /// start of a leader needs its own term. No other node can lead in the old term, because this node has voted for
-    /// itself.
-    ///
     /// # Errors
     /// The operating system can't start a thread.
     pub(crate) fn start(
         opened: OpenedRaftLog,
-        own_id: RaftNodeId,
         health: LogHealth,
         lock: Arc<DirectoryLock>,
-    ) -> std::io::Result<(Self, JoinHandle<()>)> {
-        let OpenedRaftLog { files, state, mut vote, .. } = opened;
-        if let Some(vote) = &mut vote
-            && vote.leader_id.voted_for == Some(own_id)
-        {
-            vote.committed = false;
-        }
+    ) -> io::Result<(Self, JoinHandle<()>)> {
+        let OpenedRaftLog { files, state, vote, .. } = opened;
         let table = Arc::new(RaftLogTable::new(state));
         let (orders, receiver) = mpsc::channel();
         let shared = Arc::clone(&table);
@@ -64,7 +55,7 @@ impl RaftLogStore {
             drop(lock);
         };
         let thread = std::thread::Builder::new().name("raft-log".to_owned()).spawn(run)?;
-        Ok((Self { orders, table, vote, health, durable: None }, thread))
+        Ok((Self { orders, table, vote: Arc::new(Mutex::new(vote)), health, durable: None }, thread))
     }
 
     /// Purges no entry before the applied state that includes it is durable. openraft purges the log while a received
@@ -83,24 +74,15 @@ impl RaftLogStore {
         Arc::clone(&self.table)
     }
 
-    async fn carry_out(
-        &self,
-        order: impl FnOnce(writer::WriterReply) -> WriterCommand,
-    ) -> Result<(), Arc<RaftLogWriteError>> {
+    async fn carry_out(&self, order: impl FnOnce(writer::WriterReply) -> WriterCommand) -> io::Result<()> {
         let (answer, answered) = oneshot::channel();
-        let stopped = || Arc::new(RaftLogWriteError::Disk(stopped()));
         self.orders.send(order(answer)).map_err(|_| stopped())?;
-        answered.await.map_err(|_| stopped())?
+        answered.await.map_err(|_| stopped())?.map_err(io::Error::other)
     }
 }
 
-fn stopped() -> crate::disk::DiskError {
-    let source = std::io::Error::other("its thread has stopped");
-    crate::disk::DiskError { operation: "write to", path: "raft".into(), source }
-}
-
-fn write_error(error: &RaftLogWriteError) -> StorageError {
-    StorageIOError::write_logs(AnyError::new(error)).into()
+fn stopped() -> io::Error {
+    io::Error::other("the thread that writes Raft's log has stopped")
 }
 
 /// The bounds of a range: inclusive start, exclusive end.
@@ -122,7 +104,7 @@ impl RaftLogReader<RaftTypes> for RaftLogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
-    ) -> Result<Vec<RaftEntry>, StorageError> {
+    ) -> io::Result<Vec<RaftEntry>> {
         let (start, end) = bounds(&range);
         let present = self.table.present(start, end);
         let recent: Option<Vec<RaftEntry>> = present.clone().map(|index| self.table.recent(index)).collect();
@@ -131,19 +113,21 @@ impl RaftLogReader<RaftTypes> for RaftLogStore {
         }
         let table = Arc::clone(&self.table);
         let read = move || present.map(|index| table.read(index)).collect::<Result<Vec<_>, _>>();
-        let entries = tokio::task::spawn_blocking(read).await;
-        let error = |error: AnyError| StorageError::from(StorageIOError::read_logs(error));
-        entries.map_err(|join| error(AnyError::new(&join)))?.map_err(|unread| {
+        tokio::task::spawn_blocking(read).await?.map_err(|unread| {
             let kind = match &unread {
                 EntryError::Disk(_) => ErrorKind::Unavailable,
                 EntryError::Damage(_) | EntryError::Missing(_) => ErrorKind::Corrupt,
             };
             self.health.stop(kind, unread.to_string());
-            error(AnyError::new(&unread))
+            io::Error::other(unread)
         })
     }
 
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<RaftEntry>, StorageError> {
+    async fn read_vote(&mut self) -> io::Result<Option<RaftVote>> {
+        Ok(*self.vote.lock())
+    }
+
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<RaftEntry>> {
         let end = self.table.end_within(start, end, BYTES_AT_ONCE);
         self.try_get_log_entries(start..end).await
     }
@@ -152,7 +136,7 @@ impl RaftLogReader<RaftTypes> for RaftLogStore {
 impl RaftLogStorage<RaftTypes> for RaftLogStore {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> Result<LogState<RaftTypes>, StorageError> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<RaftTypes>> {
         let (last_purged_log_id, last_log_id) = self.table.ends();
         Ok(LogState { last_purged_log_id, last_log_id })
     }
@@ -161,47 +145,36 @@ impl RaftLogStorage<RaftTypes> for RaftLogStore {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &RaftVote) -> Result<(), StorageError> {
-        let saved = self.carry_out(|answer| WriterCommand::SaveVote(*vote, answer)).await;
-        saved.map_err(|error| StorageIOError::write_vote(AnyError::new(&*error)))?;
-        self.vote = Some(*vote);
+    async fn save_vote(&mut self, vote: &RaftVote) -> io::Result<()> {
+        self.carry_out(|answer| WriterCommand::SaveVote(*vote, answer)).await?;
+        *self.vote.lock() = Some(*vote);
         Ok(())
     }
 
-    async fn read_vote(&mut self) -> Result<Option<RaftVote>, StorageError> {
-        Ok(self.vote)
-    }
-
-    async fn append<I>(&mut self, entries: I, callback: LogFlushed<RaftTypes>) -> Result<(), StorageError>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<RaftTypes>) -> io::Result<()>
     where
         I: IntoIterator<Item = RaftEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         let entries = entries.into_iter().collect();
-        // openraft 0.9 waits for the flush of one append before the next, so there is nothing to do in parallel.
-        let appended = self.carry_out(|answer| WriterCommand::Append(entries, answer)).await;
-        let reported = appended.clone().map_err(|error| std::io::Error::other(error.to_string()));
-        callback.log_io_completed(reported);
-        appended.map_err(|error| write_error(&error))
+        // openraft may apply an entry as soon as this returns, and recovery relies on every applied entry being synced.
+        self.carry_out(|answer| WriterCommand::Append(entries, answer)).await?;
+        callback.io_completed(Ok(()));
+        Ok(())
     }
 
-    async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        let cut = self.carry_out(|answer| WriterCommand::Truncate(log_id.index, answer)).await;
-        cut.map_err(|error| write_error(&error))
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
+        let first_removed = self.table.present(last.map_or(0, |last| last.index + 1), u64::MAX).start;
+        self.carry_out(|answer| WriterCommand::Truncate(first_removed, answer)).await
     }
 
-    async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
+    async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
         if let Some(durable) = &mut self.durable {
             tokio::select! {
-                waited = durable.wait_for(|durable| *durable >= Some(log_id.index)) => {
-                    waited.map_err(|_| write_error(&RaftLogWriteError::Disk(stopped())))?;
-                }
-                stopped = self.health.wait() => {
-                    return Err(StorageIOError::write_logs(AnyError::new(&stopped)).into());
-                }
+                waited = durable.wait_for(|durable| *durable >= Some(log_id.index)) => drop(waited.map_err(|_| stopped())?),
+                stopped = self.health.wait() => return Err(io::Error::other(stopped)),
             }
         }
-        let purged = self.carry_out(|answer| WriterCommand::Purge(log_id, answer)).await;
-        purged.map_err(|error| write_error(&error))
+        self.carry_out(|answer| WriterCommand::Purge(log_id, answer)).await
     }
 }

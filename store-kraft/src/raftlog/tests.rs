@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use openraft::RaftLogReader;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
-use openraft::{RaftLogId, RaftLogReader};
 
 use super::RaftLogStore;
 use super::open::{OpenedRaftLog, SEGMENT_MAGIC, TornFlush};
@@ -366,25 +366,20 @@ fn start(dir: &Path, disk: &FileSystem) -> RaftLogStore {
     // The tests open a log twice at once, which the lock would prevent.
     let own = tempfile::NamedTempFile::new_in(dir).unwrap();
     let lock = Arc::new(DirectoryLock::acquire(own.path()).unwrap());
-    RaftLogStore::start(OpenedRaftLog::open(disk, dir, SEGMENT_BYTES).unwrap(), 1, LogHealth::new(), lock).unwrap().0
+    RaftLogStore::start(OpenedRaftLog::open(disk, dir, SEGMENT_BYTES).unwrap(), LogHealth::new(), lock).unwrap().0
 }
 
 #[test]
-fn a_vote_survives_and_an_own_leadership_comes_back_as_a_candidacy() {
+fn a_vote_survives() {
     let dir = tempfile::tempdir().unwrap();
     runtime().block_on(async {
         let mut log = start(dir.path(), &FileSystem::default());
         assert_eq!(log.read_vote().await.unwrap(), None);
-        for (saved, expected) in [
-            (RaftVote::new(3, 2), RaftVote::new(3, 2)),
-            (RaftVote::new_committed(3, 2), RaftVote::new_committed(3, 2)),
-            (RaftVote::new(4, 1), RaftVote::new(4, 1)),
-            (RaftVote::new_committed(4, 1), RaftVote::new(4, 1)),
-        ] {
+        for saved in [RaftVote::new(3, 2), RaftVote::new_committed(3, 2), RaftVote::new(4, 1)] {
             log.save_vote(&saved).await.unwrap();
             assert_eq!(log.read_vote().await.unwrap(), Some(saved));
             let mut again = start(dir.path(), &FileSystem::default());
-            assert_eq!(again.read_vote().await.unwrap(), Some(expected));
+            assert_eq!(again.read_vote().await.unwrap(), Some(saved));
         }
     });
 }
@@ -396,7 +391,7 @@ fn reads_take_what_is_there() {
         let mut log = start(dir.path(), &FileSystem::default());
         let mut read = async |from, to| {
             let entries = log.try_get_log_entries(from..to).await.unwrap();
-            entries.iter().map(|entry| entry.get_log_id().index).collect::<Vec<_>>()
+            entries.iter().map(|entry| entry.log_id.index).collect::<Vec<_>>()
         };
         assert_eq!(read(3, 6).await, [3, 4, 5]);
         assert_eq!(read(11, 90).await, [11, 12]);
@@ -426,7 +421,7 @@ fn after_a_failed_write_every_other_fails_with_its_reason() {
 #[test]
 fn memberships_come_back() {
     let dir = tempfile::tempdir().unwrap();
-    let membership = crate::quorum::types::RaftMembership::new(vec![BTreeSet::from([1, 2])], BTreeSet::from([1, 2, 3]));
+    let membership = crate::quorum::types::RaftMembership::new_with_defaults(vec![BTreeSet::from([1, 2])], [1, 2, 3]);
     let mut log = open(dir.path());
     log.append(vec![RaftEntry { log_id: log_id(0, 0), payload: RaftPayload::Membership(membership.clone()) }]);
     let read = open(dir.path()).table.read(0).unwrap();

@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use metadata_core::error::ErrorKind;
+use openraft::vote::leader_id_std::LeaderId;
 use serde::{Deserialize, Serialize};
 
 use super::entry::{self, StoredLogId};
@@ -35,7 +36,7 @@ pub(crate) enum RaftLogWriteError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredVote {
     term: u64,
-    voted_for: Option<u64>,
+    voted_for: u64,
     committed: bool,
 }
 
@@ -47,7 +48,7 @@ impl From<&RaftVote> for StoredVote {
 
 impl From<StoredVote> for RaftVote {
     fn from(stored: StoredVote) -> Self {
-        let leader_id = openraft::LeaderId { term: stored.term, voted_for: stored.voted_for };
+        let leader_id = LeaderId { term: stored.term, voted_for: stored.voted_for };
         Self { leader_id, committed: stored.committed }
     }
 }

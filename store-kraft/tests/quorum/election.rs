@@ -1,5 +1,7 @@
 //! Elections, and what happens to deposed leaders.
 
+use std::time::Duration;
+
 use metadata_core::error::{ErrorKind, WriteOutcome};
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::log::MetadataLog as _;
@@ -68,6 +70,43 @@ async fn when_the_leader_stops_another_goes_on_and_it_comes_back_as_a_follower()
     quorum.stop_all().await;
     let bytes = quorum.bytes();
     assert!(bytes.values().all(|bytes| *bytes == bytes_of_longest(&quorum)[..bytes.len()]));
+}
+
+/// The others would wait for an hour before they started an election by themselves.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_passes_its_leadership_to_a_voter_that_runs() {
+    let mut quorum = Quorum::of(&[3000, 3001, 3002], &[3000, 3001, 3002]).await;
+    quorum.tune = |options| {
+        let timeouts = &mut options.peers.as_mut().unwrap().timeouts;
+        (timeouts.election_min, timeouts.election_max) = (Duration::from_secs(3600), Duration::from_secs(7200));
+    };
+    // The first voter stands for election once, when it starts.
+    for id in ids(&[3001, 3000]) {
+        quorum.start(id).await;
+    }
+    for round in 0..3 {
+        let (leader, epoch) = quorum.leader().await;
+        make_topics(&leader, epoch, round..round + 1).await;
+        leader.transfer_leadership().await;
+        let other = NodeId(6001 - leader.options().node_id.0);
+        let (next, next_epoch) = quorum.leader_among(&[other]).await;
+        assert!(next_epoch > epoch && has_topic(&next, round));
+    }
+    quorum.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_that_is_cut_off_starts_no_epoch() {
+    let mut quorum = Quorum::of_three().await;
+    let (leader, epoch) = quorum.leader().await;
+    quorum.reaches(make_topics(&leader, epoch, 0..1).await).await;
+    let (id, follower) = quorum.logs().find(|(id, _)| *id != leader.options().node_id).unwrap();
+    quorum.isolate(id);
+    let before = follower.quorum().epoch;
+    let_elections_pass().await;
+    assert_eq!(follower.quorum().epoch, before);
+    drop(leader);
+    quorum.stop_all().await;
 }
 
 fn bytes_of_longest(quorum: &Quorum) -> Vec<u8> {
@@ -169,6 +208,8 @@ async fn a_large_log_reaches_one_that_was_away_by_entries_or_by_a_snapshot() {
                 leader.take_snapshot().await.unwrap();
             }
         }
+        // Entries stay while an attempt to send them is under way.
+        until("the leader has purged", || !with_snapshots || leader.raft_dir().join("purged").exists()).await;
         let image = leader.image();
         drop(leader);
         let back = quorum.start(away).await;

@@ -206,7 +206,8 @@ async fn a_controller_of_another_cluster_never_gets_in() {
     options.peers.as_mut().unwrap().listen = "127.0.0.1:0".to_owned();
     let stranger = KraftLog::open(options).await.unwrap();
     make_topics(&leader, epoch, 0..10).await;
-    until("it would have stood for election by now", || stranger.quorum().epoch.0 > 2).await;
+    until("it stands for election", || stranger.quorum().epoch.0 > 0).await;
+    let_elections_pass().await;
     assert_eq!(stranger.quorum().leader, None);
     assert_eq!(stranger.extent().end_offset.0, 0);
     assert_eq!(leader.quorum().epoch, epoch, "the others were not disturbed");
@@ -231,10 +232,10 @@ async fn a_copy_of_a_data_directory_that_runs_beside_it_is_refused() {
     options.data_dir = dir.path().to_owned();
     options.peers.as_mut().unwrap().listen = "127.0.0.1:0".to_owned();
     let copy = KraftLog::open(options).await.unwrap();
-    until("it stands for election", || copy.quorum().epoch > epoch).await;
+    let_elections_pass().await;
     make_topics(&leader, epoch, 10..20).await;
     assert_eq!(leader.quorum().epoch, epoch, "the others were not disturbed");
-    assert!(!copy.quorum().has_majority() || copy.quorum().leader.is_none());
+    assert!(copy.extent().end_offset < end, "the copy was sent nothing");
     copy.shutdown().await.unwrap();
 }
 
@@ -292,10 +293,11 @@ async fn those_who_are_told_different_voters_form_no_quorum() {
     let (_, address) = voters.pop_last().unwrap();
     voters.insert(NodeId(3003), address);
     let confused = KraftLog::open(options).await.unwrap();
-    until("both stand for election again and again", || {
-        [quorum.log(NodeId(3000)).as_ref(), &confused].iter().all(|log| log.quorum().epoch.0 > 2)
+    until("both stand for election", || {
+        [quorum.log(NodeId(3000)).as_ref(), &confused].iter().all(|log| log.quorum().epoch.0 > 0)
     })
     .await;
+    let_elections_pass().await;
     for log in [quorum.log(NodeId(3000)).as_ref(), &confused] {
         assert!(!log.quorum().has_majority());
         assert_eq!(log.extent().end_offset.0, 0);

@@ -252,3 +252,8 @@ pub(crate) async fn make_topics(log: &KraftLog, epoch: KRaftLeaderEpoch, numbers
 pub(crate) fn has_topic(log: &KraftLog, number: u64) -> bool {
     log.image().topics().id(&format!("topic-{number}")).is_some()
 }
+
+/// Gives a member time to ask for votes. A refused pre-vote leaves no trace that a test could wait for.
+pub(crate) async fn let_elections_pass() {
+    tokio::time::sleep(TIMEOUTS.election_max * 3).await;
+}

@@ -82,7 +82,7 @@ async fn a_quorum_runs_over_tls_and_whoever_shows_no_certificate_of_ours_stays_o
         let log = KraftLog::open(options).await.unwrap();
         let before = leader.quorum().epoch;
         make_topics(&leader, epoch, leader_end(&leader)..leader_end(&leader) + 5).await;
-        until("it has tried", || log.quorum().epoch.0 > 1 || log.quorum().members.is_empty()).await;
+        until("it has tried", || log.quorum().epoch.0 > 0 || log.quorum().members.is_empty()).await;
         assert_eq!(leader_end(&log), 0, "nothing got to it");
         assert_eq!(leader.quorum().epoch, before);
         log.shutdown().await.unwrap();
@@ -104,7 +104,8 @@ async fn a_clients_certificate_from_the_same_authority_is_not_a_voters() {
 
     // A controller stores the directory of each one that it accepts.
     let is_accepted = || member.quorum().members.iter().any(|it| it.id == NodeId(3002) && it.directory_id.is_some());
-    until("she has stood for election three times", || intruder.quorum().epoch.0 > 3 || is_accepted()).await;
+    until("she stands for election", || intruder.quorum().epoch.0 > 0 || is_accepted()).await;
+    let_elections_pass().await;
     assert!(!is_accepted());
     intruder.shutdown().await.unwrap();
     member.shutdown().await.unwrap();

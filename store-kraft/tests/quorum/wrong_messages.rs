@@ -94,15 +94,12 @@ async fn check_healthy_voters(quorum: &mut Quorum, topics: u64) {
 #[tokio::test(flavor = "multi_thread")]
 async fn wrong_answers_with_a_right_checksum_do_not_stop_the_leader() {
     let wrong_answers: Vec<(&str, Vec<u8>)> = vec![
-        ("it has nothing", vec![0, 1, 0]),
-        ("it has less than before", vec![0, 1, 1, 0, 0]),
-        ("it has an entry that was never written", [&[0, 1, 1, 0][..], &HIGHEST].concat()),
-        ("it has an entry of a future epoch", [&[0, 1, 1][..], &HIGHEST, &[1]].concat()),
-        ("a conflict with what it has", vec![0, 2]),
-        ("a higher vote that is lower", vec![0, 3, 0, 0, 0]),
-        ("a higher vote without a candidate", vec![0, 3, 50, 0, 1]),
-        ("the last epoch", [&[0, 3][..], &HIGHEST, &[0, 0]].concat()),
+        ("a conflict with what it has", vec![0, 1]),
+        ("a higher vote that is lower", vec![0, 2, 0, 0, 0]),
+        ("a higher vote for a stranger", [&[0, 2, 50][..], &HIGHEST, &[1]].concat()),
+        ("the last epoch", [&[0, 2][..], &HIGHEST, &[0, 0]].concat()),
         ("an answer of another kind", vec![2, 0, 0, 0]),
+        ("an answer to a chunk", vec![3]),
     ];
     // What is to replace the next answer to an append.
     let pending = Arc::new(Mutex::new(None::<Vec<u8>>));

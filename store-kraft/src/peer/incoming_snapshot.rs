@@ -1,0 +1,44 @@
+//! Puts the chunks of a snapshot together.
+
+use std::io;
+
+use tokio::io::AsyncWriteExt as _;
+
+use super::message::{SnapshotChunk, StoredSnapshotMeta};
+use crate::quorum::machine::MachineHandle;
+use crate::quorum::storage::RaftSnapshot;
+use crate::raftlog::StoredVote;
+
+/// The snapshot that is being received, if any. Its chunks may arrive over different connections.
+#[derive(Default)]
+pub(crate) struct IncomingSnapshot(tokio::sync::Mutex<Option<PartialSnapshot>>);
+
+struct PartialSnapshot {
+    vote: StoredVote,
+    meta: StoredSnapshotMeta,
+    file: tokio::fs::File,
+    length: u64,
+}
+
+impl IncomingSnapshot {
+    /// Stores a chunk, and returns the snapshot with the last one. A first chunk replaces the previous transfer.
+    ///
+    /// # Errors
+    /// The chunk does not continue the transfer, or can't be written. The leader then begins again.
+    pub(super) async fn add(&self, chunk: SnapshotChunk, machine: &MachineHandle) -> io::Result<Option<RaftSnapshot>> {
+        let SnapshotChunk { vote, meta, offset, data, is_last } = chunk;
+        let mut incoming = self.0.lock().await;
+        let mut partial = match incoming.take_if(|it| (it.vote, &it.meta, it.length) == (vote, &meta, offset)) {
+            Some(partial) => partial,
+            None if offset == 0 => {
+                PartialSnapshot { vote, meta, file: machine.create_incoming_file().await?, length: 0 }
+            }
+            None => return Err(io::Error::other(format!("the chunk at byte {offset} continues no snapshot"))),
+        };
+        partial.file.write_all(&data.0).await?;
+        partial.file.flush().await?;
+        partial.length += data.0.len() as u64;
+        *incoming = Some(partial);
+        Ok(incoming.take_if(|_| is_last).map(|whole| whole.meta.with_file(whole.file)))
+    }
+}
