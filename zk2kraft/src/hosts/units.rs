@@ -18,7 +18,7 @@ pub(super) fn kafka_service(id: NodeId) -> String {
 }
 
 /// The text of the service of Kafka's controller. Its heap is Kafka's default and 12 KiB for each partition: with 200,000 partitions
-/// it has used 2.9 GiB (`docs/evidence/proof.md`).
+/// it has used 3.1 GiB (`docs/evidence/proof.md`).
 pub(super) fn kafka_unit(file: &MigrationFile, id: NodeId, partitions: u64) -> String {
     let values = CommandPlaceholders { file, id, config: &file.controllers.kafka_file(id) };
     values

@@ -63,7 +63,7 @@ impl RunbookFacts {
     fn needs(&self) -> Vec<RunbookPrerequisite> {
         let hosts =
             self.choices.file.as_ref().map_or_else(|| "three".to_owned(), |file| file.controllers.hosts.join(", "));
-        // Apache Kafka's controllers took 2.9 GiB for 200,000 partitions, nine times as much as ours.
+        // Apache Kafka's controllers took 3.1 GiB for 200,000 partitions, nine times as much as ours.
         let memory = 4 * self.partitions.div_ceil(250_000).max(1);
         let machines = format!(
             "{hosts}, each with 2 cores, {memory} GiB of memory and 20 GiB of disk. Apache Kafka's own controllers run there afterwards. These and \
