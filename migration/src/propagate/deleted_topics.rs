@@ -233,6 +233,11 @@ impl DeletedTopics {
         self.0.send_if_modified(|it| it.strays.note_answer(suspect, topics, &it.seen));
     }
 
+    /// Whether this broker may have missed a deletion that this controller will not send it.
+    pub(crate) fn may_have_stray_replicas(&self, broker: NodeId) -> bool {
+        self.0.borrow().strays.is_suspect(broker)
+    }
+
     /// Takes offsets (exclusive) up to which brokers have answered.
     pub(crate) fn confirm(&self, answers: impl IntoIterator<Item = (NodeId, Offset)>) {
         self.0.send_if_modified(|DeletionState { answered, .. }| {

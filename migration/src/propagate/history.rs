@@ -36,7 +36,7 @@ pub(crate) async fn follow_history(
 }
 
 /// The same for an image that comes right after the last one, or whose topics no broker was sent in between.
-pub(crate) fn follow_image(image: &MetadataImage, departures: &mut ReplicaDepartures, deleted_topics: &DeletedTopics) {
+fn follow_image(image: &MetadataImage, departures: &mut ReplicaDepartures, deleted_topics: &DeletedTopics) {
     departures.follow(image);
     deleted_topics.follow(image, departures.forgotten_until());
 }

@@ -53,7 +53,7 @@ mod stray_replicas;
 pub use channel::{BrokerChannel, EnqueueOutcome, QueueProgress, RequestReceiver};
 pub use deleted_topics::{DeletedTopics, TopicCreationError};
 pub(crate) use departures::ReplicaDepartures;
-pub(crate) use history::{follow_history, follow_image};
+pub(crate) use history::follow_history;
 pub use inherited::InheritedProgress;
 pub(crate) use plan::in_zookeeper_mode;
 pub use propagator::{ChannelOrder, MetadataPropagator, PropagationReport};

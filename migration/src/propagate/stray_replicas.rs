@@ -21,8 +21,11 @@ use super::channel::BrokerChannel;
 use super::deleted_topics::{DeletedTopics, TopicCreationError};
 use super::plan::is_running;
 
-/// The pause before a broker is asked again that has stray replicas, or has not answered.
-const ASKED_EVERY: Duration = Duration::from_secs(5);
+/// The pause before a broker is asked again that has not answered.
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
+
+/// The same for one that has stray replicas. They usually stay for days, and each answer lists all its partitions.
+const REFRESH_PAUSE: Duration = Duration::from_secs(60);
 
 /// The brokers that may have replicas of deleted topics, without being sent the deletion.
 #[derive(Debug, Default)]
@@ -48,6 +51,10 @@ impl StrayReplicas {
             strays: Err("it has not answered yet".to_owned()),
         };
         self.0.insert(broker, inventory);
+    }
+
+    pub(super) fn is_suspect(&self, broker: NodeId) -> bool {
+        self.0.contains_key(&broker)
     }
 
     /// The suspects that `image` has in ZooKeeper mode. A broker in KRaft mode has set its stray replicas aside.
@@ -111,9 +118,11 @@ pub(crate) async fn find_stray_replicas(deleted_topics: &DeletedTopics, channel:
         let due = deleted_topics.wait_for_suspects(listener, &[]).await;
         let asking = due.iter().map(async |(broker, until)| {
             let topics = channel.list_topics(broker).await.map_err(|error| crate::failure::chain(&error));
+            let has_answered = topics.is_ok();
             deleted_topics.note_topics((broker.id, *until), topics);
+            has_answered
         });
-        join_all(asking).await;
-        _ = tokio::time::timeout(ASKED_EVERY, deleted_topics.wait_for_suspects(listener, &due)).await;
+        let pause = if join_all(asking).await.contains(&false) { RETRY_PAUSE } else { REFRESH_PAUSE };
+        _ = tokio::time::timeout(pause, deleted_topics.wait_for_suspects(listener, &due)).await;
     }
 }

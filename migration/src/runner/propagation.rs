@@ -20,7 +20,7 @@ use super::watches::PresentBrokers;
 use crate::first_configs::TopicDisclosure;
 use crate::propagate::{
     ActingController, BrokerChannel, DeletedTopics, InheritedProgress, MetadataPropagator, ReplicaDepartures,
-    find_stray_replicas, follow_history, follow_image,
+    find_stray_replicas, follow_history,
 };
 
 /// How long to wait after a failure of the channel.
@@ -159,8 +159,10 @@ impl PropagationSources {
     }
 
     fn announce(&self, propagator: &mut MetadataPropagator, controller: ActingController, channel: &dyn BrokerChannel) {
-        let brokers = propagator.taken(&channel.taken());
+        let mut brokers = propagator.taken(&channel.taken());
         propagator.forget_taken_deletions(&brokers);
+        // A standby may know a deletion that this controller could not send, and would count the progress as its answer.
+        brokers.retain(|id, _| !self.deleted_topics.may_have_stray_replicas(*id));
         if let Some(announcer) = &self.announcer {
             announcer.announce_progress(PropagationProgress { zk_epoch: controller.zk_epoch, brokers });
         }
@@ -223,15 +225,7 @@ async fn run_propagation(
             propagator.follow_log_dir_failures(present);
         }
         let image = log.image();
-        let departures = propagator.departures_mut();
-        // The log may have had another leader before this loop has heard that the claim is over.
-        if image.position().epoch == controller.kraft_epoch
-            && departures.seen().position().epoch == controller.kraft_epoch
-        {
-            follow_image(&image, departures, &sources.deleted_topics);
-        } else {
-            follow_history(&*log, &image, departures, &sources.deleted_topics).await;
-        }
+        follow_history(&*log, &image, propagator.departures_mut(), &sources.deleted_topics).await;
         sources.disclosure.disclose(&image).await;
         let end = image.position().end_offset;
         let began = Instant::now();

@@ -133,7 +133,32 @@ fn telling(log: &MemLog, channel: &Arc<RecordedChannel>) -> PropagationHandle {
     telling_with(log, channel, DeletedTopics::fed())
 }
 
+/// What the active controller has last announced to the others.
+#[derive(Default)]
+struct SharedProgress(Mutex<Option<PropagationProgress>>);
+
+impl PeerAnnouncer for SharedProgress {
+    fn announce_zookeeper_reachable(&self, _: bool) {}
+
+    fn announce_progress(&self, taken: PropagationProgress) {
+        *self.0.lock() = Some(taken);
+    }
+
+    fn taken_before(&self) -> Option<PropagationProgress> {
+        self.0.lock().clone()
+    }
+}
+
 fn telling_with(log: &MemLog, channel: &Arc<RecordedChannel>, deleted_topics: DeletedTopics) -> PropagationHandle {
+    start_propagation(log, channel, deleted_topics, None)
+}
+
+fn start_propagation(
+    log: &MemLog,
+    channel: &Arc<RecordedChannel>,
+    deleted_topics: DeletedTopics,
+    announcer: Option<Arc<dyn PeerAnnouncer>>,
+) -> PropagationHandle {
     let (telling, work) = PropagationHandle::new(
         Arc::new(log.clone()),
         Arc::<RecordedChannel>::clone(channel),
@@ -142,7 +167,7 @@ fn telling_with(log: &MemLog, channel: &Arc<RecordedChannel>, deleted_topics: De
         PropagationSources {
             elected: watch::channel(Some(KRaftLeaderEpoch(i32::MAX))).1,
             present: watch::channel(None).1,
-            announcer: None,
+            announcer,
             disclosure: TopicDisclosure::default(),
             deleted_topics,
         },
@@ -258,16 +283,55 @@ async fn a_controller_that_has_started_since_a_deletion_sends_it_and_keeps_the_n
 
 #[tokio::test]
 async fn a_topic_that_came_and_went_under_another_leader_is_found() {
-    let log = led_without_migration_settings().await;
-    let (mut departures, deleted_topics) = (ReplicaDepartures::default(), DeletedTopics::fed());
-    follow_history(&log, &log.image(), &mut departures, &deleted_topics).await;
-    log.elect(NodeId(OWN.0 + 1));
-    create_topic(&log).await;
-    append(&log, RemoveTopicRecord::default(), 0).await;
-    log.elect(OWN);
-    follow_history(&log, &log.image(), &mut departures, &deleted_topics).await;
-    assert_eq!(deleted_topics.check_name("t", &log.image()), Err(TopicCreationError::BeingDeleted));
-    assert_eq!(deleted_topics.check_name("u", &log.image()), Ok(()));
+    for stays_standby in [false, true] {
+        let log = led_without_migration_settings().await;
+        let (mut departures, deleted_topics) = (ReplicaDepartures::default(), DeletedTopics::fed());
+        follow_history(&log, &log.image(), &mut departures, &deleted_topics).await;
+        if !stays_standby {
+            log.elect(NodeId(OWN.0 + 1));
+        }
+        create_topic(&log).await;
+        append(&log, RemoveTopicRecord::default(), 0).await;
+        if stays_standby {
+            log.resign();
+        } else {
+            log.elect(OWN);
+        }
+        follow_history(&log, &log.image(), &mut departures, &deleted_topics).await;
+        assert_eq!(deleted_topics.check_name("t", &log.image()), Err(TopicCreationError::BeingDeleted));
+        assert_eq!(deleted_topics.check_name("u", &log.image()), Ok(()));
+    }
+}
+
+/// The standby has seen a deletion. The leader has started since then, and its log begins later.
+#[tokio::test(start_paused = true)]
+async fn an_answer_to_a_leader_that_missed_a_deletion_does_not_free_the_name_on_a_standby() {
+    for (has_replica, expected) in [(true, Err(TopicCreationError::BeingDeleted)), (false, Ok(()))] {
+        let (log, channel) = (led_without_migration_settings().await, Arc::<RecordedChannel>::default());
+        let (progress, of_standby) = (Arc::<SharedProgress>::default(), DeletedTopics::fed());
+        create_topic(&log).await;
+        let standby = start_propagation(&log, &channel, of_standby.clone(), Some(progress.clone()));
+        tokio::time::sleep(PAUSE).await;
+        append(&log, RemoveTopicRecord::default(), 0).await;
+        tokio::time::sleep(PAUSE).await;
+        log.purge();
+
+        channel.topics.lock().extend(has_replica.then(|| "t".to_owned()));
+        let all = QueueProgress { end: log.image().position().end_offset, is_all: true, has_refused: false };
+        channel.answers.lock().insert(NodeId(1), all);
+        let leader = start_propagation(&log, &channel, DeletedTopics::fed(), Some(progress));
+        leader.clone().send_full_update(claimed(&log, 5).await).await;
+        tokio::time::sleep(2 * ANNOUNCED_EVERY).await;
+        leader.stop();
+        tokio::time::sleep(PAUSE).await;
+
+        channel.answers.lock().clear();
+        channel.take();
+        standby.send_full_update(claimed(&log, 6).await).await;
+        assert_eq!(of_standby.check_name("t", &log.image()), expected);
+        let words = channel.take();
+        assert!(!has_replica || words.iter().any(|word| word.starts_with("stop 1")), "{words:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
