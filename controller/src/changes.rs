@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use broker_service::decide::ControllerResult;
 use broker_service::decide::elections::ClusterFitness;
 use broker_service::serve::AdminOptions;
 use broker_service::write::{GATE_WAIT_MAX, MetadataWriteError, MetadataWriter};
@@ -69,13 +68,8 @@ pub(crate) async fn make(
         let there = alive(image);
         let known = if rules.serves { image.clone() } else { with_all_brokers(image, &there) };
         let fitness = ClusterFitness { image: &known, in_zookeeper: Some(&there) };
-        if let MetadataChange::CreateTopic { name, .. } = change
-            && image.topics().id(name).is_none()
-            && let Err(refused) = writer.check_topic_name(name, image)
-        {
-            return Ok(ControllerResult { records: Vec::new(), answer: Err(refused) });
-        }
-        Ok(decide(change, &ChangeContext { fitness, rules: &rules.admin, serves: rules.serves, fresh_id }))
+        let context = ChangeContext { fitness, rules: &rules.admin, serves: rules.serves, fresh_id };
+        Ok(decide(change, &context, |name| writer.check_topic_name(name, image)))
     };
     let written = writer.try_write(change.write_class(), GATE_WAIT_MAX, decide).await.map_err(not_written)?;
     Ok(ChangeReport {

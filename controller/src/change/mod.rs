@@ -170,9 +170,14 @@ pub struct ChangeContext<'a> {
     pub fresh_id: Uuid,
 }
 
-/// Decides which records `change` takes, and describes the change in a sentence without secrets.
-pub fn decide(change: &MetadataChange, ground: &ChangeContext<'_>) -> ControllerResult<Result<String, ApiError>> {
-    let ChangeContext { fitness, rules, serves, fresh_id } = ground;
+/// Decides which records `change` takes, and describes the change in a sentence without secrets. `check_topic_name` refuses the
+/// names that brokers still have.
+pub fn decide(
+    change: &MetadataChange,
+    context: &ChangeContext<'_>,
+    check_topic_name: impl Fn(&str) -> Result<(), ApiError>,
+) -> ControllerResult<Result<String, ApiError>> {
+    let ChangeContext { fitness, rules, serves, fresh_id } = context;
     let image = fitness.image;
     let mut decided = match change {
         MetadataChange::CreateTopic { name, partitions, replication_factor, configs } => {
@@ -185,7 +190,7 @@ pub fn decide(change: &MetadataChange, ground: &ChangeContext<'_>) -> Controller
                 assignments: Vec::new(),
                 configs: configs.collect(),
             };
-            only(create_topics(fitness, &rules.topics, &[wanted], &free, |_| Ok(())), |topic| {
+            only(create_topics(fitness, &rules.topics, &[wanted], &free, check_topic_name), |topic| {
                 format!("topic {name} created with {}, id {}", count(topic.partitions, "partition"), topic.id)
             })
         }
@@ -220,11 +225,11 @@ pub fn decide(change: &MetadataChange, ground: &ChangeContext<'_>) -> Controller
         }
         MetadataChange::SetConfigs { resource, values } => {
             let ops = values.iter().map(|(key, value)| (key.clone(), ConfigOp::Set(value.expose().to_owned())));
-            altered(ground, resource, ops.collect(), &format!("{resource} now has {}", names(values.keys())))
+            altered(context, resource, ops.collect(), &format!("{resource} now has {}", names(values.keys())))
         }
         MetadataChange::DeleteConfigs { resource, keys } => {
             let ops = keys.iter().map(|key| (key.clone(), ConfigOp::Delete));
-            altered(ground, resource, ops.collect(), &format!("{resource} no longer has {} of its own", names(keys)))
+            altered(context, resource, ops.collect(), &format!("{resource} no longer has {} of its own", names(keys)))
         }
         MetadataChange::SetQuotas { owner, values } => {
             let wanted = owner.alteration(values.iter().map(|(key, value)| (key.clone(), Some(*value))));
@@ -281,14 +286,14 @@ fn refused(error: KafkaError, why: impl Into<String>) -> ControllerResult<Result
 }
 
 fn altered(
-    ground: &ChangeContext<'_>,
+    context: &ChangeContext<'_>,
     resource: &ConfigTarget,
     ops: Vec<(String, ConfigOp)>,
     done: &str,
 ) -> ControllerResult<Result<String, ApiError>> {
     let wanted = alter_configs::ConfigAlteration { resource: resource.in_image(), ops, is_whole: false };
-    let AdminOptions { topics, controllers, .. } = ground.rules;
-    only(alter_configs(ground.fitness.image, topics, controllers, &[wanted]), |()| done.to_owned())
+    let AdminOptions { topics, controllers, .. } = context.rules;
+    only(alter_configs(context.fitness.image, topics, controllers, &[wanted]), |()| done.to_owned())
 }
 
 fn credential(

@@ -54,7 +54,7 @@ fn on(
     rules: &AdminOptions,
 ) -> ControllerResult<Result<String, ApiError>> {
     let fitness = ClusterFitness { image, in_zookeeper: None };
-    decide(change, &ChangeContext { fitness, rules, serves: true, fresh_id: FRESH })
+    decide(change, &ChangeContext { fitness, rules, serves: true, fresh_id: FRESH }, |_| Ok(()))
 }
 
 fn with_authorizer() -> AdminOptions {
@@ -198,6 +198,7 @@ fn a_controllers_settings_hold_here_too() {
     let rehearsed = decide(
         &MetadataChange::AddAcl(acl()),
         &ChangeContext { fitness, rules: &rules, serves: false, fresh_id: FRESH },
+        |_| Ok(()),
     );
     assert!(rehearsed.answer.is_ok(), "no authorizer is needed in a rehearsal");
 }

@@ -115,6 +115,22 @@ impl TrackingClient {
 
     /// Creates a topic with these replicas for each partition, with retries, and waits until broker `via` knows it.
     pub(crate) async fn create_topic(&self, via: i32, name: &str, replicas: &[&[i32]]) -> Result<(), Failure> {
+        let mut answer = Ok(());
+        let created = holds_within(REACTION_MAX, async || {
+            answer = self.try_create_topic(via, name, replicas).await;
+            self.read_partition(via, name, 0).await.is_ok_and(|it| it.leader.is_some())
+        });
+        match created.await {
+            true => Ok(()),
+            false => Err(Failure::failed(format!("the topic {name} was not created")).whys(answer.err())),
+        }
+    }
+
+    /// Asks once for such a topic.
+    ///
+    /// # Errors
+    /// The name of Kafka's error, or another reason.
+    pub(crate) async fn try_create_topic(&self, via: i32, name: &str, replicas: &[&[i32]]) -> Result<(), String> {
         let assignments = (0..).zip(replicas).map(|(partition, brokers)| {
             let brokers = brokers.iter().copied().map(BrokerId).collect();
             CreatableReplicaAssignment::default().with_partition_index(partition).with_broker_ids(brokers)
@@ -125,16 +141,8 @@ impl TrackingClient {
             .with_replication_factor(-1)
             .with_assignments(assignments.collect());
         let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(REQUEST_TIMEOUT_MS);
-        let mut answer = Ok(());
-        let created = holds_within(REACTION_MAX, async || {
-            let response = self.ask_controller(via, &request, CREATE_TOPICS_VERSION).await;
-            answer = response.and_then(|response| response.topics.iter().try_for_each(|it| check_code(it.error_code)));
-            self.read_partition(via, name, 0).await.is_ok_and(|it| it.leader.is_some())
-        });
-        match created.await {
-            true => Ok(()),
-            false => Err(Failure::failed(format!("the topic {name} was not created")).whys(answer.err())),
-        }
+        let response = self.ask_controller(via, &request, CREATE_TOPICS_VERSION).await?;
+        response.topics.iter().try_for_each(|it| check_code(it.error_code))
     }
 
     async fn find_leader(&self, via: i32, topic: &str, partition: i32) -> Result<i32, String> {

@@ -6,15 +6,12 @@ use std::ops::Range;
 use std::time::Duration;
 
 use controller::failure::Failure;
-use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
-use kafka_protocol::messages::{BrokerId, CreateTopicsRequest, DeleteTopicsRequest};
+use kafka_protocol::messages::DeleteTopicsRequest;
 use serde_json::{Map, json};
 use store_zk::client::{ZkAcl, ZkOp};
 use store_zk::znode::path;
 
-use crate::harness::{
-    ClusterSetup, SHORT_SESSION_MS, ScenarioRun, TestCluster, check_code, holds_within, topic_name, wait_until,
-};
+use crate::harness::{ClusterSetup, SHORT_SESSION_MS, ScenarioRun, TestCluster, holds_within, topic_name, wait_until};
 
 /// A client creates the first again, and a broker the second.
 const TOPICS: [&str; 2] = ["orders", "clicks"];
@@ -95,9 +92,13 @@ pub(super) async fn run_with_long_log(run: &ScenarioRun) -> Result<(), Failure> 
     run.step("the leader goes on");
     cluster.brokers[0].signal("CONT")?;
     cluster.client.create_topic(1, "other", &[&[0, 1]]).await?;
-    let is_created = holds_within(WATCHED_FOR, async || create(&cluster, SINGLE, &[0]).await == Ok(())).await;
-    run.check("the name stays taken", !is_created, if is_created { "it is free" } else { "it is taken" });
-    if is_created {
+    let mut answer = Ok(());
+    let is_released = holds_within(WATCHED_FOR, async || {
+        answer = cluster.client.try_create_topic(1, SINGLE, &[&[0]]).await;
+        answer != Err("TopicAlreadyExists".to_owned())
+    });
+    run.check("the name stays taken", !is_released.await, format_args!("{answer:?}"));
+    if answer.is_ok() {
         cluster.client.write(1, SINGLE, 0, 100).await?;
     }
     cluster.move_to_kraft_mode(0, &[]).await?;
@@ -117,7 +118,7 @@ async fn grow_log(cluster: &TestCluster<'_>) -> Result<(), Failure> {
             (znode, _) => ZkOp::set_data(znode, data.clone(), None),
         };
         cluster.zookeeper.write(ABSENT_BROKERS.map(write).collect()).await?;
-        cluster.operator.run(&["verify"]).await?;
+        cluster.operator.require(&["verify"]).await?;
     }
     Ok(())
 }
@@ -166,24 +167,13 @@ async fn delete(cluster: &TestCluster<'_>, topics: &[&str]) -> Result<(), Failur
         .await
 }
 
-/// Asks once for a topic with one partition on these brokers.
-async fn create(cluster: &TestCluster<'_>, name: &str, brokers: &[i32]) -> Result<(), String> {
-    let replicas =
-        CreatableReplicaAssignment::default().with_broker_ids(brokers.iter().copied().map(BrokerId).collect());
-    let topic =
-        CreatableTopic::default().with_name(topic_name(name)).with_num_partitions(-1).with_replication_factor(-1);
-    let creation = CreateTopicsRequest::default().with_topics(vec![topic.with_assignments(vec![replicas])]);
-    let response = cluster.client.ask_controller(1, &creation.with_timeout_ms(10_000), 5).await?;
-    response.topics.iter().try_for_each(|it| check_code(it.error_code))
-}
-
 async fn check_creation(
     run: &ScenarioRun,
     cluster: &TestCluster<'_>,
     name: &str,
     expected: Result<(), &str>,
 ) -> Result<(), Failure> {
-    let answer = create(cluster, name, &[1, 0]).await;
+    let answer = cluster.client.try_create_topic(1, name, &[&[1, 0]]).await;
     let holds = answer == expected.map_err(str::to_owned);
     run.check(&format!("the creation of {name} gets {expected:?}"), holds, format_args!("{answer:?}"));
     Ok(())
