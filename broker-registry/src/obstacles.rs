@@ -54,7 +54,7 @@ fn incompatibilities(
     let settings = view.settings;
     let mut reasons = Vec::new();
     if let Err(reason) = endpoints(presence) {
-        reasons.push(UnreadyReason::Malformed(reason));
+        reasons.push(UnreadyReason::Malformed(reason.to_string()));
     }
     if let Some(broker) = facts.cluster_id.clone().filter(|it| it.value != settings.cluster_id) {
         reasons.push(UnreadyReason::OtherCluster { broker, expected: settings.cluster_id.clone() });
@@ -94,19 +94,33 @@ pub(crate) fn id_was_generated(id: NodeId, view: &ClusterView<'_>) -> Option<boo
 ///
 /// # Errors
 /// A listener that can't be reached, or whose security protocol Kafka does not have.
-pub(crate) fn endpoints(presence: &BrokerPresence) -> Result<Vec<(String, ListenerEndpoint)>, String> {
+pub(crate) fn endpoints(presence: &BrokerPresence) -> Result<Vec<(String, ListenerEndpoint)>, ListenerError> {
     let endpoint = |(name, listener): (&String, &BrokerListener)| {
         let BrokerListener { host, port, security_protocol } = listener;
-        let host = host.clone().ok_or_else(|| format!("listener {name} has no host"))?;
-        let port = u16::try_from(*port).map_err(|_| format!("listener {name} has port {port}"))?;
+        let host = host.clone().ok_or_else(|| ListenerError::new(format!("listener {name} has no host")))?;
+        let port = u16::try_from(*port).map_err(|_| ListenerError::new(format!("listener {name} has port {port}")))?;
         let security_protocol = match security_protocol.as_str() {
             "PLAINTEXT" => 0,
             "SSL" => 1,
             "SASL_PLAINTEXT" => 2,
             "SASL_SSL" => 3,
-            unknown => return Err(format!("listener {name} has the unknown security protocol {unknown}")),
+            unknown => {
+                return Err(ListenerError::new(format!("listener {name} has the unknown security protocol {unknown}")));
+            }
         };
         Ok((name.clone(), ListenerEndpoint { host, port, security_protocol }))
     };
     presence.endpoints.iter().map(endpoint).collect()
+}
+
+/// A listener in a broker's znode that a registration can't hold.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct ListenerError(String);
+
+impl ListenerError {
+    /// An error with this reason.
+    pub(crate) fn new(reason: impl std::fmt::Display) -> Self {
+        Self(reason.to_string())
+    }
 }

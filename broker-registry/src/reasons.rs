@@ -173,8 +173,8 @@ impl fmt::Display for BrokerWarning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unauthorized { principal } => describe_unauthorized(f, principal),
-            Self::Waived(reason) => write!(f, "{reason} (ignored because of --unserved-brokers)"),
-            Self::LeftOut(reason) => write!(f, "{reason} (ignored because of --without-broker)"),
+            Self::Waived(reason) => write!(f, "{reason} (ignored, because this controller serves no brokers)"),
+            Self::LeftOut(reason) => write!(f, "{reason} (ignored, because that broker was left out of the takeover)"),
             Self::PerhapsGeneratedId { reserved_max } => {
                 let setting = "reserved.broker.max.id";
                 let default = if *reserved_max == RESERVED_BROKER_MAX_ID { ", the default" } else { "" };

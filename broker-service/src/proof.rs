@@ -141,8 +141,8 @@ impl fmt::Display for MissingEvidence {
                  check its log for errors that it can't reach or authenticate to the controller",
             ),
             Self::LeftOut => f.write_str(
-                "was left out (--without-broker), and has not shown that it works with this controller: to test it, \
-                 restart it, or run `zk2kraft step go` again and don't name it",
+                "was left out of the takeover, and has not shown that it works with this controller: to test it, \
+                 restart it, or order the takeover again without leaving it out",
             ),
         }
     }

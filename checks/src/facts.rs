@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use broker_service::KafkaPrincipal;
 use broker_service::channel::BrokerSettings;
+use broker_service::channel::{ChannelError, SettingsDenied};
 use broker_service::decide::authorize::AclAuthorizer;
 use broker_service::kerberos::KerberosService;
 use broker_service::settings::ServingSettings;
@@ -106,7 +107,7 @@ pub struct ControllerFacts {
     /// Whether the file has `authorizer.class.name`, perhaps without a value.
     pub names_authorizer: bool,
     /// The user as which Kafka's controllers will log in at each other, or why there is none; `None` if that is not known.
-    pub principal: Option<Result<KafkaPrincipal, String>>,
+    pub principal: Option<Result<KafkaPrincipal, MissingFact>>,
     /// A host in `controller.quorum.voters` that the certificate at their own listener does not name, although Kafka will verify that.
     pub uncertified_host: Option<String>,
     /// The files that they need and only the operator can supply, each with how.
@@ -288,15 +289,15 @@ impl BrokerFacts {
     }
 
     /// Notes how a broker has answered the question for its settings: as `broker_service::channel::describe_broker` returns it.
-    pub fn add_answer(&mut self, id: NodeId, answer: Result<Result<BrokerSettings, String>, String>) {
+    pub fn add_answer(&mut self, id: NodeId, answer: Result<Result<BrokerSettings, SettingsDenied>, ChannelError>) {
         match answer {
             Ok(Ok(settings)) => {
                 self.releases.extend(settings.release.map(|release| (id, release)));
                 self.protocols.extend(settings.protocol().map(|protocol| (id, protocol)));
                 self.settings.insert(id, settings);
             }
-            Ok(Err(denial)) => drop(self.denied.insert(id, denial)),
-            Err(reason) => drop(self.not_asked.insert(id, reason)),
+            Ok(Err(denial)) => drop(self.denied.insert(id, denial.to_string())),
+            Err(reason) => drop(self.not_asked.insert(id, reason.to_string())),
         }
     }
 
@@ -356,7 +357,7 @@ pub struct MachineFacts {
     /// The version of Kafka in the new release's folder, for example `4.4.0`.
     pub release: Option<String>,
     /// What its broker has counted, or why that can't be read; `None` unless one runs there in ZooKeeper mode.
-    pub requests: Option<Result<RequestCounts, String>>,
+    pub requests: Option<Result<RequestCounts, MissingFact>>,
     /// The file for Log4j 1 with which its broker runs.
     pub logging_file: Option<LoggingFile>,
     /// What was tried there, and has failed.
@@ -454,4 +455,16 @@ pub enum MachineFault {
     ClosedPort(String),
     /// This could not be tried, with the reason.
     NotChecked(String),
+}
+
+/// Why something about a cluster could not be found out, for example "the broker is not running".
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct MissingFact(String);
+
+impl MissingFact {
+    /// An error with this reason.
+    pub fn new(reason: impl std::fmt::Display) -> Self {
+        Self(reason.to_string())
+    }
 }

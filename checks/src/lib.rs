@@ -20,8 +20,8 @@ mod spare_replicas;
 
 pub use self::facts::{
     BrokerFacts, BrokerFile, BrokerMode, ClusterFacts, ControllerFacts, ControllerRoleHolder, LogDirectoryFacts,
-    LoggingFile, MachineFacts, MachineFault, MarkerState, MigrationProcedure, MigrationTraces, RequestCount,
-    RequestCounts, ZooKeeperFacts,
+    LoggingFile, MachineFacts, MachineFault, MarkerState, MigrationProcedure, MigrationTraces, MissingFact,
+    RequestCount, RequestCounts, ZooKeeperFacts,
 };
 pub use self::finding::{Code, Finding, FindingGroup, FindingSubject, Severity, grouped, named};
 pub use self::rules::{CheckStage, HOW_TO_RESTORE, OLDEST_VERSIONS, check, check_all};

@@ -16,7 +16,8 @@ pub(crate) async fn migrate(config: &Path, data_dir: PathBuf) -> Result<StatusRe
     let seen = look_first(connector.as_ref()).await?;
     let data_dir = DataDir::prepare_async(data_dir, NodeId(3000), seen.cluster_id, MetadataVersion::V3_9_IV0).await?;
     // This is a rehearsal. For brokers that are in use, set `brokers` to how they are served.
-    let options = ControllerOptions { unserved_brokers: true, ..ControllerOptions::new(connector, settings) };
+    let mut options = ControllerOptions::new(connector, settings);
+    options.unserved_brokers = true;
     let controller = Controller::start(options, data_dir).await?;
     let mut status = controller.watch();
     if status.wait_for(|status| status.state == DriverState::DualWrite).await.is_err() {

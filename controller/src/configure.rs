@@ -112,7 +112,7 @@ pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, Co
         broker_file,
         authorizer: serving.admin.authorizer,
         names_authorizer: serving.names_authorizer,
-        principal,
+        principal: principal.map(|found| found.map_err(checks::MissingFact::new)),
         uncertified_host: find_uncertified_host(quorum, None),
         missing_files: BTreeMap::new(),
         unchecked: unchecked.into_iter().collect(),

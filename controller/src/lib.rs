@@ -61,7 +61,7 @@ pub use self::report::state_names::NOT_RUNNING;
 pub use self::report::tool_requests::IgnoredRequestReport;
 pub use self::report::{
     BrokerReport, ClaimReport, ControllerReport, CopyReport, DifferenceReport, FamilyReport, FinalizeChecks,
-    FinalizeReport, GateReport, HeldBackReport, StatusReport, SyncedReport, UnreadyReport, VerifyReport,
+    FinalizeReport, GateReport, HeldBackReport, StatusReport, SyncedReport, UnreadyReport, VerifyReport, counted,
     peak_resident_bytes, peak_resident_bytes_of,
 };
 pub use self::rollback::next_migration::set_aside;

@@ -20,6 +20,7 @@ use crate::zookeeper_store::enabled;
 
 /// The options of a controller, besides its directory.
 #[derive(Clone)]
+#[non_exhaustive]
 pub struct ControllerOptions {
     /// How to reach the ZooKeeper.
     pub connector: Arc<dyn ZkConnector>,

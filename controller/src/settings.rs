@@ -10,6 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_registry::{controllers_with_other_settings, watched_czxid};
+use broker_service::channel::ChannelError;
+use broker_service::channel::SettingsDenied;
 use broker_service::channel::{
     BrokerSettings, ChannelSecurity, SettingsRules, describe_broker, describe_broker_at, pause_after_refusals,
 };
@@ -47,7 +49,7 @@ const DIFFERENCES: [Code; 4] =
 const ANSWERED_AT_START_WITHIN: Duration = Duration::from_secs(3);
 
 /// A broker's settings, or why they are unknown.
-type SettingsAnswer = Result<BrokerSettings, String>;
+type SettingsAnswer = Result<BrokerSettings, ChannelError>;
 
 /// The last answer of a broker's process.
 #[derive(Debug)]
@@ -236,8 +238,10 @@ impl SettingsCheck {
 
     async fn ask(&self, id: NodeId, broker: &BrokerRegistration, failures: u32) -> (NodeId, CachedAnswer) {
         let answer = match broker.endpoints.get(&self.inter_broker_listener) {
-            Some(endpoint) => describe_broker_at(endpoint, id, &self.security).await.flatten(),
-            None => Err(format!("it has no listener {}", self.inter_broker_listener)),
+            Some(endpoint) => describe_broker_at(endpoint, id, &self.security)
+                .await
+                .and_then(|answer| answer.map_err(ChannelError::passing)),
+            None => Err(ChannelError::passing(format_args!("it has no listener {}", self.inter_broker_listener))),
         };
         let failures = if answer.is_ok() { 0 } else { failures.saturating_add(1) };
         let expires = Instant::now() + valid_for(failures);
@@ -268,7 +272,11 @@ fn mode_of(broker: &BrokerRegistration) -> BrokerMode {
 }
 
 impl SettingsRules for SettingsCheck {
-    fn find_objections(&self, broker: &RequestReceiver, settings: Result<BrokerSettings, String>) -> Vec<String> {
+    fn find_objections(
+        &self,
+        broker: &RequestReceiver,
+        settings: Result<BrokerSettings, SettingsDenied>,
+    ) -> Vec<String> {
         let mut facts = self.facts_for_takeover();
         let mode = if broker.mode == ControllerMode::ZooKeeper { BrokerMode::ZooKeeper } else { BrokerMode::Migration };
         facts.brokers.modes.insert(broker.id, mode);

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use fencing::QuorumMembership;
+use kafka_config::ConfigError;
 use kafka_config::definitions::ConfigDefs;
 use metadata_core::metadata_version::MetadataVersion;
 use store_zk::client::ZkConnector;
@@ -12,8 +13,8 @@ use store_zk::{ZkStore, ZkStoreOptions};
 use crate::startup::secret::secret_of;
 
 /// Checks the value of a topic's config as brokers do, for imports.
-pub fn check_topic_config(name: &str, value: &str) -> Result<(), String> {
-    ConfigDefs::topic().check_value(name, value).map_err(|reason| reason.to_string())
+pub fn check_topic_config(name: &str, value: &str) -> Result<(), ConfigError> {
+    ConfigDefs::topic().check_value(name, value).map_err(ConfigError::new)
 }
 
 /// The store of a ZooKeeper, as a controller of `quorum` sees it. Nothing is opened yet.
@@ -33,16 +34,14 @@ pub(crate) fn store_options(
     metadata_version: MetadataVersion,
     deletions_share_max: Option<f64>,
 ) -> ZkStoreOptions {
-    let defaults = ZkStoreOptions::of(quorum);
-    ZkStoreOptions {
-        metadata_version,
-        secret: secret_of(settings),
-        check_topic_config,
-        delete_topics: settings.delete_topics,
-        secure: settings.secure_acls,
-        deletions_share_max: deletions_share_max.unwrap_or(defaults.deletions_share_max),
-        ..defaults
-    }
+    let mut options = ZkStoreOptions::of(quorum);
+    options.metadata_version = metadata_version;
+    options.secret = secret_of(settings);
+    options.check_topic_config = check_topic_config;
+    options.delete_topics = settings.delete_topics;
+    options.secure = settings.secure_acls;
+    options.deletions_share_max = deletions_share_max.unwrap_or(options.deletions_share_max);
+    options
 }
 
 /// This controller's migration flag: on, unless the configuration turns it off.

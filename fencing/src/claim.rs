@@ -201,7 +201,7 @@ pub enum ClaimRefusal {
     /// `/controller_epoch` does not exist.
     #[error(
         "/controller_epoch does not exist, so no ZooKeeper-mode Kafka controller ever ran here; \
-         check the address and the chroot of --zookeeper"
+         check ZooKeeper's address and chroot"
     )]
     NoKafkaCluster,
     /// `/controller_epoch` holds a number that can't be raised, or that no controller could have written.
@@ -287,7 +287,7 @@ pub enum ClaimRefusal {
         "another migration of this cluster has begun\n/migration was written by {writer}, not by this quorum (cluster \
          {}, log {}). Nothing was written.\n\
          Continue with the data directory of that migration; if its disk is full, move the directory to a larger one.\n\
-         To end that migration, run `rollback` with its directory; if that is lost, see \"Without a data \
+         To end that migration, roll it back with its directory; if that is lost, see \"Without a data \
          directory\" in docs/guides/going-back.md",
         ours.cluster_id, ours.log_id
     )]

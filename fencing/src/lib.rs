@@ -28,5 +28,5 @@ pub use claim::{
 };
 pub use epoch::ControllerEpoch;
 pub use quorum::{FixedQuorum, QuorumMembership};
-pub use rollback::{RollbackDecision, RollbackRefusal, decide_rollback};
+pub use rollback::{RollbackDecision, RollbackRefusal, choose_rollback_epoch, decide_rollback};
 pub use store_claim::{StoreState, StoredClaim};

@@ -72,7 +72,7 @@ pub enum RollbackRefusal {
     /// The log belongs to a cluster that was never migrated.
     #[error(
         "the metadata log is in state {state} and holds metadata: it is not the log of a migration, so nothing can be \
-         rolled back; check --data-dir"
+         rolled back; check that this is the right data directory"
     )]
     NotAMigration {
         /// The migration state in the log.
@@ -167,7 +167,7 @@ impl From<RollbackRefusal> for Error {
 /// The holder of `/controller`.
 #[derive(Clone, Copy)]
 enum RoleHolderKind {
-    Nobody,
+    Vacant,
     Broker(ObservedController),
     Ours(ObservedController),
     Foreign(ObservedController, KRaftLeaderEpoch),
@@ -176,7 +176,7 @@ enum RoleHolderKind {
 impl RoleHolderKind {
     fn of(observed: Option<ObservedController>, own: &OwnLogState, voters: &BTreeSet<NodeId>) -> Self {
         match observed {
-            None => Self::Nobody,
+            None => Self::Vacant,
             Some(holder) => match holder.kraft_epoch {
                 None => Self::Broker(holder),
                 Some(epoch) if voters.contains(&holder.id) && epoch <= own.epoch => Self::Ours(holder),
@@ -191,6 +191,28 @@ struct RollbackTable<'a> {
     epoch: Option<ObservedControllerEpoch>,
     highest: i64,
     own: &'a OwnLogState,
+}
+
+/// The controller epoch that ZooKeeper needs after a rollback, so that brokers accept its controller again. It is above the highest
+/// epochs of both kinds that they may have seen.
+///
+/// # Errors
+/// [`RollbackRefusal::EpochOutOfRange`] if there is no such epoch.
+pub fn choose_rollback_epoch(
+    zookeeper: Option<ZkControllerEpoch>,
+    kraft: Option<KRaftLeaderEpoch>,
+) -> Result<ZkControllerEpoch, RollbackRefusal> {
+    raise_above(find_highest_epoch(zookeeper, kraft))
+}
+
+fn find_highest_epoch(zookeeper: Option<ZkControllerEpoch>, kraft: Option<KRaftLeaderEpoch>) -> i64 {
+    zookeeper.map(|it| it.0).max(kraft.map(|it| it.0)).unwrap_or_default().into()
+}
+
+fn raise_above(highest: i64) -> Result<ZkControllerEpoch, RollbackRefusal> {
+    let wanted = highest + 1;
+    let raised = i32::try_from(wanted).ok().filter(|raised| (0..i32::MAX).contains(raised));
+    raised.map(ZkControllerEpoch).ok_or(RollbackRefusal::EpochOutOfRange { wanted })
 }
 
 /// Decides by the table above. `partition_epoch_max` is the highest controller epoch in a partition's state.
@@ -227,13 +249,10 @@ pub fn decide_rollback(
     if let RoleHolderKind::Foreign(holder, holder_epoch) = holder {
         return Err(foreign_controller(holder.id, holder_epoch, facts.marker.is_some(), own, voters));
     }
-    let epochs = [
-        facts.controller_epoch.map(|it| it.epoch.0),
-        partition_epoch_max.map(|epoch| epoch.0),
-        Some(own.epoch.0),
-        facts.controller.and_then(|it| it.kraft_epoch).map(|epoch| epoch.0),
-    ];
-    let highest = epochs.into_iter().flatten().max().unwrap_or_default().into();
+    let highest = find_highest_epoch(
+        facts.controller_epoch.map(|it| it.epoch).max(partition_epoch_max),
+        facts.controller.and_then(|it| it.kraft_epoch).max(Some(own.epoch)),
+    );
     let table = RollbackTable { epoch: facts.controller_epoch, highest, own };
     match &facts.marker {
         None => table.without_marker(holder, partition_epoch_max),
@@ -276,7 +295,7 @@ impl RollbackTable<'_> {
                 unfinished: self.without_position(),
                 ..RollbackDecision::nothing(RollbackStage::ControllerLeft)
             }),
-            RoleHolderKind::Nobody if migrating && out_of_reach => Ok(RollbackDecision {
+            RoleHolderKind::Vacant if migrating && out_of_reach => Ok(RollbackDecision {
                 raise: Some(self.raise()?),
                 ..RollbackDecision::nothing(RollbackStage::EpochTooLow)
             }),
@@ -366,10 +385,7 @@ impl RollbackTable<'_> {
 
     fn raise(&self) -> Result<RaisedEpoch, RollbackRefusal> {
         let epoch = self.epoch.ok_or(RollbackRefusal::NoControllerEpoch { highest: self.highest })?;
-        let wanted = self.highest + 1;
-        let raised = i32::try_from(wanted).ok().filter(|raised| (0..i32::MAX).contains(raised));
-        let raised = ZkControllerEpoch(raised.ok_or(RollbackRefusal::EpochOutOfRange { wanted })?);
-        Ok(RaisedEpoch { present: epoch.epoch, zk_version: epoch.zk_version, raised })
+        Ok(RaisedEpoch { present: epoch.epoch, zk_version: epoch.zk_version, raised: raise_above(self.highest)? })
     }
 }
 

@@ -9,7 +9,7 @@ pub struct ConfigError(String);
 
 impl ConfigError {
     /// An error with this text.
-    pub fn new(message: impl Into<String>) -> Self {
-        Self(message.into())
+    pub fn new(message: impl std::fmt::Display) -> Self {
+        Self(message.to_string())
     }
 }

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::Chars;
 
+use crate::ConfigError;
+
 /// Kafka's login module for SASL PLAIN.
 pub const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 
@@ -60,13 +62,13 @@ const CONTROL_FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "option
 ///
 /// # Errors
 /// What is wrong, without any value.
-pub fn parse(text: &str) -> Result<LoginModule, String> {
+pub fn parse(text: &str) -> Result<LoginModule, ConfigError> {
     let mut tokens = JaasLexer(text.chars().peekable());
     let Some(JaasToken::Word(class)) = tokens.read_token()? else {
-        return Err("it does not begin with a class".to_owned());
+        return Err(ConfigError::new("it does not begin with a class"));
     };
     let module = parse_module(class, &mut tokens)?;
-    tokens.read_token()?.map_or(Ok(module), |_| Err("there is more than one login module".to_owned()))
+    tokens.read_token()?.map_or(Ok(module), |_| Err(ConfigError::new("there is more than one login module")))
 }
 
 /// The login modules of a JAAS file, by the name of their section.
@@ -76,20 +78,20 @@ pub type JaasSections = BTreeMap<String, Vec<LoginModule>>;
 ///
 /// # Errors
 /// As [`parse`].
-pub fn parse_file(text: &str) -> Result<JaasSections, String> {
+pub fn parse_file(text: &str) -> Result<JaasSections, ConfigError> {
     let (mut tokens, mut sections) = (JaasLexer(text.chars().peekable()), JaasSections::new());
     while let Some(first) = tokens.read_token()? {
         let (JaasToken::Word(name) | JaasToken::Quoted(name), Some(JaasToken::Sign('{'))) =
             (first, tokens.read_token()?)
         else {
-            return Err("a section does not begin with its name and {".to_owned());
+            return Err(ConfigError::new("a section does not begin with its name and {"));
         };
         let modules = sections.entry(name).or_default();
         loop {
             match tokens.read_token()? {
                 Some(JaasToken::Word(class)) => modules.push(parse_module(class, &mut tokens)?),
                 Some(JaasToken::Sign('}')) if matches!(tokens.read_token()?, Some(JaasToken::Sign(';'))) => break,
-                _ => return Err("a section does not end with };".to_owned()),
+                _ => return Err(ConfigError::new("a section does not end with };")),
             }
         }
     }
@@ -97,24 +99,26 @@ pub fn parse_file(text: &str) -> Result<JaasSections, String> {
 }
 
 /// What follows the class, up to the semicolon.
-fn parse_module(class: String, tokens: &mut JaasLexer<'_>) -> Result<LoginModule, String> {
+fn parse_module(class: String, tokens: &mut JaasLexer<'_>) -> Result<LoginModule, ConfigError> {
     match tokens.read_token()? {
         Some(JaasToken::Word(flag)) if CONTROL_FLAGS.contains(&flag.to_ascii_lowercase().as_str()) => {}
-        _ => return Err(format!("the class is followed by none of {}", CONTROL_FLAGS.join(", "))),
+        _ => return Err(ConfigError::new(format!("the class is followed by none of {}", CONTROL_FLAGS.join(", ")))),
     }
     let mut options = BTreeMap::new();
     loop {
         let name = match tokens.read_token()? {
             Some(JaasToken::Sign(';')) => break,
             Some(JaasToken::Word(name)) => name,
-            Some(_) => return Err("there is something else where an option's name belongs".to_owned()),
-            None => return Err("there is no ; at its end".to_owned()),
+            Some(_) => return Err(ConfigError::new("there is something else where an option's name belongs")),
+            None => return Err(ConfigError::new("there is no ; at its end")),
         };
         let (Some(JaasToken::Sign('=')), Some(JaasToken::Word(value) | JaasToken::Quoted(value))) =
             (tokens.read_token()?, tokens.read_token()?)
         else {
             // Without the name: it may be the second word of a password.
-            return Err("an option has no value: write NAME=\"VALUE\", with quotation marks around spaces".to_owned());
+            return Err(ConfigError::new(
+                "an option has no value: write NAME=\"VALUE\", with quotation marks around spaces",
+            ));
         };
         options.insert(name, value);
     }
@@ -124,7 +128,7 @@ fn parse_module(class: String, tokens: &mut JaasLexer<'_>) -> Result<LoginModule
 struct JaasLexer<'a>(Peekable<Chars<'a>>);
 
 impl JaasLexer<'_> {
-    fn read_token(&mut self) -> Result<Option<JaasToken>, String> {
+    fn read_token(&mut self) -> Result<Option<JaasToken>, ConfigError> {
         let part_of_word = |c: &char| c.is_alphanumeric() || "._-$".contains(*c);
         self.skip_blanks_and_comments();
         match self.0.next() {
@@ -138,7 +142,7 @@ impl JaasLexer<'_> {
                 }
                 Ok(Some(JaasToken::Word(word)))
             }
-            Some(_) => Err("a value with special characters must be in quotation marks".to_owned()),
+            Some(_) => Err(ConfigError::new("a value with special characters must be in quotation marks")),
         }
     }
 
@@ -157,7 +161,7 @@ impl JaasLexer<'_> {
         }
     }
 
-    fn read_quoted(&mut self, quote: char) -> Result<String, String> {
+    fn read_quoted(&mut self, quote: char) -> Result<String, ConfigError> {
         let mut text = String::new();
         loop {
             let c = match self.0.next() {
@@ -167,15 +171,14 @@ impl JaasLexer<'_> {
                     Some('r') => '\r',
                     Some('t') => '\t',
                     Some(digit) if digit.is_ascii_digit() => {
-                        return Err(
-                            "an escaped character number (\\ and digits) is not supported: write the character itself"
-                                .to_owned(),
-                        );
+                        return Err(ConfigError::new(
+                            "an escaped character number (\\ and digits) is not supported: write the character itself",
+                        ));
                     }
                     Some(other) => other,
-                    None => return Err(open(quote)),
+                    None => return Err(unclosed(quote)),
                 },
-                None | Some('\n' | '\r') => return Err(open(quote)),
+                None | Some('\n' | '\r') => return Err(unclosed(quote)),
                 Some(c) => c,
             };
             text.push(c);
@@ -183,8 +186,8 @@ impl JaasLexer<'_> {
     }
 }
 
-fn open(quote: char) -> String {
-    format!("a value in quotation marks has no {quote} at its end")
+fn unclosed(quote: char) -> ConfigError {
+    ConfigError::new(format!("a value in quotation marks has no {quote} at its end"))
 }
 
 #[cfg(test)]
@@ -243,8 +246,8 @@ mod tests {
             ("a.B required; c.D required;", "more than one"),
         ] {
             let reason = parse(text).map(|_| ()).unwrap_err();
-            assert!(reason.contains(part), "{text}: {reason}");
-            assert!(!reason.contains("hunter2"), "{reason}");
+            assert!(reason.to_string().contains(part), "{text}: {reason}");
+            assert!(!reason.to_string().contains("hunter2"), "{reason}");
         }
     }
 }

@@ -56,16 +56,16 @@ impl ConfigProvider {
     }
 
     /// The value, from the content of that file.
-    fn find_value(self, content: io::Result<Vec<u8>>, key: &str) -> Result<Option<String>, String> {
+    fn find_value(self, content: io::Result<Vec<u8>>, key: &str) -> Result<Option<String>, ConfigError> {
         use io::ErrorKind::{NotADirectory, NotFound};
         match (self, content) {
             (Self::Directory, Ok(bytes)) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
             (Self::Directory, Err(error)) if matches!(error.kind(), NotFound | NotADirectory) => Ok(None),
             (_, Ok(bytes)) => {
-                let text = String::from_utf8(bytes).map_err(|error| error.to_string())?;
-                Ok(Properties::parse(&text).map_err(|error| error.to_string())?.get(key).map(str::to_owned))
+                let text = String::from_utf8(bytes).map_err(ConfigError::new)?;
+                Ok(Properties::parse(&text).map_err(ConfigError::new)?.get(key).map(str::to_owned))
             }
-            (_, Err(error)) => Err(error.to_string()),
+            (_, Err(error)) => Err(ConfigError::new(error)),
         }
     }
 }
@@ -161,15 +161,19 @@ fn resolve_with(
         let stands_for = |reference: &ProviderReference<'_>| match providers.get(reference.provider) {
             Some(provider @ (ConfigProvider::File | ConfigProvider::Directory)) => {
                 let Some(file) = provider.find_file(reference) else { return Ok(None) };
-                provider.find_value(read(&file), reference.key).map_err(|why| format!("{}: {why}", file.display()))
+                provider
+                    .find_value(read(&file), reference.key)
+                    .map_err(|why| ConfigError::new(format!("{}: {why}", file.display())))
             }
             Some(ConfigProvider::Environment) if reference.path.is_empty() => Ok(variable(reference.key)),
-            Some(ConfigProvider::Environment) => Err("an environment variable has no path before its name".to_owned()),
+            Some(ConfigProvider::Environment) => {
+                Err(ConfigError::new("an environment variable has no path before its name"))
+            }
             None => Ok(None),
         };
         match replaced(value, stands_for) {
             Ok(value) => resolved.properties.set(key, value),
-            Err(reason) => _ = resolved.unread.insert(key.to_owned(), reason),
+            Err(reason) => _ = resolved.unread.insert(key.to_owned(), reason.to_string()),
         }
     }
     resolved
@@ -229,8 +233,8 @@ fn next_reference(value: &str, mut from: usize) -> Option<ProviderReference<'_>>
 
 fn replaced(
     value: &str,
-    stands_for: impl Fn(&ProviderReference<'_>) -> Result<Option<String>, String>,
-) -> Result<String, String> {
+    stands_for: impl Fn(&ProviderReference<'_>) -> Result<Option<String>, ConfigError>,
+) -> Result<String, ConfigError> {
     let mut text = String::with_capacity(value.len());
     let mut done = 0;
     while let Some(reference) = next_reference(value, done) {

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use crate::ConfigError;
+
 /// One of Kafka's security protocols (`SecurityProtocol`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SecurityProtocol {
@@ -44,7 +46,7 @@ impl SecurityProtocol {
     ///
     /// # Errors
     /// The value in the map, if it is not one of Kafka's protocols.
-    pub fn in_map(map: Option<&str>, listener: &str) -> Result<Option<Self>, String> {
+    pub fn in_map(map: Option<&str>, listener: &str) -> Result<Option<Self>, ConfigError> {
         let Some(map) = map else { return Ok(listener.parse().ok()) };
         let mut entries = map.split(',').filter_map(|entry| entry.split_once(':'));
         let entry = entries.rfind(|(name, _)| name.trim().eq_ignore_ascii_case(listener));
@@ -59,11 +61,13 @@ impl fmt::Display for SecurityProtocol {
 }
 
 impl FromStr for SecurityProtocol {
-    type Err = String;
+    type Err = ConfigError;
 
     /// Parses Kafka's name of a protocol, in upper or lower case.
-    fn from_str(name: &str) -> Result<Self, String> {
+    fn from_str(name: &str) -> Result<Self, ConfigError> {
         let found = Self::ALL.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
-        found.map(|(_, protocol)| *protocol).ok_or_else(|| format!("{name:?} is not a security protocol"))
+        found
+            .map(|(_, protocol)| *protocol)
+            .ok_or_else(|| ConfigError::new(format!("{name:?} is not a security protocol")))
     }
 }

@@ -6,21 +6,23 @@ use std::str::FromStr;
 
 use metadata_core::id::NodeId;
 
+use crate::ConfigError;
+
 /// Voters by id, with their addresses, in the format of Kafka's `controller.quorum.voters`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct QuorumVoters(pub BTreeMap<NodeId, String>);
 
 impl FromStr for QuorumVoters {
-    type Err = String;
+    type Err = ConfigError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, ConfigError> {
         let mut voters = BTreeMap::new();
         for voter in text.split(',').map(str::trim) {
-            let wrong = || format!("{voter:?} is not a voter: expected ID@HOST:PORT");
+            let wrong = || ConfigError::new(format!("{voter:?} is not a voter: expected ID@HOST:PORT"));
             let (id, address) = voter.split_once('@').ok_or_else(wrong)?;
             let id = id.parse().ok().filter(|id| *id >= 0).map(NodeId).ok_or_else(wrong)?;
             if voters.insert(id, address_of(address)?).is_some() {
-                return Err(format!("controller {id} is named twice"));
+                return Err(ConfigError::new(format!("controller {id} is named twice")));
             }
         }
         Ok(Self(voters))
@@ -46,8 +48,8 @@ pub fn split_address(address: &str) -> Option<(&str, u16)> {
 ///
 /// # Errors
 /// The text has another form.
-pub fn address_of(text: &str) -> Result<String, String> {
-    let wrong = || format!("{text:?} is not an address: expected HOST:PORT");
+pub fn address_of(text: &str) -> Result<String, ConfigError> {
+    let wrong = || ConfigError::new(format!("{text:?} is not an address: expected HOST:PORT"));
     let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
     port.parse::<u16>().map_err(|_| wrong())?;
     let bare = !host.contains(':') || (host.starts_with('[') && host.ends_with(']'));

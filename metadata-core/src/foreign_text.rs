@@ -119,7 +119,8 @@ impl ShellArgument for str {
             return self.to_owned();
         }
         // A command must stay on one line to be copied, so a name with control characters is given up.
-        format!("'{}'", PrintableText(self).to_string().replace('\'', r"'\''"))
+        // That also removes NUL, the only character that can't be quoted.
+        shlex::try_quote(&PrintableText(self).to_string()).map_or_else(|_| "''".to_owned(), Into::into)
     }
 }
 

@@ -44,12 +44,14 @@ pub mod codec;
 pub mod contract;
 pub mod controllers;
 pub mod error;
+#[doc(hidden)]
 pub mod foreign_text;
 pub mod id;
 pub mod image;
 pub mod leadership;
 pub mod log;
 pub mod metadata_version;
+#[doc(hidden)]
 pub mod placement;
 pub mod producer_ids;
 pub mod projection;

@@ -859,7 +859,7 @@ fn transaction_records_out_of_order_are_refused() {
     ] {
         let error = loaded(batches).map(drop).unwrap_err();
         assert_eq!(error.record, record, "{batches:?}");
-        assert!(error.reason.contains(reason), "{batches:?}: {error}");
+        assert!(error.reason.to_string().contains(reason), "{batches:?}: {error}");
     }
 }
 

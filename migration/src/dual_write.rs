@@ -413,7 +413,7 @@ impl DualWriter {
                     // The record may have been appended. The next decision is made on the log, which shows it.
                     let told = Error::unknown(
                         error.kind(),
-                        format!("it is not known yet whether the migration is finalized: {error}; `status` shows it"),
+                        format!("it is not known yet whether the migration is finalized: {error}; the status shows it"),
                     );
                     let _ = answer.send(Err(told));
                     return Err(error);

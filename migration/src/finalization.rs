@@ -101,7 +101,7 @@ impl fmt::Display for FinalizationBlocker {
             Self::Controller(text) => write!(f, "{text}, so the migration is not finalized automatically"),
             Self::Divergent { znodes, first } => write!(
                 f,
-                "{znodes} znodes differ from the metadata log ({}{}): `step verify` shows them, and `step verify --mend` makes them equal",
+                "{znodes} znodes differ from the metadata log ({}{})",
                 first.join(", "),
                 if *znodes > first.len() as u64 { ", and more" } else { "" }
             ),
@@ -109,11 +109,9 @@ impl fmt::Display for FinalizationBlocker {
                 "the comparison with the metadata log looked at nothing, so it proves nothing: the store's \
                  `Projection` is faulty",
             ),
-            Self::IgnoredRequests(paths) => write!(
-                f,
-                "a tool has left requests in ZooKeeper that were not carried out: {}; `status` says what to do with each",
-                paths.join(", ")
-            ),
+            Self::IgnoredRequests(paths) => {
+                write!(f, "a tool has left requests in ZooKeeper that were not carried out: {}", paths.join(", "))
+            }
             Self::LogKeepsGrowing { attempts } => {
                 write!(
                     f,

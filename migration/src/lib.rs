@@ -36,6 +36,7 @@
 mod authority;
 mod builder;
 pub mod copy;
+#[doc(hidden)]
 pub mod driver;
 pub mod dual_write;
 mod failure;
@@ -47,6 +48,7 @@ pub mod log;
 mod metadata_type;
 mod ports;
 pub mod propagate;
+#[doc(hidden)]
 pub mod registrar;
 pub mod resignation;
 pub mod rollback;

@@ -52,6 +52,9 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::driver::{DriverState, LogFinding};
 use crate::runner::{DualWritePause, MigrationHandle};
 
+/// How a refusal refers to [`RollbackOptions::despite_brokers`], if that overrides it.
+pub const DESPITE_BROKERS: &str = "roll back despite the brokers";
+
 /// The pause between two looks, and between two attempts.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -220,7 +223,7 @@ pub async fn check_rollback(
     let in_kraft_mode = listed(&left).map(|left| {
         format!(
             "the brokers in KRaft mode ({left}) would have no controller: first take them back to ZooKeeper mode, and \
-             wait until they run; if their processes have certainly ended, add --despite-brokers"
+             wait until they run; if their processes have certainly ended, {DESPITE_BROKERS}"
         )
     });
     // A controller that is elected takes the brokers as they are, so a restarted one would stay the leader.
@@ -229,7 +232,7 @@ pub async fn check_rollback(
             "no controller is known to have seen the restart of these brokers: {unseen}. They still count as in sync, so if \
              one has lost power, the other replicas would drop what it has lost. If the controllers have only just come \
              back, try again in ten seconds. Otherwise kill each broker whose machine was down, and start it only after the \
-             rollback; if only others are named then, add --despite-brokers"
+             rollback; if only others are named then, {DESPITE_BROKERS}"
         )
     });
     let reasons: Vec<_> = restarted.into_iter().chain(in_kraft_mode).collect();

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use crate::authority::LeaderAuthority;
 use crate::copy::CopyProgress;
+use crate::driver::{AWAITS_GO, INTERRUPTED};
 use crate::driver::{DriverDecision, DriverState};
 use crate::dual_write::DualWriteProgress;
 use crate::registrar::RegistrarReport;
@@ -125,6 +126,11 @@ pub struct WaitCause {
 }
 
 impl MigrationStatus {
+    /// Whether the copy begins, or goes on, only once the takeover is ordered.
+    pub fn awaits_takeover(&self) -> bool {
+        self.reason.as_ref().is_some_and(|reason| reason.contains(AWAITS_GO) || reason.contains(INTERRUPTED))
+    }
+
     /// The status of a migration that has not begun to run.
     pub(crate) fn first(image: &MetadataImage, now: Instant) -> Self {
         Self {

@@ -962,7 +962,7 @@ async fn the_word_to_take_brokers_over_holds_until_it_is_taken_back_or_the_claim
 
     // The obstacle is gone, but nothing happens without the operator's go.
     channel.deaf.lock().clear();
-    waits_for("zk2kraft step go").await;
+    waits_for("is ordered").await;
     tokio::time::sleep(std::time::Duration::from_secs(3600)).await;
     assert_eq!(handle.watch().borrow().state, DriverState::WaitForBrokers);
 
@@ -981,7 +981,7 @@ async fn brokers_that_leave_zookeeper_are_not_taken_over_without_the_operators_g
     cluster.watch_reports(broker(4));
     let (handle, task) = cluster.start(BrokerServiceKind::Served);
     cluster.log.elect(CONTROLLER);
-    reach(&handle, |status| status.reason.as_ref().is_some_and(|reason| reason.contains("zk2kraft step go"))).await;
+    reach(&handle, |status| status.awaits_takeover()).await;
     cluster.watch_reports(Ok(BTreeMap::new()));
     tokio::time::sleep(std::time::Duration::from_secs(600)).await;
     assert_eq!((handle.watch().borrow().state, cluster.calls.count("claim")), (DriverState::WaitForBrokers, 0));

@@ -381,7 +381,7 @@ fn load_cached(
         Ok(image) => image,
         Err(trouble) => {
             tracing::warn!(%trouble, "the cached image is not used");
-            recovery.cache = Some(trouble);
+            recovery.cache = Some(trouble.to_string());
             None
         }
     }

@@ -13,8 +13,8 @@ use crate::znode::marker::MigrationMarker;
 
 /// What has happened, and what to do.
 pub const RESTORED: &str = "ZooKeeper went back in time, as after a restore from a backup, so it may have rights, \
-    passwords and configs that were changed since. The log keeps its own, and takes over none from ZooKeeper: `zk2kraft \
-    step verify` shows the differences, and `zk2kraft step verify --mend` writes the log's settings to ZooKeeper. Afterwards restart \
+    passwords and configs that were changed since. The log keeps its own, and takes over none from ZooKeeper: look at \
+    the differences, and mend ZooKeeper, which writes the log's settings to it. Afterwards restart \
     the brokers in ZooKeeper mode, because they ignore change notifications whose numbers they have seen before";
 
 /// What a store and its chain tell each other about a restore.

@@ -38,6 +38,7 @@ const BATCHES_IN_FLIGHT_MAX: usize = 64;
 
 /// What a store needs to know about its cluster.
 #[derive(Debug, Clone)]
+#[non_exhaustive]
 pub struct ZkStoreOptions {
     /// Our quorum.
     pub quorum: Arc<dyn QuorumMembership>,

@@ -101,7 +101,8 @@ impl InMemoryCluster {
         let id = NodeId(3000 + self.leaders % 2);
         let voters: BTreeSet<NodeId> = [3000, 3001].map(NodeId).into();
         let quorum = QuorumIdentity { cluster_id: CLUSTER.into(), log_id: "log".into() };
-        let options = ZkStoreOptions { brokers_write: self.brokers_write, ..ZkStoreOptions::new(quorum, voters) };
+        let mut options = ZkStoreOptions::new(quorum, voters);
+        options.brokers_write = self.brokers_write;
         let store = Arc::new(ZkStore::new(Arc::new(self.zookeeper.connector()), options));
         let log: Arc<dyn MetadataLog> = Arc::new(self.log.clone());
         let mut options = MigrationOptions::new(CLUSTER);

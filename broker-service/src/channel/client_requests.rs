@@ -7,7 +7,9 @@ use metadata_core::uuid::Uuid;
 use migration::propagate::{ControllerMode, RequestReceiver};
 
 use super::connection::connect;
+use super::describe::SettingsDenied;
 use super::describe::{read_setting, read_settings};
+use super::error::ChannelError;
 use super::link::BrokerLink;
 use super::security::ChannelSecurity;
 use super::settings::BrokerSettings;
@@ -26,7 +28,11 @@ impl BrokerConnection {
     ///
     /// # Errors
     /// The connection failed: the reason.
-    pub async fn open(endpoint: &ListenerEndpoint, security: &ChannelSecurity, own: NodeId) -> Result<Self, String> {
+    pub async fn open(
+        endpoint: &ListenerEndpoint,
+        security: &ChannelSecurity,
+        own: NodeId,
+    ) -> Result<Self, ChannelError> {
         let receiver = RequestReceiver {
             id: NodeId::NONE,
             epoch: None,
@@ -34,7 +40,7 @@ impl BrokerConnection {
             incarnation_id: IncarnationId(Uuid::from_u64_pair(0, 0)),
             endpoint: Some(endpoint.clone()),
         };
-        let link = connect(&receiver, security, own).await.map_err(|trouble| trouble.to_string())?;
+        let link = connect(&receiver, security, own).await?;
         Ok(Self { link, own })
     }
 
@@ -50,12 +56,12 @@ impl BrokerConnection {
     ///
     /// # Errors
     /// No readable response arrived within half a minute: the reason.
-    pub async fn ask<R>(&mut self, request: &R, version: i16) -> Result<R::Response, String>
+    pub async fn ask<R>(&mut self, request: &R, version: i16) -> Result<R::Response, ChannelError>
     where
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        self.link.ask(request, version, self.own).await.map_err(|trouble| trouble.to_string())
+        self.link.ask(request, version, self.own).await
     }
 
     /// The effective value of a setting of broker `id`, which is the one at the other end; `None` if the broker does
@@ -63,13 +69,16 @@ impl BrokerConnection {
     ///
     /// # Errors
     /// As [`Self::ask`].
-    pub(crate) async fn read_setting(&mut self, id: NodeId, name: &str) -> Result<Option<String>, String> {
-        read_setting(&mut self.link, self.own, id, name).await.map_err(|trouble| trouble.to_string())
+    pub(crate) async fn read_setting(&mut self, id: NodeId, name: &str) -> Result<Option<String>, ChannelError> {
+        read_setting(&mut self.link, self.own, id, name).await
     }
 
     /// The settings of that broker, or why it does not show them.
-    pub(super) async fn read_settings(&mut self, id: NodeId) -> Result<Result<BrokerSettings, String>, String> {
-        read_settings(&mut self.link, self.own, id).await.map_err(|trouble| trouble.to_string())
+    pub(super) async fn read_settings(
+        &mut self,
+        id: NodeId,
+    ) -> Result<Result<BrokerSettings, SettingsDenied>, ChannelError> {
+        read_settings(&mut self.link, self.own, id).await
     }
 
     /// Sends the same request `count` times, without waiting for each response. After an error the connection can't be
@@ -82,13 +91,12 @@ impl BrokerConnection {
         request: &R,
         count: usize,
         version: i16,
-    ) -> Result<Vec<R::Response>, String>
+    ) -> Result<Vec<R::Response>, ChannelError>
     where
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        let answers = self.link.ask_often(request, count, version, self.own).await;
-        answers.map_err(|trouble| trouble.to_string())
+        self.link.ask_often(request, count, version, self.own).await
     }
 }
 
@@ -102,7 +110,7 @@ pub async fn ask_broker<R>(
     own: NodeId,
     request: &R,
     version: i16,
-) -> Result<R::Response, String>
+) -> Result<R::Response, ChannelError>
 where
     R: Request,
     R::Response: Decodable + HeaderVersion,

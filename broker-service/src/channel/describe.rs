@@ -45,16 +45,16 @@ fn request(id: NodeId) -> DescribeConfigsRequest {
 ///
 /// # Errors
 /// The broker does not return them.
-fn described(results: &[DescribeConfigsResult]) -> Result<BrokerSettings, String> {
+fn described(results: &[DescribeConfigsResult]) -> Result<BrokerSettings, SettingsDenied> {
     if let Some(refused) = results.iter().map(|result| result.error_code).find(|code| *code != 0) {
         let name = KafkaError::of_code(refused).map_or_else(|| format!("error {refused}"), |error| error.to_string());
-        return Err(format!("the controllers may not read the settings ({name})"));
+        return Err(SettingsDenied::new(format!("the controllers may not read the settings ({name})")));
     }
     let configs = results.iter().flat_map(|result| &result.configs);
     let mut settings =
         BrokerSettings::of(configs.clone().filter_map(|config| Some((&config.name[..], config.value.as_deref()?))));
     if settings == BrokerSettings::default() {
-        return Err("the controllers may not read any of the settings".to_owned());
+        return Err(SettingsDenied::new("the controllers may not read any of the settings"));
     }
     let reported = configs.flat_map(|config| {
         let synonyms = config.synonyms.iter().map(|synonym| (&synonym.name, &synonym.value, synonym.source));
@@ -82,7 +82,7 @@ pub(super) async fn read_settings(
     link: &mut BrokerLink,
     own: NodeId,
     id: NodeId,
-) -> Result<Result<BrokerSettings, String>, ChannelError> {
+) -> Result<Result<BrokerSettings, SettingsDenied>, ChannelError> {
     let release = Some(link.read_release(own).await?);
     let described = described(&link.ask(&request(id), VERSION, own).await?.results);
     Ok(described.map(|mut settings| {
@@ -114,7 +114,7 @@ pub(crate) async fn verify_broker_id(
     id: NodeId,
     security: &ChannelSecurity,
 ) -> Result<(), ChannelError> {
-    let mut link = security.towards(endpoint).map_err(ChannelError::Refused)?.connect(NodeId::NONE).await?;
+    let mut link = security.towards(endpoint).map_err(ChannelError::refused)?.connect(NodeId::NONE).await?;
     link.patience = ASKED_WITHIN;
     match read_setting(&mut link, NodeId::NONE, id, "inter.broker.protocol.version").await? {
         Some(_) => Ok(()),
@@ -131,7 +131,7 @@ pub async fn describe_broker(
     address: &BrokerListener,
     id: NodeId,
     security: &ChannelSecurity,
-) -> Result<Result<BrokerSettings, String>, String> {
+) -> Result<Result<BrokerSettings, SettingsDenied>, ChannelError> {
     let nowhere = || format!("it has no address at {address}");
     let port = u16::try_from(address.port).map_err(|_| nowhere())?;
     let host = address.host.clone().ok_or_else(nowhere)?;
@@ -148,12 +148,12 @@ pub async fn describe_broker_at(
     endpoint: &ListenerEndpoint,
     id: NodeId,
     security: &ChannelSecurity,
-) -> Result<Result<BrokerSettings, String>, String> {
+) -> Result<Result<BrokerSettings, SettingsDenied>, ChannelError> {
     limit_time(async { BrokerConnection::open(endpoint, security, NodeId::NONE).await?.read_settings(id).await }).await
 }
 
 /// Applies the time limit of a preview.
-async fn limit_time<T>(asking: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+async fn limit_time<T>(asking: impl Future<Output = Result<T, ChannelError>>) -> Result<T, ChannelError> {
     let late = |_| format!("it did not respond within {} s", ASKED_WITHIN.as_secs());
     timeout(ASKED_WITHIN, asking).await.map_err(late)?
 }
@@ -167,13 +167,31 @@ pub async fn read_start_settings(
     endpoint: &ListenerEndpoint,
     id: NodeId,
     security: &ChannelSecurity,
-) -> Result<BTreeMap<String, Option<String>>, String> {
+) -> Result<BTreeMap<String, Option<String>>, ChannelError> {
     let results = limit_time(ask_broker(endpoint, security, NodeId::NONE, &request(id), VERSION)).await?.results;
-    described(&results).map_err(|objection| objection.to_string())?;
+    described(&results)?;
     let configs = results.into_iter().flat_map(|result| result.configs);
     let synonyms = configs.flat_map(|config| config.synonyms);
     let given = synonyms.filter(|synonym| origin(synonym.source) == Some(SettingOrigin::Static));
     Ok(given.map(|synonym| (synonym.name.to_string(), synonym.value.map(|value| value.to_string()))).collect())
+}
+
+/// A broker has answered, and does not show its settings to this user.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct SettingsDenied(String);
+
+impl SettingsDenied {
+    /// An error with this reason.
+    pub fn new(reason: impl std::fmt::Display) -> Self {
+        Self(reason.to_string())
+    }
+}
+
+impl From<SettingsDenied> for ChannelError {
+    fn from(error: SettingsDenied) -> Self {
+        Self::passing(error)
+    }
 }
 
 #[cfg(test)]
@@ -210,7 +228,7 @@ mod tests {
         let known = DescribeConfigsResult::default().with_configs(vec![secret, config]);
         assert_eq!(described(&[known]), Ok(BrokerSettings::of([("control.plane.listener.name", "CTL")])));
         let denied = DescribeConfigsResult::default().with_error_code(KafkaError::ClusterAuthorizationFailed.code());
-        assert!(described(&[denied]).unwrap_err().contains("may not read"));
+        assert!(described(&[denied]).unwrap_err().to_string().contains("may not read"));
         assert!(described(&[DescribeConfigsResult::default()]).is_err());
     }
 }

@@ -13,6 +13,7 @@ use metadata_core::id::{LeaderEpoch, NodeId, PartitionId};
 use metadata_core::image::ListenerEndpoint;
 
 use super::client_requests::ask_broker;
+use super::error::ChannelError;
 use super::security::ChannelSecurity;
 use crate::convert::{broker, topic_name};
 
@@ -31,7 +32,7 @@ pub async fn read_end_offsets(
     endpoint: &ListenerEndpoint,
     security: &ChannelSecurity,
     epochs: &BTreeMap<PartitionName, LeaderEpoch>,
-) -> Result<BTreeMap<PartitionName, i64>, String> {
+) -> Result<BTreeMap<PartitionName, i64>, ChannelError> {
     let mut topics: BTreeMap<&str, Vec<OffsetForLeaderPartition>> = BTreeMap::new();
     for ((topic, partition), epoch) in epochs {
         let asked = OffsetForLeaderPartition::default().with_partition(partition.0).with_leader_epoch(epoch.0);

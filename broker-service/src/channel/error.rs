@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 /// Why a request did not reach a broker. The text is complete.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum ChannelError {
+pub enum ChannelError {
     /// It may resolve itself at any moment.
     #[error("{0}")]
     Passing(String),
@@ -20,6 +20,16 @@ pub(crate) enum ChannelError {
 }
 
 impl ChannelError {
+    /// A failure that may resolve itself.
+    pub fn passing(reason: impl std::fmt::Display) -> Self {
+        Self::Passing(reason.to_string())
+    }
+
+    /// A refusal.
+    pub(crate) fn refused(reason: impl std::fmt::Display) -> Self {
+        Self::Refused(reason.to_string())
+    }
+
     /// Adds some context in front.
     pub(crate) fn during(self, what: &str) -> Self {
         match self {
@@ -104,6 +114,18 @@ impl RetryBackoff {
                 pause_after_refusals(self.refusals)
             }
         }
+    }
+}
+
+impl From<crate::wire::ConnectionError> for ChannelError {
+    fn from(error: crate::wire::ConnectionError) -> Self {
+        Self::passing(error)
+    }
+}
+
+impl From<kafka_config::ConfigError> for ChannelError {
+    fn from(error: kafka_config::ConfigError) -> Self {
+        Self::passing(error)
     }
 }
 

@@ -147,7 +147,7 @@ impl BrokerLink {
                 }
             };
             self.detect_tls_alert(written).await?;
-            Ok(answered::<R>(self.read::<R>().await?, version, self.correlation_id)?)
+            answered::<R>(self.read::<R>().await?, version, self.correlation_id)
         };
         limit_time::<R, _>(patience, asked).await
     }
@@ -199,34 +199,35 @@ async fn limit_time<R: Request, T>(
 }
 
 /// The header of a request. The client id is the controller's node id, as in Kafka.
-fn header<R: Request>(version: i16, correlation_id: i32, own: NodeId) -> Result<BytesMut, String> {
+fn header<R: Request>(version: i16, correlation_id: i32, own: NodeId) -> Result<BytesMut, ChannelError> {
     let header = RequestHeader::default()
         .with_request_api_key(R::KEY)
         .with_request_api_version(version)
         .with_correlation_id(correlation_id)
         .with_client_id(Some(text(&own.to_string())));
     let mut bytes = BytesMut::new();
-    header.encode(&mut bytes, R::header_version(version)).map_err(|error| error.to_string())?;
+    header.encode(&mut bytes, R::header_version(version)).map_err(ChannelError::passing)?;
     Ok(bytes)
 }
 
 /// Length, header and body.
-fn frame<R: Request>(request: &R, version: i16, correlation_id: i32, own: NodeId) -> Result<Bytes, String> {
+fn frame<R: Request>(request: &R, version: i16, correlation_id: i32, own: NodeId) -> Result<Bytes, ChannelError> {
     let header = header::<R>(version, correlation_id, own)?;
     encode_frame(|frame| {
         frame.extend_from_slice(&header);
-        request.encode(frame, version).map_err(|error| error.to_string())
+        request.encode(frame, version).map_err(crate::wire::ConnectionError::new)
     })
+    .map_err(ChannelError::from)
 }
 
-fn answered<R: Request>(mut bytes: Bytes, version: i16, correlation_id: i32) -> Result<R::Response, String> {
-    let unread = |reason: String| format!("its response can't be read: {reason}");
+fn answered<R: Request>(mut bytes: Bytes, version: i16, correlation_id: i32) -> Result<R::Response, ChannelError> {
+    let unread = |reason: String| ChannelError::Passing(format!("its response can't be read: {reason}"));
     let header = ResponseHeader::decode(&mut bytes, R::Response::header_version(version));
     let header = header.map_err(|error| unread(error.to_string()))?;
     if header.correlation_id != correlation_id {
         return Err(unread(format!("it has correlation id {} instead of {correlation_id}", header.correlation_id)));
     }
-    decode_response::<R>(bytes, version).map_err(unread)
+    decode_response::<R>(bytes, version).map_err(|error| unread(error.to_string()))
 }
 
 #[cfg(test)]
@@ -243,7 +244,7 @@ mod tests {
         let framed = encode_frame(|frame| {
             let header = ResponseHeader::default().with_correlation_id(7);
             let written = header.encode(frame, MetadataResponse::header_version(VERSION));
-            written.and_then(|()| response.encode(frame, VERSION)).map_err(|error| error.to_string())
+            written.and_then(|()| response.encode(frame, VERSION)).map_err(crate::wire::ConnectionError::new)
         });
         framed.unwrap().slice(4..)
     }
@@ -263,7 +264,7 @@ mod tests {
         // Correlation id, tags of the header, throttle time, and then the number of brokers.
         let claim = [&whole[..9], &[0xff, 0xff, 0xff, 0xff, 0x0f]].concat();
         let refused = answered::<MetadataRequest>(claim.into(), VERSION, 7).unwrap_err();
-        assert!(refused.starts_with("its response can't be read"), "{refused}");
+        assert!(refused.to_string().starts_with("its response can't be read"), "{refused}");
     }
 
     #[tokio::test]

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use super::INIT_PRODUCER_ID_VERSION;
 use super::TcpBrokerChannel;
 use super::connection::{connect, stop_nothing};
+use super::describe::SettingsDenied;
 use super::describe::read_settings;
 use super::error::{ChannelError, RetryBackoff};
 use super::keys::AUTHORIZER;
@@ -36,7 +37,11 @@ const GOOD_FOR: Duration = Duration::from_secs(30);
 /// Decides whether a broker can be taken over with the settings that it has. The crate `controller` has ours.
 pub trait SettingsRules: std::fmt::Debug + Send + Sync {
     /// The reasons against this broker, each on one line and without a semicolon. `settings` is an error if it has refused to show them.
-    fn find_objections(&self, broker: &RequestReceiver, settings: Result<BrokerSettings, String>) -> Vec<String>;
+    fn find_objections(
+        &self,
+        broker: &RequestReceiver,
+        settings: Result<BrokerSettings, SettingsDenied>,
+    ) -> Vec<String>;
 }
 
 /// The results of the probes so far.
@@ -317,9 +322,14 @@ mod tests {
     struct OnlyVersion(&'static str);
 
     impl SettingsRules for OnlyVersion {
-        fn find_objections(&self, _: &RequestReceiver, settings: Result<BrokerSettings, String>) -> Vec<String> {
-            let version =
-                settings.map(|it| it.get(PROTOCOL_VERSION).unwrap().to_owned()).unwrap_or_else(|denial| denial);
+        fn find_objections(
+            &self,
+            _: &RequestReceiver,
+            settings: Result<BrokerSettings, SettingsDenied>,
+        ) -> Vec<String> {
+            let version = settings
+                .map(|it| it.get(PROTOCOL_VERSION).unwrap().to_owned())
+                .unwrap_or_else(|denial| denial.to_string());
             Some(version).filter(|it| it != self.0).into_iter().collect()
         }
     }

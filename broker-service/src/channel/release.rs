@@ -58,9 +58,9 @@ impl ControlVersions {
     }
 }
 
-fn conclude_release(answer: &ApiVersionsResponse) -> Result<BrokerRelease, String> {
+fn conclude_release(answer: &ApiVersionsResponse) -> Result<BrokerRelease, ChannelError> {
     if answer.error_code != 0 {
-        return Err(format!("it responds to ApiVersions with error {}", answer.error_code));
+        return Err(ChannelError::passing(format!("it responds to ApiVersions with error {}", answer.error_code)));
     }
     let supports =
         |key, version| answer.api_keys.iter().any(|it| it.api_key == key as i16 && it.max_version >= version);

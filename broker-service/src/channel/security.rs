@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kafka_config::ConfigError;
 use kafka_config::SecurityProtocol;
 use metadata_core::error::Result;
 use metadata_core::id::NodeId;
@@ -108,7 +109,7 @@ impl ChannelSecurity {
     ///
     /// # Errors
     /// The keytab or `krb5.conf` can't be used, or Kerberos is not compiled in (feature `kerberos`).
-    pub fn with_kerberos(mut self, login: &KeytabLogin, service: &str) -> std::result::Result<Self, String> {
+    pub fn with_kerberos(mut self, login: &KeytabLogin, service: &str) -> std::result::Result<Self, ConfigError> {
         self.sasl = Some(SaslLogin::Kerberos(LoginInitiator::new(login, service).map(Arc::new)?));
         Ok(self)
     }
@@ -117,7 +118,7 @@ impl ChannelSecurity {
     ///
     /// # Errors
     /// The provider's address or its authorities can't be used.
-    pub(crate) fn with_oauth(mut self, login: OAuthLogin) -> std::result::Result<Self, String> {
+    pub(crate) fn with_oauth(mut self, login: OAuthLogin) -> std::result::Result<Self, ConfigError> {
         self.sasl = Some(SaslLogin::OAuth(Arc::new(TokenSupplier::new(login)?)));
         Ok(self)
     }
@@ -129,15 +130,15 @@ impl ChannelSecurity {
     pub(crate) fn towards<'a>(
         &'a self,
         endpoint: &'a ListenerEndpoint,
-    ) -> std::result::Result<ConnectionSecurity<'a>, String> {
+    ) -> std::result::Result<ConnectionSecurity<'a>, ChannelError> {
         let (encrypted, protocol) = self.encrypted_towards(endpoint, true)?;
         match (protocol.sasl, &self.sasl) {
-            (true, None) => Err(lacks(protocol, "no user is configured")),
-            (true, Some(_)) if self.logs_in_only_over_tls && !protocol.tls => Err(lacks(
+            (true, None) => Err(ChannelError::passing(lacks(protocol, "no user is configured"))),
+            (true, Some(_)) if self.logs_in_only_over_tls && !protocol.tls => Err(ChannelError::passing(lacks(
                 protocol,
                 "credentials are only sent over TLS. Find out who has registered that listener; if it is meant to be \
                  unencrypted, set security.protocol=SASL_PLAINTEXT among the client's settings",
-            )),
+            ))),
             (wanted, sasl) => Ok(ConnectionSecurity { sasl: sasl.as_ref().filter(|_| wanted), ..encrypted }),
         }
     }
@@ -150,12 +151,14 @@ impl ChannelSecurity {
     pub async fn connect_for_others(
         &self,
         endpoint: &ListenerEndpoint,
-    ) -> std::result::Result<Box<dyn ConnectionStream>, String> {
+    ) -> std::result::Result<Box<dyn ConnectionStream>, ChannelError> {
         let (security, _) = self.encrypted_towards(endpoint, false)?;
         let connecting = timeout(SECURED_WITHIN, security.open_encrypted());
         let limit = SECURED_WITHIN.as_secs();
-        let connected = connecting.await.map_err(|_| format!("the TLS handshake did not finish within {limit} s"))?;
-        connected.map_err(|trouble| trouble.to_string())
+        let connected = connecting
+            .await
+            .map_err(|_| ChannelError::passing(format!("the TLS handshake did not finish within {limit} s")))?;
+        connected.map_err(ChannelError::passing)
     }
 
     /// The credentials for a connection to `endpoint`, without SASL. Our certificate is shown if a SASL user takes
@@ -165,14 +168,17 @@ impl ChannelSecurity {
         endpoint: &'a ListenerEndpoint,
         #[cfg_attr(not(feature = "tls"), expect(unused_variables, reason = "there is no certificate to show"))]
         as_ourselves: bool,
-    ) -> std::result::Result<(ConnectionSecurity<'a>, SecurityProtocol), String> {
+    ) -> std::result::Result<(ConnectionSecurity<'a>, SecurityProtocol), ChannelError> {
         let number = endpoint.security_protocol;
         let protocol = SecurityProtocol::of_number(number)
-            .ok_or_else(|| format!("its listener has the unknown security protocol {number}"))?;
+            .ok_or_else(|| ChannelError::passing(format!("its listener has the unknown security protocol {number}")))?;
         #[cfg(feature = "tls")]
         let tls = match (protocol.tls, if protocol.sasl || as_ourselves { &self.tls } else { &self.unnamed_tls }) {
             (true, None) => {
-                return Err(lacks(protocol, "no authorities for the brokers' certificates are configured"));
+                return Err(ChannelError::passing(lacks(
+                    protocol,
+                    "no authorities for the brokers' certificates are configured",
+                )));
             }
             (wanted, tls) => tls.as_ref().filter(|_| wanted),
         };
@@ -272,7 +278,7 @@ mod tests {
             let refused = security.towards(&endpoint).map(|_| ()).err();
             match (&refused, part) {
                 (None, None) => {}
-                (Some(reason), Some(part)) => assert!(reason.contains(part), "{reason}"),
+                (Some(reason), Some(part)) => assert!(reason.to_string().contains(part), "{reason}"),
                 _ => panic!("{security_protocol}: {refused:?}"),
             }
         }

@@ -638,7 +638,7 @@ async fn a_probe_finds_topics_that_a_broker_keeps_under_other_ids() {
 struct NoObjections;
 
 impl SettingsRules for NoObjections {
-    fn find_objections(&self, _: &RequestReceiver, _: Result<BrokerSettings, String>) -> Vec<String> {
+    fn find_objections(&self, _: &RequestReceiver, _: Result<BrokerSettings, SettingsDenied>) -> Vec<String> {
         Vec::new()
     }
 }

@@ -282,7 +282,7 @@ pub(super) fn of_other_topics(answer: &LeaderAndIsrResponse, request: &LeaderAnd
     Some(format!(
         "it keeps its replicas of these topics under other ids than the log has: {}. They are kept, but the broker \
          refuses the controller's requests for them. Don't restart it into KRaft mode, where it would set them aside: \
-         roll back with `zk2kraft rollback`, correct the ids as docs/guides/troubleshooting.md describes, and start again",
+         roll the migration back, correct the ids as docs/guides/troubleshooting.md describes, and start again",
         list(named.map(|topic| (&*topic.name, topic.id)))
     ))
 }

@@ -13,6 +13,7 @@ use migration::propagate::{
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
+use super::error::ChannelError;
 use super::requests::{broker_epoch, update_metadata};
 
 /// Where `BrokerEpoch` is in the body. Only the newest version has `IsKRaftController` before it.
@@ -47,12 +48,12 @@ impl EncodedUpdate {
         self: &Arc<Self>,
         stamp: RequestStamp,
         version: i16,
-    ) -> Result<[Bytes; 3], String> {
+    ) -> Result<[Bytes; 3], ChannelError> {
         let encode = async || {
             let this = Arc::clone(self);
             // Encoding it here would delay responses to brokers and operators.
             let encoding = tokio::task::spawn_blocking(move || this.encode(version));
-            encoding.await.map_err(|error| error.to_string())?
+            encoding.await.map_err(ChannelError::passing)?
         };
         let bytes = self.bytes[usize::from(version == UpdateMetadataRequest::VERSION)].get_or_try_init(encode).await?;
         let Range { start, end } = epoch_range(version);
@@ -60,10 +61,10 @@ impl EncodedUpdate {
         Ok([bytes.slice(..start), epoch, bytes.slice(end..)])
     }
 
-    fn encode(&self, version: i16) -> Result<Bytes, String> {
+    fn encode(&self, version: i16) -> Result<Bytes, ChannelError> {
         let mut bytes = BytesMut::new();
         let encoded = update_metadata(&self.request).encode(&mut bytes, version);
-        encoded.map_err(|error| error.to_string())?;
+        encoded.map_err(ChannelError::passing)?;
         Ok(bytes.freeze())
     }
 }

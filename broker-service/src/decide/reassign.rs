@@ -50,7 +50,9 @@ pub fn reassign(
             };
             super::check_record_count(decided.records.len() + 1)?;
             let Some(record) = record else { return Ok(()) };
-            let then = now.merge(&record).map_err(|reason| ApiError::new(KafkaError::UnknownServerError, reason))?;
+            let then = now
+                .merge(&record)
+                .map_err(|conflict| ApiError::new(KafkaError::UnknownServerError, conflict.to_string()))?;
             changed.insert(place, then);
             decided.records.push(record.into());
             Ok(())

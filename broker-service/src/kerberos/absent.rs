@@ -3,6 +3,7 @@
 
 use std::time::SystemTime;
 
+use super::KerberosError;
 use super::{KerberosService, KeytabLogin};
 use crate::KafkaPrincipal;
 use crate::channel::ChannelError;
@@ -13,11 +14,11 @@ const ABSENT: &str = "Kerberos is not compiled in: build the crate `broker-servi
 pub(crate) enum TicketAcceptor {}
 
 impl TicketAcceptor {
-    pub(crate) fn new(_: &KerberosService) -> Result<Self, String> {
-        Err(ABSENT.to_owned())
+    pub(crate) fn new(_: &KerberosService) -> Result<Self, KerberosError> {
+        Err(KerberosError::new(ABSENT))
     }
 
-    pub(crate) fn own_user(&self) -> Result<KafkaPrincipal, String> {
+    pub(crate) fn own_user(&self) -> Result<KafkaPrincipal, KerberosError> {
         match *self {}
     }
 
@@ -25,7 +26,7 @@ impl TicketAcceptor {
         match *self {}
     }
 
-    pub(crate) fn accept(&self, _: &[u8], _: SystemTime) -> Result<(Vec<Vec<u8>>, &Self), String> {
+    pub(crate) fn accept(&self, _: &[u8], _: SystemTime) -> Result<(Vec<Vec<u8>>, &Self), KerberosError> {
         match *self {}
     }
 
@@ -33,7 +34,7 @@ impl TicketAcceptor {
         match *self {}
     }
 
-    pub(crate) fn finish(&self, _: &[u8]) -> Result<KafkaPrincipal, String> {
+    pub(crate) fn finish(&self, _: &[u8]) -> Result<KafkaPrincipal, KerberosError> {
         match *self {}
     }
 }
@@ -42,8 +43,8 @@ impl TicketAcceptor {
 pub(crate) enum LoginInitiator {}
 
 impl LoginInitiator {
-    pub(crate) fn new(_: &KeytabLogin, _: &str) -> Result<Self, String> {
-        Err(ABSENT.to_owned())
+    pub(crate) fn new(_: &KeytabLogin, _: &str) -> Result<Self, KerberosError> {
+        Err(KerberosError::new(ABSENT))
     }
 
     pub(crate) async fn begin(&self, _: &str) -> Result<(Vec<u8>, &Self), ChannelError> {
@@ -54,11 +55,11 @@ impl LoginInitiator {
         match *self {}
     }
 
-    pub(crate) fn check_reply(&self, _: &[u8]) -> Result<&Self, String> {
+    pub(crate) fn check_reply(&self, _: &[u8]) -> Result<&Self, KerberosError> {
         match *self {}
     }
 
-    pub(crate) fn choose(&self, _: &[u8]) -> Result<Vec<u8>, String> {
+    pub(crate) fn choose(&self, _: &[u8]) -> Result<Vec<u8>, KerberosError> {
         match *self {}
     }
 }

@@ -9,6 +9,7 @@ use rskrb5::client::{self, AP_REQ_AUTHENTICATOR_USAGE};
 use rskrb5::keytab::EncryptionKey;
 use rskrb5::spnego::{GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR, Krb5MechToken};
 
+use super::KerberosError;
 use super::keys::{AES, KeytabPrincipal, NAME_TYPE, shown};
 use super::names::NameRules;
 use super::replay::ReplayCache;
@@ -54,19 +55,19 @@ impl AcceptedLogin {
     }
 
     /// Checks the client's last message.
-    pub(crate) fn finish(self, message: &[u8]) -> Result<KafkaPrincipal, String> {
+    pub(crate) fn finish(self, message: &[u8]) -> Result<KafkaPrincipal, KerberosError> {
         self.context.check(message).map(|()| self.user)
     }
 }
 
 impl TicketAcceptor {
-    pub(crate) fn new(service: &KerberosService) -> Result<Self, String> {
+    pub(crate) fn new(service: &KerberosService) -> Result<Self, KerberosError> {
         let keys = KeytabPrincipal::of(&service.login)?;
         let rules = NameRules::parse(&service.rules, &keys.config.libdefaults.default_realm)?;
         Ok(Self { keys, rules })
     }
 
-    pub(crate) fn own_user(&self) -> Result<KafkaPrincipal, String> {
+    pub(crate) fn own_user(&self) -> Result<KafkaPrincipal, KerberosError> {
         self.user(&self.keys.principal)
     }
 
@@ -76,34 +77,43 @@ impl TicketAcceptor {
     }
 
     pub(super) fn check_decryptable(&self, ticket: &[u8]) -> Result<(), ChannelError> {
-        let ticket = rskrb5::ticket::decode_ticket(ticket).map_err(|error| error.to_string());
-        ticket.and_then(|ticket| self.opened(&ticket)).map(drop).map_err(ChannelError::Refused)
+        let ticket = rskrb5::ticket::decode_ticket(ticket).map_err(ChannelError::refused)?;
+        self.opened(&ticket).map(drop).map_err(ChannelError::refused)
     }
 
-    fn user(&self, principal: &client::Principal) -> Result<KafkaPrincipal, String> {
+    fn user(&self, principal: &client::Principal) -> Result<KafkaPrincipal, KerberosError> {
         self.rules.name_of(&principal.components, &principal.realm).map(KafkaPrincipal::user).ok_or_else(|| {
-            format!("none of sasl.kerberos.principal.to.local.rules gives {:?} a name", shown(principal))
+            KerberosError::new(format!(
+                "none of sasl.kerberos.principal.to.local.rules gives {:?} a name",
+                shown(principal)
+            ))
         })
     }
 
     /// Checks a client's first message. Returns the messages to send, each of which the client answers.
-    pub(crate) fn accept(&self, message: &[u8], now: SystemTime) -> Result<(Vec<Vec<u8>>, AcceptedLogin), String> {
+    pub(crate) fn accept(
+        &self,
+        message: &[u8],
+        now: SystemTime,
+    ) -> Result<(Vec<Vec<u8>>, AcceptedLogin), KerberosError> {
         let token = (message.len() <= MESSAGE_BYTES_MAX).then(|| Krb5MechToken::decode(message).ok()).flatten();
         let request = token.and_then(|token| decode_ap_req(token.ap_req_bytes()?).ok());
-        let request = request.ok_or("the message has no Kerberos ticket")?;
+        let request = request.ok_or_else(|| KerberosError::new("the message has no Kerberos ticket"))?;
         let ticket = self.opened(&request.ticket)?;
         let session_key = aes(&ticket.key)?;
         let authenticator = decrypt_ap_req_authenticator(&request, &session_key, AP_REQ_AUTHENTICATOR_USAGE)
-            .map_err(|_| "the client does not have the ticket's session key")?;
+            .map_err(|_| KerberosError::new("the client does not have the ticket's session key"))?;
         let seconds = |time: Duration| i64::try_from(time.as_secs()).unwrap_or(i64::MAX);
         let now = now.duration_since(UNIX_EPOCH).map_or(0, seconds);
         let skew = seconds(self.keys.config.libdefaults.clockskew);
-        check_ticket(&ticket, &authenticator, now, skew)?;
-        let client = principal(&ticket.cname, &ticket.crealm)?;
+        check_ticket(&ticket, &authenticator, now, skew).map_err(KerberosError::new)?;
+        let client = principal(&ticket.cname, &ticket.crealm).map_err(KerberosError::new)?;
         let user = self.user(&client)?;
         let valid_until = authenticator.ctime.0.timestamp().saturating_add(skew);
         let mut replays = REPLAYS.lock();
-        replays.remember(&shown(&client), &request.authenticator.cipher, valid_until, now)?;
+        replays
+            .remember(&shown(&client), &request.authenticator.cipher, valid_until, now)
+            .map_err(KerberosError::new)?;
         drop(replays);
 
         let Authenticator { ctime, cusec, subkey, seq_number, .. } = authenticator;
@@ -112,8 +122,8 @@ impl TicketAcceptor {
         let mut messages = Vec::new();
         if ap_options_to_bits(&request.ap_options) & MUTUAL_REQUIRED != 0 {
             let reply = EncApRepPart { ctime, cusec, subkey: None, seq_number: Some(sequence_number) };
-            let reply = rskrb5::ap_rep::encode_build_ap_rep(&reply, &session_key, None).map_err(|it| it.to_string())?;
-            messages.push(Krb5MechToken::ap_rep(reply).encode().map_err(|error| error.to_string())?);
+            let reply = rskrb5::ap_rep::encode_build_ap_rep(&reply, &session_key, None).map_err(KerberosError::new)?;
+            messages.push(Krb5MechToken::ap_rep(reply).encode().map_err(KerberosError::new)?);
         }
         let key = subkey.as_ref().map_or(Ok(session_key), aes)?;
         let context = SecurityContext { key, flags: GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR, sequence_number };
@@ -124,19 +134,20 @@ impl TicketAcceptor {
 
     /// Decrypts a ticket. Only keys of this principal are tried, whatever else is in the keytab, but all their versions,
     /// because tools for Active Directory often write a wrong one.
-    fn opened(&self, ticket: &Ticket) -> Result<EncTicketPart, String> {
-        let (own, theirs) = (shown(&self.keys.principal), shown(&principal(&ticket.sname, &ticket.realm)?));
+    fn opened(&self, ticket: &Ticket) -> Result<EncTicketPart, KerberosError> {
+        let (own, theirs) =
+            (shown(&self.keys.principal), shown(&principal(&ticket.sname, &ticket.realm).map_err(KerberosError::new)?));
         if !theirs.eq_ignore_ascii_case(&own) {
             let theirs: String = theirs.chars().take(200).collect();
-            return Err(format!("the ticket is for {theirs:?}, but this listener is {own}"));
+            return Err(KerberosError::new(format!("the ticket is for {theirs:?}, but this listener is {own}")));
         }
         let keytab = self.keys.read()?;
         let mut keys = keytab.entries().iter();
         keys.find_map(|entry| rskrb5::ticket::decrypt_ticket_enc_part(ticket, &entry.key).ok()).ok_or_else(|| {
             let (version, kind) = (ticket.enc_part.kvno.unwrap_or_default(), ticket.enc_part.etype);
-            format!(
+            KerberosError::new(format!(
                 "no AES key of {own} in the keytab opens the ticket (key version {version}, encryption type {kind})"
-            )
+            ))
         })
     }
 }
@@ -171,9 +182,11 @@ fn principal(name: &PrincipalName, realm: &Realm) -> Result<client::Principal, &
     Ok(client::Principal::new(text(realm)?, NAME_TYPE, components))
 }
 
-fn aes(key: &rasn_kerberos::EncryptionKey) -> Result<EncryptionKey, String> {
+fn aes(key: &rasn_kerberos::EncryptionKey) -> Result<EncryptionKey, KerberosError> {
     match key.r#type {
         etype if AES.contains(&etype) => Ok(EncryptionKey { etype, value: key.value.to_vec() }),
-        etype => Err(format!("the session key has encryption type {etype}, and only AES is supported")),
+        etype => {
+            Err(KerberosError::new(format!("the session key has encryption type {etype}, and only AES is supported")))
+        }
     }
 }

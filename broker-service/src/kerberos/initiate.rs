@@ -12,6 +12,7 @@ use rskrb5::spnego::{
     Krb5MechToken, init_sec_context,
 };
 
+use super::KerberosError;
 use super::accept::MUTUAL_REQUIRED;
 use super::keys::{KeytabPrincipal, NAME_TYPE, shown};
 use super::wrap::SecurityContext;
@@ -35,7 +36,7 @@ impl fmt::Debug for LoginInitiator {
 }
 
 impl LoginInitiator {
-    pub(crate) fn new(login: &KeytabLogin, service: &str) -> Result<Self, String> {
+    pub(crate) fn new(login: &KeytabLogin, service: &str) -> Result<Self, KerberosError> {
         let keys = KeytabPrincipal::of(login)?;
         kdc::addresses(&keys)?;
         Ok(Self { keys: Arc::new(keys), service: service.to_owned(), tickets: Mutex::default() })
@@ -77,18 +78,20 @@ pub(super) fn is_good(ticket: &TgsRepSession, now: SystemTime) -> bool {
 pub(crate) struct PendingLogin(InitiatorContext);
 
 impl PendingLogin {
-    pub(super) fn with(ticket: &TgsRepSession) -> Result<(Vec<u8>, Self), String> {
+    pub(super) fn with(ticket: &TgsRepSession) -> Result<(Vec<u8>, Self), KerberosError> {
         let options = InitiatorContextOptions::new()
             .with_context_flags([CONTEXT_FLAG_MUTUAL, CONTEXT_FLAG_INTEG])
             .with_ap_option_bits(MUTUAL_REQUIRED);
         let begun = init_sec_context(ticket, options).and_then(|it| Ok((it.krb5_token.encode()?, Self(it))));
-        begun.map_err(|error| format!("the ticket can't be used: {error}"))
+        begun.map_err(|error| KerberosError::new(format!("the ticket can't be used: {error}")))
     }
 
     /// Checks that the server could open the ticket, which proves that it is the service.
-    pub(crate) fn check_reply(self, reply: &[u8]) -> Result<SecurityContext, String> {
+    pub(crate) fn check_reply(self, reply: &[u8]) -> Result<SecurityContext, KerberosError> {
         let reply = Krb5MechToken::decode(reply).and_then(|token| self.0.verify_ap_rep(&token.message));
-        let reply = reply.map_err(|error| format!("it does not prove to be {}: {error}", shown(&self.0.service)))?;
+        let reply = reply.map_err(|error| {
+            KerberosError::new(format!("it does not prove to be {}: {error}", shown(&self.0.service)))
+        })?;
         let (key, flags) = reply.subkey.map_or((self.0.session_key, 0), |key| (key, GSS_TOKEN_FLAG_ACCEPTOR_SUBKEY));
         Ok(SecurityContext { key, flags, sequence_number: self.0.sequence_number.unwrap_or_default() })
     }

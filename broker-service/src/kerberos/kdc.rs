@@ -9,6 +9,7 @@ use rskrb5::client::{
     login_tgt_with_keytab,
 };
 
+use super::KerberosError;
 use super::keys::{AES, KeytabPrincipal, shown};
 use crate::channel::ChannelError;
 
@@ -19,10 +20,12 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(3);
 const ANSWER_BYTES_MAX: u32 = 1 << 20;
 
 /// The KDCs of the principal's realm, as `host:port`.
-pub(super) fn addresses(keys: &KeytabPrincipal) -> Result<Vec<String>, String> {
+pub(super) fn addresses(keys: &KeytabPrincipal) -> Result<Vec<String>, KerberosError> {
     let (realm, file) = (&keys.principal.realm, keys.config_file.display());
     keys.config.configured_kdcs(realm).map(<[String]>::to_vec).map_err(|_| {
-        format!("{file} names no KDC of {realm}, and DNS is not asked: add `kdc = HOST` to that realm in [realms]")
+        KerberosError::new(format!(
+            "{file} names no KDC of {realm}, and DNS is not asked: add `kdc = HOST` to that realm in [realms]"
+        ))
     })
 }
 
@@ -45,8 +48,10 @@ pub(super) fn ticket(keys: &KeytabPrincipal, service: Principal) -> Result<TgsRe
 }
 
 /// It has 31 bits, because some KDCs read it as a signed number.
-fn nonce() -> Result<u32, String> {
-    getrandom::u32().map(|nonce| nonce >> 1).map_err(|error| format!("no random number is available: {error}"))
+fn nonce() -> Result<u32, KerberosError> {
+    getrandom::u32()
+        .map(|nonce| nonce >> 1)
+        .map_err(|error| KerberosError::new(format!("no random number is available: {error}")))
 }
 
 /// The codes are those of RFC 4120, 7.5.9.

@@ -6,6 +6,7 @@ use rskrb5::client::Principal;
 use rskrb5::config::Config;
 use rskrb5::keytab::Keytab;
 
+use super::KerberosError;
 use super::KeytabLogin;
 
 /// The encryption types with AES (RFC 3962, RFC 8009), the most widespread first. DES3 and RC4 are deprecated
@@ -30,14 +31,14 @@ pub(super) fn shown(principal: &Principal) -> String {
 }
 
 impl KeytabPrincipal {
-    pub(super) fn of(login: &KeytabLogin) -> Result<Self, String> {
+    pub(super) fn of(login: &KeytabLogin) -> Result<Self, KerberosError> {
         let file = login.krb5_conf.clone().or_else(|| std::env::var_os("KRB5_CONFIG").map(PathBuf::from));
         let file = file.unwrap_or_else(|| "/etc/krb5.conf".into());
         let unusable = |why: &dyn std::fmt::Display| {
-            format!(
+            KerberosError::new(format!(
                 "{} can't be used ({why}): set java.security.krb5.conf to a file with default_realm and the realm's kdc lines",
                 file.display()
-            )
+            ))
         };
         let config = Config::load(&file).map_err(|error| unusable(&error))?;
         let default_realm = config.libdefaults.default_realm.as_str();
@@ -51,10 +52,10 @@ impl KeytabPrincipal {
     }
 
     /// The principal's AES keys in the keytab, the newest first.
-    pub(super) fn read(&self) -> Result<Keytab, String> {
+    pub(super) fn read(&self) -> Result<Keytab, KerberosError> {
         let file = self.keytab.display();
-        let mut keytab =
-            Keytab::load(&self.keytab).map_err(|error| format!("the keytab {file} can't be read: {error}"))?;
+        let mut keytab = Keytab::load(&self.keytab)
+            .map_err(|error| KerberosError::new(format!("the keytab {file} can't be read: {error}")))?;
         let Principal { realm, components, .. } = &self.principal;
         keytab.entries_mut().retain(|entry| {
             entry.principal.realm == *realm
@@ -64,9 +65,9 @@ impl KeytabPrincipal {
         keytab.entries_mut().sort_by_key(|entry| std::cmp::Reverse(entry.kvno));
         if keytab.entries().is_empty() {
             let principal = shown(&self.principal);
-            return Err(format!(
+            return Err(KerberosError::new(format!(
                 "the keytab {file} has no AES key of {principal}: `klist -ke {file}` shows what it has"
-            ));
+            )));
         }
         Ok(keytab)
     }

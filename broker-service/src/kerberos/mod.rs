@@ -77,7 +77,7 @@ impl KerberosService {
     ///
     /// # Errors
     /// A file or a rule can't be used, or no rule applies.
-    pub fn own_user(&self) -> Result<KafkaPrincipal, String> {
+    pub fn own_user(&self) -> Result<KafkaPrincipal, KerberosError> {
         TicketAcceptor::new(self)?.own_user()
     }
 
@@ -86,11 +86,35 @@ impl KerberosService {
     ///
     /// # Errors
     /// The outer one: the KDC could not be asked, so it is unknown. The inner one: why they can't.
-    pub fn try_own_ticket(&self) -> Result<Result<(), String>, String> {
+    pub fn try_own_ticket(&self) -> Result<Result<(), KerberosError>, KerberosError> {
         match TicketAcceptor::new(self)?.try_own_ticket() {
             Ok(()) => Ok(Ok(())),
-            Err(ChannelError::Refused(why)) => Ok(Err(why)),
-            Err(ChannelError::Passing(why)) => Err(why),
+            Err(ChannelError::Refused(why)) => Ok(Err(KerberosError::new(why))),
+            Err(ChannelError::Passing(why)) => Err(KerberosError::new(why)),
         }
+    }
+}
+
+/// Why a keytab, a ticket or a message of a Kerberos login can't be used. It never contains a key.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct KerberosError(String);
+
+impl KerberosError {
+    /// An error with this reason.
+    pub fn new(reason: impl std::fmt::Display) -> Self {
+        Self(reason.to_string())
+    }
+}
+
+impl From<KerberosError> for ChannelError {
+    fn from(error: KerberosError) -> Self {
+        Self::Passing(error.0)
+    }
+}
+
+impl From<KerberosError> for kafka_config::ConfigError {
+    fn from(error: KerberosError) -> Self {
+        Self::new(error)
     }
 }

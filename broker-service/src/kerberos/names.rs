@@ -3,6 +3,7 @@
 
 use regex_lite::Regex;
 
+use super::KerberosError;
 use crate::java_regex::replaced;
 
 /// The rules, of which the first that applies counts.
@@ -32,11 +33,12 @@ struct NameSubstitution {
 
 impl NameRules {
     /// Reads the value of the setting. Look-around and back-references, which Java has, are refused.
-    pub(super) fn parse(text: &str, default_realm: &str) -> Result<Self, String> {
+    pub(super) fn parse(text: &str, default_realm: &str) -> Result<Self, KerberosError> {
         let rules = text.split(',').map(str::trim).map(|text| match text {
             "DEFAULT" => Ok(NameRule::Default(default_realm.to_owned())),
-            _ => rule(text)
-                .map_err(|why| format!("{text:?} in sasl.kerberos.principal.to.local.rules can't be used: {why}")),
+            _ => rule(text).map_err(|why| {
+                KerberosError::new(format!("{text:?} in sasl.kerberos.principal.to.local.rules can't be used: {why}"))
+            }),
         });
         rules.collect::<Result<_, _>>().map(Self)
     }
@@ -84,17 +86,18 @@ fn formatted(format: &str, parts: &[&str]) -> Option<String> {
     Some(name)
 }
 
-fn rule(text: &str) -> Result<NameRule, String> {
+fn rule(text: &str) -> Result<NameRule, KerberosError> {
     const FORM: &str = "it is neither DEFAULT nor RULE:[NUMBER:FORMAT](FILTER)s/PATTERN/REPLACEMENT/";
-    let compiled = |pattern: &str| Regex::new(pattern).map_err(|error| error.to_string());
-    let (head, mut rest) = text.strip_prefix("RULE:[").and_then(|rest| rest.split_once(']')).ok_or(FORM)?;
-    let (components, format) = head.split_once(':').ok_or(FORM)?;
+    let compiled = |pattern: &str| Regex::new(pattern).map_err(KerberosError::new);
+    let (head, mut rest) =
+        text.strip_prefix("RULE:[").and_then(|rest| rest.split_once(']')).ok_or_else(|| KerberosError::new(FORM))?;
+    let (components, format) = head.split_once(':').ok_or_else(|| KerberosError::new(FORM))?;
     let (mut filter, mut edit) = (None, None);
     if let Some((pattern, after)) = rest.strip_prefix('(').and_then(|rest| rest.split_once(')')) {
         (filter, rest) = (Some(compiled(&format!("^(?:{pattern})$"))?), after);
     }
     if let Some((pattern, after)) = rest.strip_prefix("s/").and_then(|rest| rest.split_once('/')) {
-        let (replacement, after) = after.split_once('/').ok_or(FORM)?;
+        let (replacement, after) = after.split_once('/').ok_or_else(|| KerberosError::new(FORM))?;
         edit = Some(NameSubstitution {
             pattern: compiled(pattern)?,
             replacement: replacement.to_owned(),
@@ -104,10 +107,10 @@ fn rule(text: &str) -> Result<NameRule, String> {
     }
     let case = match rest.strip_prefix('/').unwrap_or(rest) {
         case @ ("" | "L" | "U") => case.chars().next(),
-        _ => return Err(FORM.to_owned()),
+        _ => return Err(KerberosError::new(FORM)),
     };
     Ok(NameRule::Rewrite {
-        components: components.parse().map_err(|_| FORM)?,
+        components: components.parse().map_err(|_| KerberosError::new(FORM))?,
         format: format.to_owned(),
         filter,
         edit,

@@ -124,7 +124,7 @@ fn last_message(payload: &[u8], key: &EncryptionKey) -> Vec<u8> {
 fn outcome(service: &KerberosService, first: &[u8], last: impl FnOnce(&[u8]) -> Vec<u8>) -> String {
     let accepted = TicketAcceptor::new(service).unwrap().accept(first, SystemTime::now());
     let user = accepted.and_then(|(messages, accepted)| accepted.finish(&last(&messages[0])));
-    user.map_or_else(|why| why, |user| user.to_string())
+    user.map_or_else(|why| why.to_string(), |user| user.to_string())
 }
 
 fn honest(_: &[u8]) -> Vec<u8> {
@@ -242,7 +242,7 @@ fn a_controller_believes_only_the_reply_to_its_own_login() {
     assert_eq!(accepted.finish(&last), Ok(KafkaPrincipal::user("alice")));
     for reply in [&messages[0], &first, &Vec::new()] {
         let why = PendingLogin::with(&session()).unwrap().1.check_reply(reply).err().unwrap();
-        assert!(why.contains("does not prove to be kafka/one.a.com@A.COM"), "{why}");
+        assert!(why.to_string().contains("does not prove to be kafka/one.a.com@A.COM"), "{why}");
     }
 }
 
@@ -255,7 +255,7 @@ fn a_service_finds_out_whether_it_can_open_its_own_tickets() {
     assert!(
         matches!(acceptor.check_decryptable(&session().ticket), Err(ChannelError::Refused(why)) if why.contains("key version 1"))
     );
-    assert!(service.try_own_ticket().unwrap_err().contains("names no KDC"), "without a KDC it is unknown");
+    assert!(service.try_own_ticket().unwrap_err().to_string().contains("names no KDC"), "without a KDC it is unknown");
 }
 
 #[test]
@@ -274,7 +274,7 @@ fn files_that_can_not_work_are_refused_when_they_are_read() {
         (login, "names no KDC of A.COM"),
     ] {
         let why = LoginInitiator::new(&login, "kafka").unwrap_err();
-        assert!(why.contains(part), "{why}");
+        assert!(why.to_string().contains(part), "{why}");
     }
 }
 

@@ -6,6 +6,8 @@ use rskrb5::spnego::{
     GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR, GSSAPI_ACCEPTOR_SEAL_USAGE, GSSAPI_INITIATOR_SEAL_USAGE, WrapToken,
 };
 
+use super::KerberosError;
+
 /// The bit for "no security layer".
 const NO_LAYER: u8 = 1;
 
@@ -27,19 +29,21 @@ impl SecurityContext {
     }
 
     /// This side's message.
-    pub(super) fn no_layer(&self) -> Result<Vec<u8>, String> {
+    pub(super) fn no_layer(&self) -> Result<Vec<u8>, KerberosError> {
         let mut token = WrapToken::new(self.flags, self.sequence_number.into()).with_payload([NO_LAYER, 0, 0, 0]);
         let signed = token.set_checksum(&self.key, usage(self.is_acceptor())).and_then(|()| token.encode());
-        signed.map_err(|error| format!("a message can't be signed: {error}"))
+        signed.map_err(|error| KerberosError::new(format!("a message can't be signed: {error}")))
     }
 
     /// Checks the other side's message. A client may add a user that it wants to act for. That is ignored, as in Kafka
     /// (`SaslServerCallbackHandler`): only the ticket counts.
-    pub(super) fn check(&self, message: &[u8]) -> Result<(), String> {
-        let payload = self.opened(message).map_err(|error| format!("its last message is not authentic: {error}"))?;
+    pub(super) fn check(&self, message: &[u8]) -> Result<(), KerberosError> {
+        let payload = self
+            .opened(message)
+            .map_err(|error| KerberosError::new(format!("its last message is not authentic: {error}")))?;
         match payload[..] {
             [layers, _, _, _, ..] if layers & NO_LAYER != 0 => Ok(()),
-            _ => Err("it asks for a security layer, which Kafka does not have".to_owned()),
+            _ => Err(KerberosError::new("it asks for a security layer, which Kafka does not have")),
         }
     }
 
@@ -62,7 +66,7 @@ impl SecurityContext {
     }
 
     /// Checks the server's offer, and returns the client's answer.
-    pub(crate) fn choose(&self, offer: &[u8]) -> Result<Vec<u8>, String> {
+    pub(crate) fn choose(&self, offer: &[u8]) -> Result<Vec<u8>, KerberosError> {
         self.check(offer)?;
         self.no_layer()
     }

@@ -29,6 +29,7 @@ use tokio::time::Instant;
 
 use super::admin::fresh_id;
 use super::{BrokerPresenceOptions, CurrentBrokers};
+use crate::channel::ChannelError;
 use crate::channel::keys::PROTOCOL_VERSION;
 use crate::channel::{BrokerConnection, DeliveryMonitor, INIT_PRODUCER_ID_VERSION, METADATA_VERSION};
 use crate::convert::node;
@@ -189,7 +190,7 @@ impl DiscoveryTrigger<'_> {
                 if (acts.names != Some(self.own) || !acts.producer_ids) && spoken_with.insert(id) {
                     conversations.push(async move {
                         if let Err(reason) = self.speak_with(id, epoch, &at).await {
-                            tracing::debug!(broker = %id, reason, "a broker can't be made to ask for producer ids now");
+                            tracing::debug!(broker = %id, %reason, "a broker can't be made to ask for producer ids now");
                         }
                         id
                     });
@@ -253,7 +254,7 @@ impl DiscoveryTrigger<'_> {
 
     /// Asks a broker which controller it names to clients, and for its `min.insync.replicas`. Then uses up producer
     /// ids, without any producer, until it asks for more. There are more than enough of them.
-    async fn speak_with(&self, id: NodeId, epoch: BrokerEpoch, at: &ListenerEndpoint) -> Result<(), String> {
+    async fn speak_with(&self, id: NodeId, epoch: BrokerEpoch, at: &ListenerEndpoint) -> Result<(), ChannelError> {
         let mut connection = BrokerConnection::open(at, &self.among.channel, self.own).await?;
         let no_topics = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
         let answer = connection.ask(&no_topics, METADATA_VERSION).await?;
@@ -274,10 +275,10 @@ impl DiscoveryTrigger<'_> {
             let answers = connection.ask_often(&request, PRODUCER_IDS_AT_ONCE, INIT_PRODUCER_ID_VERSION).await?;
             if let Some(refused) = answers.iter().find(|answer| answer.error_code != 0) {
                 // It is waiting for more ids, or does not authorize us.
-                return Err(format!("error {}", refused.error_code));
+                return Err(ChannelError::passing(format!("error {}", refused.error_code)));
             }
         }
-        Err(format!("it has handed out {PRODUCER_IDS_MAX} and not asked for more"))
+        Err(ChannelError::passing(format!("it has handed out {PRODUCER_IDS_MAX} and not asked for more")))
     }
 }
 

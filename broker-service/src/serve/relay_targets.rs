@@ -19,6 +19,7 @@ use crate::channel::{ChannelSecurity, ask_broker};
 use crate::convert::text;
 use crate::decide::authorize::AclAuthorizer;
 use crate::decide::named_users::{NamedUsers, as_login};
+use crate::wire::ConnectionError;
 use crate::wire::{RelayTargets, Request, UpstreamConnection};
 
 /// The brokers in the log, at their inter-broker listener.
@@ -80,17 +81,24 @@ impl RegisteredBrokers {
 
 #[async_trait]
 impl RelayTargets for RegisteredBrokers {
-    async fn connect(&self) -> Result<UpstreamConnection, String> {
-        let (id, at) = self.pick_broker().await.ok_or("there is no broker that a request could be relayed to")?;
+    async fn connect(&self) -> Result<UpstreamConnection, ConnectionError> {
+        let (id, at) = self
+            .pick_broker()
+            .await
+            .ok_or_else(|| ConnectionError::new("there is no broker that a request could be relayed to"))?;
         let stream = self.security.connect_for_others(&at).await;
-        let stream = stream.map_err(|why| format!("a request can't be relayed to broker {id}: {why}"))?;
+        let stream =
+            stream.map_err(|why| ConnectionError::new(format!("a request can't be relayed to broker {id}: {why}")))?;
         Ok(UpstreamConnection { id, stream })
     }
 
-    async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, String> {
-        let (id, at) = self.pick_broker().await.ok_or("there is no broker whose requests could be looked up")?;
+    async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, ConnectionError> {
+        let (id, at) = self
+            .pick_broker()
+            .await
+            .ok_or_else(|| ConnectionError::new("there is no broker whose requests could be looked up"))?;
         let asked = ask_broker(&at, &self.security, NodeId::NONE, &ApiVersionsRequest::default(), 0).await;
-        asked.map_err(|why| format!("broker {id} does not say which requests it supports: {why}"))
+        asked.map_err(|why| ConnectionError::new(format!("broker {id} does not say which requests it supports: {why}")))
     }
 
     fn has_better(&self, than: NodeId) -> bool {

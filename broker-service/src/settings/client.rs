@@ -45,7 +45,7 @@ pub fn channel_security(file: &Path) -> Result<ChannelSecurity, ConfigError> {
 ///
 /// # Errors
 /// The key, and why its value can't be used; or a file can't be read.
-pub fn client_security(client: &Properties) -> Result<ChannelSecurity, String> {
+pub fn client_security(client: &Properties) -> Result<ChannelSecurity, ConfigError> {
     ClientSettings::of(client)?.security()
 }
 
@@ -54,7 +54,7 @@ pub fn client_security(client: &Properties) -> Result<ChannelSecurity, String> {
 ///
 /// # Errors
 /// The key, and why its value can't be used.
-pub fn among_controllers(file: &Properties) -> Result<(SecurityProtocol, ChannelSecurity), String> {
+pub fn among_controllers(file: &Properties) -> Result<(SecurityProtocol, ChannelSecurity), ConfigError> {
     let (protocol, client) = client_settings_among_controllers(file)?;
     Ok((protocol, client_security(&client)?))
 }
@@ -63,12 +63,14 @@ pub fn among_controllers(file: &Properties) -> Result<(SecurityProtocol, Channel
 ///
 /// # Errors
 /// The file has no protocol for the controllers' listener.
-pub fn client_settings_among_controllers(file: &Properties) -> Result<(SecurityProtocol, Properties), String> {
+pub fn client_settings_among_controllers(file: &Properties) -> Result<(SecurityProtocol, Properties), ConfigError> {
     let names = file.get("controller.listener.names").unwrap_or_default();
     let listener = names.split(',').next().unwrap_or_default().trim();
     let protocol = SecurityProtocol::in_map(file.get("listener.security.protocol.map"), listener)?;
     let protocol = protocol.ok_or_else(|| {
-        format!("listener.security.protocol.map has no entry for {listener:?}, the first of controller.listener.names")
+        ConfigError::new(format!(
+            "listener.security.protocol.map has no entry for {listener:?}, the first of controller.listener.names"
+        ))
     })?;
     let said = |key: &str| file.at_listener(listener, key);
     let mut client = Properties::new();
@@ -110,28 +112,29 @@ enum SaslSettings {
 }
 
 impl ClientSettings {
-    fn of(properties: &Properties) -> Result<Self, String> {
+    fn of(properties: &Properties) -> Result<Self, ConfigError> {
         let is_oauth = properties.get("sasl.mechanism").map(str::trim) == Some(OAUTHBEARER);
         for key in properties.keys().filter(|key| key.starts_with("sasl.") || key.starts_with("ssl.")) {
             if !(KNOWN.contains(&key) || is_oauth && oauth::KNOWN.contains(&key)) {
-                return Err(format!("{key} {}", objection(key)));
+                return Err(ConfigError::new(format!("{key} {}", objection(key))));
             }
         }
         let keys = SettingsReader(properties);
         let (sasl, tls) = (sasl(&keys)?, tls(&keys)?);
         let protocol = keys.text("security.protocol")?.map(str::parse::<SecurityProtocol>);
         // The value is not shown: see `SettingsReader`.
-        let protocol =
-            protocol.transpose().map_err(|_| "security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")?;
+        let protocol = protocol
+            .transpose()
+            .map_err(|_| ConfigError::new("security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"))?;
         let logs_in_only_over_tls =
             protocol.map_or(tls.is_some(), |protocol| protocol.tls || !protocol.sasl && tls.is_some());
         Ok(Self { sasl, tls, logs_in_only_over_tls })
     }
 
     /// Reads the files that the settings name.
-    fn security(self) -> Result<ChannelSecurity, String> {
+    fn security(self) -> Result<ChannelSecurity, ConfigError> {
         let security = match self.tls {
-            Some(files) => ChannelSecurity::default().with_tls(&files).map_err(|error| error.to_string())?,
+            Some(files) => ChannelSecurity::default().with_tls(&files).map_err(ConfigError::new)?,
             None => ChannelSecurity::default(),
         };
         let security = if self.logs_in_only_over_tls { security.logging_in_only_over_tls() } else { security };
@@ -167,30 +170,30 @@ pub(super) struct SettingsReader<'a>(pub(super) &'a Properties);
 
 impl<'a> SettingsReader<'a> {
     /// The value, trimmed; `None` if it is missing or empty.
-    fn text(&self, key: &str) -> Result<Option<&'a str>, String> {
-        self.0.known(key).map_err(|error| error.to_string())
+    fn text(&self, key: &str) -> Result<Option<&'a str>, ConfigError> {
+        self.0.known(key).map_err(ConfigError::new)
     }
 
     /// The location of a store. Its type must be set, because Kafka's default is JKS.
-    pub(super) fn pem(&self, store: &str) -> Result<Option<PathBuf>, String> {
+    pub(super) fn pem(&self, store: &str) -> Result<Option<PathBuf>, ConfigError> {
         let Some(location) = self.text(&format!("ssl.{store}.location"))? else { return Ok(None) };
         match self.text(&format!("ssl.{store}.type"))? {
             Some(kind) if kind.eq_ignore_ascii_case("PEM") => Ok(Some(location.into())),
-            _ => Err(format!(
+            _ => Err(ConfigError::new(format!(
                 "ssl.{store}.type is not PEM, the only supported type: convert it with `openssl pkcs12` (a JKS \
                  store with `keytool -importkeystore -deststoretype PKCS12` first), and set the type to PEM"
-            )),
+            ))),
         }
     }
 }
 
-fn sasl(keys: &SettingsReader<'_>) -> Result<Option<SaslSettings>, String> {
+fn sasl(keys: &SettingsReader<'_>) -> Result<Option<SaslSettings>, ConfigError> {
     let mechanism = keys.text("sasl.mechanism")?;
     let Some(config) = keys.text("sasl.jaas.config")? else {
         return match mechanism {
-            Some(_) => {
-                Err("sasl.jaas.config is missing: it must contain the login module with the credentials".to_owned())
-            }
+            Some(_) => Err(ConfigError::new(
+                "sasl.jaas.config is missing: it must contain the login module with the credentials",
+            )),
             None => Ok(None),
         };
     };
@@ -198,29 +201,34 @@ fn sasl(keys: &SettingsReader<'_>) -> Result<Option<SaslSettings>, String> {
     let known = format!("{}, {GSSAPI}, {OAUTHBEARER}", SaslMechanism::ALL.map(SaslMechanism::name).join(", "));
     // GSSAPI is Kafka's default.
     Ok(Some(match mechanism.or((module.class == jaas::KERBEROS_MODULE).then_some(GSSAPI)) {
-        None => return Err(format!("sasl.mechanism is missing: set it to one of {known}")),
+        None => return Err(ConfigError::new(format!("sasl.mechanism is missing: set it to one of {known}"))),
         Some(GSSAPI) => {
             let login = kerberos::login(&module, keys.0).map_err(of_config)?;
             let service = keys.text(SERVICE_NAME)?.or(module.options.get("serviceName").map(String::as_str));
             let service = service.ok_or_else(|| {
-                format!("{SERVICE_NAME} is missing: set it to the first part of the brokers' principals")
+                ConfigError::new(format!(
+                    "{SERVICE_NAME} is missing: set it to the first part of the brokers' principals"
+                ))
             })?;
             SaslSettings::Kerberos { login, service: service.to_owned() }
         }
         Some(OAUTHBEARER) => SaslSettings::OAuth(oauth::login(&module, keys.0)?),
         Some(other) => {
-            let unknown =
-                |_| format!("sasl.mechanism is {other:?}: use one of {known}, or see docs/guides/migration-mode.md");
+            let unknown = |_| {
+                ConfigError::new(format!(
+                    "sasl.mechanism is {other:?}: use one of {known}, or see docs/guides/migration-mode.md"
+                ))
+            };
             SaslSettings::Password(password(other.parse().map_err(unknown)?, &module)?)
         }
     }))
 }
 
-fn of_config(reason: String) -> String {
-    format!("sasl.jaas.config: {reason}")
+fn of_config(reason: impl std::fmt::Display) -> ConfigError {
+    ConfigError::new(format!("sasl.jaas.config: {reason}"))
 }
 
-fn password(mechanism: SaslMechanism, module: &jaas::LoginModule) -> Result<SaslCredentials, String> {
+fn password(mechanism: SaslMechanism, module: &jaas::LoginModule) -> Result<SaslCredentials, ConfigError> {
     let wanted = match mechanism {
         SaslMechanism::Plain => jaas::PLAIN_MODULE,
         SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => jaas::SCRAM_MODULE,
@@ -229,20 +237,24 @@ fn password(mechanism: SaslMechanism, module: &jaas::LoginModule) -> Result<Sasl
         return Err(of_config(format!("{mechanism} needs the login module {wanted}")));
     }
     if module.options.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-        return Err(of_config("delegation tokens (tokenauth) are for clients, not for a controller".to_owned()));
+        return Err(of_config("delegation tokens (tokenauth) are for clients, not for a controller"));
     }
     let option = |name: &str| {
         let given = module.options.get(name).filter(|value| !value.is_empty());
         given.cloned().ok_or_else(|| of_config(format!("{name} is missing")))
     };
-    Ok(SaslCredentials { mechanism, user: option("username")?, password: Secret::new(option("password")?) })
+    Ok(SaslCredentials {
+        mechanism,
+        user: option("username").map_err(ConfigError::new)?,
+        password: Secret::new(option("password").map_err(ConfigError::new)?),
+    })
 }
 
-fn tls(keys: &SettingsReader<'_>) -> Result<Option<BrokerFiles>, String> {
+fn tls(keys: &SettingsReader<'_>) -> Result<Option<BrokerFiles>, ConfigError> {
     for key in ["ssl.protocol", "ssl.enabled.protocols"] {
         let versions = keys.text(key)?.unwrap_or("TLSv1.2");
         if !versions.split(',').any(|version| matches!(version.trim(), "TLS" | "TLSv1.2" | "TLSv1.3")) {
-            return Err(format!("{key}: only TLSv1.2 and TLSv1.3 are supported"));
+            return Err(ConfigError::new(format!("{key}: only TLSv1.2 and TLSv1.3 are supported")));
         }
     }
     let algorithm = "ssl.endpoint.identification.algorithm";
@@ -251,17 +263,16 @@ fn tls(keys: &SettingsReader<'_>) -> Result<Option<BrokerFiles>, String> {
         None => true,
         Some("") => false,
         Some(given) if given.eq_ignore_ascii_case("https") => true,
-        Some(_) => return Err(format!("{algorithm} must be https, or empty to accept any host")),
+        Some(_) => return Err(ConfigError::new(format!("{algorithm} must be https, or empty to accept any host"))),
     };
     let identity = keys.pem("keystore")?.map(|file| IdentityFiles { certificate: file.clone(), key: file });
     match (keys.pem("truststore")?, identity) {
         (Some(authorities), identity) => Ok(Some(BrokerFiles { authorities, identity, verify_host })),
         (None, None) => Ok(None),
-        (None, Some(_)) => {
-            Err("ssl.truststore.location is missing: set it to a PEM file with the certificates of the \
-                                authorities that signed the brokers' certificates"
-                .to_owned())
-        }
+        (None, Some(_)) => Err(ConfigError::new(
+            "ssl.truststore.location is missing: set it to a PEM file with the certificates of the \
+                                authorities that signed the brokers' certificates",
+        )),
     }
 }
 
@@ -276,7 +287,7 @@ mod tests {
     const KERBEROS: &str = "sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required keyTab=\"/k\" \
                             principal=\"a@B\";\n";
 
-    fn settings(text: &str) -> Result<ClientSettings, String> {
+    fn settings(text: &str) -> Result<ClientSettings, ConfigError> {
         ClientSettings::of(&Properties::parse(text).unwrap())
     }
 
@@ -364,9 +375,9 @@ mod tests {
         ] {
             let reason = settings(text).unwrap_err();
             for part in parts {
-                assert!(reason.contains(part), "{text}: {reason}");
+                assert!(reason.to_string().contains(part), "{text}: {reason}");
             }
-            assert!(!reason.contains("hunter2"), "{reason}");
+            assert!(!reason.to_string().contains("hunter2"), "{reason}");
         }
     }
 
@@ -395,7 +406,7 @@ mod tests {
             (tls, "ssl.truststore.location is missing"),
         ] {
             let reason = among_controllers(&file).unwrap_err();
-            assert!(reason.contains(part), "{reason}");
+            assert!(reason.to_string().contains(part), "{reason}");
         }
     }
 

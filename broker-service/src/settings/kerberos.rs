@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use kafka_config::ConfigError;
 use kafka_config::Properties;
 use kafka_config::jaas::{self, KERBEROS_MODULE, LoginModule};
 
@@ -13,17 +14,19 @@ pub(super) const KRB5_CONF: &str = "java.security.krb5.conf";
 pub(super) const SERVICE_NAME: &str = "sasl.kerberos.service.name";
 
 /// The principal and the keytab that a login module names.
-pub(super) fn login(module: &LoginModule, file: &Properties) -> Result<KeytabLogin, String> {
+pub(super) fn login(module: &LoginModule, file: &Properties) -> Result<KeytabLogin, ConfigError> {
     if module.class != KERBEROS_MODULE {
-        return Err(format!("GSSAPI needs the login module {KERBEROS_MODULE}"));
+        return Err(ConfigError::new(format!("GSSAPI needs the login module {KERBEROS_MODULE}")));
     }
     let option = |name: &str| {
         let given = module.options.get(name).filter(|value| !value.is_empty());
         given.ok_or_else(|| {
-            format!("{name} is missing: a controller needs keyTab and principal, and uses no ticket cache")
+            ConfigError::new(format!(
+                "{name} is missing: a controller needs keyTab and principal, and uses no ticket cache"
+            ))
         })
     };
-    let krb5_conf = file.known(KRB5_CONF).map_err(|error| error.to_string())?.map(Into::into);
+    let krb5_conf = file.known(KRB5_CONF).map_err(ConfigError::new)?.map(Into::into);
     Ok(KeytabLogin { keytab: option("keyTab")?.into(), principal: option("principal")?.clone(), krb5_conf })
 }
 
@@ -33,18 +36,18 @@ pub(super) fn module_key(listener: &str) -> String {
 }
 
 /// How the listener with this name accepts tickets; `None` if it has no login module for that.
-pub(super) fn service(file: &Properties, listener: &str) -> Result<Option<KerberosService>, String> {
+pub(super) fn service(file: &Properties, listener: &str) -> Result<Option<KerberosService>, ConfigError> {
     let key = module_key(listener);
-    let Some(config) = file.known(&key).map_err(|error| error.to_string())? else { return Ok(None) };
+    let Some(config) = file.known(&key).map_err(ConfigError::new)? else { return Ok(None) };
     let read = jaas::parse(config).and_then(|module| {
         // Kafka's controllers get the same line at the hand-over, and could not accept a ticket without these.
         let is_on = |name: &&str| module.options.get(*name).is_some_and(|value| value.eq_ignore_ascii_case("true"));
         match (login(&module, file)?, ["useKeyTab", "storeKey"].iter().find(|name| !is_on(name))) {
             (login, None) => Ok(login),
-            (_, Some(name)) => Err(format!("{name}=true is missing")),
+            (_, Some(name)) => Err(ConfigError::new(format!("{name}=true is missing"))),
         }
     });
-    let login = read.map_err(|why| format!("{key}: {why}"))?;
+    let login = read.map_err(|why| ConfigError::new(format!("{key}: {why}")))?;
     let rules = file.at_listener(listener, "sasl.kerberos.principal.to.local.rules").unwrap_or("DEFAULT").to_owned();
     Ok(Some(KerberosService { login, rules }))
 }

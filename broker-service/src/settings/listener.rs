@@ -1,5 +1,6 @@
 //! The security settings for a listener in a Kafka controller's configuration file: the protocol, and the users.
 
+use kafka_config::ConfigError;
 use kafka_config::jaas::{self, USER};
 use kafka_config::{Properties, SecurityProtocol};
 
@@ -15,9 +16,10 @@ const KEY_PASSWORD: &str = "ssl.key.password";
 ///
 /// # Errors
 /// The protocol does not exist in Kafka.
-fn protocol_of(properties: &Properties, listener: &str) -> Result<Option<SecurityProtocol>, String> {
+fn protocol_of(properties: &Properties, listener: &str) -> Result<Option<SecurityProtocol>, ConfigError> {
     const MAP: &str = "listener.security.protocol.map";
-    SecurityProtocol::in_map(properties.get(MAP), listener).map_err(|reason| format!("{MAP}: {reason}"))
+    SecurityProtocol::in_map(properties.get(MAP), listener)
+        .map_err(|reason| ConfigError::new(format!("{MAP}: {reason}")))
 }
 
 /// The settings for the listener between brokers.
@@ -40,7 +42,7 @@ pub struct BrokersListener {
 ///
 /// # Errors
 /// The key, and why its value can't be used.
-pub fn listener_files(properties: &Properties, listener: &str) -> Result<Option<ListenerFiles>, String> {
+pub fn listener_files(properties: &Properties, listener: &str) -> Result<Option<ListenerFiles>, ConfigError> {
     let settings = BrokersListener::read(properties, listener)?;
     let Some(protocol) = settings.protocol.filter(|protocol| protocol.tls) else { return Ok(None) };
     let store = |store: &str, purpose: &str| {
@@ -50,14 +52,14 @@ pub fn listener_files(properties: &Properties, listener: &str) -> Result<Option<
         let [location, _, password] = &keys;
         let file = SettingsReader(&found)
             .pem(store)?
-            .ok_or_else(|| format!("{location} is missing: set it to a PEM file with {purpose}"))?;
+            .ok_or_else(|| ConfigError::new(format!("{location} is missing: set it to a PEM file with {purpose}")))?;
         // Kafka's controller would not start with it after the hand-over.
-        found.get(password).map_or(Ok(file), |_| Err(format!("{password} {}", objection(password))))
+        found.get(password).map_or(Ok(file), |_| Err(ConfigError::new(format!("{password} {}", objection(password)))))
     };
-    let at_listener = |why: String| format!("listener {listener} is {protocol}, but {why}");
+    let at_listener = |why: ConfigError| ConfigError::new(format!("listener {listener} is {protocol}, but {why}"));
     let keystore = store("keystore", "the controller's key and certificate").map_err(at_listener)?;
     if properties.at_listener(listener, KEY_PASSWORD).is_some() {
-        return Err(at_listener(format!("{KEY_PASSWORD} {}", objection(KEY_PASSWORD))));
+        return Err(at_listener(ConfigError::new(format!("{KEY_PASSWORD} {}", objection(KEY_PASSWORD)))));
     }
     let authorities = || store("truststore", "the authorities of its clients' certificates").map_err(at_listener);
     let clients = match (settings.asks_for_certificates, settings.is_optional) {
@@ -80,7 +82,7 @@ impl BrokersListener {
     ///
     /// # Errors
     /// As [`ListenerSettings::read`].
-    pub fn read(properties: &Properties, listener: &str) -> Result<Self, String> {
+    pub fn read(properties: &Properties, listener: &str) -> Result<Self, ConfigError> {
         let protocol = protocol_of(properties, listener)?;
         let SecurityProtocol { tls, sasl } = protocol.unwrap_or(SecurityProtocol::PLAINTEXT);
         // Beside SASL only the listener's own key counts (KIP-684).
@@ -118,7 +120,7 @@ impl ListenerSettings {
     ///
     /// # Errors
     /// The key, and why its value can't be used.
-    pub fn read(properties: &Properties, listener: &str) -> Result<Self, String> {
+    pub fn read(properties: &Properties, listener: &str) -> Result<Self, ConfigError> {
         let protocol = protocol_of(properties, listener)?;
         if !protocol.is_some_and(|protocol| protocol.sasl) {
             return Ok(Self { protocol, ..Self::default() });
@@ -138,26 +140,25 @@ impl ListenerSettings {
 }
 
 /// The users that may authenticate, and the one that controllers use.
-fn users(properties: &Properties, listener: &str) -> Result<(PlainUsers, Option<String>), String> {
+fn users(properties: &Properties, listener: &str) -> Result<(PlainUsers, Option<String>), ConfigError> {
     let prefix = format!("listener.name.{}", listener.to_lowercase());
     let mechanisms = [format!("{prefix}.sasl.enabled.mechanisms"), "sasl.enabled.mechanisms".to_owned()];
     let enabled = mechanisms.iter().find_map(|key| Some((key, properties.get(key)?)));
     if !enabled.is_some_and(|(_, names)| names.split(',').any(|name| name.trim() == PLAIN)) {
         let [own, _] = &mechanisms;
-        return Err(format!(
+        return Err(ConfigError::new(format!(
             "{own} has no {PLAIN}, and there is no {} for Kerberos: set one of them. These controllers can't use \
              another mechanism at their own listener, because SCRAM and OAUTHBEARER would need a running cluster",
             kerberos::module_key(listener)
-        ));
+        )));
     }
     let key = format!("{prefix}.plain.sasl.jaas.config");
-    let config = properties
-        .known(&key)
-        .map_err(|error| error.to_string())?
-        .ok_or_else(|| format!("{key} is missing: it must contain the users, as user_NAME=\"PASSWORD\""))?;
-    let module = jaas::parse(config).map_err(|reason| format!("{key}: {reason}"))?;
+    let config = properties.known(&key).map_err(ConfigError::new)?.ok_or_else(|| {
+        ConfigError::new(format!("{key} is missing: it must contain the users, as user_NAME=\"PASSWORD\""))
+    })?;
+    let module = jaas::parse(config).map_err(|reason| ConfigError::new(format!("{key}: {reason}")))?;
     if module.class != jaas::PLAIN_MODULE {
-        return Err(format!("{key}: {PLAIN} needs the login module {}", jaas::PLAIN_MODULE));
+        return Err(ConfigError::new(format!("{key}: {PLAIN} needs the login module {}", jaas::PLAIN_MODULE)));
     }
     let option = |name: &str| module.options.get(name);
     let login = option("username")
@@ -169,7 +170,7 @@ fn users(properties: &Properties, listener: &str) -> Result<(PlainUsers, Option<
     });
     let users = PlainUsers::from_iter(users);
     if users.names().next().is_none() {
-        return Err(format!("{key} contains no user_NAME, so no client could authenticate"));
+        return Err(ConfigError::new(format!("{key} contains no user_NAME, so no client could authenticate")));
     }
     Ok((users, login))
 }
@@ -202,7 +203,7 @@ mod tests {
                 (Ok(files), Ok((own, clients))) => {
                     assert_eq!((files.key, files.clients), (own.into(), clients), "{text}")
                 }
-                (Err(why), Err(part)) => assert!(why.contains(part), "{text}: {why}"),
+                (Err(why), Err(part)) => assert!(why.to_string().contains(part), "{text}: {why}"),
                 other => panic!("{text}: {other:?}"),
             }
             assert!(listener_files(&properties, "B").unwrap().is_none());
@@ -213,7 +214,7 @@ mod tests {
                           org.apache.kafka.common.security.plain.PlainLoginModule required username=\"controller\" \
                           password=\"hunter2\" user_controller=\"hunter2\" user_broker=\"hunter3\";\n";
 
-    fn words(text: &str) -> Result<ListenerSettings, String> {
+    fn words(text: &str) -> Result<ListenerSettings, ConfigError> {
         ListenerSettings::read(&Properties::parse(text).unwrap(), "CTRL")
     }
 
@@ -279,9 +280,9 @@ mod tests {
             (&format!("{sasl}{}", LOGINS.replace(';', "")), &["jaas.config", "no ; at its end"]),
         ] {
             let reason = words(text).unwrap_err();
-            assert!(!reason.contains("hunter"), "{reason}");
+            assert!(!reason.to_string().contains("hunter"), "{reason}");
             for part in parts {
-                assert!(reason.contains(part), "{text}: {reason}");
+                assert!(reason.to_string().contains(part), "{text}: {reason}");
             }
         }
     }

@@ -1,5 +1,6 @@
 //! A Kafka client's settings for OAUTHBEARER (KIP-768).
 
+use kafka_config::ConfigError;
 use kafka_config::Properties;
 use kafka_config::jaas::{LoginModule, OAUTH_MODULE};
 
@@ -26,16 +27,19 @@ pub(super) const KNOWN: [&str; 8] = [
     "sasl.oauthbearer.scope.claim.name",
 ];
 
-pub(super) fn login(module: &LoginModule, file: &Properties) -> Result<OAuthLogin, String> {
-    let setting = |key: &str| file.known(key).map_err(|error| error.to_string());
+pub(super) fn login(module: &LoginModule, file: &Properties) -> Result<OAuthLogin, ConfigError> {
+    let setting = |key: &str| file.known(key).map_err(ConfigError::new);
     if module.class != OAUTH_MODULE {
-        return Err(format!("sasl.jaas.config: OAUTHBEARER needs the login module {OAUTH_MODULE}"));
+        return Err(ConfigError::new(format!("sasl.jaas.config: OAUTHBEARER needs the login module {OAUTH_MODULE}")));
     }
     if setting(HANDLER)?.is_some_and(|class| !class.starts_with("org.apache.kafka.")) {
-        return Err(format!("{HANDLER} is a Java class that a controller can't load: remove it, and set {URL}"));
+        return Err(ConfigError::new(format!(
+            "{HANDLER} is a Java class that a controller can't load: remove it, and set {URL}"
+        )));
     }
-    let url = setting(URL)?
-        .ok_or_else(|| format!("{URL} is missing: set it to the provider's token endpoint, or to file:PATH"))?;
+    let url = setting(URL)?.ok_or_else(|| {
+        ConfigError::new(format!("{URL} is missing: set it to the provider's token endpoint, or to file:PATH"))
+    })?;
     let extensions = module
         .options
         .iter()
@@ -47,13 +51,15 @@ pub(super) fn login(module: &LoginModule, file: &Properties) -> Result<OAuthLogi
     Ok(OAuthLogin { source, extensions: extensions.collect() })
 }
 
-fn provider(url: &str, module: &LoginModule, file: &Properties) -> Result<TokenProvider, String> {
-    let setting = |key: &str| file.known(key).map_err(|error| error.to_string());
+fn provider(url: &str, module: &LoginModule, file: &Properties) -> Result<TokenProvider, ConfigError> {
+    let setting = |key: &str| file.known(key).map_err(ConfigError::new);
     let option = |name: &str| module.options.get(name).map(String::as_str);
     let is_encoded = setting(URL_ENCODE)?.is_some_and(|value| value.eq_ignore_ascii_case("true"));
     let credential = |key: &str, name: &str| {
-        let value = setting(key)?.or(option(name)).ok_or_else(|| format!("sasl.jaas.config: {name} is missing"))?;
-        Ok::<_, String>(if is_encoded {
+        let value = setting(key)?
+            .or(option(name))
+            .ok_or_else(|| ConfigError::new(format!("sasl.jaas.config: {name} is missing")))?;
+        Ok::<_, ConfigError>(if is_encoded {
             form_urlencoded::byte_serialize(value.as_bytes()).collect()
         } else {
             value.to_owned()
@@ -61,9 +67,9 @@ fn provider(url: &str, module: &LoginModule, file: &Properties) -> Result<TokenP
     };
     for (name, value) in module.options.iter().filter(|(name, _)| name.starts_with("ssl.")) {
         if name != "ssl.truststore.location" && !(name == "ssl.truststore.type" && value.eq_ignore_ascii_case("PEM")) {
-            return Err(format!(
+            return Err(ConfigError::new(format!(
                 "sasl.jaas.config: {name} is not supported: name a PEM file with the provider's authorities in ssl.truststore.location"
-            ));
+            )));
         }
     }
     Ok(TokenProvider {
@@ -79,7 +85,7 @@ fn provider(url: &str, module: &LoginModule, file: &Properties) -> Result<TokenP
 mod tests {
     use super::*;
 
-    fn read(options: &str, file: &str) -> Result<TokenSource, String> {
+    fn read(options: &str, file: &str) -> Result<TokenSource, ConfigError> {
         let module = kafka_config::jaas::parse(&format!("{OAUTH_MODULE} required {options};")).unwrap();
         login(&module, &Properties::parse(file).unwrap()).map(|login| login.source)
     }
@@ -110,7 +116,7 @@ mod tests {
             ("", &format!("{url}\n{HANDLER}=io.example.Own"), "can't load"),
         ] {
             let why = read(options, file).unwrap_err();
-            assert!(why.contains(part) && !why.contains("hunter2"), "{why}");
+            assert!(why.to_string().contains(part) && !why.to_string().contains("hunter2"), "{why}");
         }
     }
 }

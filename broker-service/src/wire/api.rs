@@ -5,6 +5,7 @@ use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable as _, Encodable as _, HeaderVersion as _, Request as _};
 
+use super::ConnectionError;
 use super::frame::encode_frame;
 use super::guard::{CheckedBytes, decode_request, decode_response};
 
@@ -93,10 +94,10 @@ macro_rules! apis {
                 }
             }
 
-            fn body(api: &ServedApi, version: i16, bytes: Bytes) -> Result<Self, String> {
+            fn body(api: &ServedApi, version: i16, bytes: Bytes) -> Result<Self, ConnectionError> {
                 match api.key {
                     $($request::KEY => decode_request::<$request>(bytes, version).map(Self::$name),)+
-                    _ => Err("it is not served".to_owned()),
+                    _ => Err(ConnectionError::new("it is not served")),
                 }
             }
         }
@@ -111,7 +112,7 @@ macro_rules! apis {
 
         impl Response {
             /// The frame with the response to a request with this heading.
-            pub(super) fn frame(&self, heading: &ResponseContext) -> Result<Bytes, String> {
+            pub(super) fn frame(&self, heading: &ResponseContext) -> Result<Bytes, ConnectionError> {
                 let ResponseContext { version, correlation_id, .. } = *heading;
                 let header = ResponseHeader::default().with_correlation_id(correlation_id);
                 encode_frame(|frame| {
@@ -120,7 +121,7 @@ macro_rules! apis {
                             .encode(frame, $response::header_version(version))
                             .and_then(|()| response.encode(frame, version)),)+
                     };
-                    encoded.map_err(|error| format!("{error:#}"))
+                    encoded.map_err(|error| ConnectionError::new(format!("{error:#}")))
                 })
             }
         }
@@ -231,7 +232,8 @@ impl Request {
         let header = RequestHeader::decode(&mut bytes, header_version(api, version))
             .map_err(|error| NoRequest::Header(format!("{error:#}").trim().to_owned()))?;
         let request = Self::body(api, version, bytes.into_rest());
-        let request = request.map_err(|reason| NoRequest::Body { name: api.name, version, reason })?;
+        let request =
+            request.map_err(|reason| NoRequest::Body { name: api.name, version, reason: reason.to_string() })?;
         let client_id = header.client_id.map(|id| id.to_string()).unwrap_or_default();
         Ok((ResponseContext { version, correlation_id, client_id }, request))
     }

@@ -13,6 +13,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
 
+use super::ConnectionError;
 use super::api::{NoRequest, Request, RequestAudience, Response, ResponseContext, advertised, asked_by};
 use super::frame::{FrameStart, encode_frame};
 use super::lanes::{CallerKind, RequestLanes};
@@ -109,8 +110,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
     pub(super) async fn read_frame(
         &mut self,
         caller: Option<&RequestCaller>,
-    ) -> Result<Option<ReceivedFrame<'a>>, String> {
-        let start = FrameStart::read(&mut self.stream, self.idle_max).await.map_err(|error| error.to_string())?;
+    ) -> Result<Option<ReceivedFrame<'a>>, ConnectionError> {
+        let start = FrameStart::read(&mut self.stream, self.idle_max).await.map_err(ConnectionError::new)?;
         let Some(start) = start else { return Ok(None) };
         let (length, asker) = (start.length, asked_by(&start.key));
         if matches!(asker, None | Some(RequestAudience::Clients | RequestAudience::Tools)) {
@@ -128,25 +129,25 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         if kind != CallerKind::Broker && self.ticket_end.is_some_and(|end| end <= SystemTime::now()) {
             let reason = "its Kerberos ticket has expired";
             tracing::warn!(target: SECURITY_LOG, address = %self.address, reason, "closed a connection");
-            return Err(reason.to_owned());
+            return Err(ConnectionError::new(reason));
         }
         // A broker takes its permit last, because its connection may be cut in the middle of a request while others wait.
         let is_broker = kind == CallerKind::Broker;
         let early = if is_broker { None } else { self.lanes.permit(kind, length).await };
-        let bytes = start.finish(&mut self.stream).await.map_err(|error| error.to_string())?;
+        let bytes = start.finish(&mut self.stream).await.map_err(ConnectionError::new)?;
         let held = if is_broker { self.lanes.permit(kind, length).await } else { early };
         self.lanes.wait_for_turn(kind).await;
         Ok(Some(ReceivedFrame { bytes, asker, permit: LanePermit { kind, _held: held } }))
     }
 
     /// Fails, with a line in the security log, if the client's address has any ban.
-    pub(super) fn refuse_if_banned(&self) -> Result<(), String> {
+    pub(super) fn refuse_if_banned(&self) -> Result<(), ConnectionError> {
         if self.ban.is_none() {
             return Ok(());
         }
         let reason = "the brokers allow its address no connection (max.connections.per.ip and its overrides)";
         tracing::warn!(target: SECURITY_LOG, address = %self.address, "refused a client: {reason}");
-        Err(reason.to_owned())
+        Err(ConnectionError::new(reason))
     }
 
     /// The next request; `None` at the end of the connection.
@@ -156,7 +157,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
     pub(super) async fn read_request(
         &mut self,
         caller: Option<&RequestCaller>,
-    ) -> Result<Option<PendingRequest<'a>>, String> {
+    ) -> Result<Option<PendingRequest<'a>>, ConnectionError> {
         while let Some(frame) = self.read_frame(caller).await? {
             if let Some(pending) = self.decode(frame).await? {
                 return Ok(Some(pending));
@@ -169,14 +170,17 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
     ///
     /// # Errors
     /// The request can't be answered.
-    pub(super) async fn decode(&mut self, frame: ReceivedFrame<'a>) -> Result<Option<PendingRequest<'a>>, String> {
+    pub(super) async fn decode(
+        &mut self,
+        frame: ReceivedFrame<'a>,
+    ) -> Result<Option<PendingRequest<'a>>, ConnectionError> {
         match Request::read(frame.bytes) {
             Ok((heading, request)) => Ok(Some(PendingRequest { heading, request, permit: frame.permit })),
             Err(NoRequest::ApiVersions { correlation_id, .. }) => {
                 let heading = ResponseContext { version: 0, correlation_id, client_id: String::new() };
                 self.answer(&heading, &Response::ApiVersions(unsupported())).await.map(|()| None)
             }
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(ConnectionError::new(error)),
         }
     }
 
@@ -188,7 +192,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         &mut self,
         caller: &mut RequestCaller,
         pending: PendingRequest<'a>,
-    ) -> Result<(), String> {
+    ) -> Result<(), ConnectionError> {
         let PendingRequest { heading, request, permit } = pending;
         caller.client_id.clone_from(&heading.client_id);
         let frame = encode(&heading, &self.service.answer(caller, request, heading.version).await)?;
@@ -201,7 +205,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
     ///
     /// # Errors
     /// It can't be encoded, or the client does not accept it.
-    pub(super) async fn answer(&mut self, heading: &ResponseContext, answer: &Response) -> Result<(), String> {
+    pub(super) async fn answer(&mut self, heading: &ResponseContext, answer: &Response) -> Result<(), ConnectionError> {
         self.send(&encode(heading, answer)?).await
     }
 
@@ -209,7 +213,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
     ///
     /// # Errors
     /// The client does not accept it.
-    pub(super) async fn hand(&mut self, answer: &[u8]) -> Result<(), String> {
+    pub(super) async fn hand(&mut self, answer: &[u8]) -> Result<(), ConnectionError> {
         let frame = encode_frame(|frame| {
             frame.extend_from_slice(answer);
             Ok(())
@@ -217,15 +221,18 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         self.send(&frame?).await
     }
 
-    async fn send(&mut self, frame: &[u8]) -> Result<(), String> {
+    async fn send(&mut self, frame: &[u8]) -> Result<(), ConnectionError> {
         let answering = async {
             self.stream.write_all(frame).await?;
             // TLS may buffer what was written.
             self.stream.flush().await
         };
         match timeout(ANSWER_TAKEN_WITHIN, answering).await {
-            Ok(answered) => answered.map_err(|error| error.to_string()),
-            Err(_) => Err(format!("the client did not accept a response within {} s", ANSWER_TAKEN_WITHIN.as_secs())),
+            Ok(answered) => answered.map_err(ConnectionError::new),
+            Err(_) => Err(ConnectionError::new(format!(
+                "the client did not accept a response within {} s",
+                ANSWER_TAKEN_WITHIN.as_secs()
+            ))),
         }
     }
 }
@@ -236,7 +243,7 @@ pub(super) async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
     mut exchange: RequestExchange<'_, S>,
     mut caller: RequestCaller,
     login: Option<&OwnLogin>,
-) -> Result<(), String> {
+) -> Result<(), ConnectionError> {
     if let Some(login) = login {
         match log_in(&mut exchange, login, &caller).await? {
             Some(principal) => caller.principal = principal,
@@ -253,8 +260,8 @@ pub(super) async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
     }
 }
 
-fn encode(heading: &ResponseContext, answer: &Response) -> Result<Bytes, String> {
-    answer.frame(heading).map_err(|reason| format!("a response can't be encoded: {reason}"))
+fn encode(heading: &ResponseContext, answer: &Response) -> Result<Bytes, ConnectionError> {
+    answer.frame(heading).map_err(|reason| ConnectionError::new(format!("a response can't be encoded: {reason}")))
 }
 
 /// Kafka's response to an unknown version of ApiVersions: only the versions of that request, in version 0.

@@ -60,7 +60,7 @@ impl ForwardedRequest {
             // The frame without its length.
             Ok(frame) => EnvelopeResponse::default().with_response_data(Some(frame.slice(4..))),
             Err(reason) => {
-                tracing::error!(request = self.request.name(), reason, "a response can't be encoded");
+                tracing::error!(request = self.request.name(), %reason, "a response can't be encoded");
                 EnvelopeResponse::default()
                     .with_error_code(KafkaError::UnknownServerError.code())
                     .with_response_data(None)

@@ -7,6 +7,8 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::time::timeout;
 
+use super::ConnectionError;
+
 /// The largest request that is accepted. Kafka's `socket.request.max.bytes` is 100 MiB, because of messages; the
 /// largest request to a controller moves about ten thousand partitions.
 pub const REQUEST_BYTES_MAX: usize = 2 << 20;
@@ -33,11 +35,13 @@ pub(super) enum FrameError {
 }
 
 /// A frame with the output of `encode`.
-pub(crate) fn encode_frame(encode: impl FnOnce(&mut BytesMut) -> Result<(), String>) -> Result<Bytes, String> {
+pub(crate) fn encode_frame(
+    encode: impl FnOnce(&mut BytesMut) -> Result<(), ConnectionError>,
+) -> Result<Bytes, ConnectionError> {
     let mut frame = BytesMut::new();
     frame.put_i32(0);
     encode(&mut frame)?;
-    let length = i32::try_from(frame.len() - 4).map_err(|error| error.to_string())?;
+    let length = i32::try_from(frame.len() - 4).map_err(ConnectionError::new)?;
     frame[..4].copy_from_slice(&length.to_be_bytes());
     Ok(frame.freeze())
 }

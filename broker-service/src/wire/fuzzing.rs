@@ -12,6 +12,7 @@ use metadata_core::id::NodeId;
 use parking_lot::Mutex;
 use tokio::io::{join, sink};
 
+use super::ConnectionError;
 use super::connection::{RequestExchange, converse};
 use super::lanes::RequestLanes;
 use super::login::OwnLogin;
@@ -55,13 +56,16 @@ struct ScriptedBroker(Mutex<Vec<Box<dyn ConnectionStream>>>);
 
 #[async_trait]
 impl RelayTargets for ScriptedBroker {
-    async fn connect(&self) -> Result<UpstreamConnection, String> {
+    async fn connect(&self) -> Result<UpstreamConnection, ConnectionError> {
         let stream = self.0.lock().pop();
-        Ok(UpstreamConnection { id: NodeId(1), stream: stream.ok_or("the script has no further connection")? })
+        Ok(UpstreamConnection {
+            id: NodeId(1),
+            stream: stream.ok_or_else(|| ConnectionError::new("the script has no further connection"))?,
+        })
     }
 
-    async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, String> {
-        Err("the script has no versions".to_owned())
+    async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, ConnectionError> {
+        Err(ConnectionError::new("the script has no versions"))
     }
 
     fn has_better(&self, _: NodeId) -> bool {
@@ -138,7 +142,7 @@ pub async fn relay_connection(client: &[u8], broker: [&[u8]; 2]) {
 
 /// The user of a certificate in DER, by rules of the kind that Kafka's documentation suggests.
 pub fn map_certificate(certificate: &[u8]) -> Option<String> {
-    static RULES: LazyLock<Result<PrincipalRules, String>> = LazyLock::new(|| {
+    static RULES: LazyLock<Result<PrincipalRules, kafka_config::ConfigError>> = LazyLock::new(|| {
         PrincipalRules::parse("RULE:^CN=(.*?),OU=(.*?),O=.*$/$1@$2/L,RULE:^.*CN=([a-z.]*).*$/$1/U,DEFAULT")
     });
     RULES.as_ref().ok()?.name_of(&super::subject::subject(certificate)?)

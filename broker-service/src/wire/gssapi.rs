@@ -6,6 +6,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+use super::ConnectionError;
 use super::api::{Request, Response, ResponseContext};
 use super::connection::RequestExchange;
 use super::login::{LOGIN_WITHIN, REFUSED_AFTER, record_failed_login, verdict};
@@ -21,7 +22,7 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
     exchange: &mut RequestExchange<'_, S>,
     handshake: &ResponseContext,
     acceptor: &TicketAcceptor,
-) -> Result<KafkaPrincipal, String> {
+) -> Result<KafkaPrincipal, ConnectionError> {
     let agreed = SaslHandshakeResponse::default().with_mechanisms(vec![text(GSSAPI)]);
     exchange.answer(handshake, &Response::SaslHandshake(agreed)).await?;
     let (mut heading, mut message) = read_message(exchange).await?;
@@ -45,17 +46,19 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
     // The reason may name files and keys, which is none of a stranger's business.
     let said = user.as_ref().map(drop).map_err(|_| "the Kerberos login is refused, and the controller's log says why");
     exchange.answer(&heading, &Response::SaslAuthenticate(verdict(said))).await?;
-    user.map_err(|why| format!("authentication with Kerberos failed: {why}"))
+    user.map_err(|why| ConnectionError::new(format!("authentication with Kerberos failed: {why}")))
 }
 
 async fn read_message<S: AsyncRead + AsyncWrite + Unpin>(
     exchange: &mut RequestExchange<'_, S>,
-) -> Result<(ResponseContext, Bytes), String> {
-    let late = |_| format!("it did not authenticate within {} s", LOGIN_WITHIN.as_secs());
+) -> Result<(ResponseContext, Bytes), ConnectionError> {
+    let late = |_| ConnectionError::new(format!("it did not authenticate within {} s", LOGIN_WITHIN.as_secs()));
     let asked = tokio::time::timeout(LOGIN_WITHIN, exchange.read_request(None)).await.map_err(late)??;
-    let asked = asked.ok_or("it gave up its Kerberos login, as clients do that get no ticket for this host")?;
+    let asked = asked.ok_or_else(|| {
+        ConnectionError::new("it gave up its Kerberos login, as clients do that get no ticket for this host")
+    })?;
     match asked.request {
         Request::SaslAuthenticate(request) => Ok((asked.heading, request.auth_bytes)),
-        other => Err(format!("it sent {} before it authenticated", other.name())),
+        other => Err(ConnectionError::new(format!("it sent {} before it authenticated", other.name()))),
     }
 }

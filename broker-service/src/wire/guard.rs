@@ -14,6 +14,8 @@ use bytes::{Buf, Bytes, TryGetError};
 use kafka_protocol::protocol::buf::ByteBuf;
 use kafka_protocol::protocol::{Decodable, HeaderVersion, Request};
 
+use super::ConnectionError;
+
 /// From this version of a request's header on, the request and its response are flexible.
 const FLEXIBLE_HEADER: i16 = 2;
 
@@ -26,20 +28,25 @@ pub(super) const FIELDS_MAX: u32 = 1 << 18;
 
 /// Decodes the body of a request, with at most [`FIELDS_MAX`] fields. Bytes after its end are ignored, as by Kafka. librdkafka
 /// sends one, for example in AlterUserScramCredentials.
-pub(super) fn decode_request<R: Decodable + HeaderVersion>(body: Bytes, version: i16) -> Result<R, String> {
+pub(super) fn decode_request<R: Decodable + HeaderVersion>(body: Bytes, version: i16) -> Result<R, ConnectionError> {
     decode(body, version, R::header_version(version) >= FLEXIBLE_HEADER, FIELDS_MAX)
 }
 
 /// Decodes the body of the response to `R`. It may have as many fields as fit into its length, which is limited already: a
 /// response that describes all partitions of a large cluster has millions.
-pub(crate) fn decode_response<R: Request>(body: Bytes, version: i16) -> Result<R::Response, String> {
+pub(crate) fn decode_response<R: Request>(body: Bytes, version: i16) -> Result<R::Response, ConnectionError> {
     decode(body, version, R::header_version(version) >= FLEXIBLE_HEADER, u32::MAX)
 }
 
-fn decode<M: Decodable>(mut bytes: Bytes, version: i16, is_flexible: bool, fields_max: u32) -> Result<M, String> {
+fn decode<M: Decodable>(
+    mut bytes: Bytes,
+    version: i16,
+    is_flexible: bool,
+    fields_max: u32,
+) -> Result<M, ConnectionError> {
     let unread = |error, has_too_many_fields| match has_too_many_fields {
-        true => format!("it has more than {fields_max} fields"),
-        false => format!("{error:#}").trim().to_owned(),
+        true => ConnectionError::new(format!("it has more than {fields_max} fields")),
+        false => ConnectionError::new(format!("{error:#}").trim()),
     };
     if is_flexible {
         let mut guarded = CheckedBytes { fields: FieldBudget::up_to(fields_max), ..CheckedBytes::new(bytes) };

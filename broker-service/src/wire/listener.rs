@@ -10,6 +10,7 @@ use metadata_core::foreign_text::SECURITY_LOG;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
 
+use super::ConnectionError;
 use super::connection::{ConnectionStream, HostBan, RequestCaller, RequestExchange, RequestHandler, converse};
 use super::lanes::RequestLanes;
 use super::login::OwnLogin;
@@ -123,7 +124,7 @@ impl ConnectionMode {
         &self,
         exchange: RequestExchange<'_, S>,
         caller: RequestCaller,
-    ) -> Result<(), String> {
+    ) -> Result<(), ConnectionError> {
         match &self.among {
             Some(RelayOptions { login: ClientLogin::Certificate, neighbours }) => {
                 answer_alone(exchange, caller, None, &**neighbours).await
@@ -184,7 +185,7 @@ async fn accept(
                     let exchange = RequestExchange { stream, address, idle_max, slot: &slot, lanes: &lanes, service, ticket_end: None, ban: None };
                     tokio::select! {
                         ended = serve(exchange, &manner) => if let Err(reason) = ended {
-                            tracing::info!(%address, reason, "closed a connection");
+                            tracing::info!(%address, %reason, "closed a connection");
                         },
                         () = displaced => {
                             tracing::warn!(target: SECURITY_LOG, %address, "closed a connection, because the listener is full");
@@ -207,7 +208,7 @@ async fn accept(
 async fn serve(
     mut exchange: RequestExchange<'_, Box<dyn ConnectionStream>>,
     manner: &ConnectionMode,
-) -> Result<(), String> {
+) -> Result<(), ConnectionError> {
     let address = exchange.address;
     exchange.ban = exchange.service.find_ban(address.ip(), manner.among.is_some()).await;
     if exchange.ban == Some(HostBan::Total) {

@@ -14,6 +14,7 @@ use metadata_core::foreign_text::{SECURITY_LOG, excerpt};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
+use super::ConnectionError;
 use super::api::{Request, Response};
 use super::connection::{PendingRequest, RequestCaller, RequestExchange};
 use crate::Secret;
@@ -106,7 +107,7 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
     exchange: &mut RequestExchange<'_, S>,
     login: &OwnLogin,
     stranger: &RequestCaller,
-) -> Result<Option<KafkaPrincipal>, String> {
+) -> Result<Option<KafkaPrincipal>, ConnectionError> {
     let talking = async {
         let mut agreed = false;
         while let Some(PendingRequest { heading, request, permit }) = exchange.read_request(None).await? {
@@ -136,15 +137,15 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
                     exchange.answer(&heading, &Response::SaslAuthenticate(verdict(who))).await?;
                     return who
                         .map(|name| Some(KafkaPrincipal::user(name)))
-                        .map_err(|why| format!("authentication failed: {why}"));
+                        .map_err(|why| ConnectionError::new(format!("authentication failed: {why}")));
                 }
-                other => return Err(format!("it sent {} before it authenticated", other.name())),
+                other => return Err(ConnectionError::new(format!("it sent {} before it authenticated", other.name()))),
             };
             exchange.answer(&heading, &answer).await?;
         }
         Ok(None)
     };
-    let late = |_| Err(format!("it did not authenticate within {} s", LOGIN_WITHIN.as_secs()));
+    let late = |_| Err(ConnectionError::new(format!("it did not authenticate within {} s", LOGIN_WITHIN.as_secs())));
     timeout(LOGIN_WITHIN, talking).await.unwrap_or_else(late)
 }
 

@@ -4,6 +4,7 @@
 mod api;
 mod connection;
 mod envelope;
+mod error;
 mod frame;
 #[cfg(feature = "fuzzing")]
 pub(crate) mod fuzzing;
@@ -21,6 +22,7 @@ mod subject;
 #[cfg(feature = "tls")]
 mod tls;
 
+pub use self::error::ConnectionError;
 pub use api::{APIS, Request, Response, ServedApi, advertised};
 pub use connection::{ConnectionStream, HostBan, RequestCaller, RequestHandler};
 pub(crate) use envelope::ForwardedRequest;

@@ -3,6 +3,7 @@
 
 use std::fmt;
 
+use kafka_config::ConfigError;
 use regex_lite::Regex;
 
 use crate::java_regex::replaced;
@@ -33,7 +34,7 @@ impl PrincipalRules {
     /// # Errors
     /// The rule that can't be used, and why. Java's regular expressions can do more than ours: look-around and
     /// back-references are refused.
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(super) fn parse(text: &str) -> Result<Self, ConfigError> {
         let mut rules = Vec::new();
         let mut rest = text.trim();
         while !rest.is_empty() {
@@ -48,7 +49,7 @@ impl PrincipalRules {
             rest = match after.strip_prefix(',') {
                 Some(next) => next.trim_start(),
                 None if after.is_empty() => after,
-                None => return Err(format!("a comma is missing before {after:?}")),
+                None => return Err(ConfigError::new(format!("a comma is missing before {after:?}"))),
             };
         }
         if rules.is_empty() { Ok(Self::default()) } else { Ok(Self(rules)) }
@@ -75,11 +76,11 @@ impl PrincipalRules {
 }
 
 /// The first rule of a text, and what follows it.
-fn rule(text: &str) -> Result<(PrincipalRule, &str), String> {
+fn rule(text: &str) -> Result<(PrincipalRule, &str), ConfigError> {
     if let Some(after) = text.strip_prefix("DEFAULT") {
         return Ok((PrincipalRule::Default, after));
     }
-    let unusable = |why: &dyn fmt::Display| format!("the rule {text:?} can't be used: {why}");
+    let unusable = |why: &dyn fmt::Display| ConfigError::new(format!("the rule {text:?} can't be used: {why}"));
     let rest = text.strip_prefix("RULE:").ok_or_else(|| unusable(&"it begins with neither RULE: nor DEFAULT"))?;
     let parts = part(rest).and_then(|(pattern, rest)| Some((pattern, part(rest)?)));
     let (pattern, (replacement, after)) = parts.ok_or_else(|| unusable(&"it has no PATTERN/REPLACEMENT/"))?;
@@ -134,7 +135,7 @@ mod tests {
         for (broken, part) in
             [("RULE:a", "no PATTERN"), ("x", "neither"), ("RULE:(/a/", "can't be used"), ("DEFAULT x", "comma")]
         {
-            assert!(PrincipalRules::parse(broken).unwrap_err().contains(part), "{broken}");
+            assert!(PrincipalRules::parse(broken).unwrap_err().to_string().contains(part), "{broken}");
         }
     }
 }

@@ -32,6 +32,7 @@ use tokio::time::{Instant, timeout};
 pub(super) use self::local_login::answer_alone;
 use self::local_login::answer_without_broker;
 use self::login::{LoginProgress, SessionEnd};
+use super::ConnectionError;
 use super::api::{NoRequest, Request, RequestAudience, Response, advertised, asked_by, read_api_versions};
 use super::connection::{ConnectionStream, PendingRequest, ReceivedFrame, RequestCaller, RequestExchange};
 use super::login::record_failed_login;
@@ -55,13 +56,13 @@ pub trait RelayTargets: Send + Sync + 'static {
     ///
     /// # Errors
     /// There is no broker, or it can't be reached: the reason.
-    async fn connect(&self) -> Result<UpstreamConnection, String>;
+    async fn connect(&self) -> Result<UpstreamConnection, ConnectionError>;
 
     /// The requests that a broker supports, which this controller asks for as itself.
     ///
     /// # Errors
     /// As [`Self::connect`].
-    async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, String>;
+    async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, ConnectionError>;
 
     /// Whether another broker would be a better choice than this one, so that the client should reconnect.
     fn has_better(&self, than: NodeId) -> bool;
@@ -122,9 +123,16 @@ fn changes_brokers_configs(request: &Request) -> bool {
 
 /// Fails for a request that needs the brokers' Java classes. Kafka's Java client sends it to any node, and asks another one if the
 /// connection ends, but not after a refusal.
-fn leave_to_brokers(request: &Request, user: &KafkaPrincipal, neighbours: &dyn RelayTargets) -> Result<(), String> {
+fn leave_to_brokers(
+    request: &Request,
+    user: &KafkaPrincipal,
+    neighbours: &dyn RelayTargets,
+) -> Result<(), ConnectionError> {
     match neighbours.needs_brokers_classes(request, user) {
-        true => Err(format!("{} of {user} is left to the brokers, which have the Java classes for it", request.name())),
+        true => Err(ConnectionError::new(format!(
+            "{} of {user} is left to the brokers, which have the Java classes for it",
+            request.name()
+        ))),
         false => Ok(()),
     }
 }
@@ -147,11 +155,12 @@ impl UpstreamConnection {
     }
 
     /// Reads a response that has to be examined.
-    async fn answer(&mut self) -> Result<Bytes, String> {
-        let lost = |error: std::io::Error| format!("broker {} ended the connection: {error}", self.id);
+    async fn answer(&mut self) -> Result<Bytes, ConnectionError> {
+        let lost =
+            |error: std::io::Error| ConnectionError::new(format!("broker {} ended the connection: {error}", self.id));
         let length = self.stream.read_u32().await.map_err(lost)? as usize;
         if length > LOOKED_AT_MAX {
-            return Err(format!("broker {} sent a response of {length} bytes", self.id));
+            return Err(ConnectionError::new(format!("broker {} sent a response of {length} bytes", self.id)));
         }
         let mut answer = vec![0; length];
         self.stream.read_exact(&mut answer).await.map_err(lost)?;
@@ -172,8 +181,10 @@ impl UpstreamConnection {
         to: &mut (impl AsyncWrite + Unpin),
         looked_at: usize,
         edit: impl FnOnce(&Bytes) -> Option<Bytes>,
-    ) -> Result<(), String> {
-        let ended = |error: std::io::Error| format!("a response of broker {} could not be relayed: {error}", self.id);
+    ) -> Result<(), ConnectionError> {
+        let ended = |error: std::io::Error| {
+            ConnectionError::new(format!("a response of broker {} could not be relayed: {error}", self.id))
+        };
         let length = self.stream.read_u32().await.map_err(ended)? as usize;
         let mut start = vec![0; length.min(looked_at)];
         self.stream.read_exact(&mut start).await.map_err(ended)?;
@@ -183,7 +194,10 @@ impl UpstreamConnection {
         to.write_all(&[&length.to_be_bytes(), &start[..]].concat()).await.map_err(ended)?;
         let handed = tokio::io::copy(&mut (&mut self.stream).take(rest as u64), to).await.map_err(ended)?;
         if handed < rest as u64 {
-            return Err(format!("broker {} closed the connection in the middle of a response", self.id));
+            return Err(ConnectionError::new(format!(
+                "broker {} closed the connection in the middle of a response",
+                self.id
+            )));
         }
         to.flush().await.map_err(ended)
     }
@@ -197,7 +211,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
     sasl: bool,
     kerberos: Option<&TicketAcceptor>,
     neighbours: &dyn RelayTargets,
-) -> Result<(), String> {
+) -> Result<(), ConnectionError> {
     let mut beyond: Option<UpstreamConnection> = None;
     let mut login = LoginProgress::default();
     let mut versions = None;
@@ -217,10 +231,10 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         let may_relay = asker == Some(RequestAudience::Anybody)
             || !neighbours.may_authorize_by_host(Some(&caller.principal).filter(|_| known));
         if business(&frame, known) == RequestTarget::Controller {
-            let (heading, request) = Request::read(frame.clone()).map_err(|error| error.to_string())?;
+            let (heading, request) = Request::read(frame.clone()).map_err(ConnectionError::new)?;
             if !known {
                 let why = "a client that sends this to a controller must authenticate as a user that it can identify";
-                return Err(format!("{} is not answered: {why}", request.name()));
+                return Err(ConnectionError::new(format!("{} is not answered: {why}", request.name())));
             }
             let has_session = match (login.session_end(), &mut beyond) {
                 (SessionEnd::Never, _) => true,
@@ -231,7 +245,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                 (SessionEnd::Undisclosed, _) => return Ok(()),
             };
             if !has_session {
-                return Err("its session has ended, and it has not authenticated again".to_owned());
+                return Err(ConnectionError::new("its session has ended, and it has not authenticated again"));
             }
             leave_to_brokers(&request, &caller.principal, neighbours)?;
             if !(may_relay && changes_brokers_configs(&request)) {
@@ -242,13 +256,15 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         if !may_relay {
             let list = if known { answer_without_broker(&frame, neighbours).await } else { None };
             exchange
-                .hand(&list.ok_or("a request for a broker is not relayed, because an ACL may name a host")?)
+                .hand(&list.ok_or_else(|| {
+                    ConnectionError::new("a request for a broker is not relayed, because an ACL may name a host")
+                })?)
                 .await?;
             continue;
         }
         if frame.first_chunk() == Some(&ProduceRequest::KEY.to_be_bytes()) {
             // It may not expect a response, and a client that knows the leaders does not send it here.
-            return Err("a controller does not accept messages".to_owned());
+            return Err(ConnectionError::new("a controller does not accept messages"));
         }
         if beyond.as_ref().is_some_and(|beyond| neighbours.has_better(beyond.id)) {
             return Ok(());
@@ -286,7 +302,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         let connected = beyond.insert(connected);
         let id = connected.id;
         let sent = timeout(ACCEPTED_WITHIN, connected.send(&frame)).await.unwrap_or_else(|late| Err(late.into()));
-        sent.map_err(|error| format!("broker {id} did not accept a request: {error}"))?;
+        sent.map_err(|error| ConnectionError::new(format!("broker {id} did not accept a request: {error}")))?;
         let idle_max = exchange.idle_max;
         let responding = async {
             match asked {
@@ -322,7 +338,9 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                 }
             }
         };
-        let late = |_| format!("a response of broker {id} was not relayed within {} s", idle_max.as_secs());
+        let late = |_| {
+            ConnectionError::new(format!("a response of broker {id} was not relayed within {} s", idle_max.as_secs()))
+        };
         timeout(idle_max, responding).await.map_err(late)??;
     }
 }

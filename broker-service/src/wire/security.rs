@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use kafka_config::ConfigError;
 use metadata_core::error::Result;
 
 use super::login::{OwnLogin, PlainUsers};
@@ -95,7 +96,7 @@ impl ListenerSecurity {
     ///
     /// # Errors
     /// The keytab, `krb5.conf` or a rule can't be used, or Kerberos is not compiled in (feature `kerberos`).
-    pub fn with_kerberos(mut self, service: &KerberosService) -> std::result::Result<Self, String> {
+    pub fn with_kerberos(mut self, service: &KerberosService) -> std::result::Result<Self, ConfigError> {
         self.login = Some(OwnLogin::Kerberos(TicketAcceptor::new(service).map(Arc::new)?));
         Ok(self)
     }

@@ -16,6 +16,7 @@ use tokio_rustls::rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use tokio_rustls::rustls::{CertificateError, Error as TlsError, ServerConfig};
 use tokio_rustls::server::TlsStream;
 
+use super::ConnectionError;
 use super::login::record_failed_login;
 use super::principal_rules::PrincipalRules;
 use super::security::{ClientCertificates, ListenerFiles};
@@ -32,7 +33,8 @@ const HANDSHAKE_WITHIN: Duration = Duration::from_secs(10);
 pub(super) fn principal_of(files: &ListenerFiles) -> Result<KafkaPrincipal> {
     let shown = pem_files::read_certificates(&files.certificate)?;
     let rules = rules_of(files)?;
-    let named = shown.first().ok_or_else(|| "it has no certificate".to_owned()).and_then(|it| named(it, &rules));
+    let named =
+        shown.first().ok_or_else(|| ConnectionError::new("it has no certificate")).and_then(|it| named(it, &rules));
     named.map_err(|reason| unusable(&files.certificate, reason))
 }
 
@@ -61,10 +63,12 @@ fn rules_of(files: &ListenerFiles) -> Result<PrincipalRules> {
 }
 
 /// The principal of a certificate, or why it has none.
-fn named(certificate: &[u8], rules: &PrincipalRules) -> std::result::Result<KafkaPrincipal, String> {
-    let subject = subject(certificate).ok_or("the subject of its certificate can't be read")?;
+fn named(certificate: &[u8], rules: &PrincipalRules) -> std::result::Result<KafkaPrincipal, ConnectionError> {
+    let subject =
+        subject(certificate).ok_or_else(|| ConnectionError::new("the subject of its certificate can't be read"))?;
     let name = rules.name_of(&subject);
-    name.map(KafkaPrincipal::user).ok_or_else(|| format!("ssl.principal.mapping.rules has no rule for {subject}"))
+    name.map(KafkaPrincipal::user)
+        .ok_or_else(|| ConnectionError::new(format!("ssl.principal.mapping.rules has no rule for {subject}")))
 }
 
 /// A listener's certificate, and whether it asks clients for one.
@@ -122,7 +126,7 @@ impl ListenerTls {
         &self,
         plain: S,
         address: SocketAddr,
-    ) -> std::result::Result<(TlsStream<S>, KafkaPrincipal), String> {
+    ) -> std::result::Result<(TlsStream<S>, KafkaPrincipal), ConnectionError> {
         let stream = match timeout(HANDSHAKE_WITHIN, self.acceptor.now().accept(plain)).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) => {
@@ -130,13 +134,19 @@ impl ListenerTls {
                 if error.kind() == std::io::ErrorKind::InvalidData {
                     record_failed_login(address, "TLS", None, &error.to_string());
                 }
-                return Err(format!("its TLS handshake failed: {error}"));
+                return Err(ConnectionError::new(format!("its TLS handshake failed: {error}")));
             }
-            Err(_) => return Err(format!("its TLS handshake did not finish within {} s", HANDSHAKE_WITHIN.as_secs())),
+            Err(_) => {
+                return Err(ConnectionError::new(format!(
+                    "its TLS handshake did not finish within {} s",
+                    HANDSHAKE_WITHIN.as_secs()
+                )));
+            }
         };
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let principal = shown.map(|certificate| named(certificate, &self.rules)).transpose();
-        let principal = principal.inspect_err(|reason| record_failed_login(address, "TLS", None, reason))?;
+        let principal =
+            principal.inspect_err(|reason| record_failed_login(address, "TLS", None, &reason.to_string()))?;
         let principal = principal.unwrap_or_else(KafkaPrincipal::anonymous);
         Ok((stream, principal))
     }
@@ -168,7 +178,7 @@ mod tests {
             let (ours, mut theirs) = tokio::io::duplex(64);
             tokio::io::AsyncWriteExt::write_all(&mut theirs, begun).await.unwrap();
             let reason = tls.accept(ours, ([127, 0, 0, 1], 1).into()).await.map(|_| ()).unwrap_err();
-            assert!(reason.contains("did not finish within 10 s"), "{reason}");
+            assert!(reason.to_string().contains("did not finish within 10 s"), "{reason}");
             assert_eq!(theirs.read(&mut [0; 8]).await.unwrap(), 0, "it is closed");
         }
     }

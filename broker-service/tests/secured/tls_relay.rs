@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use broker_service::channel::{BrokerFiles, ChannelSecurity, IdentityFiles};
 use broker_service::network::TcpTransport;
+use broker_service::wire::ConnectionError;
 use broker_service::wire::{
     ClientCertificates, ClientLogin, ListenerFiles, ListenerLimits, ListenerSecurity, RelayTargets, Request,
     RequestCaller, RequestHandler, Response, UpstreamConnection, listen_among_brokers,
@@ -27,10 +28,10 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// Metadata, in version 0.
 const METADATA: [u8; 14] = [0, 0, 0, 10, 0, 3, 0, 0, 0, 0, 0, 7, 0xff, 0xff];
 
-struct Nobody;
+struct NoHandler;
 
 #[async_trait]
-impl RequestHandler for Nobody {
+impl RequestHandler for NoHandler {
     async fn answer(&self, _: &RequestCaller, request: Request, _: i16) -> Response {
         panic!("{} is not for brokers", request.name())
     }
@@ -47,12 +48,15 @@ struct OneBroker {
 
 #[async_trait]
 impl RelayTargets for OneBroker {
-    async fn connect(&self) -> Result<UpstreamConnection, String> {
-        Ok(UpstreamConnection { id: NodeId(1), stream: self.security.connect_for_others(&self.at).await? })
+    async fn connect(&self) -> Result<UpstreamConnection, ConnectionError> {
+        Ok(UpstreamConnection {
+            id: NodeId(1),
+            stream: self.security.connect_for_others(&self.at).await.map_err(ConnectionError::new)?,
+        })
     }
 
     /// As if it supported Metadata alone.
-    async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, String> {
+    async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, ConnectionError> {
         let metadata = ApiVersion::default().with_api_key(3).with_max_version(12);
         Ok(ApiVersionsResponse::default().with_api_keys(vec![metadata]))
     }
@@ -125,7 +129,7 @@ async fn what_others_ask_is_passed_on_over_tls_and_never_in_our_name() {
         let port = listen_among_brokers(
             &TcpTransport,
             "127.0.0.1:0",
-            Arc::new(Nobody),
+            Arc::new(NoHandler),
             ListenerLimits::default(),
             ListenerSecurity::default().with_tls(&files).unwrap(),
             if security_protocol == sasl_ssl { ClientLogin::Sasl } else { ClientLogin::None },
@@ -156,7 +160,7 @@ async fn where_certificates_count_only_a_controllers_business_is_answered() {
     let port = listen_among_brokers(
         &TcpTransport,
         "127.0.0.1:0",
-        Arc::new(Nobody),
+        Arc::new(NoHandler),
         ListenerLimits::default(),
         security,
         ClientLogin::Certificate,

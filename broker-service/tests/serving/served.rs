@@ -37,17 +37,17 @@ pub(crate) const OWN: NodeId = NodeId(3000);
 /// A broker is fenced after this time.
 const SESSION: Duration = Duration::from_secs(2);
 
-struct Nobody;
+struct NoBrokers;
 
 #[async_trait]
-impl BrokerIds for Nobody {
+impl BrokerIds for NoBrokers {
     async fn next_brokers(&mut self) -> Result<BTreeMap<NodeId, BrokerPresence>> {
         std::future::pending().await
     }
 }
 
 #[async_trait]
-impl AssignedReplicas for Nobody {
+impl AssignedReplicas for NoBrokers {
     async fn count_assigned_replicas(&self) -> Result<BTreeMap<NodeId, u64>> {
         Ok(BTreeMap::new())
     }
@@ -93,7 +93,8 @@ impl Served {
         let mut options = MigrationOptions::new(CLUSTER);
         (options.migration_enable, options.service) = (migration_enable, BrokerServiceKind::Served);
         let builder = Migration::builder(options, Arc::<KraftLog>::clone(&log), Arc::new(MemStore::new()));
-        let (migration, handle) = builder.sole_voter(OWN).brokers(Box::new(Nobody), Arc::new(Nobody)).build().unwrap();
+        let (migration, handle) =
+            builder.sole_voter(OWN).brokers(Box::new(NoBrokers), Arc::new(NoBrokers)).build().unwrap();
         let gate = Gate::over(&log.image(), DivergenceBudget::default());
         let mut running = JoinSet::new();
         running.spawn(async move { drop(migration.run().await) });

@@ -117,12 +117,17 @@ pub(super) fn incomplete_dynamic_maps(ClusterFacts { controllers, brokers, .. }:
 #[cfg(test)]
 mod tests {
     use super::*;
+    use broker_service::channel::{ChannelError, SettingsDenied};
 
     #[test]
     fn a_broker_that_is_silent_or_refuses_is_named_unless_its_file_stands_in() {
         let mut facts = ClusterFacts::default();
-        let answers =
-            [Ok(Ok(BrokerSettings::default())), Ok(Err("refused".into())), Err("silent".into()), Err("silent".into())];
+        let answers = [
+            Ok(Ok(BrokerSettings::default())),
+            Ok(Err(SettingsDenied::new("refused"))),
+            Err(ChannelError::passing("silent")),
+            Err(ChannelError::passing("silent")),
+        ];
         (1..).zip(answers).for_each(|(id, answer)| facts.brokers.add_answer(NodeId(id), answer));
         facts
             .brokers
@@ -173,7 +178,7 @@ mod tests {
             for (id, expected) in [(1, Code::BrokerNotAsked), (2, Code::BrokersSilent)] {
                 let config = kafka_config::BrokerConfig::parse(&format!("broker.id={id}")).unwrap();
                 facts.brokers.files.extend(are_files_known.then(|| crate::BrokerFile { name: "file".into(), config }));
-                facts.brokers.add_answer(NodeId(id), Err("wrong password".into()));
+                facts.brokers.add_answer(NodeId(id), Err(ChannelError::passing("wrong password")));
                 let found = unknown_settings(&facts);
                 assert!(found.iter().any(|it| it.code == expected && it.cause.contains("wrong password")), "{found:?}");
             }

@@ -10,6 +10,7 @@ use kafka_config::kraft_mode::TargetRelease;
 use metadata_core::foreign_text::PrintableText;
 use metadata_core::id::NodeId;
 
+use crate::MissingFact;
 use crate::{ClusterFacts, Code, Finding, FindingSubject, RequestCount, RequestCounts};
 
 /// The requests of Kafka 3.9 whose first versions Kafka 4 refuses, each with the oldest that it accepts.
@@ -79,14 +80,14 @@ pub(super) fn unknown_clients(facts: &ClusterFacts) -> Vec<Finding> {
         "look at the metric DeprecatedRequestsPerSec or at your clients' versions yourself, and add {}; {GO_TO_3_9}",
         how_to_accept(Code::ClientsUnknown)
     );
-    let finding = |(id, counts): (NodeId, &Result<_, String>)| {
+    let finding = |(id, counts): (NodeId, &Result<_, MissingFact>)| {
         let cause = format!("it is not known whether it has clients that Kafka 4 refuses: {}", counts.as_ref().err()?);
         Some(Finding::new(Code::ClientsUnknown, id, cause, &remedy))
     };
     counts_of(facts).filter_map(finding).collect()
 }
 
-fn counts_of(facts: &ClusterFacts) -> impl Iterator<Item = (NodeId, &Result<RequestCounts, String>)> {
+fn counts_of(facts: &ClusterFacts) -> impl Iterator<Item = (NodeId, &Result<RequestCounts, MissingFact>)> {
     let machines = facts.machines.iter().filter(|_| facts.controllers.target == TargetRelease::Kafka4);
     machines.filter_map(|machine| Some((machine.broker?, machine.requests.as_ref()?)))
 }
@@ -145,7 +146,10 @@ mod tests {
             )]
             .into(),
         });
-        let machine = MachineFacts { requests: Some(counts), ..MachineFacts::new("b", Some(NodeId(1))) };
+        let machine = MachineFacts {
+            requests: Some(counts.map_err(MissingFact::new)),
+            ..MachineFacts::new("b", Some(NodeId(1)))
+        };
         ClusterFacts { machines: vec![machine], ..ClusterFacts::default() }
     }
 

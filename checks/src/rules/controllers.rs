@@ -216,7 +216,7 @@ pub(super) fn missing_authorizer(facts: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn missing_super_user(ClusterFacts { controllers, .. }: &ClusterFacts) -> Vec<Finding> {
     let own = &controllers.own_listener;
     let (cause, remedy) = match (&controllers.principal, &controllers.authorizer) {
-        (Some(Err(reason)), _) => (reason.clone(), "correct that in the controllers' file".to_owned()),
+        (Some(Err(reason)), _) => (reason.to_string(), "correct that in the controllers' file".to_owned()),
         (Some(Ok(principal)), Some(authorizer)) if !authorizer.super_users.contains(principal) => (
             format!(
                 "Kafka's controllers are {principal} to each other there, and so may brokers be, but that is not among the super.users"
@@ -298,6 +298,7 @@ pub(super) fn unchecked_files(facts: &ClusterFacts) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use broker_service::channel::ChannelError;
     use broker_service::decide::authorize::AclAuthorizer;
 
     use super::*;
@@ -380,7 +381,7 @@ mod tests {
     fn relays_are_not_taken_for_safe_while_a_broker_was_not_asked() {
         let mut facts = ClusterFacts::default();
         facts.controllers.relays.insert("PLAINTEXT".into(), kafka_config::SecurityProtocol::PLAINTEXT);
-        facts.brokers.add_answer(NodeId(1), Err("no route".to_owned()));
+        facts.brokers.add_answer(NodeId(1), Err(ChannelError::passing("no route")));
         for stage in [crate::CheckStage::Takeover, crate::CheckStage::InCharge] {
             assert_eq!(
                 crate::check(stage, &facts).iter().map(|it| it.code).collect::<Vec<_>>(),
@@ -400,7 +401,7 @@ mod tests {
             (Ok(KafkaPrincipal::user("controller")), with("admin"), true),
             (Ok(KafkaPrincipal::anonymous()), with("admin"), true),
             (Ok(KafkaPrincipal::anonymous()), lenient, true),
-            (Err("no username".to_owned()), None, true),
+            (Err(crate::MissingFact::new("no username")), None, true),
         ] {
             let controllers = ControllerFacts { principal: Some(principal), authorizer, ..ControllerFacts::default() };
             let facts = ClusterFacts { controllers, ..ClusterFacts::default() };

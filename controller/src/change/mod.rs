@@ -31,6 +31,8 @@ use metadata_core::uuid::Uuid;
 use migration::gate::WriteClass;
 use serde::{Deserialize, Serialize};
 
+use crate::report::counted;
+
 pub use metadata_core::secret::Secret;
 
 pub use self::acl::{AclBinding, AclOperation, AclPatternType, AclPermission, AclResourceType};
@@ -191,7 +193,7 @@ pub fn decide(
                 configs: configs.collect(),
             };
             only(create_topics(fitness, &rules.topics, &[wanted], &free, check_topic_name), |topic| {
-                format!("topic {name} created with {}, id {}", count(topic.partitions, "partition"), topic.id)
+                format!("topic {name} created with {}, id {}", counted(topic.partitions, "partition"), topic.id)
             })
         }
         MetadataChange::DeleteTopic { .. } if !rules.delete_topics => {
@@ -204,7 +206,7 @@ pub fn decide(
         MetadataChange::AddPartitions { name, total } => {
             let wanted = NewPartitions { name: name.clone(), total: *total, assignments: None };
             only(create_partitions(fitness, &[wanted], &free), |()| {
-                format!("topic {name} now has {}", count(*total, "partition"))
+                format!("topic {name} now has {}", counted(*total, "partition"))
             })
         }
         MetadataChange::Reassign { name, partition, replicas } => {
@@ -304,12 +306,6 @@ fn credential(
 ) -> ControllerResult<Result<String, ApiError>> {
     let ControllerResult { records, answer } = credentials::alter(image, deletions, upsertions);
     only(ControllerResult { records, answer: answer.into_values().collect() }, |()| done)
-}
-
-/// "1 partition", "2 partitions".
-fn count(number: i32, noun: &str) -> String {
-    let plural = if number == 1 { "" } else { "s" };
-    format!("{number} {noun}{plural}")
 }
 
 fn names<'a>(keys: impl IntoIterator<Item = &'a String>) -> String {

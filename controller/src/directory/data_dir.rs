@@ -73,7 +73,7 @@ impl DataDir {
     }
 
     /// A directory that belongs to no controller: with it a store can read ZooKeeper, but never claim it.
-    pub fn nobodys(cluster_id: &str) -> Self {
+    pub fn placeholder(cluster_id: &str) -> Self {
         Self {
             path: PathBuf::new(),
             node_id: NodeId::NONE,

@@ -15,6 +15,7 @@ use store_zk::client::{ConnectError, ZkCode, ZkError};
 pub use self::blocking::run_blocking;
 pub use self::exit::ExitStatus;
 pub use self::findings::refuse;
+pub(crate) use self::remedy::list_mending_steps;
 pub use self::remedy::{NextStep, OperatorAction};
 
 /// Keys and values of a JSON object.

@@ -48,6 +48,8 @@ pub enum OperatorAction {
     TakeOverWithoutBroker,
     /// Wait until a restarted broker is back.
     AwaitBroker,
+    /// Compare ZooKeeper with the log.
+    Verify,
     /// Bring ZooKeeper in line with the log.
     Mend,
     /// Finalize the migration.
@@ -64,6 +66,8 @@ pub enum OperatorAction {
     RollBack,
     /// Roll it back with the log in this data directory.
     RollBackWith(PathBuf),
+    /// Roll it back although brokers may be harmed.
+    RollBackDespiteBrokers,
     /// Only plan the rollback.
     PlanRollback,
     /// Restart brokers although a restart has lost messages, or may have.
@@ -78,30 +82,10 @@ pub enum OperatorAction {
     LogInAtBrokers,
 }
 
-#[cfg(test)]
-mod on_files {
-    use std::fs;
-    use std::path::Path;
-
-    fn find_commands(path: &Path, found: &mut Vec<String>) {
-        if path.is_dir() {
-            return fs::read_dir(path).unwrap().for_each(|entry| find_commands(&entry.unwrap().path(), found));
-        }
-        let text = fs::read_to_string(path).unwrap();
-        let code =
-            text.split("#[cfg(test)]\nmod").next().unwrap().lines().filter(|line| !line.trim_start().starts_with("//"));
-        let names_one =
-            |line: &&str| [" --", "`zk2kraft", "`step ", "`tool ", "`status`"].iter().any(|it| line.contains(it));
-        // Kafka's own tools are no concern of the program around this crate.
-        let ours =
-            code.filter(names_one).filter(|line| !line.contains("kafka-") && !line.contains("--bootstrap-server"));
-        found.extend(ours.map(|line| format!("{}: {line}", path.display())));
-    }
-
-    #[test]
-    fn no_text_of_this_crate_names_a_verb_or_a_flag() {
-        let mut found = Vec::new();
-        find_commands(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut found);
-        assert_eq!(found, [""; 0], "name an Action instead");
-    }
+/// The steps for a ZooKeeper that differs from the log.
+pub(crate) fn list_mending_steps() -> [NextStep; 2] {
+    [
+        NextStep::by(OperatorAction::Verify, "see where ZooKeeper differs from the log"),
+        NextStep::by(OperatorAction::Mend, "make it equal to the log"),
+    ]
 }

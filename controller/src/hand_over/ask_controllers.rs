@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use broker_service::KafkaError;
+use broker_service::channel::ChannelError;
 use broker_service::channel::{BrokerConnection, ChannelSecurity};
 use broker_service::settings::among_controllers;
 use kafka_config::{Properties, SecurityProtocol};
@@ -44,7 +45,7 @@ impl<'a> ControllerQuery<'a> {
     ///
     /// # Errors
     /// A key of that file can't be used: which one, and why.
-    pub(super) fn of(file: &Properties, here: &'a LeftBehindDirectory) -> Result<Self, String> {
+    pub(super) fn of(file: &Properties, here: &'a LeftBehindDirectory) -> Result<Self, ChannelError> {
         let (protocol, security) = among_controllers(file)?;
         Ok(Self { protocol, security, here })
     }
@@ -52,15 +53,17 @@ impl<'a> ControllerQuery<'a> {
     /// Finds out what answers at this address.
     pub(super) async fn ask(&self, address: &str) -> ControllerProbe {
         let asked = timeout(ANSWERED_WITHIN, self.answer(address)).await;
-        let answer = asked.unwrap_or_else(|_| Err(format!("no answer within {} s", ANSWERED_WITHIN.as_secs())));
+        let answer = asked.unwrap_or_else(|_| {
+            Err(ChannelError::passing(format!("no answer within {} s", ANSWERED_WITHIN.as_secs())))
+        });
         answer.unwrap_or_else(|reason| ControllerProbe::None(format!("{address}: {reason}")))
     }
 
-    async fn answer(&self, address: &str) -> Result<ControllerProbe, String> {
-        let (host, port) = address.rsplit_once(':').ok_or("it is not HOST:PORT")?;
+    async fn answer(&self, address: &str) -> Result<ControllerProbe, ChannelError> {
+        let (host, port) = address.rsplit_once(':').ok_or_else(|| ChannelError::passing("it is not HOST:PORT"))?;
         let endpoint = ListenerEndpoint {
             host: host.trim_start_matches('[').trim_end_matches(']').to_owned(),
-            port: port.parse().map_err(|_| "it is not HOST:PORT")?,
+            port: port.parse().map_err(|_| ChannelError::passing("it is not HOST:PORT"))?,
             security_protocol: self.protocol.number(),
         };
         let mut connection = BrokerConnection::open(&endpoint, &self.security, self.here.node_id).await?;
@@ -91,7 +94,7 @@ impl<'a> ControllerQuery<'a> {
         &self,
         connection: &mut BrokerConnection,
         leader_epoch: KRaftLeaderEpoch,
-    ) -> Result<Option<KafkasLog>, String> {
+    ) -> Result<Option<KafkasLog>, ChannelError> {
         let end = self.here.end;
         if end.epoch > leader_epoch {
             return Ok(Some(KafkasLog::LacksTheEnd));
@@ -112,13 +115,13 @@ impl<'a> ControllerQuery<'a> {
     }
 }
 
-fn compared(answer: &FetchResponse) -> Result<Option<KafkasLog>, String> {
+fn compared(answer: &FetchResponse) -> Result<Option<KafkasLog>, ChannelError> {
     if answer.error_code == KafkaError::InconsistentClusterId.code() {
         return Ok(Some(KafkasLog::OfAnotherCluster));
     }
     check_authorized("Fetch", answer.error_code)?;
     let partition = answer.responses.first().and_then(|topic| topic.partitions.first());
-    let partition = partition.ok_or("it answers Fetch without the metadata log")?;
+    let partition = partition.ok_or_else(|| ChannelError::passing("it answers Fetch without the metadata log"))?;
     let no_longer = [KafkaError::NotLeaderOrFollower, KafkaError::FencedLeaderEpoch, KafkaError::UnknownLeaderEpoch];
     if no_longer.iter().any(|error| error.code() == partition.error_code) {
         return Ok(None);
@@ -129,10 +132,10 @@ fn compared(answer: &FetchResponse) -> Result<Option<KafkasLog>, String> {
     Ok(Some(if differs { KafkasLog::LacksTheEnd } else { KafkasLog::GoesOn }))
 }
 
-fn check_authorized(request: &str, code: i16) -> Result<(), String> {
+fn check_authorized(request: &str, code: i16) -> Result<(), ChannelError> {
     if code == 0 {
         return Ok(());
     }
     let name = KafkaError::of_code(code).map_or_else(|| format!("error {code}"), |error| error.name().to_owned());
-    Err(format!("it answers {request} with {name}"))
+    Err(ChannelError::passing(format!("it answers {request} with {name}")))
 }

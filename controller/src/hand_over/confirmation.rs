@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use broker_service::channel::ChannelError;
 use broker_service::channel::{BrokerConnection, ChannelSecurity};
 use kafka_config::{Properties, QuorumVoters};
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
@@ -166,7 +167,7 @@ pub async fn confirm_hand_over(
 
 /// The metadata that the first broker to answer reports to clients. Its fullest answer counts, because at some listeners we are a user
 /// from whom it hides topics.
-async fn ask(image: &MetadataImage, security: &ChannelSecurity) -> Result<MetadataResponse, String> {
+async fn ask(image: &MetadataImage, security: &ChannelSecurity) -> Result<MetadataResponse, ChannelError> {
     let request = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
     let mut reason = "none is registered".to_owned();
     let brokers = image.cluster().brokers().filter(|(_, broker)| !broker.fenced);
@@ -182,14 +183,14 @@ async fn ask(image: &MetadataImage, security: &ChannelSecurity) -> Result<Metada
             match asked.await {
                 Ok(answer) if answer.topics.len() >= image.topics().len() => return Ok(answer),
                 Ok(answer) => fullest = fullest.into_iter().chain([answer]).max_by_key(|it| it.topics.len()),
-                Err(why) => reason = why,
+                Err(why) => reason = why.to_string(),
             }
         }
         if let Some(answer) = fullest {
             return Ok(answer);
         }
     }
-    Err(reason)
+    Err(ChannelError::passing(reason))
 }
 
 /// How many partitions there are, and how many have a leader.

@@ -91,7 +91,11 @@ pub async fn may_follow(data_dir: &DataDir) -> Result<(), Failure> {
             ))
     };
     let file = kafka_config::load(&path).map_err(|error| unreadable(error.to_string()))?;
-    let voters: QuorumVoters = file.get(VOTERS).unwrap_or_default().parse().map_err(unreadable)?;
+    let voters: QuorumVoters = file
+        .get(VOTERS)
+        .unwrap_or_default()
+        .parse()
+        .map_err(|error: kafka_config::ConfigError| unreadable(error.to_string()))?;
     let others: BTreeMap<_, _> = voters.0.iter().filter(|(id, _)| **id != data_dir.node_id).collect();
     let elected = read_quorum_state(&data_dir.path)?.voters;
     if let (true, Some(other)) = (others.is_empty(), elected.iter().find(|id| **id != data_dir.node_id)) {
@@ -112,7 +116,7 @@ pub async fn may_follow(data_dir: &DataDir) -> Result<(), Failure> {
     }
     let asking = ControllerQuery::of(&file, &left_behind).map_err(|reason| {
         Failure::failed(format!("the other controllers can't be reached with {}", path.display()))
-            .why(reason)
+            .why(reason.to_string())
             .next("correct that key in the file, because Kafka's controller there will use it, too")
     })?;
     let deadline = Instant::now() + LED_WITHIN;

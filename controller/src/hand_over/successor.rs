@@ -9,6 +9,7 @@ use broker_service::channel::BrokerSettings;
 use broker_service::channel::keys::{ADVERTISED_LISTENERS, VERIFY_HOST};
 use broker_service::settings::{ListenerSettings, listener_files};
 use broker_service::wire::{ClientCertificates, certificate_names_host, certificate_principal};
+use checks::MissingFact;
 use kafka_config::cluster_settings::{ACCEPT_PREFIX, SettingOwner, role_of};
 pub(super) use kafka_config::controller_config::keys::VOTERS;
 use kafka_config::controller_config::{ControllerConfig, QuorumConfig, keys};
@@ -28,7 +29,7 @@ pub struct SuccessorConfig {
     /// The lines of our file with which the operator has accepted differences from the brokers' settings.
     pub(crate) accepted: Properties,
     /// The principal of Kafka's controllers at each other's listener, or why there is none.
-    pub principal: Result<KafkaPrincipal, String>,
+    pub principal: Result<KafkaPrincipal, MissingFact>,
     /// The file from which it is derived.
     config: ControllerConfig,
     /// Settings that an operator has to add.
@@ -49,7 +50,7 @@ impl SuccessorConfig {
             accepted: select(ours, |key| key.starts_with(ACCEPT_PREFIX)),
             principal: match find_own_principal(&config.quorum)? {
                 OwnPrincipal::Known(principal) => Ok(principal),
-                OwnPrincipal::Missing(why) | OwnPrincipal::Unreadable(why) => Err(why),
+                OwnPrincipal::Missing(why) | OwnPrincipal::Unreadable(why) => Err(MissingFact::new(why)),
             },
             config: config.clone(),
             missing: Vec::new(),
@@ -129,16 +130,18 @@ pub(crate) fn find_own_principal(quorum: &QuorumConfig) -> Result<OwnPrincipal, 
     let name = &quorum.listener_name;
     let settings = ListenerSettings::read(&quorum.properties, name).map_err(ConfigError::new)?;
     let files = listener_files(&quorum.properties, name).map_err(ConfigError::new)?;
-    let read = |principal: Result<_, String>| principal.map_or_else(OwnPrincipal::Unreadable, OwnPrincipal::Known);
+    let read = |principal: Result<_, ConfigError>| {
+        principal.map_or_else(|error| OwnPrincipal::Unreadable(error.to_string()), OwnPrincipal::Known)
+    };
     Ok(match (settings, files.filter(|files| files.clients != ClientCertificates::NotAsked)) {
-        (ListenerSettings { kerberos: Some(service), .. }, _) => read(service.own_user()),
+        (ListenerSettings { kerberos: Some(service), .. }, _) => read(service.own_user().map_err(ConfigError::new)),
         (ListenerSettings { login: Some(user), .. }, _) => OwnPrincipal::Known(KafkaPrincipal::user(user)),
         (ListenerSettings { users: Some(_), .. }, _) => OwnPrincipal::Missing(format!(
             "listener.name.{}.plain.sasl.jaas.config has no username and password of one of its users: Kafka's controllers \
              authenticate to each other with them",
             name.to_lowercase()
         )),
-        (_, Some(files)) => read(certificate_principal(&files).map_err(|error| error.to_string())),
+        (_, Some(files)) => read(certificate_principal(&files).map_err(ConfigError::new)),
         (_, None) => OwnPrincipal::Known(KafkaPrincipal::anonymous()),
     })
 }
@@ -243,7 +246,7 @@ mod tests {
         assert_eq!(guarded.principal, Ok(KafkaPrincipal::user("controller")));
         assert!(!format!("{guarded:?}").contains("hunter"));
         let without = successor(&text.replace(" username=\"controller\"", ""));
-        assert!(without.principal.unwrap_err().contains("no username and password"));
+        assert!(without.principal.unwrap_err().to_string().contains("no username and password"));
     }
 
     #[test]

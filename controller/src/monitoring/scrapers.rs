@@ -11,7 +11,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// How long after a scrape the next one is expected: Prometheus' default `scrape_interval` and `scrape_timeout`.
-const EXPECTED_WITHIN: Duration = Duration::from_secs(60 + 10);
+pub const SCRAPE_EXPECTED_WITHIN: Duration = Duration::from_secs(60 + 10);
 
 /// The clients whose last scrape showed a migration that is not finalized, each with the time of that scrape.
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ pub(crate) struct ScraperTracker(Mutex<BTreeMap<IpAddr, Instant>>);
 impl ScraperTracker {
     fn expected(&self, now: Instant) -> MutexGuard<'_, BTreeMap<IpAddr, Instant>> {
         let mut behind = self.0.lock();
-        behind.retain(|_, scraped| now - *scraped < EXPECTED_WITHIN);
+        behind.retain(|_, scraped| now - *scraped < SCRAPE_EXPECTED_WITHIN);
         behind
     }
 

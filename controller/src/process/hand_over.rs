@@ -16,10 +16,11 @@ use serde::{Deserialize, Serialize};
 use store_kraft::QuorumSeal;
 
 use super::Controller;
+use crate::control::ProgressReporter;
 use crate::failure::{Failure, NextStep, OperatorAction};
 use crate::hand_over::{HandOverFacts, HandOverVerdict, KafkaRelease, assess_hand_over};
 use crate::quorum::{SILENT_MS, wait_until_leading};
-use crate::rollback::ShutdownReason;
+use crate::rollback::{EndingError, ShutdownReason};
 
 /// How long reachable members may take to get the last entries before they are left behind.
 const REPLICATED_WITHIN: Duration = Duration::from_secs(5);
@@ -54,16 +55,27 @@ pub struct HandOverReport {
 
 impl Controller {
     /// Hands the log over, or only checks whether it could. Afterwards this controller and all that it reaches stop,
-    /// and hand their directories over.
+    /// and hand their directories over. First it waits until the clients that scrape the metrics have seen the finalization, for
+    /// [`SCRAPE_EXPECTED_WITHIN`](crate::monitoring::SCRAPE_EXPECTED_WITHIN) at most.
     ///
     /// # Errors
     /// Blocked, with every reason, and nothing was changed. Failed: the hand-over was begun, and the cluster has no
     /// active controller until it is finished or called off.
-    pub async fn hand_over(
+    pub async fn hand_over(&self, release: KafkaRelease, options: HandOverOptions) -> Result<HandOverReport, Failure> {
+        // Without a receiver, the wait would count as interrupted.
+        let (reporter, _reports) = ProgressReporter::new();
+        self.hand_over_with_progress(release, options, &reporter).await
+    }
+
+    pub(super) async fn hand_over_with_progress(
         &self,
         release: KafkaRelease,
         HandOverOptions { dry_run, despite_brokers }: HandOverOptions,
+        reporter: &ProgressReporter,
     ) -> Result<HandOverReport, Failure> {
+        if !dry_run {
+            self.await_scrapes(reporter).await?;
+        }
         wait_until_leading(&*self.log).await?;
         let (image, quorum) = (self.log.image(), self.log.quorum());
         let HandOverVerdict { mut blockers, mut notes } = assess_hand_over(&HandOverFacts {
@@ -135,7 +147,7 @@ impl Controller {
             Err(error) => {
                 self.rollback_context
                     .over
-                    .send_replace(Some(Err(format!("a hand-over was begun and failed: {error}"))));
+                    .send_replace(Some(Err(EndingError::new(format!("a hand-over was begun and failed: {error}")))));
                 return Err(Failure::from(error)
                     .while_doing(
                         "the hand-over was begun and may not be finished: the cluster has no active \

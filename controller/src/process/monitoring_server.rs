@@ -74,7 +74,7 @@ impl MonitoringServer {
 }
 
 impl Controller {
-    /// If the migration is finalized, waits until the clients that scrape the metrics have seen that: 70 s at most.
+    /// If the migration is finalized, waits until the clients that scrape the metrics have seen that.
     ///
     /// # Errors
     /// The operator has interrupted the command meanwhile, and does not expect the controllers to stop a minute later.

@@ -8,6 +8,7 @@ use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
 use migration::DualWritePause;
+use migration::finalization::FinalizationBlocker;
 use migration::finalization::{FinalizationOutcome, FinalizeOptions};
 use migration::gate::GateStatus;
 use tokio::time::timeout;
@@ -18,6 +19,7 @@ use crate::changes::{self};
 use crate::compare::{ComparisonDetail, ComparisonTarget, compare};
 use crate::control::{ChangeReport, ProgressReporter};
 use crate::failure::{Failure, OperatorAction};
+use crate::failure::{NextStep, list_mending_steps};
 use crate::quorum::{QuorumReport, lead, members_unchanged};
 use crate::report::modes::BrokerModes;
 use crate::report::refusal::reasons_of;
@@ -154,11 +156,24 @@ impl Controller {
                 Ok(FinalizeReport { end_offset: image.position().end_offset.0, already, checked: Some(checked) })
             }
             FinalizationOutcome::Refused(blockers) => {
+                let restore_warning = self.restore_warning(&self.watch().borrow());
+                let mut steps = Vec::new();
+                if restore_warning.is_some()
+                    || blockers.iter().any(|it| matches!(it, FinalizationBlocker::Divergent { .. }))
+                {
+                    steps.extend(list_mending_steps());
+                }
+                if blockers.iter().any(|it| matches!(it, FinalizationBlocker::IgnoredRequests(_))) {
+                    steps.push(NextStep::by(
+                        OperatorAction::ShowStatus,
+                        "see what to do with each of the tool's requests",
+                    ));
+                }
                 let failure = Failure::blocked("the migration can't be finalized yet, and dual-write goes on")
-                    .whys(self.restore_warning(&self.watch().borrow()))
+                    .whys(restore_warning)
                     .whys(blockers.iter().map(ToString::to_string))
                     .next("fix these problems, then run the same command again");
-                Err(self.end_conditions.remedies().into_iter().fold(failure, Failure::next))
+                Err(steps.into_iter().chain(self.end_conditions.remedies()).fold(failure, Failure::next))
             }
         }
     }

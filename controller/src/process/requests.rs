@@ -42,10 +42,8 @@ impl ControlHandler for Controller {
             ControlRequest::RemoveVoter { id } => to_value(self.remove_voter(NodeId(id)).await?),
             ControlRequest::Finalize { despite_brokers } => to_value(self.finalize(despite_brokers).await?),
             ControlRequest::HandOver { release, dry_run, despite_brokers } => {
-                if !dry_run {
-                    self.await_scrapes(reporter).await?;
-                }
-                to_value(self.hand_over(release, crate::HandOverOptions { dry_run, despite_brokers }).await?)
+                let options = crate::HandOverOptions { dry_run, despite_brokers };
+                to_value(self.hand_over_with_progress(release, options, reporter).await?)
             }
             ControlRequest::CallOffHandOver => to_value(self.call_off_hand_over().await?),
             ControlRequest::Verify { differences_max, show_secrets } => {

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::Controller;
 use crate::compare::context;
+use crate::failure::list_mending_steps;
 use crate::failure::{NextStep, OperatorAction};
 use crate::hand_over::HandOverRecord;
 use crate::quorum::{QuorumReport, describe_seal, why_nobody_leads};
@@ -72,6 +73,8 @@ impl Controller {
                     NextStep::by(OperatorAction::HandOver, "finish the hand-over"),
                     NextStep::by(OperatorAction::CallOffHandOver, "or call it off"),
                 ],
+                _ if status.awaits_takeover() => vec![NextStep::by(OperatorAction::TakeOver, "order the takeover")],
+                _ if self.restore_warning(&status).is_some() => list_mending_steps().into(),
                 _ => Vec::new(),
             },
             decision: status.decision.map(|decision| decision.to_string()),

@@ -16,7 +16,7 @@ use migration::gate::{DivergenceBudget, Gate};
 use migration::propagate::BrokerChannel;
 use migration::{MigrationBuilder, MigrationHandle, MigrationOptions};
 use store_kraft::{QuorumLog, SupervisedTask};
-use store_zk::{ControllerZnodeRegistration, ZkStore, ZkStoreOptions};
+use store_zk::{ControllerZnodeRegistration, ZkStore};
 use tokio::sync::{Mutex, watch};
 
 use super::Controller;
@@ -182,17 +182,16 @@ impl ControllerBuilder {
 
     fn store(&self) -> ZkStore {
         let ControllerOptions { connector, settings, metadata_version, deletions_share_max, .. } = &self.options;
-        let options = ZkStoreOptions {
-            // Brokers without migration settings write to ZooKeeper without asking a controller.
-            brokers_write: self.takes_over(),
-            registration: ControllerZnodeRegistration {
-                relays: self.among_brokers().map(BrokerPresenceOptions::endpoints).unwrap_or_default(),
-                oldest_release: self.oldest_release(),
-            },
-            watermark: self.log.zookeeper_watermark(),
-            accepts_loss: self.options.accepts_loss,
-            ..store_options(settings, Arc::<dyn QuorumLog>::clone(&self.log), *metadata_version, *deletions_share_max)
+        let mut options =
+            store_options(settings, Arc::<dyn QuorumLog>::clone(&self.log), *metadata_version, *deletions_share_max);
+        // Brokers without migration settings write to ZooKeeper without asking a controller.
+        options.brokers_write = self.takes_over();
+        options.registration = ControllerZnodeRegistration {
+            relays: self.among_brokers().map(BrokerPresenceOptions::endpoints).unwrap_or_default(),
+            oldest_release: self.oldest_release(),
         };
+        options.watermark = self.log.zookeeper_watermark();
+        options.accepts_loss = self.options.accepts_loss;
         ZkStore::new(Arc::clone(connector), options)
     }
 

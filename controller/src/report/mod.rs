@@ -4,6 +4,7 @@ pub(crate) mod chronicle;
 pub(crate) mod health;
 pub(crate) mod measured_store;
 pub(crate) mod modes;
+mod plural;
 pub(crate) mod refusal;
 pub(crate) mod served_brokers;
 pub(crate) mod state_names;
@@ -19,6 +20,8 @@ use migration::{DriverState, MigrationStatus};
 use serde::{Deserialize, Serialize};
 use store_zk::import::{ImportProblem, ImportResult};
 use store_zk::znode::path::ZnodeKind;
+
+pub use self::plural::counted;
 
 use crate::failure::NextStep;
 use crate::quorum::QuorumReport;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker_service::channel::ChannelError;
 use broker_service::channel::{
     ChannelSecurity, ListenerAnswer, PartitionName, read_end_offsets, read_start_settings, try_listener,
 };
@@ -174,7 +175,7 @@ impl RestartTracker {
                 if !epochs.is_empty()
                     && let Err(reason) = self.note_end_offsets(&image, id, &epochs).await
                 {
-                    tracing::debug!(broker = %id, reason, "end offsets were not noted");
+                    tracing::debug!(broker = %id, %reason, "end offsets were not noted");
                     (*due, *has_failed) = (began + NOTED_AFTER_FAILURE, true);
                 }
             }
@@ -197,9 +198,10 @@ impl RestartTracker {
         image: &MetadataImage,
         id: NodeId,
         epochs: &LeaderEpochs,
-    ) -> Result<BTreeMap<PartitionName, i64>, String> {
-        let endpoint =
-            self.endpoint(image, id).ok_or_else(|| format!("it has no listener {}", self.inter_broker_listener))?;
+    ) -> Result<BTreeMap<PartitionName, i64>, ChannelError> {
+        let endpoint = self
+            .endpoint(image, id)
+            .ok_or_else(|| ChannelError::passing(format!("it has no listener {}", self.inter_broker_listener)))?;
         let late = |_| format!("it did not respond within {} s", ANSWERED_WITHIN.as_secs());
         timeout(ANSWERED_WITHIN, read_end_offsets(endpoint, &self.security, epochs)).await.map_err(late)?
     }
@@ -210,7 +212,7 @@ impl RestartTracker {
         image: &MetadataImage,
         id: NodeId,
         epochs: &LeaderEpochs,
-    ) -> Result<usize, String> {
+    ) -> Result<usize, ChannelError> {
         let ends = self.read_ends(image, id, epochs).await;
         match ends.as_ref().ok().filter(|ends| !ends.is_empty()) {
             Some(ends) => self.end_offsets.update(id, |known| known.record(image, epochs, ends)).await,
@@ -239,7 +241,7 @@ impl RestartTracker {
             for (leader, epochs) in before.questions(image) {
                 match self.read_ends(image, leader, &epochs).await {
                     Ok(more) => ends.extend(more),
-                    Err(reason) => tracing::debug!(broker = %leader, reason, "end offsets can't be compared now"),
+                    Err(reason) => tracing::debug!(broker = %leader, %reason, "end offsets can't be compared now"),
                 }
             }
             let comparison = before.compare(image, id, &ends);
@@ -300,7 +302,7 @@ impl RestartTracker {
             if let Some(epochs) = sole_replicas(image).remove(&id)
                 && let Some(why) = match self.note_end_offsets(image, id, &epochs).await {
                     Ok(unknown) => (unknown > 0).then(|| format!("it has none for {unknown} of them")),
-                    Err(why) => Some(why),
+                    Err(why) => Some(why.to_string()),
                 }
             {
                 silent.push(format!(
@@ -309,7 +311,9 @@ impl RestartTracker {
             }
         }
         let started_with = match endpoint {
-            Some(endpoint) => read_start_settings(endpoint, id, &self.security).await,
+            Some(endpoint) => {
+                read_start_settings(endpoint, id, &self.security).await.map_err(|error| error.to_string())
+            }
             None => Err(format!("it has no listener {}", self.inter_broker_listener)),
         };
         RestartBaseline { needed_at_start, started_with, controller, silent, old_release, replicas_to_check }

@@ -41,7 +41,7 @@ pub(super) async fn repair_late_topics(
     image: &MetadataImage,
     elected: Option<NodeId>,
     patience: Duration,
-) -> Result<TopicRepair, String> {
+) -> Result<TopicRepair, RepairError> {
     let mut repair = TopicRepair { topics: BTreeSet::new(), elected };
     let Some(elected) = elected else {
         return take_step(store, image, &mut repair).await.map(|()| repair);
@@ -60,7 +60,7 @@ pub(super) async fn repair_late_topics(
     }
 }
 
-async fn wait_for_controller_start(store: &ZkStore, elected: NodeId, patience: Duration) -> Result<(), String> {
+async fn wait_for_controller_start(store: &ZkStore, elected: NodeId, patience: Duration) -> Result<(), RepairError> {
     let (deadline, seconds) = (Instant::now() + patience, patience.as_secs());
     let reason = loop {
         match timeout_at(deadline, store.wait_for_controller_start()).await {
@@ -74,24 +74,40 @@ async fn wait_for_controller_start(store: &ZkStore, elected: NodeId, patience: D
             }
         }
     };
-    Err(format!("{reason}; until it has, brokers may create topics with replicas on a controller of zk2kraft"))
+    Err(RepairError::new(format!(
+        "{reason}; until it has, brokers may create topics with replicas on a controller of zk2kraft"
+    )))
 }
 
 /// Fails with what is left to do.
-async fn take_step(store: &ZkStore, image: &MetadataImage, repair: &mut TopicRepair) -> Result<(), String> {
-    let failed = |error| format!("new topics may have replicas on a controller, and could not be repaired: {error}");
+async fn take_step(store: &ZkStore, image: &MetadataImage, repair: &mut TopicRepair) -> Result<(), RepairError> {
+    let failed = |error| {
+        RepairError(format!("new topics may have replicas on a controller, and could not be repaired: {error}"))
+    };
     let left = store.repair_misplaced_topics(image).await.map_err(failed)?;
     if !left.is_empty() {
         let names = left.join(", ");
         repair.topics.extend(left);
-        return Err(format!(
+        return Err(RepairError::new(format!(
             "brokers have just created these topics with replicas on a controller, and they can only be repaired while all \
              brokers run: {names}"
-        ));
+        )));
     }
     if !repair.topics.is_empty() {
         let elected = store.read_active_controller().await.map_err(failed)?.elected_broker();
-        repair.elected = Some(elected.ok_or("no broker has become the controller again")?);
+        repair.elected = Some(elected.ok_or_else(|| RepairError::new("no broker has become the controller again"))?);
     }
     Ok(())
+}
+
+/// What is left to do, as a sentence for the operator.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct RepairError(String);
+
+impl RepairError {
+    /// An error with this reason.
+    pub(super) fn new(reason: impl std::fmt::Display) -> Self {
+        Self(reason.to_string())
+    }
 }

@@ -20,8 +20,8 @@ use metadata_core::record::ZkMigrationState;
 use metadata_core::rollback::{ControllerRole as _, RollbackKeeper, RollbackPlan, RollbackProgress, RollbackStage};
 use migration::MigrationHandle;
 use migration::rollback::{
-    RollbackOptions, RollbackPorts, brokers_in_kraft_mode, check_rollback, find_unseen_restarts, plan_rollback,
-    roll_back,
+    DESPITE_BROKERS, RollbackOptions, RollbackPorts, brokers_in_kraft_mode, check_rollback, find_unseen_restarts,
+    plan_rollback, roll_back,
 };
 use store_kraft::{QuorumLog, QuorumSeal};
 use store_zk::ZkStore;
@@ -30,6 +30,7 @@ use tokio::sync::watch;
 
 use crate::directory::data_dir::DataDir;
 use crate::failure::{Failure, OperatorAction};
+use crate::failure::{NextStep, list_mending_steps};
 use crate::interceptor::PortInterceptor;
 use crate::options::ControllerOptions;
 use crate::quorum::wait_until_leading;
@@ -146,7 +147,7 @@ impl RollbackJob {
         if was_among_brokers && done.migrating_anew.is_none() {
             match repair_late_topics(&self.store, &image, done.elected, self.order.election_max).await {
                 Ok(repair) => (report.repaired_topics, report.elected) = (repair.topics, repair.elected.map(|id| id.0)),
-                Err(trouble) => report.troubles.push(trouble),
+                Err(trouble) => report.troubles.push(trouble.to_string()),
             }
         }
         Ok(report)
@@ -165,10 +166,20 @@ fn refused(error: Error) -> Failure {
     }
     match kind {
         ErrorKind::Unsupported | ErrorKind::Invalid | ErrorKind::GovernedElsewhere | ErrorKind::ControllerFenced => {
-            Failure::blocked("nothing was rolled back")
+            let refusal = Failure::blocked("nothing was rolled back")
                 .whys([failure.what().to_owned()])
                 .whys(failure.reasons().iter().cloned())
-                .next("do what the reason says")
+                .next("do what the reason says");
+            let steps = if failure.what().contains(store_zk::RESTORED) {
+                list_mending_steps().into()
+            } else if failure.what().contains(DESPITE_BROKERS) {
+                vec![NextStep::by(OperatorAction::RollBackDespiteBrokers, "only in the case that it names")]
+            } else {
+                Vec::new()
+            };
+            steps
+                .into_iter()
+                .fold(refusal, Failure::next)
                 .next_by(OperatorAction::PlanRollback, "see the plan, without any change")
         }
         ErrorKind::Corrupt => failure
@@ -249,7 +260,7 @@ impl RollbackContext {
                 Err(_) if is_tried_again && log.image().zk_migration_state() != ZkMigrationState::Migration => {}
                 // The migration was stopped for the rollback, and this process does not start it again.
                 Err(failure) if status.has_changed().is_err() => {
-                    drop(over.send_replace(Some(Err(failure.to_string()))));
+                    drop(over.send_replace(Some(Err(EndingError::new(failure)))));
                 }
                 Ok(_) | Err(_) => {}
             }
@@ -374,7 +385,19 @@ pub enum ShutdownReason {
 }
 
 /// How a rollback or a hand-over ended, once one has.
-pub(crate) type EndingResult = Option<Result<ShutdownReason, String>>;
+pub(crate) type EndingResult = Option<Result<ShutdownReason, EndingError>>;
+
+/// Why a rollback or a hand-over has failed after the controller had stopped serving.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct EndingError(String);
+
+impl EndingError {
+    /// An error with this reason.
+    pub(crate) fn new(reason: impl std::fmt::Display) -> Self {
+        Self(reason.to_string())
+    }
+}
 
 /// Rolls back other controllers than ours, which have stopped.
 ///
@@ -400,9 +423,9 @@ pub async fn check_nothing_to_roll_back(
     cluster_id: &str,
     path: &Path,
 ) -> Result<RollbackReport, Failure> {
-    let nobody = DataDir { path: path.to_owned(), ..DataDir::nobodys(cluster_id) };
+    let absent = DataDir { path: path.to_owned(), ..DataDir::placeholder(cluster_id) };
     let version = MetadataVersion::LATEST_PRODUCTION;
-    let store = zk_store(Arc::clone(&options.connector), &options.settings, nobody.quorum(), version, None);
+    let store = zk_store(Arc::clone(&options.connector), &options.settings, absent.quorum(), version, None);
     let governance = store.read_active_controller().await.map_err(refused)?;
     let mut traces = Vec::new();
     if governance.marker {
@@ -421,8 +444,8 @@ pub async fn check_nothing_to_roll_back(
     }
     let partitions = store.read_partition_epoch_max().await.map_err(refused)?;
     let kraft = governance.controller.and_then(|(_, epoch)| epoch);
-    let epochs = [governance.epoch.map(|it| it.0), partitions.map(|it| it.0), kraft.map(|it| it.0)];
-    let raised = i64::from(epochs.into_iter().flatten().max().unwrap_or_default()) + 1;
+    let raised = fencing::choose_rollback_epoch(governance.epoch.max(partitions), kraft);
+    let raised = raised.map_err(|refusal| refused(refusal.into()))?.0;
     Err(Failure::blocked(format!("{} is not a data directory, but there is something to roll back", path.display()))
         .whys(traces)
         .next("name the data directory of the controller that took over")

@@ -86,10 +86,10 @@ async fn try_keytabs(controllers: &mut ControllerFacts) -> Result<(), Failure> {
         }
         match run_blocking("the KDC was not asked", move || Ok(service.try_own_ticket())).await? {
             Ok(Ok(())) => {}
-            Ok(Err(why)) => drop(controllers.refused_keytabs.insert(name, why)),
+            Ok(Err(why)) => drop(controllers.refused_keytabs.insert(name, why.to_string())),
             Err(why) => {
                 tracing::warn!("the keytab of listener {name} was not tried: {why}");
-                controllers.unchecked.insert(format!("the keytab of listener {name}"), why);
+                controllers.unchecked.insert(format!("the keytab of listener {name}"), why.to_string());
             }
         }
     }

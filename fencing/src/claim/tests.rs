@@ -328,7 +328,7 @@ fn every_refusal_names_the_next_step_or_the_reason() {
         decide(facts(None, None), &log()).unwrap_err().to_string(),
     ];
     for (text, part) in
-        refusals.iter().zip(["--zookeeper", "deposed", "old copy", "newest data directory", "does not end by itself"])
+        refusals.iter().zip(["chroot", "deposed", "old copy", "newest data directory", "does not end by itself"])
     {
         assert!(text.contains(part), "{text}");
     }

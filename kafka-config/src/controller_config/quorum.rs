@@ -212,13 +212,14 @@ fn read_relays(properties: &Properties) -> Result<BTreeMap<String, QuorumVoters>
 }
 
 /// Entries of the form `NAME://HOST:PORT`. Without a host it is that of all interfaces, as in Kafka.
-fn parse_listeners(text: &str) -> Result<BTreeMap<String, String>, String> {
+fn parse_listeners(text: &str) -> Result<BTreeMap<String, String>, ConfigError> {
     let mut listeners = BTreeMap::new();
     for entry in text.split(',').map(str::trim) {
-        let (name, address) = entry.split_once("://").ok_or("write each listener as NAME://HOST:PORT")?;
+        let (name, address) =
+            entry.split_once("://").ok_or_else(|| ConfigError::new("write each listener as NAME://HOST:PORT"))?;
         let host = if address.starts_with(':') { "0.0.0.0" } else { "" };
         if listeners.insert(name.to_uppercase(), address_of(&format!("{host}{address}"))?).is_some() {
-            return Err(format!("it names {name} twice"));
+            return Err(ConfigError::new(format!("it names {name} twice")));
         }
     }
     Ok(listeners)
@@ -243,16 +244,19 @@ fn read_peer_protocol(properties: &Properties) -> Result<PeerProtocol, ConfigErr
     }
 }
 
-fn parse_first_version(text: &str) -> Result<MetadataVersion, String> {
-    let version: MetadataVersion = text.parse().map_err(|error| format!("{error}"))?;
+fn parse_first_version(text: &str) -> Result<MetadataVersion, ConfigError> {
+    let version: MetadataVersion = text.parse().map_err(|error| ConfigError::new(format!("{error}")))?;
     if !version.supports_zk_migration_start() {
-        return Err(format!("a migration needs metadata transactions: choose {} or newer", MetadataVersion::V3_6_IV1));
+        return Err(ConfigError::new(format!(
+            "a migration needs metadata transactions: choose {} or newer",
+            MetadataVersion::V3_6_IV1
+        )));
     }
     if !version.is_production() {
         let latest = MetadataVersion::LATEST_PRODUCTION;
-        return Err(format!(
+        return Err(ConfigError::new(format!(
             "Kafka 4 can't migrate, and its metadata versions are not for 3.9: choose {latest} or older"
-        ));
+        )));
     }
     Ok(version)
 }

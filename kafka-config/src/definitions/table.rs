@@ -5,6 +5,7 @@ use metadata_core::image::ConfigResourceType;
 use super::ConfigDef;
 use super::validator::ConfigValidator;
 use super::value::ConfigType;
+use crate::ConfigError;
 
 const TABLE: &str = include_str!("../../data/config-defs.tsv");
 
@@ -18,8 +19,11 @@ pub(super) struct DefinitionRow {
 }
 
 /// Every line except the heading, or the reason why a line can't be parsed.
-pub(super) fn rows() -> impl Iterator<Item = Result<DefinitionRow, String>> {
-    TABLE.lines().skip(1).map(|line| row(line).ok_or_else(|| format!("a line that is not understood: {line}")))
+pub(super) fn rows() -> impl Iterator<Item = Result<DefinitionRow, ConfigError>> {
+    TABLE
+        .lines()
+        .skip(1)
+        .map(|line| row(line).ok_or_else(|| ConfigError::new(format!("a line that is not understood: {line}"))))
 }
 
 fn row(line: &'static str) -> Option<DefinitionRow> {

@@ -6,6 +6,8 @@ use std::str::FromStr;
 use metadata_core::metadata_version::MetadataVersion;
 use serde::{Deserialize, Serialize};
 
+use crate::ConfigError;
+
 /// A release line: `3.9`, `4.0` and so on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
@@ -35,19 +37,19 @@ impl KafkaRelease {
 }
 
 impl FromStr for KafkaRelease {
-    type Err = String;
+    type Err = ConfigError;
 
     /// A patch release stands for its line, for example 3.9.2 for 3.9.
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, ConfigError> {
         let mut parts = text.trim().splitn(3, '.').map(str::parse::<u32>);
         let release = match (parts.next(), parts.next(), parts.next().transpose()) {
             (Some(Ok(major)), Some(Ok(minor)), Ok(_)) => Self { major, minor },
-            _ => return Err(format!("{text:?} is not a release of Kafka: write it as 3.9 or 4.0")),
+            _ => return Err(ConfigError::new(format!("{text:?} is not a release of Kafka: write it as 3.9 or 4.0"))),
         };
         match release.major {
             3 if release == Self::V3_9 => Ok(release),
             4 => Ok(release),
-            _ => Err(format!("Kafka {release} can't take over: 3.9 can, and every 4.x")),
+            _ => Err(ConfigError::new(format!("Kafka {release} can't take over: 3.9 can, and every 4.x"))),
         }
     }
 }
@@ -59,9 +61,9 @@ impl From<KafkaRelease> for String {
 }
 
 impl TryFrom<String> for KafkaRelease {
-    type Error = String;
+    type Error = ConfigError;
 
-    fn try_from(text: String) -> Result<Self, String> {
+    fn try_from(text: String) -> Result<Self, ConfigError> {
         text.parse()
     }
 }

@@ -4,6 +4,7 @@
 use metadata_core::id::NodeId;
 
 use super::{PROTOCOL_MAP, QuorumAddresses};
+use crate::ConfigError;
 use crate::{BrokerConfig, Properties, QuorumVoters, SecurityProtocol, jaas};
 
 /// The configuration of broker `id` in KRaft mode. `old` is its configuration in ZooKeeper mode; `controller` is that
@@ -11,8 +12,8 @@ use crate::{BrokerConfig, Properties, QuorumVoters, SecurityProtocol, jaas};
 ///
 /// # Errors
 /// The controller's configuration lacks one of these settings.
-pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) -> Result<Properties, String> {
-    let missing = |key: &str| format!("the controller's configuration has no usable {key}");
+pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) -> Result<Properties, ConfigError> {
+    let missing = |key: &str| ConfigError::new(format!("the controller's configuration has no usable {key}"));
     let get = |key: &str| controller.get(key).ok_or_else(|| missing(key));
     let voters: QuorumVoters = get("controller.quorum.voters")?.parse()?;
     let theirs = get("controller.listener.names")?;
@@ -53,7 +54,7 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
         let super_users = controller.get("super.users").unwrap_or_default();
         let is_super = |user: &str| super_users.split(';').any(|it| it.trim().strip_prefix("User:") == Some(user));
         let module = login_of_broker(get(&users)?, |user| !authorizer || is_super(user))
-            .map_err(|reason| format!("{users}: {reason}"))?;
+            .map_err(|reason| ConfigError::new(format!("{users}: {reason}")))?;
         new.set("sasl.mechanism.controller.protocol", "PLAIN");
         new.set(&login, module);
     } else {
@@ -68,7 +69,7 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
 ///
 /// # Errors
 /// It does not use Kerberos so far.
-fn with_kerberos(new: &mut Properties, old: &BrokerConfig, listener: &str, service: &str) -> Result<(), String> {
+fn with_kerberos(new: &mut Properties, old: &BrokerConfig, listener: &str, service: &str) -> Result<(), ConfigError> {
     const MODULE: &str = "gssapi.sasl.jaas.config";
     let key = format!("{listener}{MODULE}");
     let of_any_listener = || new.iter().find(|(key, _)| key.ends_with(MODULE));
@@ -84,9 +85,9 @@ fn with_kerberos(new: &mut Properties, old: &BrokerConfig, listener: &str, servi
         // The section KafkaServer of its JAAS file applies to the controllers' listener too.
         None if old.listeners().iter().any(has_kerberos) => {}
         None => {
-            return Err(format!(
+            return Err(ConfigError::new(format!(
                 "the controllers ask for Kerberos, but this broker has no keytab: add {key} to its file"
-            ));
+            )));
         }
     }
     new.set("sasl.mechanism.controller.protocol", "GSSAPI");
@@ -99,7 +100,7 @@ fn with_kerberos(new: &mut Properties, old: &BrokerConfig, listener: &str, servi
 ///
 /// # Errors
 /// Why `config` can't be used.
-fn login_of_broker(config: &str, may_be_a_broker: impl Fn(&str) -> bool) -> Result<String, String> {
+fn login_of_broker(config: &str, may_be_a_broker: impl Fn(&str) -> bool) -> Result<String, ConfigError> {
     let module = jaas::parse(config)?;
     let own = module.options.get("username");
     let users =
@@ -107,7 +108,8 @@ fn login_of_broker(config: &str, may_be_a_broker: impl Fn(&str) -> bool) -> Resu
     let is_own = |name: &str| own.is_some_and(|own| own == name);
     let user = users().find(|(name, _)| !is_own(name) && may_be_a_broker(name));
     let user = user.or_else(|| users().find(|(name, _)| is_own(name))).or_else(|| users().next());
-    let (name, password) = user.ok_or("it has no user_NAME, so no client could authenticate")?;
+    let (name, password) =
+        user.ok_or_else(|| ConfigError::new("it has no user_NAME, so no client could authenticate"))?;
     let quoted = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"");
     let (module, name, password) = (jaas::PLAIN_MODULE, quoted(name), quoted(password));
     Ok(format!("{module} required username=\"{name}\" password=\"{password}\";"))
@@ -189,7 +191,7 @@ mod tests {
                 (Some("GSSAPI"), Some("mq"))
             );
         }
-        assert!(made("").expect_err("a refusal").contains("no keytab"));
+        assert!(made("").expect_err("a refusal").to_string().contains("no keytab"));
     }
 
     #[test]
@@ -246,6 +248,6 @@ mod tests {
     fn a_controller_of_which_nothing_is_known_is_named() {
         let old = BrokerConfig::parse(OLD).expect("a file");
         let error = in_kraft_mode(NodeId(4), &old, &Properties::new()).expect_err("no controllers are known");
-        assert!(error.contains("controller.quorum.voters"));
+        assert!(error.to_string().contains("controller.quorum.voters"));
     }
 }

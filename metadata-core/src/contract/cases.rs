@@ -78,7 +78,7 @@ cases![
     a_failed_batch_takes_all_later_ones_with_it kills [HoleAfterFailure, FailureAcknowledged],
     a_newer_claim_fences_the_earlier_writer kills [FencingForgotten],
     what_is_in_flight_lands_before_a_newer_claim_or_never kills [LateWritesLand],
-    claiming_again_fences_our_own_earlier_writer kills [ReclaimFencesNobody],
+    claiming_again_fences_our_own_earlier_writer kills [ReclaimDoesNotFence],
     an_older_epoch_cannot_claim kills [OldEpochMayClaim],
     another_node_cannot_claim_with_the_same_epoch kills [RivalMayClaim],
     a_store_ahead_of_the_log_is_not_claimed kills [AheadOfLogMayClaim],

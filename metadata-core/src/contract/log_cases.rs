@@ -127,7 +127,7 @@ pub fn run_log_case<H: LogHarness>(name: &str, harness: impl Future<Output = H>)
 /// # Panics
 /// When there is no such case.
 #[expect(clippy::panic, reason = "a test fails by panicking")]
-pub fn check_log_case<H: LogHarness>(name: &str, harness: impl Future<Output = H>) -> Result<(), String> {
+pub fn check_log_case<H: LogHarness>(name: &str, harness: impl Future<Output = H>) -> Result<(), super::BrokenPromise> {
     let case = CASES.iter().find(|case| case.name == name).unwrap_or_else(|| panic!("there is no case {name}"));
     let passed = super::run_in_runtime(pin!(async {
         let mut harness = harness.await;

@@ -308,7 +308,7 @@ impl MetadataStore for MemStore {
         let of_earlier_claim =
             state.began.filter(|_| state.claim.is_some_and(|holder| holder.epoch == leadership.epoch));
         state.began = began(leadership.epoch).or(of_earlier_claim);
-        if state.claim != Some(*leadership) || !self.is(StoreMutant::ReclaimFencesNobody) {
+        if state.claim != Some(*leadership) || !self.is(StoreMutant::ReclaimDoesNotFence) {
             state.claims += 1;
         }
         state.claim = Some(*leadership);

@@ -122,6 +122,11 @@ pub fn case_names() -> Vec<&'static str> {
     CASES.iter().map(|case| case.name).collect()
 }
 
+/// What a case has expected of a store or a log, and what it has found.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct BrokenPromise(String);
+
 /// Runs one case by name on the store of a harness, in a runtime of its own.
 ///
 /// # Panics
@@ -144,7 +149,7 @@ pub fn run_case<H: StoreHarness>(name: &str, harness: impl Future<Output = H>) {
 /// # Panics
 /// When there is no such case.
 #[expect(clippy::panic, reason = "a test fails by panicking")]
-pub fn check_case<H: StoreHarness>(name: &str, harness: impl Future<Output = H>) -> Result<CaseOutcome, String> {
+pub fn check_case<H: StoreHarness>(name: &str, harness: impl Future<Output = H>) -> Result<CaseOutcome, BrokenPromise> {
     let case = CASES.iter().find(|case| case.name == name).unwrap_or_else(|| panic!("there is no case {name}"));
     run_in_runtime(pin!(async {
         let mut harness = harness.await;
@@ -155,7 +160,9 @@ pub fn check_case<H: StoreHarness>(name: &str, harness: impl Future<Output = H>)
 /// Runs a case in a runtime of its own. The case is a trait object because each has another type, and compiling a
 /// runtime for each would take longer than all the rest.
 #[expect(clippy::expect_used, reason = "a test fails by panicking")]
-fn run_in_runtime(case: Pin<&mut dyn Future<Output = Result<CaseOutcome, String>>>) -> Result<CaseOutcome, String> {
+fn run_in_runtime(
+    case: Pin<&mut dyn Future<Output = Result<CaseOutcome, String>>>,
+) -> Result<CaseOutcome, BrokenPromise> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    runtime.expect("a runtime for the case").block_on(case)
+    runtime.expect("a runtime for the case").block_on(case).map_err(BrokenPromise)
 }

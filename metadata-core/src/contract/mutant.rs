@@ -71,7 +71,7 @@ pub enum StoreMutant {
     /// Another copy of the log, with the same epochs, can claim.
     AnotherCopyMayClaim,
     /// Claiming again as the same leader leaves the first writer alive.
-    ReclaimFencesNobody,
+    ReclaimDoesNotFence,
     /// The claim is checked when a batch is submitted, not when it is written.
     LateWritesLand,
     /// A receipt is still open when that of a later batch has resolved.
@@ -127,7 +127,7 @@ impl StoreMutant {
         Self::SurveyClaims,
         Self::SurveyOverlooksTheHolder,
         Self::AnotherCopyMayClaim,
-        Self::ReclaimFencesNobody,
+        Self::ReclaimDoesNotFence,
         Self::LateWritesLand,
         Self::ReceiptsOutOfOrder,
         Self::UnknownLandsLater,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
+use super::RecordConflict;
 use crate::id::{BrokerEpoch, DirectoryId, IncarnationId, NodeId};
 use crate::record::{
     BrokerEndpoint, BrokerFeature, BrokerRegistrationChangeRecord, ControllerEndpoint, ControllerFeature,
@@ -132,17 +133,17 @@ impl ClusterImage {
         self.listed_controllers.remove(&id);
     }
 
-    pub(super) fn change_broker(&mut self, change: &BrokerRegistrationChangeRecord) -> Result<(), String> {
+    pub(super) fn change_broker(&mut self, change: &BrokerRegistrationChangeRecord) -> Result<(), RecordConflict> {
         let fenced = match change.fenced {
             -1 => Some(false),
             0 => None,
             1 => Some(true),
-            other => return Err(format!("fencing change {other} is unknown")),
+            other => return Err(RecordConflict::UnknownCode("fencing change", other.into())),
         };
         let shutdown = match change.in_controlled_shutdown {
             0 => false,
             1 => true,
-            other => return Err(format!("controlled shutdown change {other} is unknown")),
+            other => return Err(RecordConflict::UnknownCode("controlled shutdown change", other.into())),
         };
         self.update_broker(change.broker_id, change.broker_epoch, |broker| {
             broker.fenced = fenced.unwrap_or(broker.fenced);
@@ -161,10 +162,10 @@ impl ClusterImage {
         id: NodeId,
         epoch: BrokerEpoch,
         update: impl FnOnce(&mut BrokerRegistration),
-    ) -> Result<(), String> {
-        let present = self.brokers.get(&id).ok_or_else(|| format!("broker {id} is not registered"))?;
+    ) -> Result<(), RecordConflict> {
+        let present = self.brokers.get(&id).ok_or(RecordConflict::UnknownBroker(id))?;
         if present.epoch != epoch {
-            return Err(format!("broker {id} is registered with epoch {}, not {epoch}", present.epoch));
+            return Err(RecordConflict::BrokerEpoch { broker: id, present: present.epoch, given: epoch });
         }
         let mut changed = BrokerRegistration::clone(present);
         update(&mut changed);

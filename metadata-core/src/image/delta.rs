@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use super::RecordConflict;
 use super::{
     AccessControlEntry, ConfigEntries, ConfigResource, ConfigResourceType, ControllerRegistration, DelegationToken,
     MetadataImage, PartitionRegistration, QuotaEntity, QuotaEntries, QuotaValue, ScramCredential, ScramKey,
@@ -22,7 +23,7 @@ pub struct ReplayError {
     /// Kafka's name of the record.
     pub record: &'static str,
     /// How it contradicts the image.
-    pub reason: String,
+    pub reason: RecordConflict,
 }
 
 /// An image that is being changed. It does not handle transactions: [`super::ImageLoader`] processes Begin, End and
@@ -69,7 +70,7 @@ impl MetadataDelta {
         self.try_replay(record).map_err(|reason| ReplayError { record: record.name(), reason })
     }
 
-    fn try_replay(&mut self, record: &MetadataRecord) -> Result<(), String> {
+    fn try_replay(&mut self, record: &MetadataRecord) -> Result<(), RecordConflict> {
         let image = &mut self.image;
         match record {
             MetadataRecord::RegisterBroker(r) => image.cluster.register_broker(r),
@@ -87,7 +88,7 @@ impl MetadataDelta {
             MetadataRecord::FeatureLevel(r) => self.replay_feature_level(r)?,
             MetadataRecord::ZkMigrationState(r) => {
                 image.features.zk_migration_state = ZkMigrationState::from_code(r.zk_migration_state)
-                    .ok_or_else(|| format!("migration state {} is unknown", r.zk_migration_state))?;
+                    .ok_or(RecordConflict::UnknownCode("migration state", r.zk_migration_state.into()))?;
             }
             MetadataRecord::Topic(r) => image.topics.insert(r.topic_id, &r.name)?,
             MetadataRecord::Partition(r) => {
@@ -98,7 +99,7 @@ impl MetadataDelta {
             MetadataRecord::PartitionChange(r) => self.replay_partition_change(r)?,
             MetadataRecord::ClearElr(r) => self.clear_elr(r)?,
             MetadataRecord::RemoveTopic(r) => {
-                let name = image.topics.remove(r.topic_id).ok_or_else(|| unknown_topic(r.topic_id))?;
+                let name = image.topics.remove(r.topic_id).ok_or(RecordConflict::UnknownTopicId(r.topic_id))?;
                 image.configs.remove(&ConfigResource::topic(name));
             }
             MetadataRecord::Config(r) => self.replay_config(r),
@@ -106,7 +107,7 @@ impl MetadataDelta {
             MetadataRecord::ProducerIds(r) => image.producer_id = Some(r.next_producer_id),
             MetadataRecord::AccessControlEntry(r) => image.acls.insert(r.id, AccessControlEntry::from(r)),
             MetadataRecord::RemoveAccessControlEntry(r) => {
-                image.acls.remove(r.id).ok_or_else(|| format!("there is no entry with id {}", r.id))?;
+                image.acls.remove(r.id).ok_or(RecordConflict::UnknownAcl(r.id))?;
             }
             MetadataRecord::UserScramCredential(r) => {
                 let (key, credential) = ScramCredential::from_record(r);
@@ -125,17 +126,17 @@ impl MetadataDelta {
             MetadataRecord::BeginTransaction(_)
             | MetadataRecord::EndTransaction(_)
             | MetadataRecord::AbortTransaction(_) => {
-                return Err("a transaction has no place here, only in a log".to_owned());
+                return Err(RecordConflict::Transaction);
             }
         }
         Ok(())
     }
 
-    fn replay_feature_level(&mut self, record: &FeatureLevelRecord) -> Result<(), String> {
+    fn replay_feature_level(&mut self, record: &FeatureLevelRecord) -> Result<(), RecordConflict> {
         let features = &mut self.image.features;
         if record.name == MetadataVersion::FEATURE_NAME {
             let version = MetadataVersion::from_level(record.feature_level)
-                .ok_or_else(|| format!("metadata.version level {} is unknown", record.feature_level))?;
+                .ok_or(RecordConflict::UnknownCode("metadata.version level", record.feature_level))?;
             features.metadata_version = Some(version);
         } else if record.feature_level == 0 {
             features.finalized.remove(record.name.as_str());
@@ -145,25 +146,25 @@ impl MetadataDelta {
         Ok(())
     }
 
-    fn replay_partition_change(&mut self, record: &PartitionChangeRecord) -> Result<(), String> {
+    fn replay_partition_change(&mut self, record: &PartitionChangeRecord) -> Result<(), RecordConflict> {
         let topics = &mut self.image.topics;
         let key = TopicPartition { topic_id: record.topic_id, partition: record.partition_id };
         let present = topics
             .partition(key.topic_id, key.partition)
-            .ok_or_else(|| format!("there is no partition {} of topic id {}", key.partition, key.topic_id))?;
+            .ok_or(RecordConflict::UnknownPartition(key.topic_id, key.partition))?;
         let merged = present.merge(record)?;
         topics.set_partition(key, merged);
         Ok(())
     }
 
     /// Only partitions that have such replicas change, and their epoch increases (`TopicDelta.java`).
-    fn clear_elr(&mut self, record: &ClearElrRecord) -> Result<(), String> {
+    fn clear_elr(&mut self, record: &ClearElrRecord) -> Result<(), RecordConflict> {
         let topics = &mut self.image.topics;
         let has_any =
             |partition: &PartitionRegistration| !(partition.elr.is_empty() && partition.last_known_elr.is_empty());
         let of = match record.topic_name.as_str() {
             "" => None,
-            name => Some(topics.id(name).ok_or_else(|| format!("there is no topic {name:?}"))?),
+            name => Some(topics.id(name).ok_or_else(|| RecordConflict::UnknownTopicName(name.to_owned()))?),
         };
         let concerned = |key: &TopicPartition| of.is_none_or(|id| id == key.topic_id);
         let found: Vec<_> = topics
@@ -217,10 +218,6 @@ impl MetadataDelta {
     }
 }
 
-fn unknown_topic(id: TopicId) -> String {
-    format!("there is no topic with id {id}")
-}
-
-fn check_topic_known(image: &MetadataImage, id: TopicId) -> Result<(), String> {
-    image.topics.name(id).map(drop).ok_or_else(|| unknown_topic(id))
+fn check_topic_known(image: &MetadataImage, id: TopicId) -> Result<(), RecordConflict> {
+    image.topics.name(id).map(drop).ok_or(RecordConflict::UnknownTopicId(id))
 }

@@ -1,5 +1,6 @@
 //! Replays the batches of a log into images. A transaction becomes visible as one change.
 
+use super::RecordConflict;
 use super::{MetadataDelta, MetadataImage, ReplayError};
 use crate::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs};
 use crate::record::{MetadataRecord, VersionedRecord};
@@ -57,7 +58,8 @@ impl ImageLoader {
                 // If the Begin is a batch's first record, the position stays at the end of the previous batch.
                 if index == 0 { delta.image().clone() } else { delta.apply(position, timestamp) }
             };
-            let misplaced = |reason: &str| ReplayError { record: record.record.name(), reason: reason.to_owned() };
+            let misplaced =
+                |rule| ReplayError { record: record.record.name(), reason: RecordConflict::TransactionOrder(rule) };
             match &record.record {
                 MetadataRecord::BeginTransaction(_) => {
                     if self.before_txn.is_some() {

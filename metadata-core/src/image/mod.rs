@@ -5,6 +5,7 @@
 //! records on an image and gives the next one; [`ImageLoader`] does it for whole batches, including transactions.
 
 mod cluster;
+mod conflict;
 mod delta;
 mod entity;
 mod family;
@@ -22,6 +23,7 @@ use imbl::OrdMap;
 pub use cluster::{
     BrokerRegistration, ClusterImage, ControllerRegistration, FeatureRange, LISTED_CONTROLLER_EPOCH, ListenerEndpoint,
 };
+pub use conflict::RecordConflict;
 pub use delta::{MetadataDelta, ReplayError};
 pub use entity::{
     AccessControlEntry, AclsImage, ConfigEntries, ConfigResource, ConfigResourceType, DelegationToken, FeaturesImage,

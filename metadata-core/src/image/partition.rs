@@ -1,5 +1,6 @@
 //! One partition in an image.
 
+use super::RecordConflict;
 use crate::id::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, TopicId};
 use crate::record::{NO_LEADER_CHANGE, PartitionChangeRecord, PartitionRecord};
 
@@ -63,16 +64,16 @@ pub struct PartitionRegistration {
 
 /// Empty if all are MIGRATING, so that "unknown" has only one form. Otherwise there must be as many directories as
 /// replicas, whatever they are.
-fn normal_directories(directories: &[DirectoryId], replica_count: usize) -> Result<Box<[DirectoryId]>, String> {
+fn normal_directories(directories: &[DirectoryId], replica_count: usize) -> Result<Box<[DirectoryId]>, RecordConflict> {
     if !directories.is_empty() && directories.len() != replica_count {
-        return Err(format!("{} directories for {replica_count} replicas", directories.len()));
+        return Err(RecordConflict::DirectoryCount(directories.len(), replica_count));
     }
     let unknown = directories.iter().all(|id| *id == DirectoryId::MIGRATING);
     Ok(if unknown { Box::default() } else { directories.into() })
 }
 
-fn recovery_state(code: i8) -> Result<LeaderRecoveryState, String> {
-    LeaderRecoveryState::from_code(code).ok_or_else(|| format!("leader recovery state {code} is unknown"))
+fn recovery_state(code: i8) -> Result<LeaderRecoveryState, RecordConflict> {
+    LeaderRecoveryState::from_code(code).ok_or(RecordConflict::UnknownCode("leader recovery state", code.into()))
 }
 
 impl PartitionRegistration {
@@ -91,7 +92,7 @@ impl PartitionRegistration {
     ///
     /// # Errors
     /// A text that describes what is wrong with the record.
-    pub fn from_record(record: &PartitionRecord) -> Result<Self, String> {
+    pub fn from_record(record: &PartitionRecord) -> Result<Self, RecordConflict> {
         Ok(Self {
             replicas: record.replicas.as_slice().into(),
             isr: record.isr.as_slice().into(),
@@ -144,7 +145,7 @@ impl PartitionRegistration {
     ///
     /// # Errors
     /// A text that describes what is wrong with the record.
-    pub fn merge(&self, change: &PartitionChangeRecord) -> Result<Self, String> {
+    pub fn merge(&self, change: &PartitionChangeRecord) -> Result<Self, RecordConflict> {
         let or_else = |changed: &Option<Vec<NodeId>>, present: &[NodeId]| -> Box<[NodeId]> {
             changed.as_deref().unwrap_or(present).into()
         };
@@ -152,7 +153,7 @@ impl PartitionRegistration {
         let directories = match &change.directories {
             Some(directories) => normal_directories(directories, replicas.len())?,
             None if self.directories.is_empty() || replicas.len() == self.replicas.len() => self.directories.clone(),
-            None => return Err("the number of replicas changes without their directories".to_owned()),
+            None => return Err(RecordConflict::DirectoriesMissing),
         };
         let names_leader = change.leader != NO_LEADER_CHANGE;
         Ok(Self {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 
+use super::RecordConflict;
 use super::partition::PartitionRegistration;
 use super::tally::PartitionTally;
 use crate::id::{PartitionId, TopicId};
@@ -109,9 +110,9 @@ impl TopicsImage {
         })
     }
 
-    pub(super) fn insert(&mut self, id: TopicId, name: &str) -> Result<(), String> {
+    pub(super) fn insert(&mut self, id: TopicId, name: &str) -> Result<(), RecordConflict> {
         if let Some(other) = self.id(name).filter(|other| *other != id) {
-            return Err(format!("topic {name:?} exists already with id {}", other.0));
+            return Err(RecordConflict::TopicExists(name.to_owned(), other));
         }
         if let Some(previous) = self.name(id).cloned() {
             // The same id again resets the topic, as in Kafka's TopicsDelta.

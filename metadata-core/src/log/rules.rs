@@ -18,30 +18,35 @@ impl AppendRequest {
     /// # Errors
     /// `Invalid`, with the rule that is broken.
     pub fn check(&self) -> Result<()> {
-        let rules = [check_count(&self.records), check_expected(self), check_transaction(self.txn, &self.records)];
-        rules.into_iter().collect::<Result<(), String>>().map_err(|rule| Error::not_applied(ErrorKind::Invalid, rule))
+        check_count(&self.records)?;
+        check_expected(self)?;
+        check_transaction(self.txn, &self.records)
     }
 }
 
-fn check_count(records: &[VersionedRecord]) -> Result<(), String> {
+fn broken(rule: impl Into<String>) -> Error {
+    Error::not_applied(ErrorKind::Invalid, rule.into())
+}
+
+fn check_count(records: &[VersionedRecord]) -> Result<()> {
     match records.len() {
-        0 => Err("there are no records to append".to_owned()),
+        0 => Err(broken("there are no records to append")),
         1..=RECORDS_PER_BATCH_MAX => Ok(()),
-        many => Err(format!("one append has at most {RECORDS_PER_BATCH_MAX} records, not {many}")),
+        many => Err(broken(format!("one append has at most {RECORDS_PER_BATCH_MAX} records, not {many}"))),
     }
 }
 
-fn check_expected(append: &AppendRequest) -> Result<(), String> {
+fn check_expected(append: &AppendRequest) -> Result<()> {
     match (append.txn, append.expected) {
-        (TransactionPart::None, None) => Err("outside a transaction the expected offset must be given".to_owned()),
-        (TransactionPart::Begin | TransactionPart::In, Some(expected)) => {
-            Err(format!("within a transaction no offset can be expected, since its End decides; {expected} was given"))
-        }
+        (TransactionPart::None, None) => Err(broken("outside a transaction the expected offset must be given")),
+        (TransactionPart::Begin | TransactionPart::In, Some(expected)) => Err(broken(format!(
+            "within a transaction no offset can be expected, since its End decides; {expected} was given"
+        ))),
         _ => Ok(()),
     }
 }
 
-fn check_transaction(txn: TransactionPart, records: &[VersionedRecord]) -> Result<(), String> {
+fn check_transaction(txn: TransactionPart, records: &[VersionedRecord]) -> Result<()> {
     let last = records.len().saturating_sub(1);
     let mut begins = false;
     let mut ends = false;
@@ -49,10 +54,10 @@ fn check_transaction(txn: TransactionPart, records: &[VersionedRecord]) -> Resul
         match &record.record {
             MetadataRecord::BeginTransaction(_) if index == 0 => begins = true,
             MetadataRecord::EndTransaction(_) if index == last => ends = true,
-            MetadataRecord::BeginTransaction(_) => return Err("a Begin must be the first record of its batch".into()),
-            MetadataRecord::EndTransaction(_) => return Err("an End must be the last record of its batch".into()),
+            MetadataRecord::BeginTransaction(_) => return Err(broken("a Begin must be the first record of its batch")),
+            MetadataRecord::EndTransaction(_) => return Err(broken("an End must be the last record of its batch")),
             MetadataRecord::AbortTransaction(_) => {
-                return Err("a transaction is aborted by not ending it; Abort is never written".into());
+                return Err(broken("a transaction is aborted by not ending it; Abort is never written"));
             }
             _ => {}
         }
@@ -63,7 +68,7 @@ fn check_transaction(txn: TransactionPart, records: &[VersionedRecord]) -> Resul
         TransactionPart::In => (!begins && !ends, "a batch within a transaction has no Begin and no End"),
         TransactionPart::End { .. } => (!begins && ends, "a batch that closes a transaction has an End and no Begin"),
     };
-    if sound { Ok(()) } else { Err(rule.to_owned()) }
+    if sound { Ok(()) } else { Err(broken(rule)) }
 }
 
 #[cfg(test)]

@@ -19,11 +19,11 @@ const FINALIZATION_ANNOUNCED: &str = "no controller has zookeeper.metadata.migra
     about to be finalized, which can't be undone; to call it off, restart one controller with the flag";
 
 /// The reason while only the operator's order is missing.
-const AWAITS_GO: &str = "the checks have passed, and nothing is taken over until you run `zk2kraft step go`";
+pub(crate) const AWAITS_GO: &str = "the checks have passed, and nothing is taken over until that is ordered";
 
 /// The same, once the role is taken.
-const INTERRUPTED: &str = "the copy was interrupted, so the brokers have no controller: it goes on if `zk2kraft step go` was \
-    run or is run now, and `zk2kraft rollback` undoes the takeover";
+pub(crate) const INTERRUPTED: &str = "the copy was interrupted, so the brokers have no controller: it goes on if the takeover was \
+    ordered or is ordered now, and a rollback undoes it";
 
 /// Whether the operator allows the first claim of ZooKeeper. Once everything is copied, claims need no permit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

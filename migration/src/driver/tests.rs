@@ -122,7 +122,7 @@ fn the_first_claim_needs_the_operators_go_in_the_present_epoch() {
         let first = step(&mut driver, ready());
         driver.permit = after_rehearsal;
         assert_eq!([first, step(&mut driver, DriverEvent::Rehearsed)], expected, "{what}");
-        let says_so = reason_of(&driver).is_some_and(|reason| reason.contains("zk2kraft step go"));
+        let says_so = reason_of(&driver).is_some_and(|reason| reason.contains("is ordered"));
         assert_eq!(says_so, expected[1] == waits, "{what}");
     }
     let mut driver = MigrationDriver { permit: TakeoverPermit::Missing, ..MigrationDriver::default() };
@@ -555,7 +555,7 @@ fn an_interrupted_copy_goes_on_without_a_look_at_the_brokers_but_not_without_the
         step(&mut driver, gained(2));
         assert_eq!(step(&mut driver, facts(LogFinding::Pre, marker)), expected, "{what}");
         assert_eq!(driver.holds_role, marker == Unwritten, "{what}");
-        assert_eq!(reason_of(&driver).is_some_and(|it| it.contains("zk2kraft step go")), expected.len() == 2, "{what}");
+        assert_eq!(reason_of(&driver).is_some_and(|it| it.contains("is ordered")), expected.len() == 2, "{what}");
     }
 }
 

@@ -243,7 +243,7 @@ impl MigrationHandle {
             Err(_) => done().ok_or_else(|| {
                 Error::unknown(
                     ErrorKind::Unavailable,
-                    "dual-write stopped while the migration was being finalized; `status` shows whether it succeeded",
+                    "dual-write stopped while the migration was being finalized; the status shows whether it succeeded",
                 )
             }),
         }

@@ -14,6 +14,7 @@
 //! Each new image goes into a new database, which then replaces the old one. If the same database is written
 //! repeatedly, sled keeps files of images that were replaced long ago, and eventually panics.
 
+mod error;
 mod set_aside;
 mod tree;
 
@@ -25,6 +26,7 @@ use std::sync::mpsc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use self::error::CacheError;
 use metadata_core::id::{Offset, Position, TimestampMs};
 use metadata_core::image::MetadataImage;
 use parking_lot::Mutex;
@@ -62,10 +64,10 @@ fn silent(wait_max: Duration) -> String {
 }
 
 /// Waits for an answer of the thread.
-fn receive<T>(answered: &mpsc::Receiver<T>, wait_max: Duration) -> Result<T, String> {
+fn receive<T>(answered: &mpsc::Receiver<T>, wait_max: Duration) -> Result<T, CacheError> {
     answered.recv_timeout(wait_max).map_err(|error| match error {
-        mpsc::RecvTimeoutError::Timeout => silent(wait_max),
-        mpsc::RecvTimeoutError::Disconnected => "the thread of the cache ended".to_owned(),
+        mpsc::RecvTimeoutError::Timeout => CacheError::new(silent(wait_max)),
+        mpsc::RecvTimeoutError::Disconnected => CacheError::new("the thread of the cache ended"),
     })
 }
 
@@ -74,7 +76,7 @@ fn receive<T>(answered: &mpsc::Receiver<T>, wait_max: Duration) -> Result<T, Str
 const RECORDS_NOT_WORTH_IT: i64 = 10_000;
 
 enum CacheCommand {
-    Load { latest: Offset, answer: mpsc::Sender<Result<Option<CachedImage>, String>> },
+    Load { latest: Offset, answer: mpsc::Sender<Result<Option<CachedImage>, CacheError>> },
     Store(Box<MetadataImage>, BatchMark),
     Close,
 }
@@ -116,7 +118,7 @@ impl ImageCache {
             Ok((false, trouble)) => (None, trouble),
             Err(trouble) => {
                 tracing::warn!("{trouble}");
-                (None, Some(trouble))
+                (None, Some(trouble.to_string()))
             }
         }
     }
@@ -134,7 +136,7 @@ impl ImageCache {
         &self,
         latest: Offset,
         mark_of: impl Fn(Position) -> Option<BatchMark>,
-    ) -> Result<Option<MetadataImage>, String> {
+    ) -> Result<Option<MetadataImage>, CacheError> {
         let (answer, answered) = mpsc::channel();
         // An order that can't be sent drops its end of the answer's channel, so the wait below ends.
         let _ = self.orders.send(CacheCommand::Load { latest, answer });
@@ -178,12 +180,12 @@ impl ImageCache {
 }
 
 /// Runs a function that calls sled, and turns a panic into an error.
-fn guarded<T>(call: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+fn guarded<T>(call: impl FnOnce() -> Result<T, CacheError>) -> Result<T, CacheError> {
     let caught = std::panic::catch_unwind(std::panic::AssertUnwindSafe(call));
     caught.unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
         let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
-        Err(format!("sled panicked: {}", text.unwrap_or_else(|| "without a message".to_owned())))
+        Err(CacheError::new(format!("sled panicked: {}", text.unwrap_or_else(|| "without a message".to_owned()))))
     })
 }
 
@@ -198,7 +200,7 @@ fn open_or_rebuild(dir: &Path) -> (Option<CacheDatabase>, Option<String>) {
     for _ in 0..IN_USE_TRIES {
         match guarded(|| CacheDatabase::open(dir)) {
             Ok(trees) => return (Some(trees), None),
-            Err(reason) if reason.contains(IN_USE) => std::thread::park_timeout(IN_USE_WAIT),
+            Err(reason) if reason.to_string().contains(IN_USE) => std::thread::park_timeout(IN_USE_WAIT),
             Err(reason) => return rebuild(dir, &reason),
         }
     }
@@ -208,7 +210,7 @@ fn open_or_rebuild(dir: &Path) -> (Option<CacheDatabase>, Option<String>) {
 /// Sled's message for a database that is open elsewhere.
 const IN_USE: &str = "could not acquire lock";
 
-fn rebuild(dir: &Path, reason: &str) -> (Option<CacheDatabase>, Option<String>) {
+fn rebuild(dir: &Path, reason: &CacheError) -> (Option<CacheDatabase>, Option<String>) {
     let trouble = match set_aside::set_aside(dir) {
         Ok(aside) => {
             format!(
@@ -258,7 +260,7 @@ impl CacheWorker {
         });
     }
 
-    fn store(&mut self, image: &MetadataImage, mark: BatchMark) -> Result<(), String> {
+    fn store(&mut self, image: &MetadataImage, mark: BatchMark) -> Result<(), CacheError> {
         let new = self.dir.with_extension("new");
         remove(&new)?;
         if let Err(reason) = guarded(|| CacheDatabase::open(&new)?.store(image, mark)) {
@@ -268,31 +270,33 @@ impl CacheWorker {
         }
         self.close();
         remove(&self.dir)?;
-        fs::rename(&new, &self.dir).map_err(|error| format!("{}: {error}", new.display()))
+        fs::rename(&new, &self.dir).map_err(|error| CacheError::new(format!("{}: {error}", new.display())))
     }
 
     /// Runs `call` on the database. If it fails, the database is set aside, and the error mentions that.
-    fn with_trees<T>(&mut self, call: impl FnOnce(&CacheDatabase) -> Result<T, String>) -> Result<T, String> {
+    fn with_trees<T>(&mut self, call: impl FnOnce(&CacheDatabase) -> Result<T, CacheError>) -> Result<T, CacheError> {
         if self.trees.is_none() {
             self.trees = open_or_rebuild(&self.dir).0;
         }
-        let trees = self.trees.as_ref().ok_or("there is no cache")?;
+        let trees = self.trees.as_ref().ok_or_else(|| CacheError::new("there is no cache"))?;
         match guarded(|| call(trees)) {
             Ok(value) => Ok(value),
             Err(reason) => {
                 self.close();
                 let (trees, trouble) = rebuild(&self.dir, &reason);
                 self.trees = trees;
-                Err(trouble.unwrap_or(reason))
+                Err(trouble.map_or(reason, CacheError::new))
             }
         }
     }
 }
 
 /// Removes a folder if it exists.
-fn remove(dir: &Path) -> Result<(), String> {
+fn remove(dir: &Path) -> Result<(), CacheError> {
     match fs::remove_dir_all(dir) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(format!("{}: {error}", dir.display())),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(CacheError::new(format!("{}: {error}", dir.display())))
+        }
         _ => Ok(()),
     }
 }

@@ -4,9 +4,11 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::error::CacheError;
+
 /// Renames `dir` to `<dir>.damaged-N`, with the next free N, and removes any folder that was set aside before.
-pub(super) fn set_aside(dir: &Path) -> Result<PathBuf, String> {
-    let failed = |error: io::Error| format!("{} can't be set aside ({error})", dir.display());
+pub(super) fn set_aside(dir: &Path) -> Result<PathBuf, CacheError> {
+    let failed = |error: io::Error| CacheError::new(format!("{} can't be set aside ({error})", dir.display()));
     let parent = dir.parent().unwrap_or(Path::new("."));
     let prefix = format!("{}.damaged-", dir.file_name().unwrap_or_default().to_string_lossy());
     let mut before = Vec::new();

@@ -27,7 +27,7 @@ fn open(dir: &Path) -> ImageCache {
     cache.unwrap()
 }
 
-fn load(cache: &ImageCache) -> Result<Option<MetadataImage>, String> {
+fn load(cache: &ImageCache) -> Result<Option<MetadataImage>, CacheError> {
     cache.load(Offset(i64::MAX), |_| Some(MARK))
 }
 
@@ -181,7 +181,7 @@ fn a_garbled_cache_never_yields_a_wrong_image() {
         match load(&cache) {
             Ok(loaded) => assert!(loaded.unwrap().same_metadata(&stored), "step {step}"),
             Err(trouble) => {
-                assert!(trouble.contains("did not answer"), "step {step}: {trouble}");
+                assert!(trouble.to_string().contains("did not answer"), "step {step}: {trouble}");
                 silent += 1;
             }
         }
@@ -227,7 +227,7 @@ fn a_thread_that_gives_no_answer_is_not_waited_for() {
     let thread = CacheThread { handle: std::thread::spawn(silent), ended };
     let cache = ImageCache::of(orders, thread, Duration::from_millis(1));
     let trouble = load(&cache).unwrap_err();
-    assert!(trouble.contains("did not answer"), "{trouble}");
+    assert!(trouble.to_string().contains("did not answer"), "{trouble}");
     cache.store(image(1, 10), MARK);
     cache.close();
     drop(release);

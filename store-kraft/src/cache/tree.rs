@@ -8,6 +8,7 @@ use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::VersionedRecord;
 use serde::{Deserialize, Serialize};
 
+use super::error::CacheError;
 use super::{BatchMark, CachedImage};
 use crate::codec::{self, ByteBlob, ValueKind};
 
@@ -41,35 +42,32 @@ pub(super) struct CacheDatabase {
     database: sled::Db,
 }
 
-fn text(error: impl std::fmt::Display) -> String {
-    error.to_string()
-}
-
 impl CacheDatabase {
-    pub(super) fn open(dir: &Path) -> Result<Self, String> {
+    pub(super) fn open(dir: &Path) -> Result<Self, CacheError> {
         // sled would create it with the umask, and its files can't be given a mode.
-        crate::disk::create_private_dir(dir).map_err(text)?;
+        crate::disk::create_private_dir(dir).map_err(CacheError::new)?;
         // Without its timer, sled writes only when it is told to.
         let config = sled::Config::new().path(dir).cache_capacity(SLED_CACHE_BYTES).flush_every_ms(None);
-        Ok(Self { database: config.open().map_err(text)? })
+        Ok(Self { database: config.open().map_err(CacheError::new)? })
     }
 
-    fn present(&self) -> Result<Option<CacheHeader>, String> {
-        let Some(bytes) = self.database.get(PRESENT).map_err(text)? else { return Ok(None) };
+    fn present(&self) -> Result<Option<CacheHeader>, CacheError> {
+        let Some(bytes) = self.database.get(PRESENT).map_err(CacheError::new)? else { return Ok(None) };
         unseal(ValueKind::CachePosition, &bytes).map(Some)
     }
 
     /// The stored image, unless there is none or it ends after `latest` (exclusive end).
-    pub(super) fn load(&self, latest: Offset) -> Result<Option<CachedImage>, String> {
+    pub(super) fn load(&self, latest: Offset) -> Result<Option<CachedImage>, CacheError> {
         let Some(present) = self.present()?.filter(|present| present.end_offset <= latest.0) else { return Ok(None) };
         let mut delta = MetadataDelta::new(&MetadataImage::empty());
         for number in 0..present.values {
-            let bytes = self.database.get(number.to_be_bytes()).map_err(text)?;
-            let bytes = bytes.ok_or_else(|| format!("value {number} of {} is missing", present.values))?;
+            let bytes = self.database.get(number.to_be_bytes()).map_err(CacheError::new)?;
+            let bytes =
+                bytes.ok_or_else(|| CacheError::new(format!("value {number} of {} is missing", present.values)))?;
             let value: CacheValue = unseal(ValueKind::CacheValue, &bytes)?;
             for frame in value.frames {
-                let record = VersionedRecord::decode(&frame.0).map_err(text)?;
-                delta.replay(&record.record).map_err(text)?;
+                let record = VersionedRecord::decode(&frame.0).map_err(CacheError::new)?;
+                delta.replay(&record.record).map_err(CacheError::new)?;
             }
         }
         let position = Position { epoch: KRaftLeaderEpoch(present.epoch), end_offset: Offset(present.end_offset) };
@@ -78,23 +76,23 @@ impl CacheDatabase {
     }
 
     /// Stores an image in an empty database.
-    pub(super) fn store(&self, image: &MetadataImage, mark: BatchMark) -> Result<(), String> {
+    pub(super) fn store(&self, image: &MetadataImage, mark: BatchMark) -> Result<(), CacheError> {
         let mut values = 0u32;
         let (mut value, mut bytes) = (CacheValue { frames: Vec::new() }, 0);
         let mut put = |value: &mut CacheValue| {
             if value.frames.is_empty() {
                 return Ok(());
             }
-            self.database.insert(values.to_be_bytes(), seal(ValueKind::CacheValue, value)?).map_err(text)?;
+            self.database.insert(values.to_be_bytes(), seal(ValueKind::CacheValue, value)?).map_err(CacheError::new)?;
             values += 1;
             value.frames.clear();
-            Ok::<_, String>(())
+            Ok::<_, CacheError>(())
         };
         // Only this version of the program reads the cache, so records are stored in their newest form, which loses
         // nothing of an image.
-        for record in image.to_records_at(MetadataVersion::HIGHEST).map_err(text)? {
+        for record in image.to_records_at(MetadataVersion::HIGHEST).map_err(CacheError::new)? {
             let mut frame = Vec::new();
-            record.encode(&mut frame).map_err(text)?;
+            record.encode(&mut frame).map_err(CacheError::new)?;
             if bytes + frame.len() > VALUE_BYTES {
                 put(&mut value)?;
                 bytes = 0;
@@ -111,25 +109,25 @@ impl CacheDatabase {
             time_ms: mark.0.0,
             batch_crc: mark.1,
         };
-        self.database.flush().map_err(text)?;
-        self.database.insert(PRESENT, seal(ValueKind::CachePosition, &present)?).map_err(text)?;
-        self.database.flush().map_err(text)?;
+        self.database.flush().map_err(CacheError::new)?;
+        self.database.insert(PRESENT, seal(ValueKind::CachePosition, &present)?).map_err(CacheError::new)?;
+        self.database.flush().map_err(CacheError::new)?;
         Ok(())
     }
 }
 
 /// Encodes a value with its checksum in front, because sled checks its own only when it reads a page from disk.
-fn seal<T: Serialize>(kind: ValueKind, value: &T) -> Result<Vec<u8>, String> {
-    let encoded = codec::encode(kind, value).map_err(text)?;
+fn seal<T: Serialize>(kind: ValueKind, value: &T) -> Result<Vec<u8>, CacheError> {
+    let encoded = codec::encode(kind, value).map_err(CacheError::new)?;
     let mut bytes = crc32c::crc32c(&encoded).to_be_bytes().to_vec();
     bytes.extend(encoded);
     Ok(bytes)
 }
 
-fn unseal<T: serde::de::DeserializeOwned>(kind: ValueKind, bytes: &[u8]) -> Result<T, String> {
-    let (stored, encoded) = bytes.split_first_chunk::<4>().ok_or("a value is cut off")?;
+fn unseal<T: serde::de::DeserializeOwned>(kind: ValueKind, bytes: &[u8]) -> Result<T, CacheError> {
+    let (stored, encoded) = bytes.split_first_chunk::<4>().ok_or_else(|| CacheError::new("a value is cut off"))?;
     if *stored != crc32c::crc32c(encoded).to_be_bytes() {
-        return Err("a value's checksum is wrong".to_owned());
+        return Err(CacheError::new("a value's checksum is wrong"));
     }
-    codec::decode(kind, encoded).map_err(text)
+    codec::decode(kind, encoded).map_err(CacheError::new)
 }

@@ -305,9 +305,9 @@ mod tests {
         assert!(convert(dir.path(), NodeId(1), "ours", id(1)).unwrap_err().to_string().contains("in use"));
         assert!(BrokerDir::inspect(dir.path()).unwrap().held_by.is_some());
         drop(held);
-        let nobodys = tempfile::tempdir().unwrap();
-        fs::create_dir(nobodys.path().join("t-0")).unwrap();
-        let refused = convert(nobodys.path(), NodeId(1), "ours", id(1)).unwrap_err();
+        let unowned = tempfile::tempdir().unwrap();
+        fs::create_dir(unowned.path().join("t-0")).unwrap();
+        let refused = convert(unowned.path(), NodeId(1), "ours", id(1)).unwrap_err();
         assert!(refused.to_string().contains("no meta.properties"), "{refused}");
         assert_eq!(fs::read_to_string(dir.path().join(META_PROPERTIES)).unwrap(), ZOOKEEPER_MODE);
         assert!(!dir.path().join(BACKUP).exists());

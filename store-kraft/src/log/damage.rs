@@ -63,3 +63,15 @@ impl From<LogError> for Error {
         }
     }
 }
+
+/// Content that breaks the format of its file. Whoever reads the file adds its name, and the place.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct FormatError(String);
+
+impl FormatError {
+    /// An error with this reason.
+    pub fn new(reason: impl std::fmt::Display) -> Self {
+        Self(reason.to_string())
+    }
+}

@@ -149,7 +149,7 @@ impl LogDump {
                 Err(reason) => {
                     // The batch itself is valid, so continue after it, from the place that its header contains.
                     *sequence = BatchSequence { next: batch.header().end_offset(), epoch: batch.header().epoch };
-                    DumpItem::Damage(FileDamage { file, position, offset: Some(expected), reason })
+                    DumpItem::Damage(FileDamage { file, position, offset: Some(expected), reason: reason.to_string() })
                 }
             }));
         }

@@ -34,7 +34,7 @@ pub use broker_dir::{BACKUP, BrokerDir, ReplicaDir, convert, is_metadata_log, wr
 pub use combined::{
     is_metadata_log_used, remove_metadata_log, remove_topic_id, restore_meta_properties, write_metadata_log,
 };
-pub use damage::FileDamage;
+pub use damage::{FileDamage, FormatError};
 pub use dump::{DumpItem, DumpedBatch, DumpedRecord, LogDump, RecordContent, UnknownRecord, UnreadableRecord};
 pub use full_directory::{DirectoryOccupancy, files_of_whole, occupancy, write_whole};
 pub use lock::DirectoryLock;

@@ -8,6 +8,7 @@ use metadata_core::id::{DirectoryId, NodeId};
 use metadata_core::uuid::Uuid;
 
 use crate::disk::{DiskContext, FileSystem};
+use crate::log::damage::FormatError;
 
 /// The two versions of the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,7 +50,7 @@ impl MetaProperties {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             other => other.context("read", path)?,
         };
-        let properties = Properties::from_latin1(&bytes).map_err(|error| error.to_string());
+        let properties = Properties::from_latin1(&bytes).map_err(FormatError::new);
         properties.and_then(|properties| Self::of(&properties)).map(Some).map_err(|reason| {
             let message = format!("{} is not a meta.properties of Kafka: {reason}", path.display());
             Error::not_applied(ErrorKind::Corrupt, message)
@@ -60,29 +61,30 @@ impl MetaProperties {
     ///
     /// # Errors
     /// What is missing or malformed.
-    pub fn of(values: &Properties) -> Result<(MetaPropertiesVersion, Self), String> {
-        let required = |key: &str| values.get(key).map(str::trim_end).ok_or_else(|| format!("{key} is missing"));
+    pub fn of(values: &Properties) -> Result<(MetaPropertiesVersion, Self), FormatError> {
+        let required =
+            |key: &str| values.get(key).map(str::trim_end).ok_or_else(|| FormatError::new(format!("{key} is missing")));
         let (version, node_key) = match values.get("version").map(str::trim_end) {
             None | Some("0") => (MetaPropertiesVersion::V0, "broker.id"),
             Some("1") => (MetaPropertiesVersion::V1, "node.id"),
-            Some(other) => return Err(format!("version {other} is unknown, expected 0 or 1")),
+            Some(other) => return Err(FormatError::new(format!("version {other} is unknown, expected 0 or 1"))),
         };
         let node_id = required(node_key)?;
         let node_id = node_id.parse().ok().filter(|id| *id >= 0);
-        let node_id = NodeId(node_id.ok_or_else(|| format!("{node_key} is not a node id"))?);
+        let node_id = NodeId(node_id.ok_or_else(|| FormatError::new(format!("{node_key} is not a node id")))?);
         let cluster_id = match required("cluster.id") {
             Err(_) if version == MetaPropertiesVersion::V0 => String::new(),
-            Ok("") => return Err("cluster.id is empty".to_owned()),
+            Ok("") => return Err(FormatError::new("cluster.id is empty")),
             other => other?.to_owned(),
         };
         let directory_id = match values.get("directory.id") {
             None => None,
-            Some(text) => {
-                Some(DirectoryId(text.trim_end().parse::<Uuid>().map_err(|error| format!("directory.id: {error}"))?))
-            }
+            Some(text) => Some(DirectoryId(
+                text.trim_end().parse::<Uuid>().map_err(|error| FormatError::new(format!("directory.id: {error}")))?,
+            )),
         };
         if directory_id.is_some_and(DirectoryId::is_reserved) {
-            return Err("directory.id is one of Kafka's reserved ids".to_owned());
+            return Err(FormatError::new("directory.id is one of Kafka's reserved ids"));
         }
         Ok((version, Self { node_id, cluster_id, directory_id }))
     }
@@ -147,8 +149,8 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn parse(text: &str) -> Result<(MetaPropertiesVersion, MetaProperties), String> {
-        MetaProperties::of(&Properties::from_latin1(text.as_bytes()).map_err(|error| error.to_string())?)
+    fn parse(text: &str) -> Result<(MetaPropertiesVersion, MetaProperties), FormatError> {
+        MetaProperties::of(&Properties::from_latin1(text.as_bytes()).map_err(FormatError::new)?)
     }
 
     const KAFKAS: &str = "#\n#Sun Nov 22 20:35:26 UTC 2026\nnode.id=3000\ndirectory.id=Kwftb7aUQZMos-iEY7Awjw\nversion=1\n\
@@ -187,7 +189,7 @@ mod tests {
             ("version=1\nnode.id=1\ncluster.id=\\uD800", "half of a character"),
         ] {
             let error = parse(text).unwrap_err();
-            assert!(error.contains(expected), "{text:?}: {error}");
+            assert!(error.to_string().contains(expected), "{text:?}: {error}");
         }
     }
 

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::damage::{FileDamage, LogError};
 use crate::disk::{DiskContext, DiskResult, FileSystem};
+use crate::log::damage::FormatError;
 
 /// The file's content. The order of the fields is Kafka's.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -129,15 +130,15 @@ impl FoundQuorumState {
             other => other.context("read", path)?,
         };
         let damage = |reason| FileDamage { file: path.to_owned(), position: 0, offset: None, reason };
-        Self::parse(&text).map(Some).map_err(|reason| damage(reason).into())
+        Self::parse(&text).map(Some).map_err(|reason| damage(reason.to_string()).into())
     }
 
     /// Reads the text of such a file.
     ///
     /// # Errors
     /// Why it is not a quorum state of a known version.
-    pub fn parse(text: &str) -> std::result::Result<Self, String> {
-        let wrong = |error: serde_json::Error| format!("it is not a quorum state of Kafka: {error}");
+    pub fn parse(text: &str) -> std::result::Result<Self, FormatError> {
+        let wrong = |error: serde_json::Error| FormatError::new(format!("it is not a quorum state of Kafka: {error}"));
         match serde_json::from_str::<AnyVersion>(text).map_err(wrong)?.data_version {
             0 => {
                 let found: QuorumStateV0 = serde_json::from_str(text).map_err(wrong)?;
@@ -152,10 +153,9 @@ impl FoundQuorumState {
             }
             1 => {
                 let found: QuorumStateV1 = serde_json::from_str(text).map_err(wrong)?;
-                let directory: Uuid = found
-                    .voted_directory_id
-                    .parse()
-                    .map_err(|error| format!("it is not a quorum state of Kafka: votedDirectoryId: {error}"))?;
+                let directory: Uuid = found.voted_directory_id.parse().map_err(|error| {
+                    FormatError::new(format!("it is not a quorum state of Kafka: votedDirectoryId: {error}"))
+                })?;
                 let voted = NodeId(found.voted_id).known();
                 Ok(Self {
                     version: found.data_version,
@@ -166,7 +166,9 @@ impl FoundQuorumState {
                     voters: Vec::new(),
                 })
             }
-            other => Err(format!("quorum state version {other} is unknown, 0 and 1 are known; a newer Kafka wrote it")),
+            other => Err(FormatError::new(format!(
+                "quorum state version {other} is unknown, 0 and 1 are known; a newer Kafka wrote it"
+            ))),
         }
     }
 }
@@ -234,7 +236,7 @@ mod tests {
             ("[]", "not a quorum state"),
         ] {
             let reason = FoundQuorumState::parse(text).unwrap_err();
-            assert!(reason.contains(says), "{text}: {reason}");
+            assert!(reason.to_string().contains(says), "{text}: {reason}");
         }
     }
 

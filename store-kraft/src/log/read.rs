@@ -8,6 +8,7 @@ use metadata_core::id::{Offset, Position, TimestampMs};
 use metadata_core::image::{ImageLoader, MetadataImage};
 use metadata_core::log::LogBatch;
 
+use super::damage::FormatError;
 use super::damage::{FileDamage, LogError};
 use super::segment::{BatchReader, BatchSequence};
 use super::snapshot::{check_control, decode_records};
@@ -49,7 +50,7 @@ impl LogReader {
     }
 
     /// Applies `of` to the next batch; `None` at the end. An error of `of` is reported as damage.
-    fn take<T>(&mut self, of: impl Fn(&RecordBatch<'_>) -> Result<T, String>) -> Result<Option<T>, LogError> {
+    fn take<T>(&mut self, of: impl Fn(&RecordBatch<'_>) -> Result<T, FormatError>) -> Result<Option<T>, LogError> {
         loop {
             let expected = self.sequence.next;
             if expected >= self.end {
@@ -79,7 +80,7 @@ impl LogReader {
             }
             return match self.sequence.take(&header).and_then(|()| of(&batch)) {
                 Ok(taken) => Ok(Some(taken)),
-                Err(reason) => Err(damage(reason).into()),
+                Err(reason) => Err(damage(reason.to_string()).into()),
             };
         }
     }

@@ -9,6 +9,7 @@ use metadata_core::id::{KRaftLeaderEpoch, Offset};
 use super::damage::{FileDamage, LogError};
 use crate::batch::{BatchHeader, HEADER_LEN, RecordBatch};
 use crate::disk::DiskContext;
+use crate::log::damage::FormatError;
 
 /// How many bytes are read from the file at once.
 const READ_AHEAD: usize = 256 * 1024;
@@ -108,12 +109,18 @@ impl BatchSequence {
     }
 
     /// Accepts the next batch, or returns what is wrong with its place.
-    pub(crate) fn take(&mut self, header: &BatchHeader) -> Result<(), String> {
+    pub(crate) fn take(&mut self, header: &BatchHeader) -> Result<(), FormatError> {
         if header.base_offset != self.next {
-            return Err(format!("the batch starts at offset {}, but {} was expected", header.base_offset, self.next));
+            return Err(FormatError::new(format!(
+                "the batch starts at offset {}, but {} was expected",
+                header.base_offset, self.next
+            )));
         }
         if header.epoch < self.epoch {
-            return Err(format!("the batch is of epoch {}, after one of epoch {}", header.epoch, self.epoch));
+            return Err(FormatError::new(format!(
+                "the batch is of epoch {}, after one of epoch {}",
+                header.epoch, self.epoch
+            )));
         }
         self.next = header.end_offset();
         self.epoch = header.epoch;

@@ -14,6 +14,7 @@ use super::layout::finished_name;
 use super::segment::{BatchReader, BatchSequence};
 use crate::batch::{BatchBuilder, BatchFull, BatchRecord, RecordBatch};
 use crate::disk::{DiskContext, DiskFile, DiskResult, FileSystem};
+use crate::log::damage::FormatError;
 
 /// The maximum number of records that Kafka puts into one batch of a snapshot.
 const RECORDS_PER_BATCH: usize = 1024;
@@ -188,8 +189,8 @@ impl SnapshotReader {
         let mut sequence = BatchSequence::starting_at(Offset(0));
         let damage = |reason: String| FileDamage { file: path.to_owned(), position: 0, offset: None, reason };
         let batch = file.read_batch(None)?.ok_or_else(|| damage("the file is empty".to_owned()))?;
-        sequence.take(batch.header()).map_err(damage)?;
-        check_control(&batch).map_err(damage)?;
+        sequence.take(batch.header()).map_err(|error| damage(error.to_string()))?;
+        check_control(&batch).map_err(|error| damage(error.to_string()))?;
         let first = batch.records().next().and_then(Result::ok).and_then(|record| record.control());
         let last_contained = match first {
             Some(Ok(ControlRecord::SnapshotHeader(header))) => header.last_contained_log_timestamp,
@@ -209,7 +210,10 @@ impl SnapshotReader {
         Ok(())
     }
 
-    fn read_next<T>(&mut self, read: impl Fn(&RecordBatch<'_>) -> Result<T, String>) -> Result<Option<T>, LogError> {
+    fn read_next<T>(
+        &mut self,
+        read: impl Fn(&RecordBatch<'_>) -> Result<T, FormatError>,
+    ) -> Result<Option<T>, LogError> {
         loop {
             let position = self.file.position();
             let path = self.file.path().to_owned();
@@ -223,13 +227,13 @@ impl SnapshotReader {
             if self.complete {
                 return Err(damage("a batch follows the footer".to_owned()).into());
             }
-            self.sequence.take(batch.header()).map_err(damage)?;
+            self.sequence.take(batch.header()).map_err(|error| damage(error.to_string()))?;
             if batch.header().control {
-                check_control(&batch).map_err(damage)?;
+                check_control(&batch).map_err(|error| damage(error.to_string()))?;
                 self.complete = batch.records().flatten().any(|record| is_footer(&record));
                 continue;
             }
-            return read(&batch).map(Some).map_err(|reason| damage(reason).into());
+            return read(&batch).map(Some).map_err(|reason| damage(reason.to_string()).into());
         }
     }
 
@@ -257,23 +261,25 @@ fn is_footer(record: &BatchRecord<'_>) -> bool {
 
 /// Checks that all control records of a batch are known, because an unknown one may change how the following batches
 /// must be read.
-pub(crate) fn check_control(batch: &RecordBatch<'_>) -> Result<(), String> {
+pub(crate) fn check_control(batch: &RecordBatch<'_>) -> Result<(), FormatError> {
     for record in batch.records() {
-        let record = record.map_err(|flaw| flaw.to_string())?;
+        let record = record.map_err(FormatError::new)?;
         if let Some(Err(error)) = record.control() {
-            return Err(format!("the control record at offset {}: {error}", record.offset));
+            return Err(FormatError::new(format!("the control record at offset {}: {error}", record.offset)));
         }
     }
     Ok(())
 }
 
 /// The metadata records of a data batch, or an error that names the first unreadable one.
-pub(crate) fn decode_records(batch: &RecordBatch<'_>) -> Result<Vec<VersionedRecord>, String> {
+pub(crate) fn decode_records(batch: &RecordBatch<'_>) -> Result<Vec<VersionedRecord>, FormatError> {
     let mut records = Vec::with_capacity(batch.header().records as usize);
     for record in batch.records() {
-        let record = record.map_err(|flaw| flaw.to_string())?;
+        let record = record.map_err(FormatError::new)?;
         let decoded = VersionedRecord::decode(record.value);
-        records.push(decoded.map_err(|error| format!("the record at offset {}: {error}", record.offset))?);
+        records.push(
+            decoded.map_err(|error| FormatError::new(format!("the record at offset {}: {error}", record.offset)))?,
+        );
     }
     Ok(records)
 }

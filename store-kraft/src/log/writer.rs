@@ -199,7 +199,7 @@ impl SegmentWriter {
             let header = *batch.header();
             let damage = |reason| FileDamage { file: path.clone(), position, offset: Some(sequence.next), reason };
             let mut after = *sequence;
-            after.take(&header).map_err(damage)?;
+            after.take(&header).map_err(|error| damage(error.to_string()))?;
             // The checksum does not cover the epoch.
             let epoch = kept.epochs.epoch_before(header.base_offset.plus(1));
             if epoch != Some(header.epoch) {
@@ -402,7 +402,12 @@ fn find_first_flaw(reader: &mut BatchReader, mut sequence: BatchSequence) -> Res
             Ok(None) => return Ok(None),
             Ok(Some(batch)) => {
                 if let Err(reason) = sequence.take(batch.header()) {
-                    return Ok(Some(FileDamage { file, position, offset: Some(sequence.next), reason }));
+                    return Ok(Some(FileDamage {
+                        file,
+                        position,
+                        offset: Some(sequence.next),
+                        reason: reason.to_string(),
+                    }));
                 }
             }
             Err(LogError::Damage(damage)) => return Ok(Some(damage)),

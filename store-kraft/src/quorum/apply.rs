@@ -403,7 +403,7 @@ fn admissible(epoch: KRaftLeaderEpoch, proposed: &ProposedBatch) -> Result<Vec<V
     if batch.header().size != proposed.batch.0.len() {
         return Err(BatchRefusal::Invalid("bytes follow the batch".to_owned()));
     }
-    let records = decode_records(&batch).map_err(BatchRefusal::Invalid)?;
+    let records = decode_records(&batch).map_err(|error| BatchRefusal::Invalid(error.to_string()))?;
     let append = AppendRequest { epoch, expected: proposed.expected.map(Offset), txn: proposed.txn.into(), records };
     append.check().map_err(|error| BatchRefusal::Invalid(error.to_string()))?;
     Ok(append.records)

@@ -3,6 +3,8 @@
 //! The checksum covers everything except itself, so a run of zeros, which a file system may leave after a crash, is not
 //! a valid frame.
 
+use crate::log::damage::FormatError;
+
 /// The number of bytes before the entry.
 pub(super) const FRAME_HEADER_LEN: usize = 16;
 
@@ -40,19 +42,21 @@ impl EntryFrame<'_> {
 }
 
 /// The frame at the start of `bytes`, or why there is none.
-pub(super) fn parse(bytes: &[u8]) -> Result<EntryFrame<'_>, String> {
-    let cut = || format!("the frame is cut off after {} bytes", bytes.len());
+pub(super) fn parse(bytes: &[u8]) -> Result<EntryFrame<'_>, FormatError> {
+    let cut = || FormatError::new(format!("the frame is cut off after {} bytes", bytes.len()));
     let (length, rest) = bytes.split_first_chunk::<4>().ok_or_else(cut)?;
     let (crc, rest) = rest.split_first_chunk::<4>().ok_or_else(cut)?;
     let (flush_start, rest) = rest.split_first_chunk::<8>().ok_or_else(cut)?;
     let size = u32::from_be_bytes(*length) as usize;
     if size == 0 || size > ENTRY_BYTES_MAX {
-        return Err(format!("the frame's entry claims to have {size} bytes, but must have 1 to {ENTRY_BYTES_MAX}"));
+        return Err(FormatError::new(format!(
+            "the frame's entry claims to have {size} bytes, but must have 1 to {ENTRY_BYTES_MAX}"
+        )));
     }
     let entry = rest.get(..size).ok_or_else(cut)?;
     let (stored, computed) = (u32::from_be_bytes(*crc), checksum(length, flush_start, entry));
     if stored != computed {
-        return Err(format!("the checksum is {computed:08x}, but {stored:08x} is stored"));
+        return Err(FormatError::new(format!("the checksum is {computed:08x}, but {stored:08x} is stored")));
     }
     Ok(EntryFrame { flush_start: u64::from_be_bytes(*flush_start), entry })
 }

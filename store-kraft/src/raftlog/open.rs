@@ -11,6 +11,7 @@ use super::writer::{self, RaftLogFiles};
 use crate::codec::ValueKind;
 use crate::disk::{DiskContext, FileSystem};
 use crate::log::FileDamage;
+use crate::log::damage::FormatError;
 use crate::log::damage::LogError;
 use crate::quorum::types::{LogId, RaftVote};
 use crate::sealed_file;
@@ -62,7 +63,7 @@ impl OpenedRaftLog {
                 file: path.clone(),
                 position: 0,
                 offset: None,
-                reason,
+                reason: reason.to_string(),
             })?;
             let segment = RaftSegment { first: *first, file, places: scanned.places };
             if let Some(FrameFlaw::Unreadable(reason)) = scanned.unsound {
@@ -181,7 +182,7 @@ enum FrameFlaw {
 }
 
 /// Reads a segment's frames. An error means that the file is not a segment at all.
-fn scan(bytes: &[u8], first: u64) -> Result<SegmentScan, String> {
+fn scan(bytes: &[u8], first: u64) -> Result<SegmentScan, FormatError> {
     let mut scanned = SegmentScan { places: Vec::new(), end: 0, unsound: None };
     let Some(mut rest) = bytes.strip_prefix(&SEGMENT_MAGIC) else {
         // The file is created and then its first bytes are written, so either may be all that reached the disk.
@@ -189,7 +190,7 @@ fn scan(bytes: &[u8], first: u64) -> Result<SegmentScan, String> {
             scanned.unsound = Some(FrameFlaw::Torn("the segment was not begun to its end".to_owned()));
             return Ok(scanned);
         }
-        return Err("it is not a segment of Raft's log, or one of a version that is not known here".to_owned());
+        return Err(FormatError::new("it is not a segment of Raft's log, or one of a version that is not known here"));
     };
     scanned.end = SEGMENT_MAGIC.len() as u64;
     while !rest.is_empty() {
@@ -210,7 +211,7 @@ fn scan(bytes: &[u8], first: u64) -> Result<SegmentScan, String> {
 
 /// The place of the entry at the start of `bytes`, which must have the index `index`, and its frame's size.
 fn place(bytes: &[u8], position: u64, index: u64) -> Result<(FrameLocation, u64), FrameFlaw> {
-    let frame = frame::parse(bytes).map_err(FrameFlaw::Torn)?;
+    let frame = frame::parse(bytes).map_err(|error| FrameFlaw::Torn(error.to_string()))?;
     if frame.flush_start > position {
         let reason = format!("the frame says that its flush starts behind it, at byte {}", frame.flush_start);
         return Err(FrameFlaw::Torn(reason));

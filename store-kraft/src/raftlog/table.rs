@@ -198,7 +198,7 @@ impl RaftLogTable {
             offset: None,
             reason: format!("entry {index} of Raft's log: {reason}"),
         };
-        let frame = frame::parse(&bytes).map_err(damage)?;
+        let frame = frame::parse(&bytes).map_err(|error| damage(error.to_string()))?;
         let entry = entry::decode(frame.entry).map_err(|error| damage(error.to_string()))?;
         if entry.log_id != log_id(place.term, index) {
             return Err(damage(format!("it says that it is {}", entry.log_id)).into());

@@ -70,18 +70,22 @@ impl ZkBackup {
     ///
     /// # Errors
     /// The text is not a backup; the message names the line.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, BackupFormatError> {
         let mut lines = text.lines().enumerate().map(|(number, line)| (number + 1, line));
         let first = lines.next().map(|(_, line)| line).unwrap_or_default();
-        let origin: BackupOrigin = serde_json::from_str(first).map_err(|error| format!("line 1: {error}"))?;
+        let origin: BackupOrigin =
+            serde_json::from_str(first).map_err(|error| BackupFormatError::new(format!("line 1: {error}")))?;
         if origin.format != FORMAT {
-            return Err(format!("line 1: format {} is not supported, expected {FORMAT}", origin.format));
+            return Err(BackupFormatError::new(format!(
+                "line 1: format {} is not supported, expected {FORMAT}",
+                origin.format
+            )));
         }
         let mut znodes = BTreeMap::new();
         for (number, line) in lines {
-            let wrong = |reason: String| format!("line {number}: {reason}");
+            let wrong = |reason: String| BackupFormatError::new(format!("line {number}: {reason}"));
             let line: BackupLine = serde_json::from_str(line).map_err(|error| wrong(error.to_string()))?;
-            let (path, znode) = line.znode().map_err(wrong)?;
+            let (path, znode) = line.znode().map_err(|error| wrong(error.0))?;
             if znodes.last_key_value().is_some_and(|(last, _)| *last >= path) {
                 return Err(wrong(format!("{path} is out of order")));
             }
@@ -117,11 +121,14 @@ impl BackupLine {
         }
     }
 
-    fn znode(self) -> Result<(String, BackupZnode), String> {
+    fn znode(self) -> Result<(String, BackupZnode), BackupFormatError> {
         let data = match (self.data, self.base64) {
-            (Some(_), Some(_)) => return Err(format!("{} has data twice", self.path)),
+            (Some(_), Some(_)) => return Err(BackupFormatError::new(format!("{} has data twice", self.path))),
             (Some(text), None) => Bytes::from(text),
-            (None, Some(base64)) => STANDARD.decode(base64).map_err(|error| format!("{}: {error}", self.path))?.into(),
+            (None, Some(base64)) => STANDARD
+                .decode(base64)
+                .map_err(|error| BackupFormatError::new(format!("{}: {error}", self.path)))?
+                .into(),
             (None, None) => Bytes::new(),
         };
         let acl = match self.acl {
@@ -139,8 +146,8 @@ fn entry_text(entry: &ZkAclEntry) -> String {
     format!("{}:{}:{rights}", entry.scheme, entry.id)
 }
 
-fn entry(text: &str) -> Result<ZkAclEntry, String> {
-    let malformed = || format!("{text:?} is not scheme:id:rights");
+fn entry(text: &str) -> Result<ZkAclEntry, BackupFormatError> {
+    let malformed = || BackupFormatError::new(format!("{text:?} is not scheme:id:rights"));
     let (scheme, rest) = text.split_once(':').ok_or_else(malformed)?;
     // An id may contain colons.
     let (id, rights) = rest.rsplit_once(':').ok_or_else(malformed)?;
@@ -150,6 +157,18 @@ fn entry(text: &str) -> Result<ZkAclEntry, String> {
         permissions = permissions | right.1;
     }
     Ok(ZkAclEntry { permissions, scheme: scheme.to_owned().into(), id: id.to_owned().into() })
+}
+
+/// A file that is not a backup, or a damaged one. The text names the line.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct BackupFormatError(String);
+
+impl BackupFormatError {
+    /// An error with this reason.
+    pub fn new(reason: impl std::fmt::Display) -> Self {
+        Self(reason.to_string())
+    }
 }
 
 #[cfg(test)]
@@ -208,7 +227,7 @@ mod tests {
             (format!("{head}{{\"path\":\"/a\",\"acl\":[\"world:anyone:x\"]}}\n"), "line 2: \"world:anyone:x\" is not"),
         ] {
             let error = ZkBackup::parse(&text).unwrap_err();
-            assert!(error.starts_with(reason), "{error}");
+            assert!(error.to_string().starts_with(reason), "{error}");
         }
     }
 

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::client::ZkAcl;
 use crate::znode::Znode;
 
+pub use self::file::BackupFormatError;
 pub(crate) use self::read::with_list;
 pub use self::restore::{RestorePlan, SkipReason, SkippedZnode};
 

@@ -72,8 +72,8 @@ fn refuse_disputed(partitions: &[String]) -> Error {
     let message = format!(
         "partitions may have had two leaders, and each may have acknowledged messages that the other lacks ({} in all, each \
          named in a warning): {some}. Going on can truncate one side. Stop their producers, save the messages of both \
-         leaders as \"If /controller was deleted\" in docs/design/claim.md describes, then start with \
-         --overrule-zk-governed --despite-loss. That page also shows the way back to ZooKeeper",
+         leaders as \"If /controller was deleted\" in docs/design/claim.md describes, then overrule ZooKeeper and \
+         accept the loss, as it says. That page also shows the way back to ZooKeeper",
         partitions.len()
     );
     Error::not_applied(ErrorKind::Invalid, message)

@@ -60,8 +60,10 @@ impl ZnodeImporter {
                 ConfigOwner::Broker(_) => Ok(()),
             };
             if let Err(reason) = checked {
-                self.findings
-                    .add_problem(znode_path, ImportFault { reason, remedy: ImportRemedy::DeleteProperty(name) });
+                self.findings.add_problem(
+                    znode_path,
+                    ImportFault { reason: reason.to_string(), remedy: ImportRemedy::DeleteProperty(name) },
+                );
                 continue;
             }
             if let Some(value) = mend_broker_list(&name, &text).filter(|_| resource_type == ConfigResourceType::Broker)

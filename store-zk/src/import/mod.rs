@@ -61,6 +61,7 @@ pub(crate) use tree::{is_prefixed, is_resource_type};
 pub use vendor::VendorFeature;
 
 use findings::ImportFault;
+use kafka_config::ConfigError;
 use vendor::VendorFindings;
 
 use crate::znode::password::PasswordSecret;
@@ -70,7 +71,7 @@ use crate::znode::{MalformedData, Znode};
 
 /// Returns why brokers refuse a value of a topic config, if they do. Brokers ignore names that they don't know, so
 /// those are never refused.
-pub type TopicConfigCheck = fn(name: &str, value: &str) -> Result<(), String>;
+pub type TopicConfigCheck = fn(name: &str, value: &str) -> Result<(), ConfigError>;
 
 /// The context of an import.
 #[derive(Debug, Clone)]

@@ -64,7 +64,7 @@ impl fmt::Display for ImportRemedy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::RestoreSettings => f.write_str(
-                "restore what is missing with `zk2kraft tool restore`, then run `zk2kraft step verify`; if it was deleted on purpose, start the \
+                "restore what is missing from a backup, then verify ZooKeeper against the log; if it was deleted on purpose, start the \
                  controllers again with zk2kraft.max.deleted.topics.share=1",
             ),
             Self::Reset(data) => write!(f, "set it to {data}, then set its previous content again with Kafka's tools"),

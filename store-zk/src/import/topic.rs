@@ -208,20 +208,20 @@ fn check(assignment: &ReplicaAssignment) -> Result<(), ImportFault> {
     for (name, key, list) in lists {
         check_brokers(name, list).map_err(|reason| match brokers_of(list) {
             none if none.is_empty() && key == "partitions" => no_replicas(),
-            brokers => MalformedData::new(reason).mended_by(ImportRemedy::SetBrokers { key, brokers }),
+            brokers => reason.mended_by(ImportRemedy::SetBrokers { key, brokers }),
         })?;
     }
     if replicas.is_empty() { Err(no_replicas()) } else { Ok(()) }
 }
 
-fn check_brokers(name: &str, list: &[NodeId]) -> Result<(), String> {
+fn check_brokers(name: &str, list: &[NodeId]) -> Result<(), MalformedData> {
     if let Some(id) = list.iter().find(|id| id.0 < 0) {
-        return Err(format!("{id} among its {name} is not a broker id"));
+        return Err(MalformedData::new(format!("{id} among its {name} is not a broker id")));
     }
     let mut sorted = list.to_vec();
     sorted.sort();
     match sorted.array_windows::<2>().find(|[one, next]| one == next) {
-        Some([id, _]) => Err(format!("broker {id} is twice among its {name}")),
+        Some([id, _]) => Err(MalformedData::new(format!("broker {id} is twice among its {name}"))),
         None => Ok(()),
     }
 }
@@ -231,7 +231,7 @@ fn check_state(state: &PartitionState) -> Result<(), MalformedData> {
     if state.leader_epoch.0 < 0 {
         return Err(MalformedData::new(format!("`leader_epoch` is {}, below 0", state.leader_epoch)));
     }
-    check_brokers("in-sync replicas (`isr`)", &state.isr).map_err(MalformedData::new)
+    check_brokers("in-sync replicas (`isr`)", &state.isr)
 }
 
 /// The leader and in-sync replicas that are not replicas, which is possible for a moment during a reassignment.

@@ -128,6 +128,6 @@ pub(crate) fn notification(path: &str) -> Option<ChangeNotification> {
 }
 
 /// Reports something that ZooKeeper can't hold.
-pub(super) fn loss(entity: impl Into<String>, reason: impl Into<String>) -> UnrepresentableEntity {
-    UnrepresentableEntity { entity: entity.into(), reason: reason.into() }
+pub(super) fn loss(entity: impl Into<String>, reason: impl std::fmt::Display) -> UnrepresentableEntity {
+    UnrepresentableEntity { entity: entity.into(), reason: reason.to_string() }
 }

@@ -14,6 +14,7 @@ use metadata_core::store::UnrepresentableEntity;
 
 use super::planner::{OpPlanner, loss};
 use super::{ExpectedZnode, ProjectedEntity};
+use crate::znode::MalformedData;
 use crate::znode::name::{self, not_a_component};
 use crate::znode::quota::{self, CLIENT_ID, IP, QuotaType, USER};
 use crate::znode::{config, path, scram};
@@ -30,27 +31,27 @@ enum QuotaPlace {
     Ip(Arc<str>),
 }
 
-fn znode_name(name: Option<&str>) -> Result<Arc<str>, String> {
+fn znode_name(name: Option<&str>) -> Result<Arc<str>, MalformedData> {
     let znode = name::entity(name);
     match not_a_component(&znode) {
-        Some(reason) => Err(format!("its name is not a znode: {reason}")),
+        Some(reason) => Err(MalformedData::new(format!("its name is not a znode: {reason}"))),
         None => Ok(znode.into()),
     }
 }
 
-fn place_of(entity: &QuotaEntity) -> Result<QuotaPlace, String> {
+fn place_of(entity: &QuotaEntity) -> Result<QuotaPlace, MalformedData> {
     let name = |kind: &str| entity.0.get(kind).map(|name| znode_name(name.as_deref())).transpose();
     let place = match (name(USER)?, name(CLIENT_ID)?, name(IP)?) {
         (Some(user), None, None) => QuotaPlace::User(user),
         (Some(user), Some(client), None) => QuotaPlace::UserClient(user, client),
         (None, Some(client), None) => QuotaPlace::Client(client),
         (None, None, Some(ip)) => QuotaPlace::Ip(ip),
-        _ => return Err("ZooKeeper has no such combination".to_owned()),
+        _ => return Err(MalformedData::new("ZooKeeper has no such combination")),
     };
     if entity.0.keys().all(|kind| [USER, CLIENT_ID, IP].contains(&&**kind)) {
         Ok(place)
     } else {
-        Err("ZooKeeper has no such combination".to_owned())
+        Err(MalformedData::new("ZooKeeper has no such combination"))
     }
 }
 
@@ -106,7 +107,7 @@ fn user_properties(image: &MetadataImage, user: Option<&Arc<str>>) -> (NodePrope
                 continue;
             }
             (_, Err(reason)) => reason,
-            (None, _) => "ZooKeeper has no such mechanism".to_owned(),
+            (None, _) => MalformedData::new("ZooKeeper has no such mechanism"),
         };
         losses.push(loss(format!("SCRAM credential of mechanism {} of user {user:?}", key.mechanism), reason));
     }

@@ -3,17 +3,19 @@
 use std::path::Path;
 use std::process::Command;
 
+use super::server::ServerError;
+
 /// Installs packages, as root on Debian. `say` is called before that.
 ///
 /// # Errors
 /// This is not Debian, we are not root, or apt-get failed.
-pub(super) fn install(packages: &[&str], say: &dyn Fn(&str)) -> Result<(), String> {
+pub(super) fn install(packages: &[&str], say: &dyn Fn(&str)) -> Result<(), ServerError> {
     if !Path::new("/etc/debian_version").exists() {
-        return Err("this is not Debian to install packages on".to_owned());
+        return Err(ServerError::new("this is not Debian to install packages on"));
     }
     let user = Command::new("id").arg("-u").output().map(|output| String::from_utf8_lossy(&output.stdout).into_owned());
     if user.is_ok_and(|user| user.trim() != "0") {
-        return Err("installing packages needs root".to_owned());
+        return Err(ServerError::new("installing packages needs root"));
     }
     say(&format!("installing {} with apt-get", packages.join(" and ")));
     // The update may fail, because an old package list is better than none: only the installation has to succeed.
@@ -23,15 +25,15 @@ pub(super) fn install(packages: &[&str], say: &dyn Fn(&str)) -> Result<(), Strin
     run_apt_get(&arguments)
 }
 
-fn run_apt_get(arguments: &[&str]) -> Result<(), String> {
+fn run_apt_get(arguments: &[&str]) -> Result<(), ServerError> {
     let run = Command::new("apt-get").args(arguments).env("DEBIAN_FRONTEND", "noninteractive").output();
     match run {
         Ok(output) if output.status.success() => Ok(()),
         Ok(output) => {
             let errors = String::from_utf8_lossy(&output.stderr).into_owned();
             let last = errors.lines().last().unwrap_or("no reason given");
-            Err(format!("apt-get {} failed: {last}", arguments.join(" ")))
+            Err(ServerError::new(format!("apt-get {} failed: {last}", arguments.join(" "))))
         }
-        Err(error) => Err(format!("apt-get can't be run: {error}")),
+        Err(error) => Err(ServerError::new(format!("apt-get can't be run: {error}"))),
     }
 }

@@ -5,6 +5,7 @@ use std::process::Command;
 
 use super::debian;
 use super::maven::{MavenArtifact, class_path, list_jars, maven_jars};
+use super::server::ServerError;
 
 /// A release line of ZooKeeper.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -81,14 +82,15 @@ pub struct ZooKeeperProgram {
 ///
 /// # Errors
 /// Why there is none, and what to install.
-pub fn find_zookeeper(release: ZooKeeperRelease, say: &dyn Fn(&str)) -> Result<ZooKeeperProgram, String> {
+pub fn find_zookeeper(release: ZooKeeperRelease, say: &dyn Fn(&str)) -> Result<ZooKeeperProgram, ServerError> {
     let java = match find_java() {
         Some(java) => java,
         None => {
             let needed = format!("install Java 17 (on Debian: apt-get install {DEBIAN_PACKAGE})");
-            debian::install(&[DEBIAN_PACKAGE], say)
-                .map_err(|reason| format!("there is no java in JAVA_HOME or on the PATH, and {reason}: {needed}"))?;
-            find_java().ok_or("java was installed, but can't be run")?
+            debian::install(&[DEBIAN_PACKAGE], say).map_err(|reason| {
+                ServerError::new(format!("there is no java in JAVA_HOME or on the PATH, and {reason}: {needed}"))
+            })?;
+            find_java().ok_or_else(|| ServerError::new("java was installed, but can't be run"))?
         }
     };
     if let Some(home) = std::env::var_os("ZOOKEEPER_HOME").filter(|_| release == ZooKeeperRelease::default()) {
@@ -108,7 +110,7 @@ pub fn find_java() -> Option<String> {
         .find(|java| Command::new(java).arg("-version").output().is_ok_and(|output| output.status.success()))
 }
 
-fn from_home(home: &Path, java: &str) -> Result<ZooKeeperProgram, String> {
+fn from_home(home: &Path, java: &str) -> Result<ZooKeeperProgram, ServerError> {
     let jars = list_jars(&home.join("lib")).or_else(|_| list_jars(home));
     match jars {
         Ok(jars) if jars.iter().any(|jar| is_zookeeper_jar(jar)) => Ok(ZooKeeperProgram {
@@ -116,11 +118,11 @@ fn from_home(home: &Path, java: &str) -> Result<ZooKeeperProgram, String> {
             class_path: class_path(&jars),
             source: format!("ZOOKEEPER_HOME={}", home.display()),
         }),
-        _ => Err(format!(
+        _ => Err(ServerError::new(format!(
             "ZOOKEEPER_HOME is {}, but there is no zookeeper-*.jar in it or in its lib folder: unset it, or point it to \
              an unpacked ZooKeeper release",
             home.display()
-        )),
+        ))),
     }
 }
 
@@ -155,7 +157,11 @@ mod tests {
     fn a_home_without_a_server_is_refused_with_the_remedy() {
         let home = tempfile::tempdir().unwrap();
         let error = from_home(home.path(), "java").unwrap_err();
-        assert!(error.contains("no zookeeper-*.jar") && error.contains("unpacked ZooKeeper release"), "{error}");
+        assert!(
+            error.to_string().contains("no zookeeper-*.jar")
+                && error.to_string().contains("unpacked ZooKeeper release"),
+            "{error}"
+        );
 
         fs::create_dir(home.path().join("lib")).unwrap();
         for jar in ["zookeeper-3.9.3.jar", "netty.jar", "notes.txt"] {

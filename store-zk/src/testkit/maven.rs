@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::debian;
+use super::server::ServerError;
 
 const DEBIAN_PACKAGE: &str = "maven";
 
@@ -39,12 +40,14 @@ impl MavenArtifact {
 ///
 /// # Errors
 /// There is no Maven and it can't be installed, or it can't download; the message contains a remedy.
-pub fn maven_jars(name: &str, artifacts: &[MavenArtifact], say: &dyn Fn(&str)) -> Result<Vec<PathBuf>, String> {
+pub fn maven_jars(name: &str, artifacts: &[MavenArtifact], say: &dyn Fn(&str)) -> Result<Vec<PathBuf>, ServerError> {
     JarCache { folder: target_folder().join(name), pom: pom(name, artifacts) }.jars(|pom, jars| {
         ensure_maven(say)?;
         say(&format!("fetching {name} with Maven into {}", jars.display()));
         fetch(pom, jars).map_err(|reason| {
-            format!("mvn could not fetch {name}: {reason}. Check the network and Maven's settings, and try again")
+            ServerError::new(format!(
+                "mvn could not fetch {name}: {reason}. Check the network and Maven's settings, and try again"
+            ))
         })
     })
 }
@@ -57,8 +60,8 @@ struct JarCache {
 
 impl JarCache {
     /// Returns the existing jars, or calls `fetch` with the project's file and the folder for the jars.
-    fn jars(&self, fetch: impl FnOnce(&Path, &Path) -> Result<(), String>) -> Result<Vec<PathBuf>, String> {
-        let in_cache = |error: io::Error| format!("{}: {error}", self.folder.display());
+    fn jars(&self, fetch: impl FnOnce(&Path, &Path) -> Result<(), ServerError>) -> Result<Vec<PathBuf>, ServerError> {
+        let in_cache = |error: io::Error| ServerError::new(format!("{}: {error}", self.folder.display()));
         fs::create_dir_all(&self.folder).map_err(in_cache)?;
         // Several test binaries may need it at once; the lock is released when the file is closed.
         let lock = fs::File::create(self.folder.join("lock")).map_err(in_cache)?;
@@ -81,7 +84,7 @@ impl JarCache {
     }
 }
 
-fn ensure_maven(say: &dyn Fn(&str)) -> Result<(), String> {
+fn ensure_maven(say: &dyn Fn(&str)) -> Result<(), ServerError> {
     let is_there = || Command::new("mvn").arg("--version").output().is_ok_and(|output| output.status.success());
     if is_there() {
         return Ok(());
@@ -91,22 +94,22 @@ fn ensure_maven(say: &dyn Fn(&str)) -> Result<(), String> {
         Ok(()) => "Maven was installed, but there is no mvn on the PATH".to_owned(),
         Err(reason) => format!("there is no mvn on the PATH, and {reason}"),
     };
-    Err(format!("{why}: install Maven (on Debian: apt-get install {DEBIAN_PACKAGE})"))
+    Err(ServerError::new(format!("{why}: install Maven (on Debian: apt-get install {DEBIAN_PACKAGE})")))
 }
 
-fn fetch(project: &Path, jars: &Path) -> Result<(), String> {
+fn fetch(project: &Path, jars: &Path) -> Result<(), ServerError> {
     let fetched = Command::new("mvn")
         .args(["--batch-mode", "--quiet", "--file"])
         .arg(project)
         .arg("dependency:copy-dependencies")
         .arg(format!("-DoutputDirectory={}", jars.display()))
         .output()
-        .map_err(|error| format!("it can't be run: {error}"))?;
+        .map_err(|error| ServerError::new(format!("it can't be run: {error}")))?;
     if fetched.status.success() {
         return Ok(());
     }
     let output = String::from_utf8_lossy(&fetched.stdout).into_owned();
-    Err(output.lines().find(|line| line.contains("ERROR")).unwrap_or("no reason given").trim().to_owned())
+    Err(ServerError::new(output.lines().find(|line| line.contains("ERROR")).unwrap_or("no reason given").trim()))
 }
 
 /// A project that only has dependencies.
@@ -172,7 +175,7 @@ pub(super) fn target_folder() -> PathBuf {
 mod on_files {
     use super::*;
 
-    fn put(jars: &Path, names: &[&str]) -> Result<(), String> {
+    fn put(jars: &Path, names: &[&str]) -> Result<(), ServerError> {
         fs::create_dir_all(jars).unwrap();
         names.iter().for_each(|name| fs::write(jars.join(name), "").unwrap());
         Ok(())
@@ -203,10 +206,10 @@ mod on_files {
         let cache = JarCache { folder: folder.path().to_owned(), pom: "one".to_owned() };
         let failed = cache.jars(|_, jars| {
             put(jars, &["half.jar"])?;
-            Err("the network went away".to_owned())
+            Err(ServerError::new("the network went away"))
         });
-        assert_eq!(failed.unwrap_err(), "the network went away");
-        assert!(cache.jars(|_, jars| put(jars, &[])).unwrap_err().contains("no jars"));
+        assert_eq!(failed.unwrap_err().to_string(), "the network went away");
+        assert!(cache.jars(|_, jars| put(jars, &[])).unwrap_err().to_string().contains("no jars"));
         assert_eq!(names(&cache.jars(|_, jars| put(jars, &["whole.jar"])).unwrap()), ["whole.jar"]);
     }
 }

@@ -44,6 +44,12 @@ const FOUR_LETTER_ANSWER_MAX: u64 = 1 << 20;
 pub struct ServerError(String);
 
 impl ServerError {
+    pub(super) fn new(reason: impl std::fmt::Display) -> Self {
+        Self(reason.to_string())
+    }
+}
+
+impl ServerError {
     fn io(what: &str, error: &io::Error) -> Self {
         Self(format!("{what}: {error}"))
     }
@@ -144,11 +150,11 @@ pub struct ZkServer {
 
 /// Finds the program once per process, because it may have to be downloaded.
 fn program(release: ZooKeeperRelease) -> Result<&'static ZooKeeperProgram, ServerError> {
-    static PROGRAMS: [OnceLock<Result<ZooKeeperProgram, String>>; ZooKeeperRelease::ALL.len()] =
+    static PROGRAMS: [OnceLock<Result<ZooKeeperProgram, ServerError>>; ZooKeeperRelease::ALL.len()] =
         [const { OnceLock::new() }; _];
     let found =
         PROGRAMS[release as usize].get_or_init(|| find_zookeeper(release, &|message| tracing::warn!("{message}")));
-    found.as_ref().map_err(|reason| ServerError(reason.clone()))
+    found.as_ref().map_err(ServerError::new)
 }
 
 /// Finds the program without blocking the runtime.

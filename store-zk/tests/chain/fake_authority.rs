@@ -9,15 +9,15 @@ use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, LogExtent};
 use metadata_core::projection::StoreProjection;
 use metadata_core::record::{PartitionChangeRecord, RegisterBrokerRecord, RemoveTopicRecord, VersionedRecord};
 use metadata_core::store::{MetadataStore, StoreWriter};
+use store_zk::ZkStore;
 use store_zk::client::{ZkCode, ZkError, ZkOp};
 use store_zk::fake::{FakeZooKeeper, InjectedFault};
 use store_zk::znode::path::{self, CONTROLLER, CONTROLLER_GUARD};
-use store_zk::{ZkStore, ZkStoreOptions};
 
 use crate::fake_ahead::{copied, create, used};
 use crate::fake_claims::{delete_controller, elect_broker};
 use crate::records::{batch, config, new_leader, topic, topic_id};
-use crate::story::{leader, options};
+use crate::story::{leader, options, options_with};
 
 const STATE: &str = "/brokers/topics/orders/partitions/0/state";
 
@@ -203,7 +203,7 @@ async fn if_the_loss_is_accepted_the_side_with_the_larger_isr_goes_on() {
         ("two of the same size", vec![2], 3, state(1, 4, "1"), (1, 5, vec![1])),
     ] {
         let (zookeeper, _) = used().await;
-        let store = ZkStore::new(Arc::new(zookeeper.connector()), ZkStoreOptions { accepts_loss: true, ..options() });
+        let store = ZkStore::new(Arc::new(zookeeper.connector()), options_with(|it| it.accepts_loss = true));
         let image = shrink_unseen(&governed(&store).await.0, &own_isr, &own_isr, changes);
         let image = overrule(&zookeeper, &store, image, vec![ZkOp::set_data(STATE, found, None)]).await;
         let (leader, leader_epoch, _, isr) = orders(&image);
@@ -260,7 +260,7 @@ async fn after_a_restore_a_topic_that_brokers_have_created_again_is_not_replaced
     let of_broker = format!(r#"{{"version":3,"topic_id":"{}","partitions":{{"0":[3]}}}}"#, topic_id(3));
     for (name, accepts_loss) in [("new", false), ("new", true), ("t", false), ("t", true)] {
         let (zookeeper, _) = used().await;
-        let store = ZkStore::new(Arc::new(zookeeper.connector()), ZkStoreOptions { accepts_loss, ..options() });
+        let store = ZkStore::new(Arc::new(zookeeper.connector()), options_with(|it| it.accepts_loss = accepts_loss));
         let (base, mut writer) = governed(&store).await;
         let marker = zookeeper.node(path::MIGRATION).expect("the marker").data;
         let creation = batch(&base, topic(2, "new", 1));
@@ -287,7 +287,7 @@ async fn after_a_restore_a_topic_that_brokers_have_created_again_is_not_replaced
 #[tokio::test(start_paused = true)]
 async fn the_settings_of_a_zookeeper_that_went_back_in_time_stay_out_of_the_log_until_they_are_repaired() {
     let (zookeeper, _) = used().await;
-    let shared = ZkStoreOptions { brokers_write: true, ..options() };
+    let shared = options_with(|it| it.brokers_write = true);
     let store_with = |options| ZkStore::new(Arc::new(zookeeper.connector()), options);
     let store = store_with(shared.clone());
     let (before, mut writer) = governed(&store).await;
@@ -303,7 +303,7 @@ async fn the_settings_of_a_zookeeper_that_went_back_in_time_stay_out_of_the_log_
     // The first successor knows the watermark; the second only finds what the first has noted in the marker.
     let (image, log) = (change.after.clone(), ExpectedContent::Log(extent(&change.after)));
     let mut last = None;
-    for (epoch, options) in [(2, shared), (3, ZkStoreOptions { brokers_write: true, ..options() })] {
+    for (epoch, options) in [(2, shared), (3, options_with(|it| it.brokers_write = true))] {
         let store = store_with(options);
         let claimed = store.claim(&leader(epoch), &log).await.expect("a claim");
         assert_eq!((claimed.next, store.is_restored()), (ClaimFollowUp::Resume, true), "epoch {epoch}");

@@ -10,15 +10,15 @@ use metadata_core::leadership::{ClaimFollowUp, ExpectedContent};
 use metadata_core::projection::StoreProjection;
 use metadata_core::record::VersionedRecord;
 use metadata_core::store::MetadataStore;
+use store_zk::ZkStore;
 use store_zk::backup::ZkBackup;
 use store_zk::client::{ZkAcl, ZkOp};
 use store_zk::fake::FakeZooKeeper;
 use store_zk::import::{ImportContext, import_tree};
 use store_zk::znode::password::PasswordSecret;
 use store_zk::znode::path::{ZnodeFamily, ZnodeKind};
-use store_zk::{ZkStore, ZkStoreOptions};
 
-use crate::story::{leader, options};
+use crate::story::{leader, options, options_with};
 
 const OLD: &str = include_str!("../../testdata/captured/kafka-2.4.1-half-done.jsonl");
 
@@ -42,7 +42,7 @@ fn zookeeper(text: &str) -> (ZkBackup, FakeZooKeeper, ZkStore) {
     }
     zookeeper.foreign(ops).expect("the captured znodes");
     let secret = Some(PasswordSecret::new(&tree.origin.password_encoder_secret));
-    let options = ZkStoreOptions { secret, ..options() };
+    let options = options_with(|it| it.secret = secret);
     let store = ZkStore::new(std::sync::Arc::new(zookeeper.connector()), options);
     (tree, zookeeper, store)
 }

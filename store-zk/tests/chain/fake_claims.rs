@@ -10,7 +10,7 @@ use store_zk::fake::{FakeZooKeeper, InjectedFault};
 use store_zk::znode::marker::MigrationMarker;
 
 use crate::fake_faults::{chain_session, cluster};
-use crate::story::{Story, leader, store};
+use crate::story::{Story, leader, options_with, store};
 
 /// Writes what a broker writes when it is elected controller.
 pub(crate) fn elect_broker(zookeeper: &FakeZooKeeper) {
@@ -275,7 +275,7 @@ async fn a_clock_that_jumps_decides_nothing() {
         [|| TimestampMs(i64::MAX), || TimestampMs(0), || TimestampMs(-1), || TimestampMs(1_700_000_000_000)];
     let mut at = None;
     for (epoch, (now, batches)) in (1..).zip(clocks.into_iter().zip(story.batches.chunks(2))) {
-        let options = store_zk::ZkStoreOptions { now, ..crate::story::options() };
+        let options = options_with(|it| it.now = now);
         let store = ZkStore::new(std::sync::Arc::new(zookeeper.connector()), options);
         let mut writer = if at.is_none() {
             story.begin(&store, epoch).await

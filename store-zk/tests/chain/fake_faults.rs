@@ -8,13 +8,13 @@ use metadata_core::projection::StoreProjection;
 use metadata_core::record::{ConfigRecord, TopicRecord, VersionedRecord};
 use metadata_core::store::{MetadataStore, StoreWriter};
 use metadata_core::uuid::Uuid;
+use store_zk::ZkStore;
 use store_zk::client::{CreateMode, SessionId, ZkAcl, ZkOp};
 use store_zk::fake::{FakeZooKeeper, InjectedFault};
 use store_zk::project::{ProjectionContext, ZnodeOp, project};
-use store_zk::{ZkStore, ZkStoreOptions};
 
 use crate::records::{batch, topic};
-use crate::story::{Story, leader, make_cluster, options, store};
+use crate::story::{Story, leader, make_cluster, options_with, store};
 
 pub(crate) async fn cluster() -> (FakeZooKeeper, ZkStore) {
     let zookeeper = FakeZooKeeper::new();
@@ -287,10 +287,8 @@ async fn a_sync_that_would_delete_most_topics_is_refused_before_it_writes() {
     let (zookeeper, store) = cluster().await;
     let story = Story::new(9, 4);
     drop(story.begin(&store, 1).await);
-    let careful = ZkStore::new(
-        std::sync::Arc::new(zookeeper.connector()),
-        ZkStoreOptions { deletions_share_max: 0.2, ..options() },
-    );
+    let careful =
+        ZkStore::new(std::sync::Arc::new(zookeeper.connector()), options_with(|it| it.deletions_share_max = 0.2));
     let mut many = MetadataDelta::new(&story.base);
     for index in 0..30 {
         let id = metadata_core::id::TopicId(Uuid::from_u64_pair(9, index));
@@ -319,7 +317,7 @@ async fn an_op_above_the_servers_limit_is_never_sent_and_the_chain_goes_on() {
     let zookeeper = FakeZooKeeper::new();
     make_cluster(&zookeeper.connector()).await;
     zookeeper.set_request_size_limit(LIMIT);
-    let options = ZkStoreOptions { request_size_max: LIMIT, ..options() };
+    let options = options_with(|it| it.request_size_max = LIMIT);
     let store = ZkStore::new(std::sync::Arc::new(zookeeper.connector()), options);
     let story = Story::new(10, 0);
     let mut writer = story.begin(&store, 1).await;
@@ -390,7 +388,7 @@ async fn notifications_are_written_while_a_broker_is_there_and_only_then() {
 #[tokio::test(start_paused = true)]
 async fn notifications_are_removed_a_quarter_of_an_hour_after_they_were_made_and_not_before() {
     let (zookeeper, _) = cluster().await;
-    let options = ZkStoreOptions { now: || TimestampMs(20 * 60 * 1000), ..options() };
+    let options = options_with(|it| it.now = || TimestampMs(20 * 60 * 1000));
     let store = ZkStore::new(std::sync::Arc::new(zookeeper.connector()), options);
     let story = Story::new(12, 8);
     let writer = story.begin(&store, 1).await;
@@ -424,7 +422,7 @@ async fn in_secure_mode_credentials_are_the_creators_alone_by_their_full_path() 
     let zookeeper = FakeZooKeeper::new();
     let connector = zookeeper.connector().with_digest("kafka", "a-password");
     make_cluster(&connector).await;
-    let store = ZkStore::new(std::sync::Arc::new(connector), ZkStoreOptions { secure: true, ..options() });
+    let store = ZkStore::new(std::sync::Arc::new(connector), options_with(|it| it.secure = true));
     let story = Story::new(13, 60);
     let mut writer = story.begin(&store, 1).await;
     story.tell(&mut *writer).await.expect("the story");
@@ -447,7 +445,7 @@ async fn in_secure_mode_credentials_are_the_creators_alone_by_their_full_path() 
 async fn after_a_sync_in_place_of_a_resumption_the_next_batch_is_written_from_its_first_op() {
     let story = Story::new(6, 60);
     let small = |zookeeper: &FakeZooKeeper| {
-        let options = ZkStoreOptions { request_size_max: 6 << 10, ..options() };
+        let options = options_with(|it| it.request_size_max = 6 << 10);
         ZkStore::new(std::sync::Arc::new(zookeeper.connector()), options)
     };
     let mut within_a_batch = 0;

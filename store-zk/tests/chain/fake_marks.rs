@@ -6,7 +6,7 @@ use metadata_core::brokers::{AssignedReplicas as _, AssignedTopics as _};
 use metadata_core::id::{NodeId, PartitionId};
 use metadata_core::projection::StoreProjection as _;
 use store_zk::client::ZkOp;
-use store_zk::{ToolRequest, ZkStore, ZkStoreOptions};
+use store_zk::{ToolRequest, ZkStore};
 
 use crate::fake_ahead::{copied, create, used};
 use crate::story::options;
@@ -18,7 +18,10 @@ async fn where_deletions_are_forbidden_a_marked_topic_stays() {
         let marked = r#"{"version":3,"topic_id":"BQIDBAUGBwieN3m5f0p8FQ","partitions":{"0":[7]}}"#;
         let mark = "/admin/delete_topics/marked";
         zookeeper.foreign(vec![create("/brokers/topics/marked", marked), create(mark, "")]).expect("the mark");
-        let store = ZkStore::new(Arc::new(zookeeper.connector()), ZkStoreOptions { delete_topics, ..options() });
+        let store = ZkStore::new(
+            Arc::new(zookeeper.connector()),
+            crate::story::options_with(|it| it.delete_topics = delete_topics),
+        );
         let replicas = store.count_assigned_replicas().await.expect("the count");
         let topics = store.list_assigned_topics().await.expect("the topics");
         let assigned = topics.iter().find(|topic| topic.name == "marked");

@@ -13,12 +13,12 @@ use store_zk::client::ZkOp;
 use store_zk::fake::{FakeZooKeeper, InjectedFault};
 use store_zk::znode::path;
 use store_zk::znode::producer_ids::ProducerIdBlock;
-use store_zk::{ControllerZnodeRegistration, ZkStore, ZkStoreOptions};
+use store_zk::{ControllerZnodeRegistration, ZkStore};
 
 use crate::fake_ahead::{copied, used};
 use crate::fake_faults::cluster;
 use crate::fake_rollback::plan;
-use crate::story::{Story, leader, options};
+use crate::story::{Story, leader, options_with};
 
 fn counter(zookeeper: &FakeZooKeeper) -> i64 {
     let node = zookeeper.node(path::PRODUCER_IDS).expect("the znode");
@@ -29,7 +29,7 @@ fn counter(zookeeper: &FakeZooKeeper) -> i64 {
 async fn a_range_is_only_given_once_the_counter_has_passed_it_whatever_is_lost() {
     for (fault, number) in [(None, 1), (Some(InjectedFault::DropRequest), 1), (Some(InjectedFault::LoseReply), 3)] {
         let (zookeeper, _) = used().await;
-        let store = ZkStore::new(Arc::new(zookeeper.connector()), ZkStoreOptions { brokers_write: true, ..options() });
+        let store = ZkStore::new(Arc::new(zookeeper.connector()), options_with(|it| it.brokers_write = true));
         let (image, mut writer) = copied(&store).await;
         writer.full_sync(&image).await.expect("the sync");
         // The first multi is a barrier.
@@ -62,7 +62,7 @@ async fn the_controller_is_in_the_list_of_brokers_only_for_kafka_2_8_and_never_a
         let relays =
             [("IN".to_owned(), ListenerEndpoint { host: "c".into(), port: 9092, security_protocol: 0 })].into();
         let registration = ControllerZnodeRegistration { relays, oldest_release: release.into() };
-        let store = ZkStore::new(Arc::new(zookeeper.connector()), ZkStoreOptions { registration, ..options() });
+        let store = ZkStore::new(Arc::new(zookeeper.connector()), options_with(|it| it.registration = registration));
         let (story, own) = (Story::new(31, 10), path::broker(leader(7).id));
         let mut writer = story.begin(&store, 7).await;
         story.tell(&mut *writer).await.expect("the story");

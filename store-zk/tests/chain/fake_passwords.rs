@@ -7,14 +7,14 @@ use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::leadership::ClaimFollowUp;
 use metadata_core::record::{ConfigRecord, MetadataRecord, VersionedRecord};
 use metadata_core::store::{MetadataBatch, MetadataStore, TransactionPart};
+use store_zk::ZkStore;
 use store_zk::fake::FakeZooKeeper;
 use store_zk::znode::password::PasswordSecret;
-use store_zk::{ZkStore, ZkStoreOptions};
 
-use crate::story::{Story, leader, make_cluster, options};
+use crate::story::{Story, leader, make_cluster, options_with};
 
 fn store(zookeeper: &FakeZooKeeper, secret: Option<&str>) -> ZkStore {
-    let options = ZkStoreOptions { secret: secret.map(PasswordSecret::new), ..options() };
+    let options = options_with(|it| it.secret = secret.map(PasswordSecret::new));
     ZkStore::new(Arc::new(zookeeper.connector()), options)
 }
 

@@ -12,14 +12,14 @@ use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::projection::StoreProjection;
 use metadata_core::record::{FeatureLevelRecord, MetadataRecord, RemoveTopicRecord, VersionedRecord};
 use metadata_core::store::{EmptyConfigs, MetadataStore, StoreWriter};
+use store_zk::ZkStore;
 use store_zk::client::{CreateMode, ZkAcl, ZkOp};
 use store_zk::fake::{FakeZooKeeper, InjectedFault};
-use store_zk::{ZkStore, ZkStoreOptions};
 
 use crate::fake_ahead::{copied, create, used};
 use crate::fake_faults::chain_session;
 use crate::records::{batch, config, remove_topic, topic};
-use crate::story::{leader, options};
+use crate::story::{leader, options_with};
 
 /// A cluster that was copied, with an active controller of ours and brokers that write settings.
 struct Governed {
@@ -32,7 +32,7 @@ struct Governed {
 impl Governed {
     async fn new() -> Self {
         let (zookeeper, _) = used().await;
-        let options = ZkStoreOptions { brokers_write: true, ..options() };
+        let options = options_with(|it| it.brokers_write = true);
         let store = ZkStore::new(Arc::new(zookeeper.connector()), options);
         let (image, mut writer) = copied(&store).await;
         let synced = writer.full_sync(&image).await.expect("the sync");

@@ -7,11 +7,11 @@ use metadata_core::record::RegisterBrokerRecord;
 use metadata_core::store::MetadataStore;
 use store_zk::client::{ZkAcl, ZkOp};
 use store_zk::fake::FakeZooKeeper;
-use store_zk::{ZkBrokerIds, ZkStore, ZkStoreOptions};
+use store_zk::{ZkBrokerIds, ZkStore};
 
 use crate::fake_faults::{chain_session, cluster};
 use crate::records::{batch, config, remove_topic, topic};
-use crate::story::{Story, make_cluster, options};
+use crate::story::{Story, make_cluster, options_with};
 
 #[tokio::test]
 async fn every_write_is_conditional_on_the_claim_and_on_its_place_in_the_chain() {
@@ -77,7 +77,7 @@ async fn only_brokers_and_their_failed_disks_are_watched() {
 async fn told(story: &Story) -> Vec<(String, bytes::Bytes, i32)> {
     let zookeeper = FakeZooKeeper::new();
     make_cluster(&zookeeper.connector()).await;
-    let options = ZkStoreOptions { now: || metadata_core::id::TimestampMs(1), ..options() };
+    let options = options_with(|it| it.now = || metadata_core::id::TimestampMs(1));
     let store = ZkStore::new(std::sync::Arc::new(zookeeper.connector()), options);
     let mut writer = story.begin(&store, 1).await;
     story.tell(&mut *writer).await.expect("the story");

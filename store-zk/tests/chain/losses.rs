@@ -7,9 +7,9 @@ use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{ClaimFollowUp, ExpectedContent};
 use metadata_core::projection::StoreProjection;
 use metadata_core::store::{MetadataBatch, MetadataStore};
+use store_zk::ZkStore;
 use store_zk::client::{ZkAcl, ZkOp};
 use store_zk::fake::{FakeZooKeeper, InjectedFault};
-use store_zk::{ZkStore, ZkStoreOptions};
 
 use crate::fake_faults::{chain_session, cluster, obstruct, until};
 use crate::records::{batch, config, topic};
@@ -192,9 +192,9 @@ async fn limited(limit: usize, believed: Option<usize>) -> (FakeZooKeeper, ZkSto
     let zookeeper = FakeZooKeeper::new();
     make_cluster(&zookeeper.connector()).await;
     zookeeper.set_request_size_limit(limit);
-    let defaults = options();
-    let request_size_max = believed.unwrap_or(defaults.request_size_max);
-    let store = ZkStore::new(Arc::new(zookeeper.connector()), ZkStoreOptions { request_size_max, ..defaults });
+    let mut options = options();
+    options.request_size_max = believed.unwrap_or(options.request_size_max);
+    let store = ZkStore::new(Arc::new(zookeeper.connector()), options);
     (zookeeper, store)
 }
 

@@ -7,17 +7,17 @@ use metadata_core::error::{ErrorKind, WriteOutcome};
 use metadata_core::leadership::ClaimFollowUp;
 use metadata_core::projection::StoreProjection;
 use metadata_core::store::MetadataStore;
+use store_zk::ZkStore;
 use store_zk::client::config::{Secret, ZkClientConfig, ZkCredentials};
 use store_zk::client::real::ZooKeeperConnector;
 use store_zk::client::{ZkAcl, ZkConnector, ZkOp, ZkSession};
 use store_zk::project::{ProjectionContext, ZnodeOp, project};
 use store_zk::testkit::proxy::{FaultProxy, ProxyFault, RequestFilter};
 use store_zk::testkit::server::{ServerOptions, ZkServer};
-use store_zk::{ZkStore, ZkStoreOptions};
 
 use crate::real_faults::{chroot_of_shared_server, connector, own_server, run};
 use crate::records::{batch, remove_topic, topic};
-use crate::story::{Story, leader, make_cluster, options, store};
+use crate::story::{Story, leader, make_cluster, options, options_with, store};
 
 async fn server_with(options: ServerOptions) -> ZkServer {
     ZkServer::start(options).await.unwrap_or_else(|error| panic!("this test needs a real ZooKeeper: {error}"))
@@ -122,7 +122,7 @@ fn real_secrets_are_the_brokers_alone_by_their_full_path() {
         let config = ZkClientConfig::from_connect_string(&format!("{}/kafka", server.address())).expect("an address");
         let identified = ZooKeeperConnector::new(ZkClientConfig { sasl: Some(kafka), ..config });
         make_cluster(&identified).await;
-        let store = ZkStore::new(Arc::new(identified.clone()), ZkStoreOptions { secure: true, ..options() });
+        let store = ZkStore::new(Arc::new(identified.clone()), options_with(|it| it.secure = true));
         let story = Story::new(92, 60);
         let mut writer = story.begin(&store, 1).await;
         story.tell(&mut *writer).await.expect("the story");
@@ -172,7 +172,7 @@ fn real_what_is_too_large_is_left_out_and_what_is_larger_than_we_know_ends_the_c
         let server = server_with(ServerOptions { max_buffer, ..ServerOptions::default() }).await;
         make_cluster(&connector(&server.address())).await;
         let connector = Arc::new(connector(&server.address()));
-        let knowing = ZkStore::new(connector.clone(), ZkStoreOptions { request_size_max: LIMIT - 4096, ..options() });
+        let knowing = ZkStore::new(connector.clone(), options_with(|it| it.request_size_max = LIMIT - 4096));
         let story = Story::new(93, 0);
         let huge = batch(story.last(), topic(1, "huge", 8000));
         let small = batch(&huge.after, topic(2, "small", 20));

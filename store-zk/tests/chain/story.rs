@@ -24,7 +24,15 @@ pub(crate) fn quorum() -> QuorumIdentity {
 /// Options for a store that may delete every topic in a sync, because images of different seeds have nothing in common.
 pub(crate) fn options() -> ZkStoreOptions {
     let voters: BTreeSet<NodeId> = (3000..3100).map(NodeId).collect();
-    ZkStoreOptions { deletions_share_max: 1.0, ..ZkStoreOptions::new(quorum(), voters) }
+    let mut options = ZkStoreOptions::new(quorum(), voters);
+    options.deletions_share_max = 1.0;
+    options
+}
+
+pub(crate) fn options_with(change: impl FnOnce(&mut ZkStoreOptions)) -> ZkStoreOptions {
+    let mut options = options();
+    change(&mut options);
+    options
 }
 
 /// Creates what a ZooKeeper-mode controller leaves behind when it stops: its epoch, and no registration.

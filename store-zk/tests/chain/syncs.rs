@@ -8,13 +8,13 @@ use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, LogExtent};
 use metadata_core::projection::StoreProjection;
 use metadata_core::store::{MetadataStore, StoreWriter};
+use store_zk::ZkStore;
 use store_zk::client::ZkOp;
 use store_zk::fake::{FakeZooKeeper, InjectedFault};
-use store_zk::{ZkStore, ZkStoreOptions};
 
 use crate::fake_faults::cluster;
 use crate::records::{batch, config, partitions, remove_topic, topic};
-use crate::story::{Story, leader, make_cluster, options, store};
+use crate::story::{Story, leader, make_cluster, options_with, store};
 
 /// The same image at a later position of the log.
 fn later(image: &MetadataImage, by: i64) -> MetadataImage {
@@ -108,7 +108,7 @@ async fn a_sync_packs_what_it_writes_and_one_that_writes_nothing_has_two_multis(
 async fn a_sync_that_would_delete_every_topic_is_refused_however_few_they_are() {
     for count in [1, 10] {
         let (zookeeper, _) = cluster().await;
-        let options = ZkStoreOptions { deletions_share_max: 0.2, ..options() };
+        let options = options_with(|it| it.deletions_share_max = 0.2);
         let store = ZkStore::new(Arc::new(zookeeper.connector()), options);
         let empty = MetadataImage::empty().at(Story::new(83, 0).base.position(), TimestampMs(0));
         let topics = (0..count).flat_map(|number| topic(number, &format!("kept-{number}"), 1)).collect();
@@ -136,7 +136,7 @@ async fn small_requests() -> (FakeZooKeeper, ZkStore, Story, Box<dyn StoreWriter
 }
 
 fn small_store(zookeeper: &FakeZooKeeper) -> ZkStore {
-    ZkStore::new(Arc::new(zookeeper.connector()), ZkStoreOptions { request_size_max: LIMIT, ..options() })
+    ZkStore::new(Arc::new(zookeeper.connector()), options_with(|it| it.request_size_max = LIMIT))
 }
 
 /// What a successor would have to do.

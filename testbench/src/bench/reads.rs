@@ -105,10 +105,9 @@ pub(crate) async fn run(args: ReadsArgs, interrupt: &InterruptSignal, shell: &Sh
         let server = start_zookeeper(options, shell).await?;
         let zookeeper = for_large_work(ZooKeeperArgs::at(server.address().parse()?).open(shell)?)?;
         let cluster_id = write_seed(&blueprint, &zookeeper, interrupt, shell).await?.cluster_id;
-        let options = ZkStoreOptions {
-            secret: Some(PasswordSecret::new(PASSWORD_ENCODER_SECRET)),
-            ..ZkStoreOptions::new(QuorumIdentity { cluster_id, log_id: String::new() }, [NodeId(3000)].into())
-        };
+        let mut options =
+            ZkStoreOptions::new(QuorumIdentity { cluster_id, log_id: String::new() }, [NodeId(3000)].into());
+        options.secret = Some(PasswordSecret::new(PASSWORD_ENCODER_SECRET));
         stores.push((ZkStore::new(Arc::clone(&zookeeper.connector), options), server));
     }
     let (mut times, mut first) = (<[Vec<f64>; 3]>::default(), None);

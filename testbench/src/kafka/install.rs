@@ -50,7 +50,8 @@ impl KafkaInstallation {
             "there is no Java in JAVA_HOME or on the PATH: install Java 17 (on Debian: apt-get install \
              openjdk-17-jre-headless)",
         )?;
-        let jars = maven_jars(&format!("kafka-{release}"), &release.artifacts(), say)?;
+        let jars =
+            maven_jars(&format!("kafka-{release}"), &release.artifacts(), say).map_err(|error| error.to_string())?;
         let (class_path, classes) = (class_path(&jars).into(), ClassArchive::beside(&jars));
         Ok(Self {
             release,

@@ -40,7 +40,7 @@ impl ControllersSecurity {
         R::Response: Decodable + HeaderVersion,
     {
         let endpoint = ListenerEndpoint { host: "localhost".into(), port, security_protocol: self.protocol };
-        ask_broker(&endpoint, &self.channel, NodeId::NONE, request, version).await
+        ask_broker(&endpoint, &self.channel, NodeId::NONE, request, version).await.map_err(|error| error.to_string())
     }
 }
 

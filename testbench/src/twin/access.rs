@@ -74,27 +74,50 @@ impl AccessProbe {
                 let topic = CreatableTopic::default().with_name(topic_name("probe"));
                 let topics = vec![topic.with_num_partitions(1).with_replication_factor(1)];
                 let request = CreateTopicsRequest::default().with_topics(topics).with_validate_only(true);
-                connection.ask(&request, 5).await?.topics.first().map(|it| it.error_code)
+                connection
+                    .ask(&request, 5)
+                    .await
+                    .map_err(|error| error.to_string())?
+                    .topics
+                    .first()
+                    .map(|it| it.error_code)
             }
             Self::ChangeBrokerConfig => {
                 let request = change_of_all_brokers("log.retention.ms", "172800000").with_validate_only(true);
-                connection.ask(&request, 1).await?.responses.first().map(|it| it.error_code)
+                connection
+                    .ask(&request, 1)
+                    .await
+                    .map_err(|error| error.to_string())?
+                    .responses
+                    .first()
+                    .map(|it| it.error_code)
             }
             Self::ListReassignments => {
                 let request = ListPartitionReassignmentsRequest::default().with_topics(None);
-                Some(connection.ask(&request, 0).await?.error_code)
+                Some(connection.ask(&request, 0).await.map_err(|error| error.to_string())?.error_code)
             }
-            Self::DescribeAcls => Some(connection.ask(&describe_all(), 1).await?.error_code),
+            Self::DescribeAcls => {
+                Some(connection.ask(&describe_all(), 1).await.map_err(|error| error.to_string())?.error_code)
+            }
             Self::DescribeTopic => {
                 let topics = vec![MetadataRequestTopic::default().with_name(Some(topic_name("first")))];
                 let request =
                     MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(false);
-                connection.ask(&request, 9).await?.topics.first().map(|it| it.error_code)
+                connection
+                    .ask(&request, 9)
+                    .await
+                    .map_err(|error| error.to_string())?
+                    .topics
+                    .first()
+                    .map(|it| it.error_code)
             }
             Self::DeleteRecords => {
                 let topic = DeleteRecordsTopic::default().with_name(topic_name("first"));
                 let topics = vec![topic.with_partitions(vec![DeleteRecordsPartition::default()])];
-                let response = connection.ask(&DeleteRecordsRequest::default().with_topics(topics), 1).await?;
+                let response = connection
+                    .ask(&DeleteRecordsRequest::default().with_topics(topics), 1)
+                    .await
+                    .map_err(|error| error.to_string())?;
                 response.topics.first().and_then(|it| it.partitions.first()).map(|it| it.error_code)
             }
         })
@@ -183,7 +206,7 @@ async fn connect(
         security_protocol: if user.is_some() { 2 } else { 0 },
         ..crate::kafka::loopback_endpoint(address)?
     };
-    BrokerConnection::open(&endpoint, &security, client_id).await
+    BrokerConnection::open(&endpoint, &security, client_id).await.map_err(|error| error.to_string())
 }
 
 /// Denies `alice`, who may otherwise use every topic, all of them from one address.

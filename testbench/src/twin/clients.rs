@@ -121,7 +121,7 @@ fn commands(folder: &Path, say: &dyn Fn(&str)) -> Result<[Command; 2], String> {
         MavenArtifact::new("org.slf4j", "slf4j-nop", "1.7.36"),
         compiler_artifact(),
     ];
-    let jars = maven_jars("twin-clients", &artifacts, say)?;
+    let jars = maven_jars("twin-clients", &artifacts, say).map_err(|error| error.to_string())?;
     let cache = jars.first().and_then(|jar| jar.ancestors().nth(2)).ok_or("Maven has fetched nothing")?;
     let jars = class_path(&jars);
     let class_path = format!("{}:{jars}", compile(&java, &jars, &JAVA_SOURCES, folder)?.display());

@@ -191,11 +191,9 @@ async fn migrate_and_check(
         "migrating with --unserved-brokers: correct here, because these brokers have no processes; on a real cluster they \
          would be left without a controller",
     );
-    let options = ControllerOptions {
-        metadata_version: version,
-        unserved_brokers: true,
-        ..ControllerOptions::new(Arc::clone(&zookeeper.connector), zookeeper.settings.clone())
-    };
+    let mut options = ControllerOptions::new(Arc::clone(&zookeeper.connector), zookeeper.settings.clone());
+    options.metadata_version = version;
+    options.unserved_brokers = true;
     let controller = Controller::start(options, data_dir).await?;
     let told = run_demo(args, &controller, zookeeper, seeded, seen.topics, interrupt, shell).await;
     let stopped = controller.stop().await;

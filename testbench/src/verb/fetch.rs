@@ -29,7 +29,10 @@ pub(crate) fn run(args: &FetchArgs, shell: &Shell) -> VerbResult {
     for what in &args.what {
         let (found, missing) = match what {
             FetchTarget::Zookeeper => (
-                ZooKeeperRelease::ALL.into_iter().try_for_each(|it| find_zookeeper(it, &say).map(drop)),
+                ZooKeeperRelease::ALL
+                    .into_iter()
+                    .try_for_each(|it| find_zookeeper(it, &say).map(drop))
+                    .map_err(|error| error.to_string()),
                 "no ZooKeeper was found",
             ),
             FetchTarget::Kafka => (KafkaInstallation::find(TestedRelease::V3_9, &say).map(drop), "no Kafka was found"),

@@ -79,7 +79,8 @@ mod on_files {
         let version = MetadataVersion::LATEST_PRODUCTION;
         let data_dir =
             DataDir::prepare_async(ours.clone(), NodeId(3000), seen.cluster_id.clone(), version).await.unwrap();
-        let options = ControllerOptions { unserved_brokers: true, ..ControllerOptions::new(connector, settings) };
+        let mut options = ControllerOptions::new(connector, settings);
+        options.unserved_brokers = true;
         let controller = Controller::start(options, data_dir).await.unwrap();
         wait_until_in_step(&controller).await.unwrap();
         controller.stop().await.unwrap();

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kafka_config::ConfigError;
 use kafka_config::kraft_mode::in_metadata::{ConfigChange, translate};
 use metadata_core::id::{DirectoryId, KRaftLeaderEpoch, NodeId, Offset, PartitionId, Position, TimestampMs, TopicId};
 use metadata_core::image::{MetadataDelta, MetadataImage, ReplayError};
@@ -28,15 +29,15 @@ pub struct ExportMetadata {
 ///
 /// # Errors
 /// The reason why it can't.
-pub fn supported_version(version: MetadataVersion) -> Result<MetadataVersion, String> {
+pub fn supported_version(version: MetadataVersion) -> Result<MetadataVersion, ConfigError> {
     if version < LOWEST {
-        return Err(format!("Kafka 4.x needs metadata version {LOWEST} or newer"));
+        return Err(ConfigError::new(format!("Kafka 4.x needs metadata version {LOWEST} or newer")));
     }
     if !version.is_production() {
-        return Err(format!(
+        return Err(ConfigError::new(format!(
             "Kafka 3.9 does not run at {version}: choose {} at most, and raise it with kafka-features once Kafka 4.x runs",
             MetadataVersion::LATEST_PRODUCTION
-        ));
+        )));
     }
     Ok(version)
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
+use checks::MissingFact;
 use checks::{LoggingFile, MachineFacts, MachineFault};
 use controller::PARTITION_DIR;
 use controller::failure::Failure;
@@ -262,7 +263,9 @@ impl<'a> BrokerHost<'a> {
         for (number, dir) in dirs.iter().enumerate() {
             match read_log_directory(&output, number, dir) {
                 Ok(dir) => listed.push(dir),
-                Err(cause) => facts.faults.push(MachineFault::LogDirectory { cause, remedy: "repair it".to_owned() }),
+                Err(cause) => facts
+                    .faults
+                    .push(MachineFault::LogDirectory { cause: cause.to_string(), remedy: "repair it".to_owned() }),
             }
         }
         let is_migrating = has_migration_settings(self.config());
@@ -299,12 +302,12 @@ impl<'a> BrokerHost<'a> {
     ///
     /// # Errors
     /// Why that can't be read.
-    pub(crate) async fn read_counters(&self) -> Result<BrokerCounters, String> {
+    pub(crate) async fn read_counters(&self) -> Result<BrokerCounters, MissingFact> {
         if !self.is_running() {
-            return Err("it does not run".to_owned());
+            return Err(MissingFact::new("it does not run"));
         }
         let script = self.script().then(shell_command!("find_user; find_java")).then(read_metrics());
-        BrokerCounters::of(&self.found.machine.run(&script).await.map_err(|failure| failure.to_string())?)
+        BrokerCounters::of(&self.found.machine.run(&script).await.map_err(MissingFact::new)?)
     }
 
     /// The command line stays as it is.

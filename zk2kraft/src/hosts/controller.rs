@@ -341,7 +341,10 @@ impl<'a> ControllerHost<'a> {
                 .next("unpack it there")
         };
         let version = read_release(&self.call(shell_command!("inspect_machine \"$data\"")).await?);
-        version.ok_or_else(|| "there is no Kafka".to_owned()).and_then(|it| it.parse()).map_err(missing)
+        version
+            .ok_or_else(|| "there is no Kafka".to_owned())
+            .and_then(|it| it.parse::<KafkaRelease>().map_err(|error| error.to_string()))
+            .map_err(missing)
     }
 
     /// Checks that Kafka accepts the file that our controller has written for it.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use checks::MissingFact;
 use checks::RequestCounts;
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
@@ -40,22 +41,22 @@ pub(super) fn read_metrics() -> ShellCommand {
 impl BrokerCounters {
     /// # Errors
     /// Why they were not read.
-    pub(super) fn of(output: &ScriptOutput) -> Result<Self, String> {
+    pub(super) fn of(output: &ScriptOutput) -> Result<Self, MissingFact> {
         match output.has("metrics") {
             true => Self::parse(&output.text("metrics")),
-            false => Err("its Java process offers no JMX on its machine".to_owned()),
+            false => Err(MissingFact::new("its Java process offers no JMX on its machine")),
         }
     }
 
     /// Each line has `DOMAIN:KEY=VALUE,..:ATTRIBUTE`, a tab, and a number.
-    fn parse(text: &str) -> Result<Self, String> {
+    fn parse(text: &str) -> Result<Self, MissingFact> {
         let mut counters = Self::default();
         text.lines().for_each(|line| _ = counters.add_line(line));
         // Every broker has answered our own requests, so without any nothing was read.
         if counters.requests.by_version.is_empty() || counters.requests.uptime.is_zero() {
             let line = text.lines().find(|line| line.contains("Error") || line.contains("Exception"));
             let line = line.filter(|line| !line.contains('\t')).unwrap_or("it has no counts of requests");
-            return Err(format!("Kafka's JmxTool has failed: {:.200}", line.trim()));
+            return Err(MissingFact::new(format!("Kafka's JmxTool has failed: {:.200}", line.trim())));
         }
         Ok(counters)
     }
@@ -135,7 +136,7 @@ kafka.server:type=socket-server-metrics,listener=A,networkProcessor=1:failed-aut
             ("java.lang:type=Runtime:Uptime\t61000", "no counts"),
             ("Trying\njava.lang.SecurityException: Credentials required\n at x", "Credentials required"),
         ] {
-            assert!(BrokerCounters::parse(text).unwrap_err().contains(expected), "{text}");
+            assert!(BrokerCounters::parse(text).unwrap_err().to_string().contains(expected), "{text}");
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use kafka_config::ConfigError;
 use kafka_config::Properties;
 use metadata_core::id::TopicId;
 use store_kraft::log::{BrokerDir, MetaProperties};
@@ -13,10 +14,13 @@ use crate::machine::ScriptOutput;
 ///
 /// # Errors
 /// Why its `meta.properties` can't be used.
-pub(super) fn read_log_directory(output: &ScriptOutput, number: usize, path: &Path) -> Result<BrokerDir, String> {
-    let parse = |bytes| MetaProperties::of(&Properties::from_latin1(bytes).map_err(|error| error.to_string())?);
+pub(super) fn read_log_directory(output: &ScriptOutput, number: usize, path: &Path) -> Result<BrokerDir, ConfigError> {
+    let parse = |bytes| {
+        MetaProperties::of(&Properties::from_latin1(bytes).map_err(ConfigError::new)?).map_err(ConfigError::new)
+    };
     let properties = output.bytes(&format!("meta-{number}")).map(parse).transpose();
-    let properties = properties.map_err(|why| format!("{}/meta.properties can't be used: {why}", path.display()))?;
+    let properties = properties
+        .map_err(|why| ConfigError::new(format!("{}/meta.properties can't be used: {why}", path.display())))?;
     let (names, ids) = (output.text(&format!("directories-{number}")), output.text(&format!("topic-ids-{number}")));
     let id_of = |line| {
         let (name, id) = str::strip_prefix(line, "./")?.split_once("/partition.metadata:topic_id:")?;

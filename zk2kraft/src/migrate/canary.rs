@@ -1,5 +1,6 @@
 //! What the first broker in KRaft mode shows of its clients, beside one that still runs on ZooKeeper.
 
+use checks::MissingFact;
 use controller::roll::RollReport;
 use metadata_core::id::NodeId;
 
@@ -11,13 +12,13 @@ use crate::wording::{counted, format_duration};
 const ERRORS_MAX: usize = 10;
 
 /// A broker's counters, or why they are unknown.
-type CountersResult = Result<BrokerCounters, String>;
+type CountersResult = Result<BrokerCounters, MissingFact>;
 
 /// The lines about the only broker in KRaft mode; none unless exactly one is, and others are not.
 pub(super) async fn inspect_canary(file: &MigrationFile, roll: &RollReport) -> Vec<String> {
     let ([canary], [old, ..]) = (roll.in_kraft_mode.as_slice(), roll.remaining.as_slice()) else { return Vec::new() };
     let read =
-        async |id: i32| BrokerHost::read(file, NodeId(id)).await.map_err(|it| it.to_string())?.read_counters().await;
+        async |id: i32| BrokerHost::read(file, NodeId(id)).await.map_err(MissingFact::new)?.read_counters().await;
     let (own, other) = tokio::join!(read(*canary), read(*old));
     describe((*canary, &own), (*old, &other))
 }
@@ -83,7 +84,7 @@ mod tests {
             let errors = errors.iter().map(|(error, count)| (("Produce".to_owned(), (*error).to_owned()), *count));
             Ok(BrokerCounters { errors: errors.collect(), led_partitions: 1, ..BrokerCounters::default() })
         };
-        let (own, unknown) = (with_errors(&[("A_USUAL", 9), ("NEW", 1)]), Err("no JMX".to_owned()));
+        let (own, unknown) = (with_errors(&[("A_USUAL", 9), ("NEW", 1)]), Err(MissingFact::new("no JMX")));
         let lines = describe((1, &own), (2, &with_errors(&[("A_USUAL", 5)])));
         assert_eq!(lines[1], "  Produce has failed with NEW: 1 (broker 2, on ZooKeeper: 0 in 0 s)");
         assert!(lines[3].contains("not known"), "{lines:?}");

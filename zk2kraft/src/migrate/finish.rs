@@ -115,7 +115,8 @@ impl ClusterMigration<'_> {
                 .next("every broker and controller must run, with that release; then run the same command again")
                 .next("remove a broker that has left for good with `kafka-cluster.sh unregister --id ID`")
         };
-        let (protocol, client) = client_settings_among_controllers(&host.read_kafka_file().await?).map_err(failed)?;
+        let (protocol, client) = client_settings_among_controllers(&host.read_kafka_file().await?)
+            .map_err(|error| failed(error.to_string()))?;
         let client = client.with("security.protocol", protocol);
         let flag = if release.is_4() { "--release-version" } else { "--metadata" };
         let (deadline, mut refusal) = (Instant::now() + VOTERS_KNOWN_WITHIN, None);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_service::channel::{BrokerSettings, ChannelSecurity, ask_for_release, describe_broker};
+use broker_service::channel::{ChannelError, SettingsDenied};
 use checks::{BrokerFile, ClusterFacts, ControllerFacts, MarkerState};
 use controller::failure::{CHECK_CREDENTIALS, Failure};
 use controller::{ClusterSummary, check_topic_config, gather_start_facts, look_first};
@@ -155,7 +156,7 @@ async fn ask_for_settings(
     broker: &BrokerPresence,
     chosen: Option<&str>,
     security: &ChannelSecurity,
-) -> Result<Result<BrokerSettings, String>, String> {
+) -> Result<Result<BrokerSettings, SettingsDenied>, ChannelError> {
     let chosen = chosen.filter(|name| broker.endpoints.contains_key(*name));
     let (mut reasons, mut denied) = (Vec::new(), None);
     for (name, listener) in broker.endpoints.iter().filter(|(name, _)| chosen.is_none_or(|chosen| chosen == *name)) {
@@ -165,7 +166,7 @@ async fn ask_for_settings(
             Err(reason) => reasons.push(format!("{name}: {reason}")),
         }
     }
-    denied.map(Err).ok_or_else(|| reasons.join(", "))
+    denied.map(Err).ok_or_else(|| ChannelError::passing(reasons.join(", ")))
 }
 
 /// Reads the metadata as the copy would.
@@ -175,15 +176,13 @@ async fn import_metadata(
     facts: &mut ClusterFacts,
 ) -> Result<(), Failure> {
     let quorum = QuorumIdentity { cluster_id: cluster_id.to_owned(), log_id: String::new() };
-    let options = ZkStoreOptions {
-        // Such a cluster has no ids yet, and is refused for its protocol or its release. The other findings are still worth knowing.
-        derives_topic_ids: facts.brokers.protocols.values().any(|it| *it < ProtocolVersion::OLDEST_SUPPORTED),
-        metadata_version: facts.controllers.metadata_version,
-        check_topic_config,
-        delete_topics: zookeeper.settings.delete_topics,
-        secret: zookeeper.settings.password_encoder.as_ref().map(PasswordEncoderSettings::password_secret),
-        ..ZkStoreOptions::new(quorum, [].into())
-    };
+    let mut options = ZkStoreOptions::new(quorum, [].into());
+    // Such a cluster has no ids yet, and is refused for its protocol or its release. The other findings are still worth knowing.
+    options.derives_topic_ids = facts.brokers.protocols.values().any(|it| *it < ProtocolVersion::OLDEST_SUPPORTED);
+    options.metadata_version = facts.controllers.metadata_version;
+    options.check_topic_config = check_topic_config;
+    options.delete_topics = zookeeper.settings.delete_topics;
+    options.secret = zookeeper.settings.password_encoder.as_ref().map(PasswordEncoderSettings::password_secret);
     let store = ZkStore::new(Arc::clone(&zookeeper.connector), options);
     let mut records = Vec::new();
     (facts.image, facts.zookeeper.problems) = match store.load(&mut records).await {

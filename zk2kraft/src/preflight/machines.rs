@@ -126,7 +126,7 @@ impl BrokerInspection<'_> {
             host.config().keep_behaviour_of(release, new);
         }
         let (mut machine, mut dirs) = host.inspect(new.as_ref().and_then(|it| it.as_ref().ok()), self.addresses).await;
-        machine.faults.extend(new.and_then(Result::err).map(MachineFault::ConfigRefused));
+        machine.faults.extend(new.and_then(Result::err).map(|error| MachineFault::ConfigRefused(error.to_string())));
         if let Some(release) = interim {
             machine.faults.extend(host.inspect_interim_release(release).await);
         }

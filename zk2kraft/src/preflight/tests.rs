@@ -378,7 +378,8 @@ mod on_files {
             );
             let config = ControllerConfig::of(Properties::parse(&[&shared[..], &own].concat()).unwrap()).unwrap();
             let connector = Arc::new(FakeZooKeeper::holding(&backup).connector().as_superuser());
-            let options = ControllerOptions { connector, ..ControllerOptions::from_config(&config).unwrap() };
+            let mut options = ControllerOptions::from_config(&config).unwrap();
+            options.connector = connector;
 
             let zookeeper =
                 ZooKeeperTarget { settings: options.settings.clone(), connector: Arc::clone(&options.connector) };

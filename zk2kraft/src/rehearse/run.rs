@@ -199,15 +199,11 @@ impl RehearsalRun<'_> {
         let node_id = NodeId(NODE_ID.max(highest.saturating_add(1)));
         let (data_dir, cluster_id) = (folder.join(directory), self.seen.cluster_id.clone());
         let data_dir = DataDir::prepare_async(data_dir, node_id, cluster_id, *metadata_version).await?;
-        let options = ControllerOptions {
-            metadata_version: *metadata_version,
-            unserved_brokers: true,
-            // The brokers' configuration may not enable the migration yet.
-            ..ControllerOptions::new(
-                Arc::clone(&self.connector),
-                ZkSettings { migration_enable: Some(true), ..settings.clone() },
-            )
-        };
+        // The brokers' configuration may not enable the migration yet.
+        let settings = ZkSettings { migration_enable: Some(true), ..settings.clone() };
+        let mut options = ControllerOptions::new(Arc::clone(&self.connector), settings);
+        options.metadata_version = *metadata_version;
+        options.unserved_brokers = true;
         let controller = Controller::start(options, data_dir).await?;
         match wait_until_in_step(&controller).await {
             Ok(()) => Ok(controller),
@@ -249,9 +245,9 @@ impl RehearsalRun<'_> {
     /// Compares ZooKeeper with what it held before.
     async fn compare_with(&self, before: &MetadataImage) -> Result<VerifyReport, Failure> {
         let settings = &self.stage.settings;
-        let nobody = DataDir::nobodys(&self.seen.cluster_id);
+        let placeholder = DataDir::placeholder(&self.seen.cluster_id);
         let version = self.stage.metadata_version;
-        let store = zk_store(Arc::clone(&self.connector), settings, nobody.quorum(), version, None);
+        let store = zk_store(Arc::clone(&self.connector), settings, placeholder.quorum(), version, None);
         let (reporter, _reports) = ProgressReporter::new();
         let compared = ComparisonTarget { store: &store, connector: self.connector.as_ref(), settings };
         compare(compared, before, before.position().end_offset.0, SHOWING, &reporter).await

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use kafka_config::ConfigError;
 use kafka_config::{address_of, split_address};
 use metadata_core::id::NodeId;
 use serde::Deserialize;
@@ -82,13 +83,15 @@ impl MigrationFile {
         }
     }
 
-    pub(super) fn validate_addresses(&self) -> Result<(), String> {
+    pub(super) fn validate_addresses(&self) -> Result<(), ConfigError> {
         let controllers = &self.controllers;
         if controllers.listen_host.as_ref().is_some_and(|host| !is_plain(host, "._-")) {
-            return Err("controllers.listen_host: write a host name or an IPv4 address, such as 0.0.0.0".to_owned());
+            return Err(ConfigError::new(
+                "controllers.listen_host: write a host name or an IPv4 address, such as 0.0.0.0",
+            ));
         }
         for (name, ListenerAddresses { listen, advertise }) in &controllers.addresses {
-            let wrong = |why: &str| Err(format!("controllers.addresses.{name}: {why}"));
+            let wrong = |why: &str| Err(ConfigError::new(format!("controllers.addresses.{name}: {why}")));
             if !self.list_listeners().any(|(it, _)| it == name) {
                 let names: Vec<_> = self.list_listeners().map(|(it, _)| it).collect();
                 return wrong(&format!("the controllers have only {}", names.join(", ")));
@@ -122,7 +125,7 @@ mod tests {
     use super::super::migration_file::tests::example;
     use super::*;
 
-    fn parse(lines: &str) -> Result<MigrationFile, String> {
+    fn parse(lines: &str) -> Result<MigrationFile, ConfigError> {
         MigrationFile::parse(&example().text().replace("\n[brokers]", &format!("{lines}\n[brokers]")))
     }
 
@@ -149,7 +152,7 @@ mod tests {
             ("CLIENTS.listen = 9094", "write \"HOST:PORT\""),
         ] {
             let error = parse(&format!("[controllers.addresses]\n{line}")).unwrap_err();
-            assert!(error.contains(expected), "{line}: {error}");
+            assert!(error.to_string().contains(expected), "{line}: {error}");
         }
     }
 }

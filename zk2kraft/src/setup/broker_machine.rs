@@ -166,7 +166,7 @@ impl BrokerMachine {
             return Ok(JaasSections::new());
         };
         jaas::parse_file(&String::from_utf8_lossy(&self.read_file(path).await?))
-            .map_err(|why| self.unusable(path, &why))
+            .map_err(|why| self.unusable(path, &why.to_string()))
     }
 
     /// Another file in Java's format that it reads.

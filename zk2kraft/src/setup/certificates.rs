@@ -4,8 +4,22 @@ pub(super) use self::with_rcgen::{
     certify_authority, certify_controller, check_controller, generate_key, request_certificate,
 };
 
+/// Why a key or a certificate could not be made or used.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct CertificateError(String);
+
+impl CertificateError {
+    /// An error with this reason.
+    pub(super) fn new(reason: impl std::fmt::Display) -> Self {
+        Self(reason.to_string())
+    }
+}
+
 #[cfg(feature = "tls")]
 mod with_rcgen {
+    use super::CertificateError;
+
     use std::path::PathBuf;
 
     use chrono::{Datelike as _, Utc};
@@ -17,12 +31,12 @@ mod with_rcgen {
     /// No migration should end because a certificate has expired, and the keys are deleted with it.
     const VALID_YEARS: i32 = 10;
 
-    pub(in crate::setup) fn generate_key() -> Result<String, String> {
+    pub(in crate::setup) fn generate_key() -> Result<String, CertificateError> {
         explained(KeyPair::generate().map(|key| key.serialize_pem()))
     }
 
-    fn explained(result: Result<String, Error>) -> Result<String, String> {
-        result.map_err(|error| error.to_string())
+    fn explained(result: Result<String, Error>) -> Result<String, CertificateError> {
+        result.map_err(CertificateError::new)
     }
 
     fn named(name: &str, hosts: &[&str]) -> Result<CertificateParams, Error> {
@@ -48,12 +62,12 @@ mod with_rcgen {
     }
 
     /// The certificate of the authority with this key.
-    pub(in crate::setup) fn certify_authority(key: &str) -> Result<String, String> {
+    pub(in crate::setup) fn certify_authority(key: &str) -> Result<String, CertificateError> {
         explained((|| Ok(of_authority()?.self_signed(&KeyPair::from_pem(key)?)?.pem()))())
     }
 
     /// A new key for the controller on `host`, followed by its certificate.
-    pub(in crate::setup) fn certify_controller(host: &str, authority_key: &str) -> Result<String, String> {
+    pub(in crate::setup) fn certify_controller(host: &str, authority_key: &str) -> Result<String, CertificateError> {
         explained((|| {
             let (key, issuer) = (KeyPair::generate()?, Issuer::new(of_authority()?, KeyPair::from_pem(authority_key)?));
             Ok(key.serialize_pem() + &of_host(host, &[host])?.signed_by(&key, &issuer)?.pem())
@@ -65,28 +79,34 @@ mod with_rcgen {
         host: &str,
         keystore: PathBuf,
         authorities: PathBuf,
-    ) -> Result<(), String> {
+    ) -> Result<(), CertificateError> {
         let files = store_kraft::PeerTls { authorities, certificate: keystore.clone(), key: keystore };
-        files.check(host).map_err(|error| error.to_string())
+        files.check(host).map_err(CertificateError::new)
     }
 
     /// A signing request with this key for `host`, which is reached by these names.
-    pub(in crate::setup) fn request_certificate(host: &str, names: &[&str], key: &str) -> Result<String, String> {
+    pub(in crate::setup) fn request_certificate(
+        host: &str,
+        names: &[&str],
+        key: &str,
+    ) -> Result<String, CertificateError> {
         explained((|| of_host(host, names)?.serialize_request(&KeyPair::from_pem(key)?)?.pem())())
     }
 }
 
 #[cfg(not(feature = "tls"))]
 mod with_rcgen {
-    pub(in crate::setup) fn generate_key() -> Result<String, String> {
-        Err("this program was built without the feature \"tls\"".to_owned())
+    use super::CertificateError;
+
+    pub(in crate::setup) fn generate_key() -> Result<String, CertificateError> {
+        Err(CertificateError::new("this program was built without the feature \"tls\""))
     }
 
-    pub(in crate::setup) fn certify_authority(_: &str) -> Result<String, String> {
+    pub(in crate::setup) fn certify_authority(_: &str) -> Result<String, CertificateError> {
         generate_key()
     }
 
-    pub(in crate::setup) fn certify_controller(_: &str, _: &str) -> Result<String, String> {
+    pub(in crate::setup) fn certify_controller(_: &str, _: &str) -> Result<String, CertificateError> {
         generate_key()
     }
 
@@ -94,11 +114,11 @@ mod with_rcgen {
         _: &str,
         _: std::path::PathBuf,
         _: std::path::PathBuf,
-    ) -> Result<(), String> {
+    ) -> Result<(), CertificateError> {
         generate_key().map(drop)
     }
 
-    pub(in crate::setup) fn request_certificate(_: &str, _: &[&str], _: &str) -> Result<String, String> {
+    pub(in crate::setup) fn request_certificate(_: &str, _: &[&str], _: &str) -> Result<String, CertificateError> {
         generate_key()
     }
 }

@@ -14,6 +14,7 @@ use kafka_config::private_file::{PrivateFile, write_private};
 use metadata_core::id::NodeId;
 use nix::unistd::geteuid;
 
+use super::certificates::CertificateError;
 use super::certificates::{certify_authority, certify_controller, check_controller, generate_key, request_certificate};
 use super::controller_file::{FURTHER_KEYSTORE, QUORUM_AUTHORITY, quorum_keystore};
 use super::migration_file::MigrationFile;
@@ -72,7 +73,7 @@ impl MigrationFolder {
                 .next("correct it; docs/reference/cli/init.md describes it")
         };
         read_if_present(&self.path.join(FILE_NAME))?
-            .map(|text| MigrationFile::parse(&text).map_err(unusable))
+            .map(|text| MigrationFile::parse(&text).map_err(|error| unusable(error.to_string())))
             .transpose()
     }
 
@@ -109,11 +110,15 @@ impl MigrationFolder {
     }
 
     /// The text of a secret, which is made if it does not exist. One that exists is never replaced, because it may be in use.
-    fn read_or_make(&self, name: &str, make: impl FnOnce() -> Result<String, String>) -> Result<String, Failure> {
+    fn read_or_make(
+        &self,
+        name: &str,
+        make: impl FnOnce() -> Result<String, CertificateError>,
+    ) -> Result<String, Failure> {
         if let Some(text) = read_if_present(&self.secret(name))? {
             return Ok(text);
         }
-        let text = make().map_err(|why| Failure::failed(format!("secrets/{name} can't be made")).why(why))?;
+        let text = make().map_err(|why| Failure::failed(format!("secrets/{name} can't be made")).because(&why))?;
         self.write_secret(name, &text).map(|()| text)
     }
 
@@ -164,7 +169,7 @@ impl MigrationFolder {
             // It is made again each time, because the operator may have added an address to advertise.
             None => {
                 let (name, names) = (format!("{stem}.csr"), Vec::from_iter(names.iter().map(String::as_str)));
-                let unmade = |why| Failure::failed(format!("secrets/{name} can't be made")).why(why);
+                let unmade = |why| Failure::failed(format!("secrets/{name} can't be made")).because(&why);
                 self.write_secret(&name, &request_certificate(host, &names, &key).map_err(unmade)?)
             }
         }

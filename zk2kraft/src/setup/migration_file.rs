@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checks::Code;
 use controller::failure::Failure;
+use kafka_config::ConfigError;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::{Properties, SecurityProtocol};
@@ -200,22 +201,24 @@ impl MigrationFile {
     ///
     /// # Errors
     /// The line or the key, and what is wrong there.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let file: Self = toml::from_str(text).map_err(|error| {
-            let line = error.span().map_or(0, |span| text[..span.start].matches('\n').count() + 1);
-            format!("line {line}: {}", error.message())
-        })?;
+    pub(crate) fn parse(text: &str) -> Result<Self, ConfigError> {
+        let file: Self = toml::from_str(text)
+            .map_err(|error| {
+                let line = error.span().map_or(0, |span| text[..span.start].matches('\n').count() + 1);
+                format!("line {line}: {}", error.message())
+            })
+            .map_err(ConfigError::new)?;
         file.validate().map(|()| file)
     }
 
     /// Refuses values that can't work, by their key.
-    pub(crate) fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), ConfigError> {
         let (Self { controllers, brokers, .. }, hosts) = (self, &self.controllers.hosts);
         if let Some(odd) = hosts.iter().find(|host| !is_plain(host, "._-")) {
-            return Err(format!("controllers.hosts: {odd:?} is not a host name or an IPv4 address"));
+            return Err(ConfigError::new(format!("controllers.hosts: {odd:?} is not a host name or an IPv4 address")));
         }
         if hosts.len() % 2 == 0 || hosts.iter().collect::<BTreeSet<_>>().len() < hosts.len() {
-            return Err("controllers.hosts: name an odd number of different machines, usually three".to_owned());
+            return Err(ConfigError::new("controllers.hosts: name an odd number of different machines, usually three"));
         }
         let paths = [
             ("controllers.directory", &controllers.directory),
@@ -228,7 +231,7 @@ impl MigrationFile {
         let mut paths =
             paths.into_iter().chain(optional.into_iter().filter_map(|(key, path)| Some((key, path.as_ref()?))));
         if let Some((key, _)) = paths.find(|(_, path)| !path.starts_with('/') || !is_plain(path, "/._-+@")) {
-            return Err(format!("{key}: write an absolute path of letters, digits and /._-+@"));
+            return Err(ConfigError::new(format!("{key}: write an absolute path of letters, digits and /._-+@")));
         }
         let service = brokers.service.as_ref().map(|it| ("brokers.service", it.replace("{id}", "0")));
         if let Some((key, _)) = service
@@ -236,7 +239,7 @@ impl MigrationFile {
             .chain([("controllers.user", controllers.user.clone())])
             .find(|(_, name)| !is_plain(name, "._-@"))
         {
-            return Err(format!("{key}: write a name of letters, digits and ._-@"));
+            return Err(ConfigError::new(format!("{key}: write a name of letters, digits and ._-@")));
         }
         let CommandsSection {
             stop_broker,
@@ -256,36 +259,41 @@ impl MigrationFile {
             if group.iter().any(|it| it.is_some())
                 && !group.iter().all(|it| it.as_ref().is_some_and(|it| !it.contains('\n')))
             {
-                return Err(format!("commands: give all of {names} or none, each on one line"));
+                return Err(ConfigError::new(format!("commands: give all of {names} or none, each on one line")));
             }
         }
         if brokers.agent.is_some() && brokers.interim_release.is_some() {
-            return Err("brokers.interim_release: it is the way without the agent, so remove brokers.agent".to_owned());
+            return Err(ConfigError::new(
+                "brokers.interim_release: it is the way without the agent, so remove brokers.agent",
+            ));
         }
         for (name, command, placeholder, is_needed) in [
             ("start_broker", start_broker, "{agent}", brokers.agent.is_some()),
             ("start_old_broker", start_old_broker, "{interim_release}", brokers.interim_release.is_some()),
         ] {
             if is_needed && command.as_ref().is_some_and(|it| !it.contains(placeholder)) {
-                return Err(format!(
+                return Err(ConfigError::new(format!(
                     "commands.{name}: it must contain {placeholder}, as in docs/guides/old-releases.md"
-                ));
+                )));
             }
         }
         if self.accepted_codes().len() < self.accept.len() {
-            return Err(format!("accept: it can only name {}, each once", Code::ACCEPTABLE.map(Code::name).join(", ")));
+            return Err(ConfigError::new(format!(
+                "accept: it can only name {}, each once",
+                Code::ACCEPTABLE.map(Code::name).join(", ")
+            )));
         }
         if !self.reach.contains("{host}") {
-            return Err("reach: it must contain {host}, as in \"ssh {host} sudo\"".to_owned());
+            return Err(ConfigError::new("reach: it must contain {host}, as in \"ssh {host} sudo\""));
         }
         if usize::from(controllers.port(ControllerPort::Clients)) + brokers.listeners.len() > usize::from(u16::MAX) {
-            return Err("controllers.first_port: there are not enough ports after it".to_owned());
+            return Err(ConfigError::new("controllers.first_port: there are not enough ports after it"));
         }
         if !brokers.listeners.contains_key(&brokers.inter_broker_listener) {
-            return Err(format!(
+            return Err(ConfigError::new(format!(
                 "brokers.listeners: it lacks {}, the listener between brokers",
                 brokers.inter_broker_listener
-            ));
+            )));
         }
         for (key, protocol) in brokers
             .listeners
@@ -293,13 +301,13 @@ impl MigrationFile {
             .map(|it| ("brokers.listeners", it))
             .chain([("controllers.protocol", &controllers.protocol)])
         {
-            protocol.parse::<SecurityProtocol>().map_err(|why| format!("{key}: {why}"))?;
+            protocol.parse::<SecurityProtocol>().map_err(|why| ConfigError::new(format!("{key}: {why}")))?;
         }
         self.validate_addresses()?;
         match self.settings.iter().find(|(_, value)| value.is_table() || value.is_array()) {
-            Some((key, _)) => Err(format!(
+            Some((key, _)) => Err(ConfigError::new(format!(
                 "settings: put the whole key in quotation marks, and give it one value: \"{key}...\" = \"VALUE\""
-            )),
+            ))),
             None => Ok(()),
         }
     }
@@ -492,7 +500,7 @@ pub(crate) mod tests {
             ("\"num.partitions\"", "num.partitions", "quotation marks"),
         ] {
             let error = MigrationFile::parse(&example().text().replace(right, wrong)).unwrap_err();
-            assert!(error.contains(expected), "{wrong}: {error}");
+            assert!(error.to_string().contains(expected), "{wrong}: {error}");
         }
         let number = MigrationFile::parse(&example().text().replace("\"4\"", "4")).unwrap();
         assert!(number.settings().eq(example().settings()));

@@ -125,13 +125,11 @@ async fn run_one_attempt(
     let unusable = |error| unusable_file(&args.file, &error);
     let read = ControllerConfig::read(&args.file).map_err(unusable)?;
     let config = &read;
-    let options = ControllerOptions {
-        unserved_brokers: args.unserved_brokers,
-        overrule_zk_governed: args.overrule_zk_governed,
-        accepts_loss: args.despite_loss,
-        interceptor,
-        ..ControllerOptions::from_config(config).map_err(unusable)?
-    };
+    let mut options = ControllerOptions::from_config(config).map_err(unusable)?;
+    options.unserved_brokers = args.unserved_brokers;
+    options.overrule_zk_governed = args.overrule_zk_governed;
+    options.accepts_loss = args.despite_loss;
+    options.interceptor = interceptor;
     if args.unserved_brokers && config.listener.is_some() {
         return Err(Failure::usage("--unserved-brokers is for a controller that serves no brokers")
             .next(format!("leave it out, or remove {} from the file", keys::LISTENERS)));

@@ -93,7 +93,10 @@ pub(crate) async fn run(args: HandOverArgs, shell: &Shell) -> VerbResult {
 
 /// Says once what the controller waits for. It reports no other progress in a hand-over.
 fn awaiting_scrapes(shell: &Shell) -> impl FnMut(RequestProgress) {
-    let mut note = Some("waiting until Prometheus has seen the finalization, so that it raises no alert: 70 s at most");
+    let mut note = Some(format!(
+        "waiting until Prometheus has seen the finalization, so that it raises no alert: {} s at most",
+        controller::monitoring::SCRAPE_EXPECTED_WITHIN.as_secs()
+    ));
     move |_| note.take().into_iter().for_each(|note| shell.note(note))
 }
 

@@ -120,7 +120,7 @@ async fn describe_cluster(args: InitArgs, folder: &MigrationFolder, shell: &Shel
         settings: BTreeMap::new(),
     };
     file.validate().map_err(|why| {
-        Failure::usage(format!("no {FILE_NAME} can be written from these flags")).why(why).next("correct them")
+        Failure::usage(format!("no {FILE_NAME} can be written from these flags")).because(&why).next("correct them")
     })?;
     copy_authorities(&machine, &mut draft, folder, is_for_zookeeper).await?;
     match machine.find_release(&file.brokers.release).await {

@@ -6,6 +6,7 @@ use clap::Subcommand;
 use controller::control::{ControlRequest, ask};
 use controller::failure::Failure;
 use controller::{MemberReport, QuorumReport, not_running};
+use kafka_config::ConfigError;
 use kafka_config::{QuorumVoters, address_of};
 use metadata_core::id::NodeId;
 
@@ -39,12 +40,12 @@ enum VoterCommand {
     },
 }
 
-fn one(text: &str) -> Result<(NodeId, String), String> {
+fn one(text: &str) -> Result<(NodeId, String), ConfigError> {
     let voters: QuorumVoters = text.parse()?;
     let mut voters = voters.0.into_iter();
     match (voters.next(), voters.next()) {
         (Some((id, address)), None) => Ok((id, address_of(&address)?)),
-        _ => Err("name one controller at a time".to_owned()),
+        _ => Err(ConfigError::new("name one controller at a time")),
     }
 }
 

@@ -1,18 +1,20 @@
 //! The reports and failures of a controller as lines for a terminal. Pure.
 
 mod comparison;
-mod count;
 mod duration;
 mod failure;
+mod id_list;
 mod remedy;
 mod rollback;
 mod status;
 
 pub use self::comparison::{describe_comparison, describe_copy};
-pub use self::count::{counted, ids};
+pub use controller::counted;
+
 pub use self::duration::format_duration;
 pub(crate) use self::failure::failure_of_object;
 pub use self::failure::{FailureText, labelled_lines};
+pub use self::id_list::ids;
 pub use self::remedy::describe_remedy;
 pub use self::rollback::describe_rollback;
 pub use self::status::{

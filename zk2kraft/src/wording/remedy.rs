@@ -23,6 +23,7 @@ fn find_usage(action: &OperatorAction) -> ActionUsage {
         OperatorAction::TakeOver => run("step go"),
         OperatorAction::TakeOverWithoutBroker => run("step go --without-broker ID"),
         OperatorAction::AwaitBroker => run("step wait --broker ID"),
+        OperatorAction::Verify => run("step verify"),
         OperatorAction::Mend => run("step verify --mend"),
         OperatorAction::Finalize => run("step finalize"),
         OperatorAction::HandOver => run("step hand-over --to RELEASE"),
@@ -31,6 +32,7 @@ fn find_usage(action: &OperatorAction) -> ActionUsage {
         OperatorAction::HandOverLeftBehind(path) => run_on("step hand-over --left-behind --data-dir", path),
         OperatorAction::RollBack => run("rollback"),
         OperatorAction::RollBackWith(path) => run_on("rollback --data-dir", path),
+        OperatorAction::RollBackDespiteBrokers => run("rollback --despite-brokers"),
         OperatorAction::PlanRollback => run("rollback --dry-run"),
         OperatorAction::AcceptLoss => ActionUsage::Add("--despite-loss", &["migrate", "step roll", "step next"]),
         OperatorAction::SkipBrokers => {
@@ -64,9 +66,9 @@ mod tests {
         let path = || "/data".into();
         #[rustfmt::skip]
         let actions = [
-            ShowStatus, ShowStatusOf(path()), DumpLog(path()), TakeOver, TakeOverWithoutBroker, AwaitBroker, Mend, Finalize, HandOver,
+            ShowStatus, ShowStatusOf(path()), DumpLog(path()), TakeOver, TakeOverWithoutBroker, AwaitBroker, Verify, Mend, Finalize, HandOver,
             CallOffHandOver, TakeBack(path()), HandOverLeftBehind(path()), RollBack, RollBackWith(path()), PlanRollback, AcceptLoss,
-            SkipBrokers, OverruleZooKeeper, ServeNoBrokers, LogInAtBrokers,
+            RollBackDespiteBrokers, SkipBrokers, OverruleZooKeeper, ServeNoBrokers, LogInAtBrokers,
         ];
         let required = |verb: &str| match verb {
             "step controller" => " FILE",

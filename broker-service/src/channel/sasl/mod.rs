@@ -15,6 +15,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use kafka_config::ConfigError;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use metadata_core::id::NodeId;
@@ -71,12 +72,12 @@ impl fmt::Display for SaslMechanism {
 }
 
 impl FromStr for SaslMechanism {
-    type Err = String;
+    type Err = ConfigError;
 
-    fn from_str(text: &str) -> Result<Self, String> {
+    fn from_str(text: &str) -> Result<Self, ConfigError> {
         Self::ALL.into_iter().find(|mechanism| mechanism.name() == text).ok_or_else(|| {
             let known = Self::ALL.map(Self::name).join(", ");
-            format!("{text:?} is not a supported mechanism: use one of {known}")
+            ConfigError::new(format!("{text:?} is not a supported mechanism: use one of {known}"))
         })
     }
 }
@@ -179,9 +180,9 @@ impl SaslExchange<'_> {
                 initiator.forget(host);
             }
         })?;
-        let context = begun.check_reply(&reply).map_err(ChannelError::Refused)?;
+        let context = begun.check_reply(&reply).map_err(ChannelError::refused)?;
         let (offer, _) = self.send_message(Vec::new()).await?;
-        Ok(self.send_message(context.choose(&offer).map_err(ChannelError::Refused)?).await?.1)
+        Ok(self.send_message(context.choose(&offer).map_err(ChannelError::refused)?).await?.1)
     }
 
     /// RFC 7628. A broker refuses a token with a response that has no error code, but is not empty.
@@ -218,9 +219,9 @@ impl SaslExchange<'_> {
         let password = password.clone();
         // It may take as long as the broker wants, and must not delay requests to other brokers.
         let proving = tokio::task::spawn_blocking(move || scram.prove(&challenge, password.expose()));
-        let proof = proving.await.map_err(|error| error.to_string())?.map_err(ChannelError::Refused)?;
+        let proof = proving.await.map_err(|error| error.to_string())?.map_err(ChannelError::refused)?;
         let (answer, lifetime) = self.send_message(proof.message.clone()).await?;
-        proof.check(&answer).map_err(ChannelError::Refused)?;
+        proof.check(&answer).map_err(ChannelError::refused)?;
         Ok(lifetime)
     }
 }

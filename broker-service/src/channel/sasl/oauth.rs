@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use kafka_config::ConfigError;
 
 use super::provider::{ProviderClient, TokenProvider};
 use crate::Secret;
@@ -45,7 +46,7 @@ enum TokenOrigin {
 }
 
 impl TokenSupplier {
-    pub(in crate::channel) fn new(login: OAuthLogin) -> Result<Self, String> {
+    pub(in crate::channel) fn new(login: OAuthLogin) -> Result<Self, ConfigError> {
         let source = match login.source {
             TokenSource::File(file) => TokenOrigin::File(file),
             TokenSource::Provider(provider) => TokenOrigin::Provider(Box::new(ProviderClient::new(provider)?)),

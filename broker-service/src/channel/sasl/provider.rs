@@ -9,6 +9,7 @@ use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::{Request, StatusCode, Uri, header};
 use hyper_util::rt::TokioIo;
+use kafka_config::ConfigError;
 use kafka_config::SecurityProtocol;
 use metadata_core::image::ListenerEndpoint;
 use serde_json::Value;
@@ -69,17 +70,18 @@ struct GrantedToken {
 }
 
 impl ProviderClient {
-    pub(super) fn new(provider: TokenProvider) -> Result<Self, String> {
+    pub(super) fn new(provider: TokenProvider) -> Result<Self, ConfigError> {
         const FORM: &str =
             "sasl.oauthbearer.token.endpoint.url must be https://HOST/PATH, http://HOST/PATH or file:PATH";
-        let url: Uri = provider.url.parse().map_err(|_| FORM)?;
+        let url: Uri = provider.url.parse().map_err(|_| ConfigError::new(FORM))?;
         let (tls, port) = match url.scheme_str() {
             Some("https") => (true, 443),
             Some("http") => (false, 80),
-            _ => return Err(FORM.to_owned()),
+            _ => return Err(ConfigError::new(FORM)),
         };
         // A password in the address would appear in errors.
-        let authority = url.authority().filter(|it| !it.as_str().contains('@')).ok_or(FORM)?;
+        let authority =
+            url.authority().filter(|it| !it.as_str().contains('@')).ok_or_else(|| ConfigError::new(FORM))?;
         let endpoint = ListenerEndpoint {
             host: authority.host().trim_matches(['[', ']']).to_owned(),
             port: authority.port_u16().unwrap_or(port),
@@ -88,12 +90,14 @@ impl ProviderClient {
         let mut security = ChannelSecurity::default();
         if tls {
             let of_system = || SYSTEM_AUTHORITIES.into_iter().map(PathBuf::from).find(|file| file.exists());
-            let authorities = provider.authorities.clone().or_else(of_system).ok_or(
-                "this system has no authorities for the provider's certificate: name a PEM file in the option \
+            let authorities = provider.authorities.clone().or_else(of_system).ok_or_else(|| {
+                ConfigError::new(
+                    "this system has no authorities for the provider's certificate: name a PEM file in the option \
                  ssl.truststore.location of sasl.jaas.config",
-            )?;
+                )
+            })?;
             let files = BrokerFiles { authorities, identity: None, verify_host: true };
-            security = security.with_tls(&files).map_err(|error| error.to_string())?;
+            security = security.with_tls(&files).map_err(ConfigError::new)?;
         }
         Ok(Self { provider, url, endpoint, security, last: Mutex::default() })
     }

@@ -7,6 +7,7 @@ use std::fmt;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
+use crate::channel::ChannelError;
 use crate::scram_hash::ScramHash;
 
 /// The least that Kafka's clients accept (`ScramMechanism`).
@@ -56,24 +57,24 @@ impl ScramClient {
     }
 
     /// The response to the server's first message. Its cost depends on the iterations that the server asks for.
-    pub(super) fn prove(&self, challenge: &[u8], password: &str) -> Result<ScramProof, String> {
+    pub(super) fn prove(&self, challenge: &[u8], password: &str) -> Result<ScramProof, ChannelError> {
         let no_challenge = || "the broker's challenge is not a SCRAM message".to_owned();
         let challenge = str::from_utf8(challenge).map_err(|_| no_challenge())?;
         let mut parts = challenge.split(',');
         let mut part = |name: &str| parts.next().and_then(|part| part.strip_prefix(name)).ok_or_else(no_challenge);
         let (nonce, salt, iterations) = (part("r=")?, part("s=")?, part("i=")?);
         if nonce.strip_prefix(&self.nonce).is_none_or(str::is_empty) {
-            return Err(
-                "the broker's nonce does not begin with ours: this may be a replay of an old session".to_owned()
-            );
+            return Err(ChannelError::passing(
+                "the broker's nonce does not begin with ours: this may be a replay of an old session",
+            ));
         }
         let salt = STANDARD.decode(salt).ok().filter(|salt| !salt.is_empty()).ok_or_else(no_challenge)?;
         let iterations: u32 = iterations.parse().map_err(|_| no_challenge())?;
         if !(ITERATIONS_MIN..=ITERATIONS_MAX).contains(&iterations) {
-            return Err(format!(
+            return Err(ChannelError::passing(format!(
                 "the broker asks for {iterations} iterations; {ITERATIONS_MIN} to {ITERATIONS_MAX} are accepted: give \
                  the user new credentials there"
-            ));
+            )));
         }
         let salted = self.hash.salted(password, &salt, iterations);
         let client_key = self.hash.sign(&salted, b"Client Key");
@@ -92,17 +93,20 @@ impl ScramClient {
 
 impl ScramProof {
     /// Checks the server's last message, which must prove that it knows the password too.
-    pub(super) fn check(&self, answer: &[u8]) -> Result<(), String> {
+    pub(super) fn check(&self, answer: &[u8]) -> Result<(), ChannelError> {
         let answer = str::from_utf8(answer).unwrap_or_default();
         if let Some(error) = answer.strip_prefix("e=") {
-            return Err(format!("the broker refuses the credentials: {}", super::excerpt(error)));
+            return Err(ChannelError::passing(format!(
+                "the broker refuses the credentials: {}",
+                super::excerpt(error)
+            )));
         }
         let signature = answer.strip_prefix("v=").map(|rest| rest.split(',').next().unwrap_or_default());
         let signature = signature.and_then(|signature| STANDARD.decode(signature).ok()).unwrap_or_default();
         if self.hash.is_signed(&self.server_key, self.exchanged.as_bytes(), &signature) {
             Ok(())
         } else {
-            Err("the broker did not prove that it knows the password: it may be an impostor".to_owned())
+            Err(ChannelError::passing("the broker did not prove that it knows the password: it may be an impostor"))
         }
     }
 }
@@ -137,20 +141,20 @@ mod tests {
         let proof = scram("user").prove(CHALLENGE.as_bytes(), "pencil").unwrap();
         for answer in ["", "v=", "v=AAAA", "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G5=", "ok", "\u{0}"] {
             let reason = proof.check(answer.as_bytes()).unwrap_err();
-            assert!(reason.contains("did not prove"), "{answer}: {reason}");
+            assert!(reason.to_string().contains("did not prove"), "{answer}: {reason}");
         }
         assert!(proof.check(&[0xff]).is_err());
         let other = scram("user").prove(CHALLENGE.as_bytes(), "pencils").unwrap();
         assert!(other.check(ANSWER.as_bytes()).is_err());
         let reason = proof.check(b"e=invalid-proof\n").unwrap_err();
-        assert!(reason.ends_with(r#""invalid-proof\n""#), "{reason}");
+        assert!(reason.to_string().ends_with(r#""invalid-proof\n""#), "{reason}");
     }
 
     #[test]
     fn what_is_asked_must_follow_the_rules() {
         let ask = |challenge: &str| scram("user").prove(challenge.as_bytes(), "pencil").map(|_| ()).unwrap_err();
         for wrong in ["", "r=", "m=x,r=a,s=AA==,i=4096", "r=rOprNGfwEbeRWgbNEkqOx,i=4096,s=AA==", "x"] {
-            assert!(ask(wrong).contains("not a SCRAM message"), "{wrong}: {}", ask(wrong));
+            assert!(ask(wrong).to_string().contains("not a SCRAM message"), "{wrong}: {}", ask(wrong));
         }
         for (rest, part) in [
             ("s=,i=4096", "not a SCRAM message"),
@@ -161,10 +165,10 @@ mod tests {
             ("s=AA==,i=1000001", "1000001 iterations"),
         ] {
             let reason = ask(&format!("r={NONCE}server,{rest}"));
-            assert!(reason.contains(part), "{rest}: {reason}");
+            assert!(reason.to_string().contains(part), "{rest}: {reason}");
         }
         for nonce in ["other", NONCE, ""] {
-            assert!(ask(&format!("r={nonce},s=AA==,i=4096")).contains("nonce"), "{nonce}");
+            assert!(ask(&format!("r={nonce},s=AA==,i=4096")).to_string().contains("nonce"), "{nonce}");
         }
         assert!(scram("user").prove(&[0xff], "pencil").is_err());
     }

@@ -11,6 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{RelayTargets, assumed_versions, is_ours, leave_to_brokers, with_ours};
 use crate::convert::text;
+use crate::wire::ConnectionError;
 use crate::wire::connection::RequestExchange;
 use crate::wire::{Request, RequestCaller, Response};
 
@@ -23,7 +24,7 @@ pub(in crate::wire) async fn answer_alone<S: AsyncRead + AsyncWrite + Unpin>(
     mut caller: RequestCaller,
     versions: Option<ApiVersionsResponse>,
     neighbours: &dyn RelayTargets,
-) -> Result<(), String> {
+) -> Result<(), ConnectionError> {
     while let Some(frame) = exchange.read_frame(Some(&caller)).await? {
         if let Some(response) = answer_without_broker(&frame.bytes, neighbours).await {
             exchange.hand(&response).await?;
@@ -43,7 +44,7 @@ pub(in crate::wire) async fn answer_alone<S: AsyncRead + AsyncWrite + Unpin>(
                 leave_to_brokers(request, &caller.principal, neighbours)?;
                 exchange.serve(&mut caller, pending).await?;
             }
-            request => return Err(format!("{} is for a broker", request.name())),
+            request => return Err(ConnectionError::new(format!("{} is for a broker", request.name()))),
         }
     }
     Ok(())

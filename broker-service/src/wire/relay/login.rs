@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::RelayTargets;
 use crate::KafkaPrincipal;
 use crate::channel::{OAUTHBEARER, ask_token_owner};
+use crate::wire::ConnectionError;
 use crate::wire::{PLAIN, Request, RequestCaller, decode_response};
 
 /// What a client authenticates as.
@@ -70,7 +71,7 @@ impl LoginProgress {
         version: i16,
         answer: &Bytes,
         neighbours: &dyn RelayTargets,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, ConnectionError> {
         let (message, answer) = match request {
             // The error code follows the correlation id.
             Request::SaslHandshake(it)
@@ -89,7 +90,7 @@ impl LoginProgress {
             Self::Agreed(_) if is_bearer && answer.auth_bytes.is_empty() => {
                 let owner = ask_token_owner(neighbours.connect().await?.stream, message).await;
                 owner
-                    .map_err(|why| format!("no broker says whose token it has: {why}"))?
+                    .map_err(|why| ConnectionError::new(format!("no broker says whose token it has: {why}")))?
                     .map(|user| (ClientIdentity::User(user), 1))
             }
             Self::Agreed(mechanism) => claimed_identity(&mechanism, message),

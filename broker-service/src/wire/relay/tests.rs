@@ -56,13 +56,15 @@ impl One {
 
 #[async_trait]
 impl RelayTargets for One {
-    async fn connect(&self) -> Result<UpstreamConnection, String> {
-        let stream = TcpStream::connect(("127.0.0.1", self.port)).await.map_err(|_| "there is no broker")?;
+    async fn connect(&self) -> Result<UpstreamConnection, ConnectionError> {
+        let stream = TcpStream::connect(("127.0.0.1", self.port))
+            .await
+            .map_err(|_| ConnectionError::new("there is no broker"))?;
         Ok(UpstreamConnection { id: NodeId(1), stream: Box::new(stream) })
     }
 
-    async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, String> {
-        Err("it is only asked where certificates count".to_owned())
+    async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, ConnectionError> {
+        Err(ConnectionError::new("it is only asked where certificates count"))
     }
 
     fn has_better(&self, _: NodeId) -> bool {
@@ -121,7 +123,10 @@ struct Client(DuplexStream);
 
 impl Client {
     /// Connects; the task returns why the connection ended.
-    fn of(neighbours: One, sasl: bool) -> (Self, Arc<Controller>, tokio::task::JoinHandle<Result<(), String>>) {
+    fn of(
+        neighbours: One,
+        sasl: bool,
+    ) -> (Self, Arc<Controller>, tokio::task::JoinHandle<Result<(), ConnectionError>>) {
         let (here, there) = tokio::io::duplex(1 << 16);
         let controller = Arc::<Controller>::default();
         let service = Arc::clone(&controller);
@@ -291,7 +296,7 @@ async fn a_broker_judges_the_login_and_whoever_it_lets_in_is_known_here() {
         assert_eq!(altered.is_some(), known.is_some(), "{mechanism} {messages:?}");
         match known {
             Some(user) => assert!(controller.0.lock().iter().all(|asked| asked.ends_with(user))),
-            None => assert!(relaying.await.unwrap().unwrap_err().contains("must authenticate")),
+            None => assert!(relaying.await.unwrap().unwrap_err().to_string().contains("must authenticate")),
         }
     }
 }
@@ -300,10 +305,10 @@ async fn a_broker_judges_the_login_and_whoever_it_lets_in_is_known_here() {
 async fn who_sends_messages_or_finds_no_broker_is_told_by_the_end_of_the_connection() {
     let (mut client, _, relaying) = Client::of(One::at(0), false);
     assert_eq!(client.ask(&FindCoordinatorRequest::default(), 3).await, None);
-    assert!(relaying.await.unwrap().unwrap_err().contains("no broker"));
+    assert!(relaying.await.unwrap().unwrap_err().to_string().contains("no broker"));
     let (mut client, _, relaying) = Client::of(One::at(broker(|_| None).await), false);
     assert_eq!(client.ask(&ProduceRequest::default(), 9).await, None);
-    assert!(relaying.await.unwrap().unwrap_err().contains("messages"));
+    assert!(relaying.await.unwrap().unwrap_err().to_string().contains("messages"));
 }
 
 /// A broker that answers each handshake with `code`, and each message of a login with `answer`.
@@ -383,7 +388,7 @@ async fn a_request_that_needs_the_brokers_classes_ends_the_connection() {
     let (mut client, controller, relaying) = Client::of(one, false);
     client.ask(&CreateTopicsRequest::default(), 5).await.expect("only a controller can answer that");
     assert_eq!(client.ask(&kafka_protocol::messages::IncrementalAlterConfigsRequest::default(), 1).await, None);
-    assert!(relaying.await.unwrap().is_err_and(|why| why.contains("left to the brokers")));
+    assert!(relaying.await.unwrap().is_err_and(|why| why.to_string().contains("left to the brokers")));
     assert_eq!(*controller.0.lock(), ["CreateTopics by User:ANONYMOUS"]);
 }
 

@@ -395,7 +395,7 @@ async fn connect_once(
         None => connector.connect(servers).await,
         #[cfg(feature = "tls")]
         Some(files) => {
-            let options = super::tls::options(files).map_err(AttemptError::Config)?;
+            let options = super::tls::options(files).map_err(|error| AttemptError::Config(error.to_string()))?;
             connector.with_tls(options).secure_connect(servers).await
         }
         #[cfg(not(feature = "tls"))]

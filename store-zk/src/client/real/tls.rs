@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use kafka_config::ConfigError;
 use zookeeper_client::TlsOptions;
 
 use crate::client::config::TlsFiles;
@@ -10,8 +11,8 @@ use crate::client::config::TlsFiles;
 ///
 /// # Errors
 /// The message contains the file and the reason.
-pub(super) fn options(files: &TlsFiles) -> Result<TlsOptions, String> {
-    let in_file = |file: &Path, error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
+pub(super) fn options(files: &TlsFiles) -> Result<TlsOptions, ConfigError> {
+    let in_file = |file: &Path, error: &dyn std::fmt::Display| ConfigError::new(format!("{}: {error}", file.display()));
     let authorities = read_pem(&files.truststore)?;
     let options = TlsOptions::new().with_pem_ca(&authorities).map_err(|error| in_file(&files.truststore, &error))?;
     let Some(keystore) = &files.keystore else { return Ok(options) };
@@ -26,15 +27,16 @@ pub(super) fn options(files: &TlsFiles) -> Result<TlsOptions, String> {
     options.with_pem_identity(&identity, &identity).map_err(|error| in_file(keystore, &error))
 }
 
-fn read_pem(file: &Path) -> Result<String, String> {
-    let bytes = std::fs::read(file).map_err(|error| format!("{} can't be read: {error}", file.display()))?;
+fn read_pem(file: &Path) -> Result<String, ConfigError> {
+    let bytes =
+        std::fs::read(file).map_err(|error| ConfigError::new(format!("{} can't be read: {error}", file.display())))?;
     let text = String::from_utf8_lossy(&bytes).into_owned();
     if !text.contains("-----BEGIN ") {
-        return Err(format!(
+        return Err(ConfigError::new(format!(
             "{} is not a PEM file: convert a PKCS12 store with `openssl pkcs12 -in STORE -out FILE.pem`, a JKS store \
              with `keytool -importkeystore -deststoretype PKCS12` first",
             file.display()
-        ));
+        )));
     }
     Ok(text)
 }

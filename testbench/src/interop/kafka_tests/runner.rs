@@ -147,7 +147,8 @@ impl KafkaTestRunner {
 
     fn prepare_blocking(folder: PathBuf, say: &dyn Fn(&str)) -> Result<Self, String> {
         let java = find_java().ok_or("there is no Java in JAVA_HOME or on the PATH: install Java 17")?;
-        let mut jars = maven_jars(&format!("kafka-{RELEASE}-tests"), &artifacts(), say)?;
+        let mut jars =
+            maven_jars(&format!("kafka-{RELEASE}-tests"), &artifacts(), say).map_err(|error| error.to_string())?;
         // An earlier version of a library that the tests have under another name. It comes with the Kerberos server.
         jars.retain(|jar| !jar.to_string_lossy().contains("bcprov-jdk15on"));
         let agent = jars.iter().find(|jar| jar.to_string_lossy().contains("byte-buddy-agent"));

@@ -118,7 +118,8 @@ async fn fetch_opa(run: &ScenarioRun) -> Result<Vec<PathBuf>, Failure> {
         ..MavenArtifact::new("org.openpolicyagent.kafka", "opa-authorizer", "1.5.1")
     };
     let fetch = move || {
-        maven_jars("opa-authorizer", &[plugin, JACKSON_FOR_SCALA], &|line| shell.note(line)).map_err(Failure::failed)
+        maven_jars("opa-authorizer", &[plugin, JACKSON_FOR_SCALA], &|line| shell.note(line))
+            .map_err(|error| Failure::failed(error.to_string()))
     };
     let mut jars = run_blocking("the plug-in was not fetched", fetch).await?;
     let library = |jar: &Path| Some(jar.file_name()?.to_str()?.rsplit_once('-')?.0.to_owned());

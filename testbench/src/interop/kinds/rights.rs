@@ -46,7 +46,9 @@ async fn ask<R: Request>(
 ) -> Result<R::Response, String> {
     let login =
         SaslCredentials { mechanism: SaslMechanism::Plain, user: user.to_owned(), password: Secret::new(PASSWORD) };
-    ask_broker(node, &ChannelSecurity::default().with_sasl(login), NodeId::NONE, request, version).await
+    ask_broker(node, &ChannelSecurity::default().with_sasl(login), NodeId::NONE, request, version)
+        .await
+        .map_err(|error| error.to_string())
 }
 
 fn endpoint(host: &str, port: u16) -> ListenerEndpoint {

@@ -4,9 +4,9 @@
 
 use super::{BeliefStep, InvariantResult, SimInvariant};
 
-pub(super) struct NobodyBelievesMore;
+pub(super) struct NoUnfoundedBelief;
 
-impl SimInvariant for NobodyBelievesMore {
+impl SimInvariant for NoUnfoundedBelief {
     fn id(&self) -> &'static str {
         "MIG-12"
     }

@@ -98,7 +98,7 @@ pub(super) fn all(settings: SettingsAuthority) -> Vec<Box<dyn SimInvariant>> {
         Box::new(mig_9::OneCopy::default()),
         Box::new(mig_10::MultiFollowsPlan::of(settings)),
         Box::new(mig_11::MigrationTerminates),
-        Box::new(mig_12::NobodyBelievesMore),
+        Box::new(mig_12::NoUnfoundedBelief),
         Box::new(mig_13::LiveBrokersStay::default()),
         Box::new(mig_14::ProducerIdsAreNew),
         Box::new(mig_15::SettingsInOrder),

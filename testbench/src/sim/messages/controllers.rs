@@ -155,12 +155,11 @@ impl SimControllers {
                 ..ControllerFacts::default()
             },
         };
-        ControllerOptions {
-            brokers: Some(brokers),
-            overrule_zk_governed: self.overrules,
-            accepts_loss: self.accepts_loss,
-            ..ControllerOptions::new(Arc::new(connector), self.settings.clone())
-        }
+        let mut options = ControllerOptions::new(Arc::new(connector), self.settings.clone());
+        options.brokers = Some(brokers);
+        options.overrule_zk_governed = self.overrules;
+        options.accepts_loss = self.accepts_loss;
+        options
     }
 
     fn start(&mut self, id: NodeId) {

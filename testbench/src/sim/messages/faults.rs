@@ -326,7 +326,7 @@ fn follow_overruling(cluster: &mut SimCluster, controllers: &mut SimControllers)
     let status = leader.watch().borrow().clone();
     if status.state == DriverState::DualWrite {
         (controllers.overrules, controllers.accepts_loss, cluster.has_two_controllers) = (false, false, false);
-    } else if let Some(reason) = reasons_of(&status).iter().find(|reason| reason.contains("--despite-loss"))
+    } else if let Some(reason) = reasons_of(&status).iter().find(|reason| reason.contains("may have had two leaders"))
         && !controllers.accepts_loss
     {
         cluster.net.state().trace.count("disputed partitions", reason);

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use controller::create_private_dir;
 use controller::failure::{Failure, run_blocking};
+use kafka_config::ConfigError;
 use kafka_config::container::ContainerImage;
 use kafka_config::{QuorumVoters, address_of};
 use metadata_core::id::NodeId;
@@ -104,14 +105,20 @@ impl ExportArgs {
     }
 }
 
-fn version(text: &str) -> Result<MetadataVersion, String> {
-    supported_version(text.parse().map_err(|error| format!("{error}"))?)
+fn version(text: &str) -> Result<MetadataVersion, ConfigError> {
+    supported_version(text.parse().map_err(|error| ConfigError::new(format!("{error}")))?)
 }
 
-fn path_of_broker(text: &str) -> Result<(NodeId, PathBuf), String> {
-    let (id, dir) = text.split_once('=').ok_or("write it as ID=PATH, for example 1=/var/lib/kafka")?;
-    let id = id.trim().parse().ok().filter(|id| *id >= 0).ok_or_else(|| format!("{id:?} is not a broker id"))?;
-    if dir.is_empty() { Err("the path is missing".to_owned()) } else { Ok((NodeId(id), dir.into())) }
+fn path_of_broker(text: &str) -> Result<(NodeId, PathBuf), ConfigError> {
+    let (id, dir) =
+        text.split_once('=').ok_or_else(|| ConfigError::new("write it as ID=PATH, for example 1=/var/lib/kafka"))?;
+    let id = id
+        .trim()
+        .parse()
+        .ok()
+        .filter(|id| *id >= 0)
+        .ok_or_else(|| ConfigError::new(format!("{id:?} is not a broker id")))?;
+    if dir.is_empty() { Err(ConfigError::new("the path is missing")) } else { Ok((NodeId(id), dir.into())) }
 }
 
 pub(crate) async fn run(args: ExportArgs, shell: &Shell) -> VerbResult {

@@ -216,15 +216,13 @@ async fn load(
     topic_ids: BTreeMap<String, TopicId>,
 ) -> metadata_core::error::Result<(Vec<VersionedRecord>, ZkStore)> {
     let quorum = QuorumIdentity { cluster_id: cluster_id.to_owned(), log_id: String::new() };
-    let options = ZkStoreOptions {
-        metadata_version: args.metadata_version,
-        derives_topic_ids: args.make_topic_ids || args.combined,
-        known_topic_ids: Arc::new(topic_ids),
-        check_topic_config,
-        delete_topics: zookeeper.settings.delete_topics,
-        secret: zookeeper.settings.password_encoder.as_ref().map(PasswordEncoderSettings::password_secret),
-        ..ZkStoreOptions::new(quorum, [NodeId(args.node_id)].into())
-    };
+    let mut options = ZkStoreOptions::new(quorum, [NodeId(args.node_id)].into());
+    options.metadata_version = args.metadata_version;
+    options.derives_topic_ids = args.make_topic_ids || args.combined;
+    options.known_topic_ids = Arc::new(topic_ids);
+    options.check_topic_config = check_topic_config;
+    options.delete_topics = zookeeper.settings.delete_topics;
+    options.secret = zookeeper.settings.password_encoder.as_ref().map(PasswordEncoderSettings::password_secret);
     let store = ZkStore::new(Arc::clone(&zookeeper.connector), options);
     let mut records = Vec::new();
     store.load(&mut records).await?;

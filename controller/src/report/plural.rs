@@ -1,4 +1,4 @@
-//! Plurals and lists.
+//! Plurals.
 
 use std::fmt::Display;
 
@@ -6,12 +6,6 @@ use std::fmt::Display;
 pub fn counted(count: impl Display, noun: &str) -> String {
     let count = count.to_string();
     format!("{count} {noun}{}", if count == "1" { "" } else { "s" })
-}
-
-/// Ids with commas between them, or "none".
-pub fn ids(ids: impl Iterator<Item = i32>) -> String {
-    let ids: Vec<_> = ids.map(|id| id.to_string()).collect();
-    if ids.is_empty() { "none".to_owned() } else { ids.join(", ") }
 }
 
 #[cfg(test)]
