@@ -240,6 +240,10 @@ impl Controller {
         warnings.extend(differences);
         warnings.extend(self.settings_check.iter().flat_map(|it| it.objections()));
         warnings.extend(self.describe_restart_blockers());
+        if self.log.quorum().leader == Some(self.data_dir.node_id) {
+            let blocker = self.handle.deleted_topics().find_creation_blocker();
+            warnings.extend(blocker.map(|blocker| format!("no topic can be created: {blocker}")));
+        }
         warnings
     }
 }

@@ -6,11 +6,11 @@
 //! | without this | so |
 //! | --- | --- |
 //! | that broker acknowledges the new topic's messages, and deletes them with the old topic | the new topic does not enter the log until every running broker in ZooKeeper mode has answered the deletion |
-//! | so does a broker that has only lost its session, if it needs no follower for `acks=all` | a broker that was a partition's only replica in sync is waited for even while it is fenced |
+//! | so does a broker that is only cut off, even with `acks=all` if its followers are cut off with it | a broker that had a replica is waited for even while it is fenced |
 //! | a follower copies messages from one of the two topics into the other, because both have leader epoch 0 | the new topic begins above the leader epochs of the old one |
 //! | the same happens with a deletion that this controller does not know of | brokers are asked which topics they have |
 //!
-//! Kafka's controller in ZooKeeper mode waits for every replica, also on brokers that are down.
+//! Kafka's controller in ZooKeeper mode waits for every replica too, also on brokers that are down (`TopicDeletionManager`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,6 +35,9 @@ pub enum TopicCreationError {
     /// A broker has not answered the deletion of a topic with that name.
     #[error("it is marked for deletion")]
     BeingDeleted,
+    /// The same for this broker, which had a replica and is fenced.
+    #[error("it is marked for deletion until broker {0} is back, because that broker has a replica of it")]
+    ReplicaAbsent(NodeId),
     /// This broker has a replica under that name, and will not be told to delete it.
     #[error(
         "broker {0} still has a replica of an earlier topic with this name; choose another name, or wait until that broker runs in \
@@ -54,7 +57,8 @@ pub enum TopicCreationError {
     },
     /// The same for a broker that is fenced.
     #[error(
-        "broker {0} may still serve a deleted topic, and is fenced; start it, or unregister it if it is gone for good"
+        "broker {0} may still serve a deleted topic, and is fenced; start it, or if its machine is gone for good, start a \
+         broker with that id on another one"
     )]
     BrokerAbsent(NodeId),
 }
@@ -62,7 +66,7 @@ pub enum TopicCreationError {
 impl TopicCreationError {
     /// Whether only this name is affected. Otherwise no topic can be created.
     pub fn is_name_taken(&self) -> bool {
-        matches!(self, Self::BeingDeleted | Self::StrayReplica(_))
+        matches!(self, Self::BeingDeleted | Self::ReplicaAbsent(_) | Self::StrayReplica(_))
     }
 }
 
@@ -91,8 +95,8 @@ struct TopicDeletion {
     /// The log no longer has the topic from here on (exclusive end).
     end_offset: Offset,
     last_epoch: LeaderEpoch,
-    /// The brokers that were the only replica in sync of some partition.
-    sole_replicas: BTreeSet<NodeId>,
+    /// The brokers that had a replica of some partition.
+    replicas: BTreeSet<NodeId>,
 }
 
 pub(super) fn is_migrating(image: &MetadataImage) -> bool {
@@ -116,11 +120,12 @@ impl DeletionState {
         }
         for item in before.topics().names().diff(image.topics().names()) {
             let DiffItem::Remove(id, name) = item else { continue };
-            let isrs = before.topics().partitions(*id).map(|(_, partition)| &partition.isr);
+            let replicas =
+                before.topics().partitions(*id).flat_map(|(_, partition)| partition.replicas.iter().copied());
             let deletion = TopicDeletion {
                 end_offset: image.position().end_offset,
                 last_epoch: find_last_epoch(&before, *id).unwrap_or(LeaderEpoch(0)),
-                sole_replicas: isrs.filter(|isr| isr.len() == 1).flat_map(|isr| isr.iter().copied()).collect(),
+                replicas: replicas.collect(),
             };
             self.newest = Some(deletion.end_offset);
             self.by_name.insert(Arc::clone(name), deletion);
@@ -181,12 +186,17 @@ impl DeletionState {
         if is_migrating(image) && !self.knows_history(image.position().epoch) {
             return Err(TopicCreationError::HistoryUnknown);
         }
-        let may_be_served = |deletion: &TopicDeletion| {
-            let mut behind = self.list_brokers_behind(deletion.end_offset);
-            behind.any(|id| is_running(&self.seen, id) || deletion.sole_replicas.contains(&id))
-        };
-        if self.by_name.get(name).is_some_and(may_be_served) || self.find_just_deleted(name, image).is_some() {
+        if self.find_just_deleted(name, image).is_some() {
             return Err(TopicCreationError::BeingDeleted);
+        }
+        if let Some(deletion) = self.by_name.get(name) {
+            let behind = || self.list_brokers_behind(deletion.end_offset);
+            if behind().any(|id| is_running(&self.seen, id)) {
+                return Err(TopicCreationError::BeingDeleted);
+            }
+            if let Some(broker) = behind().find(|id| deletion.replicas.contains(id)) {
+                return Err(TopicCreationError::ReplicaAbsent(broker));
+            }
         }
         self.strays.check_name(name, &self.seen)
     }
@@ -279,6 +289,13 @@ impl DeletedTopics {
         self.0.borrow().check_name(name, image)
     }
 
+    /// Why no topic at all can be created, if some broker is the reason.
+    pub fn find_creation_blocker(&self) -> Option<TopicCreationError> {
+        let deletions = self.0.borrow();
+        // No topic has the empty name, so only what holds for every name is found.
+        deletions.strays.check_name("", &deletions.seen).err()
+    }
+
     /// Returns once all of these names pass [`Self::check_name`]. That may be never, so set a timeout.
     pub async fn wait_until_free(&self, names: &[&str], image: &MetadataImage) {
         let are_free = |it: &DeletionState| names.iter().all(|name| it.check_name(name, image).is_ok());
@@ -332,11 +349,12 @@ mod tests {
     }
 
     fn topic(name: &str, topic_id: TopicId, epoch: i32) -> [MetadataRecord; 2] {
-        topic_in_sync_on(&[1, 2, 3], name, topic_id, epoch)
+        topic_on(&[1, 2], name, topic_id, epoch)
     }
 
-    fn topic_in_sync_on(isr: &[i32], name: &str, topic_id: TopicId, epoch: i32) -> [MetadataRecord; 2] {
-        let (replicas, isr) = ([1, 2, 3].map(NodeId).into(), isr.iter().copied().map(NodeId).collect());
+    fn topic_on(brokers: &[i32], name: &str, topic_id: TopicId, epoch: i32) -> [MetadataRecord; 2] {
+        let (replicas, isr) =
+            (brokers.iter().copied().map(NodeId).collect(), brokers.iter().take(2).copied().map(NodeId).collect());
         let (leader, leader_epoch) = (NodeId::NONE, LeaderEpoch(epoch));
         [
             TopicRecord { name: name.to_owned(), topic_id, ..TopicRecord::default() }.into(),
@@ -346,14 +364,14 @@ mod tests {
 
     /// Broker 1 runs in ZooKeeper mode, 2 in KRaft mode, and 3 is fenced. The result has followed the log up to the deletion of topic
     /// `t`, and the image is the one after that, which ends at 20.
-    fn before_deletion(isr: &[i32]) -> (DeletedTopics, MetadataImage) {
+    fn before_deletion(replicas: &[i32]) -> (DeletedTopics, MetadataImage) {
         let brokers =
             [(1, true, false), (2, false, false), (3, true, true)].map(|(id, is_migrating_zk_broker, fenced)| {
                 RegisterBrokerRecord { broker_id: NodeId(id), is_migrating_zk_broker, fenced, ..Default::default() }
                     .into()
             });
         let migration = ZkMigrationState::Migration.to_record().into();
-        let records = [&brokers[..], &topic_in_sync_on(isr, "t", OLD, 4), &[migration]].concat();
+        let records = [&brokers[..], &topic_on(replicas, "t", OLD, 4), &[migration]].concat();
         let (deleted, before) = (DeletedTopics::fed(), apply(&MetadataImage::empty(), &records, 10));
         deleted.follow(&before, None);
         assert!(deleted.check_name("t", &before).is_ok() && !deleted.awaits_answers());
@@ -362,16 +380,18 @@ mod tests {
 
     #[test]
     fn a_name_is_taken_until_each_broker_that_could_acknowledge_messages_has_answered() {
-        for (what, isr, answers, awaits_answers, is_taken) in [
-            ("no answer", &[1, 2, 3][..], &[][..], true, true),
-            ("an answer to an earlier request", &[1, 2, 3], &[(1, 19)], true, true),
-            ("the running broker has answered", &[1, 2, 3], &[(1, 20)], false, false),
-            ("an outdated report changes nothing", &[1, 2, 3], &[(1, 20), (1, 5)], false, false),
+        for (what, replicas, answers, awaits_answers, is_taken) in [
+            ("no answer", &[1, 2][..], &[][..], true, true),
+            ("an answer to an earlier request", &[1, 2], &[(1, 19)], true, true),
+            ("the running broker has answered", &[1, 2], &[(1, 20)], false, false),
+            ("an outdated report changes nothing", &[1, 2], &[(1, 20), (1, 5)], false, false),
             ("the fenced broker needs no follower", &[3], &[(1, 20), (3, 19)], false, true),
+            ("it may be cut off with its followers", &[3, 2], &[(1, 20)], false, true),
+            ("it may not know that it has left the ISR", &[1, 2, 3], &[(1, 20)], false, true),
             ("it answered before it was fenced", &[3], &[(1, 20), (3, 20)], false, false),
             ("a broker in KRaft mode reads the log", &[2], &[(1, 20)], false, false),
         ] {
-            let (deleted, image) = before_deletion(isr);
+            let (deleted, image) = before_deletion(replicas);
             assert!(deleted.check_name("t", &image).is_err(), "no broker has been sent the deletion yet");
             deleted.follow(&image, None);
             deleted.confirm(answers.iter().map(|(id, end)| (NodeId(*id), Offset(*end))));
@@ -401,7 +421,7 @@ mod tests {
 
     #[test]
     fn after_a_gap_in_the_history_only_names_that_no_broker_has_are_free() {
-        let (_, image) = before_deletion(&[1, 2, 3]);
+        let (_, image) = before_deletion(&[1, 2]);
         let deleted = DeletedTopics::fed();
         deleted.note_gap(&image);
         deleted.follow(&image, None);
@@ -419,11 +439,13 @@ mod tests {
 
         deleted.note_topics((NodeId(1), Offset(20)), Ok(list(&["t"])));
         assert_eq!(check("u"), Err(TopicCreationError::BrokerAbsent(NodeId(3))));
+        assert_eq!(deleted.find_creation_blocker(), check("u").err());
         deleted.follow(&apply(&image, &[&[unfence(3)][..], &topic("known", NEW, 0)].concat(), 30), None);
         deleted.confirm([(NodeId(3), Offset(30))]);
         deleted.note_topics((NodeId(3), Offset(20)), Ok(list(&["known"])));
         deleted.note_topics((NodeId(1), Offset(20)), Err("it is busy".into()));
         assert_eq!((check("t"), check("u")), (Err(TopicCreationError::StrayReplica(NodeId(1))), Ok(())));
+        assert_eq!(deleted.find_creation_blocker(), None);
 
         deleted.note_topics((NodeId(1), Offset(20)), Ok(list(&["u"])));
         assert_eq!((check("t"), check("u"), list_due(&deleted)), (Ok(()), Ok(()), vec![]));
@@ -431,7 +453,7 @@ mod tests {
 
     #[test]
     fn a_broker_that_will_not_be_sent_a_deletion_is_asked_when_it_returns() {
-        let (deleted, image) = before_deletion(&[1, 2, 3]);
+        let (deleted, image) = before_deletion(&[1, 2]);
         deleted.follow(&image, None);
         deleted.confirm([(NodeId(1), Offset(20))]);
         deleted.follow(&image, Some(Offset(20)));
@@ -443,7 +465,7 @@ mod tests {
 
     #[test]
     fn a_name_that_is_forgotten_before_a_broker_has_answered_is_not_free() {
-        let (deleted, image) = before_deletion(&[1, 2, 3]);
+        let (deleted, image) = before_deletion(&[1, 2]);
         deleted.follow(&image, None);
         let ids = || (0..NAMES_MAX as u64).map(|number| (number, TopicId(Uuid::from_u64_pair(2, number))));
         let topics = ids()
@@ -458,7 +480,7 @@ mod tests {
 
     #[test]
     fn no_name_is_free_before_the_deletions_of_earlier_leaders_are_known() {
-        let (deleted, image) = before_deletion(&[1, 2, 3]);
+        let (deleted, image) = before_deletion(&[1, 2]);
         let position = Position { epoch: KRaftLeaderEpoch(image.position().epoch.0 + 1), ..image.position() };
         let image = MetadataDelta::new(&image).apply(position, TimestampMs(0));
         assert_eq!(deleted.check_name("u", &image), Err(TopicCreationError::HistoryUnknown));
@@ -468,7 +490,7 @@ mod tests {
 
     #[test]
     fn until_the_finalization_a_new_topic_begins_above_the_epochs_of_its_namesake() {
-        let (deleted, image) = before_deletion(&[1, 2, 3]);
+        let (deleted, image) = before_deletion(&[1, 2]);
         let check = |name, epoch| {
             let mut records = topic(name, NEW, 0);
             deleted.raise_leader_epochs(&mut records, &image);

@@ -7,7 +7,7 @@
 //! | a broker in ZooKeeper mode that may have missed a deletion | topics that can't be created |
 //! | --- | --- |
 //! | has not listed its topics yet | all |
-//! | is fenced, and may have been the only replica in sync of an unknown topic | all |
+//! | is fenced, and may have a replica of an unknown topic | all |
 //! | has listed them | those of its stray replicas |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +35,7 @@ pub(super) struct StrayReplicas(BTreeMap<NodeId, BrokerInventory>);
 struct BrokerInventory {
     /// It may have missed deletions up to here (exclusive).
     until: Offset,
-    /// Whether their topics are unknown too, so that it may be the only replica of any name.
+    /// Whether their topics are unknown too, so that it may have a replica under any name.
     has_unknown_topics: bool,
     /// The names of its stray replicas, or why they are not known.
     strays: Result<BTreeSet<String>, String>,

@@ -130,7 +130,7 @@ const EXPLANATIONS: &[AnnouncedDifference] = &[
         period: DifferencePeriod::FromGo,
         text: "Replicas can be assigned to a broker that is down. New topics, new partitions and reassignments may use it, and then have a replica \
                that is out of sync until it is back: with three brokers, one of them down, a topic with three replicas used to be \
-               refused. A deleted topic no longer waits for that broker, so its name can be used again at once. A partition with no running replica at all is refused, where \
+               refused. A deleted topic is gone at once, and if that broker runs in KRaft mode, its name can be used again too. A partition with no running replica at all is refused, where \
                it used to be created without a leader, and so is a replica on a broker that has never run.",
         covers: |it, when| {
             let before =

@@ -48,7 +48,7 @@ pub(super) async fn run_with_restart(run: &ScenarioRun) -> Result<(), Failure> {
     check_names_are_kept(run, &mut cluster).await
 }
 
-/// The paused broker is taken for dead, and still needs no other broker to acknowledge messages.
+/// The paused broker is taken for dead. It could as well be cut off, together with its followers, and go on acknowledging messages.
 pub(super) async fn run_with_lost_session(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = TestCluster::start(
         run,
@@ -58,37 +58,28 @@ pub(super) async fn run_with_lost_session(run: &ScenarioRun) -> Result<(), Failu
     cluster.take_over().await?;
     cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
     cluster.client.create_topic(1, TOPICS[0], &[&[0, 1]]).await?;
-    pause_leader_and_delete(run, &mut cluster, &[TOPICS[0], SINGLE]).await?;
+    cluster.client.create_topic(1, TOPICS[1], &[&[1, 2]]).await?;
+    pause_leader_and_delete(run, &mut cluster, &[TOPICS[0], TOPICS[1], SINGLE]).await?;
     run.step("the leader loses its session");
     wait_until("ZooKeeper has dropped the leader", async || cluster.zookeeper.lacks(&cluster.brokers[0].znode()).await)
         .await?;
-    cluster.client.create_topic(1, TOPICS[0], &[&[1, 2]]).await?;
-    cluster.client.write(1, TOPICS[0], 0, 100).await?;
-    check_creation(run, &cluster, SINGLE, Err("TopicAlreadyExists")).await?;
+    cluster.client.create_topic(1, TOPICS[1], &[&[1, 2]]).await?;
+    cluster.client.write(1, TOPICS[1], 0, 100).await?;
+    for topic in [TOPICS[0], SINGLE] {
+        check_creation(run, &cluster, topic, Err("TopicAlreadyExists")).await?;
+    }
     run.step("the leader goes on");
     cluster.brokers[0].signal("CONT")?;
-    cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
-    cluster.client.write(1, SINGLE, 0, 100).await?;
+    for topic in [TOPICS[0], SINGLE] {
+        cluster.client.create_topic(1, topic, &[&[0]]).await?;
+        cluster.client.write(1, topic, 0, 100).await?;
+    }
     cluster.check_works().await
 }
 
 /// The restarted controller does not find the deletion, because it begins with a snapshot that was written later.
 pub(super) async fn run_with_long_log(run: &ScenarioRun) -> Result<(), Failure> {
-    let setup = ClusterSetup::brokers(2).broker_setting("zookeeper.session.timeout.ms", SHORT_SESSION_MS);
-    let mut cluster = TestCluster::start(run, setup).await?;
-    cluster.fill_topic("kept", &[&[0, 1], &[1, 0]], 100).await?;
-    cluster.take_over().await?;
-    cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
-    pause_leader_and_delete(run, &mut cluster, &[SINGLE]).await?;
-    run.step("the log grows, and the controller is restarted");
-    grow_log(&cluster).await?;
-    wait_until("ZooKeeper has dropped the leader", async || cluster.zookeeper.lacks(&cluster.brokers[0].znode()).await)
-        .await?;
-    cluster.controllers.kill();
-    cluster.start_controllers().await?;
-    wait_until("the controller writes to ZooKeeper again", async || cluster.is_dual_writing().await).await?;
-    check_creation(run, &cluster, "early", Err("RequestTimedOut")).await?;
-
+    let mut cluster = forget_deletion(run).await?;
     run.step("the leader goes on");
     cluster.brokers[0].signal("CONT")?;
     cluster.client.create_topic(1, "other", &[&[0, 1]]).await?;
@@ -105,6 +96,40 @@ pub(super) async fn run_with_long_log(run: &ScenarioRun) -> Result<(), Failure> 
     cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
     cluster.client.write(1, SINGLE, 0, 100).await?;
     cluster.check_works().await
+}
+
+/// The same, but the paused broker never comes back, and an empty one takes its id.
+pub(super) async fn run_with_replaced_broker(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = forget_deletion(run).await?;
+    run.step("the leader is replaced by a broker with an empty disk");
+    cluster.brokers[0].kill(&cluster.zookeeper).await?;
+    let disk = &cluster.brokers[0].log_dirs[0];
+    std::fs::remove_dir_all(disk).map_err(Failure::unwritten(disk))?;
+    cluster.brokers[0].start().await?;
+    cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
+    cluster.client.write(1, SINGLE, 0, 100).await?;
+    cluster.check_works().await
+}
+
+/// A cluster whose controller does not know that [`SINGLE`] was deleted, while broker 0 is paused and fenced.
+async fn forget_deletion(run: &ScenarioRun) -> Result<TestCluster<'_>, Failure> {
+    let setup = ClusterSetup::brokers(2).broker_setting("zookeeper.session.timeout.ms", SHORT_SESSION_MS);
+    let mut cluster = TestCluster::start(run, setup).await?;
+    cluster.fill_topic("kept", &[&[0, 1], &[1, 0]], 100).await?;
+    cluster.take_over().await?;
+    cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
+    pause_leader_and_delete(run, &mut cluster, &[SINGLE]).await?;
+    run.step("the log grows, and the controller is restarted");
+    grow_log(&cluster).await?;
+    wait_until("ZooKeeper has dropped the leader", async || cluster.zookeeper.lacks(&cluster.brokers[0].znode()).await)
+        .await?;
+    cluster.controllers.kill();
+    cluster.start_controllers().await?;
+    wait_until("the controller writes to ZooKeeper again", async || cluster.is_dual_writing().await).await?;
+    check_creation(run, &cluster, "early", Err("RequestTimedOut")).await?;
+    let warnings = cluster.operator.read_status().await["warnings"].to_string();
+    run.check("`status` says so", warnings.contains("no topic can be created: broker 0"), &warnings);
+    Ok(cluster)
 }
 
 /// Changes the configs of brokers that don't exist. Each `verify` takes them into the log.

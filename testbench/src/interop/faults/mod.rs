@@ -147,6 +147,11 @@ const SCENARIOS: &[FaultScenario] = &[
         labels: &[],
         run: |run| Box::pin(lagging_deletion::run_with_long_log(run)),
     },
+    FaultScenario {
+        name: "abandoned-deletion",
+        labels: &[],
+        run: |run| Box::pin(lagging_deletion::run_with_replaced_broker(run)),
+    },
     FaultScenario { name: "deleted-user", labels: &[], run: |run| Box::pin(deleted_user::run(run)) },
     FaultScenario {
         name: "user-deleted-later",
