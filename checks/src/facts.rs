@@ -7,8 +7,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use broker_service::KafkaPrincipal;
-use broker_service::channel::BrokerSettings;
-use broker_service::channel::{ChannelError, SettingsDenied};
+use broker_service::channel::{BrokerSettings, ChannelError, SettingsDenied};
 use broker_service::decide::authorize::AclAuthorizer;
 use broker_service::kerberos::KerberosService;
 use broker_service::settings::ServingSettings;

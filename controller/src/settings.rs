@@ -10,10 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_registry::{controllers_with_other_settings, watched_czxid};
-use broker_service::channel::ChannelError;
-use broker_service::channel::SettingsDenied;
 use broker_service::channel::{
-    BrokerSettings, ChannelSecurity, SettingsRules, describe_broker, describe_broker_at, pause_after_refusals,
+    BrokerSettings, ChannelError, ChannelSecurity, SettingsDenied, SettingsRules, describe_broker, describe_broker_at,
+    pause_after_refusals,
 };
 use checks::{BrokerMode, CheckStage, ClusterFacts, Code, ControllerFacts, Finding, Severity, check, grouped};
 use futures::future::join_all;

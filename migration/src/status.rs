@@ -15,8 +15,7 @@ use tokio::time::Instant;
 
 use crate::authority::LeaderAuthority;
 use crate::copy::CopyProgress;
-use crate::driver::{AWAITS_GO, INTERRUPTED};
-use crate::driver::{DriverDecision, DriverState};
+use crate::driver::{AWAITS_GO, DriverDecision, DriverState, INTERRUPTED};
 use crate::dual_write::DualWriteProgress;
 use crate::registrar::RegistrarReport;
 

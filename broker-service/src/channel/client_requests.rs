@@ -7,8 +7,7 @@ use metadata_core::uuid::Uuid;
 use migration::propagate::{ControllerMode, RequestReceiver};
 
 use super::connection::connect;
-use super::describe::SettingsDenied;
-use super::describe::{read_setting, read_settings};
+use super::describe::{SettingsDenied, read_setting, read_settings};
 use super::error::ChannelError;
 use super::link::BrokerLink;
 use super::security::ChannelSecurity;

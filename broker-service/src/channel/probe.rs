@@ -15,11 +15,8 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::INIT_PRODUCER_ID_VERSION;
-use super::TcpBrokerChannel;
 use super::connection::{connect, stop_nothing};
-use super::describe::SettingsDenied;
-use super::describe::read_settings;
+use super::describe::{SettingsDenied, read_settings};
 use super::error::{ChannelError, RetryBackoff};
 use super::keys::AUTHORIZER;
 use super::link::BrokerLink;
@@ -27,6 +24,7 @@ use super::release::check_release;
 use super::security::ChannelSecurity;
 use super::settings::BrokerSettings;
 use super::topic_ids::TopicIds;
+use super::{INIT_PRODUCER_ID_VERSION, TcpBrokerChannel};
 
 /// In a probe, a broker responds to each request within this time.
 pub(super) const ANSWERED_WITHIN: Duration = Duration::from_secs(15);

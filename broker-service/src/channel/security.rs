@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kafka_config::ConfigError;
-use kafka_config::SecurityProtocol;
+use kafka_config::{ConfigError, SecurityProtocol};
 use metadata_core::error::Result;
 use metadata_core::id::NodeId;
 use metadata_core::image::ListenerEndpoint;
@@ -184,7 +183,10 @@ impl ChannelSecurity {
         };
         #[cfg(not(feature = "tls"))]
         if protocol.tls {
-            return Err(lacks(protocol, &crate::not_compiled_in("TLS towards brokers").to_string()));
+            return Err(ChannelError::passing(lacks(
+                protocol,
+                &crate::not_compiled_in("TLS towards brokers").to_string(),
+            )));
         }
         let security = ConnectionSecurity {
             network: self.network(),

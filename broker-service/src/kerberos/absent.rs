@@ -3,8 +3,7 @@
 
 use std::time::SystemTime;
 
-use super::KerberosError;
-use super::{KerberosService, KeytabLogin};
+use super::{KerberosError, KerberosService, KeytabLogin};
 use crate::KafkaPrincipal;
 use crate::channel::ChannelError;
 

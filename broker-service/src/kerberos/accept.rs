@@ -9,12 +9,11 @@ use rskrb5::client::{self, AP_REQ_AUTHENTICATOR_USAGE};
 use rskrb5::keytab::EncryptionKey;
 use rskrb5::spnego::{GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR, Krb5MechToken};
 
-use super::KerberosError;
 use super::keys::{AES, KeytabPrincipal, NAME_TYPE, shown};
 use super::names::NameRules;
 use super::replay::ReplayCache;
 use super::wrap::SecurityContext;
-use super::{KerberosService, kdc};
+use super::{KerberosError, KerberosService, kdc};
 use crate::KafkaPrincipal;
 use crate::channel::ChannelError;
 

@@ -12,11 +12,10 @@ use rskrb5::spnego::{
     Krb5MechToken, init_sec_context,
 };
 
-use super::KerberosError;
 use super::accept::MUTUAL_REQUIRED;
 use super::keys::{KeytabPrincipal, NAME_TYPE, shown};
 use super::wrap::SecurityContext;
-use super::{KeytabLogin, kdc};
+use super::{KerberosError, KeytabLogin, kdc};
 use crate::channel::ChannelError;
 
 /// The client's side of logins.

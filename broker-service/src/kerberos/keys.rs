@@ -6,8 +6,7 @@ use rskrb5::client::Principal;
 use rskrb5::config::Config;
 use rskrb5::keytab::Keytab;
 
-use super::KerberosError;
-use super::KeytabLogin;
+use super::{KerberosError, KeytabLogin};
 
 /// The encryption types with AES (RFC 3962, RFC 8009), the most widespread first. DES3 and RC4 are deprecated
 /// (RFC 8429), and have another format for the last two messages of a login.

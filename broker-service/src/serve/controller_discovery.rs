@@ -6,7 +6,7 @@
 //! So each of them is made to ask while all brokers still run in ZooKeeper mode.
 //!
 //! Producer ids come first, because that request changes no partition. Only a broker that has shown by it that it
-//! reaches this controller is prompted for an ISR ([`crate::decide::trigger_alter_partition`]), and each run of it only once. One with
+//! reaches this controller is prompted for an ISR ([`crate::decide::trigger_alter_partition`]), and only once after each start. A broker with
 //! protocol 2.8 never asks for ids, so it is prompted with an empty topic, and no ISR of yours is touched. Brokers that the operator has
 //! left out are not asked anything.
 
@@ -29,9 +29,8 @@ use tokio::time::Instant;
 
 use super::admin::fresh_id;
 use super::{BrokerPresenceOptions, CurrentBrokers};
-use crate::channel::ChannelError;
 use crate::channel::keys::PROTOCOL_VERSION;
-use crate::channel::{BrokerConnection, DeliveryMonitor, INIT_PRODUCER_ID_VERSION, METADATA_VERSION};
+use crate::channel::{BrokerConnection, ChannelError, DeliveryMonitor, INIT_PRODUCER_ID_VERSION, METADATA_VERSION};
 use crate::convert::node;
 use crate::decide::elections::ClusterFitness;
 use crate::decide::trigger_alter_partition::{MIN_INSYNC_REPLICAS, delete_proof_topics, prompts};
@@ -60,7 +59,7 @@ const TOLD_LOOK_EVERY: Duration = Duration::from_millis(50);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct RunEvidence {
     epoch: BrokerEpoch,
-    acts: ObservedRequests,
+    requests: ObservedRequests,
     /// The `min.insync.replicas` that it reports for itself; `None` if none of its partitions may be used for a prompt.
     min_in_sync: Option<usize>,
     is_prompted: bool,
@@ -69,12 +68,12 @@ struct RunEvidence {
 impl RunEvidence {
     /// What this run has proved: nothing, if it is another run than before.
     fn evidence_of(all: &mut BTreeMap<NodeId, Self>, id: NodeId, epoch: BrokerEpoch) -> &mut Self {
-        let nothing = Self { epoch, acts: ObservedRequests::default(), min_in_sync: None, is_prompted: false };
-        let heard = all.entry(id).or_insert(nothing);
-        if heard.epoch != epoch {
-            *heard = nothing;
+        let nothing = Self { epoch, requests: ObservedRequests::default(), min_in_sync: None, is_prompted: false };
+        let evidence = all.entry(id).or_insert(nothing);
+        if evidence.epoch != epoch {
+            *evidence = nothing;
         }
-        heard
+        evidence
     }
 }
 
@@ -97,16 +96,20 @@ impl DiscoveryLog {
     /// A broker has asked, and was answered.
     pub(super) fn note_request(&self, id: NodeId, epoch: BrokerEpoch, question: RequestKind) {
         let mut all = self.all();
-        let acts = &mut RunEvidence::evidence_of(&mut all, id, epoch).acts;
+        let requests = &mut RunEvidence::evidence_of(&mut all, id, epoch).requests;
         match question {
-            RequestKind::Isr => acts.isr = true,
-            RequestKind::ProducerIds => acts.producer_ids = true,
+            RequestKind::Isr => requests.isr = true,
+            RequestKind::ProducerIds => requests.producer_ids = true,
         }
     }
 
     /// What this run of a broker has proved.
-    pub(super) fn acts(&self, id: NodeId, epoch: BrokerEpoch) -> ObservedRequests {
-        self.all().get(&id).filter(|heard| heard.epoch == epoch).map(|heard| heard.acts).unwrap_or_default()
+    pub(super) fn read_requests(&self, id: NodeId, epoch: BrokerEpoch) -> ObservedRequests {
+        self.all()
+            .get(&id)
+            .filter(|evidence| evidence.epoch == epoch)
+            .map(|evidence| evidence.requests)
+            .unwrap_or_default()
     }
 
     /// Notes something about this run of a broker.
@@ -119,8 +122,9 @@ impl DiscoveryLog {
         let all = self.all();
         let runs =
             brokers.iter().filter_map(|(id, epoch, _)| Some((*id, all.get(id).filter(|it| it.epoch == *epoch)?)));
-        let due =
-            runs.filter(|(_, it)| it.acts.names.is_some() && it.acts.producer_ids && !it.acts.isr && !it.is_prompted);
+        let due = runs.filter(|(_, it)| {
+            it.requests.names.is_some() && it.requests.producer_ids && !it.requests.isr && !it.is_prompted
+        });
         due.map(|(id, it)| (id, it.min_in_sync)).collect()
     }
 }
@@ -130,9 +134,9 @@ pub(super) struct DiscoveryTrigger<'a> {
     pub(super) own: NodeId,
     pub(super) log: &'a Arc<dyn MetadataLog>,
     pub(super) writer: &'a MetadataWriter,
-    pub(super) among: &'a BrokerPresenceOptions,
+    pub(super) presence: &'a BrokerPresenceOptions,
     pub(super) deliveries: &'a DeliveryMonitor,
-    pub(super) heard: &'a DiscoveryLog,
+    pub(super) discoveries: &'a DiscoveryLog,
     pub(super) left_out: &'a CurrentBrokers,
 }
 
@@ -142,10 +146,10 @@ fn without_settings(image: &MetadataImage, listener: &str) -> Vec<(NodeId, Broke
     if image.zk_migration_state() != ZkMigrationState::Migration {
         return Vec::new();
     }
-    let told = image.cluster().brokers().filter(|(_, broker)| {
+    let served = image.cluster().brokers().filter(|(_, broker)| {
         !broker.fenced && !broker.in_controlled_shutdown && watched_czxid(broker.incarnation_id).is_some()
     });
-    told.filter_map(|(id, broker)| Some((id, broker.epoch, broker.endpoints.get(listener)?.clone()))).collect()
+    served.filter_map(|(id, broker)| Some((id, broker.epoch, broker.endpoints.get(listener)?.clone()))).collect()
 }
 
 impl DiscoveryTrigger<'_> {
@@ -167,7 +171,7 @@ impl DiscoveryTrigger<'_> {
             if self.writer.check_leads().await.is_err() {
                 // The next leader may have another address. The brokers will find it, because this one responds that it
                 // is not the controller.
-                self.heard.all().clear();
+                self.discoveries.all().clear();
                 conversations.clear();
                 spoken_with.clear();
                 has_waited = false;
@@ -186,8 +190,8 @@ impl DiscoveryTrigger<'_> {
             self.prompt(&brokers).await;
             self.clean_up().await;
             for (id, epoch, at) in brokers {
-                let acts = self.heard.acts(id, epoch);
-                if (acts.names != Some(self.own) || !acts.producer_ids) && spoken_with.insert(id) {
+                let requests = self.discoveries.read_requests(id, epoch);
+                if (requests.names != Some(self.own) || !requests.producer_ids) && spoken_with.insert(id) {
                     conversations.push(async move {
                         if let Err(reason) = self.speak_with(id, epoch, &at).await {
                             tracing::debug!(broker = %id, %reason, "a broker can't be made to ask for producer ids now");
@@ -202,7 +206,7 @@ impl DiscoveryTrigger<'_> {
     /// The brokers that have to prove that they work with this controller.
     fn on_trial(&self) -> Vec<(NodeId, BrokerEpoch, ListenerEndpoint)> {
         let left_out = (self.left_out)();
-        let mut brokers = without_settings(&self.log.image(), &self.among.inter_broker_listener);
+        let mut brokers = without_settings(&self.log.image(), &self.presence.inter_broker_listener);
         brokers.retain(|(id, ..)| !left_out.contains(id));
         brokers
     }
@@ -223,8 +227,10 @@ impl DiscoveryTrigger<'_> {
             brokers.filter(|(id, it)| !it.fenced && !it.in_controlled_shutdown && !left_out.contains(id))
         };
         let is_alone = alive().count() == 1;
-        brokers.iter().for_each(|(id, epoch, _)| self.heard.note(*id, *epoch, |it| it.acts.is_alone = is_alone));
-        let due = self.heard.to_prompt(brokers);
+        brokers
+            .iter()
+            .for_each(|(id, epoch, _)| self.discoveries.note(*id, *epoch, |it| it.requests.is_alone = is_alone));
+        let due = self.discoveries.to_prompt(brokers);
         if due.is_empty() || is_alone {
             return;
         }
@@ -239,7 +245,7 @@ impl DiscoveryTrigger<'_> {
         match self.writer.write_within(WriteClass::Administrative, WRITTEN_WITHIN, decide).await {
             Ok(prompted) => {
                 for (id, epoch, _) in brokers.iter().filter(|(id, ..)| prompted.contains(id)) {
-                    self.heard.note(*id, *epoch, |it| it.is_prompted = true);
+                    self.discoveries.note(*id, *epoch, |it| it.is_prompted = true);
                 }
             }
             Err(error) => tracing::debug!(%error, "brokers were not prompted"),
@@ -248,28 +254,29 @@ impl DiscoveryTrigger<'_> {
 
     /// Deletes the topics of prompts that are no longer needed.
     async fn clean_up(&self) {
-        let awaited = self.on_trial().into_iter().filter(|(id, epoch, _)| !self.heard.acts(*id, *epoch).isr);
+        let awaited =
+            self.on_trial().into_iter().filter(|(id, epoch, _)| !self.discoveries.read_requests(*id, *epoch).isr);
         delete_topics_of_prompts(self.log.as_ref(), self.writer, &awaited.map(|(id, ..)| id).collect()).await;
     }
 
     /// Asks a broker which controller it names to clients, and for its `min.insync.replicas`. Then uses up producer
     /// ids, without any producer, until it asks for more. There are more than enough of them.
     async fn speak_with(&self, id: NodeId, epoch: BrokerEpoch, at: &ListenerEndpoint) -> Result<(), ChannelError> {
-        let mut connection = BrokerConnection::open(at, &self.among.channel, self.own).await?;
+        let mut connection = BrokerConnection::open(at, &self.presence.channel, self.own).await?;
         let no_topics = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
         let answer = connection.ask(&no_topics, METADATA_VERSION).await?;
         let min_in_sync = connection.read_setting(id, MIN_INSYNC_REPLICAS).await?.and_then(|value| value.parse().ok());
         let protocol = connection.read_setting(id, PROTOCOL_VERSION).await?;
         let has_own_ids =
             protocol.as_deref().and_then(ProtocolVersion::parse).is_some_and(ProtocolVersion::is_before_3_0);
-        self.heard.note(id, epoch, |it| {
-            it.acts.names = Some(node(answer.controller_id));
-            it.acts.producer_ids |= has_own_ids;
+        self.discoveries.note(id, epoch, |it| {
+            it.requests.names = Some(node(answer.controller_id));
+            it.requests.producer_ids |= has_own_ids;
             it.min_in_sync = min_in_sync.filter(|_| !has_own_ids);
         });
         let request = InitProducerIdRequest::default().with_transactional_id(None).with_transaction_timeout_ms(60_000);
         for _ in 0..PRODUCER_IDS_MAX / PRODUCER_IDS_AT_ONCE {
-            if self.heard.acts(id, epoch).producer_ids {
+            if self.discoveries.read_requests(id, epoch).producer_ids {
                 return Ok(());
             }
             let answers = connection.ask_often(&request, PRODUCER_IDS_AT_ONCE, INIT_PRODUCER_ID_VERSION).await?;
@@ -302,19 +309,19 @@ mod tests {
 
     #[test]
     fn a_run_of_a_broker_is_prompted_once_and_only_after_it_has_asked_for_producer_ids() {
-        let heard = DiscoveryLog::default();
+        let evidence = DiscoveryLog::default();
         let (id, epoch) = (NodeId(1), BrokerEpoch(5));
         let due = |epoch| {
-            heard.to_prompt(&[(id, epoch, ListenerEndpoint { host: "h".into(), port: 1, security_protocol: 0 })])
+            evidence.to_prompt(&[(id, epoch, ListenerEndpoint { host: "h".into(), port: 1, security_protocol: 0 })])
         };
         assert!(due(epoch).is_empty(), "it was not asked yet");
-        heard.note(id, epoch, |it| (it.acts.names, it.min_in_sync) = (Some(NodeId(3000)), Some(2)));
+        evidence.note(id, epoch, |it| (it.requests.names, it.min_in_sync) = (Some(NodeId(3000)), Some(2)));
         assert!(due(epoch).is_empty(), "it may be unable to reach the controller");
-        heard.note_request(id, epoch, RequestKind::ProducerIds);
+        evidence.note_request(id, epoch, RequestKind::ProducerIds);
         assert_eq!(due(epoch), [(id, Some(2))].into());
         assert!(due(BrokerEpoch(9)).is_empty(), "another run has proved nothing");
-        assert_eq!(heard.acts(id, BrokerEpoch(9)), ObservedRequests::default());
-        heard.note(id, epoch, |it| it.is_prompted = true);
+        assert_eq!(evidence.read_requests(id, BrokerEpoch(9)), ObservedRequests::default());
+        evidence.note(id, epoch, |it| it.is_prompted = true);
         assert!(due(epoch).is_empty(), "once is enough");
     }
 }

@@ -171,7 +171,7 @@ pub struct BrokerService {
     partitions: PartitionService,
     admin: AdminService,
     writer: MetadataWriter,
-    acquaintances: DiscoveryLog,
+    discoveries: DiscoveryLog,
     banned_hosts: BannedHosts,
     migration: MigrationHandle,
 }
@@ -218,7 +218,7 @@ impl BrokerService {
             ),
             migration,
             writer,
-            acquaintances: DiscoveryLog::default(),
+            discoveries: DiscoveryLog::default(),
             banned_hosts: BannedHosts::new(options.admin.brokers_address_limits.clone()),
             admission,
             log,
@@ -260,9 +260,11 @@ impl BrokerService {
 
     async fn trigger_discovery(&self) {
         let Some(among) = &self.options.among_brokers else { return std::future::pending().await };
-        let Self { log, writer, acquaintances: heard, .. } = self;
+        let Self { log, writer, discoveries, .. } = self;
         let ServeOptions { node_id, deliveries, left_out, .. } = &self.options;
-        DiscoveryTrigger { own: *node_id, log, writer, among, deliveries, heard, left_out }.watch().await;
+        DiscoveryTrigger { own: *node_id, log, writer, presence: among, deliveries, discoveries, left_out }
+            .watch()
+            .await;
     }
 
     /// Deletes the topics that were created for the proof, before the brokers get their own controller back. If that
@@ -293,7 +295,7 @@ impl BrokerService {
             let asks_here = watched_czxid(broker.incarnation_id).is_some();
             let acts = asks_here.then(|| ObservedRequests {
                 is_left_out: left_out.contains(&id),
-                ..self.acquaintances.acts(id, broker.epoch)
+                ..self.discoveries.read_requests(id, broker.epoch)
             });
             let delivery = deliveries.remove(&id);
             let answered = delivery.as_ref().map(|delivery| delivery.offline.clone()).unwrap_or_default();
@@ -351,7 +353,7 @@ impl BrokerService {
                 // The ISRs of a broker that is always refused never grow.
                 let mut changes = answer.topics.iter().flat_map(|topic| &topic.partitions);
                 if answer.error_code == 0 && changes.any(|change| change.error_code == 0) {
-                    self.acquaintances.note_request(node(it.broker_id), BrokerEpoch(it.broker_epoch), RequestKind::Isr);
+                    self.discoveries.note_request(node(it.broker_id), BrokerEpoch(it.broker_epoch), RequestKind::Isr);
                 }
                 Response::AlterPartition(answer)
             }
@@ -361,7 +363,7 @@ impl BrokerService {
             Request::AllocateProducerIds(it) => {
                 let answer = partitions.allocate_producer_ids(it).await;
                 if answer.error_code == 0 {
-                    self.acquaintances.note_request(
+                    self.discoveries.note_request(
                         node(it.broker_id),
                         BrokerEpoch(it.broker_epoch),
                         RequestKind::ProducerIds,

@@ -19,8 +19,7 @@ use crate::channel::{ChannelSecurity, ask_broker};
 use crate::convert::text;
 use crate::decide::authorize::AclAuthorizer;
 use crate::decide::named_users::{NamedUsers, as_login};
-use crate::wire::ConnectionError;
-use crate::wire::{RelayTargets, Request, UpstreamConnection};
+use crate::wire::{ConnectionError, RelayTargets, Request, UpstreamConnection};
 
 /// The brokers in the log, at their inter-broker listener.
 pub(super) struct RegisteredBrokers {

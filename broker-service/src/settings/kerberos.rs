@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use kafka_config::ConfigError;
-use kafka_config::Properties;
 use kafka_config::jaas::{self, KERBEROS_MODULE, LoginModule};
+use kafka_config::{ConfigError, Properties};
 
 use crate::kerberos::{KerberosService, KeytabLogin};
 

@@ -1,8 +1,7 @@
 //! The security settings for a listener in a Kafka controller's configuration file: the protocol, and the users.
 
-use kafka_config::ConfigError;
 use kafka_config::jaas::{self, USER};
-use kafka_config::{Properties, SecurityProtocol};
+use kafka_config::{ConfigError, Properties, SecurityProtocol};
 
 use super::client::{SettingsReader, objection};
 use super::kerberos;

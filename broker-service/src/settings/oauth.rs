@@ -1,8 +1,7 @@
 //! A Kafka client's settings for OAUTHBEARER (KIP-768).
 
-use kafka_config::ConfigError;
-use kafka_config::Properties;
 use kafka_config::jaas::{LoginModule, OAUTH_MODULE};
+use kafka_config::{ConfigError, Properties};
 
 use crate::Secret;
 use crate::channel::{OAuthLogin, TokenProvider, TokenSource};

@@ -12,14 +12,13 @@ use metadata_core::id::NodeId;
 use parking_lot::Mutex;
 use tokio::io::{join, sink};
 
-use super::ConnectionError;
 use super::connection::{RequestExchange, converse};
 use super::lanes::RequestLanes;
 use super::login::OwnLogin;
 use super::principal_rules::PrincipalRules;
 use super::{
-    ConnectionStream, ForwardedRequest, ListenerLimits, RelayTargets, Request, RequestCaller, RequestHandler, Response,
-    UpstreamConnection,
+    ConnectionError, ConnectionStream, ForwardedRequest, ListenerLimits, RelayTargets, Request, RequestCaller,
+    RequestHandler, Response, UpstreamConnection,
 };
 use crate::serve::failed;
 use crate::{KafkaError, KafkaPrincipal, Secret};

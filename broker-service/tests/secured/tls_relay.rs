@@ -6,10 +6,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use broker_service::channel::{BrokerFiles, ChannelSecurity, IdentityFiles};
 use broker_service::network::TcpTransport;
-use broker_service::wire::ConnectionError;
 use broker_service::wire::{
-    ClientCertificates, ClientLogin, ListenerFiles, ListenerLimits, ListenerSecurity, RelayTargets, Request,
-    RequestCaller, RequestHandler, Response, UpstreamConnection, listen_among_brokers,
+    ClientCertificates, ClientLogin, ConnectionError, ListenerFiles, ListenerLimits, ListenerSecurity, RelayTargets,
+    Request, RequestCaller, RequestHandler, Response, UpstreamConnection, listen_among_brokers,
 };
 use kafka_protocol::messages::ApiVersionsResponse;
 use kafka_protocol::messages::api_versions_response::ApiVersion;

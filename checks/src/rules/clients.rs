@@ -10,8 +10,7 @@ use kafka_config::kraft_mode::TargetRelease;
 use metadata_core::foreign_text::PrintableText;
 use metadata_core::id::NodeId;
 
-use crate::MissingFact;
-use crate::{ClusterFacts, Code, Finding, FindingSubject, RequestCount, RequestCounts};
+use crate::{ClusterFacts, Code, Finding, FindingSubject, MissingFact, RequestCount, RequestCounts};
 
 /// The requests of Kafka 3.9 whose first versions Kafka 4 refuses, each with the oldest that it accepts.
 /// `testbench/tests/config_defs_jars.rs` checks the table against both releases.

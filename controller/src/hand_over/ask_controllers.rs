@@ -3,8 +3,7 @@
 use std::time::Duration;
 
 use broker_service::KafkaError;
-use broker_service::channel::ChannelError;
-use broker_service::channel::{BrokerConnection, ChannelSecurity};
+use broker_service::channel::{BrokerConnection, ChannelError, ChannelSecurity};
 use broker_service::settings::among_controllers;
 use kafka_config::{Properties, SecurityProtocol};
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};

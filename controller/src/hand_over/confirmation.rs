@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use broker_service::channel::ChannelError;
-use broker_service::channel::{BrokerConnection, ChannelSecurity};
+use broker_service::channel::{BrokerConnection, ChannelError, ChannelSecurity};
 use kafka_config::{Properties, QuorumVoters};
 use kafka_protocol::messages::{MetadataRequest, MetadataResponse};
 use metadata_core::id::{NodeId, Offset};

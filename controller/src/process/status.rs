@@ -15,8 +15,7 @@ use tokio::time::Instant;
 
 use super::Controller;
 use crate::compare::context;
-use crate::failure::list_mending_steps;
-use crate::failure::{NextStep, OperatorAction};
+use crate::failure::{NextStep, OperatorAction, list_mending_steps};
 use crate::hand_over::HandOverRecord;
 use crate::quorum::{QuorumReport, describe_seal, why_nobody_leads};
 use crate::report::health::{HealthReport, IN_DOUBT, ServiceFacts};

@@ -29,8 +29,7 @@ use store_zk::client::ZkConnector;
 use tokio::sync::watch;
 
 use crate::directory::data_dir::DataDir;
-use crate::failure::{Failure, OperatorAction};
-use crate::failure::{NextStep, list_mending_steps};
+use crate::failure::{Failure, NextStep, OperatorAction, list_mending_steps};
 use crate::interceptor::PortInterceptor;
 use crate::options::ControllerOptions;
 use crate::quorum::wait_until_leading;

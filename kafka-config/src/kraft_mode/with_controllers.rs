@@ -4,8 +4,7 @@
 use metadata_core::id::NodeId;
 
 use super::{PROTOCOL_MAP, QuorumAddresses};
-use crate::ConfigError;
-use crate::{BrokerConfig, Properties, QuorumVoters, SecurityProtocol, jaas};
+use crate::{BrokerConfig, ConfigError, Properties, QuorumVoters, SecurityProtocol, jaas};
 
 /// The configuration of broker `id` in KRaft mode. `old` is its configuration in ZooKeeper mode; `controller` is that
 /// of a controller, which shows where all controllers are and how they are secured.

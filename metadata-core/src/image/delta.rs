@@ -3,11 +3,10 @@
 
 use std::sync::Arc;
 
-use super::RecordConflict;
 use super::{
     AccessControlEntry, ConfigEntries, ConfigResource, ConfigResourceType, ControllerRegistration, DelegationToken,
-    MetadataImage, PartitionRegistration, QuotaEntity, QuotaEntries, QuotaValue, ScramCredential, ScramKey,
-    TopicPartition,
+    MetadataImage, PartitionRegistration, QuotaEntity, QuotaEntries, QuotaValue, RecordConflict, ScramCredential,
+    ScramKey, TopicPartition,
 };
 use crate::id::{Position, TimestampMs, TopicId};
 use crate::metadata_version::MetadataVersion;

@@ -1,7 +1,6 @@
 //! Replays the batches of a log into images. A transaction becomes visible as one change.
 
-use super::RecordConflict;
-use super::{MetadataDelta, MetadataImage, ReplayError};
+use super::{MetadataDelta, MetadataImage, RecordConflict, ReplayError};
 use crate::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs};
 use crate::record::{MetadataRecord, VersionedRecord};
 

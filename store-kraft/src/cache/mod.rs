@@ -18,13 +18,12 @@ mod error;
 mod set_aside;
 mod tree;
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::mpsc;
 use std::thread::JoinHandle;
 use std::time::Duration;
+use std::{fs, io};
 
 use self::error::CacheError;
 use metadata_core::id::{Offset, Position, TimestampMs};

@@ -1,8 +1,7 @@
 //! Sets a damaged folder aside, so that it can be examined later.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use super::error::CacheError;
 

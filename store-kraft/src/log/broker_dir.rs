@@ -3,9 +3,8 @@
 //!
 //! Inspecting a directory takes no lock and changes nothing. Messages are never touched.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{DirectoryId, NodeId, PartitionId, TopicId};

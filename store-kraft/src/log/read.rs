@@ -8,8 +8,7 @@ use metadata_core::id::{Offset, Position, TimestampMs};
 use metadata_core::image::{ImageLoader, MetadataImage};
 use metadata_core::log::LogBatch;
 
-use super::damage::FormatError;
-use super::damage::{FileDamage, LogError};
+use super::damage::{FileDamage, FormatError, LogError};
 use super::segment::{BatchReader, BatchSequence};
 use super::snapshot::{check_control, decode_records};
 use super::writer::LogSegments;

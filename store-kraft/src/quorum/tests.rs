@@ -9,9 +9,8 @@ use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, Position, TimestampMs}
 use metadata_core::image::{MetadataDelta, MetadataImage};
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::{NoOpRecord, VersionedRecord};
-use openraft::ChangeMembers;
-use openraft::StorageError;
 use openraft::testing::log::{StoreBuilder, Suite};
+use openraft::{ChangeMembers, StorageError};
 use tokio::sync::watch;
 
 use super::apply::{SidecarImages, StateMachine};

@@ -11,8 +11,7 @@ use super::writer::{self, RaftLogFiles};
 use crate::codec::ValueKind;
 use crate::disk::{DiskContext, FileSystem};
 use crate::log::FileDamage;
-use crate::log::damage::FormatError;
-use crate::log::damage::LogError;
+use crate::log::damage::{FormatError, LogError};
 use crate::quorum::types::{LogId, RaftVote};
 use crate::sealed_file;
 

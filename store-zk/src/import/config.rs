@@ -12,8 +12,7 @@ use super::findings::ImportFault;
 use super::{ImportRemedy, NO_CONFIG, StepResult, ZnodeImporter, check_size};
 use crate::znode::config::ConfigZnode;
 use crate::znode::name::DEFAULT;
-use crate::znode::password;
-use crate::znode::{MalformedData, Znode};
+use crate::znode::{MalformedData, Znode, password};
 use kafka_config::is_password_key;
 use kafka_config::kraft_mode::in_metadata::mend_broker_list;
 

@@ -14,10 +14,9 @@ use metadata_core::store::UnrepresentableEntity;
 
 use super::planner::{OpPlanner, loss};
 use super::{ExpectedZnode, ProjectedEntity};
-use crate::znode::MalformedData;
 use crate::znode::name::{self, not_a_component};
 use crate::znode::quota::{self, CLIENT_ID, IP, QuotaType, USER};
-use crate::znode::{config, path, scram};
+use crate::znode::{MalformedData, config, path, scram};
 
 /// The properties of one node; never empty where an `Option` is used.
 type NodeProperties = BTreeMap<String, String>;

@@ -1,9 +1,8 @@
 //! Downloads jars with Maven, each set into its own folder below cargo's target folder.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{fs, io};
 
 use super::debian;
 use super::server::ServerError;

@@ -1,12 +1,11 @@
 //! Real ZooKeeper servers on free loopback ports.
 
-use std::fs;
-use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::OnceLock;
 use std::time::Duration;
+use std::{fs, io};
 
 use local_process::{ChildProcess, take_port};
 use tempfile::TempDir;

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::SystemTime;
 
-use checks::MissingFact;
-use checks::{LoggingFile, MachineFacts, MachineFault};
+use checks::{LoggingFile, MachineFacts, MachineFault, MissingFact};
 use controller::PARTITION_DIR;
 use controller::failure::Failure;
 use kafka_config::kraft_mode::{

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use checks::MissingFact;
-use checks::RequestCounts;
+use checks::{MissingFact, RequestCounts};
 use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 

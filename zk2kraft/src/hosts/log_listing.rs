@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use kafka_config::ConfigError;
-use kafka_config::Properties;
+use kafka_config::{ConfigError, Properties};
 use metadata_core::id::TopicId;
 use store_kraft::log::{BrokerDir, MetaProperties};
 

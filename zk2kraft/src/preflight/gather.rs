@@ -5,8 +5,9 @@ use std::error::Error as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_service::channel::{BrokerSettings, ChannelSecurity, ask_for_release, describe_broker};
-use broker_service::channel::{ChannelError, SettingsDenied};
+use broker_service::channel::{
+    BrokerSettings, ChannelError, ChannelSecurity, SettingsDenied, ask_for_release, describe_broker,
+};
 use checks::{BrokerFile, ClusterFacts, ControllerFacts, MarkerState};
 use controller::failure::{CHECK_CREDENTIALS, Failure};
 use controller::{ClusterSummary, check_topic_config, gather_start_facts, look_first};

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use kafka_config::ConfigError;
-use kafka_config::{address_of, split_address};
+use kafka_config::{ConfigError, address_of, split_address};
 use metadata_core::id::NodeId;
 use serde::Deserialize;
 

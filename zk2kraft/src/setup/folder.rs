@@ -14,8 +14,9 @@ use kafka_config::private_file::{PrivateFile, write_private};
 use metadata_core::id::NodeId;
 use nix::unistd::geteuid;
 
-use super::certificates::CertificateError;
-use super::certificates::{certify_authority, certify_controller, check_controller, generate_key, request_certificate};
+use super::certificates::{
+    CertificateError, certify_authority, certify_controller, check_controller, generate_key, request_certificate,
+};
 use super::controller_file::{FURTHER_KEYSTORE, QUORUM_AUTHORITY, quorum_keystore};
 use super::migration_file::MigrationFile;
 

@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checks::Code;
 use controller::failure::Failure;
-use kafka_config::ConfigError;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::TargetRelease;
-use kafka_config::{Properties, SecurityProtocol};
+use kafka_config::{ConfigError, Properties, SecurityProtocol};
 use metadata_core::id::NodeId;
 use serde::Deserialize;
 use toml::Value;

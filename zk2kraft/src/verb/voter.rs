@@ -6,8 +6,7 @@ use clap::Subcommand;
 use controller::control::{ControlRequest, ask};
 use controller::failure::Failure;
 use controller::{MemberReport, QuorumReport, not_running};
-use kafka_config::ConfigError;
-use kafka_config::{QuorumVoters, address_of};
+use kafka_config::{ConfigError, QuorumVoters, address_of};
 use metadata_core::id::NodeId;
 
 use crate::cli::{VerbOutcome, VerbResult};

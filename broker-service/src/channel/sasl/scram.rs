@@ -64,14 +64,14 @@ impl ScramClient {
         let mut part = |name: &str| parts.next().and_then(|part| part.strip_prefix(name)).ok_or_else(no_challenge);
         let (nonce, salt, iterations) = (part("r=")?, part("s=")?, part("i=")?);
         if nonce.strip_prefix(&self.nonce).is_none_or(str::is_empty) {
-            return Err(ChannelError::passing(
+            return Err(ChannelError::refused(
                 "the broker's nonce does not begin with ours: this may be a replay of an old session",
             ));
         }
         let salt = STANDARD.decode(salt).ok().filter(|salt| !salt.is_empty()).ok_or_else(no_challenge)?;
         let iterations: u32 = iterations.parse().map_err(|_| no_challenge())?;
         if !(ITERATIONS_MIN..=ITERATIONS_MAX).contains(&iterations) {
-            return Err(ChannelError::passing(format!(
+            return Err(ChannelError::refused(format!(
                 "the broker asks for {iterations} iterations; {ITERATIONS_MIN} to {ITERATIONS_MAX} are accepted: give \
                  the user new credentials there"
             )));
@@ -96,7 +96,7 @@ impl ScramProof {
     pub(super) fn check(&self, answer: &[u8]) -> Result<(), ChannelError> {
         let answer = str::from_utf8(answer).unwrap_or_default();
         if let Some(error) = answer.strip_prefix("e=") {
-            return Err(ChannelError::passing(format!(
+            return Err(ChannelError::refused(format!(
                 "the broker refuses the credentials: {}",
                 super::excerpt(error)
             )));
@@ -106,7 +106,7 @@ impl ScramProof {
         if self.hash.is_signed(&self.server_key, self.exchanged.as_bytes(), &signature) {
             Ok(())
         } else {
-            Err(ChannelError::passing("the broker did not prove that it knows the password: it may be an impostor"))
+            Err(ChannelError::refused("the broker did not prove that it knows the password: it may be an impostor"))
         }
     }
 }

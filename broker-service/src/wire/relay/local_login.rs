@@ -11,9 +11,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{RelayTargets, assumed_versions, is_ours, leave_to_brokers, with_ours};
 use crate::convert::text;
-use crate::wire::ConnectionError;
 use crate::wire::connection::RequestExchange;
-use crate::wire::{Request, RequestCaller, Response};
+use crate::wire::{ConnectionError, Request, RequestCaller, Response};
 
 /// Answers what is a controller's business. Any other request ends the connection, and the client asks a broker. In
 /// particular, no client can read the metadata log here. The supported requests are those of a broker all the same,

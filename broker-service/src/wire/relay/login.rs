@@ -10,8 +10,7 @@ use tokio::time::Instant;
 use super::RelayTargets;
 use crate::KafkaPrincipal;
 use crate::channel::{OAUTHBEARER, ask_token_owner};
-use crate::wire::ConnectionError;
-use crate::wire::{PLAIN, Request, RequestCaller, decode_response};
+use crate::wire::{ConnectionError, PLAIN, Request, RequestCaller, decode_response};
 
 /// What a client authenticates as.
 #[derive(Debug, PartialEq, Eq)]

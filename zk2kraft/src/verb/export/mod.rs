@@ -11,9 +11,8 @@ use std::path::{Path, PathBuf};
 
 use controller::create_private_dir;
 use controller::failure::{Failure, run_blocking};
-use kafka_config::ConfigError;
 use kafka_config::container::ContainerImage;
-use kafka_config::{QuorumVoters, address_of};
+use kafka_config::{ConfigError, QuorumVoters, address_of};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use store_kraft::log::{BACKUP, convert, write_topic_id, write_whole};
