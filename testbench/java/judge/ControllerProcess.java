@@ -43,7 +43,7 @@ final class ControllerProcess {
     /** Waits until {@code migrate} is ready for {@code go}; fails with its reason if it refuses the brokers. */
     void awaitChecks() throws IOException {
         long until = System.currentTimeMillis() + READY_MAX_MS;
-        for (String said = ""; !said.contains("zk2kraft step go"); said = readLog()) {
+        for (String said = ""; !said.contains("the checks have passed"); said = readLog()) {
             if (said.contains("can't be served") || said.contains("CLUSTER_AUTHORIZATION_FAILED") || System.currentTimeMillis() > until) {
                 throw new IOException("refused: " + said.lines().reduce("", (earlier, later) -> later));
             }
