@@ -45,7 +45,7 @@ pub(crate) struct ChangeRules {
 }
 
 pub(crate) fn held_back(error: GateError) -> Failure {
-    let failure = Failure::blocked("no change can be made now").why(error.to_string());
+    let failure = Failure::blocked("no change can be made now").because(&error);
     match error {
         GateError::Refused { .. } => {
             failure.next_by(OperatorAction::ShowStatus, "wait until the log is in state MIGRATION")

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::authority::LeaderAuthority;
 use crate::copy::CopyProgress;
-use crate::driver::{AWAITS_GO, DriverDecision, DriverState, INTERRUPTED};
+use crate::driver::{DriverDecision, DriverState};
 use crate::dual_write::DualWriteProgress;
 use crate::registrar::RegistrarReport;
 
@@ -79,35 +79,43 @@ pub struct MigrationStatus {
 /// Why something does not go on: one or more sentences. They are joined only where they are printed, because a sentence
 /// may contain a semicolon.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WaitReasons(Vec<String>);
+pub struct WaitReasons {
+    reasons: Vec<String>,
+    awaits_takeover: bool,
+}
 
 impl WaitReasons {
     /// The given reasons; `None` if there are none.
     pub fn of(reasons: impl IntoIterator<Item = String>) -> Option<Self> {
         let reasons: Vec<_> = reasons.into_iter().collect();
-        (!reasons.is_empty()).then_some(Self(reasons))
+        (!reasons.is_empty()).then_some(Self { reasons, awaits_takeover: false })
+    }
+
+    /// A reason that the order to take over would end.
+    pub(crate) fn awaiting_takeover(reason: &str) -> Self {
+        Self { reasons: vec![reason.to_owned()], awaits_takeover: true }
     }
 
     /// The reasons, one by one.
     pub fn each(&self) -> &[String] {
-        &self.0
+        &self.reasons
     }
 
     /// Whether any of the reasons contains this text.
     pub fn contains(&self, text: &str) -> bool {
-        self.0.iter().any(|reason| reason.contains(text))
+        self.reasons.iter().any(|reason| reason.contains(text))
     }
 }
 
 impl From<String> for WaitReasons {
     fn from(reason: String) -> Self {
-        Self(vec![reason])
+        Self { reasons: vec![reason], awaits_takeover: false }
     }
 }
 
 impl fmt::Display for WaitReasons {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.join("; "))
+        f.write_str(&self.reasons.join("; "))
     }
 }
 
@@ -127,7 +135,7 @@ pub struct WaitCause {
 impl MigrationStatus {
     /// Whether the copy begins, or goes on, only once the takeover is ordered.
     pub fn awaits_takeover(&self) -> bool {
-        self.reason.as_ref().is_some_and(|reason| reason.contains(AWAITS_GO) || reason.contains(INTERRUPTED))
+        self.reason.as_ref().is_some_and(|reason| reason.awaits_takeover)
     }
 
     /// The status of a migration that has not begun to run.

@@ -17,7 +17,7 @@ use metadata_core::rollback::{
 };
 use metadata_core::store::TransactionPart;
 use metadata_core::uuid::Uuid;
-use migration::rollback::{RollbackOptions, RollbackPorts, roll_back};
+use migration::rollback::{RollbackObjections, RollbackOptions, RollbackPorts, roll_back};
 use parking_lot::Mutex;
 
 /// The result of one attempt to write.
@@ -264,7 +264,7 @@ async fn a_restart_that_no_controller_has_seen_keeps_the_role_from_going_back() 
         }
         let before = script.told();
         let done = roll_back(&ports(&script), None, RollbackOptions { despite_brokers, ..options() }).await;
-        let refusal = done.err().map(|error| (error.kind(), error.to_string().contains("these brokers: 2.")));
+        let refusal = done.err().map(|error| (error.kind(), names_broker_2(&error)));
         assert_eq!(refusal, (!despite_brokers).then_some((ErrorKind::Unsupported, true)));
         assert_eq!(script.told() == before, !despite_brokers);
     }
@@ -311,7 +311,7 @@ async fn a_restart_is_also_unseen_if_the_log_has_an_isr_of_another_run() {
             script.tell("begin");
         }
         let done = roll_back(&RollbackPorts { log: Arc::new(log), ..ports(&script) }, None, options()).await;
-        let refusal = done.err().map(|error| error.to_string().contains("these brokers: 2."));
+        let refusal = done.err().map(|error| names_broker_2(&error));
         assert_eq!(refusal, is_named.then_some(true), "{what}");
     }
 }
@@ -331,4 +331,9 @@ async fn a_log_that_grew_during_the_look_is_not_one_that_is_behind() {
         );
         assert_eq!(script.told().contains(&"write"), done, "growing {growing}, {ahead} times ahead");
     }
+}
+
+fn names_broker_2(error: &Error) -> bool {
+    let objections = std::error::Error::source(error).and_then(|it| it.downcast_ref::<RollbackObjections>());
+    objections.is_some_and(|it| it.unseen_restarts == [NodeId(2)])
 }

@@ -55,6 +55,6 @@ pub mod znode;
 pub use broker_ids::ZkBrokerIds;
 pub use chain::ControllerZnodeRegistration;
 pub use read::{ReadCounters, ReadTotals};
-pub use restore_detection::RESTORED;
+pub use restore_detection::RestoredZooKeeper;
 pub use store::{ZkStore, ZkStoreOptions};
 pub use tool_requests::ToolRequest;

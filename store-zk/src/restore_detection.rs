@@ -11,11 +11,15 @@ use metadata_core::leadership::{ExpectedContent, ZkWatermark};
 
 use crate::znode::marker::MigrationMarker;
 
-/// What has happened, and what to do.
-pub const RESTORED: &str = "ZooKeeper went back in time, as after a restore from a backup, so it may have rights, \
+/// ZooKeeper has less than it once confirmed. The text says what to do about that.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "ZooKeeper went back in time, as after a restore from a backup, so it may have rights, \
     passwords and configs that were changed since. The log keeps its own, and takes over none from ZooKeeper: look at \
     the differences, and mend ZooKeeper, which writes the log's settings to it. Afterwards restart \
-    the brokers in ZooKeeper mode, because they ignore change notifications whose numbers they have seen before";
+    the brokers in ZooKeeper mode, because they ignore change notifications whose numbers they have seen before"
+)]
+pub struct RestoredZooKeeper;
 
 /// What a store and its chain tell each other about a restore.
 #[derive(Debug, Default)]

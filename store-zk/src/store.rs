@@ -185,7 +185,7 @@ impl ZkStore {
         self.held_back.lock().clone()
     }
 
-    /// Whether the last writer of this store knows that ZooKeeper went back in time ([`RESTORED`](crate::RESTORED)).
+    /// Whether the last writer of this store knows that ZooKeeper went back in time ([`RestoredZooKeeper`](crate::RestoredZooKeeper)).
     pub fn is_restored(&self) -> bool {
         self.restore.is_restored.load(Ordering::Relaxed)
     }

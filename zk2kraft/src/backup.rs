@@ -63,7 +63,7 @@ pub fn open(file: &Path) -> Result<ZkBackup, Failure> {
     let unusable = || Failure::failed(format!("{} can't be used", file.display()));
     let next = "name a file that `zk2kraft tool backup` or `zk2kraft tool rehearse --dump` has written";
     let text = fs::read_to_string(file).map_err(|error| unusable().because(&error).next(next))?;
-    ZkBackup::parse(&text).map_err(|reason| unusable().why(reason.to_string()).next(next))
+    ZkBackup::parse(&text).map_err(|reason| unusable().because(&reason).next(next))
 }
 
 /// A backup file as a ZooKeeper in memory, with the settings of the flags or, without them, those that the file needs.

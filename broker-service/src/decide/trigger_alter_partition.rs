@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use metadata_core::id::{LeaderEpoch, NodeId, PartitionEpoch, PartitionId, TopicId};
 use metadata_core::image::{ConfigResource, MetadataImage, PartitionRegistration, TopicPartition};
 use metadata_core::record::{MetadataRecord, PartitionRecord, RemoveTopicRecord, TopicRecord};
+use migration::propagate::PROOF_TOPIC_PREFIX;
 
 use super::ControllerResult;
 use super::elections::ClusterFitness;
@@ -31,10 +32,6 @@ pub(crate) const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 /// The fewest replicas that a prompt leaves in an ISR, whatever `min.insync.replicas` allows. With one, a failure of the
 /// leader at that moment would take the partition offline, and its newest messages would have no second copy.
 const IN_SYNC_MIN: usize = 2;
-
-/// The names of the topics that prompts create begin with this. The rest comes from the topic's id, so that a directory
-/// that an earlier attempt left on a broker is never taken for a replica.
-pub const PROOF_TOPIC_PREFIX: &str = "__zk2kraft_proof_";
 
 /// Decides how to make brokers ask, by the table above. The answer has the brokers that are prompted; the others have
 /// to wait for a follower.

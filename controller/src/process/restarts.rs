@@ -126,7 +126,7 @@ impl Controller {
         // Only now, because the roll says better why dual-write does not run.
         caught_up.map_err(|error| {
             Failure::blocked("the settings that brokers have written are not known yet")
-                .why(error.to_string())
+                .because(&error)
                 .next("ask again in a moment")
         })?;
         roll.check_permit(&brokers, at_once, by)?;

@@ -59,7 +59,7 @@ impl Controller {
         match over {
             Ok(Some(Err(reason))) => {
                 Err(Failure::failed("the controller was stopped by a rollback or a hand-over that failed")
-                    .why(reason.to_string())
+                    .because(&reason)
                     .next("run the same command again to finish it"))
             }
             Ok(Some(Ok(ending))) => Ok(ending),

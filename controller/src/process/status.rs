@@ -41,7 +41,7 @@ impl Controller {
 
     /// What the operator must know if ZooKeeper went back in time. Only the leader's knowledge is current.
     pub(super) fn restore_warning(&self, status: &MigrationStatus) -> Option<String> {
-        (status.leadership.is_some() && self.store.is_restored()).then(|| store_zk::RESTORED.to_owned())
+        (status.leadership.is_some() && self.store.is_restored()).then(|| store_zk::RestoredZooKeeper.to_string())
     }
 
     /// The present status of this controller.
@@ -60,6 +60,7 @@ impl Controller {
             }),
             _ => None,
         });
+        let restore_warning = self.restore_warning(&status);
         let report = StatusReport {
             driver_state: Some(status.state),
             migration_state: image.zk_migration_state(),
@@ -73,13 +74,12 @@ impl Controller {
                     NextStep::by(OperatorAction::CallOffHandOver, "or call it off"),
                 ],
                 _ if status.awaits_takeover() => vec![NextStep::by(OperatorAction::TakeOver, "order the takeover")],
-                _ if self.restore_warning(&status).is_some() => list_mending_steps().into(),
+                _ if restore_warning.is_some() => list_mending_steps().into(),
                 _ => Vec::new(),
             },
             decision: status.decision.map(|decision| decision.to_string()),
-            warnings: self.with_setting_differences(
-                self.restore_warning(&status).into_iter().chain(status.warnings.iter().cloned()).collect(),
-            ),
+            warnings: self
+                .with_setting_differences(restore_warning.into_iter().chain(status.warnings.iter().cloned()).collect()),
             since_ms: Some(self.chronicle.since_ms()),
             waiting_ms: status.waiting.as_ref().map(|waiting| millis(waiting.since.elapsed())),
             next_attempt_ms: status

@@ -20,12 +20,11 @@ use metadata_core::record::ZkMigrationState;
 use metadata_core::rollback::{ControllerRole as _, RollbackKeeper, RollbackPlan, RollbackProgress, RollbackStage};
 use migration::MigrationHandle;
 use migration::rollback::{
-    DESPITE_BROKERS, RollbackOptions, RollbackPorts, brokers_in_kraft_mode, check_rollback, find_unseen_restarts,
-    plan_rollback, roll_back,
+    RollbackObjections, RollbackOptions, RollbackPorts, check_rollback, find_objections, plan_rollback, roll_back,
 };
 use store_kraft::{QuorumLog, QuorumSeal};
-use store_zk::ZkStore;
 use store_zk::client::ZkConnector;
+use store_zk::{RestoredZooKeeper, ZkStore};
 use tokio::sync::watch;
 
 use crate::directory::data_dir::DataDir;
@@ -132,10 +131,8 @@ impl RollbackJob {
             let plan = plan_rollback(&self.ports).await.map_err(refused)?;
             let governance = self.ports.role.read_active_controller().await.map_err(refused)?;
             let report = RollbackReport::planned(self.place, state, &plan, &governance, &brokers);
-            let in_kraft_mode = brokers_in_kraft_mode(&self.ports.log.image(), &governance.brokers);
-            let unseen = find_unseen_restarts(&self.ports, self.handle.as_ref(), &plan).await.map_err(refused)?;
-            let unseen_restarts = unseen.iter().map(|id| id.0).collect();
-            return Ok(RollbackReport { unseen_restarts, ..report.with_brokers_in_kraft_mode(&in_kraft_mode) });
+            let objections = find_objections(&self.ports, self.handle.as_ref(), &plan).await.map_err(refused)?;
+            return Ok(report.with_objections(objections));
         }
         let done = roll_back(&self.ports, self.handle.as_ref(), self.options()).await.map_err(refused)?;
         let image = self.ports.log.image();
@@ -156,6 +153,9 @@ impl RollbackJob {
 /// Turns an error of the ports into the failure that the command reports.
 fn refused(error: Error) -> Failure {
     let (kind, outcome) = (error.kind(), error.outcome());
+    let cause = std::error::Error::source(&error);
+    let is_restored = cause.is_some_and(<dyn std::error::Error>::is::<RestoredZooKeeper>);
+    let objections = cause.and_then(|it| it.downcast_ref()).map(RollbackObjections::list_reasons);
     let failure = Failure::from(error);
     if outcome == WriteOutcome::Unknown {
         return failure.while_doing("it is not known whether the rollback happened").next(
@@ -165,17 +165,13 @@ fn refused(error: Error) -> Failure {
     }
     match kind {
         ErrorKind::Unsupported | ErrorKind::Invalid | ErrorKind::GovernedElsewhere | ErrorKind::ControllerFenced => {
-            let refusal = Failure::blocked("nothing was rolled back")
-                .whys([failure.what().to_owned()])
-                .whys(failure.reasons().iter().cloned())
-                .next("do what the reason says");
-            let steps = if failure.what().contains(store_zk::RESTORED) {
-                list_mending_steps().into()
-            } else if failure.what().contains(DESPITE_BROKERS) {
-                vec![NextStep::by(OperatorAction::RollBackDespiteBrokers, "only in the case that it names")]
-            } else {
-                Vec::new()
+            let steps = match objections {
+                Some(_) => vec![NextStep::by(OperatorAction::RollBackDespiteBrokers, "only in the case that it names")],
+                None if is_restored => list_mending_steps().into(),
+                None => Vec::new(),
             };
+            let reasons = objections.unwrap_or_else(|| [&[failure.what().to_owned()], failure.reasons()].concat());
+            let refusal = Failure::blocked("nothing was rolled back").whys(reasons).next("do what the reason says");
             steps
                 .into_iter()
                 .fold(refusal, Failure::next)

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 use metadata_core::rollback::{ActiveZkController, RollbackPlan, RollbackStage};
-use migration::rollback::RollbackOutcome;
+use migration::rollback::{RollbackObjections, RollbackOutcome};
 use serde::{Deserialize, Serialize};
 
 use crate::report::state_names;
@@ -85,6 +85,9 @@ pub struct RollbackReport {
     /// Brokers whose restart no controller has seen: as long as they run, a rollback is refused.
     #[serde(default)]
     pub unseen_restarts: Vec<i32>,
+    /// Brokers that may still have replicas of deleted topics, with their names if those are known: a rollback is refused.
+    #[serde(default)]
+    pub leftover_replicas: BTreeMap<i32, BTreeSet<String>>,
     /// Empty topics that were created to prove a broker, and that the rollback has left in ZooKeeper.
     #[serde(default)]
     pub leftover_topics: Vec<String>,
@@ -131,12 +134,13 @@ impl RollbackReport {
         self
     }
 
-    /// Adds the brokers that run in KRaft mode, if there is anything to write.
-    pub(crate) fn with_brokers_in_kraft_mode(mut self, ids: &[NodeId]) -> Self {
-        if !self.removed.is_empty() || self.epoch_raised.is_some() {
-            self.in_kraft_mode = ids.iter().map(|id| id.0).collect();
+    pub(crate) fn with_objections(self, objections: RollbackObjections) -> Self {
+        Self {
+            in_kraft_mode: objections.in_kraft_mode.iter().map(|id| id.0).collect(),
+            unseen_restarts: objections.unseen_restarts.iter().map(|id| id.0).collect(),
+            leftover_replicas: objections.leftover_replicas.into_iter().map(|(id, topics)| (id.0, topics)).collect(),
+            ..self
         }
-        self
     }
 
     pub(crate) fn planned(

@@ -91,7 +91,7 @@ impl PartitionRegistration {
     /// The registration in a [`PartitionRecord`].
     ///
     /// # Errors
-    /// A text that describes what is wrong with the record.
+    /// The record contradicts itself or the partition; the error says how.
     pub fn from_record(record: &PartitionRecord) -> Result<Self, RecordConflict> {
         Ok(Self {
             replicas: record.replicas.as_slice().into(),
@@ -144,7 +144,7 @@ impl PartitionRegistration {
     /// the present one.
     ///
     /// # Errors
-    /// A text that describes what is wrong with the record.
+    /// The record contradicts itself or the partition; the error says how.
     pub fn merge(&self, change: &PartitionChangeRecord) -> Result<Self, RecordConflict> {
         let or_else = |changed: &Option<Vec<NodeId>>, present: &[NodeId]| -> Box<[NodeId]> {
             changed.as_deref().unwrap_or(present).into()

@@ -16,7 +16,6 @@ pub use effect::{DriverEffect, DriverOrder};
 pub use event::{DriverAnswer, DriverEvent, EventKind};
 pub use facts::{DecisionFacts, PeerSummary};
 pub use state::DriverState;
-pub(crate) use step::{AWAITS_GO, INTERRUPTED};
 pub use step::{MigrationDriver, TakeoverPermit};
 pub use table::{StateTransition, TRANSITIONS, as_markdown, transition};
 

@@ -19,10 +19,10 @@ const FINALIZATION_ANNOUNCED: &str = "no controller has zookeeper.metadata.migra
     about to be finalized, which can't be undone; to call it off, restart one controller with the flag";
 
 /// The reason while only the operator's order is missing.
-pub(crate) const AWAITS_GO: &str = "the checks have passed, and nothing is taken over until that is ordered";
+const AWAITS_GO: &str = "the checks have passed, and nothing is taken over until that is ordered";
 
 /// The same, once the role is taken.
-pub(crate) const INTERRUPTED: &str = "the copy was interrupted, so the brokers have no controller: it goes on if the takeover was \
+const INTERRUPTED: &str = "the copy was interrupted, so the brokers have no controller: it goes on if the takeover was \
     ordered or is ordered now, and a rollback undoes it";
 
 /// Whether the operator allows the first claim of ZooKeeper. Once everything is copied, claims need no permit.
@@ -116,10 +116,10 @@ impl MigrationDriver {
             self.claimed = None;
         }
         match kind {
-            EventKind::ReadyWithoutGo => self.note_setback(Some(AWAITS_GO.to_owned().into()), None),
+            EventKind::ReadyWithoutGo => self.note_setback(Some(WaitReasons::awaiting_takeover(AWAITS_GO)), None),
             EventKind::InterruptedWithoutGo => {
                 self.remember(event);
-                self.note_setback(Some(INTERRUPTED.to_owned().into()), None);
+                self.note_setback(Some(WaitReasons::awaiting_takeover(INTERRUPTED)), None);
             }
             _ => self.remember(event),
         }

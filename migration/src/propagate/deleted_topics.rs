@@ -14,6 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use imbl::ordmap::DiffItem;
 use metadata_core::id::{KRaftLeaderEpoch, LeaderEpoch, NodeId, Offset, TopicId};
@@ -27,6 +28,13 @@ use super::stray_replicas::StrayReplicas;
 
 /// How many names are remembered. Beyond that the older half is forgotten, and brokers that have not answered it are asked.
 const NAMES_MAX: usize = 100_000;
+
+/// How the names of the topics begin with which a controller tests a broker. The rest comes from the topic's id, so that no name is used
+/// twice, and a directory that stays on a broker is never taken for a replica.
+pub const PROOF_TOPIC_PREFIX: &str = "__zk2kraft_proof_";
+
+/// For each broker that may still have replicas of deleted topics, the names of those topics; none if they are unknown.
+pub type LeftoverReplicas = BTreeMap<NodeId, BTreeSet<String>>;
 
 /// Why a topic can't be created now, although the log has none of its name. The text continues "the topic can't be created:".
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -85,6 +93,8 @@ struct DeletionState {
     newest: Option<Offset>,
     /// The offset (exclusive) up to which each broker has answered any controller.
     answered: BTreeMap<NodeId, Offset>,
+    /// The offset (exclusive) at which each broker last ran in KRaft mode, in which it reads deletions from the log.
+    followed: BTreeMap<NodeId, Offset>,
     /// Deletions up to here (exclusive) are no longer sent to brokers.
     unsent_until: Option<Offset>,
     strays: StrayReplicas,
@@ -95,7 +105,7 @@ struct TopicDeletion {
     /// The log no longer has the topic from here on (exclusive end).
     end_offset: Offset,
     last_epoch: LeaderEpoch,
-    /// The brokers that had a replica of some partition.
+    /// The brokers that had a replica of some partition, or may still have one of an earlier topic with this name.
     replicas: BTreeSet<NodeId>,
 }
 
@@ -118,14 +128,17 @@ impl DeletionState {
             self.newest = None;
             return;
         }
+        let in_kraft_mode = image.cluster().brokers().filter(|(_, it)| !it.is_migrating_zk_broker && !it.fenced);
+        self.followed.extend(in_kraft_mode.map(|(id, _)| (id, image.position().end_offset)));
         for item in before.topics().names().diff(image.topics().names()) {
             let DiffItem::Remove(id, name) = item else { continue };
             let replicas =
                 before.topics().partitions(*id).flat_map(|(_, partition)| partition.replicas.iter().copied());
+            let earlier = self.by_name.get(name).into_iter().flat_map(|it| self.list_keepers(it));
             let deletion = TopicDeletion {
                 end_offset: image.position().end_offset,
                 last_epoch: find_last_epoch(&before, *id).unwrap_or(LeaderEpoch(0)),
-                replicas: replicas.collect(),
+                replicas: replicas.chain(earlier).collect(),
             };
             self.newest = Some(deletion.end_offset);
             self.by_name.insert(Arc::clone(name), deletion);
@@ -153,6 +166,31 @@ impl DeletionState {
 
     fn has_answered(&self, broker: NodeId, end_offset: Offset) -> bool {
         self.answered.get(&broker) >= Some(&end_offset)
+    }
+
+    /// The registered brokers, of either mode, that may still have a replica of a deleted topic.
+    fn list_keepers(&self, deletion: &TopicDeletion) -> impl Iterator<Item = NodeId> {
+        let has_learned =
+            |id| self.has_answered(id, deletion.end_offset) || self.followed.get(&id) >= Some(&deletion.end_offset);
+        deletion
+            .replicas
+            .iter()
+            .copied()
+            .filter(move |id| self.seen.cluster().broker(*id).is_some() && !has_learned(*id))
+    }
+
+    fn list_leftovers(&self) -> LeftoverReplicas {
+        let mut leftovers = LeftoverReplicas::new();
+        for (name, deletion) in self.by_name.iter().filter(|(name, _)| !name.starts_with(PROOF_TOPIC_PREFIX)) {
+            for broker in self.list_keepers(deletion) {
+                leftovers.entry(broker).or_default().insert(name.to_string());
+            }
+        }
+        for (broker, strays) in self.strays.list_leftovers(&self.seen) {
+            let names = leftovers.entry(broker).or_default();
+            if strays.is_empty() { names.clear() } else { names.extend(strays) }
+        }
+        leftovers
     }
 
     /// The suspects that can be asked for their topics, at `listener`.
@@ -292,8 +330,19 @@ impl DeletedTopics {
     /// Why no topic at all can be created, if some broker is the reason.
     pub fn find_creation_blocker(&self) -> Option<TopicCreationError> {
         let deletions = self.0.borrow();
-        // No topic has the empty name, so only what holds for every name is found.
-        deletions.strays.check_name("", &deletions.seen).err()
+        deletions.strays.find_creation_blocker(&deletions.seen)
+    }
+
+    /// The replicas of deleted topics that brokers may still have, after waiting up to `patience` for the answers of those that run.
+    /// `None` if this record has not followed the log up to `image`, as in a controller that serves no broker.
+    pub(crate) async fn list_leftovers(&self, image: &MetadataImage, patience: Duration) -> Option<LeftoverReplicas> {
+        let is_current = |it: &DeletionState| it.seen.position().end_offset >= image.position().end_offset;
+        let is_settled = |it: &DeletionState| {
+            !it.is_fed || is_current(it) && it.list_leftovers().keys().all(|id| !is_running(&it.seen, *id))
+        };
+        _ = tokio::time::timeout(patience, self.0.subscribe().wait_for(is_settled)).await;
+        let state = self.0.borrow();
+        is_current(&state).then(|| state.list_leftovers())
     }
 
     /// Returns once all of these names pass [`Self::check_name`]. That may be never, so set a timeout.
@@ -334,7 +383,9 @@ impl DeletedTopics {
 mod tests {
     use metadata_core::id::{Position, TimestampMs};
     use metadata_core::image::MetadataDelta;
-    use metadata_core::record::{PartitionRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord};
+    use metadata_core::record::{
+        PartitionRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
+    };
     use metadata_core::uuid::Uuid;
 
     use super::*;
@@ -399,6 +450,52 @@ mod tests {
             assert_eq!(found, (awaits_answers, is_taken), "{what}");
             assert!(deleted.check_name("u", &image).is_ok());
         }
+    }
+
+    #[test]
+    fn a_broker_keeps_a_replica_until_it_has_learned_of_the_deletion_in_either_mode() {
+        let register = |id, is_migrating_zk_broker, fenced| -> MetadataRecord {
+            RegisterBrokerRecord { broker_id: NodeId(id), is_migrating_zk_broker, fenced, ..Default::default() }.into()
+        };
+        let unregister = UnregisterBrokerRecord { broker_id: NodeId(3), ..Default::default() }.into();
+        let again = [&topic_on(&[1], "t", NEW, 5)[..], &[register(3, false, true)]].concat();
+        let removal = RemoveTopicRecord { topic_id: NEW, ..Default::default() }.into();
+        for (what, later, answers, keepers) in [
+            ("no answer", vec![], &[][..], &[1, 3][..]),
+            ("the running broker has answered", vec![], &[(1, 20)], &[3]),
+            ("both have", vec![], &[(1, 20), (3, 20)], &[]),
+            ("registered in KRaft mode, but fenced", vec![vec![register(3, false, true)]], &[(1, 20)], &[3]),
+            (
+                "it has run in KRaft mode",
+                vec![vec![register(3, false, false)], vec![register(3, true, true)]],
+                &[(1, 20)],
+                &[],
+            ),
+            ("it is gone for good", vec![vec![unregister]], &[(1, 20)], &[]),
+            ("a namesake was deleted since", vec![again, vec![removal]], &[(1, 40)], &[3]),
+        ] {
+            let (deleted, mut image) = before_deletion(&[1, 2, 3]);
+            deleted.follow(&image, None);
+            for records in later {
+                image = apply(&image, &records, image.position().end_offset.0 + 10);
+                deleted.follow(&image, None);
+            }
+            deleted.confirm(answers.iter().map(|(id, end)| (NodeId(*id), Offset(*end))));
+            let expected: LeftoverReplicas = keepers.iter().map(|id| (NodeId(*id), list(&["t"]))).collect();
+            assert_eq!(deleted.0.borrow().list_leftovers(), expected, "{what}");
+        }
+    }
+
+    #[test]
+    fn after_a_gap_every_broker_in_zookeeper_mode_may_keep_replicas_until_it_has_listed_its_topics() {
+        let (deleted, image) = before_deletion(&[2]);
+        deleted.note_gap(&image);
+        deleted.follow(&image, None);
+        let leftovers = || deleted.0.borrow().list_leftovers();
+        assert_eq!(leftovers(), [(NodeId(1), list(&[])), (NodeId(3), list(&[]))].into());
+        deleted.note_topics((NodeId(1), Offset(20)), Ok(list(&["old", &format!("{PROOF_TOPIC_PREFIX}1")])));
+        deleted.note_topics((NodeId(3), Offset(20)), Ok(list(&[&format!("{PROOF_TOPIC_PREFIX}2")])));
+        assert_eq!(leftovers(), [(NodeId(1), list(&["old"]))].into());
     }
 
     fn list(names: &[&str]) -> BTreeSet<String> {

@@ -51,7 +51,7 @@ mod request;
 mod stray_replicas;
 
 pub use channel::{BrokerChannel, EnqueueOutcome, QueueProgress, RequestReceiver};
-pub use deleted_topics::{DeletedTopics, TopicCreationError};
+pub use deleted_topics::{DeletedTopics, LeftoverReplicas, PROOF_TOPIC_PREFIX, TopicCreationError};
 pub(crate) use departures::ReplicaDepartures;
 pub(crate) use history::follow_history;
 pub use inherited::InheritedProgress;

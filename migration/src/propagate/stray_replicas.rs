@@ -18,7 +18,7 @@ use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
 
 use super::channel::BrokerChannel;
-use super::deleted_topics::{DeletedTopics, TopicCreationError};
+use super::deleted_topics::{DeletedTopics, LeftoverReplicas, PROOF_TOPIC_PREFIX, TopicCreationError};
 use super::plan::is_running;
 
 /// The pause before a broker is asked again that has not answered.
@@ -99,15 +99,34 @@ impl StrayReplicas {
         true
     }
 
-    pub(super) fn check_name(&self, name: &str, image: &MetadataImage) -> Result<(), TopicCreationError> {
-        self.list_suspects(image).try_for_each(|(broker, inventory)| match &inventory.strays {
-            Ok(strays) if strays.contains(name) => Err(TopicCreationError::StrayReplica(broker)),
+    /// Why no topic can be created, whatever its name.
+    pub(super) fn find_creation_blocker(&self, image: &MetadataImage) -> Option<TopicCreationError> {
+        self.list_suspects(image).find_map(|(broker, inventory)| match &inventory.strays {
             Err(reason) if is_running(image, broker) => {
-                Err(TopicCreationError::TopicsUnknown { broker, reason: reason.clone() })
+                Some(TopicCreationError::TopicsUnknown { broker, reason: reason.clone() })
             }
-            Err(_) if inventory.has_unknown_topics => Err(TopicCreationError::BrokerAbsent(broker)),
-            Ok(_) | Err(_) => Ok(()),
+            Err(_) if inventory.has_unknown_topics => Some(TopicCreationError::BrokerAbsent(broker)),
+            Ok(_) | Err(_) => None,
         })
+    }
+
+    pub(super) fn check_name(&self, name: &str, image: &MetadataImage) -> Result<(), TopicCreationError> {
+        let keeper = self.list_suspects(image).find(|(_, it)| it.strays.as_ref().is_ok_and(|it| it.contains(name)));
+        let taken = keeper.map(|(broker, _)| TopicCreationError::StrayReplica(broker));
+        taken.or_else(|| self.find_creation_blocker(image)).map_or(Ok(()), Err)
+    }
+
+    /// The brokers that have stray replicas, or may have some under unknown names.
+    pub(super) fn list_leftovers(&self, image: &MetadataImage) -> LeftoverReplicas {
+        let leftovers = self.list_suspects(image).filter_map(|(broker, inventory)| match &inventory.strays {
+            Ok(strays) => {
+                let names: BTreeSet<_> =
+                    strays.iter().filter(|it| !it.starts_with(PROOF_TOPIC_PREFIX)).cloned().collect();
+                (!names.is_empty()).then_some((broker, names))
+            }
+            Err(_) => Some((broker, BTreeSet::new())),
+        });
+        leftovers.collect()
     }
 }
 

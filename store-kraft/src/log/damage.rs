@@ -64,7 +64,7 @@ impl From<LogError> for Error {
     }
 }
 
-/// Content that breaks the format of its file. Whoever reads the file adds its name, and the place.
+/// Content that breaks the format of its file. The caller adds the name of the file, and the position in it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct FormatError(String);

@@ -27,7 +27,7 @@ use self::restarts::{list_registered_controllers, read_registrations};
 use crate::chain::claim::{ClaimZnodes, observe, read_decisive};
 use crate::client::{NodeData, ZkCode, ZkError, ZkOp, ZkSession};
 use crate::error::zk_error;
-use crate::restore_detection::RESTORED;
+use crate::restore_detection::RestoredZooKeeper;
 use crate::store::ZkStore;
 use crate::znode::controller::encode_epoch;
 use crate::znode::path;
@@ -150,8 +150,8 @@ impl ControllerRole for ZkStore {
         let facts = found.observed.to_facts();
         let decision = decide_rollback(&facts, partitions.epoch_max, own, &quorum, &voters)?;
         if decision.stage == RollbackStage::Migrating && found.observed.is_marked_restored() {
-            let message = format!("{RESTORED}. After a rollback its old settings would apply for good");
-            return Err(Error::not_applied(ErrorKind::Invalid, message));
+            let message = "after a rollback ZooKeeper's old settings would apply for good";
+            return Err(Error::not_applied(ErrorKind::Invalid, message).with_source(RestoredZooKeeper));
         }
         let restarts = match decision.delete_controller {
             // The brokers come last, because one may return while the states are read.

@@ -440,8 +440,7 @@ impl<'a> TestCluster<'a> {
         let via = self.pick_broker()?;
         let mut partitions = self.client.read_metadata(via).await.map_err(Failure::failed)?.partitions;
         // The controllers' own topics last only for seconds.
-        partitions
-            .retain(|it| !it.topic.starts_with(broker_service::decide::trigger_alter_partition::PROOF_TOPIC_PREFIX));
+        partitions.retain(|it| !it.topic.starts_with(migration::propagate::PROOF_TOPIC_PREFIX));
         // Only brokers write to these.
         partitions.retain(|it| !["__consumer_offsets", "__transaction_state"].contains(&it.topic.as_str()));
         let writes = partitions.iter().map(|it| self.client.write(via, &it.topic, it.partition, 1));

@@ -114,10 +114,13 @@ impl TestControllers {
         self.fleet = None;
     }
 
-    /// Starts some of those that have ended again, as they were started before.
+    /// Kills some of them, unless they have ended, and starts them again as they were started before.
     pub(crate) fn restart(&mut self, is_chosen: impl Fn(NodeId) -> bool) -> Result<(), Failure> {
         let fleet = self.fleet.as_mut().ok_or_else(not_started)?;
-        self.voters.0.keys().filter(|id| is_chosen(**id)).try_for_each(|id| fleet.start_member(*id))
+        self.voters.0.keys().filter(|id| is_chosen(**id)).try_for_each(|id| {
+            fleet.kill(*id);
+            fleet.start_member(*id)
+        })
     }
 
     /// Sends one of them a signal by name, for example `STOP`.

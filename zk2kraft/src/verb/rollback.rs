@@ -47,7 +47,7 @@ pub struct RollbackArgs {
     #[arg(long, default_value_t = ELECTION_SECONDS, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(0..=3600))]
     election_seconds: u64,
 
-    /// Roll back even if brokers run in KRaft mode, which then have no controller, or may have been restarted unnoticed
+    /// Roll back even if brokers run in KRaft mode, may have been restarted unnoticed, or may still have replicas of deleted topics
     #[arg(long)]
     despite_brokers: bool,
     /// Restart a broker even if replicas are out of sync, so that some partitions may pause

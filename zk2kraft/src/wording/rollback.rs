@@ -46,6 +46,12 @@ pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {
                 ids(report.unseen_restarts.iter().copied())
             ));
     }
+    if !report.leftover_replicas.is_empty() {
+        lines.push(format!(
+            "refused for now: brokers {} may still have replicas of deleted topics; start those that are down",
+            ids(report.leftover_replicas.keys().copied())
+        ));
+    }
     let absent: Vec<i32> = report.absent.iter().copied().filter(|id| !report.in_kraft_mode.contains(id)).collect();
     if !absent.is_empty() {
         lines.push(format!(

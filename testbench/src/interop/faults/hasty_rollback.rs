@@ -1,7 +1,7 @@
 //! `rollback` runs while a restarted broker proves itself with a topic of the controllers.
 
-use broker_service::decide::trigger_alter_partition::PROOF_TOPIC_PREFIX;
 use controller::failure::Failure;
+use migration::propagate::PROOF_TOPIC_PREFIX;
 
 use crate::harness::{ClusterSetup, ScenarioRun, TestCluster, wait_until};
 

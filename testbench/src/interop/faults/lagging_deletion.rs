@@ -6,12 +6,15 @@ use std::ops::Range;
 use std::time::Duration;
 
 use controller::failure::Failure;
-use kafka_protocol::messages::DeleteTopicsRequest;
+use kafka_protocol::messages::{DeleteTopicsRequest, UnregisterBrokerRequest};
 use serde_json::{Map, json};
 use store_zk::client::{ZkAcl, ZkOp};
 use store_zk::znode::path;
 
-use crate::harness::{ClusterSetup, SHORT_SESSION_MS, ScenarioRun, TestCluster, holds_within, topic_name, wait_until};
+use crate::harness::{
+    ClusterSetup, REACTION_MAX, SHORT_SESSION_MS, ScenarioRun, TestCluster, check_code, holds_within, topic_name,
+    wait_until,
+};
 
 /// A client creates the first again, and a broker the second.
 const TOPICS: [&str; 2] = ["orders", "clicks"];
@@ -29,6 +32,9 @@ const GROWTH: [(usize, usize); 2] = [(28, 200), (52, 3)];
 const ABSENT_BROKERS: Range<i32> = 100..300;
 const CONFIGS_PER_BROKER: usize = 20;
 
+/// How often the leading controller is restarted until a certain one of the two others has won.
+const ELECTIONS_MAX: usize = 20;
+
 /// Much longer than a broker's topic takes to reach clients otherwise.
 const WATCHED_FOR: Duration = Duration::from_secs(2);
 
@@ -42,27 +48,20 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
 pub(super) async fn run_with_restart(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = start(run).await?;
     pause_leader_and_delete(run, &mut cluster, &TOPICS).await?;
-    cluster.controllers.kill();
-    cluster.start_controllers().await?;
-    wait_until("the controller writes to ZooKeeper again", async || cluster.is_dual_writing().await).await?;
+    restart_controllers(&mut cluster).await?;
     check_names_are_kept(run, &mut cluster).await
 }
 
 /// The paused broker is taken for dead. It could as well be cut off, together with its followers, and go on acknowledging messages.
 pub(super) async fn run_with_lost_session(run: &ScenarioRun) -> Result<(), Failure> {
-    let mut cluster = TestCluster::start(
-        run,
-        ClusterSetup::brokers(3).broker_setting("zookeeper.session.timeout.ms", SHORT_SESSION_MS),
-    )
-    .await?;
+    let mut cluster = TestCluster::start(run, with_short_sessions(3)).await?;
     cluster.take_over().await?;
     cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
     cluster.client.create_topic(1, TOPICS[0], &[&[0, 1]]).await?;
     cluster.client.create_topic(1, TOPICS[1], &[&[1, 2]]).await?;
     pause_leader_and_delete(run, &mut cluster, &[TOPICS[0], TOPICS[1], SINGLE]).await?;
     run.step("the leader loses its session");
-    wait_until("ZooKeeper has dropped the leader", async || cluster.zookeeper.lacks(&cluster.brokers[0].znode()).await)
-        .await?;
+    wait_for_lost_session(&cluster).await?;
     cluster.client.create_topic(1, TOPICS[1], &[&[1, 2]]).await?;
     cluster.client.write(1, TOPICS[1], 0, 100).await?;
     for topic in [TOPICS[0], SINGLE] {
@@ -93,9 +92,7 @@ pub(super) async fn run_with_long_log(run: &ScenarioRun) -> Result<(), Failure> 
         cluster.client.write(1, SINGLE, 0, 100).await?;
     }
     cluster.move_to_kraft_mode(0, &[]).await?;
-    cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
-    cluster.client.write(1, SINGLE, 0, 100).await?;
-    cluster.check_works().await
+    create_again(&cluster).await
 }
 
 /// The same, but the paused broker never comes back, and an empty one takes its id.
@@ -106,26 +103,185 @@ pub(super) async fn run_with_replaced_broker(run: &ScenarioRun) -> Result<(), Fa
     let disk = &cluster.brokers[0].log_dirs[0];
     std::fs::remove_dir_all(disk).map_err(Failure::unwritten(disk))?;
     cluster.brokers[0].start().await?;
+    create_again(&cluster).await
+}
+
+/// Two of three controllers have forgotten the deletion, and one of them leads while the broker returns. Then the third takes over.
+pub(super) async fn run_with_informed_standby(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = delete_behind_leader(run, with_short_sessions(2).controllers(3)).await?;
+    run.step("the log grows, and two controllers are restarted");
+    grow_log(&cluster).await?;
+    let informed = cluster.find_leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
+    cluster.controllers.signal(informed, "STOP")?;
+    cluster.controllers.restart(|id| id != informed)?;
+    wait_until("one of them leads, and has noticed the gap", async || {
+        let others = cluster.controllers.voters.0.keys().filter(|id| **id != informed);
+        let statuses = futures::future::join_all(others.map(|id| cluster.read_status_of(id.0))).await;
+        statuses.iter().any(|it| it["warnings"].to_string().contains("no topic can be created"))
+    })
+    .await?;
+    cluster.controllers.signal(informed, "CONT")?;
+    run.step("the leader goes on");
+    cluster.brokers[0].signal("CONT")?;
+    cluster.client.create_topic(1, "other", &[&[0, 1]]).await?;
+    let is_deleted = holds_within(WATCHED_FOR, async || !has_old_replica(&cluster)).await;
+    run.check("a controller with a gap leaves the replica", !is_deleted, format_args!("deleted: {is_deleted}"));
+    run.step("the third controller takes over");
+    for _ in 0..ELECTIONS_MAX {
+        let mut leader = None;
+        wait_until("a controller leads", async || {
+            leader = cluster.find_leading_controller().await;
+            leader.is_some() && cluster.is_dual_writing().await
+        })
+        .await?;
+        if leader == Some(informed) {
+            check_old_replica_goes(run, &cluster).await;
+            return create_again(&cluster).await;
+        }
+        cluster.controllers.restart(|id| Some(id) == leader)?;
+    }
+    Err(Failure::failed(format!("controller {informed} has lost {ELECTIONS_MAX} elections")))
+}
+
+/// The operator takes the broker for gone, which frees the name, but it returns.
+pub(super) async fn run_with_unregistered_broker(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, with_short_sessions(3)).await?;
+    cluster.take_over().await?;
+    // Only a broker in KRaft mode forwards the request.
+    cluster.move_to_kraft_mode(2, &[]).await?;
+    cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
+    wait_until("the leader has its replica", async || has_old_replica(&cluster)).await?;
+    pause_leader_and_delete(run, &mut cluster, &[SINGLE]).await?;
+    wait_for_lost_session(&cluster).await?;
+    run.step("the leader is unregistered, and the topic is created on another broker");
+    let answer = cluster.client.ask(2, &UnregisterBrokerRequest::default(), 0).await.map_err(Failure::failed)?;
+    check_code(answer.error_code).map_err(Failure::failed)?;
+    cluster.client.create_topic(1, SINGLE, &[&[1]]).await?;
+    cluster.client.write(1, SINGLE, 0, 100).await?;
+    run.step("the leader goes on");
+    cluster.brokers[0].signal("CONT")?;
+    check_old_replica_goes(run, &cluster).await;
+    cluster.check_works().await
+}
+
+/// A broker creates the topic automatically while its name is taken, and the controller is restarted during that time.
+pub(super) async fn run_with_postponed_topic(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = delete_behind_leader(run, with_short_sessions(2)).await?;
+    run.step("a client asks for the topic");
+    wait_until("a broker has written it into ZooKeeper", async || {
+        cluster.client.ask_for_topic(1, SINGLE).await.is_ok() && cluster.zookeeper.has(&path::topic(SINGLE)).await
+    })
+    .await?;
+    for is_restarted in [false, true] {
+        if is_restarted {
+            run.step("the controller is restarted");
+            restart_controllers(&mut cluster).await?;
+        }
+        let is_served = async || cluster.client.read_partition(1, SINGLE, 0).await.is_ok();
+        let is_early = holds_within(WATCHED_FOR, is_served).await;
+        run.check("clients don't get it yet", !is_early, if is_early { "they do" } else { "they don't" });
+        cluster.client.create_topic(1, &format!("other-{is_restarted}"), &[&[1]]).await?;
+        cluster.check_health().await;
+    }
+    run.step("the leader goes on");
+    cluster.brokers[0].signal("CONT")?;
+    cluster.client.write(1, SINGLE, 0, 100).await?;
+    cluster.operator.require(&["verify"]).await?;
+    cluster.check_works().await
+}
+
+/// The brokers' own controller would never send the deletion, so the rollback must wait for that broker.
+pub(super) async fn run_with_rollback(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = delete_behind_leader(run, with_short_sessions(2)).await?;
+    let mut is_refused = check_rollback_refused(run, &cluster).await?;
+    if is_refused {
+        run.step("the controller is stopped");
+        cluster.controllers.kill();
+        is_refused = check_rollback_refused(run, &cluster).await?;
+    }
+    run.step("the leader goes on");
+    cluster.brokers[0].signal("CONT")?;
+    if is_refused {
+        restart_controllers(&mut cluster).await?;
+        cluster.wait_until_in_sync().await?;
+        cluster.operator.require(&["rollback"]).await?;
+    }
+    check_old_replica_goes(run, &cluster).await;
+    create_again(&cluster).await
+}
+
+/// The same for a broker that can't be started before the rollback: the other half of the refusal's advice.
+pub(super) async fn run_with_forced_rollback(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = delete_behind_leader(run, with_short_sessions(2)).await?;
+    cluster.brokers[0].kill(&cluster.zookeeper).await?;
+    check_rollback_refused(run, &cluster).await?;
+    run.step("it is rolled back despite the broker, whose replica is removed by hand");
+    cluster.operator.require(&["rollback", "--despite-brokers"]).await?;
+    let replica = cluster.brokers[0].find_replica_dir(&format!("{SINGLE}-0"))?;
+    std::fs::remove_dir_all(&replica).map_err(Failure::unwritten(&replica))?;
+    cluster.brokers[0].start().await?;
+    create_again(&cluster).await
+}
+
+async fn check_rollback_refused(run: &ScenarioRun, cluster: &TestCluster<'_>) -> Result<bool, Failure> {
+    let output = cluster.operator.run(&["rollback"]).await?;
+    let is_refused = output.to_string().contains(&format!("replicas of deleted topics: 0 ({SINGLE})"));
+    run.check("`rollback` is refused, and names the broker and the topic", is_refused, &output);
+    Ok(is_refused)
+}
+
+fn has_old_replica(cluster: &TestCluster<'_>) -> bool {
+    cluster.brokers[0].find_replica_dir(&format!("{SINGLE}-0")).is_ok()
+}
+
+async fn check_old_replica_goes(run: &ScenarioRun, cluster: &TestCluster<'_>) {
+    let is_deleted = holds_within(REACTION_MAX, async || !has_old_replica(cluster)).await;
+    run.check(
+        "the broker deletes the old replica",
+        is_deleted,
+        if is_deleted { "it has" } else { "it is still there" },
+    );
+}
+
+async fn create_again(cluster: &TestCluster<'_>) -> Result<(), Failure> {
     cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
     cluster.client.write(1, SINGLE, 0, 100).await?;
     cluster.check_works().await
 }
 
-/// A cluster whose controller does not know that [`SINGLE`] was deleted, while broker 0 is paused and fenced.
-async fn forget_deletion(run: &ScenarioRun) -> Result<TestCluster<'_>, Failure> {
-    let setup = ClusterSetup::brokers(2).broker_setting("zookeeper.session.timeout.ms", SHORT_SESSION_MS);
+async fn restart_controllers(cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
+    cluster.controllers.kill();
+    cluster.start_controllers().await?;
+    wait_until("the controller writes to ZooKeeper again", async || cluster.is_dual_writing().await).await
+}
+
+fn with_short_sessions(brokers: i32) -> ClusterSetup {
+    ClusterSetup::brokers(brokers).broker_setting("zookeeper.session.timeout.ms", SHORT_SESSION_MS)
+}
+
+async fn wait_for_lost_session(cluster: &TestCluster<'_>) -> Result<(), Failure> {
+    let is_dropped = async || cluster.zookeeper.lacks(&cluster.brokers[0].znode()).await;
+    wait_until("ZooKeeper has dropped the leader", is_dropped).await
+}
+
+/// A cluster in which [`SINGLE`] was deleted, while broker 0 is paused and has lost its session.
+async fn delete_behind_leader(run: &ScenarioRun, setup: ClusterSetup) -> Result<TestCluster<'_>, Failure> {
     let mut cluster = TestCluster::start(run, setup).await?;
     cluster.fill_topic("kept", &[&[0, 1], &[1, 0]], 100).await?;
     cluster.take_over().await?;
     cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
+    wait_until("the leader has its replica", async || has_old_replica(&cluster)).await?;
     pause_leader_and_delete(run, &mut cluster, &[SINGLE]).await?;
+    wait_for_lost_session(&cluster).await?;
+    Ok(cluster)
+}
+
+/// A cluster whose controller does not know that [`SINGLE`] was deleted, while broker 0 is paused and fenced.
+async fn forget_deletion(run: &ScenarioRun) -> Result<TestCluster<'_>, Failure> {
+    let mut cluster = delete_behind_leader(run, with_short_sessions(2)).await?;
     run.step("the log grows, and the controller is restarted");
     grow_log(&cluster).await?;
-    wait_until("ZooKeeper has dropped the leader", async || cluster.zookeeper.lacks(&cluster.brokers[0].znode()).await)
-        .await?;
-    cluster.controllers.kill();
-    cluster.start_controllers().await?;
-    wait_until("the controller writes to ZooKeeper again", async || cluster.is_dual_writing().await).await?;
+    restart_controllers(&mut cluster).await?;
     check_creation(run, &cluster, "early", Err("RequestTimedOut")).await?;
     let warnings = cluster.operator.read_status().await["warnings"].to_string();
     run.check("`status` says so", warnings.contains("no topic can be created: broker 0"), &warnings);

@@ -152,6 +152,31 @@ const SCENARIOS: &[FaultScenario] = &[
         labels: &[],
         run: |run| Box::pin(lagging_deletion::run_with_replaced_broker(run)),
     },
+    FaultScenario {
+        name: "inherited-deletion",
+        labels: &[],
+        run: |run| Box::pin(lagging_deletion::run_with_informed_standby(run)),
+    },
+    FaultScenario {
+        name: "unregistered-deletion",
+        labels: &[],
+        run: |run| Box::pin(lagging_deletion::run_with_unregistered_broker(run)),
+    },
+    FaultScenario {
+        name: "postponed-topic",
+        labels: &[],
+        run: |run| Box::pin(lagging_deletion::run_with_postponed_topic(run)),
+    },
+    FaultScenario {
+        name: "rolled-back-deletion",
+        labels: &[],
+        run: |run| Box::pin(lagging_deletion::run_with_rollback(run)),
+    },
+    FaultScenario {
+        name: "forced-deletion",
+        labels: &[],
+        run: |run| Box::pin(lagging_deletion::run_with_forced_rollback(run)),
+    },
     FaultScenario { name: "deleted-user", labels: &[], run: |run| Box::pin(deleted_user::run(run)) },
     FaultScenario {
         name: "user-deleted-later",

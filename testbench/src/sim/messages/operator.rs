@@ -90,7 +90,8 @@ impl SimOperator {
             .and_then(|(_, node)| Some((Arc::clone(&node.process), Arc::clone(node.controller()?))));
         let result = match leader.filter(|_| !self.cluster.lock().has_two_controllers) {
             Some((process, controller)) => {
-                let is_restored = controller.health().unfit.is_some_and(|why| why == store_zk::RESTORED);
+                let is_restored =
+                    controller.health().unfit.is_some_and(|why| why == store_zk::RestoredZooKeeper.to_string());
                 let mended = async {
                     if is_restored && verb != "next" {
                         controller.mend().await?;

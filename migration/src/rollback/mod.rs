@@ -34,26 +34,22 @@
 
 #![expect(clippy::disallowed_methods, reason = "a rollback waits for dual-write to pause, and for an election")]
 
+mod objections;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker_registry::{BrokerSessions, RunState};
-use metadata_core::brokers::BrokerIncarnation;
 use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{NodeId, Position, ZkControllerEpoch};
-use metadata_core::image::{BrokerRegistration, MetadataImage};
+use metadata_core::image::MetadataImage;
 use metadata_core::log::MetadataLog;
 use metadata_core::record::ZkMigrationState;
-use metadata_core::rollback::{
-    BrokerRestart, ControllerRole, OwnLogState, RollbackKeeper, RollbackPlan, RollbackProgress,
-};
+use metadata_core::rollback::{ControllerRole, OwnLogState, RollbackKeeper, RollbackPlan, RollbackProgress};
 use tokio::time::{Instant, sleep, timeout};
 
+pub use self::objections::{RollbackObjections, find_objections};
 use crate::driver::{DriverState, LogFinding};
 use crate::runner::{DualWritePause, MigrationHandle};
-
-/// How a refusal refers to [`RollbackOptions::despite_brokers`], if that overrides it.
-pub const DESPITE_BROKERS: &str = "roll back despite the brokers";
 
 /// The pause between two looks, and between two attempts.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -79,8 +75,7 @@ pub struct RollbackOptions {
     pub drain_max: Duration,
     /// How long live brokers may take to elect a controller. The role is given back even if this runs out.
     pub election_max: Duration,
-    /// The operator accepts that brokers in KRaft mode are left without a controller, and vouches for the messages of
-    /// brokers whose restart no controller has seen.
+    /// Overrides all [`RollbackObjections`].
     pub despite_brokers: bool,
 }
 
@@ -147,96 +142,24 @@ pub async fn plan_rollback(ports: &RollbackPorts) -> Result<RollbackPlan> {
     plan(ports, &ports.log.image(), None).await
 }
 
-/// Brokers that run in KRaft mode, as far as the log knows. They have no controller after a rollback. `present` are
-/// those in `/brokers/ids`, which have returned to ZooKeeper mode. A fenced broker counts unless it was shut down in a
-/// controlled way, because it may only be paused or cut off, and then goes on with the partitions that it led.
-pub fn brokers_in_kraft_mode(image: &MetadataImage, present: &[NodeId]) -> Vec<NodeId> {
-    let has_stopped = |broker: &BrokerRegistration| broker.fenced && broker.in_controlled_shutdown;
-    let brokers = image.cluster().brokers().filter(|(_, it)| !it.is_migrating_zk_broker && !has_stopped(it));
-    brokers.map(|(id, _)| id).filter(|id| !present.contains(id)).collect()
-}
-
-/// The restarted brokers that still count as in sync, although no controller is known to have seen their restart.
-///
-/// ZooKeeper alone can't tell, because an ISR that was decided before a restart may be written after it. So a broker that
-/// shares an ISR in the log is named too, unless the log's registration is in ZooKeeper mode and [`RunState::Current`]. With
-/// migration settings that takes a heartbeat, which only the migration behind `handle` can have had.
-///
-/// # Errors
-/// Those of [`RollbackKeeper::read_progress`].
-pub async fn find_unseen_restarts(
-    ports: &RollbackPorts,
-    handle: Option<&MigrationHandle>,
-    plan: &RollbackPlan,
-) -> Result<Vec<NodeId>> {
-    Ok(unseen_restarts(plan, read_image_to_check(ports).await?.as_ref(), handle))
-}
-
-/// The log's image; `None` if an interrupted rollback has judged it already, because nothing has been written since.
-async fn read_image_to_check(ports: &RollbackPorts) -> Result<Option<MetadataImage>> {
-    Ok((ports.keeper.read_progress().await? != RollbackProgress::Begun).then(|| ports.log.image()))
-}
-
-fn unseen_restarts(
-    plan: &RollbackPlan,
-    image: Option<&MetadataImage>,
-    handle: Option<&MigrationHandle>,
-) -> Vec<NodeId> {
-    let sessions = handle.map(MigrationHandle::broker_sessions).unwrap_or_default();
-    let is_unseen =
-        |it: &&BrokerRestart| it.shares_older_isr || image.is_some_and(|image| is_unseen_by_log(it, image, &sessions));
-    plan.restarts.iter().filter(is_unseen).map(|it| it.id).collect()
-}
-
-fn is_unseen_by_log(restart: &BrokerRestart, image: &MetadataImage, sessions: &BrokerSessions) -> bool {
-    let (id, znode) = (restart.id, BrokerIncarnation::Znode { czxid: restart.czxid });
-    let registered = image.cluster().broker(id).filter(|it| it.is_migrating_zk_broker);
-    let is_current = registered.is_some_and(|it| RunState::of(id, it, Some(znode), sessions) == RunState::Current);
-    !is_current && image.topics().all_partitions().any(|(_, it)| it.isr.len() > 1 && it.isr.contains(&id))
-}
-
 /// Checks that a plan would harm no broker, and writes nothing.
 ///
 /// # Errors
-/// `Unsupported`: a broker runs in KRaft mode, or no controller has seen the restart of one. The error has every reason,
-/// because one option overrides all of them. Those of [`ControllerRole::read_active_controller`] and [`RollbackKeeper::read_progress`].
+/// `Unsupported`, with [`RollbackObjections`] as its source. Those of [`find_objections`].
 pub async fn check_rollback(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,
     plan: &RollbackPlan,
     options: RollbackOptions,
 ) -> Result<()> {
-    // A rollback that is already finished is only reported again.
-    if options.despite_brokers || !plan.writes() {
+    if options.despite_brokers {
         return Ok(());
     }
-    let listed = |ids: &[NodeId]| {
-        Some(ids.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")).filter(|list| !list.is_empty())
-    };
-    let image = read_image_to_check(ports).await?;
-    let left = match &image {
-        Some(image) if !brokers_in_kraft_mode(image, &[]).is_empty() => {
-            brokers_in_kraft_mode(image, &ports.role.read_active_controller().await?.brokers)
-        }
-        _ => Vec::new(),
-    };
-    let in_kraft_mode = listed(&left).map(|left| {
-        format!(
-            "the brokers in KRaft mode ({left}) would have no controller: first take them back to ZooKeeper mode, and \
-             wait until they run; if their processes have certainly ended, {DESPITE_BROKERS}"
-        )
-    });
-    // A controller that is elected takes the brokers as they are, so a restarted one would stay the leader.
-    let restarted = listed(&unseen_restarts(plan, image.as_ref(), handle)).map(|unseen| {
-        format!(
-            "no controller is known to have seen the restart of these brokers: {unseen}. They still count as in sync, so if \
-             one has lost power, the other replicas would drop what it has lost. If the controllers have only just come \
-             back, try again in ten seconds. Otherwise kill each broker whose machine was down, and start it only after the \
-             rollback; if only others are named then, {DESPITE_BROKERS}"
-        )
-    });
-    let reasons: Vec<_> = restarted.into_iter().chain(in_kraft_mode).collect();
-    if reasons.is_empty() { Ok(()) } else { Err(Error::not_applied(ErrorKind::Unsupported, reasons.join("\n"))) }
+    let objections = find_objections(ports, handle, plan).await?;
+    if objections == RollbackObjections::default() {
+        return Ok(());
+    }
+    Err(Error::not_applied(ErrorKind::Unsupported, "a rollback could cost messages now").with_source(objections))
 }
 
 /// Gives the role back. `handle` belongs to the migration that runs over the same log and ZooKeeper. Without one,
@@ -245,8 +168,8 @@ pub async fn check_rollback(
 /// # Errors
 /// Those of [`ControllerRole::plan_rollback`] and [`ControllerRole::roll_back`]. If the outcome is `NotApplied`,
 /// nothing was given back, and the migration goes on unless it had copied nothing yet. If the outcome is unknown, or
-/// the keeper failed, call this again. `Unavailable`: dual-write was not reached within the limit. `Unsupported`: a
-/// broker runs in KRaft mode, no controller has seen the restart of one, or the migration is finalized.
+/// the keeper failed, call this again. `Unavailable`: dual-write was not reached within the limit. `Unsupported`: there
+/// are [`RollbackObjections`], or the migration is finalized.
 pub async fn roll_back(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,

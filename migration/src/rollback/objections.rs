@@ -1,0 +1,149 @@
+//! The brokers that stand in the way of a rollback, because the controller that is elected afterwards does not know what we know.
+
+use std::fmt;
+use std::time::Duration;
+
+use broker_registry::{BrokerSessions, RunState};
+use metadata_core::brokers::BrokerIncarnation;
+use metadata_core::error::Result;
+use metadata_core::id::NodeId;
+use metadata_core::image::{BrokerRegistration, MetadataImage};
+use metadata_core::record::ZkMigrationState;
+use metadata_core::rollback::{BrokerRestart, RollbackPlan, RollbackProgress};
+
+use super::RollbackPorts;
+use crate::propagate::{DeletedTopics, LeftoverReplicas, ReplicaDepartures, follow_history};
+use crate::runner::MigrationHandle;
+
+/// How long a running broker may take to answer the deletion of a topic.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
+
+/// Why a rollback is refused. [`despite_brokers`](super::RollbackOptions::despite_brokers) overrides all of it, so all of it is named
+/// at once. The default has no objection.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RollbackObjections {
+    /// Brokers that run in KRaft mode, and would have no controller. A fenced one counts unless it was shut down in a controlled way,
+    /// because it may only be paused or cut off, and then goes on with the partitions that it led.
+    pub in_kraft_mode: Vec<NodeId>,
+    /// Restarted brokers that still count as in sync, although no controller is known to have seen their restart. A controller that is
+    /// elected takes the brokers as they are, so such a broker would stay the leader.
+    pub unseen_restarts: Vec<NodeId>,
+    /// Replicas of deleted topics. The next controller would never delete them, and would give their names to new topics.
+    pub leftover_replicas: LeftoverReplicas,
+}
+
+impl RollbackObjections {
+    /// Each kind of objection, with what to do about it.
+    pub fn list_reasons(&self) -> Vec<String> {
+        let restarted = join(&self.unseen_restarts).map(|unseen| {
+            format!(
+                "no controller is known to have seen the restart of these brokers: {unseen}. They still count as in sync, so if \
+                 one has lost power, the other replicas would drop what it has lost. If the controllers have only just come \
+                 back, try again in ten seconds. Otherwise kill each broker whose machine was down, and start it only after the \
+                 rollback; if only others are named then, roll back despite the brokers"
+            )
+        });
+        let in_kraft_mode = join(&self.in_kraft_mode).map(|left| {
+            format!(
+                "the brokers in KRaft mode ({left}) would have no controller: first take them back to ZooKeeper mode, and \
+                 wait until they run; if their processes have certainly ended, roll back despite the brokers"
+            )
+        });
+        let keepers = self.leftover_replicas.iter().map(|(id, topics)| {
+            format!("{id} ({})", join(topics).unwrap_or_else(|| "any topic that does not exist now".to_owned()))
+        });
+        let leftovers = join(keepers).map(|keepers| {
+            format!(
+                "these brokers may still have replicas of deleted topics: {keepers}. A new topic with such a name would lose \
+                 messages there. Start those that are down, and try again. If one stays down or is still named, stop it, roll back \
+                 despite the brokers, and move the directories of those topics out of its log.dirs before it starts again"
+            )
+        });
+        [restarted, in_kraft_mode, leftovers].into_iter().flatten().collect()
+    }
+}
+
+impl fmt::Display for RollbackObjections {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.list_reasons().join("\n"))
+    }
+}
+
+impl std::error::Error for RollbackObjections {}
+
+fn join(items: impl IntoIterator<Item: fmt::Display>) -> Option<String> {
+    let items: Vec<_> = items.into_iter().map(|it| it.to_string()).collect();
+    (!items.is_empty()).then(|| items.join(", "))
+}
+
+/// Finds what stands in the way of `plan`, and writes nothing. `handle` belongs to the migration over the same log, if one runs. It may
+/// take ten seconds, if a running broker has not answered a deletion.
+///
+/// # Errors
+/// Those of [`read_active_controller`](metadata_core::rollback::ControllerRole::read_active_controller) and
+/// [`read_progress`](metadata_core::rollback::RollbackKeeper::read_progress).
+pub async fn find_objections(
+    ports: &RollbackPorts,
+    handle: Option<&MigrationHandle>,
+    plan: &RollbackPlan,
+) -> Result<RollbackObjections> {
+    // A rollback that is already finished is only reported again.
+    if !plan.writes() {
+        return Ok(RollbackObjections::default());
+    }
+    let list_restarts = |is_unseen: &dyn Fn(&BrokerRestart) -> bool| {
+        plan.restarts.iter().filter(|it| it.shares_older_isr || is_unseen(it)).map(|it| it.id).collect()
+    };
+    // An interrupted rollback has checked the log already, and nothing has been written since.
+    if ports.keeper.read_progress().await? == RollbackProgress::Begun {
+        return Ok(RollbackObjections { unseen_restarts: list_restarts(&|_| false), ..RollbackObjections::default() });
+    }
+    let leftover_replicas = find_leftovers(ports, handle).await?;
+    let image = ports.log.image();
+    let sessions = handle.map(MigrationHandle::broker_sessions).unwrap_or_default();
+    let unseen_restarts = list_restarts(&|restart| is_unseen_by_log(restart, &image, &sessions));
+    let mut in_kraft_mode = list_brokers_in_kraft_mode(&image);
+    if !in_kraft_mode.is_empty() {
+        let in_zookeeper = ports.role.read_active_controller().await?.brokers;
+        in_kraft_mode.retain(|id| !in_zookeeper.contains(id));
+    }
+    Ok(RollbackObjections { in_kraft_mode, unseen_restarts, leftover_replicas })
+}
+
+async fn find_leftovers(ports: &RollbackPorts, handle: Option<&MigrationHandle>) -> Result<LeftoverReplicas> {
+    let image = ports.log.image();
+    if image.zk_migration_state() != ZkMigrationState::Migration {
+        return Ok(LeftoverReplicas::new());
+    }
+    if let Some(handle) = handle
+        && let Some(leftovers) = handle.deleted_topics().list_leftovers(&image, ANSWERED_WITHIN).await
+    {
+        return Ok(leftovers);
+    }
+    let deleted = DeletedTopics::default();
+    follow_history(&*ports.log, &image, &mut ReplicaDepartures::default(), &deleted).await;
+    let mut leftovers = deleted.list_leftovers(&image, Duration::ZERO).await.unwrap_or_default();
+    if !leftovers.is_empty() {
+        // The log does not say who has answered. A broker that runs has, unless the controller stopped at that very moment.
+        let running = ports.role.read_active_controller().await?.brokers;
+        leftovers.retain(|id, _| !running.contains(id));
+    }
+    Ok(leftovers)
+}
+
+fn list_brokers_in_kraft_mode(image: &MetadataImage) -> Vec<NodeId> {
+    let has_stopped = |broker: &BrokerRegistration| broker.fenced && broker.in_controlled_shutdown;
+    let brokers = image.cluster().brokers().filter(|(_, it)| !it.is_migrating_zk_broker && !has_stopped(it));
+    brokers.map(|(id, _)| id).collect()
+}
+
+/// ZooKeeper alone can't tell, because an ISR that was decided before a restart may be written after it. So a broker that shares an ISR in
+/// the log counts too, unless the log's registration is in ZooKeeper mode and [`RunState::Current`]. With migration settings that takes a
+/// heartbeat, which only a running migration can have had.
+fn is_unseen_by_log(restart: &BrokerRestart, image: &MetadataImage, sessions: &BrokerSessions) -> bool {
+    let (id, znode) = (restart.id, BrokerIncarnation::Znode { czxid: restart.czxid });
+    let registered = image.cluster().broker(id).filter(|it| it.is_migrating_zk_broker);
+    let is_current = registered.is_some_and(|it| RunState::of(id, it, Some(znode), sessions) == RunState::Current);
+    !is_current && image.topics().all_partitions().any(|(_, it)| it.isr.len() > 1 && it.isr.contains(&id))
+}
