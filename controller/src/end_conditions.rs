@@ -11,7 +11,7 @@ use store_zk::ZkStore;
 
 use crate::failure::NextStep;
 use crate::roll::RestartTracker;
-use crate::settings::{SettingsCheck, sentences};
+use crate::settings::{SettingsCheck, describe_findings};
 
 /// The controllers have the brokers' settings, every restarted broker has shown that it still has its messages, and no setting that a
 /// broker wrote would be lost or keep a broker from starting.
@@ -46,13 +46,13 @@ impl FinalizationCheck for EndConditions {
             return cannot_ask(&image).filter(|_| !despite_brokers).into_iter().collect();
         };
         let mut objections = settings.find_blockers(&*self.log, despite_brokers).await;
-        let mut remedies = Vec::from_iter(settings.remedy_for_silence(&image).filter(|_| !despite_brokers));
+        let mut remedies = Vec::from_iter(settings.suggest_skipping_brokers(&image).filter(|_| !despite_brokers));
         if let Err(loss) = restarts.compare_end_offsets(&image).await.check(despite_brokers) {
             objections.push(loss.to_string());
             remedies.extend_from_slice(loss.remedies());
         }
         // The last broker may have written one after its permit, or while the brokers were asked above.
-        objections.extend(sentences(&settings.find_restart_blockers(&self.log.image(), self.store.held_back())));
+        objections.extend(describe_findings(&settings.find_restart_blockers(&self.log.image(), self.store.held_back())));
         *self.remedies.lock() = remedies;
         objections
     }

@@ -2,8 +2,8 @@
 //!
 //! Before the claim the migration checks both by itself: the probe of each broker, and the announcements of the voters.
 //! But any broker or controller can be restarted with another file afterwards. So the leader keeps comparing, and
-//! `finalize` and `hand-over` compare once more. What would have kept a broker from being taken over is shown as a warning, because
-//! the way out of it leads forward.
+//! `finalize` and `hand-over` compare once more. What would have kept a broker from being taken over is then only a warning, because
+//! stopping the migration would not mend it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use metadata_core::id::{IncarnationId, NodeId};
 use metadata_core::image::{BrokerRegistration, MetadataImage};
 use migration::gate::LogPhase;
 use migration::propagate::{ControllerMode, RequestReceiver};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use store_kraft::QuorumLog;
 use store_zk::import::ImportProblem;
 use tokio::time::{Instant, sleep, timeout};
@@ -41,7 +41,7 @@ const ANSWER_VALID_FOR: Duration = Duration::from_secs(60);
 const FAILURES_REPORTED: u32 = 3;
 
 /// The findings about the settings that controllers share with the brokers.
-const DIFFERENCES: [Code; 4] =
+const DIFFERENCE_CODES: [Code; 4] =
     [Code::SettingDiffers, Code::BrokersDisagree, Code::PluginNotLoaded, Code::BrokerNotAsked];
 
 /// How long a controller that starts waits for a broker's settings. The broker may be down.
@@ -60,7 +60,7 @@ struct CachedAnswer {
     failures: u32,
 }
 
-fn valid_for(failures: u32) -> Duration {
+fn choose_validity(failures: u32) -> Duration {
     if failures == 0 { ANSWER_VALID_FOR } else { pause_after_refusals(failures) }
 }
 
@@ -72,7 +72,7 @@ pub(crate) struct SettingsCheck {
     own: ControllerFacts,
     answers: tokio::sync::Mutex<BTreeMap<NodeId, CachedAnswer>>,
     /// The result of the last comparison; empty while this controller does not lead.
-    found: Mutex<SettingsComparison>,
+    last_comparison: Mutex<SettingsComparison>,
 }
 
 #[derive(Debug, Default)]
@@ -91,18 +91,14 @@ impl SettingsCheck {
             inter_broker_listener: brokers.inter_broker_listener.clone(),
             own: brokers.facts.clone(),
             answers: tokio::sync::Mutex::default(),
-            found: Mutex::default(),
+            last_comparison: Mutex::default(),
         }
-    }
-
-    fn found(&self) -> MutexGuard<'_, SettingsComparison> {
-        self.found.lock()
     }
 
     /// Asks the brokers for a controller that starts after the takeover, before it can become the leader.
     pub(crate) async fn add_answers_at_start(&self, facts: &mut ClusterFacts, image: &MetadataImage) {
         let asked =
-            running_brokers(image).map(|(id, broker)| timeout(ANSWERED_AT_START_WITHIN, self.ask(id, broker, 0)));
+            list_running_brokers(image).map(|(id, broker)| timeout(ANSWERED_AT_START_WITHIN, self.ask(id, broker, 0)));
         join_all(asked)
             .await
             .into_iter()
@@ -120,9 +116,9 @@ impl SettingsCheck {
     pub(crate) async fn find_blockers(&self, log: &dyn QuorumLog, despite_brokers: bool) -> Vec<String> {
         let image = log.image();
         let mut found = self.compare(&image, true).await;
-        found.extend(none_to_compare_with(&image));
+        found.extend(report_if_all_are_down(&image));
         found.retain(|it| it.severity == Severity::Blocker || (it.code == Code::BrokerNotAsked && !despite_brokers));
-        let mut blockers = [sentences(&found), odd_controllers(log)].concat();
+        let mut blockers = [describe_findings(&found), list_controller_differences(log)].concat();
         if found.iter().any(|it| it.code != Code::BrokerNotAsked) {
             blockers.push("after a change of their file, restart the controllers one by one".to_owned());
         }
@@ -151,7 +147,7 @@ impl SettingsCheck {
         refuse(&found, REFUSED).map_err(|failure| {
             failure.next("restart the controllers if you have changed their file, then run the same command again")
         })?;
-        let others = odd_controllers(log);
+        let others = list_controller_differences(log);
         if !others.is_empty() {
             return Err(Failure::blocked(REFUSED).whys(others).next("restart those, then run the same command again"));
         }
@@ -160,14 +156,14 @@ impl SettingsCheck {
 
     /// The differences that the last comparison found, without asking any broker.
     pub(crate) fn differences(&self) -> Vec<String> {
-        let mut found = self.found().differences.clone();
+        let mut found = self.last_comparison.lock().differences.clone();
         found.retain(|finding| finding.severity == Severity::Blocker);
-        sentences(&found)
+        describe_findings(&found)
     }
 
-    /// What it found that would have kept a broker from being taken over.
+    /// What the last comparison found that would have kept a broker from being taken over.
     pub(crate) fn objections(&self) -> Vec<String> {
-        sentences(&self.found().objections)
+        describe_findings(&self.last_comparison.lock().objections)
     }
 
     /// What would keep a broker from starting in KRaft mode, or be lost to it there. Brokers in ZooKeeper mode can write that at any time.
@@ -175,16 +171,16 @@ impl SettingsCheck {
         let mut facts = ClusterFacts { image: Some(image.clone()), ..ClusterFacts::default() };
         facts.zookeeper.problems = held_back;
         facts.controllers.target = self.own.target;
-        let on_zookeeper = running_brokers(image).filter(|(_, broker)| mode_of(broker) != BrokerMode::KRaft);
+        let on_zookeeper = list_running_brokers(image).filter(|(_, broker)| find_mode(broker) != BrokerMode::KRaft);
         facts.brokers.running = on_zookeeper.map(|(id, _)| id).collect();
-        facts.brokers.protocols = self.found().protocols.clone();
+        facts.brokers.protocols = self.last_comparison.lock().protocols.clone();
         check(CheckStage::Restart, &facts)
     }
 
-    /// The way past brokers that it could not ask, if there were any.
-    pub(crate) fn remedy_for_silence(&self, image: &MetadataImage) -> Option<NextStep> {
-        let is_silent = self.found().differences.iter().any(|it| it.code == Code::BrokerNotAsked);
-        (is_silent || !none_to_compare_with(image).is_empty()).then(|| {
+    /// The advice to go on without brokers that could not be asked, if there were any.
+    pub(crate) fn suggest_skipping_brokers(&self, image: &MetadataImage) -> Option<NextStep> {
+        let is_silent = self.last_comparison.lock().differences.iter().any(|it| it.code == Code::BrokerNotAsked);
+        (is_silent || !report_if_all_are_down(image).is_empty()).then(|| {
             NextStep::by(
                 OperatorAction::SkipBrokers,
                 "if brokers can't be made to answer, go on without their settings",
@@ -199,7 +195,7 @@ impl SettingsCheck {
             if log.quorum().leader == Some(log.node_id()) {
                 self.compare(&log.image(), false).await;
             } else {
-                *self.found() = SettingsComparison::default();
+                *self.last_comparison.lock() = SettingsComparison::default();
             }
         }
     }
@@ -207,7 +203,7 @@ impl SettingsCheck {
     /// Compares with the brokers that run according to the log, once the metadata is copied. With `ask_all` no earlier
     /// answer counts.
     async fn compare(&self, image: &MetadataImage, ask_all: bool) -> Vec<Finding> {
-        let running: BTreeMap<NodeId, _> = running_brokers(image).collect();
+        let running: BTreeMap<NodeId, _> = list_running_brokers(image).collect();
         let mut answers = self.answers.lock().await;
         answers
             .retain(|id, cached| running.get(id).is_some_and(|broker| broker.incarnation_id == cached.incarnation_id));
@@ -219,17 +215,17 @@ impl SettingsCheck {
         let mut facts = self.facts_for_takeover();
         // The copy of a broker's file may be outdated days later.
         facts.controllers.broker_file = ClusterSettings::default();
-        facts.brokers.modes = image.cluster().brokers().map(|(id, broker)| (id, mode_of(broker))).collect();
+        facts.brokers.modes = image.cluster().brokers().map(|(id, broker)| (id, find_mode(broker))).collect();
         answers.iter().for_each(|(id, cached)| facts.brokers.add_answer(*id, cached.answer.clone().map(Ok)));
         let (found, mut objections): (Vec<_>, Vec<_>) =
-            check(CheckStage::InCharge, &facts).into_iter().partition(|it| DIFFERENCES.contains(&it.code));
+            check(CheckStage::InCharge, &facts).into_iter().partition(|it| DIFFERENCE_CODES.contains(&it.code));
         let keeps_failing = |it: &&Finding| {
             answers.iter().any(|(id, cached)| cached.failures >= FAILURES_REPORTED && it.subject == (*id).into())
         };
         objections.extend(found.iter().filter(|it| it.code == Code::BrokerNotAsked).filter(keeps_failing).cloned());
-        let mut last = self.found();
+        let mut last = self.last_comparison.lock();
         if objections != last.objections {
-            sentences(&objections).iter().for_each(|sentence| tracing::warn!("{sentence}"));
+            describe_findings(&objections).iter().for_each(|sentence| tracing::warn!("{sentence}"));
         }
         *last = SettingsComparison { differences: found.clone(), objections, protocols: facts.brokers.protocols };
         found
@@ -243,26 +239,26 @@ impl SettingsCheck {
             None => Err(ChannelError::passing(format_args!("it has no listener {}", self.inter_broker_listener))),
         };
         let failures = if answer.is_ok() { 0 } else { failures.saturating_add(1) };
-        let expires = Instant::now() + valid_for(failures);
+        let expires = Instant::now() + choose_validity(failures);
         (id, CachedAnswer { incarnation_id: broker.incarnation_id, expires, answer, failures })
     }
 }
 
 /// The brokers that run according to the log; none before the copy, when the probe asks them.
-fn running_brokers(image: &MetadataImage) -> impl Iterator<Item = (NodeId, &Arc<BrokerRegistration>)> {
+fn list_running_brokers(image: &MetadataImage) -> impl Iterator<Item = (NodeId, &Arc<BrokerRegistration>)> {
     let is_copied = matches!(LogPhase::of(image), LogPhase::Migration | LogPhase::PostMigration);
     image.cluster().brokers().filter(move |(_, broker)| is_copied && !broker.fenced && !broker.in_controlled_shutdown)
 }
 
 /// A finding for each registered broker if none of them runs, because then no settings were compared.
-fn none_to_compare_with(image: &MetadataImage) -> Vec<Finding> {
-    let is_any_running = running_brokers(image).next().is_some();
+fn report_if_all_are_down(image: &MetadataImage) -> Vec<Finding> {
+    let is_any_running = list_running_brokers(image).next().is_some();
     let down = image.cluster().brokers().filter(|_| !is_any_running);
     let cause = "no broker is running, so the controllers' settings can't be compared with theirs";
     down.map(|(id, _)| Finding::new(Code::BrokerNotAsked, id, cause, "start one")).collect()
 }
 
-fn mode_of(broker: &BrokerRegistration) -> BrokerMode {
+fn find_mode(broker: &BrokerRegistration) -> BrokerMode {
     match (watched_czxid(broker.incarnation_id), broker.is_migrating_zk_broker) {
         (Some(_), _) => BrokerMode::ZooKeeper,
         (None, true) => BrokerMode::Migration,
@@ -285,12 +281,12 @@ impl SettingsRules for SettingsCheck {
 }
 
 /// Each group of findings as a text, with its remedy.
-pub(crate) fn sentences(found: &[Finding]) -> Vec<String> {
+pub(crate) fn describe_findings(found: &[Finding]) -> Vec<String> {
     grouped(found).iter().map(|group| format!("{}: {}\n{}", group.whom(), group.cause, group.remedy)).collect()
 }
 
-/// A follower compares itself only with the leader, so that one odd controller does not make all look unhealthy.
-pub(crate) fn odd_controllers(log: &dyn QuorumLog) -> Vec<String> {
+/// The controllers whose settings differ from ours, a sentence each. A follower compares itself only with the leader, so that one odd controller does not make all look unhealthy.
+pub(crate) fn list_controller_differences(log: &dyn QuorumLog) -> Vec<String> {
     let quorum = log.quorum();
     let is_relevant =
         |id| quorum.leader.is_some_and(|leader| [leader, quorum.own].contains(&id) || leader == quorum.own);
@@ -308,7 +304,7 @@ mod tests {
 
     #[test]
     fn a_broker_that_did_not_listen_yet_is_soon_asked_again_and_one_that_keeps_failing_seldom() {
-        assert_eq!([0, 1, 2, 6, 7, u32::MAX].map(|failures| valid_for(failures).as_secs()), [60, 5, 10, 160, 300, 300]);
+        assert_eq!([0, 1, 2, 6, 7, u32::MAX].map(|failures| choose_validity(failures).as_secs()), [60, 5, 10, 160, 300, 300]);
     }
 
     #[tokio::test]
@@ -318,12 +314,12 @@ mod tests {
             inter_broker_listener: "ABSENT".to_owned(),
             own: ControllerFacts::default(),
             answers: tokio::sync::Mutex::default(),
-            found: Mutex::default(),
+            last_comparison: Mutex::default(),
         };
         let image = image([broker(1, false, false), ZkMigrationState::PostMigration.to_record().into()]);
         for expected in [0, 0, 1] {
             check.compare(&image, true).await;
-            assert_eq!(check.found().objections.len(), expected);
+            assert_eq!(check.last_comparison.lock().objections.len(), expected);
         }
     }
 
@@ -332,7 +328,7 @@ mod tests {
         for (fenced, findings) in [(&[][..], 0), (&[true, true], 2), (&[true, false], 0)] {
             let brokers = (1..).zip(fenced).map(|(id, fenced)| broker(id, false, *fenced));
             let image = image(brokers.chain([ZkMigrationState::PostMigration.to_record().into()]));
-            assert_eq!(none_to_compare_with(&image).len(), findings, "{fenced:?}");
+            assert_eq!(report_if_all_are_down(&image).len(), findings, "{fenced:?}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Files that operators and their tools write.
 
-use kafka_config::kraft_mode::{in_kraft_mode, refusals};
+use kafka_config::kraft_mode::{in_kraft_mode, find_refusals};
 use kafka_config::{BrokerConfig, Properties, jaas};
 use metadata_core::id::NodeId;
 use store_zk::backup::ZkBackup;
@@ -28,7 +28,7 @@ pub(crate) const PROPERTIES: FuzzTarget = FuzzTarget {
             .with("controller.listener.names", "CONTROLLER");
         if let Ok(config) = BrokerConfig::parse(&text) {
             drop((config.log_dirs(), config.min_in_sync(), config.advice()));
-            drop(in_kraft_mode(config.id().unwrap_or(NodeId(1)), &config, &controller).map(|it| refusals(&it)));
+            drop(in_kraft_mode(config.id().unwrap_or(NodeId(1)), &config, &controller).map(|it| find_refusals(&it)));
         }
     },
     seeds: configurations,

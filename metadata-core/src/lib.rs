@@ -39,6 +39,7 @@
 //! ```
 
 pub mod brokers;
+#[doc(hidden)]
 pub mod codec;
 #[cfg(feature = "contract")]
 pub mod contract;

@@ -26,8 +26,8 @@ pub struct OwnLogState {
     pub epoch: KRaftLeaderEpoch,
     /// Its epochs and its end.
     pub extent: LogExtent,
-    /// Where ZooKeeper is held by a writer whose barrier has confirmed the position (exclusive end). `None` while no
-    /// writer holds it, in which case a batch may be half written.
+    /// The position (exclusive end) at which dual-write is paused, with every batch written completely. `None` if it is not
+    /// paused, so that a batch may be half written.
     pub drained: Option<Position>,
     /// Whether a rollback of this log has already been finished.
     pub sealed: bool,
@@ -82,7 +82,7 @@ impl RollbackStage {
 
 /// A znode before it was removed or changed, including its metadata.
 #[derive(Clone, PartialEq, Eq)]
-pub struct KeptEntry {
+pub struct ZnodeBackup {
     /// Its path, within the chroot.
     pub path: String,
     /// Its data.
@@ -102,7 +102,7 @@ pub struct KeptEntry {
 }
 
 /// Shows only the length, like everything that contains data of ZooKeeper.
-impl std::fmt::Debug for KeptEntry {
+impl std::fmt::Debug for ZnodeBackup {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{} v{} ({} bytes)", self.path, self.zk_version, self.data.len())
     }
@@ -120,7 +120,7 @@ pub struct RaisedEpoch {
     pub raised: ZkControllerEpoch,
 }
 
-/// The result of a look at all partition states.
+/// A summary of all partition states in ZooKeeper.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PartitionSurvey {
     /// How many states there are.
@@ -146,7 +146,7 @@ pub struct BrokerRestart {
     pub shares_older_isr: bool,
 }
 
-/// The plan of a rollback, based on one consistent look.
+/// The plan of a rollback, based on one consistent read of ZooKeeper.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RollbackPlan {
     /// The stage that was found.
@@ -156,14 +156,14 @@ pub struct RollbackPlan {
     /// The version that `/controller_epoch` must still have.
     pub epoch_zk_version: Option<ZkVersion>,
     /// The znodes to delete, each at its version.
-    pub deleted: Vec<KeptEntry>,
+    pub deleted: Vec<ZnodeBackup>,
     /// `/controller_epoch` as it is now.
-    pub epoch_entry: Option<KeptEntry>,
+    pub epoch_znode: Option<ZnodeBackup>,
     /// Why this plan can't be carried out yet: as far as can be seen, ZooKeeper is not exactly at a batch boundary.
     pub unfinished: Option<String>,
     /// ZooKeeper's position according to the marker (exclusive end); `None` without one.
     pub position: Option<Position>,
-    /// The result of the look at the partition states.
+    /// The summary of the partition states.
     pub partitions: PartitionSurvey,
     /// The brokers that have registered in ZooKeeper since our first claim, or all of them if ZooKeeper no longer shows when
     /// that was. Empty unless the plan removes our `/controller`.
@@ -257,7 +257,7 @@ pub enum RollbackProgress {
     Sealed,
 }
 
-/// What our side stores for a rollback. Each method is durable on return.
+/// Stores the progress of a rollback beside the log, with a backup of the znodes that it changes. Each method is durable on return.
 #[async_trait]
 pub trait RollbackKeeper: Send + Sync {
     /// What has been recorded so far, also by an earlier process.

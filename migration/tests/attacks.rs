@@ -214,7 +214,7 @@ impl ControllerRole for Role {
             raise: None,
             epoch_zk_version: None,
             deleted: Vec::new(),
-            epoch_entry: None,
+            epoch_znode: None,
             unfinished: None,
             position: None,
             partitions: PartitionSurvey::default(),

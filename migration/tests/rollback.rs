@@ -83,7 +83,7 @@ impl ControllerRole for Script {
             raise: held.then_some(raise),
             epoch_zk_version: Some(ZkVersion(9)),
             deleted: Vec::new(),
-            epoch_entry: None,
+            epoch_znode: None,
             unfinished: None,
             position: None,
             partitions: PartitionSurvey::default(),

@@ -44,8 +44,8 @@ pub(crate) async fn compare(
     let projector = ImageProjector::new(image, &context);
     let import = ImportContext { secret: options.secret.clone(), metadata_version: image.metadata_version_or_lowest() };
     let reader = BulkReader::new(Arc::clone(session), Arc::clone(counters));
-    let kafkas = options.quorum.identity().is_kafkas().then(|| image.metadata_version_or_lowest());
-    let compared = CompareContext { kafkas, ..CompareContext::from(&context) };
+    let written_by_kafka = options.quorum.identity().is_kafkas().then(|| image.metadata_version_or_lowest());
+    let compared = CompareContext { written_by_kafka, ..CompareContext::from(&context) };
     let mut comparer = ZnodeComparer::new(compared, differences_max);
     for kind in EntityKind::ALL.into_iter().filter(|kind| *kind != EntityKind::Containers) {
         let entities = list_entities(&reader, &projector, kind).await?;

@@ -31,20 +31,20 @@ type StoppedTopic = TopicStates<StopReplicaPartition>;
 
 /// Deletes the replicas that belong to the topics in the request. Returns the error codes of the responses.
 pub(super) async fn delete(
-    from: NodeId,
+    broker_id: NodeId,
     link: &mut BrokerLink,
     request: &StopReplicaRequest,
 ) -> Result<Vec<i16>, ChannelError> {
-    let own = request.stamp.controller.id;
-    let (mut confirmed, mut others, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+    let controller_id = request.stamp.controller.id;
+    let (mut confirmed, mut namesakes, mut failures) = (Vec::new(), Vec::new(), Vec::new());
     let mut unasked: Vec<&StoppedTopic> = request.topics.iter().collect();
     while !unasked.is_empty() {
-        let (asked, later) = each_name_once(unasked);
-        let mut question = question(request, &asked);
+        let (asked, later) = split_off_namesakes(unasked);
+        let mut probe = build_id_probe(request, &asked);
         // An earlier deletion under the same name may have closed a log.
-        link.opened_logs.forget(&question);
-        let answer = send_leader_and_isr(link, from, &mut question).await?;
-        link.opened_logs.forget(&question);
+        link.opened_logs.forget(&probe);
+        let answer = send_leader_and_isr(link, broker_id, &mut probe).await?;
+        link.opened_logs.forget(&probe);
         if answer.error_code != 0 {
             // The error concerns the whole request, and StopReplica would get the same one.
             return check_is_current(answer.error_code).map(|()| vec![answer.error_code]);
@@ -52,23 +52,23 @@ pub(super) async fn delete(
         let codes = answer.topics.iter().flat_map(|it| &it.partition_errors).map(|it| it.error_code);
         failures.extend(codes.filter(|code| *code == KafkaError::KafkaStorageError.code()));
         for topic in asked {
-            let of_topic = confirmed_by(&answer, topic);
-            others.extend((of_topic.partitions.len() < topic.partitions.len()).then_some((&*topic.name, topic.id)));
+            let of_topic = keep_confirmed(&answer, topic);
+            namesakes.extend((of_topic.partitions.len() < topic.partitions.len()).then_some((&*topic.name, topic.id)));
             confirmed.extend((!of_topic.partitions.is_empty()).then_some(of_topic));
         }
         unasked = later;
     }
-    if !others.is_empty() {
+    if !namesakes.is_empty() {
         // Most often because the topics were created again since.
-        let topics = list(others.into_iter());
-        tracing::info!(broker = %from, topics, "topics were removed from a broker that has replicas of other topics under the same names; these are kept");
+        let topics = list(namesakes.into_iter());
+        tracing::info!(broker = %broker_id, topics, "topics were removed from a broker that has replicas of other topics under the same names; these are kept");
     }
     if confirmed.is_empty() {
         return Ok(failures);
     }
     let request = StopReplicaRequest { stamp: request.stamp, topics: confirmed };
-    let version = link.read_control_versions(own).await?.stop_replica;
-    let answer = link.ask(&stop_replica(&request), version, own).await?;
+    let version = link.read_control_versions(controller_id).await?.stop_replica;
+    let answer = link.ask(&stop_replica(&request), version, controller_id).await?;
     check_is_current(answer.error_code)?;
     Ok(std::iter::once(answer.error_code)
         .chain(answer.partition_errors.iter().map(|it| it.error_code))
@@ -89,13 +89,13 @@ fn check_is_current(code: i16) -> Result<(), ChannelError> {
 
 /// The first topic of each name, and the rest: a request can contain a name only once, but a topic may have been
 /// created and deleted again.
-fn each_name_once(topics: Vec<&StoppedTopic>) -> (Vec<&StoppedTopic>, Vec<&StoppedTopic>) {
+fn split_off_namesakes(topics: Vec<&StoppedTopic>) -> (Vec<&StoppedTopic>, Vec<&StoppedTopic>) {
     let mut names = BTreeSet::new();
     topics.into_iter().partition(|topic| names.insert(&*topic.name))
 }
 
 /// LeaderAndIsr with an outdated leader epoch, so that the broker only answers.
-fn question(request: &StopReplicaRequest, topics: &[&StoppedTopic]) -> LeaderAndIsrRequest {
+fn build_id_probe(request: &StopReplicaRequest, topics: &[&StoppedTopic]) -> LeaderAndIsrRequest {
     let empty = propagate::LeaderAndIsrRequest {
         stamp: request.stamp,
         request_type: RequestType::Incremental,
@@ -118,7 +118,7 @@ fn question(request: &StopReplicaRequest, topics: &[&StoppedTopic]) -> LeaderAnd
 }
 
 /// The topic with only those partitions whose replicas belong to it.
-fn confirmed_by(answer: &LeaderAndIsrResponse, topic: &StoppedTopic) -> StoppedTopic {
+fn keep_confirmed(answer: &LeaderAndIsrResponse, topic: &StoppedTopic) -> StoppedTopic {
     let answers = answer.topics.iter().find(|answered| TopicId(from_kafka(answered.topic_id)) == topic.id);
     let is_of_topic = |partition: &&StopReplicaPartition| {
         let mut errors = answers.iter().flat_map(|answered| &answered.partition_errors);

@@ -60,7 +60,7 @@ impl DeliveryMonitor {
 
     /// Returns once the brokers know the log up to `end` (exclusive), or after `wait_max`. A broker that is already
     /// further behind than that is not waited for.
-    pub(crate) async fn wait_until_told(&self, end: Offset, wait_max: Duration) {
+    pub(crate) async fn wait_until_delivered(&self, end: Offset, wait_max: Duration) {
         let deadline = Instant::now() + wait_max;
         for (_, queue) in self.queues() {
             let behind_since = queue.delivery().unanswered.map(|oldest| oldest.since);

@@ -177,14 +177,14 @@ async fn a_change_is_told_once_all_its_requests_are_answered_and_a_silent_broker
     let deliveries = channel.deliveries();
     channel.send(NodeId(1), vec![request(1), request(2)], Offset(5)).await.unwrap();
     let (mut stream, _) = listener.accept().await.unwrap();
-    let mut told = std::pin::pin!(deliveries.wait_until_told(Offset(5), Duration::from_secs(3_600)));
+    let mut told = std::pin::pin!(deliveries.wait_until_delivered(Offset(5), Duration::from_secs(3_600)));
     for _ in 0..2 {
         let (id, _) = asked(&mut stream).await.unwrap();
         assert!(tokio::time::timeout(Duration::ZERO, &mut told).await.is_err());
         answer(&mut stream, id, 0).await;
     }
     tokio::time::timeout(Duration::from_secs(60), told).await.unwrap();
-    deliveries.wait_until_told(Offset(6), Duration::from_millis(1)).await;
+    deliveries.wait_until_delivered(Offset(6), Duration::from_millis(1)).await;
 }
 
 #[tokio::test]

@@ -27,7 +27,7 @@ use migration::gate::WriteClass;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
-use super::admin::fresh_id;
+use super::admin::generate_id;
 use super::{BrokerPresenceOptions, CurrentBrokers};
 use crate::channel::keys::PROTOCOL_VERSION;
 use crate::channel::{BrokerConnection, ChannelError, DeliveryMonitor, INIT_PRODUCER_ID_VERSION, METADATA_VERSION};
@@ -237,7 +237,7 @@ impl DiscoveryTrigger<'_> {
         let keeps_up = |id| deliveries.get(&id).is_some_and(|it| it.answered_everything && it.trouble.is_none());
         let followers =
             alive().filter(|(id, it)| !it.is_migrating_zk_broker || keeps_up(*id)).map(|(id, _)| id).collect();
-        let Ok(topic_id) = fresh_id().map(TopicId) else { return };
+        let Ok(topic_id) = generate_id().map(TopicId) else { return };
         let decide = |image: &MetadataImage| {
             Ok(prompts(&ClusterFitness { image, in_zookeeper: None }, &due, &followers, topic_id))
         };

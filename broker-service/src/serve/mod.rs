@@ -321,7 +321,7 @@ impl BrokerService {
         version: i16,
     ) -> Result<Response, KafkaError> {
         if permission::on_cluster(request)
-            .is_some_and(|operation| !self.admin.may(caller, AclAction::on_cluster(operation)))
+            .is_some_and(|operation| !self.admin.authorize(caller, AclAction::on_cluster(operation)))
         {
             return Err(self.not_allowed(caller, request, version));
         }
@@ -426,7 +426,7 @@ impl BrokerService {
     async fn answer_forwarded(&self, caller: &RequestCaller, envelope: EnvelopeRequest) -> EnvelopeResponse {
         let refused =
             |error: KafkaError| EnvelopeResponse::default().with_error_code(error.code()).with_response_data(None);
-        if !self.admin.may(caller, AclAction::on_cluster(Operation::ClusterAction)) {
+        if !self.admin.authorize(caller, AclAction::on_cluster(Operation::ClusterAction)) {
             return refused(KafkaError::ClusterAuthorizationFailed);
         }
         let forwarded = match ForwardedRequest::open(envelope) {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use broker_service::settings::ignored;
 use kafka_config::cluster_settings::is_compared;
 use kafka_config::controller_config::keys;
-use kafka_config::kraft_mode::{QuorumAddresses, refusals};
+use kafka_config::kraft_mode::{QuorumAddresses, find_refusals};
 use kafka_config::{BrokerRelease, ProtocolVersion, QuorumVoters};
 use metadata_core::id::NodeId;
 
@@ -97,7 +97,7 @@ fn check_file(file: &BrokerFile, facts: &ClusterFacts) -> Vec<Finding> {
     let quorum = QuorumAddresses { node_id: controller, voters, data_dir: PathBuf::new() };
     let mut converted = config.as_broker(config.id().unwrap_or(NodeId(0)), &quorum);
     facts.brokers.old_release().into_iter().for_each(|release| config.keep_behaviour_of(release, &mut converted));
-    let refused = refusals(&converted).into_iter().map(|cause| {
+    let refused = find_refusals(&converted).into_iter().map(|cause| {
         let cause = format!("a broker in KRaft mode would not start with these settings: {cause}");
         found(Code::BrokerConfigRefused, cause, "change that in the file before the broker's restart")
     });

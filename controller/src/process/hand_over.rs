@@ -109,7 +109,7 @@ impl Controller {
                 .then(|| NextStep::by(OperatorAction::Finalize, "finalize the migration first"));
             let settings = self.settings_check.as_ref().filter(|_| !despite_brokers);
             let remedies =
-                unfinished.into_iter().chain(settings.and_then(|it| it.remedy_for_silence(&self.log.image())));
+                unfinished.into_iter().chain(settings.and_then(|it| it.suggest_skipping_brokers(&self.log.image())));
             return Err(remedies.fold(failure, Failure::next).field("notes", notes));
         }
         let report = |end: i64, complete: BTreeSet<NodeId>, left_behind: BTreeSet<NodeId>| HandOverReport {

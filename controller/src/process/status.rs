@@ -24,7 +24,7 @@ use crate::report::served_brokers::ServedReport;
 use crate::report::{
     BrokerReport, ClaimReport, ControllerReport, CopyReport, GateReport, StatusReport, SyncedReport, UnreadyReport,
 };
-use crate::settings::odd_controllers;
+use crate::settings::list_controller_differences;
 use crate::takeover::StoredOrder;
 
 impl Controller {
@@ -228,7 +228,7 @@ impl Controller {
 
     /// The differences that the last comparison found, without asking any broker.
     pub(super) fn setting_differences(&self) -> Vec<String> {
-        self.settings_check.iter().flat_map(|it| it.differences()).chain(odd_controllers(&*self.log)).collect()
+        self.settings_check.iter().flat_map(|it| it.differences()).chain(list_controller_differences(&*self.log)).collect()
     }
 
     /// These warnings, and the differences that they don't name yet: the driver reports other controllers too, but only

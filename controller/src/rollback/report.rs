@@ -211,7 +211,7 @@ fn steps(plan: &RollbackPlan, state: ZkMigrationState, report: &RollbackReport) 
         ));
     }
     let versions: Vec<String> = plan
-        .epoch_entry
+        .epoch_znode
         .iter()
         .chain(&plan.deleted)
         .map(|entry| format!("{} has version {}", entry.path, entry.zk_version))

@@ -16,7 +16,7 @@ use chrono::DateTime;
 use kafka_config::private_file::write_private;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, TimestampMs};
-use metadata_core::rollback::{KeptEntry, RollbackKeeper, RollbackPlan, RollbackProgress};
+use metadata_core::rollback::{ZnodeBackup, RollbackKeeper, RollbackPlan, RollbackProgress};
 use serde::{Deserialize, Serialize};
 
 use crate::failure::{Failure, NextStep, OperatorAction};
@@ -70,8 +70,8 @@ pub struct SavedZnode {
     ephemeral_owner: i64,
 }
 
-impl From<&KeptEntry> for SavedZnode {
-    fn from(entry: &KeptEntry) -> Self {
+impl From<&ZnodeBackup> for SavedZnode {
+    fn from(entry: &ZnodeBackup) -> Self {
         let text = String::from_utf8(entry.data.clone()).ok();
         let base64 = text.is_none().then(|| STANDARD.encode(&entry.data));
         Self {
@@ -244,7 +244,7 @@ impl RollbackKeeper for SealKeeper {
 
     async fn begin(&self, plan: &RollbackPlan) -> Result<()> {
         let mut seal = self.seal_of(plan.stage.name())?;
-        let znodes = plan.epoch_entry.iter().chain(&plan.deleted).map(SavedZnode::from).collect();
+        let znodes = plan.epoch_znode.iter().chain(&plan.deleted).map(SavedZnode::from).collect();
         seal.kept.push(ZooKeeperBackup { at_ms: TimestampMs::from(SystemTime::now()).0, znodes });
         seal.raised_to = plan.raise.map(|raise| raise.raised.0);
         seal.done_ms = None;
@@ -272,7 +272,7 @@ mod tests {
     use crate::failure::ExitStatus;
 
     fn plan(marker: &[u8]) -> RollbackPlan {
-        let entry = KeptEntry {
+        let entry = ZnodeBackup {
             path: "/migration".into(),
             data: marker.to_vec(),
             zk_version: ZkVersion(33),
@@ -289,7 +289,7 @@ mod tests {
             raise: Some(raise),
             epoch_zk_version: Some(ZkVersion(9)),
             deleted: vec![entry],
-            epoch_entry: None,
+            epoch_znode: None,
             unfinished: None,
             position: None,
             partitions: PartitionSurvey::default(),

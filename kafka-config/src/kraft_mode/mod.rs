@@ -35,7 +35,7 @@ pub use self::oauth::allowed_urls_option;
 pub use self::plugins::{PluginClass, list_appenders, list_login_modules, list_plugins};
 pub use self::release::{KafkaRelease, TargetRelease};
 use self::removed::advice;
-pub use self::startable::refusals;
+pub use self::startable::find_refusals;
 pub use self::with_controllers::in_kraft_mode;
 use crate::cluster_settings::{SUPER_USERS, SettingOwner, role_of};
 use crate::definitions::{ConfigDefs, ConfigType};

@@ -11,55 +11,64 @@ use crate::providers::has_reference;
 use crate::{BrokerConfig, Properties};
 
 /// Why Kafka would refuse the configuration, a sentence for each reason; empty if nothing speaks against it.
-pub fn refusals(config: &Properties) -> Vec<String> {
-    let known = BrokerConfig::from(config.clone());
-    let values = known.all().filter(|(_, value)| !has_reference(value));
-    let values = values.filter_map(|(name, value)| ConfigDefs::broker().check_value(name, value).err());
-    let mut refusals: Vec<String> = values.map(|reason| reason.to_string()).collect();
-    // A list that only the broker can read is not judged.
-    let list_of = |key: &str| known.get(key).filter(|list| !list.split(',').any(is_reference));
-    if known.get("listeners").is_some() && list_of("listeners").is_none() {
-        return refusals;
-    }
-    let names = |key: &str| -> Vec<String> {
-        let list = list_of(key).unwrap_or_default().split(',').map(str::trim).filter(|it| !it.is_empty());
-        list.map(|it| it.split_once("://").map_or(it, |(name, _)| name).to_uppercase()).collect()
-    };
-    let listeners = names("listeners");
-    let own: BTreeSet<&String> = listeners.iter().collect();
-    if own.len() < listeners.len() {
-        refusals.push("two of the broker's listeners have the same name".to_owned());
-    }
-    for controllers in names("controller.listener.names").iter().filter(|name| own.contains(name)) {
-        refusals.push(format!("{controllers} is both a listener of the broker and of the controllers"));
-    }
-    let protocols = list_of("listener.security.protocol.map").map(|map| {
-        map.split(',').filter_map(|entry| Some(entry.split_once(':')?.0.trim().to_uppercase())).collect::<BTreeSet<_>>()
-    });
-    for listener in listeners.iter().filter(|name| protocols.as_ref().is_some_and(|known| !known.contains(*name))) {
-        refusals.push(format!("listener.security.protocol.map lacks the listener {listener}"));
-    }
-    let advertised = names("advertised.listeners");
-    for listener in advertised.iter().filter(|name| !own.is_empty() && !own.contains(name)) {
-        refusals.push(format!("advertised.listeners has {listener}, which is not in listeners"));
-    }
-    if known.get("inter.broker.listener.name").is_some() && known.get("security.inter.broker.protocol").is_some() {
-        refusals.push("inter.broker.listener.name and security.inter.broker.protocol exclude each other".to_owned());
-    }
-    if let Some(between) = known.get("inter.broker.listener.name").map(str::to_uppercase) {
-        let is_unknown = known.get("advertised.listeners").is_some() && advertised.is_empty();
-        let reachable = if is_unknown {
-            &Vec::new()
-        } else if advertised.is_empty() {
-            &listeners
-        } else {
-            &advertised
-        };
-        if !reachable.is_empty() && !reachable.contains(&between) {
-            refusals.push(format!("inter.broker.listener.name is {between}, which the broker does not advertise"));
-        }
+pub fn find_refusals(properties: &Properties) -> Vec<String> {
+    let config = BrokerConfig::from(properties.clone());
+    let values = config.all().filter(|(_, value)| !has_reference(value));
+    let invalid = values.filter_map(|(name, value)| ConfigDefs::broker().check_value(name, value).err());
+    let mut refusals: Vec<String> = invalid.map(|reason| reason.to_string()).collect();
+    if config.get("listeners").is_none() || read_list(&config, "listeners").is_some() {
+        refusals.extend(check_listeners(&config));
+        refusals.extend(check_inter_broker_listener(&config));
     }
     refusals
+}
+
+fn check_listeners(config: &BrokerConfig) -> Vec<String> {
+    let mut refusals = Vec::new();
+    let listeners = list_listener_names(config, "listeners");
+    if listeners.iter().collect::<BTreeSet<_>>().len() < listeners.len() {
+        refusals.push("two of the broker's listeners have the same name".to_owned());
+    }
+    for name in list_listener_names(config, "controller.listener.names").iter().filter(|it| listeners.contains(it)) {
+        refusals.push(format!("{name} is both a listener of the broker and of the controllers"));
+    }
+    if let Some(protocols) = read_list(config, "listener.security.protocol.map") {
+        let mapped: BTreeSet<_> =
+            protocols.split(',').filter_map(|entry| Some(entry.split_once(':')?.0.trim().to_uppercase())).collect();
+        for name in listeners.iter().filter(|it| !mapped.contains(*it)) {
+            refusals.push(format!("listener.security.protocol.map lacks the listener {name}"));
+        }
+    }
+    let advertised = list_listener_names(config, "advertised.listeners");
+    for name in advertised.iter().filter(|it| !listeners.is_empty() && !listeners.contains(it)) {
+        refusals.push(format!("advertised.listeners has {name}, which is not in listeners"));
+    }
+    refusals
+}
+
+fn check_inter_broker_listener(config: &BrokerConfig) -> Vec<String> {
+    let Some(name) = config.get("inter.broker.listener.name").map(str::to_uppercase) else { return Vec::new() };
+    let mut refusals = Vec::new();
+    if config.get("security.inter.broker.protocol").is_some() {
+        refusals.push("inter.broker.listener.name and security.inter.broker.protocol exclude each other".to_owned());
+    }
+    let key = if config.get("advertised.listeners").is_some() { "advertised.listeners" } else { "listeners" };
+    let advertised = list_listener_names(config, key);
+    if !advertised.is_empty() && !advertised.contains(&name) {
+        refusals.push(format!("inter.broker.listener.name is {name}, which the broker does not advertise"));
+    }
+    refusals
+}
+
+/// The names in a list of listeners, in upper case; none if the list is absent or unreadable.
+fn list_listener_names(config: &BrokerConfig, key: &str) -> Vec<String> {
+    let entries = read_list(config, key).unwrap_or_default().split(',').map(str::trim).filter(|it| !it.is_empty());
+    entries.map(|it| it.split_once("://").map_or(it, |(name, _)| name).to_uppercase()).collect()
+}
+
+/// The value of `key`, unless an entry of it is a reference that only the broker can resolve.
+fn read_list<'a>(config: &'a BrokerConfig, key: &str) -> Option<&'a str> {
+    config.get(key).filter(|list| !list.split(',').any(is_reference))
 }
 
 /// Whether an entry of a list is a reference as a whole, so that not even the listener's name is known.
@@ -78,7 +87,7 @@ mod tests {
         for line in
             ["", "listeners=${env:L}\n", "advertised.listeners=${env:A}\n", "listener.security.protocol.map=${env:M}\n"]
         {
-            assert_eq!(refusals(&Properties::parse(&format!("{GOOD}{line}")).unwrap()), [""; 0], "{line}");
+            assert_eq!(find_refusals(&Properties::parse(&format!("{GOOD}{line}")).unwrap()), [""; 0], "{line}");
         }
     }
 
@@ -89,6 +98,6 @@ mod tests {
                       config.providers=env\n\
                       config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n\
                       listener.security.protocol.map=IN:SSL,out:PLAINTEXT,CTRL:PLAINTEXT\n";
-        assert_eq!(refusals(&Properties::parse(config).unwrap()), [""; 0]);
+        assert_eq!(find_refusals(&Properties::parse(config).unwrap()), [""; 0]);
     }
 }

@@ -163,7 +163,7 @@ impl QuorumControllers {
 #[async_trait]
 impl ControllerWatch for QuorumControllers {
     async fn next_announcements(&mut self) -> Result<BTreeMap<NodeId, Option<ControllerAnnouncement>>> {
-        let mut news = self.roster.as_ref().map(|roster| roster.news());
+        let mut news = self.roster.as_ref().map(|roster| roster.subscribe());
         let mut reachable = self.announcement.reachable.subscribe();
         loop {
             if let Some(stopped) = self.health.stopped() {

@@ -93,7 +93,7 @@ impl PeerDialer {
 
     fn answered(&self, target: NodeId, link: PeerLink, answer: PeerResponse) -> (PeerResponse, u64) {
         let incarnation = link.found.incarnation;
-        self.roster.heard(target, incarnation);
+        self.roster.note_contact(target, incarnation);
         let mut idle = self.idle.lock();
         let kept = idle.entry(target).or_default();
         if kept.len() < IDLE_MAX {

@@ -234,7 +234,7 @@ impl PeerAnnouncement {
 
     /// The announcement without what may have changed in the meantime: that a controller reaches ZooKeeper is only
     /// valid while it keeps reporting it.
-    pub(crate) fn without_passing_news(&self) -> Self {
+    pub(crate) fn without_transient_fields(&self) -> Self {
         Self { zookeeper_reachable: None, ..self.clone() }
     }
 

@@ -29,7 +29,7 @@ pub(crate) enum PeerRefusal {
     )]
     EndedLog(NodeId),
     #[error("this is controller {own}, not controller {wanted}: check the addresses of the voters")]
-    NotThisOne { own: NodeId, wanted: NodeId },
+    WrongNode { own: NodeId, wanted: NodeId },
     #[error("two controllers have the id {0}: give each an id of its own")]
     OwnId(NodeId),
     #[error("controller {0} is not a member of this quorum: add it first, or check the voters in its configuration")]
@@ -46,7 +46,7 @@ pub(crate) enum PeerRefusal {
     )]
     Directory { id: NodeId, known: DirectoryId, found: DirectoryId },
     #[error("another process with the id {0} is connected: two processes use one id, or copies of one data directory")]
-    Twin(NodeId),
+    DuplicateId(NodeId),
     #[cfg(feature = "tls")]
     #[error(
         "the certificate does not name the host of controller {0}: give that controller one with the host by which the \

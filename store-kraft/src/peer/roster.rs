@@ -20,11 +20,11 @@ use crate::sealed_file;
 
 /// A process that was heard from within this time is still alive, so another one with the same id is a duplicate and
 /// not its successor.
-const ALIVE: Duration = Duration::from_secs(3);
+const ALIVE_FOR: Duration = Duration::from_secs(3);
 
 /// How long an announcement is valid: longer than elections take, even with split votes. But if a leader dies during
 /// the copy, its successor must not have to wait long for its announcement to expire.
-pub(super) const NEWS_KEPT: Duration = Duration::from_secs(15);
+pub(super) const ANNOUNCEMENT_VALID_FOR: Duration = Duration::from_secs(15);
 
 /// This process's identity.
 #[derive(Debug, Clone)]
@@ -37,9 +37,9 @@ pub(crate) struct OwnIdentity {
     pub(crate) ended_logs: BTreeSet<DirectoryId>,
 }
 
-/// What was heard from a controller.
+/// The last contact with a controller's process.
 #[derive(Debug, Clone)]
-struct PeerReport {
+struct PeerContact {
     incarnation: u64,
     at: Instant,
     announced: Option<(PeerAnnouncement, Instant)>,
@@ -47,7 +47,7 @@ struct PeerReport {
 
 /// The current information about another controller.
 #[derive(Debug, Clone)]
-pub(crate) struct PeerNews {
+pub(crate) struct PeerStatus {
     /// How long nothing has been heard from it.
     pub(crate) silent: Duration,
     /// Its last announcement, unless that has expired.
@@ -66,18 +66,18 @@ struct RosterState {
     /// Controllers that are about to be added, so that communication is allowed before they are members.
     invited: BTreeSet<NodeId>,
     /// The directory with which each controller was first seen, if the membership does not contain it.
-    met: BTreeMap<NodeId, DirectoryId>,
-    /// Those in `met` that could not be saved yet. Until they are, they are treated as new each time.
-    unwritten: BTreeSet<NodeId>,
-    heard: BTreeMap<NodeId, PeerReport>,
+    first_directories: BTreeMap<NodeId, DirectoryId>,
+    /// Those in `first_directories` that could not be saved yet. Until they are, they are treated as new each time.
+    unsaved: BTreeSet<NodeId>,
+    contacts: BTreeMap<NodeId, PeerContact>,
     /// The number of open connections that each process made to this one.
-    open: BTreeMap<(NodeId, u64), usize>,
+    connections: BTreeMap<(NodeId, u64), usize>,
 }
 
 impl RosterState {
-    fn speaks_with(&self, id: NodeId) -> bool {
-        let waits = self.forming.as_ref().is_some_and(BTreeSet::is_empty);
-        waits || self.members.contains_key(&id) || self.invited.contains(&id)
+    fn is_peer(&self, id: NodeId) -> bool {
+        let awaits_any_quorum = self.forming.as_ref().is_some_and(BTreeSet::is_empty);
+        awaits_any_quorum || self.members.contains_key(&id) || self.invited.contains(&id)
     }
 }
 
@@ -91,8 +91,8 @@ pub(crate) struct PeerRoster {
     disk: FileSystem,
     /// Held while that file is written.
     writing: tokio::sync::Mutex<()>,
-    /// A counter that changes with every piece of news.
-    news: watch::Sender<u64>,
+    /// A counter that changes whenever something was heard or the members changed.
+    changes: watch::Sender<u64>,
 }
 
 impl PeerRoster {
@@ -106,11 +106,11 @@ impl PeerRoster {
     /// The file is damaged.
     pub(crate) fn open(disk: &FileSystem, raft_dir: &Path, own: OwnIdentity) -> Result<Self, LogError> {
         let path = Self::path(raft_dir);
-        let met: Option<BTreeMap<i32, [u8; 16]>> = sealed_file::read(&path, ValueKind::Directories)?;
-        let met = met.into_iter().flatten().map(|(id, bytes)| (NodeId(id), DirectoryId(Uuid::from_bytes(bytes))));
-        let state = RosterState { met: met.collect(), ..RosterState::default() };
+        let first_directories: Option<BTreeMap<i32, [u8; 16]>> = sealed_file::read(&path, ValueKind::Directories)?;
+        let first_directories = first_directories.into_iter().flatten().map(|(id, bytes)| (NodeId(id), DirectoryId(Uuid::from_bytes(bytes))));
+        let state = RosterState { first_directories: first_directories.collect(), ..RosterState::default() };
         let writing = tokio::sync::Mutex::default();
-        Ok(Self { own, state: Mutex::new(state), path, disk: disk.clone(), writing, news: watch::Sender::new(0) })
+        Ok(Self { own, state: Mutex::new(state), path, disk: disk.clone(), writing, changes: watch::Sender::new(0) })
     }
 
     fn state(&self) -> MutexGuard<'_, RosterState> {
@@ -118,12 +118,12 @@ impl PeerRoster {
     }
 
     /// Notifies whenever something was heard or the members changed.
-    pub(crate) fn news(&self) -> watch::Receiver<u64> {
-        self.news.subscribe()
+    pub(crate) fn subscribe(&self) -> watch::Receiver<u64> {
+        self.changes.subscribe()
     }
 
     fn publish(&self) {
-        self.news.send_modify(|count| *count = count.wrapping_add(1));
+        self.changes.send_modify(|count| *count = count.wrapping_add(1));
     }
 
     /// Sets the members of the quorum, or the configured ones as long as there is no quorum, and the log's id once it
@@ -141,8 +141,8 @@ impl PeerRoster {
             if state.members == others {
                 return;
             }
-            let RosterState { heard, invited, .. } = &mut *state;
-            heard.retain(|id, _| others.contains_key(id) || invited.contains(id));
+            let RosterState { contacts, invited, .. } = &mut *state;
+            contacts.retain(|id, _| others.contains_key(id) || invited.contains(id));
             state.members = others;
         }
         self.publish();
@@ -159,14 +159,14 @@ impl PeerRoster {
     }
 
     /// Whether this controller communicates with `id`.
-    pub(super) fn speaks_with(&self, id: NodeId) -> bool {
-        self.state().speaks_with(id)
+    pub(super) fn is_peer(&self, id: NodeId) -> bool {
+        self.state().is_peer(id)
     }
 
     /// The directory by which a controller is identified.
     pub(crate) fn directory_of(&self, id: NodeId) -> Option<DirectoryId> {
         let state = self.state();
-        state.members.get(&id).and_then(|member| member.directory_id).or_else(|| state.met.get(&id).copied())
+        state.members.get(&id).and_then(|member| member.directory_id).or_else(|| state.first_directories.get(&id).copied())
     }
 
     /// The other members.
@@ -198,10 +198,10 @@ impl PeerRoster {
     /// Why it is refused.
     pub(super) async fn check_caller(&self, hello: &HandshakeRequest) -> Result<(), PeerRefusal> {
         if hello.to != self.own.node_id.0 {
-            return Err(PeerRefusal::NotThisOne { own: self.own.node_id, wanted: NodeId(hello.to) });
+            return Err(PeerRefusal::WrongNode { own: self.own.node_id, wanted: NodeId(hello.to) });
         }
         let is_new = self.check_identity(&hello.from, true, Instant::now())?;
-        self.remember(is_new.then_some(NodeId(hello.from.node_id))).await
+        self.save_directories(is_new.then_some(NodeId(hello.from.node_id))).await
     }
 
     /// Checks a controller that answered.
@@ -210,14 +210,14 @@ impl PeerRoster {
     /// Why it is refused.
     pub(super) async fn check_responder(&self, target: NodeId, found: &PeerIntroduction) -> Result<(), PeerRefusal> {
         if found.node_id != target.0 {
-            return Err(PeerRefusal::NotThisOne { own: NodeId(found.node_id), wanted: target });
+            return Err(PeerRefusal::WrongNode { own: NodeId(found.node_id), wanted: target });
         }
         let is_new = self.check_identity(found, false, Instant::now())?;
-        self.remember(is_new.then_some(target)).await
+        self.save_directories(is_new.then_some(target)).await
     }
 
     /// Returns whether the controller must still be stored as seen.
-    fn check_identity(&self, other: &PeerIntroduction, connects: bool, now: Instant) -> Result<bool, PeerRefusal> {
+    fn check_identity(&self, other: &PeerIntroduction, is_caller: bool, now: Instant) -> Result<bool, PeerRefusal> {
         let own = &self.own;
         let id = NodeId(other.node_id);
         if VERSIONS.agreed(other.versions).is_none() {
@@ -230,7 +230,7 @@ impl PeerRoster {
             return Err(PeerRefusal::OwnId(id));
         }
         let mut state = self.state();
-        if !state.speaks_with(id) {
+        if !state.is_peer(id) {
             return Err(PeerRefusal::NoMember(id));
         }
         let log = other.log_id.map(|bytes| DirectoryId(Uuid::from_bytes(bytes)));
@@ -252,56 +252,56 @@ impl PeerRoster {
         let member = state.members.get(&id);
         // An invited controller will be identified by the directory that it has now.
         let invited = state.invited.contains(&id) && member.is_none();
-        let met = state.met.get(&id).copied().filter(|_| !invited);
-        let known = member.and_then(|member| member.directory_id).or(met);
+        let first_directories = state.first_directories.get(&id).copied().filter(|_| !invited);
+        let known = member.and_then(|member| member.directory_id).or(first_directories);
         if let (Some(known), Some(found)) = (known, directory)
             && known != found
         {
             return Err(PeerRefusal::Directory { id, known, found });
         }
-        if connects && let Some(heard) = state.heard.get(&id) {
-            let open = state.open.get(&(id, heard.incarnation)).is_some_and(|count| *count > 0);
-            if heard.incarnation != other.incarnation && open && now.duration_since(heard.at) < ALIVE {
-                return Err(PeerRefusal::Twin(id));
+        if is_caller && let Some(heard) = state.contacts.get(&id) {
+            let open = state.connections.get(&(id, heard.incarnation)).is_some_and(|count| *count > 0);
+            if heard.incarnation != other.incarnation && open && now.duration_since(heard.at) < ALIVE_FOR {
+                return Err(PeerRefusal::DuplicateId(id));
             }
         }
-        self.note(&mut state, id, other.incarnation, now);
+        self.update_contact(&mut state, id, other.incarnation, now);
         match (known, directory) {
             (None, Some(found)) => {
-                state.met.insert(id, found);
+                state.first_directories.insert(id, found);
                 Ok(true)
             }
-            _ => Ok(state.unwritten.contains(&id)),
+            _ => Ok(state.unsaved.contains(&id)),
         }
     }
 
-    async fn remember(&self, new: Option<NodeId>) -> Result<(), PeerRefusal> {
+    async fn save_directories(&self, new: Option<NodeId>) -> Result<(), PeerRefusal> {
         let Some(new) = new else { return Ok(()) };
         let _writing = self.writing.lock().await;
-        let met: BTreeMap<i32, [u8; 16]> = {
+        let first_directories: BTreeMap<i32, [u8; 16]> = {
             let state = self.state();
-            state.met.iter().map(|(id, directory)| (id.0, *directory.0.as_bytes())).collect()
+            state.first_directories.iter().map(|(id, directory)| (id.0, *directory.0.as_bytes())).collect()
         };
-        let (disk, path, remembered) = (self.disk.clone(), self.path.clone(), met.clone());
+        let (disk, path, remembered) = (self.disk.clone(), self.path.clone(), first_directories.clone());
         let written =
-            tokio::task::spawn_blocking(move || sealed_file::write(&disk, &path, ValueKind::Directories, &met)).await;
+            tokio::task::spawn_blocking(move || sealed_file::write(&disk, &path, ValueKind::Directories, &first_directories)).await;
         let refused = match written {
             Ok(Ok(())) => {
-                self.state().unwritten.retain(|id| !remembered.contains_key(&id.0));
+                self.state().unsaved.retain(|id| !remembered.contains_key(&id.0));
                 return Ok(());
             }
             Ok(Err(error)) => PeerRefusal::Disk(error.to_string()),
             Err(error) => PeerRefusal::Disk(error.to_string()),
         };
-        self.state().unwritten.insert(new);
+        self.state().unsaved.insert(new);
         Err(refused)
     }
 
-    fn note(&self, state: &mut RosterState, id: NodeId, incarnation: u64, now: Instant) {
-        match state.heard.get_mut(&id) {
+    fn update_contact(&self, state: &mut RosterState, id: NodeId, incarnation: u64, now: Instant) {
+        match state.contacts.get_mut(&id) {
             Some(heard) if heard.incarnation == incarnation => heard.at = now,
             _ => {
-                state.heard.insert(id, PeerReport { incarnation, at: now, announced: None });
+                state.contacts.insert(id, PeerContact { incarnation, at: now, announced: None });
             }
         }
     }
@@ -309,51 +309,51 @@ impl PeerRoster {
     /// Records that a controller sent something. Returns whether this process currently owns the id. For example, a
     /// process that was suspended while another one took over its id, on a copy of its directory, is ignored when it
     /// wakes up.
-    pub(super) fn heard(&self, id: NodeId, incarnation: u64) -> bool {
+    pub(super) fn note_contact(&self, id: NodeId, incarnation: u64) -> bool {
         let mut state = self.state();
         let now = Instant::now();
-        let other = state.heard.get(&id).filter(|heard| heard.incarnation != incarnation);
-        if other.is_some_and(|heard| now.duration_since(heard.at) < ALIVE) {
+        let other = state.contacts.get(&id).filter(|heard| heard.incarnation != incarnation);
+        if other.is_some_and(|heard| now.duration_since(heard.at) < ALIVE_FOR) {
             return false;
         }
-        self.note(&mut state, id, incarnation, now);
+        self.update_contact(&mut state, id, incarnation, now);
         true
     }
 
     /// Records a controller's announcement.
     pub(super) fn note_announcement(&self, id: NodeId, incarnation: u64, announced: PeerAnnouncement) {
-        if !self.heard(id, incarnation) {
+        if !self.note_contact(id, incarnation) {
             return;
         }
-        if let Some(heard) = self.state().heard.get_mut(&id) {
+        if let Some(heard) = self.state().contacts.get_mut(&id) {
             heard.announced = Some((announced, Instant::now()));
         }
         self.publish();
     }
 
     /// Counts a connection that `id` made, until the guard is dropped.
-    pub(super) fn connected(&self, id: NodeId, incarnation: u64) -> ConnectionGuard<'_> {
-        *self.state().open.entry((id, incarnation)).or_default() += 1;
+    pub(super) fn track_connection(&self, id: NodeId, incarnation: u64) -> ConnectionGuard<'_> {
+        *self.state().connections.entry((id, incarnation)).or_default() += 1;
         ConnectionGuard { roster: self, key: (id, incarnation) }
     }
 
     /// The number of connections that `id` has open to this controller.
-    pub(super) fn connections(&self, id: NodeId) -> usize {
-        self.state().open.iter().filter(|((of, _), _)| *of == id).map(|(_, count)| count).sum()
+    pub(super) fn count_connections(&self, id: NodeId) -> usize {
+        self.state().connections.iter().filter(|((of, _), _)| *of == id).map(|(_, count)| count).sum()
     }
 
     /// What is known about each other member now.
-    pub(crate) fn describe_members(&self) -> BTreeMap<NodeId, Option<PeerNews>> {
+    pub(crate) fn describe_members(&self) -> BTreeMap<NodeId, Option<PeerStatus>> {
         let state = self.state();
         let now = Instant::now();
         let news = |id| {
-            let heard = state.heard.get(id)?;
-            let announced = heard.announced.as_ref().filter(|(_, at)| now.duration_since(*at) < NEWS_KEPT);
-            Some(PeerNews {
+            let heard = state.contacts.get(id)?;
+            let announced = heard.announced.as_ref().filter(|(_, at)| now.duration_since(*at) < ANNOUNCEMENT_VALID_FOR);
+            Some(PeerStatus {
                 silent: now.duration_since(heard.at),
-                announced: announced.map(|(announced, at)| match now.duration_since(*at) < ALIVE {
+                announced: announced.map(|(announced, at)| match now.duration_since(*at) < ALIVE_FOR {
                     true => announced.clone(),
-                    false => announced.without_passing_news(),
+                    false => announced.without_transient_fields(),
                 }),
             })
         };
@@ -370,10 +370,10 @@ pub(super) struct ConnectionGuard<'a> {
 impl Drop for ConnectionGuard<'_> {
     fn drop(&mut self) {
         let mut state = self.roster.state();
-        if let Some(count) = state.open.get_mut(&self.key) {
+        if let Some(count) = state.connections.get_mut(&self.key) {
             *count -= 1;
             if *count == 0 {
-                state.open.remove(&self.key);
+                state.connections.remove(&self.key);
             }
         }
     }
@@ -560,10 +560,10 @@ mod tests {
         one.note_announcement(NodeId(2), 1, PeerAnnouncement::new(&announcement, Default::default(), None, None));
         let told = || one.describe_members()[&NodeId(2)].clone()?.announced?.announcement();
         assert_eq!(told(), Some(announcement.clone()));
-        tokio::time::advance(ALIVE).await;
+        tokio::time::advance(ALIVE_FOR).await;
         let later = told().unwrap();
         assert_eq!((later.zookeeper_reachable, later.migration_enabled), (None, true));
-        tokio::time::advance(NEWS_KEPT).await;
+        tokio::time::advance(ANNOUNCEMENT_VALID_FOR).await;
         assert_eq!(told(), None);
     }
 
@@ -577,14 +577,14 @@ mod tests {
         one.check_caller(&successor).await.unwrap();
 
         one.check_caller(&hello(&two)).await.unwrap();
-        let connection = one.connected(NodeId(2), 1);
-        assert!(matches!(one.check_caller(&successor).await, Err(PeerRefusal::Twin(NodeId(2)))), "both are alive");
-        tokio::time::advance(ALIVE).await;
+        let connection = one.track_connection(NodeId(2), 1);
+        assert!(matches!(one.check_caller(&successor).await, Err(PeerRefusal::DuplicateId(NodeId(2)))), "both are alive");
+        tokio::time::advance(ALIVE_FOR).await;
         one.check_caller(&successor).await.unwrap();
-        assert!(!one.heard(NodeId(2), 1), "the one that slept wakes up");
-        assert!(one.heard(NodeId(2), 2));
+        assert!(!one.note_contact(NodeId(2), 1), "the one that slept wakes up");
+        assert!(one.note_contact(NodeId(2), 2));
         drop(connection);
-        assert_eq!(one.connections(NodeId(2)), 0);
+        assert_eq!(one.count_connections(NodeId(2)), 0);
     }
 
     #[tokio::test(start_paused = true)]
@@ -605,13 +605,13 @@ mod tests {
         one.note_announcement(NodeId(2), 1, PeerAnnouncement::new(&announcement, Default::default(), None, None));
         let of_two = || one.describe_members().remove(&NodeId(2)).flatten().unwrap();
         assert!(of_two().announced.is_some());
-        tokio::time::advance(NEWS_KEPT).await;
-        one.heard(NodeId(2), 1);
+        tokio::time::advance(ANNOUNCEMENT_VALID_FOR).await;
+        one.note_contact(NodeId(2), 1);
         assert!(of_two().announced.is_none() && of_two().silent.is_zero());
         // A new process has not announced anything.
         one.note_announcement(NodeId(2), 1, PeerAnnouncement::new(&announcement, Default::default(), None, None));
-        tokio::time::advance(ALIVE).await;
-        one.heard(NodeId(2), 5);
+        tokio::time::advance(ALIVE_FOR).await;
+        one.note_contact(NodeId(2), 5);
         assert!(of_two().announced.is_none());
     }
 }

@@ -130,7 +130,7 @@ async fn greet(tcp: TcpStream, answering: &PeerServer) -> Result<(BoxedStream, P
         Ok(()) => answering.roster.check_caller(&hello).await,
         refused => refused,
     };
-    if judged.is_ok() && answering.roster.connections(id) >= CONNECTIONS_MAX {
+    if judged.is_ok() && answering.roster.count_connections(id) >= CONNECTIONS_MAX {
         judged = Err(PeerRefusal::TooMany(id));
     }
     let welcome = match &judged {
@@ -146,7 +146,7 @@ impl PeerServer {
     /// Answers requests until the other side closes the connection.
     async fn answer_all(&self, mut stream: BoxedStream, other: &PeerIntroduction) -> Result<(), DisconnectReason> {
         let id = NodeId(other.node_id);
-        let _connected = self.roster.connected(id, other.incarnation);
+        let _connected = self.roster.track_connection(id, other.incarnation);
         loop {
             let request = match timeout(IDLE_FOR, frame::read(&mut stream, MESSAGE_BYTES_MAX)).await {
                 Ok(Ok(Some(request))) => request,
@@ -154,10 +154,10 @@ impl PeerServer {
                 Ok(Err(error)) => return Err(error.into()),
             };
             let request: PeerRequest = codec::decode(ValueKind::PeerRequest, &request)?;
-            if !self.roster.heard(id, other.incarnation) {
-                return Err(PeerRefusal::Twin(id).into());
+            if !self.roster.note_contact(id, other.incarnation) {
+                return Err(PeerRefusal::DuplicateId(id).into());
             }
-            if !self.roster.speaks_with(id) {
+            if !self.roster.is_peer(id) {
                 return Err(PeerRefusal::NoMember(id).into());
             }
             let answer = self.answer(id, other.incarnation, request).await?;

@@ -7,7 +7,7 @@ use metadata_core::image::ScramCredential;
 
 use super::ZkBackup;
 use crate::client::{ZkAcl, ZkAclEntry};
-use crate::compare::sounds_secret;
+use crate::compare::looks_secret;
 use crate::znode::config::ConfigZnode;
 use crate::znode::password::{PasswordSecret, encode};
 use crate::znode::path::ZnodeKind;
@@ -28,7 +28,7 @@ impl ZkBackup {
             let replace: &dyn Fn(&str, String) -> String = match ZnodeKind::of(path) {
                 ZnodeKind::TopicConfig(_) | ZnodeKind::BrokerConfig(_) => &|key, value| match key {
                     key if is_password_key(key) => encode(REPLACED, path, key, &secret),
-                    key if sounds_secret(key) => REPLACED.to_owned(),
+                    key if looks_secret(key) => REPLACED.to_owned(),
                     _ => value,
                 },
                 ZnodeKind::User(_) | ZnodeKind::UserClient(..) | ZnodeKind::Client(_) | ZnodeKind::Ip(_) => {

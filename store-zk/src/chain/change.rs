@@ -248,9 +248,9 @@ impl ChainActor {
             let mut ops: Vec<ZkOp> = missing
                 .into_iter()
                 .map(|parent| {
-                    let says_nothing =
+                    let is_empty_equivalent =
                         if is_setting(&parent) { ConfigZnode::default().encode() } else { Default::default() };
-                    ZkOp::create(parent.as_str(), says_nothing, acl(&parent))
+                    ZkOp::create(parent.as_str(), is_empty_equivalent, acl(&parent))
                 })
                 .collect();
             ops.push(match (rewrite, there) {

@@ -188,7 +188,7 @@ impl ClaimZnodes {
     /// Who decides the settings, according to the marker; `None` if the marker doesn't contain it.
     pub(crate) fn settings(&self) -> Option<SettingsAuthority> {
         let (marker, _) = self.marker.as_ref()?;
-        SettingsAuthority::of_marker(marker.chain.as_ref()?.projection)
+        SettingsAuthority::from_projection_version(marker.chain.as_ref()?.projection)
     }
 
     /// Decodes the three znodes.

@@ -11,7 +11,7 @@ use metadata_core::store::EmptyConfigs;
 use super::actor::ChainActor;
 use super::shared_settings::expected;
 use crate::client::ZkOp;
-use crate::compare::says_nothing;
+use crate::compare::is_empty_equivalent;
 use crate::project::{ImageProjector, ProjectedEntity};
 use crate::znode::path::{self, ZnodeKind};
 
@@ -33,7 +33,7 @@ impl ChainActor {
             }
         };
         let empty = topics.into_iter().zip(found).filter_map(|(topic, znode)| {
-            let znode = znode.filter(|znode| says_nothing(&ZnodeKind::TopicConfig(&topic), znode.content()))?;
+            let znode = znode.filter(|znode| is_empty_equivalent(&ZnodeKind::TopicConfig(&topic), znode.content()))?;
             Some(EmptyConfigs { topic, version: znode.version.0.into() })
         });
         Ok(empty.collect())

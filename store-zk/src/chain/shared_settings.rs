@@ -22,7 +22,7 @@ use super::difference::is_setting;
 use super::held_back::{self, ForeignChange, HeldBackZnode, ZnodesByPath};
 use super::sync::{DELETIONS_ALWAYS_ALLOWED, ENTITIES_PER_CHUNK, list_entities, read_entities};
 use crate::client::{Stat, WatchEvent, ZkSession, watch_children};
-use crate::compare::says_nothing;
+use crate::compare::is_empty_equivalent;
 use crate::error::zk_error;
 use crate::import::{ImportProblem, ImportRemedy, ZnodeImporter, derived_topic_id};
 use crate::project::{EntityKind, ImageProjector, ProjectedEntity};
@@ -177,7 +177,7 @@ pub(super) fn only_settings(znodes: &ZnodesByPath) -> ZnodesByPath {
 
 /// Whether any of these znodes contains settings.
 fn says_something(znodes: &ZnodesByPath) -> bool {
-    znodes.iter().any(|(path, znode)| !says_nothing(&ZnodeKind::of(path), znode.content()))
+    znodes.iter().any(|(path, znode)| !is_empty_equivalent(&ZnodeKind::of(path), znode.content()))
 }
 
 impl ChainActor {

@@ -20,7 +20,7 @@ use kafka_config::is_password_key;
 
 /// Whether a znode with this data means the same as a missing one: a config without properties, or a resource without
 /// entries.
-pub(crate) fn says_nothing(place: &ZnodeKind<'_>, data: Option<&[u8]>) -> bool {
+pub(crate) fn is_empty_equivalent(place: &ZnodeKind<'_>, data: Option<&[u8]>) -> bool {
     match place {
         ZnodeKind::TopicConfig(_)
         | ZnodeKind::BrokerConfig(_)
@@ -77,7 +77,7 @@ impl From<MalformedData> for ZnodeComparison {
 }
 
 /// Compares by meaning. Both znodes are at `place`.
-pub(crate) fn meaning(
+pub(crate) fn compare_by_meaning(
     place: &ZnodeKind<'_>,
     oracle: &ExpectedZnode,
     candidate: &Znode,
@@ -128,7 +128,7 @@ fn says_the_same(
             let (expected, found) = (next(contents.0)?, next(contents.1)?);
             let begins_there =
                 || ProducerIdBlock::decode(contents.1).map(|block| block.map(|block| ProducerId(block.first)));
-            if context.kafkas.is_some() && begins_there()? == expected {
+            if context.written_by_kafka.is_some() && begins_there()? == expected {
                 return Ok(true);
             }
             let ends_range = ReservedRange::containing(expected.map(|end| ProducerId(end.0 - 1))).is_some();
@@ -149,7 +149,7 @@ fn says_the_same(
 /// that is higher than its own.
 fn same_state(expected: &[u8], found: &[u8], context: &CompareContext) -> Result<bool, MalformedData> {
     let (expected, found) = (PartitionState::decode(expected)?, PartitionState::decode(found)?);
-    let highest = if context.kafkas.is_some() { i32::MAX } else { context.zk_epoch.0 };
+    let highest = if context.written_by_kafka.is_some() { i32::MAX } else { context.zk_epoch.0 };
     let valid_epoch = (1..=highest).contains(&found.controller_epoch.0);
     Ok(valid_epoch && PartitionState { controller_epoch: expected.controller_epoch, ..found } == expected)
 }

@@ -27,7 +27,7 @@
 mod meaning;
 mod redact;
 
-pub(crate) use self::redact::sounds_secret;
+pub(crate) use self::redact::looks_secret;
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -36,7 +36,7 @@ use metadata_core::id::ZkControllerEpoch;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::projection::{EntityDifference, FamilyCounts, StoreComparison};
 
-pub(crate) use meaning::{ZnodeComparison, meaning, same_property, says_nothing};
+pub(crate) use meaning::{ZnodeComparison,  compare_by_meaning, same_property, is_empty_equivalent};
 
 use crate::project::{ExpectedZnode, ProjectionContext};
 use crate::znode::Znode;
@@ -51,19 +51,19 @@ pub struct CompareContext {
     /// `password.encoder.*`, to compare passwords in clear text.
     pub secret: Option<PasswordSecret>,
     /// The metadata version at which Kafka's own controllers have written the znodes, if they have.
-    pub kafkas: Option<MetadataVersion>,
+    pub written_by_kafka: Option<MetadataVersion>,
 }
 
 impl From<&ProjectionContext> for CompareContext {
     fn from(context: &ProjectionContext) -> Self {
-        Self { zk_epoch: context.zk_epoch, secret: context.secret.clone(), kafkas: None }
+        Self { zk_epoch: context.zk_epoch, secret: context.secret.clone(), written_by_kafka: None }
     }
 }
 
 impl CompareContext {
     /// Whether Kafka's own controllers could not copy this and left it as it was: delegation tokens.
-    fn is_left_alone(&self, place: &ZnodeKind<'_>) -> bool {
-        matches!(place, ZnodeKind::Token(_)) && self.kafkas.is_some_and(|version| !version.supports_delegation_tokens())
+    fn is_skipped_by_kafka(&self, kind: &ZnodeKind<'_>) -> bool {
+        matches!(kind, ZnodeKind::Token(_)) && self.written_by_kafka.is_some_and(|version| !version.supports_delegation_tokens())
     }
 }
 
@@ -80,7 +80,7 @@ pub struct ZnodeComparer {
     families: BTreeMap<ZnodeFamily, FamilyCounts>,
     comparison: StoreComparison,
     /// The first partition state with a version above its epoch, and how many there are.
-    ahead: Option<(String, u64)>,
+    versions_ahead: Option<(String, u64)>,
 }
 
 impl ZnodeComparer {
@@ -91,14 +91,14 @@ impl ZnodeComparer {
             differences_max,
             families: BTreeMap::new(),
             comparison: StoreComparison::default(),
-            ahead: None,
+            versions_ahead: None,
         }
     }
 
     /// Compares the expected znode at `path` with the existing one.
-    pub(crate) fn compare_znode(&mut self, path: &str, oracle: Option<&ExpectedZnode>, candidate: Option<&Znode>) {
-        let place = ZnodeKind::of(path);
-        let family = place.family();
+    pub(crate) fn compare_znode(&mut self, path: &str, expected: Option<&ExpectedZnode>, actual: Option<&Znode>) {
+        let kind = ZnodeKind::of(path);
+        let family = kind.family();
         let counts = self.families.entry(family).or_default();
         if !family.is_projected() {
             counts.ignored += 1;
@@ -108,8 +108,8 @@ impl ZnodeComparer {
             return;
         }
         counts.compared += 1;
-        let equal = match (oracle, candidate) {
-            (Some(oracle), Some(candidate)) => match meaning(&place, oracle, candidate, &self.context) {
+        let equal = match (expected, actual) {
+            (Some(expected), Some(actual)) => match compare_by_meaning(&kind, expected, actual, &self.context) {
                 ZnodeComparison::Same { masked } => {
                     counts.masked += u64::from(masked);
                     true
@@ -117,10 +117,10 @@ impl ZnodeComparer {
                 ZnodeComparison::VersionAhead { version, epoch } => {
                     counts.masked += 1;
                     let first = || format!("{path} has version {version}, above its partition epoch {epoch}");
-                    self.ahead.get_or_insert_with(|| (first(), 0)).1 += 1;
+                    self.versions_ahead.get_or_insert_with(|| (first(), 0)).1 += 1;
                     true
                 }
-                ZnodeComparison::VersionBehind { .. } if self.context.kafkas.is_some() => {
+                ZnodeComparison::VersionBehind { .. } if self.context.written_by_kafka.is_some() => {
                     counts.masked += 1;
                     true
                 }
@@ -131,14 +131,14 @@ impl ZnodeComparer {
                 | ZnodeComparison::Malformed(_) => false,
             },
             // Kafka would create this container on its next start anyway.
-            (None, Some(_)) if matches!(place, ZnodeKind::Container) => true,
-            (None, Some(candidate))
-                if says_nothing(&place, candidate.content()) || self.context.is_left_alone(&place) =>
+            (None, Some(_)) if matches!(kind, ZnodeKind::Container) => true,
+            (None, Some(actual))
+                if is_empty_equivalent(&kind, actual.content()) || self.context.is_skipped_by_kafka(&kind) =>
             {
                 counts.masked += 1;
                 true
             }
-            (Some(oracle), None) if self.context.kafkas.is_some() && says_nothing(&place, oracle.data.as_deref()) => {
+            (Some(expected), None) if self.context.written_by_kafka.is_some() && is_empty_equivalent(&kind, expected.data.as_deref()) => {
                 counts.masked += 1;
                 true
             }
@@ -148,8 +148,8 @@ impl ZnodeComparer {
         if !equal {
             counts.divergent += 1;
             if self.comparison.differences.len() < self.differences_max {
-                let (oracle, candidate) = redact::sides(&place, oracle, candidate, &self.context);
-                self.comparison.differences.push(EntityDifference { entity: path.to_owned(), oracle, candidate });
+                let (expected, actual) = redact::sides(&kind, expected, actual, &self.context);
+                self.comparison.differences.push(EntityDifference { entity: path.to_owned(), oracle: expected, candidate: actual });
             }
         }
     }
@@ -158,7 +158,7 @@ impl ZnodeComparer {
     pub fn finish(mut self) -> (StoreComparison, Option<String>) {
         let families = self.families.into_iter().map(|(family, counts)| (family.to_string(), counts));
         self.comparison.families = families.collect();
-        let warning = self.ahead.map(|(first, count)| match count {
+        let warning = self.versions_ahead.map(|(first, count)| match count {
             1 => format!("{first}: restart the brokers of this partition after a rollback"),
             _ => format!("{first}, and so have {} others: restart the brokers after a rollback", count - 1),
         });
@@ -168,21 +168,21 @@ impl ZnodeComparer {
 
 /// Compares two trees, each in the order of a walk ([`walk_order`]).
 pub fn compare_trees(
-    oracle: impl IntoIterator<Item = ExpectedZnode>,
-    candidate: impl IntoIterator<Item = (String, Znode)>,
+    expected_tree: impl IntoIterator<Item = ExpectedZnode>,
+    actual_tree: impl IntoIterator<Item = (String, Znode)>,
     comparer: &mut ZnodeComparer,
 ) {
-    let mut oracle = oracle.into_iter().peekable();
-    let mut candidate = candidate.into_iter().peekable();
+    let mut expected_tree = expected_tree.into_iter().peekable();
+    let mut actual_tree = actual_tree.into_iter().peekable();
     loop {
-        let order = match (oracle.peek(), candidate.peek()) {
+        let order = match (expected_tree.peek(), actual_tree.peek()) {
             (Some(expected), Some((path, _))) => walk_order(&expected.path, path),
             (Some(_), None) => Ordering::Less,
             (None, Some(_)) => Ordering::Greater,
             (None, None) => return,
         };
-        let expected = if order.is_le() { oracle.next() } else { None };
-        let found = if order.is_ge() { candidate.next() } else { None };
+        let expected = if order.is_le() { expected_tree.next() } else { None };
+        let found = if order.is_ge() { actual_tree.next() } else { None };
         match (&expected, &found) {
             (_, Some((path, znode))) => comparer.compare_znode(path, expected.as_ref(), Some(znode)),
             (Some(expected), None) => comparer.compare_znode(&expected.path, Some(expected), None),
@@ -204,7 +204,7 @@ mod tests {
 
     fn context() -> CompareContext {
         let secret = Some(PasswordSecret::new("encoder-secret"));
-        CompareContext { zk_epoch: ZkControllerEpoch(9), secret, kafkas: None }
+        CompareContext { zk_epoch: ZkControllerEpoch(9), secret, written_by_kafka: None }
     }
 
     fn expected(path: &str, data: &str) -> ExpectedZnode {
@@ -374,22 +374,22 @@ mod tests {
             (ids, block(0, 999), block(1000, 1999), 0),
             (ids, block(0, 999), block(2000, 2999), 1),
         ] {
-            let mut comparer = ZnodeComparer::new(CompareContext { kafkas: KAFKAS, ..context() }, 10);
+            let mut comparer = ZnodeComparer::new(CompareContext { written_by_kafka: KAFKAS, ..context() }, 10);
             comparer.compare_znode(path, Some(&expected(path, &oracle)), Some(&found(&candidate, 5)));
             assert_eq!(comparer.finish().0.total().divergent, divergent, "{candidate}");
         }
         let topic = "/config/topics/t";
         for (kafkas, properties, divergent) in [(KAFKAS, "", 0), (KAFKAS, r#""a":"1""#, 1), (None, "", 1)] {
-            let mut comparer = ZnodeComparer::new(CompareContext { kafkas, ..context() }, 10);
+            let mut comparer = ZnodeComparer::new(CompareContext { written_by_kafka: kafkas, ..context() }, 10);
             comparer.compare_znode(topic, Some(&expected(topic, &config(properties))), None);
             assert_eq!(comparer.finish().0.total().divergent, divergent, "{kafkas:?} {properties}");
         }
         for (kafkas, divergent) in [(Some(MetadataVersion::V3_6_IV1), 0), (KAFKAS, 1), (None, 1)] {
-            let mut comparer = ZnodeComparer::new(CompareContext { kafkas, ..context() }, 10);
+            let mut comparer = ZnodeComparer::new(CompareContext { written_by_kafka: kafkas, ..context() }, 10);
             comparer.compare_znode("/delegation_token/tokens/t", None, Some(&found("{}", 0)));
             assert_eq!(comparer.finish().0.total().divergent, divergent, "a token, {kafkas:?}");
         }
-        let mut comparer = ZnodeComparer::new(CompareContext { kafkas: KAFKAS, ..context() }, 10);
+        let mut comparer = ZnodeComparer::new(CompareContext { written_by_kafka: KAFKAS, ..context() }, 10);
         comparer.compare_znode(STATE, Some(&expected(STATE, &state(9))), Some(&found(&state(9), 4)));
         let total = comparer.finish().0.total();
         assert_eq!((total.masked, total.divergent), (1, 0), "its version is behind, as Kafka leaves it");

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::CompareContext;
-use super::meaning::{ZnodeComparison, meaning};
+use super::meaning::{ZnodeComparison, compare_by_meaning};
 use crate::project::ExpectedZnode;
 use crate::znode::config::ConfigZnode;
 use crate::znode::path::ZnodeKind;
@@ -24,7 +24,7 @@ pub(super) fn sides(
     context: &CompareContext,
 ) -> (Option<String>, Option<String>) {
     if let (Some(expected), Some(found)) = (oracle, candidate) {
-        match meaning(place, expected, found, context) {
+        match compare_by_meaning(place, expected, found, context) {
             ZnodeComparison::Malformed(reason) => {
                 return (Some(show(place, expected.data.as_deref(), None)), Some(format!("malformed: {reason}")));
             }
@@ -45,7 +45,7 @@ pub(super) fn sides(
 fn show(place: &ZnodeKind<'_>, data: Option<&[u8]>, other_side: Option<&[u8]>) -> String {
     let Some(data) = data.filter(|data| !data.is_empty()) else { return "no data".to_owned() };
     let secret: fn(&str, &str) -> bool = match place {
-        ZnodeKind::TopicConfig(_) | ZnodeKind::BrokerConfig(_) => |key, _| sounds_secret(key),
+        ZnodeKind::TopicConfig(_) | ZnodeKind::BrokerConfig(_) => |key, _| looks_secret(key),
         // Anything among quotas that is not a number may be a credential.
         ZnodeKind::User(_) | ZnodeKind::UserClient(..) | ZnodeKind::Client(_) | ZnodeKind::Ip(_) => {
             |_, text| quota::parse(text).is_none()
@@ -63,7 +63,7 @@ fn show(place: &ZnodeKind<'_>, data: Option<&[u8]>, other_side: Option<&[u8]>) -
 
 /// Kafka treats every config that it doesn't know as a secret. Plugins have configs with names of their own, and by
 /// convention the name of a secret shows what it is.
-pub(crate) fn sounds_secret(key: &str) -> bool {
+pub(crate) fn looks_secret(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
     is_password_key(&key) || ["password", "secret", "token", "credential"].iter().any(|word| key.contains(word))
 }

@@ -4,7 +4,7 @@
 //! - [`ImageProjector`] returns the tree of an image, as a whole or entity by entity; [`plan_sync`] plans the operations
 //!   that make ZooKeeper's content equal to it.
 //!
-//! Which operations a plan has, and in which order, depends only on the two images, on `notify` and on `settings`, so a
+//! The operations of a plan and their order depend only on the two images, and on `notify` and `settings` of the [`ProjectionContext`]. So a
 //! leader that continues a plan after a failover, under a new claim, counts the same operations. The claimed epoch, the
 //! secret and the access mode only affect data. Change [`PROJECTION_VERSION`] with every change that breaks this for
 //! existing images.
@@ -100,7 +100,7 @@ impl SettingsAuthority {
     }
 
     /// The value for a marker with this version; `None` if the marker is older than this distinction.
-    pub(crate) const fn of_marker(projection_version: u32) -> Option<Self> {
+    pub(crate) const fn from_projection_version(projection_version: u32) -> Option<Self> {
         match projection_version {
             0..4 => None,
             even if even.is_multiple_of(2) => Some(Self::FromTheLog),
@@ -144,7 +144,7 @@ pub struct ProjectionPlan {
 }
 
 impl ProjectionPlan {
-    /// The operations that must not be sent, by index, in the form of operations that were planned again as nothing.
+    /// The indices of the operations that must not be sent, each with nothing as its replacement.
     pub fn withheld_ops(&self) -> BTreeMap<u32, ReplacementOps> {
         let ops = (0u32..).zip(&self.ops);
         ops.filter(|(_, op)| self.withheld.contains(&op.entity))
@@ -188,19 +188,19 @@ impl std::fmt::Debug for ExpectedZnode {
 /// size of the images, with one exception: if an assignment changes, its whole topic is written.
 pub fn project(before: &MetadataImage, after: &MetadataImage, context: &ProjectionContext) -> ProjectionPlan {
     let mut planner = OpPlanner::new(context);
-    let settings_too = context.settings == SettingsAuthority::FromTheLog;
+    let writes_settings = context.settings == SettingsAuthority::FromTheLog;
     for family in MetadataFamily::ALL {
         match family {
             // Brokers and controllers register themselves, and ZooKeeper has no feature levels.
             MetadataFamily::Features | MetadataFamily::Registrations => {}
             MetadataFamily::Topics => topics::project(before, after, &mut planner),
-            MetadataFamily::Configs if settings_too => configs::project(before, after, &mut planner),
+            MetadataFamily::Configs if writes_settings => configs::project(before, after, &mut planner),
             // A user's znode contains both.
-            MetadataFamily::Quotas if settings_too => quotas::project(before, after, &mut planner),
+            MetadataFamily::Quotas if writes_settings => quotas::project(before, after, &mut planner),
             MetadataFamily::Credentials => {}
             MetadataFamily::ProducerIds => project_producer_id(before, after, &mut planner),
-            MetadataFamily::Acls if settings_too => acls::project(before, after, &mut planner),
-            MetadataFamily::Tokens if settings_too => tokens::project(before, after, &mut planner),
+            MetadataFamily::Acls if writes_settings => acls::project(before, after, &mut planner),
+            MetadataFamily::Tokens if writes_settings => tokens::project(before, after, &mut planner),
             // ZooKeeper decides these.
             MetadataFamily::Configs | MetadataFamily::Quotas | MetadataFamily::Acls | MetadataFamily::Tokens => {}
         }
@@ -209,9 +209,9 @@ pub fn project(before: &MetadataImage, after: &MetadataImage, context: &Projecti
     let touched: BTreeSet<&ProjectedEntity> = plan.ops.iter().map(|op| &op.entity).collect();
     let withheld =
         touched.into_iter().filter_map(|entity| Some((entity.clone(), configs::withheld(after, entity, context)?)));
-    let (withheld, losses): (BTreeSet<ProjectedEntity>, Vec<UnrepresentableEntity>) = withheld.unzip();
+    let (withheld, unrepresentable): (BTreeSet<ProjectedEntity>, Vec<UnrepresentableEntity>) = withheld.unzip();
     plan.withheld = withheld;
-    plan.unrepresentable.extend(losses);
+    plan.unrepresentable.extend(unrepresentable);
     plan
 }
 

@@ -10,7 +10,7 @@ use metadata_core::store::UnrepresentableEntity;
 
 use super::planner::{OpPlanner, loss};
 use super::{ExpectedZnode, ImageProjector, PlannedOp, ProjectedEntity, SettingsAuthority};
-use crate::compare::{CompareContext, ZnodeComparison, meaning, says_nothing};
+use crate::compare::{CompareContext, ZnodeComparison,  compare_by_meaning, is_empty_equivalent};
 use crate::znode::Znode;
 use crate::znode::partition::PartitionState;
 use crate::znode::path::{self, ZnodeKind, walk_order};
@@ -163,7 +163,7 @@ impl EntitySync<'_> {
             self.planner.warn(format!("{path} is not one of Kafka's znodes, so it is kept"));
             for above in path.match_indices('/').filter_map(|(end, _)| path.get(..end)) {
                 let emptied = surplus.remove(above)
-                    && actual.get(above).is_some_and(|znode| !says_nothing(&ZnodeKind::of(above), znode.content()));
+                    && actual.get(above).is_some_and(|znode| !is_empty_equivalent(&ZnodeKind::of(above), znode.content()));
                 if emptied {
                     self.plan.written += 1;
                     self.planner.set(self.entity, above, None);
@@ -185,7 +185,7 @@ impl EntitySync<'_> {
             // again at once.
             let place = ZnodeKind::of(path);
             let comes_back = expected_paths.contains(path) || matches!(place, ZnodeKind::TopicConfig(_));
-            if !comes_back && !actual.get(path).is_some_and(|znode| says_nothing(&place, znode.content())) {
+            if !comes_back && !actual.get(path).is_some_and(|znode| is_empty_equivalent(&place, znode.content())) {
                 self.planner.notify(self.entity, path);
             }
         }
@@ -197,13 +197,13 @@ impl EntitySync<'_> {
         if let (Some(PartitionEpoch(epoch)), Some(data)) = (node.partition_epoch, &node.data) {
             self.planner.pad(self.entity, &node.path, data, 0, epoch);
         }
-        if !says_nothing(&ZnodeKind::of(&node.path), node.data.as_deref()) {
+        if !is_empty_equivalent(&ZnodeKind::of(&node.path), node.data.as_deref()) {
             self.planner.notify(self.entity, &node.path);
         }
     }
 
     fn repair(&mut self, node: &ExpectedZnode, found: &Znode) {
-        match meaning(&ZnodeKind::of(&node.path), node, found, &self.context) {
+        match compare_by_meaning(&ZnodeKind::of(&node.path), node, found, &self.context) {
             ZnodeComparison::Same { .. } => {}
             ZnodeComparison::VersionAhead { version, epoch } => self.warn_ahead(node, version, epoch),
             ZnodeComparison::VersionBehind { version, epoch } => {

@@ -19,7 +19,7 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::ZkControllerEpoch;
 use metadata_core::image::MetadataImage;
 use metadata_core::rollback::{
-    ActiveZkController, ControllerRole, KeptEntry, OwnLogState, PartitionSurvey, RollbackPlan, RollbackStage,
+    ActiveZkController, ControllerRole, ZnodeBackup, OwnLogState, PartitionSurvey, RollbackPlan, RollbackStage,
 };
 
 use self::partitions::look_at_partitions;
@@ -69,9 +69,9 @@ async fn find(session: &Arc<dyn ZkSession>) -> Result<ObservedZnodes> {
 }
 
 impl ObservedZnodes {
-    fn kept(&self, path: &str) -> Option<KeptEntry> {
+    fn kept(&self, path: &str) -> Option<ZnodeBackup> {
         let NodeData { data, stat } = self.raw.get(path)?;
-        Some(KeptEntry {
+        Some(ZnodeBackup {
             path: path.to_owned(),
             data: data.to_vec(),
             zk_version: stat.version,
@@ -100,7 +100,7 @@ impl ObservedZnodes {
             raise,
             epoch_zk_version: self.observed.controller_epoch.map(|it| it.zk_version),
             deleted: marker.into_iter().chain(guard).chain(controller).collect(),
-            epoch_entry: self.kept(path::CONTROLLER_EPOCH),
+            epoch_znode: self.kept(path::CONTROLLER_EPOCH),
             unfinished,
             position: self.observed.marker.as_ref().map(|(marker, _)| marker.position),
             partitions,
@@ -213,7 +213,7 @@ mod tests {
 
     #[test]
     fn the_multi_checks_or_sets_the_epoch_before_it_deletes() {
-        let entry = |path: &str, version| KeptEntry {
+        let entry = |path: &str, version| ZnodeBackup {
             path: path.to_owned(),
             data: Vec::new(),
             zk_version: ZkVersion(version),
@@ -230,7 +230,7 @@ mod tests {
             raise: Some(raise),
             epoch_zk_version: Some(ZkVersion(9)),
             deleted: vec![entry("/migration", 33), entry("/controller", 0)],
-            epoch_entry: None,
+            epoch_znode: None,
             unfinished: None,
             position: None,
             partitions: PartitionSurvey::default(),

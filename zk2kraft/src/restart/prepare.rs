@@ -6,7 +6,7 @@ use std::path::Path;
 use ::checks::Code;
 use controller::failure::{Failure, refuse};
 use controller::roll::RestartBaseline;
-use kafka_config::kraft_mode::{allowed_urls_option, in_kraft_mode, refusals};
+use kafka_config::kraft_mode::{allowed_urls_option, in_kraft_mode, find_refusals};
 use kafka_config::{BrokerConfig, BrokerRelease, Properties};
 use metadata_core::id::NodeId;
 use store_kraft::log::BrokerDir;
@@ -132,7 +132,7 @@ pub(crate) async fn prepare(
     if let Some(release) = before.old_release {
         old.keep_behaviour_of(release, &mut new);
     }
-    let refusals = refusals(&new);
+    let refusals = find_refusals(&new);
     if !refusals.is_empty() {
         return Err(not_started(id, refusals));
     }

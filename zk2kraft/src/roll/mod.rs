@@ -24,7 +24,7 @@ use controller::failure::{ExitStatus, Failure, refuse};
 use controller::roll::{RestartBaseline, RollQuestion, RollReport, RollStage};
 use futures::future::{join_all, try_join_all};
 use futures::stream::{self, StreamExt as _};
-use kafka_config::kraft_mode::refusals;
+use kafka_config::kraft_mode::find_refusals;
 use kafka_config::{BrokerConfig, Properties};
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
@@ -425,7 +425,7 @@ impl<'a> BrokerRoll<'a> {
         }
         // An interrupted restart has already replaced the file.
         check_disks_can_be_watched(id, old, before, log_dirs, false)?;
-        let refusals = refusals(old.written());
+        let refusals = find_refusals(old.written());
         if !refusals.is_empty() {
             return Err(not_started(id, refusals));
         }

@@ -6,7 +6,7 @@ use kafka_protocol::messages::{CreateAclsRequest, CreateAclsResponse, DeleteAcls
 use metadata_core::id::AclId;
 use metadata_core::image::{AccessControlEntry, ResourcePattern};
 
-use super::{AdminService, code_and_message, fresh_id};
+use super::{AdminService, code_and_message, generate_id};
 use crate::convert::text;
 use crate::decide::acls::{self, AclFilter};
 use crate::decide::elections::ClusterFitness;
@@ -31,7 +31,7 @@ impl AdminService {
                 operation: it.operation,
                 permission_type: it.permission_type,
             };
-            entries.push((AclId(fresh_id()?), entry));
+            entries.push((AclId(generate_id()?), entry));
         }
         let decide = |fitness: &ClusterFitness<'_>| Ok(acls::create(fitness.image, &entries));
         let outcomes = self.write_settings(false, decide).await?;

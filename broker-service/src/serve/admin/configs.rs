@@ -73,10 +73,10 @@ impl AdminService {
         let may = |alteration: ConfigAlteration| match alteration.resource.resource_type {
             ConfigResourceType::Topic => {
                 let name = &alteration.resource.name;
-                let may = self.may(caller, AclAction::on_topic(Operation::AlterConfigs, name));
+                let may = self.authorize(caller, AclAction::on_topic(Operation::AlterConfigs, name));
                 if may { Ok(alteration) } else { Err(topic_denied(Operation::AlterConfigs, name)) }
             }
-            _ if self.may(caller, AclAction::on_cluster(Operation::AlterConfigs)) => Ok(alteration),
+            _ if self.authorize(caller, AclAction::on_cluster(Operation::AlterConfigs)) => Ok(alteration),
             _ => Err(ApiError::new(KafkaError::ClusterAuthorizationFailed, "not allowed: AlterConfigs on the cluster")),
         };
         let wanted: Vec<Result<ConfigAlteration, ApiError>> = wanted.into_iter().map(|it| it.and_then(may)).collect();

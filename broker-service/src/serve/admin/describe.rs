@@ -115,7 +115,7 @@ impl AdminService {
         let resource_type = ConfigResourceType::from_code(asked.resource_type);
         match resource_type {
             ConfigResourceType::Topic => {
-                if !self.may(caller, AclAction::on_topic(Operation::DescribeConfigs, name)) {
+                if !self.authorize(caller, AclAction::on_topic(Operation::DescribeConfigs, name)) {
                     return Err(topic_denied(Operation::DescribeConfigs, name));
                 }
                 if image.topics().id(name).is_none() {
@@ -125,7 +125,7 @@ impl AdminService {
                 Ok(of_topic(image, name, own, &self.options.topics.configs))
             }
             ConfigResourceType::Broker => {
-                if !self.may(caller, AclAction::on_cluster(Operation::DescribeConfigs)) {
+                if !self.authorize(caller, AclAction::on_cluster(Operation::DescribeConfigs)) {
                     let why = "not allowed: DescribeConfigs on the cluster";
                     return Err(ApiError::new(KafkaError::ClusterAuthorizationFailed, why));
                 }

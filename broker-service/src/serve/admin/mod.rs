@@ -45,14 +45,14 @@ use crate::wire::RequestCaller;
 use crate::write::{CommittedWrite, MetadataWriter};
 
 /// How long a response waits for brokers in ZooKeeper mode to learn of its change. It usually takes milliseconds.
-const TOLD_WITHIN: Duration = Duration::from_secs(1);
+const DELIVERED_WITHIN: Duration = Duration::from_secs(1);
 
 /// How clients' requests are answered: the settings of a Kafka controller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdminOptions {
     /// Authorization by the access control entries in the log: `authorizer.class.name`. `None` allows everything.
     pub authorizer: Option<AclAuthorizer>,
-    /// Whom it serves where a Java class would decide. It takes precedence over `authorizer`.
+    /// The users that are served if the brokers have an authorizer or a principal builder that is not Kafka's. It takes precedence over `authorizer`.
     pub named_users: NamedUsers,
     /// The settings for delegation tokens; `None` disables them.
     pub tokens: Option<TokenSettings>,
@@ -127,17 +127,17 @@ impl AdminService {
     }
 
     /// Whether the caller may do this. A refusal is logged.
-    pub(super) fn may(&self, caller: &RequestCaller, action: AclAction<'_>) -> bool {
-        let may = self.allows(caller, &action);
-        if !may {
+    pub(super) fn authorize(&self, caller: &RequestCaller, action: AclAction<'_>) -> bool {
+        let is_allowed = self.allows(caller, &action);
+        if !is_allowed {
             let AclAction { operation, resource_type, name } = action;
             let (principal, address, name) = (&caller.principal, caller.address.ip(), excerpt(name));
             tracing::warn!(target: SECURITY_LOG, %principal, %address, ?operation, ?resource_type, name, "not allowed");
         }
-        may
+        is_allowed
     }
 
-    /// As [`Self::may`], for a question whose answer does not refuse a request.
+    /// As [`Self::authorize`], for a question whose answer does not refuse a request.
     pub(super) fn allows(&self, caller: &RequestCaller, action: &AclAction<'_>) -> bool {
         if let Some(allows) = self.options.named_users.allows(&caller.principal, action) {
             return allows;
@@ -178,14 +178,14 @@ impl AdminService {
         decide: impl Fn(&ClusterFitness<'_>) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<A, KafkaError> {
         let written = self.write(WriteClass::Administrative, timeout_ms, validate_only, decide).await?;
-        Ok(self.answer_once_told(written).await)
+        Ok(self.answer_after_delivery(written).await)
     }
 
     /// In ZooKeeper mode the controller answers once it has the change in its own metadata cache, which the other brokers
     /// get at the same moment (`DelayedCreatePartitions`). So clients are used to finding a new topic at once.
-    async fn answer_once_told<A>(&self, written: CommittedWrite<A>) -> A {
+    async fn answer_after_delivery<A>(&self, written: CommittedWrite<A>) -> A {
         if written.records > 0 {
-            self.deliveries.wait_until_told(written.end.end_offset, TOLD_WITHIN).await;
+            self.deliveries.wait_until_delivered(written.end.end_offset, DELIVERED_WITHIN).await;
         }
         written.answer
     }
@@ -198,8 +198,8 @@ impl AdminService {
         decide: impl Fn(&ClusterFitness<'_>) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<CommittedWrite<A>, KafkaError> {
         let decide = |image: &MetadataImage| {
-            let there = alive(&self.migration, image);
-            let decided = decide(&ClusterFitness { image, in_zookeeper: Some(&there) })?;
+            let in_zookeeper = alive(&self.migration, image);
+            let decided = decide(&ClusterFitness { image, in_zookeeper: Some(&in_zookeeper) })?;
             let records = if validate_only { Vec::new() } else { decided.records };
             Ok(ControllerResult { records, answer: decided.answer })
         };
@@ -227,7 +227,7 @@ impl AdminService {
             })
             .collect();
         let voters = self.migration.watch().borrow().voters.clone();
-        let others = voters.into_iter().map(|(id, told)| (id, told.map(|told| told.metadata_versions))).collect();
+        let others = voters.into_iter().map(|(id, announced)| (id, announced.map(|announced| announced.metadata_versions))).collect();
         let decide = |image: &MetadataImage| {
             let decided = features::update(image, MetadataVersionRange::production(), &others, &wanted);
             let records = if request.validate_only { Vec::new() } else { decided.records };
@@ -285,7 +285,7 @@ fn topic_denied(operation: Operation, name: &str) -> ApiError {
 ///
 /// # Errors
 /// UNKNOWN_SERVER_ERROR: the operating system does not provide random numbers.
-pub(super) fn fresh_id() -> Result<Uuid, KafkaError> {
+pub(super) fn generate_id() -> Result<Uuid, KafkaError> {
     let mut bytes = [0; 32];
     getrandom::fill(&mut bytes).map_err(|error| {
         tracing::error!(%error, "the operating system does not provide random numbers");

@@ -107,7 +107,7 @@ impl AdminService {
         let decide = |fitness: &ClusterFitness<'_>| Ok(elect_leaders(fitness, wanted, named.as_deref()));
         // Partitions may be unavailable, so this must not wait at the gate.
         let outcomes =
-            self.answer_once_told(self.write(WriteClass::LeaderAndIsr, i32::MAX, false, decide).await?).await;
+            self.answer_after_delivery(self.write(WriteClass::LeaderAndIsr, i32::MAX, false, decide).await?).await;
         let mut results: Vec<ReplicaElectionResult> = Vec::new();
         for (topic, partition, outcome) in outcomes {
             let (code, message) = code_and_message(&outcome);

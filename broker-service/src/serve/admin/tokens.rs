@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
     ExpireDelegationTokenResponse, RenewDelegationTokenRequest, RenewDelegationTokenResponse,
 };
 
-use super::{AdminService, fresh_id};
+use super::{AdminService, generate_id};
 use crate::convert::text;
 use crate::decide::authorize::{AclAction, Operation, ResourceType};
 use crate::decide::elections::ClusterFitness;
@@ -37,7 +37,7 @@ impl AdminService {
             let name = owner.to_string();
             let action =
                 AclAction { operation: Operation::CreateTokens, resource_type: ResourceType::User, name: &name };
-            if !self.may(caller, action) {
+            if !self.authorize(caller, action) {
                 return Err(KafkaError::DelegationTokenAuthorizationFailed);
             }
             // Older brokers can't read such a token (KIP-373), and refuse the request in the same way.
@@ -51,7 +51,7 @@ impl AdminService {
             renewers: request.renewers.iter().map(|it| named(&it.principal_type, &it.principal_name)).collect(),
             max_lifetime: millis(request.max_lifetime_ms).filter(|it| !it.is_zero()),
         };
-        let (token_id, now) = (fresh_id()?.to_string(), now());
+        let (token_id, now) = (generate_id()?.to_string(), now());
         let decide = |fitness: &ClusterFitness<'_>| {
             tokens::create(fitness.image, self.options.tokens.as_ref(), now, &token_id, &wanted)
         };

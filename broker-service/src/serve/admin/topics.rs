@@ -15,7 +15,7 @@ use metadata_core::id::{PartitionId, TopicId};
 use metadata_core::image::MetadataImage;
 
 use super::mutations::RequestQuota;
-use super::{AdminService, TOLD_WITHIN, code_and_message, fresh_id, topic_denied};
+use super::{AdminService, DELIVERED_WITHIN, code_and_message, generate_id, topic_denied};
 use crate::convert::{from_kafka, node, text, to_kafka, topic_name};
 use crate::decide::assignment::ManualAssignment;
 use crate::decide::authorize::{AclAction, Operation};
@@ -36,13 +36,13 @@ impl AdminService {
     ) -> Result<CreateTopicsResponse, KafkaError> {
         let every = self.allows(caller, &AclAction::on_cluster(Operation::Create));
         let allowed =
-            |topic: &&CreatableTopic| every || self.may(caller, AclAction::on_topic(Operation::Create, &topic.name));
+            |topic: &&CreatableTopic| every || self.authorize(caller, AclAction::on_topic(Operation::Create, &topic.name));
         let (allowed, denied): (Vec<_>, Vec<_>) = request.topics.iter().partition(allowed);
         let wanted: Vec<NewTopic> = allowed.into_iter().map(new_topic).collect::<Result<_, _>>()?;
         let quota = self.mutations.request(&self.log.image(), caller, version >= 6);
         let (deleted, names) = (self.migration.deleted_topics(), wanted.iter().map(|it| &*it.name).collect::<Vec<_>>());
         // A name that is still taken afterwards is refused below.
-        _ = tokio::time::timeout(TOLD_WITHIN, deleted.wait_until_free(&names, &self.log.image())).await;
+        _ = tokio::time::timeout(DELIVERED_WITHIN, deleted.wait_until_free(&names, &self.log.image())).await;
         let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
             let check_name = |name: &str| self.writer.check_topic_name(name, fitness.image);
             create_topics::create_topics(fitness, &self.topic_defaults(), &wanted, charge, check_name)
@@ -94,7 +94,7 @@ impl AdminService {
                 .with_error_message(message)
         };
         for topic in &request.topics {
-            if !self.may(caller, AclAction::on_topic(Operation::Alter, &topic.name)) {
+            if !self.authorize(caller, AclAction::on_topic(Operation::Alter, &topic.name)) {
                 results.push(result(&topic.name, &Err(topic_denied(Operation::Alter, &topic.name))));
                 continue;
             }
@@ -128,7 +128,7 @@ impl AdminService {
         }
         let image = self.log.image();
         let every = self.allows(caller, &AclAction::on_cluster(Operation::Delete));
-        let may = |operation, name: &str| every || self.may(caller, AclAction::on_topic(operation, name));
+        let may = |operation, name: &str| every || self.authorize(caller, AclAction::on_topic(operation, name));
         let asked = TopicsToDelete::of(request, &image, may);
         let ids: Vec<TopicId> = asked.found.keys().copied().collect();
         let quota = self.mutations.request(&image, caller, version >= 5);
@@ -185,7 +185,7 @@ fn new_topic(topic: &CreatableTopic) -> Result<NewTopic, KafkaError> {
     };
     Ok(NewTopic {
         name: topic.name.to_string(),
-        id: TopicId(fresh_id()?),
+        id: TopicId(generate_id()?),
         partitions: topic.num_partitions,
         replication_factor: topic.replication_factor,
         assignments: assignments.collect(),

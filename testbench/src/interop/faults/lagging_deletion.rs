@@ -224,7 +224,7 @@ pub(super) async fn run_with_forced_rollback(run: &ScenarioRun) -> Result<(), Fa
 }
 
 async fn check_rollback_refused(run: &ScenarioRun, cluster: &TestCluster<'_>) -> Result<bool, Failure> {
-    let output = cluster.operator.run(&["rollback"]).await?;
+    let output = cluster.operator.run(&["rollback", "--zookeeper", &cluster.zookeeper.server.address()]).await?;
     let is_refused = output.to_string().contains(&format!("replicas of deleted topics: 0 ({SINGLE})"));
     run.check("`rollback` is refused, and names the broker and the topic", is_refused, &output);
     Ok(is_refused)
