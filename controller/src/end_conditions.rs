@@ -52,7 +52,8 @@ impl FinalizationCheck for EndConditions {
             remedies.extend_from_slice(loss.remedies());
         }
         // The last broker may have written one after its permit, or while the brokers were asked above.
-        objections.extend(describe_findings(&settings.find_restart_blockers(&self.log.image(), self.store.held_back())));
+        objections
+            .extend(describe_findings(&settings.find_restart_blockers(&self.log.image(), self.store.held_back())));
         *self.remedies.lock() = remedies;
         objections
     }

@@ -304,7 +304,10 @@ mod tests {
 
     #[test]
     fn a_broker_that_did_not_listen_yet_is_soon_asked_again_and_one_that_keeps_failing_seldom() {
-        assert_eq!([0, 1, 2, 6, 7, u32::MAX].map(|failures| choose_validity(failures).as_secs()), [60, 5, 10, 160, 300, 300]);
+        assert_eq!(
+            [0, 1, 2, 6, 7, u32::MAX].map(|failures| choose_validity(failures).as_secs()),
+            [60, 5, 10, 160, 300, 300]
+        );
     }
 
     #[tokio::test]

@@ -1,6 +1,6 @@
 //! Files that operators and their tools write.
 
-use kafka_config::kraft_mode::{in_kraft_mode, find_refusals};
+use kafka_config::kraft_mode::{find_refusals, in_kraft_mode};
 use kafka_config::{BrokerConfig, Properties, jaas};
 use metadata_core::id::NodeId;
 use store_zk::backup::ZkBackup;

@@ -93,7 +93,7 @@ impl ChannelSecurity {
 
     /// Refuses to log in at a listener without TLS, whatever a broker's registration says.
     #[must_use]
-    pub fn logging_in_only_over_tls(self) -> Self {
+    pub(crate) fn logging_in_only_over_tls(self) -> Self {
         Self { logs_in_only_over_tls: true, ..self }
     }
 

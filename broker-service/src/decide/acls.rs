@@ -52,7 +52,7 @@ pub fn check(entry: &AccessControlEntry) -> Result<(), ApiError> {
 }
 
 /// The result for each entry, in the order of the request.
-pub type AclCreationResults = Vec<Result<(), ApiError>>;
+pub(crate) type AclCreationResults = Vec<Result<(), ApiError>>;
 
 /// Adds entries; each has an unused id. An entry that exists already is not added again.
 pub fn create(image: &MetadataImage, entries: &[(AclId, AccessControlEntry)]) -> ControllerResult<AclCreationResults> {
@@ -155,7 +155,7 @@ pub fn find<'a>(
 }
 
 /// The entries that each filter deleted, in the order of the request.
-pub type AclDeletionResults = Vec<Result<Vec<AccessControlEntry>, ApiError>>;
+pub(crate) type AclDeletionResults = Vec<Result<Vec<AccessControlEntry>, ApiError>>;
 
 /// Deletes the entries that the filters match.
 pub fn delete(image: &MetadataImage, filters: &[AclFilter]) -> ControllerResult<AclDeletionResults> {

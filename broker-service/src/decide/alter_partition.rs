@@ -21,22 +21,22 @@ use crate::error::KafkaError;
 
 /// The change that a leader asks for in one of its partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct IsrChange {
+pub(crate) struct IsrChange {
     /// The leader's epoch, as it knows it.
-    pub leader_epoch: LeaderEpoch,
+    pub(crate) leader_epoch: LeaderEpoch,
     /// The partition epoch that the change is based on.
-    pub partition_epoch: PartitionEpoch,
+    pub(crate) partition_epoch: PartitionEpoch,
     /// The new ISR, with the broker epochs that the leader knows; `None` if it does not know one.
-    pub isr: Vec<(NodeId, Option<BrokerEpoch>)>,
+    pub(crate) isr: Vec<(NodeId, Option<BrokerEpoch>)>,
     /// Whether it has recovered from an unclean election.
-    pub recovery: LeaderRecoveryState,
+    pub(crate) recovery: LeaderRecoveryState,
 }
 
 /// The new state of the partition, or why it was not changed.
-pub type IsrChangeResult = Result<PartitionRegistration, KafkaError>;
+pub(crate) type IsrChangeResult = Result<PartitionRegistration, KafkaError>;
 
 /// The result for every partition of a request, in its order.
-pub type IsrChangeResults = Vec<(TopicPartition, IsrChangeResult)>;
+pub(crate) type IsrChangeResults = Vec<(TopicPartition, IsrChangeResult)>;
 
 /// Decides about all partitions in a leader's request, which has this `version`.
 ///

@@ -13,7 +13,7 @@ use super::partition::BrokerFitness as _;
 use crate::error::KafkaError;
 
 /// The result for every replica of a request, in its order.
-pub type DirectoryResults = Vec<Result<(), KafkaError>>;
+pub(crate) type DirectoryResults = Vec<Result<(), KafkaError>>;
 
 /// Decides about all replicas of `broker` in the request, and about new leaders: a replica in a failed directory counts
 /// like one on a dead broker. `unclean` is as in [`allows_unclean`](super::elections::allows_unclean).

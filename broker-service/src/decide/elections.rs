@@ -83,7 +83,7 @@ impl<'a> ClusterFitness<'a> {
 
 /// Which brokers may lead one partition.
 #[derive(Debug, Clone, Copy)]
-pub struct PartitionFitness<'a> {
+pub(crate) struct PartitionFitness<'a> {
     cluster: ClusterFitness<'a>,
     now: &'a PartitionRegistration,
 }
@@ -190,7 +190,7 @@ pub fn elections(fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec
 /// Finds [`elections`] again and again. It goes through all partitions only when a broker or a directory has gone;
 /// otherwise it looks at those that have changed since the last time, and at those that were not in order then.
 #[derive(Debug, Default)]
-pub struct ElectionScanner {
+pub(crate) struct ElectionScanner {
     seen: Option<MetadataImage>,
     staying: StableBrokers,
     /// The partitions of `seen` that have no leader, have a replica in the ISR that may not stay, or are being reassigned.
@@ -203,7 +203,7 @@ pub struct ElectionScanner {
 
 impl ElectionScanner {
     /// Lets the next [`find_due`](Self::find_due) elect unclean leaders for partitions without one, although nothing has changed.
-    pub fn reconsider_leaderless(&mut self) {
+    pub(crate) fn reconsider_leaderless(&mut self) {
         self.reconsiders_leaderless = true;
     }
 
@@ -214,7 +214,7 @@ impl ElectionScanner {
     /// first call, when a broker has come or gone, and when the config has changed
     /// (`PartitionStateMachine.triggerOnlinePartitionStateChange`). Otherwise an empty replica that a reassignment has
     /// added would win just when the broker with the messages registers again, and that one would drop them.
-    pub fn find_due(&mut self, fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec<MetadataRecord> {
+    pub(crate) fn find_due(&mut self, fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec<MetadataRecord> {
         let (topics, staying) = (fitness.image.topics(), StableBrokers::of(fitness));
         let now = |place: &TopicPartition| topics.partition(place.topic_id, place.partition);
         let electable = staying.0.keys().copied().filter(|id| fitness.may_lead(*id)).collect();

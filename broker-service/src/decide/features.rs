@@ -13,18 +13,18 @@ use crate::error::{ApiError, KafkaError};
 
 /// The requested change of a feature.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FeatureUpdate {
+pub(crate) struct FeatureUpdate {
     /// Its name.
-    pub name: String,
+    pub(crate) name: String,
     /// Its new level.
-    pub level: i16,
+    pub(crate) level: i16,
     /// Whether an upgrade or a downgrade was requested; `None` if the code is unknown.
-    pub direction: Option<UpgradeType>,
+    pub(crate) direction: Option<UpgradeType>,
 }
 
 /// The direction of a change, as the client specifies it (`FeatureUpdate.UpgradeType`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum UpgradeType {
+pub(crate) enum UpgradeType {
     /// An upgrade.
     Up,
     /// A downgrade, even if metadata is lost.
@@ -32,13 +32,13 @@ pub enum UpgradeType {
 }
 
 /// The result for each feature, in the order of the request.
-pub type FeatureUpdateResults = Vec<Result<(), ApiError>>;
+pub(crate) type FeatureUpdateResults = Vec<Result<(), ApiError>>;
 
 /// The `metadata.version` range of each other controller; `None` if it has not announced one.
-pub type OtherControllers = BTreeMap<NodeId, Option<MetadataVersionRange>>;
+pub(crate) type OtherControllers = BTreeMap<NodeId, Option<MetadataVersionRange>>;
 
 /// Decides about all features of a request. `supported` is this controller's own range.
-pub fn update(
+pub(crate) fn update(
     image: &MetadataImage,
     supported: MetadataVersionRange,
     others: &OtherControllers,

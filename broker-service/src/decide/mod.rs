@@ -3,32 +3,32 @@
 
 pub mod acls;
 pub mod alter_configs;
-pub mod alter_partition;
-pub mod assign_directories;
+pub(crate) mod alter_partition;
+pub(crate) mod assign_directories;
 pub mod assignment;
 pub mod authorize;
-pub mod controller_listing;
+pub(crate) mod controller_listing;
 pub mod create_partitions;
 pub mod create_topics;
 pub mod delete_topics;
 pub mod elect_leaders;
 pub mod elections;
-pub mod failed_directories;
-pub mod features;
+pub(crate) mod failed_directories;
+pub(crate) mod features;
 pub mod mutation_quota;
 pub mod named_users;
-pub mod partition;
-pub mod producer_ids;
+pub(crate) mod partition;
+pub(crate) mod producer_ids;
 pub mod quotas;
 pub mod reassign;
 pub mod scram;
-pub mod shut_down;
+pub(crate) mod shut_down;
 #[cfg(test)]
 pub(crate) mod testkit;
 pub mod tokens;
-pub mod topic_name;
+pub(crate) mod topic_name;
 pub mod trigger_alter_partition;
-pub mod unregister;
+pub(crate) mod unregister;
 
 use std::collections::BTreeMap;
 

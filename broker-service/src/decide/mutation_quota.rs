@@ -27,7 +27,7 @@ pub fn free(_partitions: usize) -> Result<(), ApiError> {
 /// The clients that share a quota: those of a user, those with a client id, or those with both. An empty field does not
 /// matter.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct QuotaSharers {
+pub(crate) struct QuotaSharers {
     /// The user's name.
     pub user: String,
     /// The client id.
@@ -63,26 +63,26 @@ pub(crate) fn mutation_rate(image: &MetadataImage, user: &str, client_id: &str) 
 /// The rest of a quota (`TokenBucket`): it fills at the quota's rate, holds at most what accumulates in `burst`, and
 /// can go below zero.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct MutationBucket {
+pub(crate) struct MutationBucket {
     partitions: f64,
     filled_at: Duration,
 }
 
 impl MutationBucket {
     /// A full bucket. `now` is the time since any fixed moment.
-    pub fn full(rate: f64, burst: Duration, now: Duration) -> Self {
+    pub(crate) fn full(rate: f64, burst: Duration, now: Duration) -> Self {
         Self { partitions: rate * burst.as_secs_f64(), filled_at: now }
     }
 
     /// Adds what has accumulated. Returns whether the bucket is full.
-    pub fn fill(&mut self, rate: f64, burst: Duration, now: Duration) -> bool {
+    pub(crate) fn fill(&mut self, rate: f64, burst: Duration, now: Duration) -> bool {
         let (full, gained) = (rate * burst.as_secs_f64(), rate * now.saturating_sub(self.filled_at).as_secs_f64());
         *self = Self { partitions: full.min(self.partitions + gained), filled_at: now };
         self.partitions >= full
     }
 
     /// Takes this many partitions, even if there are fewer.
-    pub fn take(&mut self, partitions: usize) {
+    pub(crate) fn take(&mut self, partitions: usize) {
         self.partitions -= partitions as f64;
     }
 

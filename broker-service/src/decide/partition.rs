@@ -25,7 +25,7 @@ pub(crate) fn new_directories(image: &MetadataImage, replicas: &[NodeId]) -> Vec
 
 /// Which replicas may become leader (Kafka: `PartitionChangeBuilder.Election`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ElectionScope {
+pub(crate) enum ElectionScope {
     /// The current leader if possible, otherwise the first in-sync replica that can lead.
     Online,
     /// The first replica if possible, otherwise as [`Self::Online`].
@@ -35,7 +35,7 @@ pub enum ElectionScope {
 }
 
 /// What each broker may do at the moment.
-pub trait BrokerFitness: Send + Sync {
+pub(crate) trait BrokerFitness: Send + Sync {
     /// Whether a broker may become a leader.
     fn may_lead(&self, id: NodeId) -> bool;
 
@@ -52,33 +52,33 @@ pub trait BrokerFitness: Send + Sync {
 }
 
 /// A change of a partition. Begin with [`Self::of`], set the new values, and call [`build`](Self::build).
-pub struct PartitionChangeBuilder<'a> {
+pub(crate) struct PartitionChangeBuilder<'a> {
     place: TopicPartition,
     now: &'a PartitionRegistration,
     fitness: &'a dyn BrokerFitness,
     /// Which replicas may become leader.
-    pub election: ElectionScope,
+    pub(crate) election: ElectionScope,
     /// The in-sync replicas. If it is empty, the partition has no leader, and the ISR in the log is unchanged.
-    pub isr: Vec<NodeId>,
+    pub(crate) isr: Vec<NodeId>,
     /// All replicas.
-    pub replicas: Vec<NodeId>,
+    pub(crate) replicas: Vec<NodeId>,
     /// The replicas that are being added.
-    pub adding: Vec<NodeId>,
+    pub(crate) adding: Vec<NodeId>,
     /// The replicas that are being removed.
-    pub removing: Vec<NodeId>,
+    pub(crate) removing: Vec<NodeId>,
     /// Whether the leader has recovered from an unclean election.
-    pub recovery: LeaderRecoveryState,
+    pub(crate) recovery: LeaderRecoveryState,
     /// Whether the leader epoch is raised when the ISR shrinks, and with every change of the assignment. This is needed
     /// while there are brokers in ZooKeeper mode, whose followers truncate by it (KAFKA-15021). A leader of Kafka 3.5,
     /// or one without migration settings, also ignores every change without a new leader epoch
     /// (`ReplicaManager.becomeLeaderOrFollower`): new replicas would never get in sync, and with its outdated partition
     /// epoch it could no longer change the ISR.
-    pub raise_epoch_for_old_brokers: bool,
+    pub(crate) raise_epoch_for_old_brokers: bool,
 }
 
 impl<'a> PartitionChangeBuilder<'a> {
     /// Without any change yet.
-    pub fn of(place: TopicPartition, now: &'a PartitionRegistration, fitness: &'a dyn BrokerFitness) -> Self {
+    pub(crate) fn of(place: TopicPartition, now: &'a PartitionRegistration, fitness: &'a dyn BrokerFitness) -> Self {
         Self {
             place,
             now,
@@ -94,7 +94,7 @@ impl<'a> PartitionChangeBuilder<'a> {
     }
 
     /// The record; `None` if nothing changes.
-    pub fn build(mut self) -> Option<PartitionChangeRecord> {
+    pub(crate) fn build(mut self) -> Option<PartitionChangeRecord> {
         let now = self.now;
         self.complete_reassignment();
         let mut record = PartitionChangeRecord {

@@ -10,7 +10,7 @@ use super::ControllerResult;
 use crate::error::KafkaError;
 
 /// The number of ids in a block (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
-pub const BLOCK: i32 = 1000;
+pub(crate) const BLOCK: i32 = 1000;
 
 /// Assigns a block of [`BLOCK`] producer ids to the broker, and returns the first one (inclusive).
 ///

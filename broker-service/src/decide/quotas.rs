@@ -19,7 +19,7 @@ pub struct QuotaAlteration {
 }
 
 /// The result for each entity, in the order of the request.
-pub type QuotaResults = Vec<Result<(), ApiError>>;
+pub(crate) type QuotaResults = Vec<Result<(), ApiError>>;
 
 /// How far a value may be above a whole number, because clients calculate with fractions.
 const ROUNDING: f64 = 1e-6;

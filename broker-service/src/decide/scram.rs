@@ -86,7 +86,7 @@ impl fmt::Debug for ScramUpsertion {
 }
 
 /// The result for each user, by name.
-pub type ScramResults = BTreeMap<String, Result<(), ApiError>>;
+pub(crate) type ScramResults = BTreeMap<String, Result<(), ApiError>>;
 
 /// Decides about all users of a request. A refused one does not affect the others. A user whose credentials would
 /// change twice is refused, unless the first change is already invalid: then that error counts.

@@ -12,7 +12,7 @@ use crate::error::KafkaError;
 ///
 /// # Errors
 /// BROKER_NOT_AVAILABLE: the broker is not registered. STALE_BROKER_EPOCH: it is not registered with this epoch.
-pub fn shut_down(
+pub(crate) fn shut_down(
     image: &MetadataImage,
     broker: NodeId,
     epoch: BrokerEpoch,

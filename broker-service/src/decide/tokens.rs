@@ -58,7 +58,7 @@ impl fmt::Debug for TokenSettings {
 
 /// A new token. `Debug` hides its secret.
 #[derive(Clone, PartialEq, Eq)]
-pub struct NewToken {
+pub(crate) struct NewToken {
     /// Its id.
     pub token_id: String,
     /// The token's content.
@@ -75,7 +75,7 @@ impl fmt::Debug for NewToken {
 
 /// A request for a token.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TokenRequest {
+pub(crate) struct TokenRequest {
     /// The principal that the token authenticates.
     pub owner: KafkaPrincipal,
     /// The principal that requests it.
@@ -91,7 +91,7 @@ pub struct TokenRequest {
 /// # Errors
 /// DELEGATION_TOKEN_AUTH_DISABLED: there is no key. UNSUPPORTED_VERSION: the metadata version does not support tokens.
 /// INVALID_PRINCIPAL_TYPE: a renewer is not a user. INVALID_REQUEST: a name is longer than the log can hold.
-pub fn create(
+pub(crate) fn create(
     image: &MetadataImage,
     settings: Option<&TokenSettings>,
     now: TimestampMs,

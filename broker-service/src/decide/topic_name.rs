@@ -16,7 +16,7 @@ const IN_METRICS_ALIKE: [char; 2] = ['.', '_'];
 
 /// The names of the existing topics.
 #[derive(Debug)]
-pub struct TakenNames<'a> {
+pub(crate) struct TakenNames<'a> {
     topics: &'a TopicsImage,
     /// The names as metrics write them; built when it is first needed.
     in_metrics: OnceCell<BTreeMap<String, &'a str>>,
@@ -24,7 +24,7 @@ pub struct TakenNames<'a> {
 
 impl<'a> TakenNames<'a> {
     /// The names of these topics.
-    pub fn of(topics: &'a TopicsImage) -> Self {
+    pub(crate) fn of(topics: &'a TopicsImage) -> Self {
         Self { topics, in_metrics: OnceCell::new() }
     }
 
@@ -34,7 +34,7 @@ impl<'a> TakenNames<'a> {
     /// INVALID_TOPIC_EXCEPTION: the name is invalid, or it has the same metrics as another topic, because metrics write
     /// `.` as `_`. INVALID_REQUEST: it is the metadata log's name (`ControllerApis.createTopics`).
     /// TOPIC_ALREADY_EXISTS.
-    pub fn check(&self, name: &str) -> Result<(), ApiError> {
+    pub(crate) fn check(&self, name: &str) -> Result<(), ApiError> {
         check_legal(name)?;
         if name == METADATA_TOPIC {
             return Err(ApiError::new(KafkaError::InvalidRequest, format!("{name} is the metadata log itself")));

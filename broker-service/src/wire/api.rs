@@ -74,7 +74,7 @@ macro_rules! apis {
 
         impl Request {
             /// Whether brokers forward this request for their clients, in an Envelope (`ApiKeys.forwardable`).
-            pub fn is_forwarded(&self) -> bool {
+            pub(crate) fn is_forwarded(&self) -> bool {
                 match self {
                     $(Self::$name(_) => matches!(RequestAudience::$who, RequestAudience::Clients)),+
                 }

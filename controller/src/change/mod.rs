@@ -139,7 +139,7 @@ pub enum MetadataChange {
 
 impl MetadataChange {
     /// How the gate before the log treats the change.
-    pub fn write_class(&self) -> WriteClass {
+    pub(crate) fn write_class(&self) -> WriteClass {
         match self {
             Self::ElectPreferredLeader { .. } => WriteClass::LeaderAndIsr,
             Self::CreateTopic { .. }

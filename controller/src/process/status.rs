@@ -228,7 +228,11 @@ impl Controller {
 
     /// The differences that the last comparison found, without asking any broker.
     pub(super) fn setting_differences(&self) -> Vec<String> {
-        self.settings_check.iter().flat_map(|it| it.differences()).chain(list_controller_differences(&*self.log)).collect()
+        self.settings_check
+            .iter()
+            .flat_map(|it| it.differences())
+            .chain(list_controller_differences(&*self.log))
+            .collect()
     }
 
     /// These warnings, and the differences that they don't name yet: the driver reports other controllers too, but only

@@ -16,7 +16,7 @@ use chrono::DateTime;
 use kafka_config::private_file::write_private;
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{NodeId, TimestampMs};
-use metadata_core::rollback::{ZnodeBackup, RollbackKeeper, RollbackPlan, RollbackProgress};
+use metadata_core::rollback::{RollbackKeeper, RollbackPlan, RollbackProgress, ZnodeBackup};
 use serde::{Deserialize, Serialize};
 
 use crate::failure::{Failure, NextStep, OperatorAction};

@@ -199,21 +199,21 @@ impl DecodeError {
 
     /// The same error, found within this field.
     #[must_use]
-    pub fn in_field(mut self, name: &str) -> Self {
+    pub(crate) fn in_field(mut self, name: &str) -> Self {
         self.place.prepend_field(name);
         self
     }
 
     /// The same error, found within this element of an array.
     #[must_use]
-    pub fn in_element(mut self, index: usize) -> Self {
+    pub(crate) fn in_element(mut self, index: usize) -> Self {
         self.place.prepend_element(index);
         self
     }
 
     /// The same error, found within this record.
     #[must_use]
-    pub fn in_record(mut self, name: &'static str) -> Self {
+    pub(crate) fn in_record(mut self, name: &'static str) -> Self {
         self.place.record = Some(name);
         self
     }
@@ -255,21 +255,21 @@ impl EncodeError {
 
     /// The same error, found within this field.
     #[must_use]
-    pub fn in_field(mut self, name: &str) -> Self {
+    pub(crate) fn in_field(mut self, name: &str) -> Self {
         self.place.prepend_field(name);
         self
     }
 
     /// The same error, found within this element of an array.
     #[must_use]
-    pub fn in_element(mut self, index: usize) -> Self {
+    pub(crate) fn in_element(mut self, index: usize) -> Self {
         self.place.prepend_element(index);
         self
     }
 
     /// The same error, found within this record.
     #[must_use]
-    pub fn in_record(mut self, name: &'static str) -> Self {
+    pub(crate) fn in_record(mut self, name: &'static str) -> Self {
         self.place.record = Some(name);
         self
     }

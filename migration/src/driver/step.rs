@@ -87,13 +87,13 @@ impl MigrationDriver {
     }
 
     /// As [`Self::holds_role`], or a claim was sent whose outcome is not known yet.
-    pub fn may_hold_role(&self) -> bool {
+    pub(crate) fn may_hold_role(&self) -> bool {
         self.holds_role || self.state == DriverState::BecomeController
     }
 
     /// Whether an answer belongs to an order of the present epoch, or news about the leader is not older than what is
     /// known.
-    pub fn is_current(&self, answer: &DriverAnswer) -> bool {
+    pub(crate) fn is_current(&self, answer: &DriverAnswer) -> bool {
         match &answer.event {
             DriverEvent::LeadershipGained(gained) => self.epoch().is_none_or(|present| present <= gained.epoch),
             DriverEvent::LeadershipLost => true,

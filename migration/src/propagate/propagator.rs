@@ -325,7 +325,7 @@ impl MetadataPropagator {
 
     /// None of the last order for this broker was carried out, because it has not taken what it was sent before. It is
     /// sent nothing until [`Self::resume`], and then all changes since.
-    pub fn note_postponed(&mut self, id: NodeId) {
+    pub(crate) fn note_postponed(&mut self, id: NodeId) {
         if let Some((_, standing)) = self.brokers.get_mut(&id)
             && let ReceiverState::Owed { before: Some(before) } = standing
         {

@@ -107,7 +107,10 @@ impl PeerRoster {
     pub(crate) fn open(disk: &FileSystem, raft_dir: &Path, own: OwnIdentity) -> Result<Self, LogError> {
         let path = Self::path(raft_dir);
         let first_directories: Option<BTreeMap<i32, [u8; 16]>> = sealed_file::read(&path, ValueKind::Directories)?;
-        let first_directories = first_directories.into_iter().flatten().map(|(id, bytes)| (NodeId(id), DirectoryId(Uuid::from_bytes(bytes))));
+        let first_directories = first_directories
+            .into_iter()
+            .flatten()
+            .map(|(id, bytes)| (NodeId(id), DirectoryId(Uuid::from_bytes(bytes))));
         let state = RosterState { first_directories: first_directories.collect(), ..RosterState::default() };
         let writing = tokio::sync::Mutex::default();
         Ok(Self { own, state: Mutex::new(state), path, disk: disk.clone(), writing, changes: watch::Sender::new(0) })
@@ -166,7 +169,11 @@ impl PeerRoster {
     /// The directory by which a controller is identified.
     pub(crate) fn directory_of(&self, id: NodeId) -> Option<DirectoryId> {
         let state = self.state();
-        state.members.get(&id).and_then(|member| member.directory_id).or_else(|| state.first_directories.get(&id).copied())
+        state
+            .members
+            .get(&id)
+            .and_then(|member| member.directory_id)
+            .or_else(|| state.first_directories.get(&id).copied())
     }
 
     /// The other members.
@@ -283,8 +290,10 @@ impl PeerRoster {
             state.first_directories.iter().map(|(id, directory)| (id.0, *directory.0.as_bytes())).collect()
         };
         let (disk, path, remembered) = (self.disk.clone(), self.path.clone(), first_directories.clone());
-        let written =
-            tokio::task::spawn_blocking(move || sealed_file::write(&disk, &path, ValueKind::Directories, &first_directories)).await;
+        let written = tokio::task::spawn_blocking(move || {
+            sealed_file::write(&disk, &path, ValueKind::Directories, &first_directories)
+        })
+        .await;
         let refused = match written {
             Ok(Ok(())) => {
                 self.state().unsaved.retain(|id| !remembered.contains_key(&id.0));
@@ -578,7 +587,10 @@ mod tests {
 
         one.check_caller(&hello(&two)).await.unwrap();
         let connection = one.track_connection(NodeId(2), 1);
-        assert!(matches!(one.check_caller(&successor).await, Err(PeerRefusal::DuplicateId(NodeId(2)))), "both are alive");
+        assert!(
+            matches!(one.check_caller(&successor).await, Err(PeerRefusal::DuplicateId(NodeId(2)))),
+            "both are alive"
+        );
         tokio::time::advance(ALIVE_FOR).await;
         one.check_caller(&successor).await.unwrap();
         assert!(!one.note_contact(NodeId(2), 1), "the one that slept wakes up");

@@ -36,7 +36,7 @@ use metadata_core::id::ZkControllerEpoch;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::projection::{EntityDifference, FamilyCounts, StoreComparison};
 
-pub(crate) use meaning::{ZnodeComparison,  compare_by_meaning, same_property, is_empty_equivalent};
+pub(crate) use meaning::{ZnodeComparison, compare_by_meaning, is_empty_equivalent, same_property};
 
 use crate::project::{ExpectedZnode, ProjectionContext};
 use crate::znode::Znode;
@@ -63,7 +63,8 @@ impl From<&ProjectionContext> for CompareContext {
 impl CompareContext {
     /// Whether Kafka's own controllers could not copy this and left it as it was: delegation tokens.
     fn is_skipped_by_kafka(&self, kind: &ZnodeKind<'_>) -> bool {
-        matches!(kind, ZnodeKind::Token(_)) && self.written_by_kafka.is_some_and(|version| !version.supports_delegation_tokens())
+        matches!(kind, ZnodeKind::Token(_))
+            && self.written_by_kafka.is_some_and(|version| !version.supports_delegation_tokens())
     }
 }
 
@@ -138,7 +139,9 @@ impl ZnodeComparer {
                 counts.masked += 1;
                 true
             }
-            (Some(expected), None) if self.context.written_by_kafka.is_some() && is_empty_equivalent(&kind, expected.data.as_deref()) => {
+            (Some(expected), None)
+                if self.context.written_by_kafka.is_some() && is_empty_equivalent(&kind, expected.data.as_deref()) =>
+            {
                 counts.masked += 1;
                 true
             }
@@ -149,7 +152,11 @@ impl ZnodeComparer {
             counts.divergent += 1;
             if self.comparison.differences.len() < self.differences_max {
                 let (expected, actual) = redact::sides(&kind, expected, actual, &self.context);
-                self.comparison.differences.push(EntityDifference { entity: path.to_owned(), oracle: expected, candidate: actual });
+                self.comparison.differences.push(EntityDifference {
+                    entity: path.to_owned(),
+                    oracle: expected,
+                    candidate: actual,
+                });
             }
         }
     }

@@ -10,7 +10,7 @@ use metadata_core::store::UnrepresentableEntity;
 
 use super::planner::{OpPlanner, loss};
 use super::{ExpectedZnode, ImageProjector, PlannedOp, ProjectedEntity, SettingsAuthority};
-use crate::compare::{CompareContext, ZnodeComparison,  compare_by_meaning, is_empty_equivalent};
+use crate::compare::{CompareContext, ZnodeComparison, compare_by_meaning, is_empty_equivalent};
 use crate::znode::Znode;
 use crate::znode::partition::PartitionState;
 use crate::znode::path::{self, ZnodeKind, walk_order};
@@ -163,7 +163,9 @@ impl EntitySync<'_> {
             self.planner.warn(format!("{path} is not one of Kafka's znodes, so it is kept"));
             for above in path.match_indices('/').filter_map(|(end, _)| path.get(..end)) {
                 let emptied = surplus.remove(above)
-                    && actual.get(above).is_some_and(|znode| !is_empty_equivalent(&ZnodeKind::of(above), znode.content()));
+                    && actual
+                        .get(above)
+                        .is_some_and(|znode| !is_empty_equivalent(&ZnodeKind::of(above), znode.content()));
                 if emptied {
                     self.plan.written += 1;
                     self.planner.set(self.entity, above, None);

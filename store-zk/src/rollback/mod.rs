@@ -19,7 +19,7 @@ use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::ZkControllerEpoch;
 use metadata_core::image::MetadataImage;
 use metadata_core::rollback::{
-    ActiveZkController, ControllerRole, ZnodeBackup, OwnLogState, PartitionSurvey, RollbackPlan, RollbackStage,
+    ActiveZkController, ControllerRole, OwnLogState, PartitionSurvey, RollbackPlan, RollbackStage, ZnodeBackup,
 };
 
 use self::partitions::look_at_partitions;

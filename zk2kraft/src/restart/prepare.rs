@@ -6,7 +6,7 @@ use std::path::Path;
 use ::checks::Code;
 use controller::failure::{Failure, refuse};
 use controller::roll::RestartBaseline;
-use kafka_config::kraft_mode::{allowed_urls_option, in_kraft_mode, find_refusals};
+use kafka_config::kraft_mode::{allowed_urls_option, find_refusals, in_kraft_mode};
 use kafka_config::{BrokerConfig, BrokerRelease, Properties};
 use metadata_core::id::NodeId;
 use store_kraft::log::BrokerDir;

@@ -227,7 +227,10 @@ impl AdminService {
             })
             .collect();
         let voters = self.migration.watch().borrow().voters.clone();
-        let others = voters.into_iter().map(|(id, announced)| (id, announced.map(|announced| announced.metadata_versions))).collect();
+        let others = voters
+            .into_iter()
+            .map(|(id, announced)| (id, announced.map(|announced| announced.metadata_versions)))
+            .collect();
         let decide = |image: &MetadataImage| {
             let decided = features::update(image, MetadataVersionRange::production(), &others, &wanted);
             let records = if request.validate_only { Vec::new() } else { decided.records };

@@ -35,8 +35,9 @@ impl AdminService {
         version: i16,
     ) -> Result<CreateTopicsResponse, KafkaError> {
         let every = self.allows(caller, &AclAction::on_cluster(Operation::Create));
-        let allowed =
-            |topic: &&CreatableTopic| every || self.authorize(caller, AclAction::on_topic(Operation::Create, &topic.name));
+        let allowed = |topic: &&CreatableTopic| {
+            every || self.authorize(caller, AclAction::on_topic(Operation::Create, &topic.name))
+        };
         let (allowed, denied): (Vec<_>, Vec<_>) = request.topics.iter().partition(allowed);
         let wanted: Vec<NewTopic> = allowed.into_iter().map(new_topic).collect::<Result<_, _>>()?;
         let quota = self.mutations.request(&self.log.image(), caller, version >= 6);

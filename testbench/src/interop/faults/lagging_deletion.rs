@@ -27,8 +27,8 @@ const BUSY_ROUNDS: usize = 2;
 const BUSY_PARTITIONS: usize = 1_500;
 
 /// Rounds of [`grow_log`], each with the length of its values: first enough bytes for a snapshot (20 MiB), and then more records than a
-/// controller reads when it starts (200,000).
-const GROWTH: [(usize, usize); 2] = [(28, 200), (52, 3)];
+/// controller reads when it starts (200,000). One of several controllers counts those from its newest snapshot, so it needs a second one.
+const GROWTH: [(usize, usize); 3] = [(28, 200), (52, 3), (20, 200)];
 const ABSENT_BROKERS: Range<i32> = 100..300;
 const CONFIGS_PER_BROKER: usize = 20;
 
@@ -110,7 +110,7 @@ pub(super) async fn run_with_replaced_broker(run: &ScenarioRun) -> Result<(), Fa
 pub(super) async fn run_with_informed_standby(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = delete_behind_leader(run, with_short_sessions(2).controllers(3)).await?;
     run.step("the log grows, and two controllers are restarted");
-    grow_log(&cluster).await?;
+    grow_log(&cluster, &GROWTH).await?;
     let informed = cluster.find_leading_controller().await.ok_or_else(|| Failure::failed("no controller leads"))?;
     cluster.controllers.signal(informed, "STOP")?;
     cluster.controllers.restart(|id| id != informed)?;
@@ -280,7 +280,7 @@ async fn delete_behind_leader(run: &ScenarioRun, setup: ClusterSetup) -> Result<
 async fn forget_deletion(run: &ScenarioRun) -> Result<TestCluster<'_>, Failure> {
     let mut cluster = delete_behind_leader(run, with_short_sessions(2)).await?;
     run.step("the log grows, and the controller is restarted");
-    grow_log(&cluster).await?;
+    grow_log(&cluster, &GROWTH[..2]).await?;
     restart_controllers(&mut cluster).await?;
     check_creation(run, &cluster, "early", Err("RequestTimedOut")).await?;
     let warnings = cluster.operator.read_status().await["warnings"].to_string();
@@ -289,8 +289,8 @@ async fn forget_deletion(run: &ScenarioRun) -> Result<TestCluster<'_>, Failure> 
 }
 
 /// Changes the configs of brokers that don't exist. Each `verify` takes them into the log.
-async fn grow_log(cluster: &TestCluster<'_>) -> Result<(), Failure> {
-    let lengths = GROWTH.into_iter().flat_map(|(rounds, length)| std::iter::repeat_n(length, rounds));
+async fn grow_log(cluster: &TestCluster<'_>, growth: &[(usize, usize)]) -> Result<(), Failure> {
+    let lengths = growth.iter().copied().flat_map(|(rounds, length)| std::iter::repeat_n(length, rounds));
     for (round, length) in lengths.enumerate() {
         let configs = (0..CONFIGS_PER_BROKER).map(|key| (format!("k{key}"), format!("{round:0length$}").into()));
         let data = json!({ "version": 1, "config": configs.collect::<Map<_, _>>() }).to_string();
