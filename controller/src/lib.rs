@@ -14,14 +14,11 @@
 //!
 //! It prints nothing, and knows no command line: where an operator has to ask for something, it names a [`failure::OperatorAction`].
 
-#[doc(hidden)]
 pub mod audit;
-#[doc(hidden)]
 pub mod change;
 mod changes;
 mod compare;
 mod configure;
-#[doc(hidden)]
 pub mod control;
 mod directory;
 mod end_conditions;
@@ -36,7 +33,6 @@ mod quorum;
 mod random_changes;
 mod replica_counter;
 mod report;
-#[doc(hidden)]
 pub mod roll;
 mod rollback;
 mod settings;

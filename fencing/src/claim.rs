@@ -1,35 +1,5 @@
 //! The claim table: from the content of three znodes and of our log it decides whether this controller may claim
 //! ZooKeeper.
-//!
-//! The facts are read in one multi-read behind a barrier, so that they belong to one moment and are no older than the
-//! call. A `/migration` without data counts as none. The first row that fits decides:
-//!
-//! | `/controller_epoch` | `/controller` | `/migration` | log | decision |
-//! | --- | --- | --- | --- | --- |
-//! | absent | any | any | any | refuse: no Kafka cluster |
-//! | negative, or 2147483647 | any | any | any | refuse: the epoch can't be raised |
-//! | any | any | of another quorum, or not written by us | any | refuse: foreign marker |
-//! | any | our own id with a KRaft epoch above ours | ours | any | refuse: the log is an old copy |
-//! | any | our own id with a KRaft epoch above ours | none | MIGRATION | refuse: the log is an old copy |
-//! | any | any | ours, by our own id in an epoch above ours | any | refuse: the log is an old copy |
-//! | any | any | ours, of an epoch that began at another time in our log | MIGRATION | refuse: another copy of the log |
-//! | any | any KRaft epoch | none | PRE_MIGRATION | refuse: a controller without its marker |
-//! | any | KRaft epoch above ours, or ours with another id | any | any | refuse: fenced |
-//! | any | any | ours, by another id in an epoch above ours or in ours | any | refuse: fenced |
-//! | any | any | none | PRE_MIGRATION | claim, create the marker, copy |
-//! | any | any | ours, nothing written yet | PRE_MIGRATION | claim, copy again |
-//! | any | any | ours, something written | PRE_MIGRATION | refuse: the marker is ahead of the log |
-//! | any | KRaft epoch of one of our voters | none | MIGRATION | claim, create the marker, full sync |
-//! | any | anything else | none | MIGRATION | refuse: governed elsewhere |
-//! | other version than the marker's | any | ours | MIGRATION | refuse: governed elsewhere |
-//! | as the marker says | any | ours, an earlier leader has not finished overruling | MIGRATION | refuse: governed elsewhere |
-//! | as the marker says | any | ours, nothing written yet | MIGRATION | claim, full sync |
-//! | as the marker says | any | ours, not in our log | MIGRATION | refuse: the marker is ahead of the log |
-//! | as the marker says | any | ours, sync running or other planning code | MIGRATION | claim, full sync |
-//! | as the marker says | any | ours, in our log | MIGRATION | claim, resume |
-//!
-//! If the operator overrules ([`ExpectedContent::LogOverruling`]), the rows that end with "governed elsewhere", and "claim,
-//! resume", end with "claim, full sync" instead; all others stay as they are.
 
 use std::collections::BTreeSet;
 
@@ -340,7 +310,37 @@ impl From<ClaimRefusal> for Error {
     }
 }
 
-/// Decides a claim by the table above.
+/// Decides a claim of ZooKeeper.
+///
+/// The facts are read in one multi-read behind a barrier, so that they belong to one moment and are no older than the
+/// call. A `/migration` without data counts as none. The first row that fits decides:
+///
+/// | `/controller_epoch` | `/controller` | `/migration` | log | decision |
+/// | --- | --- | --- | --- | --- |
+/// | absent | any | any | any | refuse: no Kafka cluster |
+/// | negative, or 2147483647 | any | any | any | refuse: the epoch can't be raised |
+/// | any | any | of another quorum, or not written by us | any | refuse: foreign marker |
+/// | any | our own id with a KRaft epoch above ours | ours | any | refuse: the log is an old copy |
+/// | any | our own id with a KRaft epoch above ours | none | MIGRATION | refuse: the log is an old copy |
+/// | any | any | ours, by our own id in an epoch above ours | any | refuse: the log is an old copy |
+/// | any | any | ours, of an epoch that began at another time in our log | MIGRATION | refuse: another copy of the log |
+/// | any | any KRaft epoch | none | PRE_MIGRATION | refuse: a controller without its marker |
+/// | any | KRaft epoch above ours, or ours with another id | any | any | refuse: fenced |
+/// | any | any | ours, by another id in an epoch above ours or in ours | any | refuse: fenced |
+/// | any | any | none | PRE_MIGRATION | claim, create the marker, copy |
+/// | any | any | ours, nothing written yet | PRE_MIGRATION | claim, copy again |
+/// | any | any | ours, something written | PRE_MIGRATION | refuse: the marker is ahead of the log |
+/// | any | KRaft epoch of one of our voters | none | MIGRATION | claim, create the marker, full sync |
+/// | any | anything else | none | MIGRATION | refuse: governed elsewhere |
+/// | other version than the marker's | any | ours | MIGRATION | refuse: governed elsewhere |
+/// | as the marker says | any | ours, an earlier leader has not finished overruling | MIGRATION | refuse: governed elsewhere |
+/// | as the marker says | any | ours, nothing written yet | MIGRATION | claim, full sync |
+/// | as the marker says | any | ours, not in our log | MIGRATION | refuse: the marker is ahead of the log |
+/// | as the marker says | any | ours, sync running or other planning code | MIGRATION | claim, full sync |
+/// | as the marker says | any | ours, in our log | MIGRATION | claim, resume |
+///
+/// If the operator overrules ([`ExpectedContent::LogOverruling`]), the rows that end with "governed elsewhere", and "claim,
+/// resume", end with "claim, full sync" instead; all others stay as they are.
 ///
 /// `voters` are the ids of our quorum's voters, `projection` is the version of our planning code.
 ///

@@ -1,36 +1,5 @@
-//! The give-back table: from the content of ZooKeeper and of our log it decides how the controller role goes back to
+//! The rollback table: from the content of ZooKeeper and of our log it decides how the controller role goes back to
 //! the brokers.
-//!
-//! "Ours" is a KRaft registration of one of our voters that is not newer than our log. The same table serves for taking
-//! the role back from Kafka's own controllers. Their marker has no log id and no version of `/controller_epoch`, and
-//! counts as completely written; `/controller` then shows whether a broker is the active controller. The first row that
-//! fits decides:
-//!
-//! | log | `/migration` | `/controller` | `/controller_epoch` | decision |
-//! | --- | --- | --- | --- | --- |
-//! | POST_MIGRATION | any | any | any | refuse: finalized |
-//! | has metadata and no migration | any | any | any | refuse: not of a migration |
-//! | sealed | none, or not ours | any | any | given back |
-//! | any | of another quorum, or not written by us | any | any | refuse: foreign marker |
-//! | any | ours | our own id, newer than our log | any | refuse: the log is an old copy |
-//! | any | any | KRaft, not ours | any | refuse: another log's controller |
-//! | any | none | ours | absent | refuse: no epoch to raise |
-//! | any | none | ours | any | delete `/controller`, raise |
-//! | MIGRATION | none | absent | below a partition's | raise |
-//! | MIGRATION | none | absent, or a broker's | any | given back |
-//! | any other | none | absent, or a broker's | any | nothing taken |
-//! | any other | ours, something written | any | any | refuse: the marker is ahead of the log |
-//! | MIGRATION | ours, not in our log | any | any | refuse: the marker is ahead of the log |
-//! | any | ours | any | absent | refuse: no epoch to raise |
-//! | any | ours | a broker's | as the marker says | refuse: governed elsewhere |
-//! | any | ours | ours, or absent | as the marker says | delete both, raise; first finish what is half written |
-//! | any | ours, half written | any | other version | refuse: governed elsewhere |
-//! | any | ours, whole | a broker's | other version | delete the marker |
-//! | any | ours, whole | ours, or absent | other version | delete both, raise |
-//!
-//! If the role is held in state MIGRATION, the caller first pauses the write chain at the end of a batch, and decides
-//! again with that position. The new epoch is above all epochs in partition states and in our log, but low enough that
-//! a controller can still be elected.
 
 use std::collections::BTreeSet;
 
@@ -215,7 +184,38 @@ fn raise_above(highest: i64) -> Result<ZkControllerEpoch, RollbackRefusal> {
     raised.map(ZkControllerEpoch).ok_or(RollbackRefusal::EpochOutOfRange { wanted })
 }
 
-/// Decides by the table above. `partition_epoch_max` is the highest controller epoch in a partition's state.
+/// Decides a rollback. `partition_epoch_max` is the highest controller epoch in a partition's state.
+///
+/// "Ours" is a KRaft registration of one of our voters that is not newer than our log. The same table serves for taking
+/// the role back from Kafka's own controllers. Their marker has no log id and no version of `/controller_epoch`, and
+/// counts as completely written; `/controller` then shows whether a broker is the active controller. The first row that
+/// fits decides:
+///
+/// | log | `/migration` | `/controller` | `/controller_epoch` | decision |
+/// | --- | --- | --- | --- | --- |
+/// | POST_MIGRATION | any | any | any | refuse: finalized |
+/// | has metadata and no migration | any | any | any | refuse: not of a migration |
+/// | sealed | none, or not ours | any | any | given back |
+/// | any | of another quorum, or not written by us | any | any | refuse: foreign marker |
+/// | any | ours | our own id, newer than our log | any | refuse: the log is an old copy |
+/// | any | any | KRaft, not ours | any | refuse: another log's controller |
+/// | any | none | ours | absent | refuse: no epoch to raise |
+/// | any | none | ours | any | delete `/controller`, raise |
+/// | MIGRATION | none | absent | below a partition's | raise |
+/// | MIGRATION | none | absent, or a broker's | any | given back |
+/// | any other | none | absent, or a broker's | any | nothing taken |
+/// | any other | ours, something written | any | any | refuse: the marker is ahead of the log |
+/// | MIGRATION | ours, not in our log | any | any | refuse: the marker is ahead of the log |
+/// | any | ours | any | absent | refuse: no epoch to raise |
+/// | any | ours | a broker's | as the marker says | refuse: governed elsewhere |
+/// | any | ours | ours, or absent | as the marker says | delete both, raise; first finish what is half written |
+/// | any | ours, half written | any | other version | refuse: governed elsewhere |
+/// | any | ours, whole | a broker's | other version | delete the marker |
+/// | any | ours, whole | ours, or absent | other version | delete both, raise |
+///
+/// If the role is held in state MIGRATION, the caller first pauses the write chain at the end of a batch, and decides
+/// again with that position. The new epoch is above all epochs in partition states and in our log, but low enough that
+/// a controller can still be elected.
 ///
 /// # Errors
 /// The refusal of the row that fits.

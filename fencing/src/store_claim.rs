@@ -1,14 +1,5 @@
 //! The claim rules for a store that can change a few values atomically, such as a file, a table or a key in etcd. ZooKeeper has
 //! rules of its own, because other controllers claim it too.
-//!
-//! | the store | a claim |
-//! | --- | --- |
-//! | was claimed in a newer epoch, or in the same epoch by another node | is refused: `ControllerFenced` |
-//! | is at a position that the claimant's log does not have | is refused: `Corrupt` |
-//! | was claimed by another copy of that log, whose epoch began at another time | is refused: `Corrupt` |
-//! | anything else, and the log has copied nothing | is followed by the copy |
-//! | has finished a full sync | resumes |
-//! | has not, or the operator overrules another controller | is followed by a full sync |
 
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::id::{Position, TimestampMs};
@@ -57,8 +48,17 @@ pub struct StoreState {
 impl StoreState {
     /// The answer to [`MetadataStore::survey`](metadata_core::store::MetadataStore::survey).
     ///
+    /// | the store | a claim |
+    /// | --- | --- |
+    /// | was claimed in a newer epoch, or in the same epoch by another node | is refused: `ControllerFenced` |
+    /// | is at a position that the claimant's log does not have | is refused: `Corrupt` |
+    /// | was claimed by another copy of that log, whose epoch began at another time | is refused: `Corrupt` |
+    /// | anything else, and the log has copied nothing | is followed by the copy |
+    /// | has finished a full sync | resumes |
+    /// | has not, or the operator overrules another controller | is followed by a full sync |
+    ///
     /// # Errors
-    /// `ControllerFenced` or `Corrupt`, not applied: see the table of the module.
+    /// `ControllerFenced` or `Corrupt`, not applied, as in the table.
     pub fn survey(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimSurvey> {
         let corrupt = |message: String| Err(Error::not_applied(ErrorKind::Corrupt, message));
         if let Some(StoredClaim { holder, epoch_began, .. }) = self.claim {

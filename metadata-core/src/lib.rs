@@ -6,7 +6,6 @@
 //! - [`store`]: the port [`store::MetadataStore`]; [`log`]: the port [`log::MetadataLog`]; [`leadership`]: the proof
 //!   that writing requires; [`brokers`], [`controllers`], [`projection`]: the ports to broker ids, to the voters'
 //!   announcements, and to a projection's content.
-//! - [`placement`]: which brokers get the replicas of a new partition.
 //! - [`rollback`]: the ports of a rollback.
 //! - [`error`]: one error type for all ports. It tells whether a failed write happened.
 //! - `contract` (feature `contract`): the suite that any store can run, with the in-memory store and its deliberately
@@ -39,7 +38,6 @@
 //! ```
 
 pub mod brokers;
-#[doc(hidden)]
 pub mod codec;
 #[cfg(feature = "contract")]
 pub mod contract;

@@ -27,7 +27,7 @@ pub struct StoreCapability {
     pub name: &'static str,
     /// Whether [`StoreWriter::full_sync`] is supported.
     pub full_sync: bool,
-    /// Whether batches may be parts of a metadata transaction (KIP-868).
+    /// Whether batches may be parts of a metadata transaction (KIP-868). A migration does not need that.
     pub transactions: bool,
     /// Whether the backend keeps everything that an image can hold. Otherwise see [`SyncReport::unrepresentable`].
     pub lossless: bool,
@@ -312,8 +312,8 @@ pub trait MetadataStore: Send + Sync {
     /// written yet. Dropping the writer gives up nothing: the claim and everything submitted remain.
     ///
     /// # Errors
-    /// `Invalid`: the claim does not belong to this store, or is not the last one made on it. If a claim was fenced
-    /// meanwhile, this may become apparent only at the first write.
+    /// `Invalid`: the claim does not belong to this store, or is not the last one made on it. A store need not check that
+    /// here, because each write with such a claim must fail with `ControllerFenced`.
     async fn open_writer(&self, claimed: ClaimGrant) -> Result<Box<dyn StoreWriter>>;
 }
 
@@ -327,7 +327,7 @@ pub trait StoreWriter: Send {
     /// Waits until there is room for another batch.
     ///
     /// # Errors
-    /// The error that stopped the writer, if it stopped.
+    /// The error that stopped the writer, if it stopped. A store may leave that to the receipt of the next batch.
     async fn wait_until_ready(&mut self) -> Result<()>;
 
     /// Submits one batch. Deliberately not async: the order of writes is the order of the calls, no matter in which
@@ -351,7 +351,7 @@ pub trait StoreWriter: Send {
     /// submitted will ever happen. A writer that stopped because of a failed batch can continue from there.
     ///
     /// # Errors
-    /// The error that stopped the writer. `ControllerFenced` if there is a newer claim, or this member no longer leads.
+    /// A failed batch is no reason: it is forgotten here. `ControllerFenced` if there is a newer claim, or this member no longer leads.
     /// `Unavailable`: the outcome is still unknown; call this again, or claim again.
     async fn barrier(&mut self) -> Result<Position>;
 

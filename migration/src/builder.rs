@@ -101,7 +101,8 @@ impl MigrationBuilder {
         Self { brokers: BrokerView::Watched(alive, assigned), ..self }
     }
 
-    /// No running broker depends on the store, so the claim waits for none, whichever brokers the topics name.
+    /// No running broker depends on the store, so the claim waits for none, whichever brokers the topics name. The finalization
+    /// still does: set [`despite_brokers`](crate::finalization::FinalizeOptions::despite_brokers) for it.
     pub fn without_brokers(self) -> Self {
         Self { brokers: BrokerView::Absent, ..self }
     }

@@ -141,8 +141,8 @@ pub enum FinalizationOutcome {
 /// How to finalize.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct FinalizeOptions {
-    /// The operator accepts that brokers are left behind and get no more metadata. Right for a rehearsal on a copy
-    /// of ZooKeeper, wrong for a cluster in use.
+    /// The operator accepts that brokers are left behind and get no more metadata. That is right if no running broker depends on
+    /// the store, as in a rehearsal on a copy of ZooKeeper.
     pub despite_brokers: bool,
     /// Check every guard, but don't end the migration.
     pub dry_run: bool,

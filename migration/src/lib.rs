@@ -3,7 +3,7 @@
 //! - [`Migration`] runs it, and [`MigrationHandle`] shows its [`MigrationStatus`], pauses it, or finalizes it.
 //! - [`store`] has all that it takes to write a store, and [`log`] all that it takes to write a log.
 //! - [`gate`] holds changes back while the store lags; [`finalization`] and [`rollback`] are the two ways to end.
-//! - [`propagate`] plans the requests to brokers in ZooKeeper mode; [`driver`] has the tables that decide each step.
+//! - [`propagate`] plans the requests to brokers in ZooKeeper mode.
 //!
 //! This crate depends on no particular store or log. It re-exports the crates whose types its signatures name, so it is the only
 //! dependency that a plug-in needs. Here both sides are in memory:

@@ -32,19 +32,15 @@
 //! # }
 //! ```
 
-#[doc(hidden)]
 pub mod access_lists;
 pub mod backup;
 mod broker_ids;
 mod chain;
 pub mod client;
-#[doc(hidden)]
 pub mod compare;
 mod error;
-#[doc(hidden)]
 pub mod fake;
 pub mod import;
-#[doc(hidden)]
 pub mod project;
 mod read;
 mod restore_detection;

@@ -38,7 +38,9 @@ pub(crate) struct FailoverResult {
     pub(crate) changes: u64,
     /// From the kill until another controller reported that it leads, in milliseconds.
     pub(crate) elected_ms: Option<SampleSpread>,
-    /// From then until ZooKeeper had a change that was made there, in milliseconds.
+    /// The same after SIGTERM, in milliseconds.
+    pub(crate) passed_on_ms: Option<SampleSpread>,
+    /// From the election until ZooKeeper had a change that was made there, in milliseconds.
     pub(crate) takeover_ms: Option<SampleSpread>,
     /// How long the leader took to answer a status request, in milliseconds.
     pub(crate) status_ms: Option<SampleSpread>,
@@ -57,6 +59,7 @@ impl FailoverResult {
             topics,
             changes,
             elected_ms: spread(|kill| kill.elected_ms),
+            passed_on_ms: spread(|kill| kill.passed_on_ms),
             takeover_ms: spread(|kill| kill.takeover_ms),
             status_ms: spread(|kill| kill.status_ms),
             kills,
@@ -110,13 +113,16 @@ impl FailoverReport {
             format!("  {}; every acknowledgement after fdatasync", self.machine.text()),
             String::new(),
         ];
-        let mut rows = vec![["  partitions", "elected ms", "takeover ms", "status ms", "behind"].map(str::to_owned)];
+        let mut rows = vec![
+            ["  partitions", "elected ms", "after SIGTERM", "takeover ms", "status ms", "behind"].map(str::to_owned),
+        ];
         rows.extend(self.sizes.iter().map(|size| {
             let text = |spread: Option<SampleSpread>| spread.map_or_else(String::new, |spread| spread.text(0));
             let behind: Vec<f64> = size.kills.iter().map(|kill| kill.records_behind as f64).collect();
             [
                 format!("  {}", size.partitions),
                 text(size.elected_ms),
+                text(size.passed_on_ms),
                 text(size.takeover_ms),
                 text(size.status_ms),
                 text(SampleSpread::of(&behind)),
@@ -148,6 +154,7 @@ pub(crate) mod tests {
     fn kill(takeover_ms: u64, full_sync: bool) -> MeasuredFailover {
         MeasuredFailover {
             killed: 3000,
+            passed_on_ms: 50,
             next: 3001,
             epoch: 2,
             records_behind: 7,

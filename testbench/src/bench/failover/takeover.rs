@@ -27,7 +27,9 @@ pub(crate) struct MeasuredFailover {
     pub(crate) records_behind: i64,
     /// From the kill until another controller reported that it leads, in milliseconds. Election timeouts dominate this.
     pub(crate) elected_ms: u64,
-    /// From then until ZooKeeper had a change that was made at the next leader, in milliseconds.
+    /// From a SIGTERM until the leader has ended and another one leads, in milliseconds.
+    pub(crate) passed_on_ms: u64,
+    /// From the election until ZooKeeper had a change that was made at the next leader, in milliseconds.
     pub(crate) takeover_ms: u64,
     /// Whether the next leader rewrote all of ZooKeeper. It should not, because it continues where the other had
     /// stopped.
@@ -36,14 +38,14 @@ pub(crate) struct MeasuredFailover {
     pub(crate) status_ms: u64,
 }
 
-/// Waits until no change is on its way, makes some changes, kills the leader right after them, and restarts it once
+/// Stops the leader once, for comparison. Then it makes some changes, kills the next leader right after them, and restarts it once
 /// another has taken over. `round` determines the changes.
 ///
 /// # Errors
 /// The controllers don't reach this state, or there was a second election meanwhile.
 pub(super) async fn kill_leader(fleet: &mut LocalQuorum, round: u32) -> Result<MeasuredFailover, Failure> {
-    let leads = |seen: &HealthSnapshot| seen.settled().map(|(id, health)| (id, health.epoch));
-    let (killed, epoch) = wait(fleet, "a leader is in dual-write, and all have the whole log", leads).await?;
+    let passed_on_ms = time_stop(fleet).await?;
+    let (killed, epoch) = wait_for_calm(fleet).await?;
     let status_ms = time_status(fleet, killed).await?;
     let synced: BTreeMap<_, _> =
         poll(fleet).await.healths.into_iter().map(|(id, health)| (id, health.sync_seconds)).collect();
@@ -54,9 +56,7 @@ pub(super) async fn kill_leader(fleet: &mut LocalQuorum, round: u32) -> Result<M
 
     let at = Instant::now();
     fleet.kill(killed);
-    let leads_anew =
-        |seen: &HealthSnapshot| seen.leader().filter(|(_, now)| now.epoch > epoch).map(|(id, now)| (id, now.epoch));
-    let (next, epoch) = wait(fleet, "another leads", leads_anew).await?;
+    let (next, epoch) = wait_for_successor(fleet, epoch).await?;
     let elected = at.elapsed();
 
     let made = change(fleet, next, round).await?;
@@ -77,10 +77,34 @@ pub(super) async fn kill_leader(fleet: &mut LocalQuorum, round: u32) -> Result<M
         epoch,
         records_behind,
         elected_ms: millis(elected),
+        passed_on_ms,
         takeover_ms: millis(takeover),
         full_sync: sync_seconds > synced.get(&next).copied().unwrap_or_default(),
         status_ms,
     })
+}
+
+/// Stops the leader, and restarts it once another leads. Returns how long that one took, in milliseconds.
+async fn time_stop(fleet: &mut LocalQuorum) -> Result<u64, Failure> {
+    let (stopped, epoch) = wait_for_calm(fleet).await?;
+    let at = Instant::now();
+    fleet.stop_member(stopped).await?;
+    wait_for_successor(fleet, epoch).await?;
+    let passed_on = at.elapsed();
+    fleet.start_member(stopped)?;
+    Ok(millis(passed_on))
+}
+
+/// The leader and its epoch, once no change is on its way.
+async fn wait_for_calm(fleet: &mut LocalQuorum) -> Result<(NodeId, i32), Failure> {
+    let leads = |seen: &HealthSnapshot| seen.settled().map(|(id, health)| (id, health.epoch));
+    wait(fleet, "a leader is in dual-write, and all have the whole log", leads).await
+}
+
+async fn wait_for_successor(fleet: &mut LocalQuorum, epoch: i32) -> Result<(NodeId, i32), Failure> {
+    let leads_anew =
+        |seen: &HealthSnapshot| seen.leader().filter(|(_, now)| now.epoch > epoch).map(|(id, now)| (id, now.epoch));
+    wait(fleet, "another leads", leads_anew).await
 }
 
 fn moved_on(next: NodeId, epoch: i32, id: NodeId, now: i32) -> Failure {

@@ -1,0 +1,19 @@
+# Draws the text on stdin as a terminal, in SVG. terminal.svg has the output of a real migration, captured like this:
+#
+#   testbench/lab.sh up plain 3 && testbench/lab.sh install PROGRAM
+#   testbench/lab.sh run zk2kraft init --broker broker1 --controllers c1,c2,c3 --kafka /opt/kafka_2.13-4.4.0 --yes
+#   { echo '$ zk2kraft migrate --yes'; testbench/lab.sh run zk2kraft migrate --yes 2>&1; } | fold -s -w 132 | awk -f docs/terminal.awk
+{
+    if (length($0) > columns) columns = length($0)
+    gsub(/&/, "\\&amp;"); gsub(/</, "\\&lt;"); gsub(/>/, "\\&gt;")
+    lines[NR] = $0
+}
+END {
+    width = 32 + 7.3 * columns
+    height = 28 + 16 * NR
+    printf "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"%d\" height=\"%d\" viewBox=\"0 0 %d %d\">\n", width, height, width, height
+    print "<rect width=\"100%\" height=\"100%\" rx=\"8\" fill=\"#1c2128\"/>"
+    print "<g font-family=\"DejaVu Sans Mono, Menlo, Consolas, monospace\" font-size=\"12\" fill=\"#d8dee6\" xml:space=\"preserve\">"
+    for (row = 1; row <= NR; row++) printf "<text x=\"16\" y=\"%d\" xml:space=\"preserve\">%s</text>\n", 10 + 16 * row, lines[row]
+    print "</g></svg>"
+}
