@@ -37,7 +37,7 @@ mod tls;
 mod topic_ids;
 mod update_encoding;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -182,7 +182,7 @@ impl BrokerChannel for TcpBrokerChannel {
         self.brokers().iter().filter_map(|(id, open)| Some((*id, open.queue.taken()?))).collect()
     }
 
-    async fn list_topics(&self, receiver: &RequestReceiver) -> Result<BTreeSet<String>> {
+    async fn list_topics(&self, receiver: &RequestReceiver) -> Result<migration::propagate::HostedTopics> {
         // The queue's own attempts find out when it is over, with pauses that keep the account from being locked.
         if let Some(reason) = self.troubles.0.borrow().get(&receiver.id) {
             return Err(Error::not_applied(ErrorKind::Unavailable, reason.clone()));

@@ -50,6 +50,15 @@ pub enum EnqueueOutcome {
     Full,
 }
 
+/// What a broker has on its disks.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct HostedTopics {
+    /// The topics with a replica in a log directory that works.
+    pub names: BTreeSet<String>,
+    /// Whether some log directory has failed, so that its replicas are unknown.
+    pub has_offline_directory: bool,
+}
+
 /// Queues of requests, one for each broker, each sent in order.
 ///
 /// Nothing here is durable: queued requests are lost with the channel. The next active controller then sends each
@@ -107,12 +116,12 @@ pub trait BrokerChannel: Send + Sync {
         BTreeMap::new()
     }
 
-    /// The names of the topics of which this broker has a replica. It is asked only if it may have missed a deletion that the log no
-    /// longer tells of, and no topic is created until it has answered.
+    /// The topics of which this broker has a replica. It is asked before a rollback, and if it may have missed a deletion that the log
+    /// no longer tells of. In that case no topic is created until it has answered.
     ///
     /// # Errors
     /// `Unavailable`: the broker can't be reached, refuses, or takes too long; or the channel can't ask, which is the default.
-    async fn list_topics(&self, receiver: &RequestReceiver) -> Result<BTreeSet<String>> {
+    async fn list_topics(&self, receiver: &RequestReceiver) -> Result<HostedTopics> {
         Err(Error::not_applied(
             ErrorKind::Unavailable,
             format!("this channel can't ask broker {} for them", receiver.id),

@@ -14,7 +14,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use imbl::ordmap::DiffItem;
 use metadata_core::id::{KRaftLeaderEpoch, LeaderEpoch, NodeId, Offset, TopicId};
@@ -32,9 +31,6 @@ const NAMES_MAX: usize = 100_000;
 /// How the names of the topics begin with which a controller tests a broker. The rest comes from the topic's id, so that no name is used
 /// twice, and a directory that stays on a broker is never taken for a replica.
 pub const PROOF_TOPIC_PREFIX: &str = "__zk2kraft_proof_";
-
-/// For each broker that may still have replicas of deleted topics, the names of those topics; none if they are unknown.
-pub type LeftoverReplicas = BTreeMap<NodeId, BTreeSet<String>>;
 
 /// Why a topic can't be created now, although the log has none of its name. The text continues "the topic can't be created:".
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -93,11 +89,23 @@ struct DeletionState {
     newest: Option<Offset>,
     /// The offset (exclusive) up to which each broker has answered any controller.
     answered: BTreeMap<NodeId, Offset>,
-    /// The offset (exclusive) at which each broker last ran in KRaft mode, in which it reads deletions from the log.
-    followed: BTreeMap<NodeId, Offset>,
     /// Deletions up to here (exclusive) are no longer sent to brokers.
     unsent_until: Option<Offset>,
     strays: StrayReplicas,
+    /// Whether `by_name` may lack deletions.
+    has_gap: bool,
+}
+
+/// The deletions of a migration, without those of the controllers' own topics.
+#[derive(Debug, Default)]
+pub(crate) struct DeletionSummary {
+    pub(crate) names: BTreeSet<String>,
+    /// Whether other topics may have been deleted too.
+    pub(crate) has_gap: bool,
+    /// The brokers that had a replica of one of them when it was deleted.
+    pub(crate) hosts: BTreeSet<NodeId>,
+    /// The brokers in ZooKeeper mode that are not known to have answered all of them.
+    pub(crate) behind: BTreeSet<NodeId>,
 }
 
 #[derive(Debug)]
@@ -105,7 +113,7 @@ struct TopicDeletion {
     /// The log no longer has the topic from here on (exclusive end).
     end_offset: Offset,
     last_epoch: LeaderEpoch,
-    /// The brokers that had a replica of some partition, or may still have one of an earlier topic with this name.
+    /// The brokers that had a replica of some partition.
     replicas: BTreeSet<NodeId>,
 }
 
@@ -121,24 +129,21 @@ impl DeletionState {
     fn follow(&mut self, image: &MetadataImage, unsent_until: Option<Offset>) {
         let before = std::mem::replace(&mut self.seen, image.clone());
         if !is_migrating(image) {
-            self.strays = StrayReplicas::default();
+            (self.strays, self.has_gap) = (StrayReplicas::default(), false);
         }
         if !is_migrating(image) || !is_migrating(&before) {
             self.by_name.clear();
             self.newest = None;
             return;
         }
-        let in_kraft_mode = image.cluster().brokers().filter(|(_, it)| !it.is_migrating_zk_broker && !it.fenced);
-        self.followed.extend(in_kraft_mode.map(|(id, _)| (id, image.position().end_offset)));
         for item in before.topics().names().diff(image.topics().names()) {
             let DiffItem::Remove(id, name) = item else { continue };
             let replicas =
                 before.topics().partitions(*id).flat_map(|(_, partition)| partition.replicas.iter().copied());
-            let earlier = self.by_name.get(name).into_iter().flat_map(|it| self.list_keepers(it));
             let deletion = TopicDeletion {
                 end_offset: image.position().end_offset,
                 last_epoch: find_last_epoch(&before, *id).unwrap_or(LeaderEpoch(0)),
-                replicas: replicas.chain(earlier).collect(),
+                replicas: replicas.collect(),
             };
             self.newest = Some(deletion.end_offset);
             self.by_name.insert(Arc::clone(name), deletion);
@@ -147,6 +152,7 @@ impl DeletionState {
             let mut ends: Vec<_> = self.by_name.values().map(|it| it.end_offset).collect();
             let median = *ends.select_nth_unstable(NAMES_MAX / 2).1;
             self.by_name.retain(|_, it| it.end_offset >= median);
+            self.has_gap = true;
             self.suspect_brokers_behind(median, true);
         }
         if let Some(until) = unsent_until.filter(|_| unsent_until > self.unsent_until) {
@@ -168,29 +174,16 @@ impl DeletionState {
         self.answered.get(&broker) >= Some(&end_offset)
     }
 
-    /// The registered brokers, of either mode, that may still have a replica of a deleted topic.
-    fn list_keepers(&self, deletion: &TopicDeletion) -> impl Iterator<Item = NodeId> {
-        let has_learned =
-            |id| self.has_answered(id, deletion.end_offset) || self.followed.get(&id) >= Some(&deletion.end_offset);
-        deletion
-            .replicas
-            .iter()
-            .copied()
-            .filter(move |id| self.seen.cluster().broker(*id).is_some() && !has_learned(*id))
-    }
-
-    fn list_leftovers(&self) -> LeftoverReplicas {
-        let mut leftovers = LeftoverReplicas::new();
-        for (name, deletion) in self.by_name.iter().filter(|(name, _)| !name.starts_with(PROOF_TOPIC_PREFIX)) {
-            for broker in self.list_keepers(deletion) {
-                leftovers.entry(broker).or_default().insert(name.to_string());
-            }
+    fn summarize(&self) -> DeletionSummary {
+        let deletions = || self.by_name.iter().filter(|(name, _)| !name.starts_with(PROOF_TOPIC_PREFIX));
+        let newest = deletions().map(|(_, it)| it.end_offset).max();
+        let suspects = self.seen.cluster().brokers().map(|(id, _)| id).filter(|id| self.strays.is_suspect(*id));
+        DeletionSummary {
+            names: deletions().map(|(name, _)| name.to_string()).collect(),
+            has_gap: self.has_gap,
+            hosts: deletions().flat_map(|(_, it)| it.replicas.iter().copied()).collect(),
+            behind: newest.into_iter().flat_map(|it| self.list_brokers_behind(it)).chain(suspects).collect(),
         }
-        for (broker, strays) in self.strays.list_leftovers(&self.seen) {
-            let names = leftovers.entry(broker).or_default();
-            if strays.is_empty() { names.clear() } else { names.extend(strays) }
-        }
-        leftovers
     }
 
     /// The suspects that can be asked for their topics, at `listener`.
@@ -255,6 +248,7 @@ impl DeletedTopics {
     /// Deletions before `image` may be unknown. Must be called before that image is followed.
     pub(super) fn note_gap(&self, image: &MetadataImage) {
         self.0.send_modify(|it| {
+            it.has_gap = true;
             for (id, _) in image.cluster().brokers().filter(|(_, it)| it.is_migrating_zk_broker) {
                 it.strays.suspect(id, image.position().end_offset, true);
             }
@@ -333,16 +327,10 @@ impl DeletedTopics {
         deletions.strays.find_creation_blocker(&deletions.seen)
     }
 
-    /// The replicas of deleted topics that brokers may still have, after waiting up to `patience` for the answers of those that run.
-    /// `None` if this record has not followed the log up to `image`, as in a controller that serves no broker.
-    pub(crate) async fn list_leftovers(&self, image: &MetadataImage, patience: Duration) -> Option<LeftoverReplicas> {
-        let is_current = |it: &DeletionState| it.seen.position().end_offset >= image.position().end_offset;
-        let is_settled = |it: &DeletionState| {
-            !it.is_fed || is_current(it) && it.list_leftovers().keys().all(|id| !is_running(&it.seen, *id))
-        };
-        _ = tokio::time::timeout(patience, self.0.subscribe().wait_for(is_settled)).await;
+    /// The deletions up to `image` at least; `None` if this record has not followed the log that far.
+    pub(crate) fn summarize(&self, image: &MetadataImage) -> Option<DeletionSummary> {
         let state = self.0.borrow();
-        is_current(&state).then(|| state.list_leftovers())
+        (state.seen.position().end_offset >= image.position().end_offset).then(|| state.summarize())
     }
 
     /// Returns once all of these names pass [`Self::check_name`]. That may be never, so set a timeout.
@@ -383,9 +371,7 @@ impl DeletedTopics {
 mod tests {
     use metadata_core::id::{Position, TimestampMs};
     use metadata_core::image::MetadataDelta;
-    use metadata_core::record::{
-        PartitionRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord, UnregisterBrokerRecord,
-    };
+    use metadata_core::record::{PartitionRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord};
     use metadata_core::uuid::Uuid;
 
     use super::*;
@@ -453,49 +439,17 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_keeps_a_replica_until_it_has_learned_of_the_deletion_in_either_mode() {
-        let register = |id, is_migrating_zk_broker, fenced| -> MetadataRecord {
-            RegisterBrokerRecord { broker_id: NodeId(id), is_migrating_zk_broker, fenced, ..Default::default() }.into()
-        };
-        let unregister = UnregisterBrokerRecord { broker_id: NodeId(3), ..Default::default() }.into();
-        let again = [&topic_on(&[1], "t", NEW, 5)[..], &[register(3, false, true)]].concat();
-        let removal = RemoveTopicRecord { topic_id: NEW, ..Default::default() }.into();
-        for (what, later, answers, keepers) in [
-            ("no answer", vec![], &[][..], &[1, 3][..]),
-            ("the running broker has answered", vec![], &[(1, 20)], &[3]),
-            ("both have", vec![], &[(1, 20), (3, 20)], &[]),
-            ("registered in KRaft mode, but fenced", vec![vec![register(3, false, true)]], &[(1, 20)], &[3]),
-            (
-                "it has run in KRaft mode",
-                vec![vec![register(3, false, false)], vec![register(3, true, true)]],
-                &[(1, 20)],
-                &[],
-            ),
-            ("it is gone for good", vec![vec![unregister]], &[(1, 20)], &[]),
-            ("a namesake was deleted since", vec![again, vec![removal]], &[(1, 40)], &[3]),
-        ] {
-            let (deleted, mut image) = before_deletion(&[1, 2, 3]);
-            deleted.follow(&image, None);
-            for records in later {
-                image = apply(&image, &records, image.position().end_offset.0 + 10);
-                deleted.follow(&image, None);
-            }
-            deleted.confirm(answers.iter().map(|(id, end)| (NodeId(*id), Offset(*end))));
-            let expected: LeftoverReplicas = keepers.iter().map(|id| (NodeId(*id), list(&["t"]))).collect();
-            assert_eq!(deleted.0.borrow().list_leftovers(), expected, "{what}");
-        }
-    }
-
-    #[test]
-    fn after_a_gap_every_broker_in_zookeeper_mode_may_keep_replicas_until_it_has_listed_its_topics() {
-        let (deleted, image) = before_deletion(&[2]);
-        deleted.note_gap(&image);
+    fn the_summary_names_the_topics_their_brokers_and_those_that_have_not_answered() {
+        let ids = |ids: &[i32]| ids.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
+        let (deleted, image) = before_deletion(&[2, 3]);
+        assert!(deleted.summarize(&image).is_none(), "the deletion is not known yet");
         deleted.follow(&image, None);
-        let leftovers = || deleted.0.borrow().list_leftovers();
-        assert_eq!(leftovers(), [(NodeId(1), list(&[])), (NodeId(3), list(&[]))].into());
-        deleted.note_topics((NodeId(1), Offset(20)), Ok(list(&["old", &format!("{PROOF_TOPIC_PREFIX}1")])));
-        deleted.note_topics((NodeId(3), Offset(20)), Ok(list(&[&format!("{PROOF_TOPIC_PREFIX}2")])));
-        assert_eq!(leftovers(), [(NodeId(1), list(&["old"]))].into());
+        deleted.confirm([(NodeId(1), Offset(20))]);
+        let DeletionSummary { names, has_gap, hosts, behind } = deleted.summarize(&image).unwrap();
+        assert_eq!((names, has_gap, hosts, behind), (list(&["t"]), false, ids(&[2, 3]), ids(&[3])));
+        deleted.note_gap(&image);
+        let summary = deleted.summarize(&image).unwrap();
+        assert_eq!((summary.has_gap, summary.behind), (true, ids(&[1, 3])));
     }
 
     fn list(names: &[&str]) -> BTreeSet<String> {

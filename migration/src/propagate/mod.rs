@@ -50,12 +50,13 @@ mod proxy_brokers;
 mod request;
 mod stray_replicas;
 
-pub use channel::{BrokerChannel, EnqueueOutcome, QueueProgress, RequestReceiver};
-pub use deleted_topics::{DeletedTopics, LeftoverReplicas, PROOF_TOPIC_PREFIX, TopicCreationError};
+pub use channel::{BrokerChannel, EnqueueOutcome, HostedTopics, QueueProgress, RequestReceiver};
+pub(crate) use deleted_topics::DeletionSummary;
+pub use deleted_topics::{DeletedTopics, PROOF_TOPIC_PREFIX, TopicCreationError};
 pub(crate) use departures::ReplicaDepartures;
 pub(crate) use history::follow_history;
 pub use inherited::InheritedProgress;
-pub(crate) use plan::in_zookeeper_mode;
+pub(crate) use plan::{in_zookeeper_mode, is_running};
 pub use propagator::{ChannelOrder, MetadataPropagator, PropagationReport};
 pub use proxy_brokers::deputies;
 pub use request::{

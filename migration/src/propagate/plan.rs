@@ -48,7 +48,7 @@ pub(crate) fn in_zookeeper_mode<'a>(
 
 /// Whether ZooKeeper's controller would take this broker for live. Clients must not try the others, and must see their
 /// replicas as offline.
-pub(super) fn is_running(image: &MetadataImage, id: NodeId) -> bool {
+pub(crate) fn is_running(image: &MetadataImage, id: NodeId) -> bool {
     // A broker with migration settings is fenced from the copy until its next heartbeat, and goes on leading.
     image.cluster().broker(id).is_some_and(|broker| !broker.fenced || image.topics().tally().led_by(id) > 0)
 }

@@ -18,7 +18,7 @@ use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
 
 use super::channel::BrokerChannel;
-use super::deleted_topics::{DeletedTopics, LeftoverReplicas, PROOF_TOPIC_PREFIX, TopicCreationError};
+use super::deleted_topics::{DeletedTopics, TopicCreationError};
 use super::plan::is_running;
 
 /// The pause before a broker is asked again that has not answered.
@@ -115,19 +115,6 @@ impl StrayReplicas {
         let taken = keeper.map(|(broker, _)| TopicCreationError::StrayReplica(broker));
         taken.or_else(|| self.find_creation_blocker(image)).map_or(Ok(()), Err)
     }
-
-    /// The brokers that have stray replicas, or may have some under unknown names.
-    pub(super) fn list_leftovers(&self, image: &MetadataImage) -> LeftoverReplicas {
-        let leftovers = self.list_suspects(image).filter_map(|(broker, inventory)| match &inventory.strays {
-            Ok(strays) => {
-                let names: BTreeSet<_> =
-                    strays.iter().filter(|it| !it.starts_with(PROOF_TOPIC_PREFIX)).cloned().collect();
-                (!names.is_empty()).then_some((broker, names))
-            }
-            Err(_) => Some((broker, BTreeSet::new())),
-        });
-        leftovers.collect()
-    }
 }
 
 /// Asks each suspect at `listener`, until it has no stray replicas. Never returns. A standby asks too, so that a broker which dies
@@ -136,7 +123,8 @@ pub(crate) async fn find_stray_replicas(deleted_topics: &DeletedTopics, channel:
     loop {
         let due = deleted_topics.wait_for_suspects(listener, &[]).await;
         let asking = due.iter().map(async |(broker, until)| {
-            let topics = channel.list_topics(broker).await.map_err(|error| crate::failure::chain(&error));
+            let topics =
+                channel.list_topics(broker).await.map(|it| it.names).map_err(|error| crate::failure::chain(&error));
             let has_answered = topics.is_ok();
             deleted_topics.note_topics((broker.id, *until), topics);
             has_answered

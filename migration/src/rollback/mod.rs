@@ -34,6 +34,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "a rollback waits for dual-write to pause, and for an election")]
 
+mod leftovers;
 mod objections;
 
 use std::sync::Arc;
@@ -47,6 +48,7 @@ use metadata_core::record::ZkMigrationState;
 use metadata_core::rollback::{ControllerRole, OwnLogState, RollbackKeeper, RollbackPlan, RollbackProgress};
 use tokio::time::{Instant, sleep, timeout};
 
+pub use self::leftovers::LeftoverReplicas;
 pub use self::objections::{RollbackObjections, find_objections};
 use crate::driver::{DriverState, LogFinding};
 use crate::runner::{DualWritePause, MigrationHandle};

@@ -1,22 +1,20 @@
 //! The brokers that stand in the way of a rollback, because the controller that is elected afterwards does not know what we know.
 
 use std::fmt;
-use std::time::Duration;
 
 use broker_registry::{BrokerSessions, RunState};
 use metadata_core::brokers::BrokerIncarnation;
 use metadata_core::error::Result;
 use metadata_core::id::NodeId;
 use metadata_core::image::{BrokerRegistration, MetadataImage};
-use metadata_core::record::ZkMigrationState;
 use metadata_core::rollback::{BrokerRestart, RollbackPlan, RollbackProgress};
 
 use super::RollbackPorts;
-use crate::propagate::{DeletedTopics, LeftoverReplicas, ReplicaDepartures, follow_history};
+use super::leftovers::{LeftoverReplicas, find_leftovers};
 use crate::runner::MigrationHandle;
 
-/// How long a running broker may take to answer the deletion of a topic.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
+/// How many topics a reason names for one broker.
+const NAMED_MAX: usize = 5;
 
 /// Why a rollback is refused. [`despite_brokers`](super::RollbackOptions::despite_brokers) overrides all of it, so all of it is named
 /// at once. The default has no objection.
@@ -50,14 +48,17 @@ impl RollbackObjections {
                  wait until they run; if their processes have certainly ended, roll back despite the brokers"
             )
         });
-        let keepers = self.leftover_replicas.iter().map(|(id, topics)| {
-            format!("{id} ({})", join(topics).unwrap_or_else(|| "any topic that does not exist now".to_owned()))
+        let keepers = self.leftover_replicas.iter().map(|(id, topics)| match join(topics.iter().take(NAMED_MAX)) {
+            Some(named) if topics.len() > NAMED_MAX => format!("{id} ({named}, and others)"),
+            Some(named) => format!("{id} ({named})"),
+            None => id.to_string(),
         });
         let leftovers = join(keepers).map(|keepers| {
             format!(
                 "these brokers may still have replicas of deleted topics: {keepers}. A new topic with such a name would lose \
-                 messages there. Start those that are down, and try again. If one stays down or is still named, stop it, roll back \
-                 despite the brokers, and move the directories of those topics out of its log.dirs before it starts again"
+                 messages there. Start the controllers and brokers that are down, and try again. If a broker stays down or is still \
+                 named, stop it, and roll back despite the brokers; before it starts again, move the directories of partitions that \
+                 are not assigned to it out of its log.dirs"
             )
         });
         [restarted, in_kraft_mode, leftovers].into_iter().flatten().collect()
@@ -78,7 +79,7 @@ fn join(items: impl IntoIterator<Item: fmt::Display>) -> Option<String> {
 }
 
 /// Finds what stands in the way of `plan`, and writes nothing. `handle` belongs to the migration over the same log, if one runs. It may
-/// take ten seconds, if a running broker has not answered a deletion.
+/// take ten seconds, if a running broker has yet to delete a replica.
 ///
 /// # Errors
 /// Those of [`read_active_controller`](metadata_core::rollback::ControllerRole::read_active_controller) and
@@ -99,7 +100,7 @@ pub async fn find_objections(
     if ports.keeper.read_progress().await? == RollbackProgress::Begun {
         return Ok(RollbackObjections { unseen_restarts: list_restarts(&|_| false), ..RollbackObjections::default() });
     }
-    let leftover_replicas = find_leftovers(ports, handle).await?;
+    let leftover_replicas = find_leftovers(ports, handle, plan).await?;
     let image = ports.log.image();
     let sessions = handle.map(MigrationHandle::broker_sessions).unwrap_or_default();
     let unseen_restarts = list_restarts(&|restart| is_unseen_by_log(restart, &image, &sessions));
@@ -109,27 +110,6 @@ pub async fn find_objections(
         in_kraft_mode.retain(|id| !in_zookeeper.contains(id));
     }
     Ok(RollbackObjections { in_kraft_mode, unseen_restarts, leftover_replicas })
-}
-
-async fn find_leftovers(ports: &RollbackPorts, handle: Option<&MigrationHandle>) -> Result<LeftoverReplicas> {
-    let image = ports.log.image();
-    if image.zk_migration_state() != ZkMigrationState::Migration {
-        return Ok(LeftoverReplicas::new());
-    }
-    if let Some(handle) = handle
-        && let Some(leftovers) = handle.deleted_topics().list_leftovers(&image, ANSWERED_WITHIN).await
-    {
-        return Ok(leftovers);
-    }
-    let deleted = DeletedTopics::default();
-    follow_history(&*ports.log, &image, &mut ReplicaDepartures::default(), &deleted).await;
-    let mut leftovers = deleted.list_leftovers(&image, Duration::ZERO).await.unwrap_or_default();
-    if !leftovers.is_empty() {
-        // The log does not say who has answered. A broker that runs has, unless the controller stopped at that very moment.
-        let running = ports.role.read_active_controller().await?.brokers;
-        leftovers.retain(|id, _| !running.contains(id));
-    }
-    Ok(leftovers)
 }
 
 fn list_brokers_in_kraft_mode(image: &MetadataImage) -> Vec<NodeId> {

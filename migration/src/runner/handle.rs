@@ -21,7 +21,7 @@ use crate::dual_write::{HoldRequest, SettingsTurn, TurnRequest, take_turn};
 use crate::finalization::{
     FinalizationCheck, FinalizationOutcome, FinalizeOptions, not_dual_writing, run_finalization_check,
 };
-use crate::propagate::DeletedTopics;
+use crate::propagate::{BrokerChannel, DeletedTopics};
 use crate::status::MigrationStatus;
 
 /// The arguments of [`MigrationHandle::go`].
@@ -59,6 +59,8 @@ pub struct MigrationHandle {
     pub(super) log: Arc<dyn MetadataLog>,
     pub(super) finalization_check: Option<Arc<dyn FinalizationCheck>>,
     pub(super) deleted_topics: DeletedTopics,
+    /// The channel to brokers in ZooKeeper mode and the name of their listener, if they are served.
+    pub(crate) channel: Option<(Arc<dyn BrokerChannel>, String)>,
     /// Whether a full sync was requested.
     pub(super) mends: Arc<watch::Sender<bool>>,
     /// See [`Self::note_leaders_elected`].

@@ -137,6 +137,8 @@ impl Migration {
         let since = Instant::now();
         let status = watch::Sender::new(MigrationStatus::first(&ports.log.image(), since));
         let registry = BrokerRegistry::new(&options, ports.channel.as_ref().map(|channel| channel.troubles()));
+        let listener = options.inter_broker_listener.clone().unwrap_or_else(|| "PLAINTEXT".to_owned());
+        let channel = ports.channel.map(|channel| (channel, listener));
         let handle = MigrationHandle {
             status: status.subscribe(),
             words: word_sender,
@@ -145,12 +147,11 @@ impl Migration {
             registry: registry.clone(),
             log: Arc::clone(&ports.log),
             finalization_check: ports.finalization_check.clone(),
-            deleted_topics: if ports.channel.is_some() { DeletedTopics::fed() } else { DeletedTopics::default() },
+            deleted_topics: if channel.is_some() { DeletedTopics::fed() } else { DeletedTopics::default() },
+            channel: channel.clone(),
             mends: Arc::default(),
             elected: Arc::default(),
         };
-        let listener = options.inter_broker_listener.clone().unwrap_or_else(|| "PLAINTEXT".to_owned());
-        let channel = ports.channel.map(|channel| (channel, listener));
         let disclosure = TopicDisclosure::default();
         let telling = channel.clone().map(|(channel, listener)| {
             let sources = PropagationSources {

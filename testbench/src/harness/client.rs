@@ -224,6 +224,11 @@ impl TrackingClient {
         Ok(wanted.extract_if(.., |message| !there.contains(message)).count())
     }
 
+    /// Later checks no longer expect the messages of this topic, because it was deleted.
+    pub(crate) fn forget_topic(&self, topic: &str) {
+        self.acknowledged.borrow_mut().retain(|(name, _), _| name != topic);
+    }
+
     /// The number of acknowledged messages.
     pub(super) fn acknowledged(&self) -> usize {
         self.acknowledged.borrow().values().map(BTreeSet::len).sum()

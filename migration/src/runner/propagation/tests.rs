@@ -14,6 +14,7 @@ use metadata_core::store::TransactionPart;
 use parking_lot::Mutex;
 
 use super::*;
+use crate::propagate::HostedTopics;
 use crate::propagate::{
     BrokerRequest, EnqueueOutcome, QueueProgress, RequestReceiver, RequestType, TopicCreationError,
 };
@@ -88,8 +89,8 @@ impl BrokerChannel for RecordedChannel {
         self.answers.lock().clone()
     }
 
-    async fn list_topics(&self, _: &RequestReceiver) -> Result<BTreeSet<String>> {
-        Ok(self.topics.lock().clone())
+    async fn list_topics(&self, _: &RequestReceiver) -> Result<HostedTopics> {
+        Ok(HostedTopics { names: self.topics.lock().clone(), has_offline_directory: false })
     }
 
     async fn close(&self, receiver: NodeId) -> Result<()> {

@@ -202,6 +202,10 @@ pub(super) async fn run_with_rollback(run: &ScenarioRun) -> Result<(), Failure> 
     run.step("the leader goes on");
     cluster.brokers[0].signal("CONT")?;
     if is_refused {
+        wait_until("it is back", async || cluster.zookeeper.has(&cluster.brokers[0].znode()).await).await?;
+        is_refused = check_rollback_refused(run, &cluster).await?;
+    }
+    if is_refused {
         restart_controllers(&mut cluster).await?;
         cluster.wait_until_in_sync().await?;
         cluster.operator.require(&["rollback"]).await?;
@@ -213,14 +217,66 @@ pub(super) async fn run_with_rollback(run: &ScenarioRun) -> Result<(), Failure> 
 /// The same for a broker that can't be started before the rollback: the other half of the refusal's advice.
 pub(super) async fn run_with_forced_rollback(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = delete_behind_leader(run, with_short_sessions(2)).await?;
-    cluster.brokers[0].kill(&cluster.zookeeper).await?;
     check_rollback_refused(run, &cluster).await?;
+    roll_back_despite_broker(run, &mut cluster).await
+}
+
+/// The broker answers the deletion, but its replica is on a disk that has failed, and later returns.
+pub(super) async fn run_with_failed_disk(run: &ScenarioRun) -> Result<(), Failure> {
+    let (mut cluster, disk) = delete_from_failed_disk(run).await?;
+    check_rollback_refused(run, &cluster).await?;
+    restore_disk(run, &mut cluster, &disk).await?;
+    check_rollback_refused(run, &cluster).await?;
+    roll_back_despite_broker(run, &mut cluster).await
+}
+
+/// The same, but the topic is created again during the migration, with a replica on that broker, which then has to lead.
+pub(super) async fn run_with_returned_disk(run: &ScenarioRun) -> Result<(), Failure> {
+    let (mut cluster, disk) = delete_from_failed_disk(run).await?;
+    restore_disk(run, &mut cluster, &disk).await?;
+    run.step("the topic is created again");
+    cluster.client.create_topic(1, SINGLE, &[&[1, 0]]).await?;
+    cluster.client.write(1, SINGLE, 0, 100).await?;
+    cluster.check_works().await?;
+    run.step("the other broker is restarted, and then that one in KRaft mode");
+    cluster.brokers[1].stop().await?;
+    cluster.brokers[1].start().await?;
+    cluster.check_works().await?;
+    cluster.move_to_kraft_mode(0, &[]).await?;
+    cluster.check_works().await
+}
+
+/// Returns the path of the disk too.
+async fn delete_from_failed_disk(run: &ScenarioRun) -> Result<(TestCluster<'_>, String), Failure> {
+    let mut cluster = TestCluster::start(run, with_short_sessions(2).log_dirs(2)).await?;
+    cluster.take_over().await?;
+    cluster.client.create_topic(1, SINGLE, &[&[0]]).await?;
+    cluster.client.write(1, SINGLE, 0, 50).await?;
+    let replica = cluster.brokers[0].find_replica_dir(&format!("{SINGLE}-0"))?;
+    let disk = replica.parent().unwrap_or(&replica).display().to_string();
+    run.step("the disk of the only replica fails, and the topic is deleted");
+    run.run_shell(&format!("mv {disk} away && touch {disk}"))?;
+    cluster.brokers[0].wait_for_log("Stopping serving logs in dir").await?;
+    delete(&cluster, &[SINGLE]).await?;
+    cluster.client.forget_topic(SINGLE);
+    Ok((cluster, disk))
+}
+
+async fn restore_disk(run: &ScenarioRun, cluster: &mut TestCluster<'_>, disk: &str) -> Result<(), Failure> {
+    run.step("the broker is restarted with that disk");
+    cluster.brokers[0].kill(&cluster.zookeeper).await?;
+    run.run_shell(&format!("rm {disk} && mv away {disk}"))?;
+    cluster.brokers[0].start().await
+}
+
+async fn roll_back_despite_broker(run: &ScenarioRun, cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
     run.step("it is rolled back despite the broker, whose replica is removed by hand");
+    cluster.brokers[0].kill(&cluster.zookeeper).await?;
     cluster.operator.require(&["rollback", "--despite-brokers"]).await?;
     let replica = cluster.brokers[0].find_replica_dir(&format!("{SINGLE}-0"))?;
     std::fs::remove_dir_all(&replica).map_err(Failure::unwritten(&replica))?;
     cluster.brokers[0].start().await?;
-    create_again(&cluster).await
+    create_again(cluster).await
 }
 
 async fn check_rollback_refused(run: &ScenarioRun, cluster: &TestCluster<'_>) -> Result<bool, Failure> {

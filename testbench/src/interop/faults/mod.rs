@@ -173,6 +173,16 @@ const SCENARIOS: &[FaultScenario] = &[
         run: |run| Box::pin(lagging_deletion::run_with_rollback(run)),
     },
     FaultScenario {
+        name: "hidden-replica",
+        labels: &[],
+        run: |run| Box::pin(lagging_deletion::run_with_failed_disk(run)),
+    },
+    FaultScenario {
+        name: "returned-replica",
+        labels: &[],
+        run: |run| Box::pin(lagging_deletion::run_with_returned_disk(run)),
+    },
+    FaultScenario {
         name: "forced-deletion",
         labels: &[],
         run: |run| Box::pin(lagging_deletion::run_with_forced_rollback(run)),
