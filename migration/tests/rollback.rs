@@ -10,7 +10,9 @@ use metadata_core::error::{Error, ErrorKind, Result, WriteOutcome};
 use metadata_core::id::{IncarnationId, NodeId, TopicId, ZkControllerEpoch, ZkVersion};
 use metadata_core::image::MetadataImage;
 use metadata_core::log::{AppendRequest, MetadataLog as _};
-use metadata_core::record::{PartitionRecord, RegisterBrokerRecord, TopicRecord, VersionedRecord};
+use metadata_core::record::{
+    PartitionRecord, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord, VersionedRecord, ZkMigrationState,
+};
 use metadata_core::rollback::{
     ActiveZkController, BrokerRestart, ControllerRole, OwnLogState, PartitionSurvey, RaisedEpoch, RollbackKeeper,
     RollbackPlan, RollbackProgress, RollbackStage,
@@ -254,6 +256,45 @@ async fn no_broker_in_kraft_mode_is_left_behind() {
     }
 }
 
+/// The broker had the only replica of a deleted topic. The brokers 1 and 2 are in `/brokers/ids`.
+#[tokio::test(start_paused = true)]
+async fn without_a_controller_a_broker_that_may_have_missed_a_deletion_is_found_in_the_log() {
+    let despite =
+        |despite_brokers, despite_leftovers| RollbackOptions { despite_brokers, despite_leftovers, ..options() };
+    for (what, id, fenced, options, expected) in [
+        ("it has run all the time", 2, false, options(), Ok(0)),
+        ("it is down", 3, true, options(), Err(1)),
+        ("it has died since the controller stopped", 3, false, options(), Err(1)),
+        ("it has returned since the controller stopped", 2, true, options(), Err(1)),
+        ("the operator overrides that", 3, true, despite(true, false), Ok(1)),
+        ("the rollback is automatic", 3, true, despite(false, true), Ok(1)),
+    ] {
+        let (broker_id, topic_id) = (NodeId(id), TopicId(Uuid::from_u64_pair(1, 1)));
+        let (replicas, isr) = (vec![broker_id], vec![broker_id]);
+        let copy = vec![
+            VersionedRecord::new(
+                RegisterBrokerRecord { broker_id, fenced, is_migrating_zk_broker: true, ..Default::default() },
+                2,
+            ),
+            VersionedRecord::new(TopicRecord { name: "t".to_owned(), topic_id, ..Default::default() }, 0),
+            VersionedRecord::new(
+                PartitionRecord { topic_id, replicas, isr, leader: broker_id, ..Default::default() },
+                0,
+            ),
+            VersionedRecord::new(ZkMigrationState::Migration.to_record(), 0),
+        ];
+        let log = MemLog::new();
+        let epoch = log.elect(NodeId(3000)).epoch;
+        for records in [copy, vec![VersionedRecord::new(RemoveTopicRecord { topic_id, ..Default::default() }, 0)]] {
+            let expected = Some(log.end().await.unwrap().end_offset);
+            log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }).await.unwrap();
+        }
+        let ports = RollbackPorts { log: Arc::new(log), ..ports(&Script::new(&[Answer::Done], 0)) };
+        let found = roll_back(&ports, None, options).await.map(|done| done.leftover_replicas.len());
+        assert_eq!(found.map_err(|error| read_objections(&error).leftover_replicas.len()), expected, "{what}");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_restart_that_no_controller_has_seen_keeps_the_role_from_going_back() {
     for (despite_brokers, has_begun) in [(false, false), (false, true), (true, false)] {
@@ -264,7 +305,7 @@ async fn a_restart_that_no_controller_has_seen_keeps_the_role_from_going_back() 
         }
         let before = script.told();
         let done = roll_back(&ports(&script), None, RollbackOptions { despite_brokers, ..options() }).await;
-        let refusal = done.err().map(|error| (error.kind(), names_broker_2(&error)));
+        let refusal = done.err().map(|error| (error.kind(), read_objections(&error).unseen_restarts == [NodeId(2)]));
         assert_eq!(refusal, (!despite_brokers).then_some((ErrorKind::Unsupported, true)));
         assert_eq!(script.told() == before, !despite_brokers);
     }
@@ -311,7 +352,7 @@ async fn a_restart_is_also_unseen_if_the_log_has_an_isr_of_another_run() {
             script.tell("begin");
         }
         let done = roll_back(&RollbackPorts { log: Arc::new(log), ..ports(&script) }, None, options()).await;
-        let refusal = done.err().map(|error| names_broker_2(&error));
+        let refusal = done.err().map(|error| read_objections(&error).unseen_restarts == [NodeId(2)]);
         assert_eq!(refusal, is_named.then_some(true), "{what}");
     }
 }
@@ -333,7 +374,6 @@ async fn a_log_that_grew_during_the_look_is_not_one_that_is_behind() {
     }
 }
 
-fn names_broker_2(error: &Error) -> bool {
-    let objections = std::error::Error::source(error).and_then(|it| it.downcast_ref::<RollbackObjections>());
-    objections.is_some_and(|it| it.unseen_restarts == [NodeId(2)])
+fn read_objections(error: &Error) -> RollbackObjections {
+    std::error::Error::source(error).and_then(|it| it.downcast_ref()).cloned().unwrap_or_default()
 }

@@ -35,7 +35,7 @@ pub(crate) fn fragments() -> Vec<GeneratedFragment> {
         fragment("docs/design/driver.md", "driver-table", |_| Ok(migration::driver::as_markdown())),
         fragment("docs/design/driver.md", "decision-table", |_| Ok(migration::driver::decisions_as_markdown())),
         fragment("docs/design/driver.md", "gate-table", |_| Ok(migration::gate::as_markdown())),
-        fragment("docs/design/claim.md", "give-back-table", |root| table_of(root, "fencing/src/rollback.rs")),
+        fragment("docs/design/claim.md", "rollback-table", |root| table_of(root, "fencing/src/rollback.rs")),
         fragment("docs/design/claim.md", "claim-table", |root| table_of(root, "fencing/src/claim.rs")),
         fragment("testbench/CONFIGURATIONS.md", "configurations", |_| configurations()),
         fragment("docs/reference/what-changes.md", "differences", |_| Ok(crate::twin::differences_as_markdown())),
@@ -142,11 +142,12 @@ impl GeneratedFragment {
     }
 }
 
-/// The table in a module's own documentation, where it is next to the code that it describes.
+/// The first table in the documentation of a source file, where it is next to the code that it describes.
 fn table_of(root: &Path, source: &str) -> Result<String, String> {
     let text = read(root, source)?;
-    let rows =
-        text.lines().map_while(|line| line.strip_prefix("//!")).map(str::trim).filter(|line| line.starts_with('|'));
+    let lines = text.lines().map(|line| line.trim_start_matches(['/', '!', ' ']));
+    let is_row = |line: &&str| line.starts_with("| ");
+    let rows = lines.skip_while(|line| !is_row(line)).take_while(is_row);
     let table: String = rows.flat_map(|row| [row, "\n"]).collect();
     if table.is_empty() { Err(format!("the documentation of {source} has no table")) } else { Ok(table) }
 }

@@ -56,6 +56,8 @@ pub(crate) struct RollbackJob {
     handle: Option<MigrationHandle>,
     place: RollbackTarget,
     order: RollbackOrder,
+    /// See [`RollbackOptions::despite_leftovers`].
+    despite_leftovers: bool,
 }
 
 impl RollbackJob {
@@ -66,7 +68,7 @@ impl RollbackJob {
         place: RollbackTarget,
         order: RollbackOrder,
     ) -> Self {
-        Self { ports, store, handle: None, place, order }
+        Self { ports, store, handle: None, place, order, despite_leftovers: false }
     }
 
     pub(crate) fn new(
@@ -90,12 +92,17 @@ impl RollbackJob {
             Some(interceptor) => interceptor.rollback(ports),
             None => ports,
         };
-        Self { ports, store, handle, place, order }
+        Self { ports, store, handle, place, order, despite_leftovers: false }
     }
 
     fn options(&self) -> RollbackOptions {
         let RollbackOrder { election_max, despite_brokers, .. } = self.order;
-        RollbackOptions { election_max, despite_brokers, ..RollbackOptions::default() }
+        RollbackOptions {
+            election_max,
+            despite_brokers,
+            despite_leftovers: self.despite_leftovers,
+            ..RollbackOptions::default()
+        }
     }
 
     /// The plan, if dual-write must pause for it: only a controller can finish a batch that is half written.
@@ -131,7 +138,9 @@ impl RollbackJob {
             let plan = plan_rollback(&self.ports).await.map_err(refused)?;
             let governance = self.ports.role.read_active_controller().await.map_err(refused)?;
             let report = RollbackReport::planned(self.place, state, &plan, &governance, &brokers);
-            let objections = find_objections(&self.ports, self.handle.as_ref(), &plan).await.map_err(refused)?;
+            let objections = find_objections(&self.ports, self.handle.as_ref(), &plan, RollbackOptions::default())
+                .await
+                .map_err(refused)?;
             return Ok(report.with_objections(objections));
         }
         let done = roll_back(&self.ports, self.handle.as_ref(), self.options()).await.map_err(refused)?;
@@ -226,12 +235,13 @@ impl RollbackContext {
         self.carry_out(order, false).await
     }
 
-    /// [`Self::run`] for a caller that retries until it succeeds: a failure does not stop the controller.
+    /// [`Self::run`] for a rollback that no operator has ordered, and that is tried until it succeeds. A failure does not stop the
+    /// controller.
     pub(crate) async fn run_again_and_again(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
         self.carry_out(order, true).await
     }
 
-    async fn carry_out(&self, order: RollbackOrder, is_tried_again: bool) -> Result<RollbackReport, Failure> {
+    async fn carry_out(&self, order: RollbackOrder, is_automatic: bool) -> Result<RollbackReport, Failure> {
         let acts = wait_until_leading(&*self.log).await?;
         // Otherwise a change made meanwhile would be acknowledged and then lost.
         let one_at_a_time = Arc::clone(&self.turns.turn).lock_owned().await;
@@ -240,6 +250,7 @@ impl RollbackContext {
         let handle = acts.then(|| self.handle.clone());
         let place = self.connector.describe();
         let work = RollbackJob::new(log, store, handle, &self.data_dir, place, order, self.interceptor.as_ref());
+        let work = RollbackJob { despite_leftovers: is_automatic, ..work };
         let (over, status, log) = (self.over.clone(), self.handle.watch(), Arc::clone(&self.log));
         let this = self.clone();
         self.turns.closed.fetch_or(!order.dry_run, Ordering::SeqCst);
@@ -252,7 +263,7 @@ impl RollbackContext {
             match &result {
                 Ok(_) if !order.dry_run => drop(over.send_replace(Some(Ok(ShutdownReason::RolledBack)))),
                 // As long as nothing is copied, the role can be given back without a running migration.
-                Err(_) if is_tried_again && log.image().zk_migration_state() != ZkMigrationState::Migration => {}
+                Err(_) if is_automatic && log.image().zk_migration_state() != ZkMigrationState::Migration => {}
                 // The migration was stopped for the rollback, and this process does not start it again.
                 Err(failure) if status.has_changed().is_err() => {
                     drop(over.send_replace(Some(Err(EndingError::new(failure)))));

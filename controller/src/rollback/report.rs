@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 use metadata_core::rollback::{ActiveZkController, RollbackPlan, RollbackStage};
-use migration::rollback::{RollbackObjections, RollbackOutcome};
+use migration::rollback::{LeftoverReplicas, RollbackObjections, RollbackOutcome};
 use serde::{Deserialize, Serialize};
 
 use crate::report::state_names;
@@ -85,7 +85,7 @@ pub struct RollbackReport {
     /// Brokers whose restart no controller has seen: as long as they run, a rollback is refused.
     #[serde(default)]
     pub unseen_restarts: Vec<i32>,
-    /// Brokers that may still have replicas of deleted topics, with their names if those are known: a rollback is refused.
+    /// Brokers that may still have replicas of deleted topics, with their names if those are known.
     #[serde(default)]
     pub leftover_replicas: BTreeMap<i32, BTreeSet<String>>,
     /// Empty topics that were created to prove a broker, and that the rollback has left in ZooKeeper.
@@ -105,6 +105,18 @@ pub struct RollbackReport {
 }
 
 impl RollbackReport {
+    /// What to do about [`Self::leftover_replicas`] after the rollback, if there are any.
+    pub fn describe_leftovers(&self) -> Option<String> {
+        let brokers: Vec<_> = self.leftover_replicas.keys().copied().collect();
+        (!brokers.is_empty()).then(|| {
+            format!(
+                "brokers {} may still have replicas of deleted topics. Before such a name is used again, stop each of them, and move \
+                 the directories of partitions that are not assigned to it out of its log.dirs",
+                list(&brokers)
+            )
+        })
+    }
+
     fn of(place: RollbackTarget, state: ZkMigrationState, plan: &RollbackPlan) -> Self {
         let partitions = &plan.partitions;
         let kept_in = place.data_dir.as_ref().map(|dir| format!("{dir}/{ROLLBACK_FILE}"));
@@ -138,7 +150,7 @@ impl RollbackReport {
         Self {
             in_kraft_mode: objections.in_kraft_mode.iter().map(|id| id.0).collect(),
             unseen_restarts: objections.unseen_restarts.iter().map(|id| id.0).collect(),
-            leftover_replicas: objections.leftover_replicas.into_iter().map(|(id, topics)| (id.0, topics)).collect(),
+            leftover_replicas: by_number(objections.leftover_replicas),
             ..self
         }
     }
@@ -176,6 +188,7 @@ impl RollbackReport {
             migrating_anew: done.migrating_anew.map(|id| id.0),
             election_seconds: done.elected.map(|_| done.waited.as_secs_f64()),
             troubles: done.troubles(),
+            leftover_replicas: by_number(done.leftover_replicas.clone()),
             ..Self::of(place, state, &done.plan)
         };
         let report = report.with_brokers(&done.brokers, assigned);
@@ -194,6 +207,10 @@ impl RollbackReport {
         };
         report.with_brokers(&now.brokers, &BTreeMap::new())
     }
+}
+
+fn by_number(leftovers: LeftoverReplicas) -> BTreeMap<i32, BTreeSet<String>> {
+    leftovers.into_iter().map(|(id, topics)| (id.0, topics)).collect()
 }
 
 fn list(ids: &[i32]) -> String {

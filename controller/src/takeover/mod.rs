@@ -272,7 +272,8 @@ impl TakeoverContext {
         let order = RollbackOrder { dry_run: false, election_max: ELECTED_WITHIN, despite_brokers: false };
         match self.rollback_context.run_again_and_again(order).await {
             Ok(report) => {
-                let rolled_back = TakeoverRollback { controller: report.elected, troubles: report.troubles };
+                let troubles = report.describe_leftovers().into_iter().chain(report.troubles).collect();
+                let rolled_back = TakeoverRollback { controller: report.elected, troubles };
                 self.verdict.send_replace(Some(TakeoverVerdict::RolledBack { lacks, rolled_back }));
                 true
             }

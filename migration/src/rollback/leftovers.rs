@@ -23,7 +23,7 @@ use metadata_core::error::Result;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
-use metadata_core::rollback::RollbackPlan;
+use metadata_core::rollback::BrokerRestart;
 use tokio::time::{Instant, sleep};
 
 use super::{PAUSE, RollbackPorts};
@@ -42,10 +42,11 @@ pub type LeftoverReplicas = BTreeMap<NodeId, BTreeSet<String>>;
 /// What is known of the brokers that run. One that has answered every deletion and can't be asked counts as listing nothing.
 type BrokerInventories = BTreeMap<NodeId, HostedTopics>;
 
+/// `restarts` are those of the plan, and matter only if the brokers can't be asked.
 pub(super) async fn find_leftovers(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,
-    plan: &RollbackPlan,
+    restarts: &[BrokerRestart],
 ) -> Result<LeftoverReplicas> {
     let image = ports.log.image();
     // If no broker is registered, this is a rehearsal on a copy of ZooKeeper.
@@ -72,7 +73,7 @@ pub(super) async fn find_leftovers(
             sleep(PAUSE).await;
         }
     }
-    read_leftovers(ports, plan).await
+    read_leftovers(ports, restarts).await
 }
 
 async fn ask_brokers(
@@ -97,14 +98,14 @@ async fn ask_brokers(
 
 /// Without a controller that serves the brokers, only the log can tell. It does not say who has answered. A broker has if it still runs as
 /// it did then, unless the controller stopped at the very moment of a deletion.
-async fn read_leftovers(ports: &RollbackPorts, plan: &RollbackPlan) -> Result<LeftoverReplicas> {
+async fn read_leftovers(ports: &RollbackPorts, restarts: &[BrokerRestart]) -> Result<LeftoverReplicas> {
     let (deleted, image) = (DeletedTopics::default(), ports.log.image());
     follow_history(&*ports.log, &image, &mut ReplicaDepartures::default(), &deleted).await;
     let deletions =
         deleted.summarize(&image).unwrap_or(DeletionSummary { has_gap: true, ..DeletionSummary::default() });
     let was_served = |id: &NodeId| {
         let served_run = image.cluster().broker(*id).and_then(|it| watched_czxid(it.incarnation_id));
-        is_running(&image, *id) && plan.restarts.iter().all(|it| it.id != *id || Some(it.czxid) == served_run)
+        is_running(&image, *id) && restarts.iter().all(|it| it.id != *id || Some(it.czxid) == served_run)
     };
     let served = ports.role.read_active_controller().await?.brokers.into_iter().filter(was_served);
     Ok(list_leftovers(&deletions, &image, &served.map(|id| (id, HostedTopics::default())).collect()))

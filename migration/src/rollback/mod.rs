@@ -49,6 +49,7 @@ use metadata_core::rollback::{ControllerRole, OwnLogState, RollbackKeeper, Rollb
 use tokio::time::{Instant, sleep, timeout};
 
 pub use self::leftovers::LeftoverReplicas;
+use self::leftovers::find_leftovers;
 pub use self::objections::{RollbackObjections, find_objections};
 use crate::driver::{DriverState, LogFinding};
 use crate::runner::{DualWritePause, MigrationHandle};
@@ -79,12 +80,20 @@ pub struct RollbackOptions {
     pub election_max: Duration,
     /// Overrides all [`RollbackObjections`].
     pub despite_brokers: bool,
+    /// Overrides only [`RollbackObjections::leftover_replicas`], for a rollback that no operator has ordered: brokers that don't work
+    /// with this controller would never delete those replicas, and need their own controller back.
+    pub despite_leftovers: bool,
 }
 
 impl Default for RollbackOptions {
     /// A minute for the pause, half a minute for the election, and no broker left behind.
     fn default() -> Self {
-        Self { drain_max: Duration::from_secs(60), election_max: Duration::from_secs(30), despite_brokers: false }
+        Self {
+            drain_max: Duration::from_secs(60),
+            election_max: Duration::from_secs(30),
+            despite_brokers: false,
+            despite_leftovers: false,
+        }
     }
 }
 
@@ -108,6 +117,8 @@ pub struct RollbackOutcome {
     pub migrating_anew: Option<NodeId>,
     /// How long it took from the write until the new controller was seen, or how long none was.
     pub waited: Duration,
+    /// The replicas of deleted topics despite which it was rolled back. Only an operator can remove them now.
+    pub leftover_replicas: LeftoverReplicas,
 }
 
 impl RollbackOutcome {
@@ -157,7 +168,7 @@ pub async fn check_rollback(
     if options.despite_brokers {
         return Ok(());
     }
-    let objections = find_objections(ports, handle, plan).await?;
+    let objections = find_objections(ports, handle, plan, options).await?;
     if objections == RollbackObjections::default() {
         return Ok(());
     }
@@ -195,13 +206,17 @@ pub async fn roll_back(
             ),
         ));
     }
+    let leftover_replicas = match options.despite_brokers || options.despite_leftovers {
+        true => find_leftovers(ports, handle, &[]).await?,
+        false => LeftoverReplicas::new(),
+    };
     let CompletedRollback { plan, wrote, since, held } = return_role(ports, handle, options, &image).await?;
     ports.keeper.seal(&plan).await?;
     if let Some(handle) = handle {
         stop(handle).await;
     }
     drop(held);
-    verify_election(ports, plan, wrote, since, options).await
+    Ok(RollbackOutcome { leftover_replicas, ..verify_election(ports, plan, wrote, since, options).await? })
 }
 
 /// Makes a plan. While a migration runs, ZooKeeper may get records between the look at the log and the look at the
@@ -387,6 +402,7 @@ async fn verify_election(
                     wrote,
                     partition_epoch_max,
                     waited,
+                    leftover_replicas: LeftoverReplicas::new(),
                 });
             }
             Err(error) if over || error.kind() != ErrorKind::Unavailable => return Err(error),

@@ -9,8 +9,8 @@ use metadata_core::id::NodeId;
 use metadata_core::image::{BrokerRegistration, MetadataImage};
 use metadata_core::rollback::{BrokerRestart, RollbackPlan, RollbackProgress};
 
-use super::RollbackPorts;
 use super::leftovers::{LeftoverReplicas, find_leftovers};
+use super::{RollbackOptions, RollbackPorts};
 use crate::runner::MigrationHandle;
 
 /// How many topics a reason names for one broker.
@@ -88,6 +88,7 @@ pub async fn find_objections(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,
     plan: &RollbackPlan,
+    options: RollbackOptions,
 ) -> Result<RollbackObjections> {
     // A rollback that is already finished is only reported again.
     if !plan.writes() {
@@ -100,7 +101,10 @@ pub async fn find_objections(
     if ports.keeper.read_progress().await? == RollbackProgress::Begun {
         return Ok(RollbackObjections { unseen_restarts: list_restarts(&|_| false), ..RollbackObjections::default() });
     }
-    let leftover_replicas = find_leftovers(ports, handle, plan).await?;
+    let leftover_replicas = match options.despite_leftovers {
+        true => LeftoverReplicas::new(),
+        false => find_leftovers(ports, handle, &plan.restarts).await?,
+    };
     let image = ports.log.image();
     let sessions = handle.map(MigrationHandle::broker_sessions).unwrap_or_default();
     let unseen_restarts = list_restarts(&|restart| is_unseen_by_log(restart, &image, &sessions));

@@ -245,6 +245,7 @@ impl ClusterMigration<'_> {
             || !report.leftover_topics.is_empty()
             || !report.marked_for_deletion.is_empty()
             || !report.absent.is_empty()
+            || !report.leftover_replicas.is_empty()
         {
             describe_rollback(&report).iter().for_each(|line| self.shell.print_line(line));
         }

@@ -149,7 +149,8 @@ impl RehearsalRun<'_> {
         )
         .await?;
 
-        let order = RollbackOrder { dry_run: false, election_max: ELECTION_MAX, despite_brokers: false };
+        // A broker that is down would count as keeping a replica of the rehearsal's topic, which no broker has ever had.
+        let order = RollbackOrder { dry_run: false, election_max: ELECTION_MAX, despite_brokers: true };
         let back = controller.roll_back(order).await?;
         controller.stop().await?;
         if !back.troubles.is_empty() {

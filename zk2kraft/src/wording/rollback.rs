@@ -46,9 +46,11 @@ pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {
                 ids(report.unseen_restarts.iter().copied())
             ));
     }
-    if !report.leftover_replicas.is_empty() {
+    if !report.dry_run {
+        lines.extend(report.describe_leftovers());
+    } else if !report.leftover_replicas.is_empty() {
         lines.push(format!(
-            "refused for now: brokers {} may still have replicas of deleted topics; start those that are down",
+            "refused for now: brokers {} may still have replicas of deleted topics; start the controllers and brokers that are down",
             ids(report.leftover_replicas.keys().copied())
         ));
     }

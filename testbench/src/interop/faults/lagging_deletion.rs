@@ -91,6 +91,7 @@ pub(super) async fn run_with_long_log(run: &ScenarioRun) -> Result<(), Failure> 
     if answer.is_ok() {
         cluster.client.write(1, SINGLE, 0, 100).await?;
     }
+    check_rollback_refused(run, &cluster).await?;
     cluster.move_to_kraft_mode(0, &[]).await?;
     create_again(&cluster).await
 }
@@ -218,16 +219,27 @@ pub(super) async fn run_with_rollback(run: &ScenarioRun) -> Result<(), Failure> 
 pub(super) async fn run_with_forced_rollback(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = delete_behind_leader(run, with_short_sessions(2)).await?;
     check_rollback_refused(run, &cluster).await?;
-    roll_back_despite_broker(run, &mut cluster).await
+    run.step("it is rolled back despite the broker, whose replica is removed by hand");
+    cluster.brokers[0].kill(&cluster.zookeeper).await?;
+    let output = cluster.operator.require(&["rollback", "--despite-brokers", "--json"]).await?.object();
+    let named = &output["leftover_replicas"];
+    run.check("its report names the replica", *named == json!({ "0": [SINGLE] }), named);
+    let replica = cluster.brokers[0].find_replica_dir(&format!("{SINGLE}-0"))?;
+    std::fs::remove_dir_all(&replica).map_err(Failure::unwritten(&replica))?;
+    cluster.brokers[0].start().await?;
+    create_again(&cluster).await
 }
 
 /// The broker answers the deletion, but its replica is on a disk that has failed, and later returns.
 pub(super) async fn run_with_failed_disk(run: &ScenarioRun) -> Result<(), Failure> {
     let (mut cluster, disk) = delete_from_failed_disk(run).await?;
-    check_rollback_refused(run, &cluster).await?;
+    let is_refused = check_rollback_refused(run, &cluster).await?;
     restore_disk(run, &mut cluster, &disk).await?;
-    check_rollback_refused(run, &cluster).await?;
-    roll_back_despite_broker(run, &mut cluster).await
+    check_old_replica_goes(run, &cluster).await;
+    if is_refused {
+        cluster.operator.require(&["rollback"]).await?;
+    }
+    create_again(&cluster).await
 }
 
 /// The same, but the topic is created again during the migration, with a replica on that broker, which then has to lead.
@@ -267,16 +279,6 @@ async fn restore_disk(run: &ScenarioRun, cluster: &mut TestCluster<'_>, disk: &s
     cluster.brokers[0].kill(&cluster.zookeeper).await?;
     run.run_shell(&format!("rm {disk} && mv away {disk}"))?;
     cluster.brokers[0].start().await
-}
-
-async fn roll_back_despite_broker(run: &ScenarioRun, cluster: &mut TestCluster<'_>) -> Result<(), Failure> {
-    run.step("it is rolled back despite the broker, whose replica is removed by hand");
-    cluster.brokers[0].kill(&cluster.zookeeper).await?;
-    cluster.operator.require(&["rollback", "--despite-brokers"]).await?;
-    let replica = cluster.brokers[0].find_replica_dir(&format!("{SINGLE}-0"))?;
-    std::fs::remove_dir_all(&replica).map_err(Failure::unwritten(&replica))?;
-    cluster.brokers[0].start().await?;
-    create_again(cluster).await
 }
 
 async fn check_rollback_refused(run: &ScenarioRun, cluster: &TestCluster<'_>) -> Result<bool, Failure> {

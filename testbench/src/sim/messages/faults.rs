@@ -71,7 +71,7 @@ const FAULTS: [(FaultKind, &str, usize); 15] = [
 const REWRITTEN_ID: &str = "rewritten topic ids";
 pub(super) const SECOND_MIGRATION: &str = "second migrations";
 const RESTORE: &str = "restores of ZooKeeper";
-const UNANSWERED_ROLLBACK: &str = "unanswered give-backs";
+const UNANSWERED_ROLLBACK: &str = "unanswered rollbacks";
 
 /// The events that a long run must have covered.
 pub(in crate::sim) fn kinds() -> impl Iterator<Item = &'static str> {
@@ -94,7 +94,7 @@ struct ActiveIncident {
     until: Instant,
 }
 
-/// How far the fault of a give-back is.
+/// How far the fault of a rollback is.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum RollbackFault {
     Absent,
@@ -299,7 +299,7 @@ impl FaultInjector {
         cluster.note(format_args!("cured: {fault:?}, node {node}"));
     }
 
-    /// Loses an answer of ZooKeeper during a give-back, and cuts the controllers off once the role is given back.
+    /// Loses an answer of ZooKeeper during a rollback, and cuts the controllers off once the role is given back.
     pub(super) fn spoil_rollback(&mut self, cluster: &SimCluster, controllers: &SimControllers) {
         let zookeeper = &cluster.net.zookeeper;
         let has_begun = controllers.quorum.agreed().seal == Some(QuorumSeal::RollbackBegun);
