@@ -81,7 +81,7 @@ fn flags<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
         };
         let default: Vec<_> = argument.get_default_values().iter().map(|it| it.to_string_lossy()).collect();
         let default =
-            if default.is_empty() || !takes_value { String::new() } else { format!(" ({})", default.join(", ")) };
+            if default.is_empty() || !takes_value || argument.is_hide_default_value_set() { String::new() } else { format!(" ({})", default.join(", ")) };
         format!("| `{name}` | {}{default} |\n", help.replace('|', "\\|"))
     };
     let rows: String = shown.map(row).collect();

@@ -208,27 +208,27 @@ use MarkerFinding::{Absent, Ahead, Governed, Newer, NotAsked, Refused, Unwritten
 use PeerFlags::{Everywhere, Mixed, Nowhere, OutOfReach};
 
 decisions! {
-    Post, _, _, _ => Finalized, "finalization is final: no setting can undo it (S72, S79)";
-    Born, false, _, _ => PlainKRaft, "leftover ZooKeeper settings change nothing (S77)";
+    Post, _, _, _ => Finalized, "finalization is final: no setting can undo it";
+    Born, false, _, _ => PlainKRaft, "leftover ZooKeeper settings change nothing";
     Born, true, _, _ => RefuseBornInKRaft, "refuse with a clear message instead of crashing";
     Empty, false, Nowhere, _ => BootstrapKRaft, "a new KRaft cluster";
     Empty, false, Everywhere | OutOfReach | Mixed, _ => WaitForControllers, "state NONE would rule out a migration for good";
-    Pre | PreFilled, false, _, _ => RefuseFrozen, "a controller that can't make the copy must not look healthy (G17)";
-    PreFilled, true, _, _ => RefuseFilledLog, "only an empty log can take the copy (S63)";
+    Pre | PreFilled, false, _, _ => RefuseFrozen, "a controller that can't make the copy must not look healthy";
+    PreFilled, true, _, _ => RefuseFilledLog, "only an empty log can take the copy";
     Empty | Pre | Migration, _, _, NotAsked => LookAtZooKeeper, "the rest depends on the marker";
     Empty | Pre | Migration, _, _, Governed => ZkGoverned, "ZooKeeper may hold changes that the log lacks";
     Empty | Pre | Migration, _, _, Ahead => RefuseOldCopy, "newer metadata must not be overwritten";
-    Empty | Pre | Migration, _, _, Refused => RefuseMarker, "the marker is stale or belongs to another cluster (G9)";
+    Empty | Pre | Migration, _, _, Refused => RefuseMarker, "the marker is stale or belongs to another cluster";
     Empty | Pre | Migration, _, _, Newer => Deposed, "this controller has lost the leadership but has not noticed yet";
-    Empty | Pre, true, _, Written => RefuseOldCopy, "ZooKeeper's marker refers to a copy that this log lacks (G9)";
+    Empty | Pre, true, _, Written => RefuseOldCopy, "ZooKeeper's marker refers to a copy that this log lacks";
     Empty, true, _, Absent | Unwritten => BootstrapMigration, "a new log to migrate into";
     Pre, true, _, Unwritten => ResumeCopy, "the checks passed before the claim, and the brokers have had no controller since";
-    Pre, true, Mixed | Nowhere, Absent => WaitForControllers, "entering needs the flag on every controller (S65)";
-    Pre, true, OutOfReach, Absent => WaitForControllers, "a controller that can't be reached counts as not ready (G27)";
+    Pre, true, Mixed | Nowhere, Absent => WaitForControllers, "entering needs the flag on every controller";
+    Pre, true, OutOfReach, Absent => WaitForControllers, "a controller that can't be reached counts as not ready";
     Pre, true, Everywhere, Absent => WaitForBrokers, "all controllers agree";
-    Migration, true, Everywhere, _ => DualWrite, "resume, even if the marker has no position yet (G18, S60)";
-    Migration, true, OutOfReach | Mixed | Nowhere, _ => DualWriteDisagreed, "an election must not end dual-write (S66)";
-    Migration, false, Everywhere | OutOfReach | Mixed, _ => DualWriteDisagreed, "leaving needs every flag removed (S51, S66)";
+    Migration, true, Everywhere, _ => DualWrite, "resume, even if the marker has no position yet";
+    Migration, true, OutOfReach | Mixed | Nowhere, _ => DualWriteDisagreed, "an election must not end dual-write";
+    Migration, false, Everywhere | OutOfReach | Mixed, _ => DualWriteDisagreed, "leaving needs every flag removed";
     Migration, false, Nowhere, _ => DualWriteToFinalize, "finalize, after checking brokers, lag and divergence";
 }
 

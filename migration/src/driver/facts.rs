@@ -68,7 +68,7 @@ impl DecisionFacts {
         reason.map(WaitReasons::from)
     }
 
-    /// A hint about ZooKeeper settings that no longer have an effect, or never had one (S72, S77).
+    /// A hint about ZooKeeper settings that no longer have an effect, or never had one.
     pub(super) fn left_behind(&self) -> Option<&'static str> {
         match self.decision() {
             DriverDecision::Finalized => Some(
@@ -138,7 +138,7 @@ impl PeerSummary {
         expected: &ControllerExpectations,
         own: bool,
     ) -> Self {
-        // An empty list of voters proves nothing, although Kafka takes it for agreement (G27).
+        // An empty list of voters proves nothing, although Kafka takes it for agreement.
         let enabled = |flag| {
             let mut others = voters.iter().filter(|(id, _)| **id != expected.id).map(|(_, told)| told);
             !voters.is_empty() && others.all(|told| told.as_ref().is_some_and(|told| told.migration_enabled == flag))
@@ -247,7 +247,7 @@ mod tests {
         }
     }
 
-    /// S63: registrations are written before the copy; any other metadata did not come from a copy.
+    /// Registrations are written before the copy; any other metadata did not come from a copy.
     #[test]
     fn a_log_is_judged_by_its_state_and_by_what_it_holds() {
         let name = MetadataVersion::FEATURE_NAME.to_owned();
@@ -278,7 +278,7 @@ mod tests {
         }
     }
 
-    /// Kafka takes an empty list of voters for agreement (G27).
+    /// Kafka takes an empty list of voters for agreement.
     #[test]
     fn no_voters_at_all_are_no_agreement() {
         for own in [true, false] {
