@@ -12,9 +12,9 @@ use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 #[non_exhaustive]
 pub enum UnreadyControllerReason {
     /// It is a voter, but has not announced itself.
-    NoInformation,
+    NotAnnounced,
     /// It was started without `zookeeper.metadata.migration.enable`. If it were elected, it would end the migration.
-    WithoutTheFlag,
+    MigrationFlagMissing,
     /// It does not support the log's metadata version.
     OtherMetadataVersion {
         /// The versions that it supports.
@@ -40,10 +40,10 @@ pub enum UnreadyControllerReason {
 impl fmt::Display for UnreadyControllerReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NoInformation => {
+            Self::NotAnnounced => {
                 f.write_str("has not announced itself: start it, and check that it reaches the active controller")
             }
-            Self::WithoutTheFlag => {
+            Self::MigrationFlagMissing => {
                 f.write_str("was started without zookeeper.metadata.migration.enable: restart it with that set to true")
             }
             Self::OtherMetadataVersion { supported, expected } => {
@@ -112,7 +112,7 @@ pub fn unready_controllers(
     }
     for (id, announcement) in voters {
         let reasons = match announcement {
-            None => vec![UnreadyControllerReason::NoInformation],
+            None => vec![UnreadyControllerReason::NotAnnounced],
             Some(announcement) => unready_reasons(announcement, expected),
         };
         unready.extend(reasons.into_iter().map(|reason| UnreadyController { id: *id, reason }));
@@ -149,7 +149,7 @@ fn unready_reasons(
 ) -> Vec<UnreadyControllerReason> {
     let mut reasons = Vec::new();
     if !announcement.migration_enabled {
-        reasons.push(UnreadyControllerReason::WithoutTheFlag);
+        reasons.push(UnreadyControllerReason::MigrationFlagMissing);
     }
     let supported = announcement.metadata_versions;
     if !supported.contains(expected.metadata_version) {
@@ -206,8 +206,11 @@ mod tests {
         let strange = |theirs| Reason::OtherZooKeeper { theirs, expected: mine };
         let table: [(Option<ControllerAnnouncement>, Vec<Reason>); 10] = [
             (Some(announcement()), vec![]),
-            (None, vec![Reason::NoInformation]),
-            (Some(ControllerAnnouncement { migration_enabled: false, ..announcement() }), vec![Reason::WithoutTheFlag]),
+            (None, vec![Reason::NotAnnounced]),
+            (
+                Some(ControllerAnnouncement { migration_enabled: false, ..announcement() }),
+                vec![Reason::MigrationFlagMissing],
+            ),
             (Some(ControllerAnnouncement { metadata_versions: old, ..announcement() }), vec![too_old.clone()]),
             (
                 Some(ControllerAnnouncement { settings: [("a".to_owned(), "4".to_owned())].into(), ..announcement() }),
@@ -231,7 +234,7 @@ mod tests {
                     zookeeper_reachable: Some(false),
                     settings: Default::default(),
                 }),
-                vec![Reason::WithoutTheFlag, too_old, strange(None), Reason::ZooKeeperOutOfReach],
+                vec![Reason::MigrationFlagMissing, too_old, strange(None), Reason::ZooKeeperOutOfReach],
             ),
         ];
         for (announced, expected) in table {

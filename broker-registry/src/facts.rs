@@ -41,7 +41,7 @@ pub enum MetadataMode {
 
 /// A summary of a broker's registration in the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RegistrationKind {
+pub struct RegistrationSummary {
     /// The broker epoch: the offset of the registration's record.
     pub epoch: BrokerEpoch,
     /// Whether it is fenced: registered, but not allowed to lead.
@@ -65,7 +65,7 @@ pub struct BrokerRecordFacts {
     /// Whether it has a session with this controller.
     pub has_session: bool,
     /// Its registration in the log.
-    pub registered: Option<RegistrationKind>,
+    pub registered: Option<RegistrationSummary>,
     /// Its cluster id.
     pub cluster_id: Option<SourcedFact<String>>,
     /// The `metadata.version` range that it supports; in ZooKeeper mode its `inter.broker.protocol.version`.
@@ -82,7 +82,7 @@ impl BrokerRecordFacts {
         let present = view.present(id);
         let registered = view.registered(id);
         let session = view.sessions.live(id).map(|session| &session.request);
-        let refused = view.refused_itself(id).map(|refused| &refused.request);
+        let refused = view.own_refused_request(id).map(|refused| &refused.request);
         // A request counts whether or not it was granted.
         let asked = session.or(refused);
         let operator = &view.settings.operator;
@@ -93,7 +93,7 @@ impl BrokerRecordFacts {
             mode: mode(id, view),
             in_zookeeper: present.is_some(),
             has_session: session.is_some(),
-            registered: registered.map(|it| RegistrationKind {
+            registered: registered.map(|it| RegistrationSummary {
                 epoch: it.epoch,
                 fenced: it.fenced,
                 is_migrating_zk_broker: it.is_migrating_zk_broker,

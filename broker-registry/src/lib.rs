@@ -5,7 +5,7 @@
 //!
 //! - [`PresenceTracker`] follows what the port reports and names each change.
 //! - [`check_registration`] judges registration requests, by Kafka's rules and a few that Kafka lacks.
-//! - [`registrations`] decides what the active controller writes about brokers; `migration::registrar` writes it.
+//! - [`plan_registrations`] decides what the active controller writes about brokers; `migration::registrar` writes it.
 //! - [`RunState`] says whether a registration still belongs to the process that runs.
 //! - [`assess`] judges whether the migration may continue: which brokers are present, registered or missing, and why
 //!   it waits. [`unready_controllers`] does the same for the controllers.
@@ -29,10 +29,10 @@ pub use controllers::{
     ControllerExpectations, UnreadyController, UnreadyControllerReason, controllers_with_other_settings,
     unready_controllers,
 };
-pub use facts::{BrokerRecordFacts, MetadataMode, RegistrationKind, SourcedFact};
+pub use facts::{BrokerRecordFacts, MetadataMode, RegistrationSummary, SourcedFact};
 pub use incarnation::{watched_czxid, watched_incarnation};
 pub use plan::{
-    ChangeReason, PlannedChange, RegistrationChange, RegistrationEpoch, RegistrationPlan, records, registrations,
+    ChangeReason, PlannedChange, RegistrationChange, RegistrationEpoch, RegistrationPlan, plan_registrations, records,
 };
 pub use presence::{PresenceChange, PresenceTracker};
 pub use readiness::{BrokerReadiness, BrokerServiceKind, ClaimReadiness, ProbeResult, ReadinessAssessment, assess};

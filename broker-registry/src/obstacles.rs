@@ -12,33 +12,37 @@ use crate::view::ClusterView;
 
 /// Every reason why the watch must not register broker `id`, which is in `/brokers/ids`, or unfence it if it is
 /// registered; empty if it may.
-pub(crate) fn obstacles(id: NodeId, presence: &BrokerPresence, view: &ClusterView<'_>) -> Vec<UnreadyReason> {
+pub(crate) fn find_registration_obstacles(
+    id: NodeId,
+    presence: &BrokerPresence,
+    view: &ClusterView<'_>,
+) -> Vec<UnreadyReason> {
     let facts = BrokerRecordFacts::gather(id, view);
     let mut reasons = Vec::new();
     if view.settings.controllers.contains(&id) {
         reasons.push(UnreadyReason::HasTheControllersId { replicas: 0 });
     }
-    let duplicate = view.live_kraft_broker(id);
+    let duplicate = view.is_live_kraft_broker(id);
     if duplicate {
         reasons.push(UnreadyReason::DuplicateId);
     }
     reasons.extend(incompatibilities(presence, &facts, view));
-    if let Some(refused) = view.refused_itself(id) {
+    if let Some(refused) = view.own_refused_request(id) {
         reasons.push(UnreadyReason::Refused(refused.refusal.clone()));
     } else if !duplicate && !facts.has_session && may_lack_the_flag(&facts, view) {
-        reasons.push(UnreadyReason::WithoutTheFlag);
+        reasons.push(UnreadyReason::MigrationFlagMissing);
     }
     reasons
 }
 
 /// Whether a broker without a session was probably started without the migration flag.
 fn may_lack_the_flag(facts: &BrokerRecordFacts, view: &ClusterView<'_>) -> bool {
-    let asks = view.settings.register_by == RegistrationMethod::Request;
+    let requires_request = view.settings.register_by == RegistrationMethod::Request;
     match view.registered_by_itself(facts.id) {
         // It has registered before, so it can; after a failover, wait for it.
         Some(it) if it.is_migrating_zk_broker => view.sessions.has_expired(facts.id),
         // It was in KRaft mode, or has never registered.
-        Some(_) | None => asks,
+        Some(_) | None => requires_request,
     }
 }
 

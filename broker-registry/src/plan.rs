@@ -64,7 +64,7 @@ pub enum ChangeReason {
     /// Its znode exists, but it is fenced.
     Returned,
     /// It sent a registration request.
-    Asked,
+    RegistrationRequested,
     /// It asked to be fenced.
     WantsFence,
     /// It has caught up with the log, and asked to be unfenced.
@@ -89,7 +89,7 @@ impl fmt::Display for ChangeReason {
             Self::Changed => "its registration has changed",
             Self::Vanished => "its entry in /brokers/ids is gone",
             Self::Returned => "it is in /brokers/ids again",
-            Self::Asked => "it sent a registration request",
+            Self::RegistrationRequested => "it sent a registration request",
             Self::WantsFence => "it asked to be fenced",
             Self::CaughtUp => "it has caught up with the log",
             Self::WantsShutdown => "it asked to shut down",
@@ -136,7 +136,7 @@ pub struct RegistrationPlan {
 /// | heartbeats: caught up, or wants to be fenced | this process | unfenced, or fenced |
 /// | heartbeats: caught up, but in ZooKeeper mode and not in `/brokers/ids` | this process, fenced | nothing |
 /// | heartbeats: wants to shut down | this process, unfenced | in controlled shutdown |
-/// | may shut down ([`ShutdownProgress::MayGo`](crate::ShutdownProgress)) | this process, unfenced | fenced |
+/// | may shut down ([`ShutdownProgress::MayStop`](crate::ShutdownProgress)) | this process, unfenced | fenced |
 /// | its session ended | by itself, unfenced | fenced |
 /// | KRaft broker whose id is in `/brokers/ids` | by itself, unfenced | fenced |
 ///
@@ -151,7 +151,7 @@ pub struct RegistrationPlan {
 ///
 /// Applied to its own result it plans nothing more, except for a broker that is both registered and already caught up,
 /// and for one whose previous run it has just fenced.
-pub fn registrations(view: &ClusterView<'_>) -> RegistrationPlan {
+pub fn plan_registrations(view: &ClusterView<'_>) -> RegistrationPlan {
     let mut planned = RegistrationPlan::default();
     if view.image.features().metadata_version().is_none() {
         return planned;
@@ -160,7 +160,8 @@ pub fn registrations(view: &ClusterView<'_>) -> RegistrationPlan {
     let registered = view.image.cluster().brokers().map(|(id, _)| id);
     let ids: BTreeSet<NodeId> = watched.chain(registered).chain(view.sessions.ids()).collect();
     for id in ids {
-        let by_itself = view.registered_by_itself(id).is_some_and(|registered| !has_gone_back(id, registered, view));
+        let by_itself =
+            view.registered_by_itself(id).is_some_and(|registered| !has_reverted_to_zookeeper(id, registered, view));
         if by_itself || view.sessions.live(id).is_some() {
             self_registered::plan(id, view, &mut planned);
         } else {
@@ -173,13 +174,13 @@ pub fn registrations(view: &ClusterView<'_>) -> RegistrationPlan {
 
 /// Whether a broker was in KRaft mode and now runs without migration settings, so that it never sends a request. The znode
 /// alone does not show that, because after an outage of ZooKeeper it may be left from before the restart into KRaft mode.
-fn has_gone_back(id: NodeId, registered: &BrokerRegistration, view: &ClusterView<'_>) -> bool {
+fn has_reverted_to_zookeeper(id: NodeId, registered: &BrokerRegistration, view: &ClusterView<'_>) -> bool {
     let was_in_kraft_mode = registered.fenced && !registered.is_migrating_zk_broker && view.sessions.has_expired(id);
     was_in_kraft_mode && view.settings.register_by == RegistrationMethod::Presence && view.present(id).is_some()
 }
 
 /// Whether brokers in ZooKeeper mode are registered at all.
-fn migrates(view: &ClusterView<'_>) -> bool {
+fn registers_zookeeper_brokers(view: &ClusterView<'_>) -> bool {
     let state = view.image.zk_migration_state();
     view.takes_part(state)
         && view.metadata_version().supports_zk_migration_state()
@@ -212,11 +213,11 @@ impl PlannedChange {
                 };
                 let registration = BrokerRegistration { epoch, ..registration.clone() };
                 let record = registration.to_record(id, version.register_broker_record_version());
-                let unfenced = unfence.then(|| fencing(id, epoch, false, version));
+                let unfenced = unfence.then(|| build_fencing_record(id, epoch, false, version));
                 std::iter::once(record.into()).chain(unfenced).collect()
             }
-            RegistrationChange::Fence(epoch) => vec![fencing(id, *epoch, true, version)],
-            RegistrationChange::Unfence(epoch) => vec![fencing(id, *epoch, false, version)],
+            RegistrationChange::Fence(epoch) => vec![build_fencing_record(id, *epoch, true, version)],
+            RegistrationChange::Unfence(epoch) => vec![build_fencing_record(id, *epoch, false, version)],
             RegistrationChange::ControlledShutdown(epoch) => vec![
                 BrokerRegistrationChangeRecord {
                     broker_id: id,
@@ -230,7 +231,7 @@ impl PlannedChange {
     }
 }
 
-fn fencing(id: NodeId, epoch: BrokerEpoch, fence: bool, version: MetadataVersion) -> MetadataRecord {
+fn build_fencing_record(id: NodeId, epoch: BrokerEpoch, fence: bool, version: MetadataVersion) -> MetadataRecord {
     if version.supports_broker_registration_change() {
         let fenced = if fence { 1 } else { -1 };
         return BrokerRegistrationChangeRecord { broker_id: id, broker_epoch: epoch, fenced, ..Default::default() }

@@ -12,7 +12,7 @@ pub enum PresenceChange {
     Appeared(NodeId),
     /// It has disappeared.
     Vanished(NodeId),
-    /// It is still there, but its entry was created again: it restarted, perhaps between two looks.
+    /// It is still there, but its entry was created again: it restarted, perhaps between two reads.
     Restarted(NodeId),
     /// The content of the same entry has changed (endpoints, rack).
     Changed(NodeId),

@@ -24,7 +24,7 @@ use metadata_core::record::ZkMigrationState;
 
 use crate::facts::{BrokerRecordFacts, MetadataMode};
 use crate::incarnation::watched_czxid;
-use crate::obstacles::{id_was_generated, obstacles};
+use crate::obstacles::{find_registration_obstacles, id_was_generated};
 use crate::reasons::{BrokerWarning, UnreadyBroker, UnreadyReason};
 use crate::view::ClusterView;
 
@@ -39,7 +39,7 @@ pub enum BrokerServiceKind {
     Served,
 }
 
-/// What a probe found out about one run of a broker. A text is half a sentence about the broker.
+/// What a probe found out about one run of a broker. Each reason is a clause about the broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ProbeResult {
     /// It accepts the controller's requests, and its settings and its topic ids allow a takeover.
@@ -100,9 +100,9 @@ pub struct ReadinessAssessment {
 impl ReadinessAssessment {
     /// The same after the copy, with the reasons why brokers don't accept the controller's requests.
     #[must_use]
-    pub fn with_untold(self, untold: &BTreeMap<NodeId, String>) -> Self {
-        self.held_back(|it| {
-            untold.get(&it.facts.id).filter(|_| it.facts.in_zookeeper).cloned().map(UnreadyReason::Untold)
+    pub fn with_delivery_failures(self, untold: &BTreeMap<NodeId, String>) -> Self {
+        self.with_extra_reasons(|it| {
+            untold.get(&it.facts.id).filter(|_| it.facts.in_zookeeper).cloned().map(UnreadyReason::CannotBeServed)
         })
     }
 
@@ -110,10 +110,10 @@ impl ReadinessAssessment {
     /// the last result for each registered run of a broker. A missing broker keeps the reason for which it failed.
     #[must_use]
     pub fn with_probes(self, probes: &BTreeMap<NodeId, ProbeResult>) -> Self {
-        self.held_back(|it| match (it.facts.in_zookeeper, probes.get(&it.facts.id)) {
+        self.with_extra_reasons(|it| match (it.facts.in_zookeeper, probes.get(&it.facts.id)) {
             (true, Some(ProbeResult::Unreachable(why))) => Some(UnreadyReason::Unreachable(why.clone())),
             (is_present, Some(ProbeResult::Failed(why))) if is_present || it.replicas > 0 => {
-                Some(UnreadyReason::Untold(why.clone()))
+                Some(UnreadyReason::CannotBeServed(why.clone()))
             }
             // A broker that can't be registered is not probed, and has a better reason already.
             (true, None) if it.unready.is_empty() => Some(UnreadyReason::NotProbed),
@@ -129,7 +129,7 @@ impl ReadinessAssessment {
         for it in self.brokers.iter_mut().filter(|it| left_out.contains(&it.facts.id)) {
             let is_present = it.facts.in_zookeeper;
             let waived = it.unready.extract_if(.., |reason| {
-                reason.is_absence() || !is_present && matches!(reason, UnreadyReason::Untold(_))
+                reason.is_absence() || !is_present && matches!(reason, UnreadyReason::CannotBeServed(_))
             });
             it.warnings.extend(waived.map(BrokerWarning::LeftOut));
         }
@@ -137,7 +137,7 @@ impl ReadinessAssessment {
     }
 
     /// The same, with one more reason for each broker that has one.
-    fn held_back(mut self, reason: impl Fn(&BrokerReadiness) -> Option<UnreadyReason>) -> Self {
+    fn with_extra_reasons(mut self, reason: impl Fn(&BrokerReadiness) -> Option<UnreadyReason>) -> Self {
         for it in &mut self.brokers {
             it.unready.extend(reason(it));
         }
@@ -180,12 +180,14 @@ pub fn assess(
     let registered = view.image.cluster().brokers().map(|(id, _)| id);
     let ids: BTreeSet<_> =
         watched.chain(registered).chain(view.sessions.ids()).chain(assigned.keys().copied()).collect();
-    let brokers: Vec<_> =
-        ids.into_iter().map(|id| standing(id, view, assigned.get(&id).copied().unwrap_or_default(), service)).collect();
+    let brokers: Vec<_> = ids
+        .into_iter()
+        .map(|id| assess_broker(id, view, assigned.get(&id).copied().unwrap_or_default(), service))
+        .collect();
     ReadinessAssessment::of(brokers, service)
 }
 
-fn standing(id: NodeId, view: &ClusterView<'_>, replicas: u64, service: BrokerServiceKind) -> BrokerReadiness {
+fn assess_broker(id: NodeId, view: &ClusterView<'_>, replicas: u64, service: BrokerServiceKind) -> BrokerReadiness {
     let facts = BrokerRecordFacts::gather(id, view);
     let mut reasons = match view.present(id) {
         Some(presence) => reasons_of_present(id, presence, view, service),
@@ -209,7 +211,7 @@ fn standing(id: NodeId, view: &ClusterView<'_>, replicas: u64, service: BrokerSe
         }
     }
     if facts.in_zookeeper {
-        warnings.extend(doubts(&facts, view));
+        warnings.extend(collect_warnings(&facts, view));
     }
     BrokerReadiness { facts, replicas, unready, warnings }
 }
@@ -220,7 +222,7 @@ fn reasons_of_present(
     view: &ClusterView<'_>,
     service: BrokerServiceKind,
 ) -> Vec<UnreadyReason> {
-    let mut reasons = obstacles(id, presence, view);
+    let mut reasons = find_registration_obstacles(id, presence, view);
     if service != BrokerServiceKind::Served {
         reasons.push(UnreadyReason::Unserved);
     } else if reasons.is_empty() && !is_registered(id, presence, view) {
@@ -237,7 +239,7 @@ fn is_registered(id: NodeId, presence: &BrokerPresence, view: &ClusterView<'_>) 
     })
 }
 
-/// Kafka is content with a broker that was registered once. Before the copy we are not, because a broker that is down
+/// For Kafka it is enough that a broker was registered once. Before the copy it is not, because a broker that is down
 /// can't be probed. Afterwards it gets its requests when it returns.
 fn reasons_of_absent(facts: &BrokerRecordFacts, view: &ClusterView<'_>, replicas: u64) -> Vec<UnreadyReason> {
     let is_before_copy = view.image.zk_migration_state() == ZkMigrationState::PreMigration;
@@ -246,7 +248,7 @@ fn reasons_of_absent(facts: &BrokerRecordFacts, view: &ClusterView<'_>, replicas
 }
 
 /// What can't be determined about a broker in `/brokers/ids`.
-fn doubts(facts: &BrokerRecordFacts, view: &ClusterView<'_>) -> Vec<BrokerWarning> {
+fn collect_warnings(facts: &BrokerRecordFacts, view: &ClusterView<'_>) -> Vec<BrokerWarning> {
     let metadata_version = view.metadata_version();
     let mut doubts = Vec::new();
     // A broker that sent a registration request has the flag set, and brokers refuse that combined with a generated id.
@@ -259,7 +261,7 @@ fn doubts(facts: &BrokerRecordFacts, view: &ClusterView<'_>) -> Vec<BrokerWarnin
     if facts.log_dirs.is_none() && !metadata_version.supports_directories() {
         doubts.push(BrokerWarning::DirectoriesUnknown { metadata_version });
     }
-    let claimed = view.sessions.refused(facts.id).filter(|_| view.refused_itself(facts.id).is_none());
+    let claimed = view.sessions.refused(facts.id).filter(|_| view.own_refused_request(facts.id).is_none());
     doubts.extend(claimed.map(|it| BrokerWarning::Refused(it.refusal.clone())));
     doubts
 }

@@ -30,7 +30,7 @@ pub enum UnreadyReason {
     NotRegistered,
     /// It is alive in ZooKeeper, but sends no registration request, as only brokers with
     /// `zookeeper.metadata.migration.enable` do.
-    WithoutTheFlag,
+    MigrationFlagMissing,
     /// It is alive in ZooKeeper, and a KRaft broker has its id.
     DuplicateId,
     /// Its entry can't be parsed, or one of its listeners can't be used.
@@ -65,13 +65,13 @@ pub enum UnreadyReason {
     },
     /// Its registration request was refused.
     Refused(RegistrationRefusal),
-    /// An unauthorized principal has used its id. This only ever stands beside another reason, which it may explain.
+    /// An unauthorized principal has used its id. This is only reported with another reason, which it may explain.
     Unauthorized {
         /// The principal, as Kafka writes it: `User:name`.
         principal: String,
     },
     /// It does not accept the controller's requests, for this reason.
-    Untold(String),
+    CannotBeServed(String),
     /// This run of it has not been probed yet, so nothing is known about its settings and its topic ids.
     NotProbed,
     /// A probe did not reach it, for this reason, so nothing is known about its settings and its topic ids.
@@ -90,7 +90,7 @@ impl fmt::Display for UnreadyReason {
             ),
             Self::Missing { replicas } => write!(f, "has {replicas} replicas but is not in /brokers/ids: start it, or move its replicas away"),
             Self::NotRegistered => f.write_str("is alive in /brokers/ids but not registered in the metadata log yet"),
-            Self::WithoutTheFlag => f.write_str(
+            Self::MigrationFlagMissing => f.write_str(
                 "is alive in /brokers/ids but does not ask to be registered: start it with \
                  zookeeper.metadata.migration.enable and the controllers' addresses, and check that it reaches them",
             ),
@@ -121,7 +121,7 @@ impl fmt::Display for UnreadyReason {
             ),
             Self::Refused(refusal) => write!(f, "was refused registration with {}: it {refusal}", refusal.error()),
             Self::Unauthorized { principal } => describe_unauthorized(f, principal),
-            Self::Untold(why) => write!(f, "can't be served: {why}"),
+            Self::CannotBeServed(why) => write!(f, "can't be served: {why}"),
             Self::NotProbed => f.write_str("has not been asked for its settings and its topic ids yet"),
             Self::Unreachable(why) => write!(f, "can't be reached by the controllers: {why}"),
         }
@@ -237,13 +237,13 @@ impl UnreadyReason {
             Self::Unserved
             | Self::Missing { .. }
             | Self::NotRegistered
-            | Self::WithoutTheFlag
+            | Self::MigrationFlagMissing
             | Self::Malformed(_)
             | Self::OldInterBrokerProtocol
             | Self::NoInterBrokerListener { .. }
             | Self::GeneratedId { .. }
             | Self::Unauthorized { .. }
-            | Self::Untold(_)
+            | Self::CannotBeServed(_)
             | Self::NotProbed
             | Self::Unreachable(_) => true,
             // An entry of an old format shows only that it is old; any other number was set on purpose.

@@ -16,9 +16,9 @@ use crate::view::ClusterView;
 pub enum RunState {
     /// Nothing suggests that the broker has been restarted since.
     Current,
-    /// It may have died, although its session has not expired. Its next heartbeat would show that it lives.
+    /// It may have died, although its session has not expired. Its next heartbeat would show that it is alive.
     Unheard,
-    /// It is over.
+    /// The registered run has ended.
     Ended,
 }
 

@@ -41,10 +41,10 @@ pub struct BrokerSession {
     /// The run that was in `/brokers/ids` at that heartbeat, and so is this one; `None` if none was known to be.
     pub znode: Option<BrokerIncarnation>,
     /// The progress of its shutdown, if it is shutting down.
-    pub departure: Option<ShutdownProgress>,
+    pub shutdown_progress: Option<ShutdownProgress>,
 }
 
-/// A refused request that its sender has not followed with a better one.
+/// A refused request that no accepted request has superseded yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RefusedRequest {
     /// The request.
@@ -88,7 +88,7 @@ impl BrokerSessions {
         around: ClusterContext<'_>,
     ) -> Result<(), RegistrationRefusal> {
         let id = request.id;
-        if let Err(refusal) = check_registration(&request, &around.with(self)) {
+        if let Err(refusal) = check_registration(&request, &around.with_sessions(self)) {
             if self.live(id).is_some_and(|session| session.request.incarnation_id != request.incarnation_id) {
                 self.challenged.insert(id);
             }
@@ -102,14 +102,14 @@ impl BrokerSessions {
         let heartbeat = self.live(id).filter(same_process).and_then(|session| session.heartbeat);
         // A heartbeat of a registration that has been removed says nothing about the new one.
         let heartbeat = heartbeat.filter(|_| around.image.cluster().broker(id).is_some());
-        self.sessions.insert(id, Some(BrokerSession { request, heartbeat, znode: None, departure: None }));
+        self.sessions.insert(id, Some(BrokerSession { request, heartbeat, znode: None, shutdown_progress: None }));
         Ok(())
     }
 
     /// Whether a broker is in the log or in `/brokers/ids`. Any client can send requests under any number of other ids,
     /// which don't belong in the report.
     fn is_known(&self, id: NodeId, around: ClusterContext<'_>) -> bool {
-        let view = around.with(self);
+        let view = around.with_sessions(self);
         view.registered(id).is_some() || view.present(id).is_some()
     }
 
@@ -121,7 +121,7 @@ impl BrokerSessions {
     }
 
     /// Notes that `principal` has asked for the log or for a registration as broker `id`, and is not authorized. If the
-    /// broker is known, this is shown beside its other troubles, which it may explain. It changes nothing else.
+    /// broker is known, this is shown with its other problems, which it may explain. It changes nothing else.
     pub fn note_unauthorized(&mut self, id: NodeId, principal: String, around: ClusterContext<'_>) {
         if self.is_known(id, around) {
             self.unauthorized.insert(id, principal);
@@ -144,21 +144,25 @@ impl BrokerSessions {
         heartbeat: BrokerHeartbeat,
         around: ClusterContext<'_>,
     ) -> Result<Option<ShutdownProgress>, ResponseError> {
-        let registered = around.with(self).registered_by_itself(id).cloned();
+        let registered = around.with_sessions(self).registered_by_itself(id).cloned();
         let registered = registered.filter(|it| it.epoch == heartbeat.epoch).ok_or(ResponseError::StaleBrokerEpoch)?;
         let (request, before) = match self.live(id) {
             Some(session) if session.request.incarnation_id == registered.incarnation_id => {
-                (session.request.clone(), session.departure)
+                (session.request.clone(), session.shutdown_progress)
             }
             // Another process has sent a request meanwhile, so this one's registration is about to be replaced.
             Some(_) => return Err(ResponseError::StaleBrokerEpoch),
             // As in Kafka, a heartbeat revives an expired session while the registration still exists.
             None => (RegistrationRequest::of_registered(id, &registered, &around.settings.cluster_id), None),
         };
-        let departure =
-            heartbeat.want_shutdown.then(|| ShutdownProgress::next(id, &registered, before, &around.with(self)));
-        let znode = around.with(self).present(id).map(|presence| presence.incarnation);
-        self.sessions.insert(id, Some(BrokerSession { request, heartbeat: Some(heartbeat), znode, departure }));
+        let departure = heartbeat
+            .want_shutdown
+            .then(|| ShutdownProgress::next(id, &registered, before, &around.with_sessions(self)));
+        let znode = around.with_sessions(self).present(id).map(|presence| presence.incarnation);
+        self.sessions.insert(
+            id,
+            Some(BrokerSession { request, heartbeat: Some(heartbeat), znode, shutdown_progress: departure }),
+        );
         self.challenged.remove(&id);
         Ok(departure)
     }

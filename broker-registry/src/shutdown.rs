@@ -9,11 +9,11 @@ use crate::view::ClusterView;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ShutdownProgress {
     /// It must hand over its partitions first.
-    HandsOver,
+    MovingLeaders,
     /// It leads no partitions, as of this record (inclusive). Other brokers may still send clients to it.
     LeadsNothing(Offset),
     /// It may stop, as soon as the log shows it as fenced.
-    MayGo,
+    MayStop,
 }
 
 impl ShutdownProgress {
@@ -25,22 +25,22 @@ impl ShutdownProgress {
         view: &ClusterView<'_>,
     ) -> Self {
         if registered.fenced {
-            return Self::MayGo;
+            return Self::MayStop;
         }
-        if view.image.topics().tally().led_by(id) > 0 {
-            return Self::HandsOver;
+        if view.image.topics().tally().leader_count(id) > 0 {
+            return Self::MovingLeaders;
         }
         if !registered.in_controlled_shutdown {
             // No other broker has to learn of new leaders. A broker in ZooKeeper mode stays in sync for as long as it
             // is in /brokers/ids, unless the log says that it is shutting down.
-            return if registered.is_migrating_zk_broker { Self::HandsOver } else { Self::MayGo };
+            return if registered.is_migrating_zk_broker { Self::MovingLeaders } else { Self::MayStop };
         }
         let since = match before {
-            Some(Self::MayGo) => return Self::MayGo,
+            Some(Self::MayStop) => return Self::MayStop,
             Some(Self::LeadsNothing(since)) => since,
-            Some(Self::HandsOver) | None => view.image.position().last().unwrap_or(Offset::ZERO),
+            Some(Self::MovingLeaders) | None => view.image.position().last().unwrap_or(Offset::ZERO),
         };
-        if others_have_read(id, since, view) { Self::MayGo } else { Self::LeadsNothing(since) }
+        if others_have_read(id, since, view) { Self::MayStop } else { Self::LeadsNothing(since) }
     }
 }
 

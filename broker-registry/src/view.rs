@@ -40,7 +40,7 @@ pub struct ClusterContext<'a> {
 
 impl<'a> ClusterContext<'a> {
     /// The full view, with these sessions.
-    pub fn with(self, sessions: &'a BrokerSessions) -> ClusterView<'a> {
+    pub fn with_sessions(self, sessions: &'a BrokerSessions) -> ClusterView<'a> {
         let Self { image, watched, settings } = self;
         ClusterView { image, watched, sessions, settings }
     }
@@ -77,18 +77,18 @@ impl<'a> ClusterView<'a> {
     /// The broker's last request, if it was refused and really came from that broker: in ZooKeeper mode, without a
     /// valid session, and with the listeners of its entry in `/brokers/ids`. Another client that uses its id must not
     /// harm it, for example a broker of another cluster that was configured with our controllers' addresses.
-    pub(crate) fn refused_itself(&self, id: NodeId) -> Option<&'a RefusedRequest> {
+    pub(crate) fn own_refused_request(&self, id: NodeId) -> Option<&'a RefusedRequest> {
         let refused = self.sessions.refused(id)?;
         let is_another = refused.refusal.error() == ResponseError::DuplicateBrokerRegistration;
         let request = &refused.request;
-        let from_there = self.present(id).is_none_or(|presence| is_of(request, presence));
+        let from_there = self.present(id).is_none_or(|presence| has_same_listeners(request, presence));
         let own = request.is_migrating_zk_broker && !is_another && from_there && self.sessions.live(id).is_none();
         own.then_some(refused)
     }
 
     /// Whether a KRaft broker with this id counts as live: it has a session, or it is registered, unfenced, and its
     /// session was not reported as expired.
-    pub(crate) fn live_kraft_broker(&self, id: NodeId) -> bool {
+    pub(crate) fn is_live_kraft_broker(&self, id: NodeId) -> bool {
         match self.sessions.live(id) {
             Some(session) => !session.request.is_migrating_zk_broker,
             None => {
@@ -100,7 +100,7 @@ impl<'a> ClusterView<'a> {
 }
 
 /// Whether the request has the same listeners as this entry in `/brokers/ids`.
-fn is_of(request: &RegistrationRequest, presence: &BrokerPresence) -> bool {
+fn has_same_listeners(request: &RegistrationRequest, presence: &BrokerPresence) -> bool {
     request.listeners.iter().all(|(name, endpoint)| {
         presence.endpoints.get(name).is_some_and(|listener| {
             listener.host.as_deref() == Some(&endpoint.host) && listener.port == i32::from(endpoint.port)

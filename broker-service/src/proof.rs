@@ -33,7 +33,7 @@ pub struct BrokerEvidence {
     /// What it has accepted; `None` if it gets no requests.
     pub delivery: Option<DeliveryState>,
     /// What else it needs a controller for; `None` for a broker with migration settings.
-    pub acts: Option<ObservedRequests>,
+    pub observed_requests: Option<ObservedRequests>,
     /// If one of its log directories has failed: the names of the partitions whose replicas are known to be offline.
     pub failed_directory: Option<PartitionNames>,
 }
@@ -72,7 +72,7 @@ impl fmt::Display for PartitionNames {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ObservedRequests {
     /// The controller that it names to clients; `None` until it was asked.
-    pub names: Option<NodeId>,
+    pub reported_controller: Option<NodeId>,
     /// Whether it has asked for an ISR change, and got an answer.
     pub isr: bool,
     /// Whether it has no ISR to change, because there is no other broker that could follow it.
@@ -93,15 +93,15 @@ pub enum MissingEvidence {
     /// It does not accept requests.
     Unreached(String),
     /// It has not answered the requests with the full state.
-    Everything,
+    FullState,
     /// It refuses some of them.
     Refuses(Vec<String>),
     /// It has not answered a request for this long.
     Unanswered(Duration),
     /// It directs its clients to another controller, or, with [`NodeId::NONE`], to none.
-    NamesAnother(NodeId),
+    ReportsOtherController(NodeId),
     /// It has not reported which controller it uses.
-    NamesNone,
+    ControllerNotReported,
     /// It has not asked for an ISR change.
     Isr,
     /// It has not shown everything, and is not made to, because the operator has left it out.
@@ -124,14 +124,18 @@ impl fmt::Display for MissingEvidence {
                 )
             }
             Self::Unreached(why) => write!(f, "does not accept the controller's requests: {why}"),
-            Self::Everything => f.write_str("has not accepted the cluster's metadata (UpdateMetadata, LeaderAndIsr)"),
+            Self::FullState => f.write_str("has not accepted the cluster's metadata (UpdateMetadata, LeaderAndIsr)"),
             Self::Refuses(errors) => {
                 write!(f, "refuses some of the cluster's metadata: {}; its log names the partitions", errors.join(", "))
             }
             Self::Unanswered(since) => write!(f, "has not answered the controller for {} s", since.as_secs()),
-            Self::NamesAnother(NodeId::NONE) => f.write_str("tells its clients that there is no controller (Metadata)"),
-            Self::NamesAnother(other) => write!(f, "tells its clients that {other} is the controller (Metadata)"),
-            Self::NamesNone => f.write_str("has not reported which controller it uses (Metadata)"),
+            Self::ReportsOtherController(NodeId::NONE) => {
+                f.write_str("tells its clients that there is no controller (Metadata)")
+            }
+            Self::ReportsOtherController(other) => {
+                write!(f, "tells its clients that {other} is the controller (Metadata)")
+            }
+            Self::ControllerNotReported => f.write_str("has not reported which controller it uses (Metadata)"),
             Self::Isr => f.write_str(
                 "has not asked this controller to change an ISR (AlterPartition): check its log for errors that it \
                  can't reach or authenticate to the controller",
@@ -150,16 +154,16 @@ impl fmt::Display for MissingEvidence {
 
 impl BrokerEvidence {
     /// What is missing at the moment, for a broker that should use controller `own`. Empty if the broker works with it.
-    pub fn lacks(&self, own: NodeId, now: Instant) -> Vec<MissingEvidence> {
+    pub fn missing_evidence(&self, own: NodeId, now: Instant) -> Vec<MissingEvidence> {
         let Some(delivery) = &self.delivery else { return vec![MissingEvidence::Fenced] };
         if let Some(offline) = &self.failed_directory {
             return vec![MissingEvidence::FailedDirectory(offline.clone())];
         }
-        if let Some(why) = &delivery.trouble {
+        if let Some(why) = &delivery.last_error {
             return vec![MissingEvidence::Unreached(why.clone())];
         }
         if !delivery.answered_everything {
-            return vec![MissingEvidence::Everything];
+            return vec![MissingEvidence::FullState];
         }
         let mut lacks = Vec::new();
         if !delivery.refused.is_empty() {
@@ -167,18 +171,18 @@ impl BrokerEvidence {
         }
         let waits = delivery.unanswered.map(|request| now.saturating_duration_since(request.since));
         lacks.extend(waits.filter(|waits| *waits > ANSWERS_WITHIN).map(MissingEvidence::Unanswered));
-        let Some(acts) = self.acts else { return lacks };
-        let missing = acts.lacks(own);
+        let Some(acts) = self.observed_requests else { return lacks };
+        let missing = acts.missing_evidence(own);
         lacks.extend(if acts.is_left_out && !missing.is_empty() { vec![MissingEvidence::LeftOut] } else { missing });
         lacks
     }
 }
 
 impl ObservedRequests {
-    fn lacks(self, own: NodeId) -> Vec<MissingEvidence> {
-        let name = match self.names {
-            None => Some(MissingEvidence::NamesNone),
-            Some(named) => (named != own).then_some(MissingEvidence::NamesAnother(named)),
+    fn missing_evidence(self, own: NodeId) -> Vec<MissingEvidence> {
+        let name = match self.reported_controller {
+            None => Some(MissingEvidence::ControllerNotReported),
+            Some(named) => (named != own).then_some(MissingEvidence::ReportsOtherController(named)),
         };
         // It is not prompted for an ISR before it has asked for producer ids.
         let request = match self.producer_ids {
@@ -201,10 +205,19 @@ mod tests {
     #[test]
     fn a_broker_works_with_this_controller_once_it_has_shown_each_act() {
         let now = Instant::now() + Duration::from_secs(3600);
-        let acts = ObservedRequests { names: Some(OWN), isr: true, producer_ids: true, ..ObservedRequests::default() };
-        let taken = DeliveryState { answered_everything: true, told: Some(Offset(9)), ..DeliveryState::default() };
-        let of =
-            |delivery: DeliveryState, acts| BrokerEvidence { delivery: Some(delivery), acts, failed_directory: None };
+        let acts = ObservedRequests {
+            reported_controller: Some(OWN),
+            isr: true,
+            producer_ids: true,
+            ..ObservedRequests::default()
+        };
+        let taken =
+            DeliveryState { answered_everything: true, delivered_end: Some(Offset(9)), ..DeliveryState::default() };
+        let of = |delivery: DeliveryState, acts| BrokerEvidence {
+            delivery: Some(delivery),
+            observed_requests: acts,
+            failed_directory: None,
+        };
         let waits = |seconds| {
             let unanswered = Some(UnansweredRequest { since: now - Duration::from_secs(seconds), end: Offset(10) });
             of(DeliveryState { unanswered, ..taken.clone() }, Some(acts))
@@ -224,7 +237,7 @@ mod tests {
             (
                 "nothing yet",
                 of(DeliveryState::default(), Some(ObservedRequests::default())),
-                vec![MissingEvidence::Everything],
+                vec![MissingEvidence::FullState],
             ),
             (
                 "it refuses a part",
@@ -233,15 +246,19 @@ mod tests {
             ),
             (
                 "it can't be reached",
-                of(DeliveryState { trouble: Some("x".into()), ..taken.clone() }, Some(acts)),
+                of(DeliveryState { last_error: Some("x".into()), ..taken.clone() }, Some(acts)),
                 vec![MissingEvidence::Unreached("x".into())],
             ),
             (
                 "another controller",
-                shown(ObservedRequests { names: Some(NodeId(2)), ..acts }),
-                vec![MissingEvidence::NamesAnother(NodeId(2))],
+                shown(ObservedRequests { reported_controller: Some(NodeId(2)), ..acts }),
+                vec![MissingEvidence::ReportsOtherController(NodeId(2))],
             ),
-            ("no word on it", shown(ObservedRequests { names: None, ..acts }), vec![MissingEvidence::NamesNone]),
+            (
+                "no word on it",
+                shown(ObservedRequests { reported_controller: None, ..acts }),
+                vec![MissingEvidence::ControllerNotReported],
+            ),
             ("no ISR", shown(ObservedRequests { isr: false, ..acts }), vec![MissingEvidence::Isr]),
             ("none to ask for", shown(ObservedRequests { isr: false, is_alone: true, ..acts }), vec![]),
             (
@@ -252,7 +269,7 @@ mod tests {
             (
                 "not asked yet",
                 shown(ObservedRequests::default()),
-                vec![MissingEvidence::NamesNone, MissingEvidence::ProducerIds],
+                vec![MissingEvidence::ControllerNotReported, MissingEvidence::ProducerIds],
             ),
             (
                 "left out",
@@ -261,7 +278,7 @@ mod tests {
             ),
             ("with migration settings", of(taken.clone(), None), vec![]),
         ] {
-            assert_eq!(evidence.lacks(OWN, now), lacks, "{what}");
+            assert_eq!(evidence.missing_evidence(OWN, now), lacks, "{what}");
         }
     }
 }

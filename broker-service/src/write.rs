@@ -67,7 +67,7 @@ pub enum MetadataWriteError {
     /// The gate did not let the write through.
     #[error(transparent)]
     HeldBack(GateError),
-    /// There was nothing to decide about.
+    /// The decision itself failed, with this error.
     #[error("{0}")]
     Undecided(KafkaError),
     /// The log did not accept the records, or only the first ones if they need several appends, or the outcome is
@@ -76,7 +76,7 @@ pub enum MetadataWriteError {
     Log(Error),
     /// Other writers were always faster.
     #[error("the log grew {ATTEMPTS_MAX} times between a decision and its append")]
-    Overtaken,
+    TooManyConflicts,
 }
 
 impl From<MetadataWriteError> for KafkaError {
@@ -93,7 +93,7 @@ impl From<MetadataWriteError> for KafkaError {
                 ErrorKind::Invalid | ErrorKind::Unsupported => Self::UnknownServerError,
                 _ => Self::NotController,
             },
-            MetadataWriteError::Overtaken => Self::RequestTimedOut,
+            MetadataWriteError::TooManyConflicts => Self::RequestTimedOut,
         }
     }
 }
@@ -106,16 +106,16 @@ pub type WatermarkCommit = Arc<dyn Fn(Offset) -> BoxFuture<'static, Result<(), E
 pub struct MetadataWriter {
     log: Arc<dyn MetadataLog>,
     gate: Gate,
-    turns: WriteLocks,
+    locks: WriteLocks,
     /// The migration, and whether brokers are known to write settings too even before dual-write begins.
     migration: Option<(MigrationHandle, bool)>,
     commit_watermark: Option<WatermarkCommit>,
 }
 
 impl MetadataWriter {
-    /// A writer to `log`, behind `gate`, which takes its turn.
+    /// A writer to `log`, behind `gate`. The locks serialize it with other writers.
     pub fn new(log: Arc<dyn MetadataLog>, gate: Gate, turns: WriteLocks) -> Self {
-        Self { log, gate, turns, migration: None, commit_watermark: None }
+        Self { log, gate, locks: turns, migration: None, commit_watermark: None }
     }
 
     /// The same, where brokers in ZooKeeper mode may change settings as well. While they can, during dual-write,
@@ -154,7 +154,7 @@ impl MetadataWriter {
     async fn check_leadership(&self) -> Result<LeaderAndEpoch, MetadataWriteError> {
         match self.log.wait_for_leadership(None).await {
             // Checked before a write waits for its turn, because a rollback keeps the turn while ZooKeeper is silent.
-            _ if self.turns.closed.load(Ordering::SeqCst) => Err(MetadataWriteError::Closed),
+            _ if self.locks.closed.load(Ordering::SeqCst) => Err(MetadataWriteError::Closed),
             Ok(now) if now.active && self.is_in_doubt() => Err(MetadataWriteError::InDoubt),
             Ok(now) if now.active => Ok(now),
             _ => Err(MetadataWriteError::NotLeading),
@@ -174,7 +174,7 @@ impl MetadataWriter {
         let is_checked = |status: &MigrationStatus| {
             status.leadership.is_some_and(|led| led.epoch >= epoch) && status.authority != LeaderAuthority::Unchecked
         };
-        // A migration that was stopped has closed the turns.
+        // If the migration was stopped, the write locks are closed, so the error can be ignored.
         drop(migration.watch().wait_for(is_checked).await);
     }
 
@@ -256,7 +256,7 @@ impl MetadataWriter {
         decide: impl Fn(&MetadataImage) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<CommittedWrite<A>, KafkaError> {
         self.try_write(class, wait_max, decide).await.map_err(|why| {
-            if matches!(why, MetadataWriteError::Log(_) | MetadataWriteError::Overtaken) {
+            if matches!(why, MetadataWriteError::Log(_) | MetadataWriteError::TooManyConflicts) {
                 tracing::warn!(error = migration::error_chain(&why), "a change was not written");
             }
             why.into()
@@ -316,13 +316,13 @@ impl MetadataWriter {
                 biased;
                 written = changed => written?,
                 () = self.wait_until_deposed(led) => return Err(MetadataWriteError::NotLeading),
-                () = tokio::time::sleep(wait_max.min(GATE_WAIT_MAX)) => return Err(MetadataWriteError::Log(unanswered())),
+                () = tokio::time::sleep(wait_max.min(GATE_WAIT_MAX)) => return Err(MetadataWriteError::Log(zookeeper_timeout_error())),
             };
             if let Some(written) = written {
                 return Ok(written);
             }
         }
-        let _turn = self.turns.turn.lock().await;
+        let _turn = self.locks.turn.lock().await;
         for _ in 0..ATTEMPTS_MAX {
             let epoch = self.check_leadership().await?.epoch;
             let image = self.log.image();
@@ -330,7 +330,7 @@ impl MetadataWriter {
             let (count, unclean) = (records.len(), unclean_elections(&records, &image));
             match self.append(epoch, image.position(), versioned(records, &image)).await {
                 Ok(end) => {
-                    self.turns.unclean_elections.fetch_add(unclean, Ordering::Relaxed);
+                    self.locks.unclean_elections.fetch_add(unclean, Ordering::Relaxed);
                     return Ok(CommittedWrite { answer, records: count, end });
                 }
                 Err(error) if error.kind() == ErrorKind::Conflict && error.outcome() == WriteOutcome::NotApplied => {
@@ -340,7 +340,7 @@ impl MetadataWriter {
                 Err(error) => return Err(MetadataWriteError::Log(error)),
             }
         }
-        Err(MetadataWriteError::Overtaken)
+        Err(MetadataWriteError::TooManyConflicts)
     }
 
     /// Returns once this controller no longer leads in the epoch `led`: a waiting client then asks the next leader.
@@ -360,13 +360,13 @@ impl MetadataWriter {
         migration: &MigrationHandle,
         decide: &impl Fn(&MetadataImage) -> Result<ControllerResult<A>, MetadataWriteError>,
     ) -> Result<Option<CommittedWrite<A>>, MetadataWriteError> {
-        let _turn = self.turns.settings.lock().await;
+        let _turn = self.locks.settings.lock().await;
         if self.log.image().zk_migration_state() != ZkMigrationState::Migration {
             return Ok(None);
         }
         let mut turn = migration.wait_for_settings_turn().await.map_err(MetadataWriteError::Log)?;
         for _ in 0..ATTEMPTS_MAX {
-            if self.turns.closed.load(Ordering::SeqCst) {
+            if self.locks.closed.load(Ordering::SeqCst) {
                 return Err(MetadataWriteError::Closed);
             }
             let image = self.log.image();
@@ -376,7 +376,7 @@ impl MetadataWriter {
                 return Ok(Some(CommittedWrite { answer, records: count, end }));
             }
         }
-        Err(MetadataWriteError::Overtaken)
+        Err(MetadataWriteError::TooManyConflicts)
     }
 
     /// Appends records at `end`, in several appends if they don't fit into one. Returns the new end of the log.
@@ -386,7 +386,7 @@ impl MetadataWriter {
         mut end: Position,
         records: Vec<VersionedRecord>,
     ) -> metadata_core::error::Result<Position> {
-        for records in AppendChunker::in_appends(records)? {
+        for records in AppendChunker::split_into_appends(records)? {
             let append = AppendRequest { epoch, expected: Some(end.end_offset), txn: TransactionPart::None, records };
             end = self.log.append(append).await?;
         }
@@ -394,7 +394,7 @@ impl MetadataWriter {
     }
 }
 
-fn unanswered() -> Error {
+fn zookeeper_timeout_error() -> Error {
     let message =
         "ZooKeeper did not respond in time: while brokers run in ZooKeeper mode, settings are changed there first";
     Error::unknown(ErrorKind::Unavailable, message)

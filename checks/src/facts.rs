@@ -1,6 +1,6 @@
-//! What the rules are told. A step gathers what the rules of its stage read, and leaves the rest empty.
+//! The input of the rules. A step gathers what the rules of its stage read, and leaves the rest empty.
 //!
-//! What could not be found out is a fact too, such as [`BrokerFacts::not_asked`], and has its own finding.
+//! What could not be found out is a fact too, such as [`BrokerFacts::query_failures`], and has its own finding.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -91,7 +91,7 @@ pub struct ControllerFacts {
     pub accepts_named_users: bool,
     /// Whether the file names the users as which brokers log in, for that case.
     pub names_broker_users: bool,
-    /// The listeners, in upper case, whose relays only those can reach who reach them at the brokers, by the operator's word.
+    /// The listeners, in upper case, whose relays the operator has declared to be firewalled like the brokers' own ports.
     pub firewalled: BTreeSet<String>,
     /// The addresses at which they listen for each other without TLS, although the file does not ask for that.
     pub unprotected_peer_addresses: BTreeSet<String>,
@@ -239,10 +239,10 @@ pub struct BrokerFacts {
     pub listeners: BTreeMap<NodeId, BTreeMap<String, SecurityProtocol>>,
     /// The settings of those that have answered.
     pub settings: BTreeMap<NodeId, BrokerSettings>,
-    /// Those that refuse to show their settings, with their words.
+    /// Those that refuse to show their settings, with their error messages.
     pub denied: BTreeMap<NodeId, String>,
     /// Those that could not be asked, with the reason.
-    pub not_asked: BTreeMap<NodeId, String>,
+    pub query_failures: BTreeMap<NodeId, String>,
     /// Listeners that can't be connected to from here: the broker, the address, and the reason.
     pub unreachable: Vec<(NodeId, String, String)>,
     /// The release of each, as far as they have answered.
@@ -296,7 +296,7 @@ impl BrokerFacts {
                 self.settings.insert(id, settings);
             }
             Ok(Err(denial)) => drop(self.denied.insert(id, denial.to_string())),
-            Err(reason) => drop(self.not_asked.insert(id, reason.to_string())),
+            Err(reason) => drop(self.query_failures.insert(id, reason.to_string())),
         }
     }
 
@@ -342,7 +342,7 @@ pub struct LogDirectoryFacts {
     pub lost_topics: BTreeSet<String>,
 }
 
-/// What the machine of a broker or a controller shows. A figure is `None` only beside a fault that says why.
+/// What the machine of a broker or a controller shows. A value is `None` only if one of the faults explains why.
 #[derive(Debug, Clone, Default)]
 pub struct MachineFacts {
     /// Its name.
@@ -420,7 +420,7 @@ pub enum MachineFault {
     NoSystemd,
     /// The new release is not there.
     NoRelease,
-    /// A tool of the new release does not start, with these last words.
+    /// A tool of the new release does not start; this is the end of its output.
     ReleaseDoesNotRun(String),
     /// Kafka's controller does not work with its authorizer or principal builder: the user as which it has logged in, and its last error.
     PluginTrialFailed {
@@ -433,7 +433,7 @@ pub enum MachineFault {
     PluginBroken(String),
     /// The file for KRaft mode can't be made, or the new release refuses it, for this reason.
     ConfigRefused(String),
-    /// The new release can't load this class, with Java's words.
+    /// The new release can't load this class, with Java's error message.
     MissingClass(PluginClass, String),
     /// The broker's command line overrides this key, which has another value in KRaft mode.
     Overridden(String),

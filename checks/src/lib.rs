@@ -23,6 +23,6 @@ pub use self::facts::{
     LoggingFile, MachineFacts, MachineFault, MarkerState, MigrationProcedure, MigrationTraces, MissingFact,
     RequestCount, RequestCounts, ZooKeeperFacts,
 };
-pub use self::finding::{Code, Finding, FindingGroup, FindingSubject, Severity, grouped, named};
+pub use self::finding::{Code, Finding, FindingGroup, FindingSubject, Severity, group_findings, summarize_subjects};
 pub use self::rules::{CheckStage, HOW_TO_RESTORE, OLDEST_VERSIONS, check, check_all};
 pub use self::spare_replicas::{MinInSync, without_spare_replica};

@@ -43,16 +43,16 @@ impl<'a> MinInSync<'a> {
     }
 
     fn configured(image: &MetadataImage, resource: &ConfigResource) -> Option<usize> {
-        Self::among(image.config(resource)?)
+        Self::parse_from_configs(image.config(resource)?)
     }
 
-    fn among(configs: &BTreeMap<String, String>) -> Option<usize> {
+    fn parse_from_configs(configs: &BTreeMap<String, String>) -> Option<usize> {
         configs.get(MIN_IN_SYNC)?.trim().parse().ok()
     }
 
     /// No topic needs more than this.
     fn highest(&self) -> usize {
-        let configured = self.image.configs().values().filter_map(|configs| Self::among(&configs.0));
+        let configured = self.image.configs().values().filter_map(|configs| Self::parse_from_configs(&configs.0));
         configured.fold(self.by_default.max(1), usize::max)
     }
 

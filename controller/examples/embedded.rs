@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use controller::failure::Failure;
-use controller::{Controller, ControllerOptions, DataDir, StatusReport, look_first};
+use controller::{Controller, ControllerOptions, DataDir, StatusReport, inspect_cluster};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use migration::DriverState;
@@ -13,7 +13,7 @@ use store_zk::client::config::ZkSettings;
 pub(crate) async fn migrate(config: &Path, data_dir: PathBuf) -> Result<StatusReport, Failure> {
     let settings = ZkSettings::load(config)?;
     let connector = settings.client.connector()?;
-    let seen = look_first(connector.as_ref()).await?;
+    let seen = inspect_cluster(connector.as_ref()).await?;
     let data_dir = DataDir::prepare_async(data_dir, NodeId(3000), seen.cluster_id, MetadataVersion::V3_9_IV0).await?;
     // This is a rehearsal. For brokers that are in use, set `brokers` to how they are served.
     let mut options = ControllerOptions::new(connector, settings);

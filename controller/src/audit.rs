@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::control::ControlRequest;
 use crate::failure::{Failure, run_blocking};
-use crate::hand_over::APART;
+use crate::hand_over::SET_ASIDE_DIR;
 
 /// The audit log's name in a data directory.
 pub(crate) const FILE: &str = "audit.jsonl";
@@ -46,8 +46,8 @@ pub fn operator() -> String {
 }
 
 /// The path of a data directory's audit log, before or after a hand-over.
-pub fn file_in(data_dir: &Path) -> PathBuf {
-    Some(data_dir.join(APART).join(FILE)).filter(|moved| moved.exists()).unwrap_or_else(|| data_dir.join(FILE))
+pub fn audit_log_path(data_dir: &Path) -> PathBuf {
+    Some(data_dir.join(SET_ASIDE_DIR).join(FILE)).filter(|moved| moved.exists()).unwrap_or_else(|| data_dir.join(FILE))
 }
 
 /// Reads the audit logs of several controllers into one, in the order of time. Blocks on the disk.
@@ -79,7 +79,7 @@ pub fn read(files: &[PathBuf]) -> Result<Vec<AuditEntry>, Failure> {
 }
 
 /// A request in words, without any value that could be a secret; `None` if it is not recorded.
-fn command(request: &ControlRequest) -> Option<String> {
+fn describe_request(request: &ControlRequest) -> Option<String> {
     let flag = |is_set: bool, name: &str| if is_set { format!(", {name}") } else { String::new() };
     Some(match request {
         ControlRequest::Go { order } => {
@@ -142,7 +142,7 @@ impl AuditLog {
         request: &ControlRequest,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
-        let Some(command) = command(request) else { return work.await };
+        let Some(command) = describe_request(request) else { return work.await };
         let (at_ms, operator) =
             (TimestampMs::from(SystemTime::now()).0, operator.unwrap_or_else(|| "unknown".to_owned()));
         let entry = AuditEntry { at_ms, operator, command, brokers: Vec::new(), result: None };
@@ -181,14 +181,14 @@ mod on_files {
 
     #[test]
     fn a_comparison_is_recorded_if_it_shows_secrets() {
-        let recorded = |show_secrets| command(&ControlRequest::Verify { differences_max: 9, show_secrets });
+        let recorded = |show_secrets| describe_request(&ControlRequest::Verify { differences_max: 9, show_secrets });
         assert_eq!((recorded(false), recorded(true)), (None, Some("verify, with secrets".to_owned())));
     }
 
     #[tokio::test]
     async fn a_step_is_recorded_before_it_begins_and_a_torn_line_costs_no_other() {
         let dir = tempfile::tempdir().unwrap();
-        let files = [file_in(dir.path())];
+        let files = [audit_log_path(dir.path())];
         fs::write(&files[0], r#"{"at_ms":17,"oper"#).unwrap();
         let results = || read(&files).unwrap().into_iter().map(|it| (it.command, it.result)).collect::<Vec<_>>();
         let command = || "finalize, despite brokers".to_owned();

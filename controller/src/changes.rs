@@ -44,7 +44,7 @@ pub(crate) struct ChangeRules {
     pub(crate) serves: bool,
 }
 
-pub(crate) fn held_back(error: GateError) -> Failure {
+pub(crate) fn gate_failure(error: GateError) -> Failure {
     let failure = Failure::blocked("no change can be made now").because(&error);
     match error {
         GateError::Refused { .. } => {
@@ -56,7 +56,7 @@ pub(crate) fn held_back(error: GateError) -> Failure {
 }
 
 /// Makes one change. Returns when it is committed. `alive` returns the live brokers in ZooKeeper mode.
-pub(crate) async fn make(
+pub(crate) async fn apply_change(
     writer: &MetadataWriter,
     rules: &ChangeRules,
     alive: impl Fn(&MetadataImage) -> BTreeSet<NodeId>,
@@ -71,7 +71,7 @@ pub(crate) async fn make(
         let context = ChangeContext { fitness, rules: &rules.admin, serves: rules.serves, fresh_id };
         Ok(decide(change, &context, |name| writer.check_topic_name(name, image)))
     };
-    let written = writer.try_write(change.write_class(), GATE_WAIT_MAX, decide).await.map_err(not_written)?;
+    let written = writer.try_write(change.write_class(), GATE_WAIT_MAX, decide).await.map_err(write_failure)?;
     Ok(ChangeReport {
         changes: u64::from(written.records > 0),
         records: written.records as u64,
@@ -103,28 +103,28 @@ fn refused(refused: ApiError) -> Failure {
     Failure::failed("the change is refused").why(refused.message).next(next).field("kafka_error", refused.error.name())
 }
 
-fn not_written(why: MetadataWriteError) -> Failure {
+fn write_failure(why: MetadataWriteError) -> Failure {
     match why {
-        MetadataWriteError::HeldBack(error) => held_back(error),
-        MetadataWriteError::Log(error) => not_made(error),
-        MetadataWriteError::Closed => closed(),
+        MetadataWriteError::HeldBack(error) => gate_failure(error),
+        MetadataWriteError::Log(error) => append_failure(error),
+        MetadataWriteError::Closed => writes_closed_failure(),
         MetadataWriteError::NotLeading
         | MetadataWriteError::InDoubt
         | MetadataWriteError::Undecided(_)
-        | MetadataWriteError::Overtaken => Failure::failed("the change was not made")
+        | MetadataWriteError::TooManyConflicts => Failure::failed("the change was not made")
             .because(&why)
             .next_by(OperatorAction::ShowStatus, "find the leader, and try again there"),
     }
 }
 
 /// Refuses a change after a rollback or a hand-over, because no broker would see it.
-pub(crate) fn closed() -> Failure {
+pub(crate) fn writes_closed_failure() -> Failure {
     Failure::blocked("nothing can be changed any more")
         .why("this controller was rolled back or handed over, and is stopping")
         .next("make the change with Kafka's own tools")
 }
 
-pub(crate) fn not_made(error: Error) -> Failure {
+pub(crate) fn append_failure(error: Error) -> Failure {
     let unknown = error.outcome() == WriteOutcome::Unknown;
     let failure = Failure::from(error);
     if unknown {
@@ -190,7 +190,7 @@ pub(crate) mod tests {
     /// Makes a change in a rehearsal where broker 1 is alive.
     pub(crate) async fn make_past(gate: &Gate, log: &MemLog, change: &MetadataChange) -> Result<ChangeReport, Failure> {
         let writer = MetadataWriter::new(Arc::new(log.clone()), gate.clone(), WriteLocks::default());
-        make(&writer, &ChangeRules::default(), |_| BTreeSet::from([NodeId(1)]), change).await
+        apply_change(&writer, &ChangeRules::default(), |_| BTreeSet::from([NodeId(1)]), change).await
     }
 
     #[tokio::test]

@@ -58,7 +58,7 @@ pub async fn compare(
         tokio::select! {
             compared = &mut comparing => break compared,
             _ = tick.tick() => {
-                reporter.report(store.read_totals().znodes.saturating_sub(before), Some(estimate(image)), "znodes");
+                reporter.report(store.read_totals().znodes.saturating_sub(before), Some(estimate_znode_count(image)), "znodes");
             }
         }
     };
@@ -68,13 +68,13 @@ pub async fn compare(
     let unrepresentable = ImageProjector::new(image, &context).unrepresentable();
     report.unrepresentable = unrepresentable.iter().map(|it| format!("{}: {}", it.entity, it.reason)).collect();
     if showing.secrets && !report.differences.is_empty() {
-        show_as_it_is(zookeeper.connector, image, context, &mut report).await?;
+        reveal_raw_znode_data(zookeeper.connector, image, context, &mut report).await?;
     }
     Ok(report)
 }
 
 /// About how many znodes will be read: topics and partitions are nearly all of them in any large cluster.
-pub(crate) fn estimate(image: &MetadataImage) -> u64 {
+pub(crate) fn estimate_znode_count(image: &MetadataImage) -> u64 {
     let (topics, partitions) = (image.topics().len() as u64, image.topics().partition_count() as u64);
     3 * topics + 2 * partitions
 }
@@ -91,7 +91,7 @@ pub(crate) fn context(settings: &ZkSettings) -> ProjectionContext {
 }
 
 /// Replaces both sides of each listed difference by the data itself.
-async fn show_as_it_is(
+async fn reveal_raw_znode_data(
     connector: &dyn ZkConnector,
     image: &MetadataImage,
     mut context: ProjectionContext,
@@ -114,7 +114,7 @@ async fn show_as_it_is(
     for difference in &mut report.differences {
         difference.found = data();
         if !expected.contains_key(&difference.path)
-            && let Some(entity) = ProjectedEntity::at(&difference.path)
+            && let Some(entity) = ProjectedEntity::from_path(&difference.path)
         {
             expected.extend(projector.expected(&entity).into_iter().map(|znode| {
                 let data = znode.data.as_deref().map(|data| String::from_utf8_lossy(data).into_owned());

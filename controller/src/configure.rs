@@ -103,7 +103,7 @@ pub fn describe_controllers(quorum: &QuorumConfig) -> Result<ControllerFacts, Co
         relay_hosts: quorum.relays.iter().map(with_bound_host).collect(),
         translated_relays: quorum.relays.keys().filter(|name| is_translated(quorum, name)).cloned().collect(),
         accepts_named_users: quorum.properties.get(keys::NAMED_USERS_ONLY).is_some_and(|it| it.trim() == "true"),
-        names_broker_users: quorum.properties.known(keys::BROKER_USERS)?.is_some(),
+        names_broker_users: quorum.properties.get_resolved(keys::BROKER_USERS)?.is_some(),
         firewalled: firewalled.split(',').map(|name| name.trim().to_uppercase()).collect(),
         unprotected_peer_addresses: peers().filter(|_| is_unprotected).map(|(_, address)| address.clone()).collect(),
         is_anonymous_super_user_at_brokers: file.cluster.accepts_super_users()
@@ -232,7 +232,7 @@ fn configure_serving(config: &ControllerConfig, address: &str) -> Result<BrokerS
 /// The listener at which this controller stands in for the brokers' listener `name`.
 fn configure_relay(config: &ControllerConfig, name: &str, voters: &QuorumVoters) -> Result<RelayListener, ConfigError> {
     let (quorum, key) = (&config.quorum, keys::relay(name));
-    let BrokersListener { protocol, by_certificate, kerberos, .. } =
+    let BrokersListener { protocol, uses_mtls: by_certificate, kerberos, .. } =
         BrokersListener::read(&quorum.properties, name).map_err(unusable)?;
     let own = voters.0.get(&config.node_id).and_then(|address| split_address(address));
     let (host, port) = own.ok_or_else(|| unusable(format!("{key}: it does not name controller {}", config.node_id)))?;
@@ -242,7 +242,7 @@ fn configure_relay(config: &ControllerConfig, name: &str, voters: &QuorumVoters)
         bound_address: quorum.bound_addresses.get(name).cloned(),
         has_foreign_builder: BrokerSettings::of(quorum.properties.iter()).foreign_builder_at(name).is_some(),
         security: secure_listener(quorum, name, host, kerberos.as_ref())?,
-        by_certificate,
+        uses_mtls: by_certificate,
     })
 }
 

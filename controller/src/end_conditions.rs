@@ -1,4 +1,4 @@
-//! What must be so before the migration ends, beyond the guards of `migration::finalization`.
+//! The conditions for ending the migration, beyond the guards of `migration::finalization`.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ impl EndConditions {
         Self { log, store, brokers, remedies: Mutex::default() }
     }
 
-    /// The ways past the last objections. They are kept here because `migration` knows objections only as texts.
+    /// The remedies for the most recent objections. They are kept here because `migration` knows objections only as texts.
     pub(crate) fn remedies(&self) -> Vec<NextStep> {
         self.remedies.lock().clone()
     }
@@ -43,7 +43,7 @@ impl FinalizationCheck for EndConditions {
     async fn find_objections(&self, FinalizeOptions { despite_brokers, .. }: FinalizeOptions) -> Vec<String> {
         let image = self.log.image();
         let Some((settings, restarts)) = &self.brokers else {
-            return cannot_ask(&image).filter(|_| !despite_brokers).into_iter().collect();
+            return unserved_brokers_objection(&image).filter(|_| !despite_brokers).into_iter().collect();
         };
         let mut objections = settings.find_blockers(&*self.log, despite_brokers).await;
         let mut remedies = Vec::from_iter(settings.suggest_skipping_brokers(&image).filter(|_| !despite_brokers));
@@ -60,7 +60,7 @@ impl FinalizationCheck for EndConditions {
 }
 
 /// The objection of a controller that serves no brokers, if brokers have run in KRaft mode with another one.
-fn cannot_ask(image: &MetadataImage) -> Option<String> {
+fn unserved_brokers_objection(image: &MetadataImage) -> Option<String> {
     image.cluster().brokers().any(|(_, broker)| !broker.is_migrating_zk_broker).then(|| {
         "this controller serves no brokers, so it can't compare their settings and end offsets: start the controllers \
          as they ran while the brokers were restarted"
@@ -77,7 +77,7 @@ mod tests {
     fn a_controller_that_serves_no_brokers_does_not_vouch_for_those_in_kraft_mode() {
         for (in_zookeeper_mode, objects) in [(&[][..], false), (&[true], false), (&[true, false], true)] {
             let brokers = (1..).zip(in_zookeeper_mode).map(|(id, is_old)| broker(id, *is_old, false));
-            assert_eq!(cannot_ask(&image(brokers)).is_some(), objects, "{in_zookeeper_mode:?}");
+            assert_eq!(unserved_brokers_objection(&image(brokers)).is_some(), objects, "{in_zookeeper_mode:?}");
         }
     }
 }

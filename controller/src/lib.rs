@@ -1,7 +1,7 @@
 //! A whole controller, for programs that embed one: the metadata log of a data directory, a ZooKeeper, the migration
 //! between them, and the brokers that are served. `zk2kraft` is a command line around it.
 //!
-//! - [`Controller`] is a running one, started with [`ControllerOptions`]. [`look_first`] and [`DataDir`] come before
+//! - [`Controller`] is a running one, started with [`ControllerOptions`]. [`inspect_cluster`] and [`DataDir`] come before
 //!   it, so that nothing is written before it is certain that the ZooKeeper belongs to a Kafka cluster;
 //! - [`control`] is how other processes talk to a running controller, and [`change`] has the changes that they can ask
 //!   for;
@@ -51,7 +51,7 @@ pub use self::options::{BrokerServiceOptions, ControllerOptions};
 pub use self::process::{Controller, GoReport, HandOverOptions, HandOverReport, MonitoringServer, roll_back_on_disk};
 pub use self::quorum::{MemberReport, QuorumReport, SILENT_MS};
 #[cfg(feature = "test-requests")]
-pub use self::random_changes::random_changes_need;
+pub use self::random_changes::random_changes_min_version;
 pub use self::report::health::HealthReport;
 pub use self::report::measured_store::CopyTimes;
 pub use self::report::modes::BrokerModes;
@@ -67,8 +67,10 @@ pub use self::report::{
 pub use self::rollback::next_migration::set_aside;
 pub use self::rollback::report::{RollbackReport, RollbackStep};
 pub use self::rollback::seal::{ROLLBACK_FILE, RollbackSeal};
-pub use self::rollback::{RollbackOrder, ShutdownReason, check_nothing_to_roll_back, roll_back_for_others, sealed};
-pub use self::startup::inspection::{ClusterSummary, look_first, look_if_reachable};
+pub use self::rollback::{
+    RollbackOrder, ShutdownReason, check_nothing_to_roll_back, describe_rollback_seal, roll_back_for_others,
+};
+pub use self::startup::inspection::{ClusterSummary, inspect_cluster, inspect_cluster_if_reachable};
 pub use self::startup::secret::secret_of;
 pub use self::startup::start::{gather_start_facts, refuse_start};
 pub use self::takeover::GoOrder;

@@ -16,7 +16,7 @@ use store_zk::client::config::ZkSettings;
 use crate::DataDir;
 use crate::hand_over::SuccessorConfig;
 use crate::interceptor::PortInterceptor;
-use crate::zookeeper_store::enabled;
+use crate::zookeeper_store::is_migration_enabled;
 
 /// The options of a controller, besides its directory.
 #[derive(Clone)]
@@ -77,7 +77,7 @@ impl ControllerOptions {
     /// What a controller with these options tells the others about itself.
     pub fn announcement(&self) -> ControllerAnnouncement {
         ControllerAnnouncement {
-            migration_enabled: enabled(&self.settings),
+            migration_enabled: is_migration_enabled(&self.settings),
             metadata_versions: MetadataVersionRange::production(),
             zookeeper_fingerprint: Some(self.settings.fingerprint()),
             zookeeper_reachable: None,

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use crate::directory::data_dir::DataDir;
 use crate::failure::{Failure, OperatorAction};
 
-/// How long a command waits for a leader: as long as at the gate.
+/// How long a command waits for a leader: as long as a change waits at the gate.
 const LEADER_WITHIN: Duration = Duration::from_secs(30);
 
 /// After this many milliseconds without a message a controller is called silent, and what it last reported no longer
@@ -85,7 +85,7 @@ impl QuorumReport {
 
     /// The members from which nothing was received just now, a sentence for each, long before one of them is called
     /// silent.
-    pub fn out_of_step(&self) -> Vec<String> {
+    pub fn describe_silent_members(&self) -> Vec<String> {
         let word = |member: &MemberReport| {
             let silence = match member.silent_ms {
                 Some(..IN_STEP_MS) => return None,
@@ -145,7 +145,7 @@ pub(crate) fn why_nobody_leads(status: &QuorumStatus) -> Option<String> {
 ///
 /// # Errors
 /// Another controller leads, which is named, or there has been no leader for too long, with the reason.
-pub(crate) async fn lead(log: &dyn QuorumLog) -> Result<(), Failure> {
+pub(crate) async fn wait_until_active(log: &dyn QuorumLog) -> Result<(), Failure> {
     let waiting = async {
         let mut now = log.wait_for_leadership(None).await?;
         loop {
@@ -154,7 +154,7 @@ pub(crate) async fn lead(log: &dyn QuorumLog) -> Result<(), Failure> {
             }
             // A controller that was just elected becomes active in a moment.
             if let Some(leader) = now.leader.filter(|leader| *leader != log.node_id()) {
-                return Err(led_by(leader, &log.quorum()));
+                return Err(not_leader_failure(leader, &log.quorum()));
             }
             now = log.wait_for_leadership(Some(now)).await?;
         }
@@ -172,16 +172,16 @@ pub(crate) async fn lead(log: &dyn QuorumLog) -> Result<(), Failure> {
 /// leader is, but the leader is still the one to ask.
 ///
 /// # Errors
-/// As [`lead`].
+/// As [`wait_until_active`].
 pub(crate) async fn wait_until_leading(log: &dyn QuorumLog) -> Result<bool, Failure> {
     let now = log.wait_for_leadership(None).await?;
     if log.is_sealed() && now.leader == Some(log.node_id()) {
         return Ok(now.active);
     }
-    lead(log).await.map(|()| true)
+    wait_until_active(log).await.map(|()| true)
 }
 
-fn led_by(leader: NodeId, quorum: &QuorumStatus) -> Failure {
+fn not_leader_failure(leader: NodeId, quorum: &QuorumStatus) -> Failure {
     let at = quorum.members.iter().find(|member| member.id == leader).map(|member| member.address.clone());
     Failure::failed("this controller does not lead")
         .why(format!("controller {leader} does, at {}", at.unwrap_or_else(|| "an unknown address".to_owned())))
@@ -190,7 +190,7 @@ fn led_by(leader: NodeId, quorum: &QuorumStatus) -> Failure {
 }
 
 /// The failure of a change of the members, which may have happened all the same.
-pub(crate) fn members_unchanged(error: Error) -> Failure {
+pub(crate) fn explain_membership_failure(error: Error) -> Failure {
     let (kind, outcome) = (error.kind(), error.outcome());
     let failure = Failure::from(error);
     if outcome == WriteOutcome::Unknown {

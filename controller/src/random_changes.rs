@@ -16,7 +16,7 @@ use metadata_core::store::{TransactionPart, WriteReceipt};
 use migration::gate::{Gate, WriteClass};
 use tokio::sync::MutexGuard;
 
-use crate::changes::{check_ready, closed, held_back, not_made};
+use crate::changes::{append_failure, check_ready, gate_failure, writes_closed_failure};
 use crate::control::{ChangeReport, ProgressReporter};
 use crate::failure::Failure;
 
@@ -26,11 +26,11 @@ const IN_FLIGHT_MAX: usize = 256;
 const REPORT_EVERY: u64 = 50;
 
 /// The lowest metadata version at which random changes can be made: they contain delegation tokens.
-pub const fn random_changes_need() -> MetadataVersion {
+pub const fn random_changes_min_version() -> MetadataVersion {
     MetadataVersion::V3_6_IV2
 }
 
-/// The way into the log. The turn is held for many changes, so that their offsets can be predicted. It is never held
+/// The gate and the write lock that guard the log. The lock is held for many changes, so that their offsets can be predicted. It is never held
 /// while something waits at the gate, because changes that need not wait must get past it.
 #[derive(Debug)]
 pub(crate) struct LogEntrance {
@@ -43,11 +43,11 @@ pub(crate) struct LogEntrance {
 impl LogEntrance {
     async fn turn(&self) -> Result<MutexGuard<'_, ()>, Failure> {
         let turn = self.turns.turn.lock().await;
-        if self.turns.closed.load(Ordering::SeqCst) { Err(closed()) } else { Ok(turn) }
+        if self.turns.closed.load(Ordering::SeqCst) { Err(writes_closed_failure()) } else { Ok(turn) }
     }
 
     async fn wait(&self) -> Result<(), Failure> {
-        self.gate.pass(WriteClass::Administrative, GATE_WAIT_MAX).await.map(drop).map_err(held_back)
+        self.gate.pass(WriteClass::Administrative, GATE_WAIT_MAX).await.map(drop).map_err(gate_failure)
     }
 }
 
@@ -74,10 +74,13 @@ pub(crate) async fn make_random(
     let mut one_at_a_time = entrance.turn().await?;
     let image = log.image();
     let version = image.metadata_version_or_lowest();
-    if version < random_changes_need() {
+    if version < random_changes_min_version() {
         return Err(Failure::failed("no random changes can be made")
             .why(format!("they contain delegation tokens, and the log is at metadata version {version}"))
-            .next(format!("start a migration with zk2kraft.metadata.version={} or newer", random_changes_need())));
+            .next(format!(
+                "start a migration with zk2kraft.metadata.version={} or newer",
+                random_changes_min_version()
+            )));
     }
     let mut made = ChangeReport {
         changes: 0,
@@ -92,11 +95,11 @@ pub(crate) async fn make_random(
     let mut failed = None;
     let mut asked = 0;
     while failed.is_none() && (asked < count || !sent.is_empty()) {
-        let open = entrance.gate.try_pass(WriteClass::Administrative).map_err(held_back);
-        let open = open.map_err(|failure| of_random(failure, &made))?.is_some();
+        let open = entrance.gate.try_pass(WriteClass::Administrative).map_err(gate_failure);
+        let open = open.map_err(|failure| add_progress_to_failure(failure, &made))?.is_some();
         if asked < count && sent.is_empty() && !open {
             drop(one_at_a_time);
-            entrance.wait().await.map_err(|failure| of_random(failure, &made))?;
+            entrance.wait().await.map_err(|failure| add_progress_to_failure(failure, &made))?;
             one_at_a_time = entrance.turn().await?;
             source.go_on_from(log.image());
             continue;
@@ -121,12 +124,12 @@ pub(crate) async fn make_random(
     match failed {
         None => Ok(made),
         // Later changes were decided on the failed one, so they are refused as well. Their answers are not needed.
-        Some(error) => Err(of_random(not_made(error), &made)),
+        Some(error) => Err(add_progress_to_failure(append_failure(error), &made)),
     }
 }
 
-/// A failure after some changes.
-fn of_random(failure: Failure, made: &ChangeReport) -> Failure {
+/// Adds the changes made so far to a failure.
+fn add_progress_to_failure(failure: Failure, made: &ChangeReport) -> Failure {
     failure.field("made", serde_json::to_value(made).unwrap_or_default())
 }
 
@@ -253,7 +256,7 @@ mod tests {
         let old = log(ZkMigrationState::Migration, MetadataVersion::V3_6_IV1).await;
         let failure = make_random(&old, &entrance(&old, 0), 1, 1, &reporter).await.unwrap_err();
         assert!(failure.to_string().contains("3.6-IV1"), "{failure}");
-        let least = log(ZkMigrationState::Migration, random_changes_need()).await;
+        let least = log(ZkMigrationState::Migration, random_changes_min_version()).await;
         assert_eq!(make_random(&least, &entrance(&least, 0), 200, 1, &reporter).await.unwrap().changes, 200);
     }
 

@@ -14,7 +14,7 @@ use broker_service::channel::{
     BrokerSettings, ChannelError, ChannelSecurity, SettingsDenied, SettingsRules, describe_broker, describe_broker_at,
     pause_after_refusals,
 };
-use checks::{BrokerMode, CheckStage, ClusterFacts, Code, ControllerFacts, Finding, Severity, check, grouped};
+use checks::{BrokerMode, CheckStage, ClusterFacts, Code, ControllerFacts, Finding, Severity, check, group_findings};
 use futures::future::join_all;
 use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::{BrokerRelease, ProtocolVersion};
@@ -235,8 +235,8 @@ impl SettingsCheck {
         let answer = match broker.endpoints.get(&self.inter_broker_listener) {
             Some(endpoint) => describe_broker_at(endpoint, id, &self.security)
                 .await
-                .and_then(|answer| answer.map_err(ChannelError::passing)),
-            None => Err(ChannelError::passing(format_args!("it has no listener {}", self.inter_broker_listener))),
+                .and_then(|answer| answer.map_err(ChannelError::transient)),
+            None => Err(ChannelError::transient(format_args!("it has no listener {}", self.inter_broker_listener))),
         };
         let failures = if answer.is_ok() { 0 } else { failures.saturating_add(1) };
         let expires = Instant::now() + choose_validity(failures);
@@ -282,7 +282,10 @@ impl SettingsRules for SettingsCheck {
 
 /// Each group of findings as a text, with its remedy.
 pub(crate) fn describe_findings(found: &[Finding]) -> Vec<String> {
-    grouped(found).iter().map(|group| format!("{}: {}\n{}", group.whom(), group.cause, group.remedy)).collect()
+    group_findings(found)
+        .iter()
+        .map(|group| format!("{}: {}\n{}", group.describe_subjects(), group.cause, group.remedy))
+        .collect()
 }
 
 /// The controllers whose settings differ from ours, a sentence each. A follower compares itself only with the leader, so that one odd controller does not make all look unhealthy.

@@ -45,6 +45,6 @@ pub(crate) fn store_options(
 }
 
 /// This controller's migration flag: on, unless the configuration turns it off.
-pub(crate) fn enabled(settings: &ZkSettings) -> bool {
+pub(crate) fn is_migration_enabled(settings: &ZkSettings) -> bool {
     settings.migration_enable.unwrap_or(true)
 }

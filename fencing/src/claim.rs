@@ -39,12 +39,12 @@ pub struct QuorumIdentity {
 
 impl QuorumIdentity {
     /// The identity of Kafka's own controllers, whose marker has no log id. Claims never use it, only giving back does.
-    pub fn of_kafkas(cluster_id: &str) -> Self {
+    pub fn for_apache_kafka(cluster_id: &str) -> Self {
         Self { cluster_id: cluster_id.to_owned(), log_id: String::new() }
     }
 
     /// Whether this stands for Kafka's own controllers.
-    pub fn is_kafkas(&self) -> bool {
+    pub fn is_apache_kafka(&self) -> bool {
         self.log_id.is_empty()
     }
 }
@@ -456,7 +456,7 @@ fn check_same_log(
         return Err(ClaimRefusal::OldCopy { id, holder_epoch: epoch, own_epoch: own.epoch });
     }
     let Some(extent) = expected.extent() else { return Ok(()) };
-    match (began, extent.began.get(&epoch)) {
+    match (began, extent.epoch_start_times.get(&epoch)) {
         (Some(theirs), Some(&ours)) if theirs != ours => {
             Err(ClaimRefusal::AnotherCopy { writer: id, epoch, theirs, ours })
         }

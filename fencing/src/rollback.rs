@@ -236,7 +236,7 @@ pub fn decide_rollback(
     }
     let holder = RoleHolderKind::of(facts.controller, own, voters);
     let ours = facts.marker.as_ref().map(|marker| match marker.quorum {
-        None if quorum.is_kafkas() => Ok(()),
+        None if quorum.is_apache_kafka() => Ok(()),
         _ => check_own_marker(marker, quorum),
     });
     // Node ids don't tell logs apart: after a rollback only the marker shows that something is ours.
@@ -287,7 +287,8 @@ impl RollbackTable<'_> {
         partition_epoch_max: Option<ZkControllerEpoch>,
     ) -> Result<RollbackDecision, RollbackRefusal> {
         let migrating = self.own.state == ZkMigrationState::Migration;
-        let out_of_reach = self.epoch.is_some_and(|it| partition_epoch_max.is_some_and(|highest| highest > it.epoch));
+        let is_epoch_too_low =
+            self.epoch.is_some_and(|it| partition_epoch_max.is_some_and(|highest| highest > it.epoch));
         match holder {
             RoleHolderKind::Ours(holder) => Ok(RollbackDecision {
                 raise: Some(self.raise()?),
@@ -295,7 +296,7 @@ impl RollbackTable<'_> {
                 unfinished: self.without_position(),
                 ..RollbackDecision::nothing(RollbackStage::ControllerLeft)
             }),
-            RoleHolderKind::Vacant if migrating && out_of_reach => Ok(RollbackDecision {
+            RoleHolderKind::Vacant if migrating && is_epoch_too_low => Ok(RollbackDecision {
                 raise: Some(self.raise()?),
                 ..RollbackDecision::nothing(RollbackStage::EpochTooLow)
             }),
@@ -328,7 +329,7 @@ impl RollbackTable<'_> {
             RoleHolderKind::Ours(holder) => Some(holder.zk_version),
             _ => None,
         };
-        let unfinished = if migrating && marker.quorum.is_some() { self.unfinished(marker) } else { None };
+        let unfinished = if migrating && marker.quorum.is_some() { self.describe_partial_write(marker) } else { None };
         let claim_holds = match (marker.quorum.is_some(), marker.epoch_zk_version) {
             (true, claimed) => claimed == Some(epoch.zk_version),
             (false, _) => controller.is_some(),
@@ -362,7 +363,7 @@ impl RollbackTable<'_> {
 
     /// What is only half written in ZooKeeper, according to the marker. A paused writer knows better: it leaves out
     /// what it can't send, and from then on the marker shows a running sync permanently.
-    fn unfinished(&self, marker: &ObservedMarker) -> Option<String> {
+    fn describe_partial_write(&self, marker: &ObservedMarker) -> Option<String> {
         if let Some(end) = marker.batch_end {
             return Some(format!(
                 "{} ops of the batch up to offset {end} are written, but not all of them",

@@ -65,7 +65,7 @@ impl StoreState {
             if holder.epoch > leadership.epoch || holder.epoch == leadership.epoch && holder.id != leadership.id {
                 return Err(refuse_fenced(leadership, &holder));
             }
-            let began_here = expected.extent().and_then(|extent| extent.began.get(&holder.epoch));
+            let began_here = expected.extent().and_then(|extent| extent.epoch_start_times.get(&holder.epoch));
             if epoch_began.zip(began_here).is_some_and(|(there, here)| there != *here) {
                 return corrupt(format!("another copy of the log of node {} has claimed the store", leadership.id));
             }
@@ -92,7 +92,7 @@ impl StoreState {
     /// As for [`Self::survey`]; the state is unchanged then.
     pub fn claim(&mut self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimGrant> {
         let next = self.survey(leadership, expected)?.next;
-        let began = expected.extent().and_then(|extent| extent.began.get(&leadership.epoch).copied());
+        let began = expected.extent().and_then(|extent| extent.epoch_start_times.get(&leadership.epoch).copied());
         let began_before = self.claim.filter(|it| it.holder.epoch == leadership.epoch).and_then(|it| it.epoch_began);
         let count = self.claim.map_or(0, |it| it.count).saturating_add(1);
         self.claim = Some(StoredClaim { holder: *leadership, epoch_began: began.or(began_before), count });
@@ -142,7 +142,7 @@ mod tests {
         LogExtent {
             epochs: vec![(epoch, Offset(0))],
             end_offset: Offset(end),
-            began: [(epoch, TimestampMs(began))].into(),
+            epoch_start_times: [(epoch, TimestampMs(began))].into(),
         }
     }
 

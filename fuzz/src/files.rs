@@ -54,7 +54,7 @@ pub(crate) const BACKUPS: FuzzTarget = FuzzTarget {
         let Some(backup) = str::from_utf8(input).ok().and_then(|text| ZkBackup::parse(text).ok()) else { return };
         assert!(ZkBackup::parse(&backup.to_text()).is_ok_and(|again| again == backup), "the backup has changed");
         let empty = ZkBackup { origin: backup.origin.clone(), znodes: Default::default() };
-        drop((backup.restoration(&empty, &[]), empty.restoration(&backup, &[])));
+        drop((backup.plan_restore(&empty, &[]), empty.plan_restore(&backup, &[])));
         drop(backup.without_secrets());
     },
     seeds: || {

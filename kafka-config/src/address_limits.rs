@@ -87,7 +87,7 @@ impl AddressLimits {
 
     /// The lines that the controllers' file needs, which has these limits, to keep out the hosts of a broker too; none if it does so
     /// already. They include what the file has, because brokers may have different lists.
-    pub fn lines_to_follow(&self, broker: &Self) -> Vec<String> {
+    pub fn lines_to_match_broker(&self, broker: &Self) -> Vec<String> {
         let admits_others = self.admits_others() && broker.admits_others();
         let mut hosts = broker.hosts();
         hosts.extend(self.hosts());
@@ -138,7 +138,7 @@ mod tests {
             (("0", "a:9,c:9"), ("0", "a:5,b:5"), &["0", "a:9"]),
             (("0", "a:9"), ("", "b:0"), &[]),
         ] {
-            let lines = Properties::parse(&limits(ours).lines_to_follow(&limits(theirs)).join("\n")).unwrap();
+            let lines = Properties::parse(&limits(ours).lines_to_match_broker(&limits(theirs)).join("\n")).unwrap();
             assert!(
                 lines.iter().map(|(_, value)| value).eq(expected.iter().copied()),
                 "{ours:?}, {theirs:?}: {}",
@@ -146,7 +146,7 @@ mod tests {
             );
             let followed = AddressLimits::read(BROKERS_PREFIX, |key| lines.get(key)).or(&limits(ours));
             assert!(
-                followed.are_valid() && followed.lines_to_follow(&limits(theirs)).is_empty(),
+                followed.are_valid() && followed.lines_to_match_broker(&limits(theirs)).is_empty(),
                 "{ours:?}, {theirs:?}"
             );
         }

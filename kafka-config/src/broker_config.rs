@@ -114,12 +114,12 @@ impl BrokerConfig {
     }
 
     /// The TLS settings that apply only to its listener for traffic between brokers, without the listener's name.
-    pub(crate) fn tls_between_brokers(&self) -> Vec<(&str, &str)> {
-        self.between_brokers("ssl.")
+    pub(crate) fn inter_broker_tls_settings(&self) -> Vec<(&str, &str)> {
+        self.inter_broker_settings("ssl.")
     }
 
     /// The settings with this beginning that only its listener between brokers has, without the listener's prefix.
-    pub(crate) fn between_brokers(&self, beginning: &str) -> Vec<(&str, &str)> {
+    pub(crate) fn inter_broker_settings(&self, beginning: &str) -> Vec<(&str, &str)> {
         let name = self.properties.get("inter.broker.listener.name");
         let name = name.or_else(|| self.properties.get("security.inter.broker.protocol")).unwrap_or("PLAINTEXT");
         let own = format!("listener.name.{}.", name.trim().to_lowercase());

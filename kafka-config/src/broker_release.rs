@@ -48,7 +48,7 @@ impl BrokerRelease {
     }
 
     /// Whether it needs the agent, and can be taken over with it: Kafka 2.8 to 3.4.
-    pub fn crosses_with_agent(self) -> bool {
+    pub fn is_migratable_with_agent(self) -> bool {
         self >= Self::OLDEST_SUPPORTED && self.needs_agent()
     }
 

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use crate::cluster_settings::role_of;
 use crate::definitions::ConfigDefs;
-use crate::kraft_mode::PASSWORD;
+use crate::kraft_mode::PASSWORD_PLACEHOLDER;
 use crate::kraft_mode::removed::advice;
 use crate::{BrokerConfig, Properties, is_secret};
 
@@ -13,7 +13,7 @@ const PREFIX: &str = "KAFKA_";
 const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
 
 /// Variables that begin like settings, but are for the start scripts, or come from a service of Kubernetes.
-const NO_SETTINGS: [&str; 8] = ["HOME", "VERSION", "OPTS", "JMX_", "LOG4J_", "TOOLS_", "SERVICE_", "PORT_"];
+const NON_SETTING_PREFIXES: [&str; 8] = ["HOME", "VERSION", "OPTS", "JMX_", "LOG4J_", "TOOLS_", "SERVICE_", "PORT_"];
 
 /// Bitnami's own variables that are about ZooKeeper.
 const BITNAMIS_OBSOLETE: [&str; 2] = ["KAFKA_ZOOKEEPER_", "KAFKA_ENABLE_KRAFT"];
@@ -61,9 +61,9 @@ fn key_of(variable: &str) -> Option<String> {
         return Some(key.replace("sasl.ssl", "sasl_ssl").replace("sasl.plaintext", "sasl_plaintext"));
     }
     let rest = variable.strip_prefix(PREFIX)?;
-    // Images have a `log.dirs`, which overrides `log.dir`, and Bitnami's means its folder for Log4j by this one.
+    // Images have a `log.dirs`, which overrides `log.dir`, and Bitnami's uses `KAFKA_LOG_DIR` for its Log4j folder.
     let is_setting =
-        rest != "LOG_DIR" && !rest.ends_with("_OPTS") && !NO_SETTINGS.iter().any(|it| rest.starts_with(it));
+        rest != "LOG_DIR" && !rest.ends_with("_OPTS") && !NON_SETTING_PREFIXES.iter().any(|it| rest.starts_with(it));
     is_setting.then(|| rest.to_lowercase().replace('_', ".").replace("...", "-").replace("..", "_"))
 }
 
@@ -126,7 +126,7 @@ impl ContainerEnvironment {
         config.into()
     }
 
-    /// What makes `image` start with the configuration `new`.
+    /// The changes to the variables that make `image` start with the configuration `new`.
     pub fn list_changes(&self, new: &Properties, image: ContainerImage, cluster_id: &str) -> EnvironmentChanges {
         let mut changes = EnvironmentChanges::default();
         let mut kept = Vec::new();
@@ -136,7 +136,7 @@ impl ContainerEnvironment {
                 continue;
             };
             if self.0.get(&name).is_none_or(|old| old != value) {
-                changes.set.insert(name.clone(), self.show(key, value));
+                changes.set.insert(name.clone(), self.redact_if_secret(key, value));
             }
             kept.push(name);
         }
@@ -153,11 +153,14 @@ impl ContainerEnvironment {
     }
 
     /// A setting that Kafka does not know may be a plug-in's secret.
-    fn show(&self, key: &str, value: &str) -> String {
-        let may_be_secret = is_secret(key) || (ConfigDefs::broker().meant_by(key).is_none() && role_of(key).is_none());
+    fn redact_if_secret(&self, key: &str, value: &str) -> String {
+        let may_be_secret =
+            is_secret(key) || (ConfigDefs::broker().resolve_name(key).is_none() && role_of(key).is_none());
         match self.settings().find(|(.., old)| *old == value) {
             Some((name, ..)) if may_be_secret => format!("(the value of {name})"),
-            None if is_secret(key) && !value.contains(PASSWORD) => format!("(the value of the dynamic config {key})"),
+            None if is_secret(key) && !value.contains(PASSWORD_PLACEHOLDER) => {
+                format!("(the value of the dynamic config {key})")
+            }
             _ => value.to_owned(),
         }
     }

@@ -19,8 +19,8 @@ pub const KERBEROS_MODULE: &str = "com.sun.security.auth.module.Krb5LoginModule"
 /// Kafka's login module for SASL OAUTHBEARER.
 pub const OAUTH_MODULE: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
 
-/// The prefix of user names in the options of that module.
-pub const USER: &str = "user_";
+/// The prefix of user names in the options of the PLAIN module.
+pub const USER_OPTION_PREFIX: &str = "user_";
 
 /// A login module. It has no `Debug`, because the options contain passwords.
 pub struct LoginModule {

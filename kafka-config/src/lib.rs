@@ -41,4 +41,4 @@ pub use self::properties::Properties;
 pub use self::providers::{ReferencedFiles, ResolvedConfig, list_files, list_variables, load, resolve};
 pub use self::running_config::{RunningDifference, differences};
 pub use self::security_protocol::SecurityProtocol;
-pub use self::voters::{QuorumVoters, address_of, split_address};
+pub use self::voters::{QuorumVoters, parse_host_port, split_address};

@@ -14,7 +14,7 @@ pub struct PrivateFile {
     file: NamedTempFile,
     folder: PathBuf,
     /// The path with all symbolic links resolved.
-    at: PathBuf,
+    target_path: PathBuf,
     replaces: bool,
 }
 
@@ -28,7 +28,9 @@ impl PrivateFile {
     pub fn begin(path: &Path) -> io::Result<Self> {
         let (at, replaces) = match fs::metadata(path) {
             Ok(found) if found.is_file() => (path.canonicalize()?, true),
-            Ok(found) => return Err(unsuitable(format!("it is {}, not a regular file", kind(found.file_type())))),
+            Ok(found) => {
+                return Err(unsuitable(format!("it is {}, not a regular file", describe_file_type(found.file_type()))));
+            }
             Err(error) if error.kind() == ErrorKind::NotFound => match fs::read_link(path) {
                 Ok(target) => {
                     return Err(unsuitable(format!("it is a link to {}, which is not there", target.display())));
@@ -38,7 +40,7 @@ impl PrivateFile {
             Err(error) => return Err(error),
         };
         let folder = at.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new(".")).to_owned();
-        Ok(Self { file: NamedTempFile::new_in(&folder)?, folder, at, replaces })
+        Ok(Self { file: NamedTempFile::new_in(&folder)?, folder, target_path: at, replaces })
     }
 
     /// Like [`Self::begin`], but only if there is no file yet.
@@ -59,9 +61,9 @@ impl PrivateFile {
         self.file.write_all(text)?;
         self.file.as_file().sync_all()?;
         if self.replaces {
-            self.file.persist(&self.at)?;
+            self.file.persist(&self.target_path)?;
         } else {
-            self.file.persist_noclobber(&self.at)?;
+            self.file.persist_noclobber(&self.target_path)?;
         }
         File::open(&self.folder)?.sync_all()
     }
@@ -79,7 +81,7 @@ fn unsuitable(reason: String) -> io::Error {
     io::Error::new(ErrorKind::InvalidInput, reason)
 }
 
-fn kind(found: FileType) -> &'static str {
+fn describe_file_type(found: FileType) -> &'static str {
     match found {
         it if it.is_dir() => "a directory",
         it if it.is_block_device() || it.is_char_device() => "a device",

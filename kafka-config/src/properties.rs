@@ -96,7 +96,7 @@ impl Properties {
     }
 
     /// The value of a key for the listener with this name: its own (`listener.name.NAME.KEY`), or else the general one.
-    pub fn at_listener(&self, listener: &str, key: &str) -> Option<&str> {
+    pub fn get_for_listener(&self, listener: &str, key: &str) -> Option<&str> {
         self.get(&format!("listener.name.{}.{key}", listener.to_lowercase())).or_else(|| self.get(key))
     }
 
@@ -136,7 +136,7 @@ impl fmt::Debug for Properties {
 }
 
 /// What Java treats as white space in these files. A no-break space, for example, is part of a value.
-fn is_white(c: char) -> bool {
+fn is_java_whitespace(c: char) -> bool {
     matches!(c, ' ' | '\t' | '\u{c}')
 }
 
@@ -153,7 +153,7 @@ impl<I: Iterator<Item = char>> LogicalLines<I> {
         let mut first = 0;
         let mut is_continued = false;
         while let Some(line) = self.read_natural_line() {
-            let line = line.trim_start_matches(is_white);
+            let line = line.trim_start_matches(is_java_whitespace);
             if logical.is_empty() {
                 first = self.number;
                 if line.is_empty() || line.starts_with(['#', '!']) {
@@ -199,11 +199,11 @@ fn split(line: &str) -> (&str, &str) {
             escaped = false;
         } else if c == '\\' {
             escaped = true;
-        } else if c == '=' || c == ':' || is_white(c) {
+        } else if c == '=' || c == ':' || is_java_whitespace(c) {
             let (key, rest) = line.split_at(at);
-            let rest = rest.trim_start_matches(is_white);
+            let rest = rest.trim_start_matches(is_java_whitespace);
             let rest = rest.strip_prefix(['=', ':']).unwrap_or(rest);
-            return (key, rest.trim_start_matches(is_white));
+            return (key, rest.trim_start_matches(is_java_whitespace));
         }
     }
     (line, "")

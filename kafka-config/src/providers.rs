@@ -76,11 +76,11 @@ pub struct ResolvedConfig {
     /// All keys. A reference that could not be resolved is left in its value.
     pub properties: Properties,
     /// Keys that refer to files that can't be read, with the reason. Kafka does not start in this case.
-    pub unread: BTreeMap<String, String>,
+    pub unreadable_keys: BTreeMap<String, String>,
 }
 
 /// Reads the file that this process is configured with, and follows its references, including those to environment
-/// variables. A reference that can't be followed stays: use [`Properties::known`] for values in which it matters.
+/// variables. A reference that can't be followed stays: use [`Properties::get_resolved`] for values in which it matters.
 ///
 /// # Errors
 /// As [`Properties::read`].
@@ -89,11 +89,11 @@ pub fn load(file: &Path) -> Result<Properties, ConfigError> {
 }
 
 impl Properties {
-    /// The value of a key, trimmed, as Kafka trims all but texts; `None` if it is absent or empty.
+    /// The value of a key, trimmed, as Kafka does when it parses values; `None` if it is absent or empty.
     ///
     /// # Errors
     /// The value contains a reference that could not be followed. For example, a password would be the reference itself.
-    pub fn known(&self, key: &str) -> Result<Option<&str>, ConfigError> {
+    pub fn get_resolved(&self, key: &str) -> Result<Option<&str>, ConfigError> {
         let Some(value) = self.get(key).map(str::trim).filter(|value| !value.is_empty()) else { return Ok(None) };
         if has_reference(value) {
             return Err(ConfigError::new(format!(
@@ -152,8 +152,8 @@ fn resolve_with(
     read: impl Fn(&Path) -> io::Result<Vec<u8>>,
     variable: impl Fn(&str) -> Option<String>,
 ) -> ResolvedConfig {
-    let providers = named(properties);
-    let mut resolved = ResolvedConfig { properties: properties.clone(), unread: BTreeMap::new() };
+    let providers = find_builtin_providers(properties);
+    let mut resolved = ResolvedConfig { properties: properties.clone(), unreadable_keys: BTreeMap::new() };
     if providers.is_empty() {
         return resolved;
     }
@@ -171,9 +171,9 @@ fn resolve_with(
             }
             None => Ok(None),
         };
-        match replaced(value, stands_for) {
+        match replace_references(value, stands_for) {
             Ok(value) => resolved.properties.set(key, value),
-            Err(reason) => _ = resolved.unread.insert(key.to_owned(), reason.to_string()),
+            Err(reason) => _ = resolved.unreadable_keys.insert(key.to_owned(), reason.to_string()),
         }
     }
     resolved
@@ -193,8 +193,9 @@ pub fn list_files(properties: &Properties) -> BTreeSet<PathBuf> {
 }
 
 fn list_references(properties: &Properties) -> impl Iterator<Item = (ConfigProvider, ProviderReference<'_>)> {
-    let providers = named(properties);
-    let in_value = |value| std::iter::successors(next_reference(value, 0), move |it| next_reference(value, it.at.end));
+    let providers = find_builtin_providers(properties);
+    let in_value =
+        |value| std::iter::successors(next_reference(value, 0), move |it| next_reference(value, it.span.end));
     properties
         .iter()
         .flat_map(move |(_, value)| in_value(value))
@@ -202,7 +203,7 @@ fn list_references(properties: &Properties) -> impl Iterator<Item = (ConfigProvi
 }
 
 /// The providers in the configuration that are Kafka's own, by name.
-fn named(properties: &Properties) -> BTreeMap<&str, ConfigProvider> {
+fn find_builtin_providers(properties: &Properties) -> BTreeMap<&str, ConfigProvider> {
     let names = properties.get(NAMES).unwrap_or_default().split(',');
     let class = |name: &str| properties.get(&format!("{NAMES}.{name}.class"));
     names.filter_map(|name| Some((name, ConfigProvider::of_class(class(name)?.trim())?))).collect()
@@ -211,7 +212,7 @@ fn named(properties: &Properties) -> BTreeMap<&str, ConfigProvider> {
 /// `${provider:path:key}`, or `${provider:key}` with an empty path.
 #[derive(Debug, PartialEq, Eq)]
 struct ProviderReference<'a> {
-    at: Range<usize>,
+    span: Range<usize>,
     provider: &'a str,
     path: &'a str,
     key: &'a str,
@@ -225,25 +226,25 @@ fn next_reference(value: &str, mut from: usize) -> Option<ProviderReference<'_>>
         let inner = &value[start + 2..end];
         if let Some((provider, rest)) = inner.split_once(':') {
             let (path, key) = rest.split_once(':').unwrap_or(("", rest));
-            return Some(ProviderReference { at: start..end + 1, provider, path, key });
+            return Some(ProviderReference { span: start..end + 1, provider, path, key });
         }
         from = end + 1;
     }
 }
 
-fn replaced(
+fn replace_references(
     value: &str,
     stands_for: impl Fn(&ProviderReference<'_>) -> Result<Option<String>, ConfigError>,
 ) -> Result<String, ConfigError> {
     let mut text = String::with_capacity(value.len());
     let mut done = 0;
     while let Some(reference) = next_reference(value, done) {
-        text.push_str(&value[done..reference.at.start]);
+        text.push_str(&value[done..reference.span.start]);
         match stands_for(&reference)? {
             Some(known) => text.push_str(&known),
-            None => text.push_str(&value[reference.at.clone()]),
+            None => text.push_str(&value[reference.span.clone()]),
         }
-        done = reference.at.end;
+        done = reference.span.end;
     }
     text.push_str(&value[done..]);
     Ok(text)
@@ -300,9 +301,9 @@ mod tests {
             });
             match expected {
                 Ok(expected) => assert_eq!(found.properties.get("it"), Some(here(expected).as_str()), "{value}"),
-                Err(part) => assert!(found.unread["it"].contains(part), "{found:?}"),
+                Err(part) => assert!(found.unreadable_keys["it"].contains(part), "{found:?}"),
             }
-            assert_eq!(found.unread.len(), usize::from(expected.is_err()));
+            assert_eq!(found.unreadable_keys.len(), usize::from(expected.is_err()));
         }
         // Without `config.providers` there are no providers.
         let unnamed = Properties::new().with("it", "${e:HOST}");

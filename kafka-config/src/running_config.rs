@@ -55,24 +55,24 @@ fn difference(
     if IDS.contains(&name) {
         return None;
     }
-    let here = file.all().find_map(|(key, value)| (key == name).then_some(value));
+    let file_value = file.all().find_map(|(key, value)| (key == name).then_some(value));
     let difference = |running: Option<&str>| {
         Some(RunningDifference {
             name: name.to_owned(),
             running: running.map(str::to_owned),
-            file: here.map(str::to_owned),
+            file: file_value.map(str::to_owned),
         })
     };
-    match (here, running.get(name)) {
+    match (file_value, running.get(name)) {
         (None, Some(None)) => difference(Some(HIDDEN)),
         (None, Some(Some(there))) if !there.trim().is_empty() => difference(Some(there)),
         (Some(here), there) => {
             // Kafka returns no value of secrets, and of names that it does not know.
             let defs = ConfigDefs::broker();
-            defs.meant_by(name).filter(|_| !crate::is_secret(name) && !has_reference(here))?;
+            defs.resolve_name(name).filter(|_| !crate::is_secret(name) && !has_reference(here))?;
             match there {
                 Some(None) => None,
-                Some(Some(there)) if defs.mean_the_same(name, here, there) => None,
+                Some(Some(there)) if defs.are_values_equivalent(name, here, there) => None,
                 None if here.trim().is_empty() => None,
                 there => difference(there.and_then(Option::as_deref)),
             }

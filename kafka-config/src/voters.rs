@@ -21,7 +21,7 @@ impl FromStr for QuorumVoters {
             let wrong = || ConfigError::new(format!("{voter:?} is not a voter: expected ID@HOST:PORT"));
             let (id, address) = voter.split_once('@').ok_or_else(wrong)?;
             let id = id.parse().ok().filter(|id| *id >= 0).map(NodeId).ok_or_else(wrong)?;
-            if voters.insert(id, address_of(address)?).is_some() {
+            if voters.insert(id, parse_host_port(address)?).is_some() {
                 return Err(ConfigError::new(format!("controller {id} is named twice")));
             }
         }
@@ -48,7 +48,7 @@ pub fn split_address(address: &str) -> Option<(&str, u16)> {
 ///
 /// # Errors
 /// The text has another form.
-pub fn address_of(text: &str) -> Result<String, ConfigError> {
+pub fn parse_host_port(text: &str) -> Result<String, ConfigError> {
     let wrong = || ConfigError::new(format!("{text:?} is not an address: expected HOST:PORT"));
     let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
     port.parse::<u16>().map_err(|_| wrong())?;

@@ -16,7 +16,7 @@ const PORT_COUNT: u16 = 20_000;
 const BLOCK_SIZE: u16 = 50;
 const BLOCK_COUNT: u16 = PORT_COUNT / BLOCK_SIZE;
 
-/// How many blocks a process keeps. Its servers from before that have long ended.
+/// How many blocks a process keeps. Servers that used older blocks exited long ago.
 const BLOCKS_KEPT: usize = 40;
 
 /// The blocks of this process.
@@ -28,7 +28,7 @@ struct PortReservation {
 }
 
 impl PortReservation {
-    /// Reserves the next block that no process has. Each process starts at another one.
+    /// Reserves the next block that no process has. Each process starts its search at a different block.
     fn reserve_block(&mut self) -> Option<()> {
         let last = match self.unused.end {
             0 => u16::try_from(std::process::id() % u32::from(BLOCK_COUNT)).ok()?,

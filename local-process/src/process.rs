@@ -58,7 +58,7 @@ impl ChildProcess {
     }
 
     /// The exit status, if the child has ended by itself.
-    pub fn ended(&self) -> Option<ExitStatus> {
+    pub fn poll_exit_status(&self) -> Option<ExitStatus> {
         let (answer, answered) = mpsc::channel();
         self.orders.as_ref()?.send(ChildCommand::Poll(answer)).ok()?;
         answered.recv().ok().flatten()

@@ -1,4 +1,4 @@
-//! The port that reports which brokers are there.
+//! The port that reports which brokers are alive.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -85,7 +85,7 @@ pub struct BrokerPresence {
 }
 
 impl BrokerPresence {
-    /// A broker in `/brokers/ids` of which only the transaction is known that created its znode, `czxid`.
+    /// A broker in `/brokers/ids` of which only `czxid` is known: the transaction that created its znode.
     pub fn in_zookeeper(czxid: i64) -> Self {
         Self {
             source: BrokerSource::ZooKeeper,

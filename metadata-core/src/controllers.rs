@@ -60,7 +60,7 @@ pub struct ControllerAnnouncement {
     pub settings: BTreeMap<String, String>,
 }
 
-/// How much brokers in ZooKeeper mode have taken of what the active controller sends them.
+/// How much brokers in ZooKeeper mode have acknowledged of what the active controller sends them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PropagationProgress {
     /// The controller epoch in ZooKeeper under which it was sent.
@@ -82,7 +82,7 @@ pub trait PeerAnnouncer: Send + Sync {
 
     /// The last such announcement of the previous active controller, as far as it was received here. It may be
     /// outdated: brokers may have taken more since.
-    fn taken_before(&self) -> Option<PropagationProgress> {
+    fn previous_leader_progress(&self) -> Option<PropagationProgress> {
         None
     }
 }

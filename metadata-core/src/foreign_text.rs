@@ -118,7 +118,7 @@ impl ShellArgument for str {
         if !self.is_empty() && self.chars().all(is_plain) {
             return self.to_owned();
         }
-        // A command must stay on one line to be copied, so a name with control characters is given up.
+        // A command must stay on one line to be copied, so control characters are escaped, although that changes the name.
         // That also removes NUL, the only character that can't be quoted.
         shlex::try_quote(&PrintableText(self).to_string()).map_or_else(|_| "''".to_owned(), Into::into)
     }

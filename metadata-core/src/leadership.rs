@@ -109,7 +109,7 @@ pub struct LogExtent {
     /// When epochs began: the time in the LeaderChange record that each starts with. If two copies of one log both
     /// continued, they have the same epochs and can be distinguished only by this. An epoch is missing if the log does
     /// not reach back to that record; a log that keeps no such times leaves this empty.
-    pub began: BTreeMap<KRaftLeaderEpoch, TimestampMs>,
+    pub epoch_start_times: BTreeMap<KRaftLeaderEpoch, TimestampMs>,
 }
 
 impl LogExtent {

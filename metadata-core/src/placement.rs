@@ -47,7 +47,7 @@ impl ReplicaPlacer {
     /// Uses the brokers of this image. A broker gets no new replicas while it shuts down. Afterwards it counts like any
     /// other fenced one (`BrokerHeartbeatManager`). Otherwise topics with a replica on every broker could not be
     /// created while a broker restarts.
-    pub fn over(image: &MetadataImage) -> Self {
+    pub fn from_image(image: &MetadataImage) -> Self {
         let (mut ring, mut fenced) = (Vec::new(), Vec::new());
         for (id, broker) in image.cluster().brokers() {
             match (broker.fenced, broker.in_controlled_shutdown) {
@@ -60,7 +60,7 @@ impl ReplicaPlacer {
     }
 
     /// For an image that may be out of date: `live` are the brokers that run, and its other brokers count as fenced.
-    pub fn over_live(image: &MetadataImage, live: &[NodeId]) -> Self {
+    pub fn from_live_brokers(image: &MetadataImage, live: &[NodeId]) -> Self {
         let others: Vec<_> = image.cluster().brokers().map(|(id, _)| id).filter(|id| !live.contains(id)).collect();
         Self::of(image, live, &others)
     }
@@ -72,7 +72,7 @@ impl ReplicaPlacer {
         };
         let (ring, fenced): (Vec<_>, _) = (live.iter().map(seat).collect(), fenced.iter().map(seat).collect());
         let racks = ring.iter().map(|seat| &seat.rack).collect::<BTreeSet<_>>().len();
-        Self { ring: by_turns(ring), fenced, all: image.cluster().brokers().map(|(id, _)| id).collect(), racks }
+        Self { ring: interleave_racks(ring), fenced, all: image.cluster().brokers().map(|(id, _)| id).collect(), racks }
     }
 
     /// The replicas of one partition, all different, its preferred leader first. `start` differs by topic, so that the
@@ -112,9 +112,9 @@ impl ReplicaPlacer {
         Ok(chosen.into_iter().map(|seat| seat.id).collect())
     }
 
-    /// [`Self::place`] for a topic that can't be refused any more. It never gets more replicas by itself, so if that fails
+    /// [`Self::place`] for a topic that can't be refused any more. Missing replicas are never added later, so if that fails
     /// it takes whichever brokers there are, in turn; fewer than `replicas` only if no more are registered.
-    pub fn place_anyhow(&self, partition: PartitionId, start: usize, replicas: usize) -> Vec<NodeId> {
+    pub fn place_best_effort(&self, partition: PartitionId, start: usize, replicas: usize) -> Vec<NodeId> {
         self.place(partition, start, replicas).unwrap_or_else(|_| {
             let first = start.wrapping_add(usize::try_from(partition.0).unwrap_or_default()) % self.all.len().max(1);
             self.all.iter().cycle().skip(first).take(replicas.min(self.all.len())).copied().collect()
@@ -123,13 +123,13 @@ impl ReplicaPlacer {
 }
 
 /// Where a topic's first partition is placed: any number that differs between topics, but stays the same for each.
-pub fn start(topic_id: TopicId) -> usize {
+pub fn start_index(topic_id: TopicId) -> usize {
     let (_, least) = topic_id.0.as_u64_pair();
     usize::try_from(least % 10_007).unwrap_or_default()
 }
 
 /// The same brokers, alternating between racks.
-fn by_turns(brokers: Vec<PlacementCandidate>) -> Vec<PlacementCandidate> {
+fn interleave_racks(brokers: Vec<PlacementCandidate>) -> Vec<PlacementCandidate> {
     let count = brokers.len();
     let mut racks: BTreeMap<Option<Arc<str>>, VecDeque<PlacementCandidate>> = BTreeMap::new();
     for seat in brokers {
@@ -156,7 +156,7 @@ mod tests {
     fn placer(brokers: impl IntoIterator<Item = RegisterBrokerRecord>) -> ReplicaPlacer {
         let mut delta = MetadataDelta::new(&MetadataImage::empty());
         brokers.into_iter().for_each(|broker| delta.replay(&broker.into()).unwrap());
-        ReplicaPlacer::over(
+        ReplicaPlacer::from_image(
             &delta.apply(Position { epoch: KRaftLeaderEpoch(1), end_offset: Offset(1) }, TimestampMs(0)),
         )
     }

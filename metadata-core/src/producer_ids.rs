@@ -26,7 +26,7 @@ impl ReservedRange {
     }
 
     /// The lowest range above ZooKeeper's `counter` and above the log's `next` id. The counter may have gone back with a restore,
-    /// so the ids that brokers may have taken behind the log's range are skipped too. `None` if no ids are left.
+    /// so the ids that brokers may have taken after the log's range are skipped too. `None` if no ids are left.
     pub fn above(counter: Option<ProducerId>, next: Option<ProducerId>) -> Option<Self> {
         let highest = counter.max(next).map_or(0, |id| id.0.max(0) / RANGE_SIZE);
         Some(Self { number: (highest + 1) | 1 }).filter(|it| it.number < i64::MAX / RANGE_SIZE)

@@ -26,9 +26,9 @@ pub struct EntityDifference {
     /// Its name in the store, for example the path of a znode.
     pub entity: String,
     /// The expected value, with secrets redacted; `None` if the entity should not exist.
-    pub oracle: Option<String>,
+    pub expected: Option<String>,
     /// The value found, with secrets redacted; `None` if the entity is missing.
-    pub candidate: Option<String>,
+    pub actual: Option<String>,
 }
 
 /// The result of a comparison. "Divergent 0" is meaningless without the other counts.

@@ -131,8 +131,8 @@ pub struct PartitionSurvey {
     pub version_above: u64,
     /// How many have a znode version below it. Brokers that know the higher one ignore the next controller's requests.
     pub version_below: u64,
-    /// The first ones of both kinds, a sentence each.
-    pub named: Vec<String>,
+    /// The first few mismatches of either kind, a sentence each.
+    pub mismatch_examples: Vec<String>,
 }
 
 /// A run of a broker that began while the brokers had no controller of their own. After a power cut it may lack messages.
@@ -175,7 +175,7 @@ pub struct RollbackPlan {
 
 impl RollbackPlan {
     /// Whether there is anything to write.
-    pub fn writes(&self) -> bool {
+    pub fn has_writes(&self) -> bool {
         self.raise.is_some() || !self.deleted.is_empty()
     }
 

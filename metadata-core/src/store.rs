@@ -238,7 +238,7 @@ pub struct SyncReport {
     pub written: u64,
     /// Entities deleted.
     pub deleted: u64,
-    /// What the log must take over from the store, where it stays. Firstly, producer ids that were handed out: an id
+    /// Records that the log must import from the store, which keeps them. Firstly, producer ids that were handed out: an id
     /// that is handed out twice makes brokers confuse the messages of two producers. Secondly, changes that others made
     /// after the store was loaded under this claim. Thirdly, partitions that another controller has changed: a leader
     /// epoch never goes back. The store is in step only once the log has these records and another sync finds none.
@@ -302,7 +302,7 @@ pub trait MetadataStore: Send + Sync {
     /// # Errors
     /// `ControllerFenced`: there is a claim of a newer epoch, or of the same epoch under another id. `Corrupt`: the
     /// store is ahead of the log in `expected`, on another branch, or written by another copy of it (by
-    /// [`LogExtent::began`](crate::leadership::LogExtent::began)). `Invalid`: it was written from another cluster's
+    /// [`LogExtent::epoch_start_times`](crate::leadership::LogExtent::epoch_start_times)). `Invalid`: it was written from another cluster's
     /// log, or its content can't be parsed. `GovernedElsewhere`: a controller that is not a leader of our quorum was
     /// active in it since. `Unauthorized` as usual. Nothing is written in these cases. `Unavailable` with
     /// `WriteOutcome::Unknown`: the claim may hold; claim again.
@@ -351,7 +351,7 @@ pub trait StoreWriter: Send {
     /// submitted will ever happen. A writer that stopped because of a failed batch can continue from there.
     ///
     /// # Errors
-    /// A failed batch is no reason: it is forgotten here. `ControllerFenced` if there is a newer claim, or this member no longer leads.
+    /// An earlier failed batch causes no error here: the failure is cleared. `ControllerFenced` if there is a newer claim, or this member no longer leads.
     /// `Unavailable`: the outcome is still unknown; call this again, or claim again.
     async fn barrier(&mut self) -> Result<Position>;
 

@@ -65,7 +65,7 @@ mod tests {
         let failed = |kind| DriverEvent::Failed(Error::not_applied(kind, "no"));
         let found = |marker| {
             let (log, peers) = (LogFinding::Migration, PeerSummary::none(true));
-            DriverEvent::Surveyed(DecisionFacts { log, own: true, peers, marker, refusal: None })
+            DriverEvent::Surveyed(DecisionFacts { log, has_own_flag: true, peers, marker, refusal: None })
         };
         for (before, event, after) in [
             (Unchecked, found(MarkerFinding::Written), Assumed),

@@ -26,7 +26,7 @@ pub enum SetupError {
     /// The voters were not given.
     #[error("the voters of the quorum are not known: call `sole_voter` or `voters`")]
     NoVoters,
-    /// It was not said whether there are brokers.
+    /// The caller did not specify whether there are brokers.
     #[error("it is not known which brokers there are: call `brokers` or `without_brokers`")]
     BrokersUnknown,
     /// The brokers of the store, by its name, would lose their controller unnoticed.

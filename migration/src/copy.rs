@@ -50,14 +50,8 @@ pub async fn copy(
     progress: &watch::Sender<CopyProgress>,
 ) -> Result<Position> {
     progress.send_replace(CopyProgress::default());
-    let mut sink = LogAppender {
-        log,
-        epoch,
-        gathered: AppendChunker::default(),
-        in_flight: VecDeque::new(),
-        batches: 0,
-        progress,
-    };
+    let mut sink =
+        LogAppender { log, epoch, chunker: AppendChunker::default(), in_flight: VecDeque::new(), batches: 0, progress };
     let begin = BeginTransactionRecord { name: Some(TRANSACTION_NAME.to_owned()), ..Default::default() };
     sink.append(vec![VersionedRecord::new(begin, 0)], TransactionPart::Begin).await?;
     zookeeper.load(&mut sink).await?;
@@ -65,7 +59,7 @@ pub async fn copy(
     let reserved = writer.reserve_producer_ids(None).await?;
     sink.accept(reserved.map(ReservedRange::to_record).into_iter().collect()).await?;
     sink.flush().await?;
-    sink.settle(0).await?;
+    sink.wait_for_appends(0).await?;
 
     writer.barrier().await?;
     let end = vec![
@@ -74,7 +68,7 @@ pub async fn copy(
     ];
     let batches = sink.batches + 1;
     sink.append(end, TransactionPart::End { batches }).await?;
-    sink.settle(0)
+    sink.wait_for_appends(0)
         .await?
         .ok_or_else(|| Error::unknown(ErrorKind::Unavailable, "the log did not answer the append that ends the copy"))
 }
@@ -105,7 +99,7 @@ impl RecordSink for DiscardingSink {
 struct LogAppender<'a> {
     log: &'a dyn MetadataLog,
     epoch: KRaftLeaderEpoch,
-    gathered: AppendChunker,
+    chunker: AppendChunker,
     in_flight: VecDeque<WriteReceipt>,
     batches: u32,
     progress: &'a watch::Sender<CopyProgress>,
@@ -113,7 +107,7 @@ struct LogAppender<'a> {
 
 impl LogAppender<'_> {
     async fn append(&mut self, records: Vec<VersionedRecord>, txn: TransactionPart) -> Result<()> {
-        self.settle(APPENDS_IN_FLIGHT_MAX - 1).await?;
+        self.wait_for_appends(APPENDS_IN_FLIGHT_MAX - 1).await?;
         self.batches += 1;
         let batches = self.batches;
         self.progress.send_modify(|progress| {
@@ -129,10 +123,10 @@ impl LogAppender<'_> {
         Ok(())
     }
 
-    /// Waits until at most `left` appends are unanswered. Returns the position of the last answer.
-    async fn settle(&mut self, left: usize) -> Result<Option<Position>> {
+    /// Waits until at most `unanswered_max` appends are unanswered. Returns the position of the last answer.
+    async fn wait_for_appends(&mut self, unanswered_max: usize) -> Result<Option<Position>> {
         let mut position = None;
-        while self.in_flight.len() > left {
+        while self.in_flight.len() > unanswered_max {
             if let Some(receipt) = self.in_flight.pop_front() {
                 position = Some(receipt.await?);
             }
@@ -141,7 +135,7 @@ impl LogAppender<'_> {
     }
 
     async fn flush(&mut self) -> Result<()> {
-        let records = self.gathered.take();
+        let records = self.chunker.take();
         if records.is_empty() { Ok(()) } else { self.append(records, TransactionPart::In).await }
     }
 }
@@ -162,7 +156,7 @@ impl RecordSink for LogAppender<'_> {
     async fn accept(&mut self, records: Vec<VersionedRecord>) -> Result<()> {
         for record in records {
             let name = record.record.name();
-            if let Some(full) = self.gathered.add(record).map_err(unwritable(name))? {
+            if let Some(full) = self.chunker.add(record).map_err(unwritable(name))? {
                 self.append(full, TransactionPart::In).await?;
             }
         }

@@ -37,7 +37,7 @@ pub const RECORDS_PER_BATCH: usize = 500;
 const CONFIRM_EVERY: Duration = Duration::from_secs(5);
 
 /// How long dual-write waits for brokers to delete a topic that one of them has created again.
-const DELETED_WITHIN: Duration = Duration::from_millis(250);
+const TOPIC_DELETION_WAIT: Duration = Duration::from_millis(250);
 
 /// The progress of dual-write.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -92,7 +92,7 @@ pub(crate) enum DualWriteRequest {
     /// Pause.
     Hold(HoldRequest),
     /// Stop, so that ZooKeeper is claimed again.
-    Mend,
+    Resync,
     Finalize(FinalizeRequest),
 }
 
@@ -163,7 +163,7 @@ pub(crate) enum DualWriteEnd {
     /// It is no longer needed: the log is in state POST_MIGRATION.
     Finalized,
     /// It was asked to stop, so that ZooKeeper is claimed again and compared as a whole.
-    ToMend,
+    ResyncRequested,
 }
 
 /// How often an append is retried because the log grew in between.
@@ -171,7 +171,7 @@ const APPEND_ATTEMPTS_MAX: u32 = 50;
 
 /// The same for records that ZooKeeper has already, so that the log must take them. The limit is higher because brokers
 /// may report ISR changes all the time.
-const TAKE_OVER_ATTEMPTS_MAX: u32 = 1000;
+const IMPORT_ATTEMPTS_MAX: u32 = 1000;
 
 /// Follows the log from the store's position on.
 pub(crate) struct DualWriter {
@@ -187,7 +187,7 @@ pub(crate) struct DualWriter {
     batch_end: Option<Offset>,
     in_flight: VecDeque<InFlightBatch>,
     progress: Arc<watch::Sender<DualWriteProgress>>,
-    kept: AcknowledgedImage,
+    acknowledged_image: AcknowledgedImage,
     first_configs: Option<FirstConfigs>,
     deleted_topics: DeletedTopics,
     /// Topics that brokers have created, and that stay out of the log while a deleted one of that name may still be served.
@@ -210,11 +210,11 @@ impl DualWriter {
         image: MetadataImage,
         batch_end: Option<Offset>,
         progress: Arc<watch::Sender<DualWriteProgress>>,
-        kept: AcknowledgedImage,
+        acknowledged_image: AcknowledgedImage,
     ) -> Self {
         let (acknowledged, shares_settings) = (image.position(), writer.shared_settings().is_some());
         progress.send_replace(DualWriteProgress { acknowledged, shares_settings, ..DualWriteProgress::default() });
-        kept.keep(image.clone());
+        acknowledged_image.keep(image.clone());
         let loader = ImageLoader::new(image.clone());
         Self {
             log,
@@ -226,15 +226,15 @@ impl DualWriter {
             batch_end,
             in_flight: VecDeque::new(),
             progress,
-            kept,
+            acknowledged_image,
             first_configs: None,
             deleted_topics: DeletedTopics::default(),
             postponed_topics: BTreeSet::new(),
         }
     }
 
-    /// Keeps the topics that brokers create apart from these.
-    pub(crate) fn after_deletions(self, deleted_topics: DeletedTopics) -> Self {
+    /// Sets the deleted topics, which must not be confused with new ones that brokers create.
+    pub(crate) fn with_deleted_topics(self, deleted_topics: DeletedTopics) -> Self {
         Self { deleted_topics, ..self }
     }
 
@@ -254,7 +254,7 @@ impl DualWriter {
         turns: &mut mpsc::Receiver<TurnRequest>,
     ) -> DualWriteEnd {
         loop {
-            match self.turn(&mut requests, turns).await {
+            match self.run_once(&mut requests, turns).await {
                 Ok(ControlFlow::Continue(())) => {}
                 Ok(ControlFlow::Break(ended)) => return ended,
                 Err(error) => return DualWriteEnd::Failed(error),
@@ -265,7 +265,7 @@ impl DualWriter {
     /// Does the first of these that is possible: serves a request, takes over what brokers have written, submits what
     /// the log has, or waits for an answer, a longer log, or one of the former. Requests come first, because under
     /// steady load both the log and the brokers always have something.
-    async fn turn(
+    async fn run_once(
         &mut self,
         requests: &mut mpsc::Receiver<DualWriteRequest>,
         turns: &mut mpsc::Receiver<TurnRequest>,
@@ -274,21 +274,21 @@ impl DualWriter {
             return self.serve(request).await;
         }
         if let Ok(turn) = turns.try_recv() {
-            self.let_change(turn).await?;
+            self.serve_settings_turn(turn).await?;
             return Ok(ControlFlow::Continue(()));
         }
         let is_free = |name: &String| self.deleted_topics.check_name(name, &self.log.image()).is_ok();
         if self.postponed_topics.extract_if(.., is_free).count() > 0 {
-            self.take_over(true).await?;
+            self.import_broker_writes(true).await?;
             return Ok(ControlFlow::Continue(()));
         }
         let has_new_topics = self.first_configs.as_ref().is_some_and(FirstConfigs::has_unchecked);
         if wait_for_foreign_write(&mut *self.writer).now_or_never().is_some() || has_new_topics {
-            self.take_over(false).await?;
+            self.import_broker_writes(false).await?;
             return Ok(ControlFlow::Continue(()));
         }
-        if self.write_what_the_log_has().await? {
-            self.take_answers_at_hand().await?;
+        if self.submit_next_records().await? {
+            self.acknowledge_ready_answers().await?;
             // The task that polls this future has other inputs too, and must get to them however much the log has.
             tokio::task::yield_now().await;
             return Ok(ControlFlow::Continue(()));
@@ -296,7 +296,7 @@ impl DualWriter {
         let at = self.loader.replayed_end();
         if self.in_flight.is_empty() && !self.progress.borrow().confirmed {
             // With nothing to write there will be no acknowledgement, so check the claim explicitly.
-            self.settle().await?;
+            self.drain_and_confirm().await?;
         }
         // In a fixed order, so that a run can be replayed. Answers come first because they make room and advance the
         // hold.
@@ -304,10 +304,10 @@ impl DualWriter {
             biased;
             answer = wait_for_answer(&mut self.in_flight) => self.acknowledge(answer)?,
             Some(request) = requests.recv() => return self.serve(request).await,
-            Some(turn) = turns.recv() => self.let_change(turn).await?,
-            () = wait_for_foreign_write(&mut *self.writer) => self.take_over(false).await?,
+            Some(turn) = turns.recv() => self.serve_settings_turn(turn).await?,
+            () = wait_for_foreign_write(&mut *self.writer) => self.import_broker_writes(false).await?,
             grown = self.log.wait_for_commit(at) => drop(grown?),
-            () = tokio::time::sleep(CONFIRM_EVERY), if self.in_flight.is_empty() => self.settle().await?,
+            () = tokio::time::sleep(CONFIRM_EVERY), if self.in_flight.is_empty() => self.drain_and_confirm().await?,
         }
         Ok(ControlFlow::Continue(()))
     }
@@ -318,26 +318,26 @@ impl DualWriter {
         match request {
             DualWriteRequest::Hold(hold) if hold.answer.is_closed() => Ok(ControlFlow::Continue(())),
             DualWriteRequest::Hold(hold) => {
-                self.take_over(true).await?;
+                self.import_broker_writes(true).await?;
                 self.pause(hold).await.map(ControlFlow::Continue)
             }
-            DualWriteRequest::Mend => {
+            DualWriteRequest::Resync => {
                 self.catch_up().await?;
-                Ok(ControlFlow::Break(DualWriteEnd::ToMend))
+                Ok(ControlFlow::Break(DualWriteEnd::ResyncRequested))
             }
             DualWriteRequest::Finalize(finalize) => {
-                self.take_over(true).await?;
+                self.import_broker_writes(true).await?;
                 self.finalize(finalize).await
             }
         }
     }
 
     /// Gives a client the turn to change settings, and makes its changes until it is done.
-    async fn let_change(&mut self, TurnRequest { answer }: TurnRequest) -> Result<()> {
+    async fn serve_settings_turn(&mut self, TurnRequest { answer }: TurnRequest) -> Result<()> {
         if answer.is_closed() {
             return Ok(());
         }
-        self.take_over(false).await?;
+        self.import_broker_writes(false).await?;
         let (changes, mut asked) = mpsc::channel(1);
         // If the client is gone, it requests no changes.
         let _ = answer.send(SettingsTurn { changes });
@@ -355,18 +355,18 @@ impl DualWriter {
     async fn catch_up(&mut self) -> Result<()> {
         // Up to here and no further: a log that grows all the time must not keep this from ending.
         let goal = self.log.image().position().end_offset;
-        while self.before.position().end_offset < goal && self.write_what_the_log_has().await? {}
-        self.settle().await
+        while self.before.position().end_offset < goal && self.submit_next_records().await? {}
+        self.drain_and_confirm().await
     }
 
     /// Submits the next records of the log. Returns whether there were any. Records of a newer epoch are left to the
     /// next leader, even if they arrive before the news of its election: it claims with what it knows of its log, and a
     /// marker past that would look like the marker of another log.
-    async fn write_what_the_log_has(&mut self) -> Result<bool> {
+    async fn submit_next_records(&mut self) -> Result<bool> {
         let mut batches = self.log.read(self.loader.replayed_end(), RECORDS_PER_BATCH).await?;
         let ours = batches.iter().position(|batch| batch.epoch > self.epoch).unwrap_or(batches.len());
         if let (0, Some(newer)) = (ours, batches.first()) {
-            return Err(led_by_another(newer.epoch, self.epoch));
+            return Err(newer_leader_error(newer.epoch, self.epoch));
         }
         batches.truncate(ours);
         if batches.is_empty() {
@@ -383,7 +383,7 @@ impl DualWriter {
     /// exactly the offset that ZooKeeper confirmed. Until then it goes on writing.
     async fn finalize(&mut self, request: FinalizeRequest) -> Result<ControlFlow<DualWriteEnd>> {
         let FinalizeRequest { guard, projection, epoch, dry_run, answer } = request;
-        self.settle().await?;
+        self.drain_and_confirm().await?;
         let mut blockers = guard(&self.before);
         if blockers.is_empty() {
             match projection.compare(&self.before, DIFFERENCES_NAMED).await {
@@ -402,7 +402,7 @@ impl DualWriter {
             }
         }
         if blockers.is_empty() {
-            match self.append_the_end(&guard, epoch).await {
+            match self.append_post_migration(&guard, epoch).await {
                 Ok(Ok(end)) => {
                     // The caller may be gone; the migration is finalized all the same.
                     let _ = answer.send(Ok(FinalizationOutcome::Done(end)));
@@ -411,11 +411,11 @@ impl DualWriter {
                 Ok(Err(reasons)) => blockers = reasons,
                 Err(error) => {
                     // The record may have been appended. The next decision is made on the log, which shows it.
-                    let told = Error::unknown(
+                    let unknown_outcome = Error::unknown(
                         error.kind(),
                         format!("it is not known yet whether the migration is finalized: {error}; the status shows it"),
                     );
-                    let _ = answer.send(Err(told));
+                    let _ = answer.send(Err(unknown_outcome));
                     return Err(error);
                 }
             }
@@ -427,7 +427,7 @@ impl DualWriter {
     /// Appends POST_MIGRATION after the last record that ZooKeeper has. The guards are checked again at each attempt,
     /// on exactly the state that it is appended to, because brokers and controllers may have started while ZooKeeper
     /// was compared.
-    async fn append_the_end(
+    async fn append_post_migration(
         &mut self,
         guard: &FinalizationGuard,
         epoch: KRaftLeaderEpoch,
@@ -442,7 +442,7 @@ impl DualWriter {
             if !blockers.is_empty() {
                 return Ok(Err(blockers));
             }
-            // Before the record, because no controller writes to ZooKeeper after it. Brokers have taken ids right behind the log's
+            // Before the record, because no controller writes to ZooKeeper after it. Brokers have taken ids just above the log's
             // range, which has no end from now on, so the log jumps above them.
             let reserved = self.writer.reserve_producer_ids(None).await?.map(ReservedRange::to_record);
             self.writer.prepare_finalization().await?;
@@ -467,8 +467,8 @@ impl DualWriter {
         Ok(growing)
     }
 
-    /// Copies into the log what ZooKeeper says of the settings that brokers write there as well.
-    async fn take_over(&mut self, everything: bool) -> Result<()> {
+    /// Copies into the log the settings and topics that brokers have written directly to ZooKeeper.
+    async fn import_broker_writes(&mut self, everything: bool) -> Result<()> {
         self.catch_up().await?;
         self.check_first_configs().await?;
         let Some(settings) = self.writer.shared_settings() else { return Ok(()) };
@@ -483,7 +483,7 @@ impl DualWriter {
         Ok(())
     }
 
-    /// Must come before each look at the settings, which would take emptied configs over.
+    /// Must run before each read of the settings, which would otherwise import emptied configs.
     async fn check_first_configs(&mut self) -> Result<()> {
         match &mut self.first_configs {
             Some(first_configs) => first_configs.check(&mut *self.writer).await,
@@ -493,11 +493,11 @@ impl DualWriter {
 
     /// Appends what ZooKeeper has and the log lacks. Returns whether there was anything.
     async fn append_settings(&mut self, lacking: Vec<VersionedRecord>) -> Result<bool> {
-        self.postpone_namesakes(shared_settings::topic_names(&lacking)).await;
+        self.postpone_reused_topic_names(shared_settings::topic_names(&lacking)).await;
         let mut appended = false;
-        for records in shared_settings::appends(lacking) {
+        for records in shared_settings::split_into_appends(lacking) {
             let fitting = |image: &MetadataImage| {
-                let mut fitting = shared_settings::fitting(&records, image, &self.postponed_topics);
+                let mut fitting = shared_settings::select_appendable(&records, image, &self.postponed_topics);
                 self.deleted_topics.raise_leader_epochs(fitting.iter_mut().map(|it| &mut it.record), image);
                 fitting
             };
@@ -507,11 +507,11 @@ impl DualWriter {
     }
 
     /// Postpones those of these new topics whose names are still taken by deleted ones.
-    async fn postpone_namesakes(&mut self, names: Vec<&str>) {
+    async fn postpone_reused_topic_names(&mut self, names: Vec<&str>) {
         let unseen: Vec<_> = names.iter().copied().filter(|name| !self.postponed_topics.remove(*name)).collect();
         // It is usually a matter of milliseconds, and only a look at everything finds a postponed topic again.
         let image = self.log.image();
-        _ = tokio::time::timeout(DELETED_WITHIN, self.deleted_topics.wait_until_free(&unseen, &image)).await;
+        _ = tokio::time::timeout(TOPIC_DELETION_WAIT, self.deleted_topics.wait_until_free(&unseen, &image)).await;
         let taken = names.into_iter().filter(|name| self.deleted_topics.check_name(name, &image).is_err());
         self.postponed_topics.extend(taken.map(str::to_owned));
     }
@@ -528,7 +528,7 @@ impl DualWriter {
         }
         let after = delta.apply(self.before.position(), self.before.timestamp());
         // Records that don't fit into a log must not be written into ZooKeeper.
-        let appends = AppendChunker::in_appends(records)?;
+        let appends = AppendChunker::split_into_appends(records)?;
         if let Some(settings) = self.writer.shared_settings() {
             let lacking = settings.change(&self.before, &after).await?;
             if !lacking.is_empty() {
@@ -543,7 +543,7 @@ impl DualWriter {
         for records in appends {
             // The log may refuse some of them only because their topic was deleted in the meantime.
             let all_or_nothing = |image: &MetadataImage| {
-                let fitting = shared_settings::fitting(&records, image, &self.postponed_topics);
+                let fitting = shared_settings::select_appendable(&records, image, &self.postponed_topics);
                 if fitting.len() == records.len() { fitting } else { Vec::new() }
             };
             end = append_at_the_end(&*self.log, self.epoch, all_or_nothing).await?;
@@ -556,7 +556,7 @@ impl DualWriter {
 
     /// Settles everything, hands out the image, and waits for the release.
     async fn pause(&mut self, request: HoldRequest) -> Result<()> {
-        self.settle().await?;
+        self.drain_and_confirm().await?;
         if request.answer.send(Ok(self.before.clone())).is_ok() {
             // An error means that the guard was dropped, which releases the pause all the same.
             let _ = request.released.await;
@@ -565,7 +565,7 @@ impl DualWriter {
     }
 
     /// Waits for all answers, and makes sure that the claim holds and ZooKeeper is at the expected position.
-    async fn settle(&mut self) -> Result<()> {
+    async fn drain_and_confirm(&mut self) -> Result<()> {
         while !self.in_flight.is_empty() {
             let answer = wait_for_answer(&mut self.in_flight).await;
             self.acknowledge(answer)?;
@@ -589,7 +589,7 @@ impl DualWriter {
         for (index, batch) in batches.into_iter().enumerate() {
             // A topic that a broker created exists in ZooKeeper, but neither image has it if it was created and deleted
             // within one batch.
-            if self.batch_end.is_none() && shared_settings::removes_what_was_made(&batch.records, &self.records) {
+            if self.batch_end.is_none() && shared_settings::deletes_topic_created_in(&batch.records, &self.records) {
                 merged.extend(self.cut());
             }
             replay(&mut self.loader, &batch)?;
@@ -623,7 +623,7 @@ impl DualWriter {
         self.in_flight.push_back(InFlightBatch { receipt, records, after });
     }
 
-    async fn take_answers_at_hand(&mut self) -> Result<()> {
+    async fn acknowledge_ready_answers(&mut self) -> Result<()> {
         loop {
             let at_hand = tokio::select! {
                 biased;
@@ -649,7 +649,7 @@ impl DualWriter {
             first_configs.note_written(&answer.after);
         }
         if answer.after.position() == position {
-            self.kept.keep(answer.after);
+            self.acknowledged_image.keep(answer.after);
         }
         self.log.hold(position.end_offset);
         Ok(())
@@ -657,7 +657,7 @@ impl DualWriter {
 }
 
 /// The error for a log that another leader writes now.
-pub(crate) fn led_by_another(newer: KRaftLeaderEpoch, ours: KRaftLeaderEpoch) -> Error {
+pub(crate) fn newer_leader_error(newer: KRaftLeaderEpoch, ours: KRaftLeaderEpoch) -> Error {
     Error::not_applied(
         ErrorKind::ControllerFenced,
         format!(
@@ -690,7 +690,7 @@ pub(crate) async fn append_at_the_end(
     epoch: KRaftLeaderEpoch,
     choose: impl Fn(&MetadataImage) -> Vec<VersionedRecord> + Send,
 ) -> Result<Option<Position>> {
-    for _ in 0..TAKE_OVER_ATTEMPTS_MAX {
+    for _ in 0..IMPORT_ATTEMPTS_MAX {
         let image = log.image();
         let records = choose(&image);
         if records.is_empty() {

@@ -326,7 +326,7 @@ mod tests {
 
     #[test]
     fn a_divergence_is_counted_whole_and_named_in_part() {
-        let difference = |name: &str| EntityDifference { entity: name.into(), oracle: None, candidate: None };
+        let difference = |name: &str| EntityDifference { entity: name.into(), expected: None, actual: None };
         let mut comparison = StoreComparison::default();
         assert_eq!(blockers_in_store(&comparison, &MetadataImage::empty()), [], "an empty log needs no comparison");
         comparison.families.insert("topics".into(), FamilyCounts { compared: 50, divergent: 12, ..Default::default() });

@@ -29,9 +29,9 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// How long a broker may take between its check and its write. It usually takes a few milliseconds.
-const EMPTIED_WITHIN: Duration = Duration::from_millis(200);
+const BROKER_WRITE_WAIT: Duration = Duration::from_millis(200);
 
-/// The longest that brokers are kept waiting for the look, because changes of leaders wait with the topic.
+/// The longest that brokers are kept waiting for the config check, because leader changes are delayed along with the topic.
 const WITHHELD_MAX: Duration = Duration::from_secs(1);
 
 /// How often the configs are put back. Each broker empties them at most once, and a write may be lost.
@@ -66,7 +66,7 @@ impl TopicDisclosure {
         let mut progress = self.0.subscribe();
         let must_wait = {
             let now = progress.borrow();
-            !is_checked(&now) && configured_since(&now.disclosed, image).next().is_some()
+            !is_checked(&now) && new_topics_with_configs(&now.disclosed, image).next().is_some()
         };
         if must_wait && tokio::time::timeout(WITHHELD_MAX, progress.wait_for(is_checked)).await.is_err() {
             tracing::debug!("brokers learn of a new topic before its configs were checked, because ZooKeeper is slow");
@@ -92,7 +92,7 @@ impl TopicDisclosure {
 }
 
 /// The topics with configs whose names `before` does not have.
-fn configured_since<'a>(
+fn new_topics_with_configs<'a>(
     before: &'a MetadataImage,
     after: &'a MetadataImage,
 ) -> impl Iterator<Item = (TopicId, &'a Arc<str>)> {
@@ -133,9 +133,11 @@ impl FirstConfigs {
 
     /// ZooKeeper has acknowledged `image`.
     pub(crate) fn note_written(&mut self, image: &MetadataImage) {
-        for (id, name) in configured_since(&self.written, image).filter(|(_, name)| self.disclosure.is_withheld(name)) {
+        for (id, name) in
+            new_topics_with_configs(&self.written, image).filter(|(_, name)| self.disclosure.is_withheld(name))
+        {
             self.unchecked.insert(id, Arc::clone(name));
-            self.due = Instant::now() + EMPTIED_WITHIN;
+            self.due = Instant::now() + BROKER_WRITE_WAIT;
         }
         self.written = image.clone();
         self.publish();

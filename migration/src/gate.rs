@@ -82,7 +82,7 @@ impl GatePass {
     }
 }
 
-/// The gate's figures.
+/// The gate's state and metrics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct GateStatus {
     /// The phase of the migration, according to the log.
@@ -113,8 +113,8 @@ pub struct Gate {
 #[derive(Debug)]
 struct GateState {
     budget: DivergenceBudget,
-    seen: watch::Sender<GateObservation>,
-    books: Mutex<GateCounters>,
+    observation: watch::Sender<GateObservation>,
+    counters: Mutex<GateCounters>,
     /// The moment that times are counted from.
     start: Instant,
 }
@@ -130,8 +130,8 @@ struct GateCounters {
 }
 
 impl GateState {
-    fn books(&self) -> MutexGuard<'_, GateCounters> {
-        self.books.lock()
+    fn lock_counters(&self) -> MutexGuard<'_, GateCounters> {
+        self.counters.lock()
     }
 
     fn now(&self) -> Duration {
@@ -143,7 +143,7 @@ impl Gate {
     /// A gate that knows only this observation.
     pub fn new(first: GateObservation, budget: DivergenceBudget) -> Self {
         let (seen, _) = watch::channel(first);
-        let shared = GateState { budget, seen, books: Mutex::default(), start: Instant::now() };
+        let shared = GateState { budget, observation: seen, counters: Mutex::default(), start: Instant::now() };
         let gate = Self { shared: Arc::new(shared) };
         gate.update(first);
         gate
@@ -156,19 +156,19 @@ impl Gate {
 
     /// Takes a new observation, and lets through the writes that waited for it. Call it when the log or ZooKeeper's
     /// position has moved, and at intervals while ZooKeeper is behind; [`Self::follow`] does both.
-    pub fn update(&self, seen: GateObservation) {
+    pub fn update(&self, observation: GateObservation) {
         let budget = self.shared.budget;
         let now = self.shared.now();
         let news = {
-            let mut books = self.shared.books();
+            let mut books = self.shared.lock_counters();
             let verdict = |seen| std::mem::discriminant(&admission(seen, WriteClass::Administrative, budget));
-            self.shared.seen.send_if_modified(|present| {
+            self.shared.observation.send_if_modified(|present| {
                 // Waiting writes are woken only by changes that may affect the verdict, not by every step of the lag.
-                let before = std::mem::replace(present, seen);
-                before.phase != seen.phase || verdict(before) != verdict(seen)
+                let before = std::mem::replace(present, observation);
+                before.phase != observation.phase || verdict(before) != verdict(observation)
             });
             let waits = books.waiting > 0;
-            books.alarm.observe(seen, budget, waits, now)
+            books.alarm.observe(observation, budget, waits, now)
         };
         match news {
             Some(AlarmEvent::Exceeded(lag)) => {
@@ -180,7 +180,7 @@ impl Gate {
                 "ZooKeeper's position has been unknown for {} ms: administrative writes wait",
                 millis(lasted)
             ),
-            Some(AlarmEvent::Back { after, worst }) => tracing::warn!(
+            Some(AlarmEvent::Reopened { after, worst }) => tracing::warn!(
                 "ZooKeeper is within {budget} of the metadata log again, after {} ms; it was up to {worst} behind",
                 millis(after)
             ),
@@ -195,7 +195,7 @@ impl Gate {
     /// `Refused` in a phase that does not allow the write, even if the phase begins while it waits. `TimedOut` after
     /// `wait_max`.
     pub async fn pass(&self, class: WriteClass, wait_max: Duration) -> Result<GatePass, GateError> {
-        let mut updates = self.shared.seen.subscribe();
+        let mut updates = self.shared.observation.subscribe();
         // Reading holds a lock, so it must end before anything else happens.
         let seen = *updates.borrow_and_update();
         if let Some(answer) = self.answer(seen, class, Duration::ZERO) {
@@ -226,7 +226,7 @@ impl Gate {
     /// # Errors
     /// `Refused`, as [`Self::pass`].
     pub fn try_pass(&self, class: WriteClass) -> Result<Option<GatePass>, GateError> {
-        let seen = *self.shared.seen.borrow();
+        let seen = *self.shared.observation.borrow();
         self.answer(seen, class, Duration::ZERO).transpose()
     }
 
@@ -245,7 +245,7 @@ impl Gate {
 
     fn timed_out(&self, seen: GateObservation, class: WriteClass, place: &WaitTicket<'_>) -> GateError {
         let now = self.shared.now();
-        let mut books = self.shared.books();
+        let mut books = self.shared.lock_counters();
         books.timed_out += 1;
         let closed = books.alarm.closed_since().map_or(Duration::ZERO, |since| now.saturating_sub(since));
         GateError::TimedOut {
@@ -259,9 +259,9 @@ impl Gate {
 
     /// The figures.
     pub fn status(&self) -> GateStatus {
-        let GateObservation { phase, lag } = *self.shared.seen.borrow();
+        let GateObservation { phase, lag } = *self.shared.observation.borrow();
         let now = self.shared.now();
-        let books = self.shared.books();
+        let books = self.shared.lock_counters();
         let present = if books.waiting > 0 { now.saturating_sub(books.waiting_since) } else { Duration::ZERO };
         GateStatus {
             phase,
@@ -319,7 +319,7 @@ struct WaitTicket<'a> {
 impl<'a> WaitTicket<'a> {
     fn take(shared: &'a GateState) -> Self {
         let since = shared.now();
-        let mut books = shared.books();
+        let mut books = shared.lock_counters();
         if books.waiting == 0 {
             books.waiting_since = since;
         }
@@ -336,7 +336,7 @@ impl<'a> WaitTicket<'a> {
 impl Drop for WaitTicket<'_> {
     fn drop(&mut self) {
         let now = self.shared.now();
-        let mut books = self.shared.books();
+        let mut books = self.shared.lock_counters();
         books.waiting = books.waiting.saturating_sub(1);
         if books.waiting == 0 {
             let lasted = now.saturating_sub(books.waiting_since);

@@ -16,8 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker_registry::{
-    BrokerSessions, ClusterView, PlannedChange, RegistrationPlan, RegistrySettings, UnreadyBroker, records,
-    registrations,
+    BrokerSessions, ClusterView, PlannedChange, RegistrationPlan, RegistrySettings, UnreadyBroker, plan_registrations,
+    records,
 };
 use metadata_core::brokers::BrokerPresence;
 use metadata_core::error::{Error, ErrorKind, Result};
@@ -51,8 +51,8 @@ pub struct RegistrarInputs {
 /// What the registrar has done, and which brokers it keeps out.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RegistrarReport {
-    /// The log's end at the last look (exclusive).
-    pub at: Position,
+    /// The log's end (exclusive) when the registrar last read it.
+    pub log_end: Position,
     /// Changes of registrations that were acknowledged.
     pub written: u64,
     /// Brokers that are alive but kept out of the log, or fenced in it, with every reason, by id.
@@ -103,7 +103,7 @@ impl BrokerRegistrar {
 
     async fn run_rounds(&mut self) -> Result<std::convert::Infallible> {
         // Appends of a predecessor, or of this leader before an interruption, may still be under way.
-        let mut next = self.settle().await;
+        let mut next = self.wait_for_pending_appends().await;
         loop {
             let known = self.check_leads().await?;
             match next {
@@ -119,7 +119,7 @@ impl BrokerRegistrar {
                 if news {
                     kept_out.iter().for_each(|broker| tracing::warn!(%broker, "kept out of the log"));
                 }
-                let moved = std::mem::replace(&mut report.at, at) != at;
+                let moved = std::mem::replace(&mut report.log_end, at) != at;
                 report.kept_out = kept_out;
                 news || moved
             });
@@ -134,7 +134,7 @@ impl BrokerRegistrar {
         let (watched, sessions, settings) =
             (watched.borrow_and_update(), sessions.borrow_and_update(), settings.borrow_and_update());
         let view = ClusterView { image, watched: watched.as_ref(), sessions: &sessions, settings: &settings };
-        registrations(&view)
+        plan_registrations(&view)
     }
 
     /// Writes what was decided on `image`, at its end and nowhere else.
@@ -161,12 +161,12 @@ impl BrokerRegistrar {
         };
         match error.kind() {
             // Another append came first.
-            ErrorKind::Conflict => self.settle().await,
+            ErrorKind::Conflict => self.wait_for_pending_appends().await,
             kind => {
                 let text = crate::failure::chain(&error);
                 tracing::warn!(error = text, "registrations were not written");
                 self.report.send_modify(|report| report.failure = Some(text));
-                match (kind, self.settle().await) {
+                match (kind, self.wait_for_pending_appends().await) {
                     // The log refuses the records themselves.
                     (ErrorKind::Invalid | ErrorKind::Unsupported, _) => RegistrarStep::Wait,
                     // Whether the append happened shows in the image; a loss of leadership shows next.
@@ -177,7 +177,7 @@ impl BrokerRegistrar {
     }
 
     /// Waits until the outcome of every append so far is decided, so that the image shows it.
-    async fn settle(&self) -> RegistrarStep {
+    async fn wait_for_pending_appends(&self) -> RegistrarStep {
         match self.log.end().await {
             Ok(_) => RegistrarStep::Decide,
             Err(_) => RegistrarStep::Pause,
@@ -202,7 +202,7 @@ impl BrokerRegistrar {
     /// Waits for a new input. Returns at once if there is one that was not looked at yet.
     async fn wait_for_input(&mut self, known: LeaderAndEpoch) -> Result<()> {
         let RegistrarInputs { watched, sessions, settings } = &mut self.inputs;
-        let seen = self.report.borrow().at.end_offset;
+        let seen = self.report.borrow().log_end.end_offset;
         tokio::select! {
             biased;
             () = wait_for_change(watched) => Ok(()),

@@ -10,13 +10,13 @@ use metadata_core::controllers::ControllerAnnouncement;
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 
-/// Whether the leader `own`, which has not reached ZooKeeper for `out_of_reach`, should resign: if that is longer than
+/// Whether the leader `own`, which has not reached ZooKeeper for `unreachable_for`, should resign: if that is longer than
 /// `patience`, and another voter announces that it reaches ZooKeeper. If none does, another leader would be no better;
 /// and a log in `state` POST_MIGRATION or NONE does not need ZooKeeper.
 pub fn should_resign(
     state: ZkMigrationState,
     own: NodeId,
-    out_of_reach: Option<Duration>,
+    unreachable_for: Option<Duration>,
     patience: Duration,
     voters: &BTreeMap<NodeId, Option<ControllerAnnouncement>>,
 ) -> bool {
@@ -24,7 +24,7 @@ pub fn should_resign(
         *id != own && told.as_ref().is_some_and(|told| told.migration_enabled && told.zookeeper_reachable == Some(true))
     };
     let concerned = !matches!(state, ZkMigrationState::PostMigration | ZkMigrationState::None);
-    concerned && out_of_reach.is_some_and(|out_of_reach| out_of_reach >= patience) && voters.iter().any(reaches)
+    concerned && unreachable_for.is_some_and(|it| it >= patience) && voters.iter().any(reaches)
 }
 
 #[cfg(test)]

@@ -12,13 +12,13 @@ use std::collections::BTreeSet;
 use metadata_core::id::{NodeId, TopicId};
 use metadata_core::image::{ConfigResourceType, MetadataDelta, MetadataImage};
 use metadata_core::log::{AppendChunker, isolate_credentials};
-use metadata_core::placement::{ReplicaPlacer, start};
+use metadata_core::placement::{ReplicaPlacer, start_index};
 use metadata_core::record::{MetadataRecord, PartitionRecord, TopicRecord, VersionedRecord};
 
 use crate::copy::is_transaction_record;
 
 /// What others have written, however much it is, divided into appends that a log accepts.
-pub(crate) fn appends(written: Vec<VersionedRecord>) -> Vec<Vec<VersionedRecord>> {
+pub(crate) fn split_into_appends(written: Vec<VersionedRecord>) -> Vec<Vec<VersionedRecord>> {
     let (mut gathered, mut appends) = (AppendChunker::default(), Vec::new());
     for record in written {
         let name = record.record.name();
@@ -65,7 +65,7 @@ pub(crate) fn is_of_brokers_or_leaders(record: &VersionedRecord) -> bool {
 }
 
 /// Whether any of these records deletes a topic that one of those `before` created.
-pub(crate) fn removes_what_was_made(records: &[VersionedRecord], before: &[VersionedRecord]) -> bool {
+pub(crate) fn deletes_topic_created_in(records: &[VersionedRecord], before: &[VersionedRecord]) -> bool {
     let removed = records.iter().filter_map(|record| match &record.record {
         MetadataRecord::RemoveTopic(removed) => Some(removed.topic_id),
         _ => None,
@@ -80,7 +80,7 @@ pub(crate) fn removes_what_was_made(records: &[VersionedRecord], before: &[Versi
 }
 
 /// The part of `written` that can be appended to a log that is at `image`, without the `postponed` topics.
-pub(crate) fn fitting(
+pub(crate) fn select_appendable(
     written: &[VersionedRecord],
     image: &MetadataImage,
     postponed: &BTreeSet<String>,
@@ -96,7 +96,7 @@ pub(crate) fn fitting(
         topics.collect::<Vec<_>>()
     };
     let (new, refused) = (topics(false), topics(true));
-    let (placer, misplaced) = (ReplicaPlacer::over(image), misplaced_topics(written, image));
+    let (placer, misplaced) = (ReplicaPlacer::from_image(image), misplaced_topics(written, image));
     for written in written {
         let record = match &written.record {
             record if is_transaction_record(record) => {
@@ -111,7 +111,7 @@ pub(crate) fn fitting(
                 if !is_more_of_it && new.iter().all(|topic| topic.topic_id != partition.topic_id) {
                     continue;
                 }
-                placed(partition, image, misplaced.contains(&partition.topic_id).then_some(&placer)).into()
+                place_partition(partition, image, misplaced.contains(&partition.topic_id).then_some(&placer)).into()
             }
             MetadataRecord::Config(config)
                 if ConfigResourceType::from_code(config.resource_type) == ConfigResourceType::Topic
@@ -144,11 +144,11 @@ fn misplaced_topics(written: &[VersionedRecord], image: &MetadataImage) -> BTree
 /// A partition that a broker created. With a `placer` it gets other replicas: that is done for all partitions of a misplaced
 /// topic, because replacing single replicas would leave leaders uneven, and replicas in the same rack. No broker has a
 /// replica yet, so all live ones are in sync.
-fn placed(made: &PartitionRecord, image: &MetadataImage, placer: Option<&ReplicaPlacer>) -> PartitionRecord {
+fn place_partition(made: &PartitionRecord, image: &MetadataImage, placer: Option<&ReplicaPlacer>) -> PartitionRecord {
     let live = |id: &NodeId| image.cluster().broker(*id).is_some_and(|it| !it.fenced && !it.in_controlled_shutdown);
     let replicas = placer.map_or_else(
         || made.replicas.clone(),
-        |placer| placer.place_anyhow(made.partition_id, start(made.topic_id), made.replicas.len()),
+        |placer| placer.place_best_effort(made.partition_id, start_index(made.topic_id), made.replicas.len()),
     );
     let in_sync: Vec<NodeId> = replicas.iter().copied().filter(live).collect();
     PartitionRecord {
@@ -210,7 +210,7 @@ mod tests {
         let made = |id, name| [topic(id, name), config(name, "7"), partition(id, 0, &[0], 0, &[0])];
         let records = [made(2, "a"), made(3, "b")].concat();
         assert_eq!(topic_names(&records), ["a", "b"]);
-        assert_eq!(fitting(&records, &image(), &["a".to_owned()].into()), made(3, "b"));
+        assert_eq!(select_appendable(&records, &image(), &["a".to_owned()].into()), made(3, "b"));
     }
 
     #[test]
@@ -230,7 +230,7 @@ mod tests {
             ("the removal of what is gone", &[removal], none),
         ];
         for (what, written, expected) in cases {
-            assert_eq!(fitting(written, &image(), &BTreeSet::new()), expected, "{what}");
+            assert_eq!(select_appendable(written, &image(), &BTreeSet::new()), expected, "{what}");
         }
     }
 
@@ -242,7 +242,7 @@ mod tests {
         };
         let before = [config("a", "1"), topic(2, "a")];
         for (records, expected) in [(vec![], false), (vec![removed(1)], false), (vec![removed(1), removed(2)], true)] {
-            assert_eq!(removes_what_was_made(&records, &before), expected, "{records:?}");
+            assert_eq!(deletes_topic_created_in(&records, &before), expected, "{records:?}");
         }
     }
 
@@ -265,7 +265,7 @@ mod tests {
             ("what fits into no log", configs(1).chain([too_long]).chain(configs(1)).collect(), &[2]),
         ];
         for (what, written, expected) in cases {
-            let sizes: Vec<usize> = appends(written).iter().map(Vec::len).collect();
+            let sizes: Vec<usize> = split_into_appends(written).iter().map(Vec::len).collect();
             assert_eq!(sizes, expected, "{what}");
         }
     }
@@ -283,7 +283,7 @@ mod tests {
         let partitions = (0..).zip(assigned).map(|(number, it)| partition(2, number, &it, it[0], &it));
         let written: Vec<_> = [topic(2, "new")].into_iter().chain(partitions).collect();
         let mut leaders = Vec::new();
-        for record in fitting(&written, &image, &BTreeSet::new()) {
+        for record in select_appendable(&written, &image, &BTreeSet::new()) {
             let MetadataRecord::Partition(it) = record.record else { continue };
             assert_ne!(it.replicas[0].0 / 2, it.replicas[1].0 / 2, "{it:?}");
             leaders.push(it.leader.0);
@@ -309,7 +309,10 @@ mod tests {
             partition(2, 1, &[0, 1, 2], 1, &[1, 2]),
             partition(2, 2, &[1, 2, 0], 1, &[1, 2]),
         ];
-        assert_eq!(fitting(&[topic(2, "new"), made(0), made(1), made(2)], &image, &BTreeSet::new()), expected);
+        assert_eq!(
+            select_appendable(&[topic(2, "new"), made(0), made(1), made(2)], &image, &BTreeSet::new()),
+            expected
+        );
     }
 
     #[test]
@@ -326,7 +329,7 @@ mod tests {
             (partition(2, 0, &[1, 3000, 0], 1, &[1, 3000, 0]), partition(2, 0, &[0, 1, 2], 0, &[0, 1])),
         ];
         for (made, expected) in cases {
-            let fitting = fitting(&[topic(2, "new"), made.clone()], &image(), &BTreeSet::new());
+            let fitting = select_appendable(&[topic(2, "new"), made.clone()], &image(), &BTreeSet::new());
             assert_eq!(fitting, [topic(2, "new"), expected], "{made:?}");
         }
     }
@@ -334,9 +337,11 @@ mod tests {
     #[test]
     fn a_password_that_a_broker_has_removed_reaches_the_log_in_a_transaction() {
         let removal = metadata_core::record::RemoveUserScramCredentialRecord::default();
-        let appends = appends(vec![VersionedRecord::new(removal, 0)]);
-        let names: Vec<_> =
-            fitting(&appends[0], &MetadataImage::empty(), &BTreeSet::new()).iter().map(|it| it.record.name()).collect();
+        let appends = split_into_appends(vec![VersionedRecord::new(removal, 0)]);
+        let names: Vec<_> = select_appendable(&appends[0], &MetadataImage::empty(), &BTreeSet::new())
+            .iter()
+            .map(|it| it.record.name())
+            .collect();
         assert_eq!(
             names,
             ["BEGIN_TRANSACTION_RECORD", "REMOVE_USER_SCRAM_CREDENTIAL_RECORD", "END_TRANSACTION_RECORD"]

@@ -43,7 +43,7 @@ pub struct MigrationStatus {
     pub holds_role: bool,
     /// The present claim of ZooKeeper.
     pub claimed: Option<ClaimGrant>,
-    /// Why nothing goes on; `None` while something does.
+    /// Why the migration is waiting; `None` while it makes progress.
     pub reason: Option<WaitReasons>,
     /// The same reason, with its times.
     pub waiting: Option<WaitCause>,
@@ -76,7 +76,7 @@ pub struct MigrationStatus {
     pub serves_brokers: bool,
 }
 
-/// Why something does not go on: one or more sentences. They are joined only where they are printed, because a sentence
+/// Why the migration is waiting: one or more sentences. They are joined only where they are printed, because a sentence
 /// may contain a semicolon.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WaitReasons {

@@ -4,11 +4,11 @@
 use metadata_core::error::{Error, ErrorKind, Result};
 use metadata_core::leadership::{ClaimFollowUp, ExpectedContent};
 
-/// Checks that the store asks for the copy exactly if the log has copied nothing.
+/// Checks that the store asks for the copy if and only if the log has copied nothing.
 ///
 /// # Errors
 /// `Invalid`: the store breaks the contract of `MetadataStore::claim`.
-pub(crate) fn check_next(expected: &ExpectedContent, next: ClaimFollowUp) -> Result<()> {
+pub(crate) fn check_claim_follow_up(expected: &ExpectedContent, next: ClaimFollowUp) -> Result<()> {
     let contradiction = match (expected.extent(), next) {
         (None, ClaimFollowUp::Copy) | (Some(_), ClaimFollowUp::Resume | ClaimFollowUp::FullSync) => return Ok(()),
         (None, ClaimFollowUp::Resume | ClaimFollowUp::FullSync) => {
@@ -33,7 +33,7 @@ mod tests {
     fn the_copy_follows_exactly_the_claim_of_a_log_that_has_copied_nothing() {
         let allowed = |expected: ExpectedContent| {
             [ClaimFollowUp::Copy, ClaimFollowUp::Resume, ClaimFollowUp::FullSync]
-                .map(|next| check_next(&expected, next).is_ok())
+                .map(|next| check_claim_follow_up(&expected, next).is_ok())
         };
         assert_eq!(allowed(ExpectedContent::Nothing), [true, false, false]);
         assert_eq!(allowed(ExpectedContent::Log(LogExtent::default())), [false, true, true]);

@@ -56,7 +56,9 @@ async fn leads(cluster: &Cluster, handle: &MigrationHandle) {
     handle.register_broker(asks(1)).expect("it may");
     let log = cluster.log.clone();
     reach(handle, move |_| log.image().cluster().broker(BROKER).is_some()).await;
-    handle.broker_heartbeats(BROKER, heartbeat(cluster, registered(cluster).epoch)).expect("its epoch is the log's");
+    handle
+        .handle_broker_heartbeat(BROKER, heartbeat(cluster, registered(cluster).epoch))
+        .expect("its epoch is the log's");
     let log = cluster.log.clone();
     reach(handle, move |_| log.image().cluster().broker(BROKER).is_some_and(|it| !it.fenced)).await;
 }
@@ -95,7 +97,7 @@ async fn a_broker_that_was_restarted_under_another_leader_stays_registered() {
     cluster.in_step(&handle).await;
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert_eq!(registered(&cluster), restarted, "its first process is gone");
-    handle.broker_heartbeats(BROKER, heartbeat(&cluster, restarted.epoch)).expect("it is the registered process");
+    handle.handle_broker_heartbeat(BROKER, heartbeat(&cluster, restarted.epoch)).expect("it is the registered process");
     end(handle, task).await;
 }
 
@@ -139,7 +141,7 @@ async fn whoever_does_not_lead_keeps_no_sessions() {
     leads(&cluster, &handle).await;
     cluster.log.resign();
     reach(&handle, |status| status.leadership.is_none()).await;
-    let beat = handle.broker_heartbeats(BROKER, heartbeat(&cluster, registered(&cluster).epoch));
+    let beat = handle.handle_broker_heartbeat(BROKER, heartbeat(&cluster, registered(&cluster).epoch));
     assert_eq!(beat, Err(ResponseError::NotController));
     assert_eq!(handle.register_broker(asks(2)).map_err(|it| it.error()), Err(ResponseError::NotController));
     end(handle, task).await;

@@ -567,7 +567,7 @@ async fn come_and_go_without_zookeeper(failing: usize, surveying: bool) {
     let epoch = cluster.log.image().cluster().broker(NodeId(4)).expect("it is registered").epoch;
     let metadata_offset = cluster.log.image().position().end_offset;
     let heartbeat = BrokerHeartbeat { epoch, metadata_offset, want_fence: false, want_shutdown: false };
-    handle.broker_heartbeats(NodeId(4), heartbeat).expect("its epoch is the log's");
+    handle.handle_broker_heartbeat(NodeId(4), heartbeat).expect("its epoch is the log's");
     reach(&handle, registered(false)).await;
     handle.note_session_ended(NodeId(4));
     let status = reach(&handle, registered(true)).await;
@@ -626,7 +626,7 @@ async fn brokers_are_told_while_zookeeper_is_compared_with_the_copy() {
         want_fence: false,
         want_shutdown: false,
     };
-    handle.broker_heartbeats(NodeId(4), heartbeat).expect("its epoch is the log's");
+    handle.handle_broker_heartbeat(NodeId(4), heartbeat).expect("its epoch is the log's");
     let mut sent = channel.sent.subscribe();
     let told = tokio::time::timeout(Duration::from_secs(60), sent.wait_for(|sent| *sent > 0)).await;
     drop(told.expect("it is told").expect("the sender is ours"));
@@ -862,7 +862,7 @@ async fn where_brokers_are_served_each_must_ask_to_be_registered_before_anything
         want_fence: false,
         want_shutdown: false,
     };
-    handle.broker_heartbeats(NodeId(4), heartbeat).expect("its epoch is the log's");
+    handle.handle_broker_heartbeat(NodeId(4), heartbeat).expect("its epoch is the log's");
     let log = cluster.log.clone();
     reach(&handle, move |_| log.image().cluster().broker(NodeId(4)).is_some_and(|it| !it.fenced)).await;
     handle.note_session_ended(NodeId(4));

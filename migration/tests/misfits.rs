@@ -82,7 +82,7 @@ async fn joins(cluster: &Cluster, handle: &MigrationHandle, id: i32) -> BrokerEp
     let (epoch, _) = registered(&cluster.log).expect("it is registered");
     let metadata_offset = cluster.log.image().position().end_offset;
     let heartbeat = BrokerHeartbeat { epoch, metadata_offset, want_fence: false, want_shutdown: false };
-    handle.broker_heartbeats(NodeId(id), heartbeat).expect("its epoch is the log's");
+    handle.handle_broker_heartbeat(NodeId(id), heartbeat).expect("its epoch is the log's");
     let log = cluster.log.clone();
     reach(handle, move |_| registered(&log) == Some((epoch, false))).await;
     epoch

@@ -178,7 +178,7 @@ async fn a_copy_is_kept_before_the_write_and_the_log_is_sealed_after_it() {
         let done = roll_back(&ports(&script), None, options()).await.unwrap();
         assert_eq!(script.told(), expected, "{answers:?}");
         assert_eq!((done.wrote, done.elected, done.plan.stage), (true, Some(NodeId(2)), RollbackStage::RoleHeld));
-        assert_eq!(done.troubles(), [] as [String; 0]);
+        assert_eq!(done.describe_problems(), [] as [String; 0]);
         // A second run finds nothing to write.
         let again = roll_back(&ports(&script), None, options()).await.unwrap();
         assert_eq!((again.wrote, again.plan.stage), (false, RollbackStage::NothingTaken), "{answers:?}");
@@ -209,7 +209,7 @@ async fn a_cluster_that_elects_nobody_is_told_with_the_time_since() {
     let script = Script::new(&[Answer::Done], u32::MAX);
     let done = roll_back(&ports(&script), None, options()).await.unwrap();
     assert_eq!(done.elected, None);
-    let troubles = done.troubles();
+    let troubles = done.describe_problems();
     assert!(troubles[0].contains("5.0 s") && troubles[0].contains("2 are alive"), "{troubles:?}");
     assert!(script.told().contains(&"seal"), "it is given back all the same");
 }

@@ -69,7 +69,7 @@ pub fn provider() -> Arc<CryptoProvider> {
 }
 
 /// The minimum interval between two checks for changed files.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const RELOAD_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A value that is created from files, and again when they change, because certificates are renewed while a controller
 /// is running. Open connections are not affected.
@@ -109,9 +109,9 @@ impl<T: Clone> ReloadingValue<T> {
     }
 
     /// The current value. If the changed files can't be used, the old value is kept and a warning is logged.
-    pub fn now(&self) -> T {
+    pub fn current(&self) -> T {
         let mut present = self.present.lock();
-        if present.looked.elapsed() >= LOOK_EVERY {
+        if present.looked.elapsed() >= RELOAD_CHECK_INTERVAL {
             self.reload_if_changed(&mut present);
         }
         present.value.clone()

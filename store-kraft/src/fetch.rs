@@ -17,7 +17,11 @@ pub(crate) enum FollowerPosition {
 
 /// Whether the epochs alone show that a follower's log is a prefix of ours. This is the common case, in which there is
 /// no need to look for snapshots. An empty follower is better served with a snapshot, if there is one.
-pub(crate) fn is_within(extent: &LogExtent, start: Offset, FollowerEnd { offset, epoch }: FollowerEnd) -> bool {
+pub(crate) fn is_prefix_by_epochs(
+    extent: &LogExtent,
+    start: Offset,
+    FollowerEnd { offset, epoch }: FollowerEnd,
+) -> bool {
     let ours = end_of_epoch(extent, epoch);
     offset > Offset::ZERO && offset >= start && ours.is_some_and(|(ours, end)| ours == epoch && end >= offset)
 }
@@ -32,7 +36,7 @@ pub(crate) fn locate_follower(
     snapshots: &[SnapshotId],
     follower: FollowerEnd,
 ) -> FollowerPosition {
-    if is_within(extent, start, follower) {
+    if is_prefix_by_epochs(extent, start, follower) {
         return FollowerPosition::Within;
     }
     let FollowerEnd { offset, epoch } = follower;

@@ -91,9 +91,9 @@ pub struct KraftLog {
     pub(crate) held: watch::Sender<Option<Offset>>,
     pub(crate) watermark: WatermarkCommitter,
     pub(crate) peers: Option<PeerServices>,
-    pub(crate) attendant: TaskSupervisor,
+    pub(crate) supervisor: TaskSupervisor,
     pub(crate) tasks: Vec<SupervisedTask>,
-    pub(crate) ending: Mutex<Option<ShutdownHandles>>,
+    pub(crate) shutdown_handles: Mutex<Option<ShutdownHandles>>,
     /// The threads that Raft's tasks run on, once the log is open.
     pub(crate) threads: Option<OwnThreads>,
 }
@@ -277,7 +277,7 @@ impl KraftLog {
             members: self.members.clone(),
             roster: self.peers.as_ref().map(|peers| Arc::clone(&peers.roster)),
             health: self.health.clone(),
-            told: None,
+            last_reported: None,
         }
     }
 
@@ -357,7 +357,7 @@ impl KraftLog {
             Some(peers) => peers.announcing.now(),
             None => PeerAnnouncement::new(&self.announcement.now(), self.image().position(), None, None),
         };
-        self.changing()?.add(id, address, PeerRequest::Announce(probe)).await
+        self.membership_changer()?.add(id, address, PeerRequest::Announce(probe)).await
     }
 
     /// Removes a member while the quorum is running. It must not be restarted with its old data directory; the same id
@@ -366,14 +366,14 @@ impl KraftLog {
     /// # Errors
     /// As [`Self::add_voter`]; `Conflict`: it is not a member; `Invalid`: it is the only voter.
     pub async fn remove_voter(&self, id: NodeId) -> Result<()> {
-        self.changing()?.remove(id).await
+        self.membership_changer()?.remove(id).await
     }
 
     /// Runs a task that this controller needs as long as it may lead. If the task panics, the log stops as if its disk
     /// had failed, and another controller takes over. `what` describes the task's purpose. Dropping the returned value
     /// aborts it.
     pub fn attend(&self, what: &'static str, task: impl Future<Output = ()> + Send + 'static) -> SupervisedTask {
-        self.attendant.attend(what, task)
+        self.supervisor.attend(what, task)
     }
 
     /// The folder of Raft's own log. A program may keep small files there that belong to this log, and must go with it.
@@ -411,7 +411,7 @@ impl KraftLog {
     /// # Errors
     /// As [`Self::remove_voter`].
     pub async fn set_seal(&self, seal: Option<QuorumSeal>) -> Result<()> {
-        self.changing()?.seal(seal).await
+        self.membership_changer()?.seal(seal).await
     }
 
     /// The order that every leader must carry out, if there is one.
@@ -425,7 +425,7 @@ impl KraftLog {
     /// # Errors
     /// As [`Self::remove_voter`].
     pub async fn set_standing_order(&self, order: Option<StandingOrder>) -> Result<()> {
-        self.changing()?.order(order).await
+        self.membership_changer()?.order(order).await
     }
 
     /// Waits for at most `within` until these members have everything in this leader's Raft log. Returns those that
@@ -444,7 +444,7 @@ impl KraftLog {
         have(&metrics.borrow_watched())
     }
 
-    fn changing(&self) -> Result<MembershipChanger<'_>> {
+    fn membership_changer(&self) -> Result<MembershipChanger<'_>> {
         let own = self.options.node_id;
         let LeaderAndEpoch { leader, active, .. } = *self.leadership.borrow();
         let leads_a_sealed_one = leader == Some(own) && self.is_sealed();
@@ -533,7 +533,7 @@ impl KraftLog {
     /// `Unavailable` or `Corrupt`: the log had already stopped for another reason, or the last sync failed. No
     /// acknowledged record is lost.
     pub async fn shutdown(&self) -> Result<()> {
-        let ending = self.ending.lock().take();
+        let ending = self.shutdown_handles.lock().take();
         let Some(ShutdownHandles { proposer, threads }) = ending else { return Ok(()) };
         // Without a sender, the proposer ends once all appends are answered.
         self.appends.lock().take();
@@ -700,7 +700,9 @@ impl MetadataLog for KraftLog {
         if image.position().end_offset <= end_offset {
             return Ok(Some(image));
         }
-        if let Some(recent) = self.recent.at_most(end_offset).filter(|recent| recent.position().end_offset >= start) {
+        if let Some(recent) =
+            self.recent.newest_at_or_before(end_offset).filter(|recent| recent.position().end_offset >= start)
+        {
             return Ok(Some(recent));
         }
         let dir = self.layout.partition();

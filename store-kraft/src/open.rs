@@ -117,14 +117,14 @@ pub(crate) async fn open(disk: FileSystem, options: KraftLogOptions) -> Result<(
         None => None,
     };
     let (on_disk, of) = (disk.clone(), options.clone());
-    let found = tokio::task::spawn_blocking(move || find(&on_disk, &of)).await.map_err(unavailable)?;
-    let found = found.map_err(|error| how_to_rebuild(error, &options))?;
+    let found = tokio::task::spawn_blocking(move || recover_directory(&on_disk, &of)).await.map_err(unavailable)?;
+    let found = found.map_err(|error| add_rebuild_advice(error, &options))?;
     start(disk, options, listener, found).await
 }
 
 /// One of several voters is rebuilt from the others. Because it must not forget its votes and acknowledgements, an old
 /// copy of its directory must never take part again.
-fn how_to_rebuild(error: Error, options: &KraftLogOptions) -> Error {
+fn add_rebuild_advice(error: Error, options: &KraftLogOptions) -> Error {
     if error.kind() != ErrorKind::Corrupt || options.peers.is_none() {
         return error;
     }
@@ -159,7 +159,7 @@ fn security(peers: &PeerOptions) -> Result<TransportSecurity> {
     }
 }
 
-fn find(disk: &FileSystem, options: &KraftLogOptions) -> Result<RecoveredDirectory> {
+fn recover_directory(disk: &FileSystem, options: &KraftLogOptions) -> Result<RecoveredDirectory> {
     let layout = DirectoryLayout::new(&options.data_dir);
     let path = layout.meta_properties();
     let not_formatted = || {
@@ -172,7 +172,7 @@ fn find(disk: &FileSystem, options: &KraftLogOptions) -> Result<RecoveredDirecto
     }
     let lock = Arc::new(DirectoryLock::acquire(&layout.lock())?);
     let properties = MetaProperties::read(&path)?.ok_or_else(not_formatted)?;
-    properties.expect(&path, options.node_id, &options.cluster_id)?;
+    properties.check_owner(&path, options.node_id, &options.cluster_id)?;
     refuse_anothers_log(&layout)?;
     for dir in [layout.partition(), layout.raft()] {
         disk.create_dir(&dir)?;
@@ -355,7 +355,7 @@ fn rebuild_images(
     let latest = before.unwrap_or(log.end());
     let base = match load_cached(log, cache, latest, recovery) {
         Some(image) => image,
-        None => from_snapshot(layout, log, latest)?,
+        None => load_newest_snapshot(layout, log, latest)?,
     };
     recovery.replayed_from = base.position().end_offset;
     let mut at_begin = base.clone();
@@ -394,7 +394,7 @@ fn rebuild_if_damaged(
     log: &SegmentWriter,
     id: SnapshotId,
 ) -> Result<Option<String>> {
-    // That of an empty log has no content.
+    // The snapshot of an empty log has no content.
     if id.end_offset == Offset::ZERO {
         return Ok(None);
     }
@@ -404,7 +404,7 @@ fn rebuild_if_damaged(
     };
     // If the log does not reach back to anything earlier, the damage is what the operator needs to know.
     let from_the_start = || (log.start() == Offset::ZERO).then(MetadataImage::empty);
-    let earlier = from_snapshot(layout, log, id.end_offset.plus(-1)).ok().or_else(from_the_start);
+    let earlier = load_newest_snapshot(layout, log, id.end_offset.plus(-1)).ok().or_else(from_the_start);
     let Some(earlier) = earlier else { return Err(damage.into()) };
     let image = replay(log.segments(), &dir, earlier, id.end_offset, |_| {})?;
     if image.position() != id.position() {
@@ -415,7 +415,7 @@ fn rebuild_if_damaged(
     Ok(Some(damage.to_string()))
 }
 
-fn from_snapshot(layout: &DirectoryLayout, log: &SegmentWriter, latest: Offset) -> Result<MetadataImage> {
+fn load_newest_snapshot(layout: &DirectoryLayout, log: &SegmentWriter, latest: Offset) -> Result<MetadataImage> {
     let dir = layout.partition();
     let usable = |end: Offset| end >= log.start() && end <= latest;
     let newest = list_snapshots(&dir)?.into_iter().rev().find(|id| usable(id.end_offset));
@@ -437,7 +437,7 @@ fn incarnation() -> Result<u64> {
     Ok(u64::from_be_bytes(bytes))
 }
 
-async fn meet(
+async fn set_up_peers(
     disk: &FileSystem,
     options: &KraftLogOptions,
     layout: &DirectoryLayout,
@@ -478,9 +478,9 @@ async fn start(
         Ok(config) => Arc::new(config),
         Err(error) => return Err(threads.end(error).await),
     };
-    let meeting = match listener {
+    let peer_setup = match listener {
         None => None,
-        Some(listener) => match meet(&disk, &options, &layout, directory_id, listener).await {
+        Some(listener) => match set_up_peers(&disk, &options, &layout, directory_id, listener).await {
             Ok(meeting) => Some(meeting),
             Err(error) => return Err(threads.end(error).await),
         },
@@ -493,7 +493,7 @@ async fn start(
     // The log's id is the one that was committed, not one that was only written here.
     let decided_name = decided_members.log_id();
     let durable = watch::Sender::new(sidecar.applied.map(|applied| applied.index));
-    let raft_log = raft_log.purging_behind(durable.subscribe());
+    let raft_log = raft_log.with_purge_limit(durable.subscribe());
     let held = watch::Sender::new(sidecar.hold.map(Offset));
     let watermark = watch::Sender::new(None);
     let state = StateMachine::new(sidecar, log, images, raft_log.table());
@@ -529,7 +529,7 @@ async fn start(
     threads.applying = Some(thread);
     let configured = configured_members(&options);
     let network =
-        PeerNetwork { dialer: meeting.as_ref().map(|meeting| Arc::clone(&meeting.dialer)), health: health.clone() };
+        PeerNetwork { dialer: peer_setup.as_ref().map(|meeting| Arc::clone(&meeting.dialer)), health: health.clone() };
     let election_timeout = Duration::from_millis(config.election_timeout_max);
     let raft = match start_raft(own, config, network, raft_log, machine.clone(), &configured).await {
         Ok(raft) => raft,
@@ -550,7 +550,7 @@ async fn start(
         let voters: Vec<_> = if now.all.is_empty() { configured.keys().collect() } else { now.voters.iter().collect() };
         voters == [&options.node_id]
     };
-    if let Some(meeting) = &meeting {
+    if let Some(meeting) = &peer_setup {
         let now = members_receiver.borrow();
         meeting.roster.set_members(if now.all.is_empty() { &configured } else { &now.all }, decided_name);
     }
@@ -563,12 +563,12 @@ async fn start(
         view: view_receiver.clone(),
         leadership,
         members,
-        roster: meeting.as_ref().map(|meeting| Arc::clone(&meeting.roster)),
+        roster: peer_setup.as_ref().map(|meeting| Arc::clone(&meeting.roster)),
         configured,
         unconfirmed_max: timeouts.unconfirmed_max(),
         directory_id,
         resigning: resigning.subscribe(),
-        decided_name,
+        committed_log_id: decided_name,
         changes: changes.clone(),
     };
     let (appends, arriving) = mpsc::unbounded_channel();
@@ -592,7 +592,7 @@ async fn start(
         let follow = update_cache_after_snapshots(cache, Arc::clone(&segments), view_receiver.clone());
         tasks.push(attendant.attend("caching the image", follow));
     }
-    let peers = meeting.map(|meeting| {
+    let peers = peer_setup.map(|meeting| {
         let PeerSetup { listener, listens_at, security, dialer, roster } = meeting;
         let announcing = Arc::new(AnnouncementSource {
             announcement: announcement.clone(),
@@ -638,9 +638,9 @@ async fn start(
         held,
         watermark,
         peers,
-        attendant,
+        supervisor: attendant,
         tasks,
-        ending: Mutex::new(Some(ending)),
+        shutdown_handles: Mutex::new(Some(ending)),
         threads: None,
     };
     Ok((log, is_only_voter))

@@ -20,7 +20,7 @@ use crate::{CommitCounter, KraftLog, QuorumSeal, QuorumStatus, StandingOrder, Su
 /// The task of [`QuorumLog::attend_boxed`].
 pub type BoxedTask = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// A metadata log, and what its quorum agrees on beside the records: members, seal, standing order and watermark.
+/// A metadata log, and what its quorum agrees on besides the records: members, seal, standing order and watermark.
 ///
 /// [`KraftLog`] is the real one, and its methods of the same names state the contract. A simulator has its own.
 #[async_trait]

@@ -12,7 +12,7 @@ use crate::log::damage::LogError;
 
 /// Why a small file could not be written.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum SealError {
+pub(crate) enum ChecksummedFileError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     #[error("can't encode {kind:?}: {source}")]
@@ -20,8 +20,13 @@ pub(crate) enum SealError {
 }
 
 /// Durably replaces the file's value: after a crash it has either the old value or the new one.
-pub(crate) fn write<T: Serialize>(disk: &FileSystem, path: &Path, kind: ValueKind, value: &T) -> Result<(), SealError> {
-    let value = codec::encode(kind, value).map_err(|source| SealError::Encode { kind, source })?;
+pub(crate) fn write<T: Serialize>(
+    disk: &FileSystem,
+    path: &Path,
+    kind: ValueKind,
+    value: &T,
+) -> Result<(), ChecksummedFileError> {
+    let value = codec::encode(kind, value).map_err(|source| ChecksummedFileError::Encode { kind, source })?;
     let mut bytes = crc32c::crc32c(&value).to_be_bytes().to_vec();
     bytes.extend(value);
     Ok(disk.replace(path, &bytes)?)

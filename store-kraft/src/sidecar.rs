@@ -22,7 +22,7 @@ use crate::log::damage::LogError;
 use crate::log::epochs::EpochCheckpoint;
 use crate::quorum::proposal::StoredPosition;
 use crate::raftlog::{StoredLastMembership, StoredLogId};
-use crate::sealed_file::{self, SealError};
+use crate::sealed_file::{self, ChecksummedFileError};
 use crate::watermark::StoredWatermark;
 
 /// The sidecar's content: see the module.
@@ -101,7 +101,7 @@ impl Sidecar {
     }
 
     /// Writes the sidecar durably. The Kafka log must be synced up to `end_offset`.
-    pub(crate) fn write(&self, disk: &FileSystem, raft_dir: &Path) -> Result<(), SealError> {
+    pub(crate) fn write(&self, disk: &FileSystem, raft_dir: &Path) -> Result<(), ChecksummedFileError> {
         sealed_file::write(disk, &Self::path(raft_dir), ValueKind::Sidecar, self)
     }
 

@@ -4,7 +4,7 @@
 //! Brokers set a znode's list when they create it, and `zookeeper.set.acl` may have been turned on years after the
 //! first topic. One znode's list therefore says nothing about another's, so all of them are read. The exception is a
 //! cluster with more than [`PARTITIONS_READ_MAX`] partitions, where that takes minutes, because ZooKeeper can't read
-//! lists in batches. There, each topic's own znode and the state of its last partition, the oldest and the newest, stand for those between.
+//! lists in batches. There, each topic's own znode and the state of its last partition, the oldest and the newest, represent the rest.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use metadata_core::error::Result;
 
-use crate::backup::{ZkBackup, with_list};
+use crate::backup::{ZkBackup, for_each_acl};
 use crate::client::config::ZkClientConfig;
 use crate::client::{ZkAcl, ZkAclEntry, ZkConnector, ZkPermissions, ZkSession};
 use crate::error::connect_error;
@@ -97,9 +97,9 @@ impl AccessLists {
     }
 
     async fn add_containers(&mut self, session: &Arc<dyn ZkSession>, client: &ZkClientConfig) -> Result<()> {
-        let known = known(client);
+        let known = client_identities(client);
         let containers = path::containers().map(|path| (path, ())).collect();
-        with_list(session.as_ref(), containers, |path, (), acl| self.check_znode(&path, &acl, &known)).await
+        for_each_acl(session.as_ref(), containers, |path, (), acl| self.check_znode(&path, &acl, &known)).await
     }
 
     async fn add_contained(
@@ -109,7 +109,7 @@ impl AccessLists {
         partitions_max: usize,
     ) -> Result<()> {
         let reader = BulkReader::new(Arc::clone(session), Arc::<ReadCounters>::default());
-        let known = known(client);
+        let known = client_identities(client);
         let containers: BTreeSet<String> = path::containers().collect();
         let children = reader.children_of(containers.iter().cloned().collect()).await?;
         let within = containers
@@ -127,11 +127,11 @@ impl AccessLists {
         let of_topics =
             of_topics.flat_map(|(topic, names)| znodes_of_topic(topic, names.unwrap_or_default(), reads_all));
         let of_topics = of_topics.map(|path| (path, ())).collect();
-        with_list(session.as_ref(), of_topics, |path, (), acl| self.check_znode(&path, &acl, &known)).await?;
+        for_each_acl(session.as_ref(), of_topics, |path, (), acl| self.check_znode(&path, &acl, &known)).await?;
         for some in trees.chunks(TREES_AT_ONCE) {
             let found = reader.walk(some.to_vec(), |_| true).await?;
             let written = found.into_keys().filter(|path| is_written(path)).map(|path| (path, ()));
-            with_list(session.as_ref(), written.collect(), |path, (), acl| self.check_znode(&path, &acl, &known))
+            for_each_acl(session.as_ref(), written.collect(), |path, (), acl| self.check_znode(&path, &acl, &known))
                 .await?;
         }
         Ok(())
@@ -139,7 +139,7 @@ impl AccessLists {
 
     /// The same for a backup that was already read, access lists included.
     pub fn of(backup: &ZkBackup, client: &ZkClientConfig) -> Self {
-        let (mut lists, known) = (Self::default(), known(client));
+        let (mut lists, known) = (Self::default(), client_identities(client));
         backup.znodes.iter().for_each(|(path, znode)| lists.check_znode(path, &znode.acl, &known));
         lists
     }
@@ -157,7 +157,7 @@ impl AccessLists {
             let writers = writers(acl).map(name).collect::<Vec<_>>().join(", ");
             self.locked.entry(writers).or_insert_with(ZnodeGroup::none).add(path);
         }
-        if is_owned(acl) {
+        if is_secure_acl(acl) {
             self.owned.get_or_insert_with(ZnodeGroup::none).add(path);
         }
     }
@@ -188,7 +188,7 @@ fn znodes_of_topic(topic: String, partitions: Vec<String>, reads_all: bool) -> V
 }
 
 /// This client's identities, as scheme and user.
-fn known(client: &ZkClientConfig) -> Vec<(&str, &str)> {
+fn client_identities(client: &ZkClientConfig) -> Vec<(&str, &str)> {
     let known = [("sasl", &client.sasl), ("digest", &client.digest)];
     known.into_iter().filter_map(|(scheme, it)| Some((scheme, it.as_ref()?.user.as_str()))).collect()
 }
@@ -255,7 +255,7 @@ fn may_write(acl: &ZkAcl, known: &[(&str, &str)]) -> bool {
 }
 
 /// Whether this is a list as brokers set it with `zookeeper.set.acl`.
-fn is_owned(acl: &ZkAcl) -> bool {
+fn is_secure_acl(acl: &ZkAcl) -> bool {
     writers(acl).any(|entry| matches!(entry.scheme.as_ref(), "sasl" | "x509"))
         && !writers(acl).any(|entry| entry.scheme == "world")
 }
@@ -308,7 +308,7 @@ mod tests {
             (vec![read], kafka, false, false),
         ] {
             let acl = ZkAcl::new(entries);
-            assert_eq!((may_write(&acl, known), is_owned(&acl)), (writes, owned), "{acl:?} {known:?}");
+            assert_eq!((may_write(&acl, known), is_secure_acl(&acl)), (writes, owned), "{acl:?} {known:?}");
         }
     }
 

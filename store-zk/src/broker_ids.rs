@@ -7,7 +7,7 @@
 //! disconnected.
 //!
 //! Kafka's controller deletes a report in `/log_dir_event_notification` once it has read it. We leave it there, so that
-//! every later leader finds it too. It counts for as long as the run of the broker that made it.
+//! every later leader finds it too. It counts until the broker that reported it restarts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use crate::znode::broker::{BrokerIdZnode, is_controller};
 use crate::znode::notification::decode_log_dir_event;
 use crate::znode::path;
 
-/// How long to wait before the next look while `/brokers/ids` does not exist or ZooKeeper can't be reached.
+/// How long to wait before retrying while `/brokers/ids` does not exist or ZooKeeper can't be reached.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Watches `/brokers/ids` over a session of its own.

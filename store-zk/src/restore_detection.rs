@@ -39,7 +39,7 @@ impl RestoreFlags {
 }
 
 /// Whether a ZooKeeper with this `/controller_epoch` and this marker has less than it once confirmed.
-pub(crate) fn went_back(
+pub(crate) fn is_behind_watermark(
     confirmed: Option<ZkWatermark>,
     epoch: ZkControllerEpoch,
     marker: Option<&MigrationMarker>,
@@ -72,7 +72,7 @@ mod tests {
 
     fn marker(position: Position, sync: SyncState) -> Option<MigrationMarker> {
         let chain = ChainState {
-            quorum: QuorumIdentity::of_kafkas("c"),
+            quorum: QuorumIdentity::for_apache_kafka("c"),
             epoch_zk_version: ZkVersion(1),
             epoch_began: None,
             sync,
@@ -112,7 +112,11 @@ mod tests {
             ("nothing is known", None, 4, at(71), &log, false),
             ("nothing was copied", confirmed, 4, None, &ExpectedContent::Nothing, false),
         ] {
-            assert_eq!(went_back(confirmed, ZkControllerEpoch(epoch), marker.as_ref(), expected), is_restore, "{what}");
+            assert_eq!(
+                is_behind_watermark(confirmed, ZkControllerEpoch(epoch), marker.as_ref(), expected),
+                is_restore,
+                "{what}"
+            );
         }
     }
 }

@@ -22,7 +22,7 @@ use metadata_core::store::{
 use tokio::sync::{Mutex, Notify, watch};
 
 use crate::broker_ids::ZkBrokerIds;
-use crate::chain::claim::{HeldClaim, RoleClaimant, claim, parse_position, survey};
+use crate::chain::claim::{HeldClaim, RoleClaimant, claim, read_position, survey};
 use crate::chain::{ActorOptions, ChainWriter, ControllerZnodeRegistration, start};
 use crate::client::{REQUEST_SIZE_MAX_DEFAULT, SessionState, ZkConnector, ZkSession};
 use crate::error::connect_error;
@@ -129,11 +129,11 @@ pub struct ZkStore {
     options: ZkStoreOptions,
     counters: Arc<ReadCounters>,
     foreign_writes: Arc<AtomicU64>,
-    left_out: Arc<parking_lot::Mutex<Vec<UnrepresentableEntity>>>,
+    oversized_entities: Arc<parking_lot::Mutex<Vec<UnrepresentableEntity>>>,
     held_back: Arc<parking_lot::Mutex<Vec<ImportProblem>>>,
     /// A session for reading and claiming. A writer takes over the session of its claim, and a new one is opened here.
     session: Mutex<Option<Arc<dyn ZkSession>>>,
-    waiting: Mutex<Option<PendingClaim>>,
+    pending_claim: Mutex<Option<PendingClaim>>,
     imported: parking_lot::Mutex<Option<ImportResult>>,
     /// Whether the store was loaded since the last claim.
     loaded: Arc<AtomicBool>,
@@ -148,10 +148,10 @@ impl ZkStore {
             options,
             counters: Arc::default(),
             foreign_writes: Arc::default(),
-            left_out: Arc::default(),
+            oversized_entities: Arc::default(),
             held_back: Arc::default(),
             session: Mutex::new(None),
-            waiting: Mutex::new(None),
+            pending_claim: Mutex::new(None),
             imported: parking_lot::Mutex::new(None),
             loaded: Arc::default(),
             restore: Arc::default(),
@@ -175,8 +175,8 @@ impl ZkStore {
 
     /// What the last writer of this store left as it is in ZooKeeper because it is too large for a request. It is
     /// synchronized once it fits.
-    pub fn left_out(&self) -> Vec<UnrepresentableEntity> {
-        self.left_out.lock().clone()
+    pub fn oversized_entities(&self) -> Vec<UnrepresentableEntity> {
+        self.oversized_entities.lock().clone()
     }
 
     /// What brokers have written into ZooKeeper while the last writer of this store was active and the log can't hold,
@@ -266,7 +266,7 @@ impl MetadataStore for ZkStore {
         let session = self.ensure_session().await?;
         // Read behind everything that this session or an earlier one wrote, because a follower that lags must not
         // answer.
-        let position = parse_position(&session).await?;
+        let position = read_position(&session).await?;
         let reader = BulkReader::new(session, Arc::clone(&self.counters));
         let context =
             ImportContext { secret: self.options.secret.clone(), metadata_version: self.options.metadata_version };
@@ -285,7 +285,7 @@ impl MetadataStore for ZkStore {
     }
 
     async fn read_position(&self) -> Result<Position> {
-        parse_position(&self.ensure_session().await?).await
+        read_position(&self.ensure_session().await?).await
     }
 
     async fn survey(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimSurvey> {
@@ -302,7 +302,7 @@ impl MetadataStore for ZkStore {
         let mut claimed = ClaimGrant::new(leadership, held.marker.position, held.next);
         claimed.batch_end = held.chain().and_then(|chain| chain.batch_end);
         self.restore.publish(held.chain().is_some_and(|chain| chain.restored));
-        *self.waiting.lock().await = Some(PendingClaim { session, claimant, expected: expected.clone(), held });
+        *self.pending_claim.lock().await = Some(PendingClaim { session, claimant, expected: expected.clone(), held });
         Ok(claimed)
     }
 
@@ -314,7 +314,7 @@ impl MetadataStore for ZkStore {
             )
         };
         let waiting = {
-            let mut slot = self.waiting.lock().await;
+            let mut slot = self.pending_claim.lock().await;
             let claimed_last =
                 slot.take_if(|waiting| claimed.leadership.fence == StoreFence::ZooKeeper(waiting.held.zk));
             claimed_last.ok_or_else(stale)?
@@ -336,13 +336,13 @@ impl MetadataStore for ZkStore {
             deletions_share_max: self.options.deletions_share_max,
             counters: Arc::clone(&self.counters),
             foreign_writes: Arc::clone(&self.foreign_writes),
-            left_out: Arc::clone(&self.left_out),
+            oversized_entities: Arc::clone(&self.oversized_entities),
             held_back: Arc::clone(&self.held_back),
             loaded: Arc::clone(&self.loaded),
             overrules: held.chain().is_some_and(|chain| chain.sync == fencing::SyncState::Overruling),
             accepts_loss: self.options.accepts_loss,
             restore: Arc::clone(&self.restore),
-            shared: noticed.clone(),
+            settings_changed: noticed.clone(),
             now: self.options.now,
         };
         let expected = waiting.expected.without_overruling();

@@ -44,7 +44,7 @@ pub(crate) async fn compare(
     let projector = ImageProjector::new(image, &context);
     let import = ImportContext { secret: options.secret.clone(), metadata_version: image.metadata_version_or_lowest() };
     let reader = BulkReader::new(Arc::clone(session), Arc::clone(counters));
-    let written_by_kafka = options.quorum.identity().is_kafkas().then(|| image.metadata_version_or_lowest());
+    let written_by_kafka = options.quorum.identity().is_apache_kafka().then(|| image.metadata_version_or_lowest());
     let compared = CompareContext { written_by_kafka, ..CompareContext::from(&context) };
     let mut comparer = ZnodeComparer::new(compared, differences_max);
     for kind in EntityKind::ALL.into_iter().filter(|kind| *kind != EntityKind::Containers) {
@@ -73,7 +73,7 @@ pub(crate) async fn compare(
     // The rest: containers, and znodes that belong to no entity.
     let rest = reader
         .walk(ROOTS.iter().map(|root| (*root).to_owned()).collect(), |path| {
-            matches!(ProjectedEntity::at(path), None | Some(ProjectedEntity::Containers))
+            matches!(ProjectedEntity::from_path(path), None | Some(ProjectedEntity::Containers))
         })
         .await?;
     let rest = rest.into_iter().filter(|(path, _)| path != path::PRODUCER_IDS).collect();
@@ -88,7 +88,11 @@ pub(crate) async fn compare(
         comparison.differences.truncate(differences_max.saturating_sub(1));
         let (oracle, candidate) = ("what ZooKeeper has confirmed", "less: ZooKeeper went back in time");
         let (oracle, candidate) = (Some(oracle.to_owned()), Some(candidate.to_owned()));
-        comparison.differences.push(EntityDifference { entity: path::MIGRATION.to_owned(), oracle, candidate });
+        comparison.differences.push(EntityDifference {
+            entity: path::MIGRATION.to_owned(),
+            expected: oracle,
+            actual: candidate,
+        });
     }
     comparison.differences.sort_by(|one, other| one.entity.cmp(&other.entity));
     comparison.ignored_requests = read_admin_requests(&reader).await?.iter().map(ToolRequest::path).collect();
@@ -114,7 +118,8 @@ pub(crate) async fn find_differing_settings(
     let projector = ImageProjector::new(image, &context);
     let import = ImportContext { secret: options.secret.clone(), metadata_version: image.metadata_version_or_lowest() };
     let reader = BulkReader::new(Arc::clone(session), Arc::clone(counters));
-    let entities: BTreeSet<ProjectedEntity> = paths.iter().filter_map(|path| ProjectedEntity::at(path)).collect();
+    let entities: BTreeSet<ProjectedEntity> =
+        paths.iter().filter_map(|path| ProjectedEntity::from_path(path)).collect();
     let entities: Vec<ProjectedEntity> = entities.into_iter().collect();
     let mut comparer = ZnodeComparer::new((&context).into(), usize::MAX);
     for chunk in entities.chunks(ENTITIES_PER_CHUNK) {

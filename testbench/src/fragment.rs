@@ -80,8 +80,11 @@ fn flags<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
             None => value,
         };
         let default: Vec<_> = argument.get_default_values().iter().map(|it| it.to_string_lossy()).collect();
-        let default =
-            if default.is_empty() || !takes_value || argument.is_hide_default_value_set() { String::new() } else { format!(" ({})", default.join(", ")) };
+        let default = if default.is_empty() || !takes_value || argument.is_hide_default_value_set() {
+            String::new()
+        } else {
+            format!(" ({})", default.join(", "))
+        };
         format!("| `{name}` | {}{default} |\n", help.replace('|', "\\|"))
     };
     let rows: String = shown.map(row).collect();
@@ -120,7 +123,7 @@ fn settings_with(role: SettingOwner) -> String {
 
 fn metrics() -> String {
     let row = |family: &MetricFamily| {
-        let total = if family.counts { "_total" } else { "" };
+        let total = if family.is_counter { "_total" } else { "" };
         format!("| `{}{total}` | {} |\n", family.name, family.help)
     };
     let rows: String = MetricsReading::default().families().iter().map(row).collect();

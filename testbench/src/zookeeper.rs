@@ -29,7 +29,7 @@ pub(crate) async fn open_or_start(
     }
     let options = ServerOptions { heap: HEAP.to_owned(), tick: TICK, ..ServerOptions::default() };
     let server = start_zookeeper(options, shell).await?;
-    let args = ZooKeeperArgs::at(server.address().parse::<ConnectString>()?);
+    let args = ZooKeeperArgs::from_connect_string(server.address().parse::<ConnectString>()?);
     Ok((args.open(shell)?, Some(server)))
 }
 
@@ -92,7 +92,7 @@ mod tests {
     #[test]
     fn large_work_gets_a_longer_session_and_keeps_a_longer_one() {
         for (configured, expected) in [(18, 60), (90, 90)] {
-            let args = ZooKeeperArgs::at("a:1".parse().unwrap());
+            let args = ZooKeeperArgs::from_connect_string("a:1".parse().unwrap());
             let mut zookeeper = args.open(&Shell::new("test", false)).unwrap();
             zookeeper.settings.client.session_timeout = Duration::from_secs(configured);
             let zookeeper = for_large_work(zookeeper).unwrap();

@@ -90,7 +90,7 @@ fn by_us(file: &Path) -> Option<BTreeMap<String, String>> {
     let variable = |name: &str| (name == VARIABLE.0).then(|| VARIABLE.1.to_owned());
     let resolved = resolve(&Properties::read(file).ok()?, variable);
     let entries = resolved.properties.iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
-    resolved.unread.is_empty().then(|| entries.collect())
+    resolved.unreadable_keys.is_empty().then(|| entries.collect())
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use controller::DataDir;
 use controller::failure::Failure;
-use controller::hand_over::{KAFKA_PROPERTIES, may_follow};
+use controller::hand_over::{KAFKA_PROPERTIES, check_left_behind};
 use local_process::free_port;
 use metadata_core::id::NodeId;
 use metadata_core::log::{AppendRequest, MetadataLog as _};
@@ -68,7 +68,7 @@ fn with_the_log_of(from: &Path, dir: &Path, id: NodeId) {
 
 async fn may_join(dir: &Path, file: &Properties) -> Result<(), Failure> {
     file.write(&dir.join(KAFKA_PROPERTIES)).unwrap();
-    may_follow(&DataDir::read(dir).unwrap().unwrap()).await
+    check_left_behind(&DataDir::read(dir).unwrap().unwrap()).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

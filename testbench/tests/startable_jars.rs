@@ -4,7 +4,7 @@ use futures::{StreamExt as _, stream};
 use kafka_config::Properties;
 use kafka_config::kraft_mode::find_refusals;
 use testbench::kafka::{KafkaInstallation, TestedRelease};
-use zk2kraft::restart::ask_kafka;
+use zk2kraft::restart::validate_config_with_kafka;
 
 /// A configuration that every release accepts.
 const GOOD: &str = "process.roles=broker\nnode.id=1\ncontroller.quorum.voters=3000@localhost:1\nlog.dirs=/nowhere\n\
@@ -40,7 +40,8 @@ async fn kafka_refuses_what_we_refuse() {
                 if !key.is_empty() {
                     config.set(key, value);
                 }
-                let (theirs, ours) = (ask_kafka(&folder, &config).await.unwrap(), find_refusals(&config));
+                let (theirs, ours) =
+                    (validate_config_with_kafka(&folder, &config).await.unwrap(), find_refusals(&config));
                 let found = (theirs.is_none(), ours.is_empty());
                 assert_eq!(found, (accepted, accepted), "{release}: {key}={value}: {theirs:?}, {ours:?}");
             }

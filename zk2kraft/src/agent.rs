@@ -1,5 +1,5 @@
-//! The Java agent for brokers in KRaft mode beside releases before 3.5 (`docs/guides/old-releases.md`). This program has its source, which is
-//! built where the new release is.
+//! The Java agent for brokers in KRaft mode beside releases before 3.5 (`docs/guides/old-releases.md`). This program embeds its source, which is
+//! compiled on the machine that has the new release.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -39,7 +39,7 @@ pub fn build(libs: &Path, folder: &Path) -> Result<PathBuf, Failure> {
 }
 
 /// The line of a failed build that says why.
-pub(crate) fn find_reason(said: &str) -> String {
+pub(crate) fn find_reason(stderr: &str) -> String {
     let is_cause = |line: &&str| line.contains("agent stops") || line.contains("error:");
-    said.lines().find(is_cause).or(said.lines().last()).unwrap_or("it printed nothing").trim().to_owned()
+    stderr.lines().find(is_cause).or(stderr.lines().last()).unwrap_or("it printed nothing").trim().to_owned()
 }

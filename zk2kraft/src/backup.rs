@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use controller::failure::{Failure, unread};
+use controller::failure::{Failure, zookeeper_read_failure};
 use kafka_config::Properties;
 use store_zk::backup::{BackupOrigin, ZkBackup};
 use store_zk::client::config::{PasswordEncoderSettings, ZkSettings};
@@ -12,7 +12,7 @@ use store_zk::fake::FakeZooKeeper;
 
 use crate::cli::{Shell, ZooKeeperArgs, ZooKeeperTarget};
 
-/// The ZooKeeper of the flags: a live one, or a backup file.
+/// Opens the ZooKeeper that the flags name: a live one, or a backup file.
 ///
 /// # Errors
 /// As [`load_in_memory`] and [`ZooKeeperArgs::open`].
@@ -32,7 +32,7 @@ pub(crate) fn open_live_or_backup(
 /// # Errors
 /// It can't be reached, or refuses a read.
 pub async fn read(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
-    ZkBackup::read(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(unread)
+    ZkBackup::read(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(zookeeper_read_failure)
 }
 
 /// The same without access lists, which is faster, and enough for callers that only read.
@@ -40,15 +40,15 @@ pub async fn read(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
 /// # Errors
 /// As [`read`].
 pub(crate) async fn read_without_access_lists(zookeeper: &ZooKeeperTarget) -> Result<ZkBackup, Failure> {
-    ZkBackup::read_without_lists(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(unread)
+    ZkBackup::read_without_lists(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(zookeeper_read_failure)
 }
 
 /// Reads until nothing changes any longer; also returns the znodes that kept changing.
 ///
 /// # Errors
 /// As [`read`].
-pub(crate) async fn read_at_rest(zookeeper: &ZooKeeperTarget) -> Result<(ZkBackup, Vec<String>), Failure> {
-    ZkBackup::read_at_rest(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(unread)
+pub(crate) async fn read_until_stable(zookeeper: &ZooKeeperTarget) -> Result<(ZkBackup, Vec<String>), Failure> {
+    ZkBackup::read_at_rest(zookeeper.connector.as_ref(), origin(zookeeper)).await.map_err(zookeeper_read_failure)
 }
 
 fn origin(zookeeper: &ZooKeeperTarget) -> BackupOrigin {

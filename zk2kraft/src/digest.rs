@@ -54,7 +54,7 @@ impl FamilyDigest {
 
 /// The name of a record's family, and the record without what changes by itself; `None` for records that no operator
 /// creates.
-fn lasting(record: MetadataRecord) -> Option<(&'static str, MetadataRecord)> {
+fn strip_volatile_fields(record: MetadataRecord) -> Option<(&'static str, MetadataRecord)> {
     let name = match MetadataFamily::of(&record)? {
         MetadataFamily::Features | MetadataFamily::Registrations | MetadataFamily::ProducerIds => return None,
         MetadataFamily::Topics if matches!(record, MetadataRecord::Partition(_)) => "partitions",
@@ -84,7 +84,7 @@ fn digests(image: &MetadataImage) -> BTreeMap<&'static str, (u64, String)> {
     let mut families: BTreeMap<&'static str, Vec<[u8; 32]>> = BTreeMap::new();
     // The highest version holds every image.
     for VersionedRecord { record, version } in image.to_records_at(MetadataVersion::HIGHEST).into_iter().flatten() {
-        let Some((family, record)) = lasting(record) else { continue };
+        let Some((family, record)) = strip_volatile_fields(record) else { continue };
         let mut bytes = Vec::new();
         if let Err(error) = (VersionedRecord { record, version }).encode(&mut bytes) {
             tracing::warn!(%error, family, "a record is left out of the digest");

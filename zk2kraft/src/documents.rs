@@ -17,7 +17,7 @@ pub(crate) fn assert_fields_are_documented<'a>(fields: impl IntoIterator<Item = 
 }
 
 /// Checks that the program accepts a command line. Words may be in single quotes.
-pub(crate) fn assert_can_be_typed(line: &str) {
+pub(crate) fn assert_command_line_parses(line: &str) {
     let parts = line.split('\'').enumerate();
     let words = parts.flat_map(|(at, part)| if at % 2 == 1 { vec![part] } else { part.split_whitespace().collect() });
     if let Err(error) = crate::program::command_line::<crate::ProgramVerb>("zk2kraft").try_get_matches_from(words) {

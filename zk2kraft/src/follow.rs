@@ -14,7 +14,7 @@ use crate::cli::{InterruptSignal, ProgressDisplay, Shell};
 use crate::wording::{describe_copy, labelled_lines};
 
 /// How often to check the progress of states that don't report it.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long to follow a migration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,7 +55,7 @@ pub async fn follow(
     let mut status = controller.watch();
     let mut narrator = StatusNarrator::new(topics, shell);
     let mut ended = Box::pin(controller.wait_until_ended());
-    let mut look = interval(LOOK_EVERY);
+    let mut look = interval(POLL_INTERVAL);
     let mut closed = false;
     loop {
         {
@@ -63,7 +63,7 @@ pub async fn follow(
             // The brokers get their own controller back before the failure is reported.
             let gives_back = now.state == DriverState::Blocked
                 && now.blocked_by != Some(ErrorKind::Corrupt)
-                && controller.sees_a_takeover_through();
+                && controller.is_taking_over();
             if let Some(failure) = explain_stop(&now).filter(|_| !gives_back && !controller.is_rolling_back()) {
                 return Err(failure);
             }
@@ -117,7 +117,7 @@ impl CountingBar {
     }
 
     /// A late report does not move the bar back.
-    fn reach(&mut self, done: u64) {
+    fn advance_to(&mut self, done: u64) {
         self.bar.advance(done.saturating_sub(self.done));
         self.done = self.done.max(done);
     }
@@ -144,7 +144,7 @@ impl<'a> StatusNarrator<'a> {
             lines.push(format!("{}: {}", status.state, crate::wording::explain_state(status.state, status.decision)));
         }
         if status.state == DriverState::ZkMigration {
-            self.copy(status);
+            self.show_copy_progress(status);
         }
         if self.reason != status.reason {
             self.reason.clone_from(&status.reason);
@@ -164,11 +164,13 @@ impl<'a> StatusNarrator<'a> {
         (self.copying, self.walking, self.read_before) = (None, None, None);
     }
 
-    fn copy(&mut self, status: &MigrationStatus) {
+    fn show_copy_progress(&mut self, status: &MigrationStatus) {
         let name = MetadataRecord::from(TopicRecord::default()).name();
         let topics = status.copy.by_type.get(name).copied().unwrap_or_default();
         let (total, shell) = (self.topics, self.shell);
-        self.copying.get_or_insert_with(|| CountingBar::new(shell.progress("copy", "topics", total))).reach(topics);
+        self.copying
+            .get_or_insert_with(|| CountingBar::new(shell.progress("copy", "topics", total)))
+            .advance_to(topics);
     }
 
     /// Shows the progress of states that walk over ZooKeeper before there is anything else to count: the look before
@@ -189,7 +191,7 @@ impl<'a> StatusNarrator<'a> {
         if read > 0 {
             let shell = self.shell;
             let walking = self.walking.get_or_insert_with(|| CountingBar::new(shell.progress(label, "znodes", total)));
-            walking.reach(read);
+            walking.advance_to(read);
         }
     }
 }

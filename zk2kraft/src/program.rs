@@ -26,11 +26,11 @@ pub trait VerbSet: Subcommand {
 }
 
 /// The verbs that only hold other verbs.
-pub(crate) const HOMES: [&str; 2] = ["step", "tool"];
+pub(crate) const VERB_GROUPS: [&str; 2] = ["step", "tool"];
 
 /// Every verb that does something, with the words that name it, for example `step go`.
 pub fn all_verbs(program: &Command) -> impl Iterator<Item = (Vec<&str>, &Command)> {
-    program.get_subcommands().flat_map(|verb| match HOMES.contains(&verb.get_name()) {
+    program.get_subcommands().flat_map(|verb| match VERB_GROUPS.contains(&verb.get_name()) {
         true => verb.get_subcommands().map(|inner| (vec![verb.get_name(), inner.get_name()], inner)).collect(),
         false => vec![(vec![verb.get_name()], verb)],
     })
@@ -73,7 +73,7 @@ pub fn run<V: VerbSet>(name: &'static str) -> ExitCode {
     let parsed = command.clone().try_get_matches().and_then(|matches| read::<V>(&matches));
     let (verb, typed, shared) = match parsed {
         Ok(parsed) => parsed,
-        Err(error) => return not_parsed(&error, &command).into(),
+        Err(error) => return report_parse_error(&error, &command).into(),
     };
     start_logging(shared.verbose, shared.log_format);
     let shell = Shell::new(&typed, shared.json);
@@ -82,13 +82,13 @@ pub fn run<V: VerbSet>(name: &'static str) -> ExitCode {
 }
 
 fn read<V: VerbSet>(matches: &ArgMatches) -> Result<(V, String, GlobalFlags), clap::Error> {
-    let home = matches.subcommand().filter(|(name, _)| HOMES.contains(name)).map_or(matches, |(_, home)| home);
+    let home = matches.subcommand().filter(|(name, _)| VERB_GROUPS.contains(name)).map_or(matches, |(_, home)| home);
     let typed = home.subcommand_name().unwrap_or_default().to_owned();
     Ok((V::from_arg_matches(matches)?, typed, GlobalFlags::from_arg_matches(matches)?))
 }
 
 /// Prints clap's message. Everything except help and version is wrong usage, for which `--json` prints its object, too.
-fn not_parsed(error: &clap::Error, command: &Command) -> ExitStatus {
+fn report_parse_error(error: &clap::Error, command: &Command) -> ExitStatus {
     // The reader may be gone.
     drop(error.print());
     if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) {
@@ -101,13 +101,13 @@ fn not_parsed(error: &clap::Error, command: &Command) -> ExitStatus {
         // Only a known verb is repeated, because any other word may be a misplaced secret.
         let typed = std::env::args_os().filter_map(|argument| argument.into_string().ok());
         let failure = failure.next("run the verb with --help");
-        Shell::new(verb_typed(command, typed), true).print_object(false, failure.to_object());
+        Shell::new(find_verb_in_arguments(command, typed), true).print_object(false, failure.to_object());
     }
     ExitStatus::Usage
 }
 
 /// The first argument that is a verb, or an empty string.
-fn verb_typed(command: &Command, arguments: impl Iterator<Item = String>) -> String {
+fn find_verb_in_arguments(command: &Command, arguments: impl Iterator<Item = String>) -> String {
     let is_verb = |argument: &String| all_verbs(command).any(|(_, verb)| verb.get_name() == argument);
     arguments.skip(1).find(is_verb).unwrap_or_default()
 }
@@ -148,7 +148,7 @@ mod tests {
         for (line, verb) in
             [("zk2kraft --json status --no 7", "status"), ("status --json statos", ""), ("zk2kraft", "")]
         {
-            assert_eq!(verb_typed(&command, line.split(' ').map(str::to_owned)), verb, "{line}");
+            assert_eq!(find_verb_in_arguments(&command, line.split(' ').map(str::to_owned)), verb, "{line}");
         }
     }
 }

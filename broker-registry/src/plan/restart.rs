@@ -1,7 +1,7 @@
 //! A new run of a broker inherits nothing from the previous one.
 //!
 //! Kafka does not sync messages to disk, so after a power cut a broker may lack the end of its logs. If it stayed the
-//! leader, its followers would cut off what it has lost. So a restart counts as a failure followed by a start, even if
+//! leader, its followers would truncate what it has lost. So a restart counts as a failure followed by a start, even if
 //! no controller saw the broker gone (`KafkaController.processBrokerChange`, "bounced brokers").
 //!
 //! | the previous run in the log | instead of registering the new run |
@@ -31,6 +31,6 @@ pub(super) fn retire_previous_run(planned: PlannedChange, view: &ClusterView<'_>
     }
     let is_copying = view.settings.holds_role && view.image.zk_migration_state() == ZkMigrationState::PreMigration;
     let tally = view.image.topics().tally();
-    let has_partitions = tally.led_by(planned.id) + tally.in_sync_on(planned.id) > 0;
+    let has_partitions = tally.leader_count(planned.id) + tally.in_sync_count(planned.id) > 0;
     (!is_copying && !has_partitions).then_some(planned)
 }

@@ -5,7 +5,7 @@ use metadata_core::image::BrokerRegistration;
 use metadata_core::metadata_version::MetadataVersion;
 
 use super::{ChangeReason, PlannedChange, RegistrationChange, RegistrationEpoch, RegistrationPlan};
-use crate::obstacles::obstacles;
+use crate::obstacles::find_registration_obstacles;
 use crate::reasons::{UnreadyBroker, UnreadyReason};
 use crate::registration::check_registration;
 use crate::sessions::BrokerSession;
@@ -20,7 +20,7 @@ pub(super) fn plan(id: NodeId, view: &ClusterView<'_>, planned: &mut Registratio
     };
     planned.changes.extend(decided.map(|(change, reason)| PlannedChange { id, change, reason }));
     if let Some(presence) = view.present(id) {
-        let reasons = obstacles(id, presence, view).into_iter();
+        let reasons = find_registration_obstacles(id, presence, view).into_iter();
         planned.kept_out.extend(reasons.map(|reason| UnreadyBroker { id, reason }));
     }
 }
@@ -66,7 +66,7 @@ fn with_session(
             return match check_registration(request, view) {
                 Ok(()) => {
                     let registration = request.to_registration(BrokerEpoch(-1), true);
-                    Some((register(registration, RegistrationEpoch::Next), ChangeReason::Asked))
+                    Some((register(registration, RegistrationEpoch::Next), ChangeReason::RegistrationRequested))
                 }
                 Err(refusal) => {
                     planned.kept_out.push(UnreadyBroker { id, reason: UnreadyReason::Refused(refusal) });
@@ -89,7 +89,7 @@ fn with_session(
     if wanted != *registered && check_registration(request, view).is_ok() {
         return Some((register(wanted, RegistrationEpoch::Known(registered.epoch)), ChangeReason::Changed));
     }
-    let decided = heard(session, registered, view.metadata_version());
+    let decided = decide_from_heartbeat(session, registered, view.metadata_version());
     decided.filter(|(_, reason)| *reason != ChangeReason::CaughtUp || !lacks_zookeeper(id, registered, view))
 }
 
@@ -105,14 +105,18 @@ fn register(registration: BrokerRegistration, epoch: RegistrationEpoch) -> Regis
 
 /// The change that a heartbeat of this registration asks for (Kafka:
 /// `BrokerHeartbeatManager.calculateNextBrokerState`).
-fn heard(session: &BrokerSession, registered: &BrokerRegistration, version: MetadataVersion) -> RegistrationDecision {
+fn decide_from_heartbeat(
+    session: &BrokerSession,
+    registered: &BrokerRegistration,
+    version: MetadataVersion,
+) -> RegistrationDecision {
     let heartbeat = session.heartbeat.filter(|it| it.epoch == registered.epoch)?;
     let epoch = registered.epoch;
     if heartbeat.want_shutdown {
         // Fence it as it leaves: clients are no longer sent there, and the next process with its id need not wait for
         // the session to end.
         let can_say_so = version >= MetadataVersion::V3_3_IV3;
-        if session.departure == Some(ShutdownProgress::MayGo) || !can_say_so {
+        if session.shutdown_progress == Some(ShutdownProgress::MayStop) || !can_say_so {
             return fence(registered, ChangeReason::ShutsDown);
         }
         let begins = !registered.fenced && !registered.in_controlled_shutdown;

@@ -7,15 +7,17 @@ use metadata_core::id::{BrokerEpoch, NodeId};
 use metadata_core::image::{BrokerRegistration, FeatureRange};
 use metadata_core::metadata_version::MetadataVersion;
 
-use super::{ChangeReason, PlannedChange, RegistrationChange, RegistrationEpoch, RegistrationPlan, migrates};
+use super::{
+    ChangeReason, PlannedChange, RegistrationChange, RegistrationEpoch, RegistrationPlan, registers_zookeeper_brokers,
+};
 use crate::facts::BrokerRecordFacts;
 use crate::incarnation::watched_incarnation;
-use crate::obstacles::{endpoints, obstacles};
+use crate::obstacles::{endpoints, find_registration_obstacles};
 use crate::reasons::UnreadyBroker;
 use crate::view::ClusterView;
 
 pub(super) fn plan(id: NodeId, view: &ClusterView<'_>, planned: &mut RegistrationPlan) {
-    let Some(watched) = view.watched.filter(|_| migrates(view)) else { return };
+    let Some(watched) = view.watched.filter(|_| registers_zookeeper_brokers(view)) else { return };
     let registered = view.registered(id);
     let fence = |reason| {
         let unfenced = registered.filter(|it| !it.fenced)?;
@@ -25,7 +27,7 @@ pub(super) fn plan(id: NodeId, view: &ClusterView<'_>, planned: &mut Registratio
         planned.changes.extend(fence(ChangeReason::Vanished));
         return;
     };
-    let reasons = obstacles(id, presence, view);
+    let reasons = find_registration_obstacles(id, presence, view);
     if !reasons.is_empty() {
         // An entry that can't be parsed may be unchanged, which is not a reason to take a working broker's leaders
         // away.
@@ -42,7 +44,7 @@ pub(super) fn plan(id: NodeId, view: &ClusterView<'_>, planned: &mut Registratio
         Some(it) if it.incarnation_id != wanted.incarnation_id => {
             Some((register(wanted, own), ChangeReason::Restarted))
         }
-        Some(it) if !says_the_same(it, &wanted) => {
+        Some(it) if !has_same_content(it, &wanted) => {
             let wanted =
                 BrokerRegistration { fenced: it.fenced, in_controlled_shutdown: it.in_controlled_shutdown, ..wanted };
             Some((register(wanted, RegistrationEpoch::Known(it.epoch)), ChangeReason::Changed))
@@ -81,7 +83,7 @@ fn registration(id: NodeId, presence: &BrokerPresence, view: &ClusterView<'_>) -
     })
 }
 
-fn says_the_same(one: &BrokerRegistration, other: &BrokerRegistration) -> bool {
+fn has_same_content(one: &BrokerRegistration, other: &BrokerRegistration) -> bool {
     let said = |it: &BrokerRegistration| (it.endpoints.clone(), it.features.clone(), it.rack.clone());
     said(one) == said(other) && one.is_migrating_zk_broker == other.is_migrating_zk_broker
 }

@@ -88,7 +88,7 @@ pub enum RegistrationRefusal {
     /// Two of its log directories have the same id.
     DuplicateDirectory(DirectoryId),
     /// One of its log directories belongs to another broker.
-    DirectoryOf {
+    DirectoryOfOtherBroker {
         /// The directory's id.
         directory: DirectoryId,
         /// The broker that it belongs to.
@@ -119,14 +119,14 @@ pub enum RegistrationRefusal {
         /// The levels that it supports.
         supported: Option<FeatureRange>,
     },
-    /// It comes in KRaft mode for the first time, has replicas, and the embedding controller has never compared its topic
+    /// It starts in KRaft mode for the first time, has replicas, and the embedding controller has never compared its topic
     /// ids with the log's.
     TopicIdsNotCompared,
     /// It comes in KRaft mode from ZooKeeper mode, or is new, and has a metadata log, which may be that of another quorum.
     LogOfAnotherAttempt,
     /// It comes in KRaft mode from ZooKeeper mode, or is new, and has not shown yet whether it has a metadata log.
-    LogNotAskedFor,
-    /// It comes in KRaft mode without the Java agent, and brokers before Kafka 3.5 take part in the migration.
+    LogNotRequested,
+    /// It registers in KRaft mode without the Java agent, and brokers before Kafka 3.5 take part in the migration.
     AgentMissing,
 }
 
@@ -144,13 +144,13 @@ impl RegistrationRefusal {
             | Self::TopicIdsNotCompared
             | Self::LogOfAnotherAttempt
             | Self::AgentMissing
-            | Self::LogNotAskedFor => ResponseError::BrokerIdNotRegistered,
+            | Self::LogNotRequested => ResponseError::BrokerIdNotRegistered,
             Self::HasAControllersId
             | Self::NoInterBrokerListener { .. }
             | Self::NoLogDirectory
             | Self::ReservedDirectory(_)
             | Self::DuplicateDirectory(_)
-            | Self::DirectoryOf { .. }
+            | Self::DirectoryOfOtherBroker { .. }
             | Self::SeveralDirectories { .. } => ResponseError::InvalidRegistration,
             Self::OtherMetadataVersion { .. } | Self::UnsupportedFeature { .. } => ResponseError::UnsupportedVersion,
         }
@@ -201,7 +201,7 @@ impl fmt::Display for RegistrationRefusal {
                 "was started without the Java agent, so it could not replicate from brokers before Kafka 3.5, and they would lose \
                  the offsets that it commits: start it with -javaagent in KAFKA_OPTS, as docs/guides/old-releases.md shows",
             ),
-            Self::LogNotAskedFor => f.write_str("has not asked for the metadata log yet: it will retry"),
+            Self::LogNotRequested => f.write_str("has not asked for the metadata log yet: it will retry"),
             Self::NoInterBrokerListener { wanted } => write!(
                 f,
                 "has no listener {wanted}, which the controllers need to reach it: set their inter.broker.listener.name to one that every broker has"
@@ -209,7 +209,7 @@ impl fmt::Display for RegistrationRefusal {
             Self::NoLogDirectory => f.write_str("sent no log directory ids"),
             Self::ReservedDirectory(id) => write!(f, "has a log directory with the reserved id {id}"),
             Self::DuplicateDirectory(id) => write!(f, "has two log directories with the id {id}"),
-            Self::DirectoryOf { directory, owner } => {
+            Self::DirectoryOfOtherBroker { directory, owner } => {
                 write!(
                     f,
                     "has log directory {directory}, which belongs to broker {owner}: check whether a disk was copied"

@@ -117,7 +117,7 @@ fn check_directories(request: &RegistrationRequest, view: &ClusterView<'_>) -> R
     let mut others = view.image.cluster().brokers().filter(|(id, _)| *id != request.id);
     let foreign = others.find_map(|(owner, registration)| {
         let shared = registration.directories.iter().find(|it| seen.contains(it))?;
-        Some(RegistrationRefusal::DirectoryOf { directory: *shared, owner })
+        Some(RegistrationRefusal::DirectoryOfOtherBroker { directory: *shared, owner })
     });
     foreign.map_or(Ok(()), Err)
 }

@@ -63,7 +63,7 @@ impl World {
 
     /// Writes what is planned now, and returns it.
     pub(crate) fn settle_once(&mut self) -> RegistrationPlan {
-        let planned = registrations(&self.view());
+        let planned = plan_registrations(&self.view());
         let base = self.image.position().end_offset;
         let written = records(&planned.changes, base, self.view().metadata_version());
         // Every planned record can be encoded in Kafka's format, and is written at the offset that its epoch names.
@@ -83,7 +83,7 @@ impl World {
                 return;
             }
         }
-        panic!("the plan never settles: {:?}", registrations(&self.view()));
+        panic!("the plan never settles: {:?}", plan_registrations(&self.view()));
     }
 
     pub(crate) fn come(&mut self, id: i32, czxid: i64) {
@@ -129,7 +129,7 @@ impl World {
 
     /// Why a broker is kept out.
     pub(crate) fn kept_out(&self, id: i32) -> Vec<UnreadyReason> {
-        let planned = registrations(&self.view());
+        let planned = plan_registrations(&self.view());
         planned.kept_out.into_iter().filter(|it| it.id == NodeId(id)).map(|it| it.reason).collect()
     }
 }

@@ -25,7 +25,7 @@ fn a_broker_in_zookeeper_is_registered_field_by_field_as_a_migrating_one() {
     let mut presence = BrokerPresence { rack: Some("r1".into()), ..znode(7, 5) };
     presence.endpoints.insert("EXTERNAL".into(), ssl);
     world.watch(7, presence);
-    let planned = registrations(&world.view());
+    let planned = plan_registrations(&world.view());
     let written = records(&planned.changes, Offset(40), MetadataVersion::V3_9_IV0);
     let [first, second] = written.as_slice() else { panic!("{written:?}") };
     let MetadataRecord::RegisterBroker(record) = &first.record else { panic!("{first:?}") };
@@ -50,7 +50,7 @@ fn a_broker_in_zookeeper_is_registered_field_by_field_as_a_migrating_one() {
 fn below_3_7_iv2_no_directories_are_written_and_nothing_is_claimed_that_nobody_said() {
     let mut world = World::at(MetadataVersion::V3_6_IV1, ZkMigrationState::PreMigration);
     world.come(1, 5);
-    let written = records(&registrations(&world.view()).changes, Offset(2), MetadataVersion::V3_6_IV1);
+    let written = records(&plan_registrations(&world.view()).changes, Offset(2), MetadataVersion::V3_6_IV1);
     let MetadataRecord::RegisterBroker(record) = &written[0].record else { panic!("{written:?}") };
     assert_eq!((written[0].version, record.features.len()), (2, 0));
 }
@@ -107,7 +107,7 @@ fn while_the_watch_is_blind_nobody_appears_and_nobody_vanishes() {
     world.come(1, 5);
     world.settle();
     world.watched = None;
-    assert_eq!(registrations(&world.view()), RegistrationPlan::default());
+    assert_eq!(plan_registrations(&world.view()), RegistrationPlan::default());
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn nothing_is_written_because_of_zookeeper_unless_a_migration_goes_on() {
     let mut world = World::new();
     world.image = metadata_core::image::MetadataImage::empty();
     world.come(1, 5);
-    assert_eq!(registrations(&world.view()), RegistrationPlan::default());
+    assert_eq!(plan_registrations(&world.view()), RegistrationPlan::default());
 }
 
 /// S4, S5, S41, S42, S43, S45, S10: a broker that joins late and does not fit is reported and can do no harm; one that
@@ -280,7 +280,7 @@ fn a_broker_that_asks_is_its_own_source() {
     world.come(1, 10);
     world.settle();
     assert_eq!(world.registered(1), FENCED, "the watch does not register a broker that could register itself");
-    assert_eq!(world.kept_out(1), [UnreadyReason::WithoutTheFlag]);
+    assert_eq!(world.kept_out(1), [UnreadyReason::MigrationFlagMissing]);
 }
 
 #[test]
@@ -359,7 +359,7 @@ fn a_broker_that_shuts_down_hands_over_and_goes_once_the_others_know() {
     let (mut world, [first, second, third]) = led_by_the_first(world, kraft_request);
     let wants = BrokerHeartbeat { want_shutdown: true, ..heartbeat(first) };
     for _ in 0..2 {
-        assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::HandsOver)));
+        assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::MovingLeaders)));
         world.settle();
         assert_eq!(world.stands(1), (false, true));
     }
@@ -374,10 +374,10 @@ fn a_broker_that_shuts_down_hands_over_and_goes_once_the_others_know() {
     world.settle();
     assert_eq!(world.stands(1), (false, true));
     world.beat(3, knows(third)).unwrap();
-    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::MayGo)));
+    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::MayStop)));
     world.settle();
     assert_eq!(world.stands(1), (true, true));
-    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::MayGo)), "its answer was lost");
+    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::MayStop)), "its answer was lost");
     elect(&mut world, 2, &[2]);
     // The next process need not wait for the session to end.
     assert_eq!(world.ask(kraft_request(1, 2)), Ok(()));
@@ -392,10 +392,10 @@ fn nobody_waits_for_brokers_in_zookeeper_mode_to_read_the_log() {
     (1..=3).for_each(|id| world.come(id, 5));
     let (mut world, [first, ..]) = led_by_the_first(world, zk_request);
     let wants = BrokerHeartbeat { want_shutdown: true, ..heartbeat(first) };
-    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::HandsOver)));
+    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::MovingLeaders)));
     world.settle();
     led_by(&mut world, 2);
-    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::MayGo)));
+    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::MayStop)));
     world.settle();
     assert_eq!(world.stands(1), (true, true));
 }
@@ -418,7 +418,7 @@ fn a_new_controller_does_not_take_silence_for_knowledge() {
     world.sessions.expire(NodeId(3));
     world.settle();
     assert!(world.epoch(3) == third && world.registered(3) == Some((true, false)));
-    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::MayGo)));
+    assert_eq!(world.beat(1, wants), Ok(Some(ShutdownProgress::MayStop)));
 }
 
 /// Below 3.3-IV3 no record shows a controlled shutdown: the broker is fenced, and its leaders move then.

@@ -80,7 +80,7 @@ proptest! {
             happens(&mut world, it);
         }
         world.settle();
-        prop_assert_eq!(registrations(&world.view()).changes, vec![]);
+        prop_assert_eq!(plan_registrations(&world.view()).changes, vec![]);
         for (id, registration) in world.image.cluster().brokers() {
             let kraft_serves = !registration.fenced && !registration.is_migrating_zk_broker;
             let zk_alive = world.watched.as_ref().is_some_and(|it| it.contains_key(&id));

@@ -90,7 +90,7 @@ fn with_a_channel_brokers_must_be_registered() {
 #[test]
 fn no_claim_with_no_broker_there_one_missing_or_one_not_yet_asked() {
     use ProbeResult::{Failed, Passed};
-    use UnreadyReason::{NotProbed, Unreachable, Untold};
+    use UnreadyReason::{CannotBeServed, NotProbed, Unreachable};
     let missing = || UnreadyReason::Missing { replicas: 3 };
     let (ids, silence) = (|| "other ids".to_owned(), || "no answer".to_owned());
     let silent = || Some(ProbeResult::Unreachable(silence()));
@@ -100,15 +100,15 @@ fn no_claim_with_no_broker_there_one_missing_or_one_not_yet_asked() {
         ("both have passed", &[], Some(Passed), &[], vec![]),
         ("no broker is there", &[1, 2], Some(Passed), &[], vec![(1, missing()), (2, missing())]),
         ("one is missing", &[2], Some(Passed), &[], vec![(2, missing())]),
-        ("it had failed", &[2], Some(Failed(ids())), &[], vec![(2, missing()), (2, Untold(ids()))]),
+        ("it had failed", &[2], Some(Failed(ids())), &[], vec![(2, missing()), (2, CannotBeServed(ids()))]),
         ("it is left out", &[2], Some(Failed(ids())), &[2], vec![]),
         ("the other one is left out", &[2], Some(Passed), &[1], vec![(2, missing())]),
         ("one was not asked yet", &[], None, &[], vec![(2, NotProbed)]),
         ("and is left out", &[], None, &[2], vec![(2, NotProbed)]),
         ("one can't be reached", &[], silent(), &[], vec![(2, Unreachable(silence()))]),
         ("and is left out", &[], silent(), &[2], vec![]),
-        ("one runs and has failed", &[], Some(Failed(ids())), &[], vec![(2, Untold(ids()))]),
-        ("and is left out", &[], Some(Failed(ids())), &[2], vec![(2, Untold(ids()))]),
+        ("one runs and has failed", &[], Some(Failed(ids())), &[], vec![(2, CannotBeServed(ids()))]),
+        ("and is left out", &[], Some(Failed(ids())), &[2], vec![(2, CannotBeServed(ids()))]),
     ];
     for (what, gone, of_two, left_out, expected) in rows {
         let mut world = World::new();

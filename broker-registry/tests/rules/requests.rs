@@ -164,7 +164,7 @@ fn each_rule_refuses_with_kafkas_error() {
                 w.settle();
                 r.log_dirs.push(directory(2));
             },
-            Some((Refusal::DirectoryOf { directory: directory(2), owner: NodeId(2) }, 119)),
+            Some((Refusal::DirectoryOfOtherBroker { directory: directory(2), owner: NodeId(2) }, 119)),
         ),
         (
             "S43: several directories before 3.7-IV2",

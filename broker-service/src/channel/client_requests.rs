@@ -85,7 +85,7 @@ impl BrokerConnection {
     ///
     /// # Errors
     /// As [`Self::ask`]. Some of the requests may have taken effect.
-    pub(crate) async fn ask_often<R>(
+    pub(crate) async fn ask_pipelined<R>(
         &mut self,
         request: &R,
         count: usize,
@@ -95,7 +95,7 @@ impl BrokerConnection {
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        self.link.ask_often(request, count, version, self.own).await
+        self.link.ask_pipelined(request, count, version, self.own).await
     }
 }
 

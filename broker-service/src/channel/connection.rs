@@ -24,8 +24,8 @@ use super::update_encoding::QueuedMessage;
 use crate::convert::broker;
 use crate::error::KafkaError;
 
-/// Requests of at least this many bytes are sent by turns: see [`LargeRequestLimiter`].
-const LARGE: usize = 1 << 20;
+/// Requests of more than this many bytes need a permit: see [`LargeRequestLimiter`].
+const LARGE_REQUEST_BYTES: usize = 1 << 20;
 
 /// The number of large requests that are sent at the same time. A hundred brokers with a million partitions get 5 GB.
 /// If all of it were sent at once, every request would time out before it was complete, and the network would be busy
@@ -44,7 +44,7 @@ impl Default for LargeRequestLimiter {
 
 impl LargeRequestLimiter {
     async fn acquire_for(&self, body: &[Bytes]) -> Option<SemaphorePermit<'_>> {
-        let is_large = body.iter().map(Bytes::len).sum::<usize>() > LARGE;
+        let is_large = body.iter().map(Bytes::len).sum::<usize>() > LARGE_REQUEST_BYTES;
         if is_large { self.0.acquire().await.ok() } else { None }
     }
 }
@@ -60,29 +60,29 @@ pub(super) struct BrokerRoute {
 pub(super) async fn deliver(
     route: BrokerRoute,
     queue: Arc<RequestQueue>,
-    troubles: Arc<ChannelErrors>,
-    turns: Arc<LargeRequestLimiter>,
+    errors: Arc<ChannelErrors>,
+    large_request_limiter: Arc<LargeRequestLimiter>,
 ) {
     let receiver = &route.receiver;
     let mut link: Option<BrokerLink> = None;
     let mut pauses = RetryBackoff::default();
-    let mut said = String::new();
+    let mut last_logged_reason = String::new();
     loop {
         let message = queue.wait_for_first().await;
-        let outcome = attempt(&route, &mut link, &queue, &message, &turns).await;
-        troubles.note(receiver.id, outcome.as_ref().map(drop));
+        let outcome = attempt(&route, &mut link, &queue, &message, &large_request_limiter).await;
+        errors.note(receiver.id, outcome.as_ref().map(drop));
         match outcome {
             Ok(refused) => {
-                said.clear();
+                last_logged_reason.clear();
                 pauses.note_success();
                 queue.mark_answered(&message, refused);
             }
             Err(trouble) => {
                 link = None;
                 let reason = trouble.to_string();
-                if reason != said {
+                if reason != last_logged_reason {
                     tracing::warn!(broker = %receiver.id, reason, "a broker in ZooKeeper mode could not be reached; retrying");
-                    said = reason;
+                    last_logged_reason = reason;
                 }
                 sleep(pauses.pause_after(&trouble)).await;
             }
@@ -96,14 +96,14 @@ async fn attempt(
     link: &mut Option<BrokerLink>,
     queue: &RequestQueue,
     message: &QueuedMessage,
-    turns: &LargeRequestLimiter,
+    large_request_limiter: &LargeRequestLimiter,
 ) -> Result<Vec<String>, ChannelError> {
-    let usable = link.take().filter(|link| link.good_until.is_none_or(|until| Instant::now() < until));
+    let usable = link.take().filter(|link| link.session_expires_at.is_none_or(|until| Instant::now() < until));
     let link = match usable {
         Some(usable) => link.insert(usable),
         None => link.insert(connect_to_registered_run(route, message.controller()).await?),
     };
-    let answered = send_message(route.receiver.id, link, queue, message, turns).await?;
+    let answered = send_message(route.receiver.id, link, queue, message, large_request_limiter).await?;
     if answered.codes.contains(&KafkaError::KafkaStorageError.code()) {
         queue.note_storage_error();
     }
@@ -116,9 +116,9 @@ fn refusals(
     message: &QueuedMessage,
     answered: ResponseErrors,
 ) -> Result<Vec<String>, ChannelError> {
-    let ResponseErrors { codes, of_other_topics } = answered;
-    let whole = codes.first().copied().unwrap_or_default();
-    check_authorized(whole)?;
+    let ResponseErrors { codes, id_conflicts: of_other_topics } = answered;
+    let top_level_code = codes.first().copied().unwrap_or_default();
+    check_authorized(top_level_code)?;
     for error in errors_in(&codes) {
         // Sending it again would not help; the next change is sent all the same (Kafka logs this too).
         tracing::warn!(broker = %receiver.id, request = message.name(), error, "a broker in ZooKeeper mode refuses a request");
@@ -148,7 +148,7 @@ pub(super) async fn connect(
     let endpoint = receiver.endpoint.as_ref();
     let endpoint =
         endpoint.ok_or_else(|| "its registration lacks the listener at which controllers reach it".to_owned())?;
-    security.towards(endpoint)?.connect(own).await
+    security.for_endpoint(endpoint)?.connect(own).await
 }
 
 /// Connects to a broker that will refuse whatever is meant for an earlier run of it.
@@ -162,10 +162,10 @@ async fn connect_to_registered_run(route: &BrokerRoute, own: NodeId) -> Result<B
     check_release(link.read_release(own).await?, oldest_release)?;
     if let (ControllerMode::KRaft, Some(epoch)) = (receiver.mode, receiver.epoch) {
         let outdated = StopReplicaRequest::default().with_is_k_raft_controller(true).with_broker_epoch(epoch.0 - 1);
-        if stop_nothing(&mut link, outdated, own).await? != KafkaError::StaleBrokerEpoch.code() {
+        if send_empty_stop_replica(&mut link, outdated, own).await? != KafkaError::StaleBrokerEpoch.code() {
             let reason = "it has been restarted, and is registered again once the session of its previous run has \
                           expired (broker.session.timeout.ms)";
-            return Err(ChannelError::Passing(reason.to_owned()));
+            return Err(ChannelError::Transient(reason.to_owned()));
         }
     }
     Ok(link)
@@ -175,7 +175,7 @@ async fn connect_to_registered_run(route: &BrokerRoute, own: NodeId) -> Result<B
 ///
 /// # Errors
 /// There is no response, or the controller is not authorized, which Kafka checks first (`KafkaApis.handleStopReplicaRequest`).
-pub(super) async fn stop_nothing(
+pub(super) async fn send_empty_stop_replica(
     link: &mut BrokerLink,
     request: StopReplicaRequest,
     own: NodeId,
@@ -186,12 +186,12 @@ pub(super) async fn stop_nothing(
     check_authorized(code).map(|()| code)
 }
 
-/// The result of a request.
+/// The errors in a broker's response.
 struct ResponseErrors {
     /// The error code of the response, and those of its partitions.
     codes: Vec<i16>,
     /// The topics that the controller can't manage there: the broker's replicas belong to others. Half a sentence.
-    of_other_topics: Option<String>,
+    id_conflicts: Option<String>,
 }
 
 /// Sends a request, and reads the response.
@@ -200,19 +200,19 @@ async fn send_message(
     link: &mut BrokerLink,
     queue: &RequestQueue,
     message: &QueuedMessage,
-    turns: &LargeRequestLimiter,
+    large_request_limiter: &LargeRequestLimiter,
 ) -> Result<ResponseErrors, ChannelError> {
     let own = message.controller();
-    let mut of_other_topics = None;
+    let mut id_conflicts = None;
     let codes = match message {
         QueuedMessage::LeaderAndIsr(it) => {
             let answer = send_leader_and_isr(link, to, &mut leader_and_isr(it)).await?;
             queue.note_offline_replicas(it, &answer);
-            of_other_topics = topic_ids::of_other_topics(&answer, it);
-            if let Some(reason) = &of_other_topics {
+            id_conflicts = topic_ids::describe_id_conflicts(&answer, it);
+            if let Some(reason) = &id_conflicts {
                 tracing::warn!(broker = %to, reason, "a broker refuses requests for replicas under other topic ids");
             }
-            let known_epoch = known_epoch(it.stamp);
+            let known_epoch = known_epoch_error_code(it.stamp);
             let partitions = answer.topics.iter().flat_map(|topic| &topic.partition_errors);
             std::iter::once(answer.error_code)
                 .chain(partitions.map(|it| it.error_code).filter(|code| Some(*code) != known_epoch))
@@ -221,22 +221,22 @@ async fn send_message(
         QueuedMessage::UpdateMetadata(stamp, encoded) => {
             let version = link.read_control_versions(own).await?.update_metadata;
             let body = encoded.encode_body_for(*stamp, version).await?;
-            let turn = turns.acquire_for(&body).await;
+            let turn = large_request_limiter.acquire_for(&body).await;
             let answer = link.ask_encoded::<UpdateMetadataRequest>(&body, turn, version, own);
             vec![answer.await?.error_code]
         }
         QueuedMessage::StopReplica(it) => delete(to, link, it).await?,
     };
-    Ok(ResponseErrors { codes, of_other_topics })
+    Ok(ResponseErrors { codes, id_conflicts })
 }
 
 /// The error for each partition whose leader epoch the broker knows already, if it takes this controller for one in
 /// ZooKeeper mode: it has nothing to do there.
-fn known_epoch(stamp: propagate::RequestStamp) -> Option<i16> {
+fn known_epoch_error_code(stamp: propagate::RequestStamp) -> Option<i16> {
     (stamp.mode == ControllerMode::ZooKeeper).then_some(KafkaError::StaleControllerEpoch.code())
 }
 
-/// The errors among codes, each once.
+/// The name of each error in `codes`, with a count if it repeats.
 fn errors_in(codes: &[i16]) -> Vec<String> {
     let mut counted: BTreeMap<i16, usize> = BTreeMap::new();
     codes.iter().filter(|code| **code != 0).for_each(|code| *counted.entry(*code).or_default() += 1);

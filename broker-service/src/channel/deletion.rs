@@ -23,7 +23,7 @@ use super::error::ChannelError;
 use super::link::BrokerLink;
 use super::open_logs::send_leader_and_isr;
 use super::requests::{leader_and_isr, stop_replica};
-use super::topic_ids::list;
+use super::topic_ids::format_topic_list;
 use crate::convert::{broker, from_kafka, to_kafka, topic_name};
 use crate::error::KafkaError;
 
@@ -39,7 +39,7 @@ pub(super) async fn delete(
     let (mut confirmed, mut namesakes, mut failures) = (Vec::new(), Vec::new(), Vec::new());
     let mut unasked: Vec<&StoppedTopic> = request.topics.iter().collect();
     while !unasked.is_empty() {
-        let (asked, later) = split_off_namesakes(unasked);
+        let (asked, later) = split_off_duplicate_names(unasked);
         let mut probe = build_id_probe(request, &asked);
         // An earlier deletion under the same name may have closed a log.
         link.opened_logs.forget(&probe);
@@ -47,7 +47,7 @@ pub(super) async fn delete(
         link.opened_logs.forget(&probe);
         if answer.error_code != 0 {
             // The error concerns the whole request, and StopReplica would get the same one.
-            return check_is_current(answer.error_code).map(|()| vec![answer.error_code]);
+            return fail_on_stale_epoch(answer.error_code).map(|()| vec![answer.error_code]);
         }
         let codes = answer.topics.iter().flat_map(|it| &it.partition_errors).map(|it| it.error_code);
         failures.extend(codes.filter(|code| *code == KafkaError::KafkaStorageError.code()));
@@ -60,7 +60,7 @@ pub(super) async fn delete(
     }
     if !namesakes.is_empty() {
         // Most often because the topics were created again since.
-        let topics = list(namesakes.into_iter());
+        let topics = format_topic_list(namesakes.into_iter());
         tracing::info!(broker = %broker_id, topics, "topics were removed from a broker that has replicas of other topics under the same names; these are kept");
     }
     if confirmed.is_empty() {
@@ -69,7 +69,7 @@ pub(super) async fn delete(
     let request = StopReplicaRequest { stamp: request.stamp, topics: confirmed };
     let version = link.read_control_versions(controller_id).await?.stop_replica;
     let answer = link.ask(&stop_replica(&request), version, controller_id).await?;
-    check_is_current(answer.error_code)?;
+    fail_on_stale_epoch(answer.error_code)?;
     Ok(std::iter::once(answer.error_code)
         .chain(answer.partition_errors.iter().map(|it| it.error_code))
         .chain(failures)
@@ -78,10 +78,10 @@ pub(super) async fn delete(
 
 /// A broker that refuses a deletion for an outdated epoch may go on leading the topic, for example after it has renewed its session. So
 /// that does not count as an answer, which would free the topic's name. The deletion stays in the queue until a new one replaces it.
-fn check_is_current(code: i16) -> Result<(), ChannelError> {
+fn fail_on_stale_epoch(code: i16) -> Result<(), ChannelError> {
     match KafkaError::of_code(code) {
         Some(error @ (KafkaError::StaleBrokerEpoch | KafkaError::StaleControllerEpoch)) => {
-            Err(ChannelError::Passing(format!("it refuses to delete replicas, with {error}")))
+            Err(ChannelError::Transient(format!("it refuses to delete replicas, with {error}")))
         }
         _ => Ok(()),
     }
@@ -89,7 +89,7 @@ fn check_is_current(code: i16) -> Result<(), ChannelError> {
 
 /// The first topic of each name, and the rest: a request can contain a name only once, but a topic may have been
 /// created and deleted again.
-fn split_off_namesakes(topics: Vec<&StoppedTopic>) -> (Vec<&StoppedTopic>, Vec<&StoppedTopic>) {
+fn split_off_duplicate_names(topics: Vec<&StoppedTopic>) -> (Vec<&StoppedTopic>, Vec<&StoppedTopic>) {
     let mut names = BTreeSet::new();
     topics.into_iter().partition(|topic| names.insert(&*topic.name))
 }

@@ -22,11 +22,11 @@ pub struct DeliveryState {
     /// accepted everything.
     pub refused: Vec<String>,
     /// The offset up to which the newest answered request reflects the log (exclusive).
-    pub told: Option<Offset>,
+    pub delivered_end: Option<Offset>,
     /// The oldest unanswered request.
     pub unanswered: Option<UnansweredRequest>,
     /// Why it does not accept requests, as half a sentence that follows "broker 1".
-    pub trouble: Option<String>,
+    pub last_error: Option<String>,
     /// Its replicas in log directories that have failed.
     pub offline: OfflineReplicas,
 }
@@ -50,11 +50,11 @@ pub struct DeliveryMonitor {
 
 impl DeliveryMonitor {
     /// The state of each broker that currently gets requests.
-    pub fn now(&self) -> BTreeMap<NodeId, DeliveryState> {
+    pub fn snapshot(&self) -> BTreeMap<NodeId, DeliveryState> {
         let trouble = |id| self.troubles.as_ref()?.borrow().get(&id).cloned();
         self.queues()
             .into_iter()
-            .map(|(id, queue)| (id, DeliveryState { trouble: trouble(id), ..queue.delivery() }))
+            .map(|(id, queue)| (id, DeliveryState { last_error: trouble(id), ..queue.delivery() }))
             .collect()
     }
 

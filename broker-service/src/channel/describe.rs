@@ -28,8 +28,8 @@ const BROKER: i8 = 4;
 /// Every broker from 1.1 on supports this version.
 const VERSION: i16 = 1;
 
-/// A preview does not wait any longer.
-const ASKED_WITHIN: Duration = Duration::from_secs(5);
+/// How long to wait for a broker's settings.
+const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Requests all settings of broker `id`, because it is not known in advance which listeners have their own. The
 /// synonyms have the static values that dynamic ones override.
@@ -45,7 +45,7 @@ fn request(id: NodeId) -> DescribeConfigsRequest {
 ///
 /// # Errors
 /// The broker does not return them.
-fn described(results: &[DescribeConfigsResult]) -> Result<BrokerSettings, SettingsDenied> {
+fn parse_settings(results: &[DescribeConfigsResult]) -> Result<BrokerSettings, SettingsDenied> {
     if let Some(refused) = results.iter().map(|result| result.error_code).find(|code| *code != 0) {
         let name = KafkaError::of_code(refused).map_or_else(|| format!("error {refused}"), |error| error.to_string());
         return Err(SettingsDenied::new(format!("the controllers may not read the settings ({name})")));
@@ -84,7 +84,7 @@ pub(super) async fn read_settings(
     id: NodeId,
 ) -> Result<Result<BrokerSettings, SettingsDenied>, ChannelError> {
     let release = Some(link.read_release(own).await?);
-    let described = described(&link.ask(&request(id), VERSION, own).await?.results);
+    let described = parse_settings(&link.ask(&request(id), VERSION, own).await?.results);
     Ok(described.map(|mut settings| {
         settings.release = release;
         settings
@@ -114,8 +114,8 @@ pub(crate) async fn verify_broker_id(
     id: NodeId,
     security: &ChannelSecurity,
 ) -> Result<(), ChannelError> {
-    let mut link = security.towards(endpoint).map_err(ChannelError::refused)?.connect(NodeId::NONE).await?;
-    link.patience = ASKED_WITHIN;
+    let mut link = security.for_endpoint(endpoint).map_err(ChannelError::refused)?.connect(NodeId::NONE).await?;
+    link.response_timeout = DESCRIBE_TIMEOUT;
     match read_setting(&mut link, NodeId::NONE, id, "inter.broker.protocol.version").await? {
         Some(_) => Ok(()),
         None => Err(ChannelError::Refused(format!("{}:{} does not answer for that id", endpoint.host, endpoint.port))),
@@ -154,8 +154,8 @@ pub async fn describe_broker_at(
 
 /// Applies the time limit of a preview.
 async fn limit_time<T>(asking: impl Future<Output = Result<T, ChannelError>>) -> Result<T, ChannelError> {
-    let late = |_| format!("it did not respond within {} s", ASKED_WITHIN.as_secs());
-    timeout(ASKED_WITHIN, asking).await.map_err(late)?
+    let late = |_| format!("it did not respond within {} s", DESCRIBE_TIMEOUT.as_secs());
+    timeout(DESCRIBE_TIMEOUT, asking).await.map_err(late)?
 }
 
 /// The settings with which a running broker was started, whatever has replaced them since. The value is `None` if the
@@ -169,7 +169,7 @@ pub async fn read_start_settings(
     security: &ChannelSecurity,
 ) -> Result<BTreeMap<String, Option<String>>, ChannelError> {
     let results = limit_time(ask_broker(endpoint, security, NodeId::NONE, &request(id), VERSION)).await?.results;
-    described(&results)?;
+    parse_settings(&results)?;
     let configs = results.into_iter().flat_map(|result| result.configs);
     let synonyms = configs.flat_map(|config| config.synonyms);
     let given = synonyms.filter(|synonym| origin(synonym.source) == Some(SettingOrigin::Static));
@@ -190,7 +190,7 @@ impl SettingsDenied {
 
 impl From<SettingsDenied> for ChannelError {
     fn from(error: SettingsDenied) -> Self {
-        Self::passing(error)
+        Self::transient(error)
     }
 }
 
@@ -214,7 +214,7 @@ mod tests {
             // The default of Kafka 4 is not that of 3.9.
             config("log.message.timestamp.after.max.ms", Some("3600000"), 5),
         ];
-        let settings = described(&[DescribeConfigsResult::default().with_configs(configs)]).unwrap();
+        let settings = parse_settings(&[DescribeConfigsResult::default().with_configs(configs)]).unwrap();
         let expected = [("min.insync.replicas", "2"), ("super.users", "a hidden value")];
         assert_eq!(settings.cluster.summary(), expected.map(|(key, value)| (key.to_owned(), value.to_owned())).into());
     }
@@ -226,9 +226,9 @@ mod tests {
             .with_value(Some(text("CTL")));
         let secret = DescribeConfigsResourceResult::default().with_name(text("ssl.key.password")).with_value(None);
         let known = DescribeConfigsResult::default().with_configs(vec![secret, config]);
-        assert_eq!(described(&[known]), Ok(BrokerSettings::of([("control.plane.listener.name", "CTL")])));
+        assert_eq!(parse_settings(&[known]), Ok(BrokerSettings::of([("control.plane.listener.name", "CTL")])));
         let denied = DescribeConfigsResult::default().with_error_code(KafkaError::ClusterAuthorizationFailed.code());
-        assert!(described(&[denied]).unwrap_err().to_string().contains("may not read"));
-        assert!(described(&[DescribeConfigsResult::default()]).is_err());
+        assert!(parse_settings(&[denied]).unwrap_err().to_string().contains("may not read"));
+        assert!(parse_settings(&[DescribeConfigsResult::default()]).is_err());
     }
 }

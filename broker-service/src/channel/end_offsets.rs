@@ -1,7 +1,7 @@
 //! Asks a leader where an epoch of a partition ends (OffsetsForLeaderEpoch, KIP-101).
 //!
 //! For its present epoch a leader answers with the end of its log, and for an earlier one with the offset at which the
-//! next began (`LeaderEpochFileCache.endOffsetFor`). So the answer for an epoch never falls, and does not depend on
+//! next began (`LeaderEpochFileCache.endOffsetFor`). So the answer for an epoch never decreases, and does not depend on
 //! what was written in later epochs. The request needs no permission except ClusterAction.
 
 use std::collections::BTreeMap;

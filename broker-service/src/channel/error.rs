@@ -1,4 +1,4 @@
-//! Failures on the way to a broker, and how long to wait after them.
+//! Errors in sending requests to a broker, and how long to wait after them.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -7,12 +7,12 @@ use std::time::Duration;
 use metadata_core::id::NodeId;
 use tokio::sync::watch;
 
-/// Why a request did not reach a broker. The text is complete.
+/// Why a request did not reach a broker. The text is the whole error message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChannelError {
     /// It may resolve itself at any moment.
     #[error("{0}")]
-    Passing(String),
+    Transient(String),
     /// Broker and controller do not accept each other. That lasts until an operator fixes it, and repeated attempts
     /// with wrong credentials may lock the account.
     #[error("{0}")]
@@ -21,8 +21,8 @@ pub enum ChannelError {
 
 impl ChannelError {
     /// A failure that may resolve itself.
-    pub fn passing(reason: impl std::fmt::Display) -> Self {
-        Self::Passing(reason.to_string())
+    pub fn transient(reason: impl std::fmt::Display) -> Self {
+        Self::Transient(reason.to_string())
     }
 
     /// A refusal.
@@ -31,9 +31,9 @@ impl ChannelError {
     }
 
     /// Adds some context in front.
-    pub(crate) fn during(self, what: &str) -> Self {
+    pub(crate) fn with_context(self, what: &str) -> Self {
         match self {
-            Self::Passing(reason) => Self::Passing(format!("{what}: {reason}")),
+            Self::Transient(reason) => Self::Transient(format!("{what}: {reason}")),
             Self::Refused(reason) => Self::Refused(format!("{what}: {reason}")),
         }
     }
@@ -41,7 +41,7 @@ impl ChannelError {
 
 impl From<String> for ChannelError {
     fn from(reason: String) -> Self {
-        Self::Passing(reason)
+        Self::Transient(reason)
     }
 }
 
@@ -50,7 +50,7 @@ impl From<io::Error> for ChannelError {
     fn from(error: io::Error) -> Self {
         match error.kind() {
             io::ErrorKind::InvalidData => Self::Refused(error.to_string()),
-            _ => Self::Passing(error.to_string()),
+            _ => Self::Transient(error.to_string()),
         }
     }
 }
@@ -108,7 +108,7 @@ impl RetryBackoff {
     /// The pause after `trouble`. A refusal still counts if the broker was unreachable for a while.
     pub(crate) fn pause_after(&mut self, trouble: &ChannelError) -> Duration {
         match trouble {
-            ChannelError::Passing(_) => PAUSE,
+            ChannelError::Transient(_) => PAUSE,
             ChannelError::Refused(_) => {
                 self.refusals = self.refusals.saturating_add(1);
                 pause_after_refusals(self.refusals)
@@ -119,13 +119,13 @@ impl RetryBackoff {
 
 impl From<crate::wire::ConnectionError> for ChannelError {
     fn from(error: crate::wire::ConnectionError) -> Self {
-        Self::passing(error)
+        Self::transient(error)
     }
 }
 
 impl From<kafka_config::ConfigError> for ChannelError {
     fn from(error: kafka_config::ConfigError) -> Self {
-        Self::passing(error)
+        Self::transient(error)
     }
 }
 
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn who_is_refused_comes_back_later_each_time_until_it_is_accepted() {
-        let (passing, refused) = (ChannelError::Passing(String::new()), ChannelError::Refused(String::new()));
+        let (passing, refused) = (ChannelError::Transient(String::new()), ChannelError::Refused(String::new()));
         let mut pauses = RetryBackoff::default();
         let mut after = |trouble: &ChannelError| pauses.pause_after(trouble).as_millis();
         assert_eq!([after(&passing), after(&passing)], [100, 100]);
@@ -149,6 +149,6 @@ mod tests {
     fn what_tls_does_not_accept_is_a_refusal() {
         let of = |kind: io::ErrorKind| ChannelError::from(io::Error::new(kind, "x"));
         assert_eq!(of(io::ErrorKind::InvalidData), ChannelError::Refused("x".into()));
-        assert_eq!(of(io::ErrorKind::ConnectionReset), ChannelError::Passing("x".into()));
+        assert_eq!(of(io::ErrorKind::ConnectionReset), ChannelError::Transient("x".into()));
     }
 }

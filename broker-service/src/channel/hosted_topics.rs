@@ -8,7 +8,7 @@ use migration::propagate::{HostedTopics, RequestReceiver};
 
 use super::connection::connect;
 use super::error::ChannelError;
-use super::probe::ANSWERED_WITHIN;
+use super::probe::PROBE_TIMEOUT;
 use super::security::ChannelSecurity;
 
 /// Every broker from 2.8 on supports it.
@@ -19,7 +19,7 @@ pub(super) async fn list_topics(
     security: &ChannelSecurity,
 ) -> Result<HostedTopics, ChannelError> {
     let mut link = connect(receiver, security, NodeId::NONE).await?;
-    link.patience = ANSWERED_WITHIN;
+    link.response_timeout = PROBE_TIMEOUT;
     read_topics(&link.ask(&DescribeLogDirsRequest::default().with_topics(None), VERSION, NodeId::NONE).await?)
 }
 
@@ -27,7 +27,9 @@ pub(super) async fn list_topics(
 /// (`KafkaApis.handleDescribeLogDirsRequest`).
 fn read_topics(response: &DescribeLogDirsResponse) -> Result<HostedTopics, ChannelError> {
     if response.results.is_empty() {
-        return Err(ChannelError::Passing("the controllers' user needs the right Describe on the cluster".to_owned()));
+        return Err(ChannelError::Transient(
+            "the controllers' user needs the right Describe on the cluster".to_owned(),
+        ));
     }
     let topics = response.results.iter().flat_map(|directory| &directory.topics);
     Ok(HostedTopics {

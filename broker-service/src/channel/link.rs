@@ -18,10 +18,10 @@ use crate::convert::text;
 use crate::wire::{ConnectionStream, decode_response, encode_frame};
 
 /// A broker responds within this time, or the request is retried (Kafka: `controller.socket.timeout.ms`).
-const ANSWERED_WITHIN: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A broker that takes longer than this to receive a request gives up its turn, so that others need not wait.
-const TURN_MAX: Duration = Duration::from_secs(5);
+/// A broker that takes longer than this to receive a request loses its large-request permit, so that others need not wait.
+const PERMIT_HOLD_MAX: Duration = Duration::from_secs(5);
 
 /// The default for responses that have an entry for each partition.
 const PARTITIONS_BYTES_MAX: usize = 16 << 20;
@@ -36,9 +36,9 @@ pub(super) struct BrokerLink {
     stream: Box<dyn ConnectionStream>,
     correlation_id: i32,
     /// The broker accepts no further requests from then on (`connections.max.reauth.ms`).
-    pub(super) good_until: Option<Instant>,
+    pub(super) session_expires_at: Option<Instant>,
     /// How long to wait for a response.
-    pub(super) patience: Duration,
+    pub(super) response_timeout: Duration,
     /// The limit for responses that have an entry for each partition.
     pub(super) partitions_bytes_max: usize,
     /// The broker's release, once it was asked. A connection can't outlive the broker's process.
@@ -51,8 +51,8 @@ impl BrokerLink {
         Self {
             stream,
             correlation_id: 0,
-            good_until: None,
-            patience: ANSWERED_WITHIN,
+            session_expires_at: None,
+            response_timeout: RESPONSE_TIMEOUT,
             partitions_bytes_max: PARTITIONS_BYTES_MAX,
             release: None,
             opened_logs: OpenedLogs::default(),
@@ -68,15 +68,15 @@ impl BrokerLink {
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        let mut answers = self.ask_often(request, 1, version, own).await?;
-        answers.pop().ok_or_else(|| ChannelError::Passing("it sent no response".to_owned()))
+        let mut answers = self.ask_pipelined(request, 1, version, own).await?;
+        answers.pop().ok_or_else(|| ChannelError::Transient("it sent no response".to_owned()))
     }
 
     /// Sends the same request `count` times before it reads the first response, which saves a round trip for each.
     ///
     /// # Errors
     /// As [`Self::ask`]. Some of the requests may have taken effect.
-    pub(super) async fn ask_often<R>(
+    pub(super) async fn ask_pipelined<R>(
         &mut self,
         request: &R,
         count: usize,
@@ -87,7 +87,7 @@ impl BrokerLink {
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        let patience = self.patience;
+        let patience = self.response_timeout;
         let asked = async {
             let first = self.correlation_id;
             for _ in 0..count {
@@ -103,7 +103,7 @@ impl BrokerLink {
             for _ in 0..count {
                 let correlation_id =
                     first.wrapping_add(i32::try_from(answers.len()).unwrap_or(i32::MAX)).wrapping_add(1);
-                answers.push(answered::<R>(self.read::<R>().await?, version, correlation_id)?);
+                answers.push(parse_response::<R>(self.read::<R>().await?, version, correlation_id)?);
             }
             Ok(answers)
         };
@@ -123,7 +123,7 @@ impl BrokerLink {
         R: Request,
         R::Response: Decodable + HeaderVersion,
     {
-        let patience = self.patience;
+        let patience = self.response_timeout;
         let asked = async {
             self.correlation_id = self.correlation_id.wrapping_add(1);
             let header = header::<R>(version, self.correlation_id, own)?;
@@ -139,7 +139,7 @@ impl BrokerLink {
                     self.stream.flush().await
                 };
                 tokio::pin!(writing);
-                let early = timeout(TURN_MAX, &mut writing).await;
+                let early = timeout(PERMIT_HOLD_MAX, &mut writing).await;
                 drop(turn);
                 match early {
                     Ok(written) => written,
@@ -147,7 +147,7 @@ impl BrokerLink {
                 }
             };
             self.detect_tls_alert(written).await?;
-            answered::<R>(self.read::<R>().await?, version, self.correlation_id)
+            parse_response::<R>(self.read::<R>().await?, version, self.correlation_id)
         };
         limit_time::<R, _>(patience, asked).await
     }
@@ -194,7 +194,7 @@ async fn limit_time<R: Request, T>(
 ) -> Result<T, ChannelError> {
     timeout(patience, asking).await.unwrap_or_else(|_| {
         let name = ApiKey::try_from(R::KEY).map_or_else(|()| format!("request {}", R::KEY), |key| format!("{key:?}"));
-        Err(ChannelError::Passing(format!("it did not respond to {name} within {} s", patience.as_secs())))
+        Err(ChannelError::Transient(format!("it did not respond to {name} within {} s", patience.as_secs())))
     })
 }
 
@@ -206,7 +206,7 @@ fn header<R: Request>(version: i16, correlation_id: i32, own: NodeId) -> Result<
         .with_correlation_id(correlation_id)
         .with_client_id(Some(text(&own.to_string())));
     let mut bytes = BytesMut::new();
-    header.encode(&mut bytes, R::header_version(version)).map_err(ChannelError::passing)?;
+    header.encode(&mut bytes, R::header_version(version)).map_err(ChannelError::transient)?;
     Ok(bytes)
 }
 
@@ -220,8 +220,12 @@ fn frame<R: Request>(request: &R, version: i16, correlation_id: i32, own: NodeId
     .map_err(ChannelError::from)
 }
 
-fn answered<R: Request>(mut bytes: Bytes, version: i16, correlation_id: i32) -> Result<R::Response, ChannelError> {
-    let unread = |reason: String| ChannelError::Passing(format!("its response can't be read: {reason}"));
+fn parse_response<R: Request>(
+    mut bytes: Bytes,
+    version: i16,
+    correlation_id: i32,
+) -> Result<R::Response, ChannelError> {
+    let unread = |reason: String| ChannelError::Transient(format!("its response can't be read: {reason}"));
     let header = ResponseHeader::decode(&mut bytes, R::Response::header_version(version));
     let header = header.map_err(|error| unread(error.to_string()))?;
     if header.correlation_id != correlation_id {
@@ -255,7 +259,7 @@ mod tests {
         let partition = |index| MetadataResponsePartition::default().with_partition_index(index);
         let topic = MetadataResponseTopic::default().with_partitions((0..70_000).map(partition).collect());
         let response = MetadataResponse::default().with_topics(vec![topic.with_name(Some(topic_name("orders")))]);
-        assert_eq!(answered::<MetadataRequest>(answer_of(&response), VERSION, 7), Ok(response));
+        assert_eq!(parse_response::<MetadataRequest>(answer_of(&response), VERSION, 7), Ok(response));
     }
 
     #[test]
@@ -263,7 +267,7 @@ mod tests {
         let whole = answer_of(&MetadataResponse::default());
         // Correlation id, tags of the header, throttle time, and then the number of brokers.
         let claim = [&whole[..9], &[0xff, 0xff, 0xff, 0xff, 0x0f]].concat();
-        let refused = answered::<MetadataRequest>(claim.into(), VERSION, 7).unwrap_err();
+        let refused = parse_response::<MetadataRequest>(claim.into(), VERSION, 7).unwrap_err();
         assert!(refused.to_string().starts_with("its response can't be read"), "{refused}");
     }
 

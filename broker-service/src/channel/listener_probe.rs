@@ -63,7 +63,7 @@ impl ListenerAnswer {
 /// Tries the listener at this address.
 pub async fn try_listener(network: &dyn NetworkTransport, endpoint: &ListenerEndpoint) -> ListenerAnswer {
     let mut answer = ListenerAnswer::default();
-    let late = |_| Err(ChannelError::Passing(format!("it did not answer within {} s", ANSWERED_WITHIN.as_secs())));
+    let late = |_| Err(ChannelError::Transient(format!("it did not answer within {} s", ANSWERED_WITHIN.as_secs())));
     let tried = timeout(ANSWERED_WITHIN, answer.fill(network, endpoint)).await.unwrap_or_else(late);
     answer.refusal = tried.err().map(|trouble| trouble.to_string());
     answer
@@ -73,13 +73,13 @@ impl ListenerAnswer {
     async fn fill(&mut self, network: &dyn NetworkTransport, endpoint: &ListenerEndpoint) -> Result<(), ChannelError> {
         let number = endpoint.security_protocol;
         let protocol = SecurityProtocol::of_number(number)
-            .ok_or_else(|| ChannelError::Passing(format!("its security protocol {number} is not known")))?;
+            .ok_or_else(|| ChannelError::Transient(format!("its security protocol {number} is not known")))?;
         let tcp = network.connect(&endpoint.host, endpoint.port).await?;
         let stream = if protocol.tls { self.secure_with_tls(tcp, &endpoint.host).await? } else { tcp };
         let mut link = BrokerLink::new(stream);
         let versions = link.ask(&ApiVersionsRequest::default(), 0, NodeId::NONE).await?;
         if let Some(error) = KafkaError::of_code(versions.error_code) {
-            return Err(ChannelError::Passing(format!("it responds to ApiVersions with {error}")));
+            return Err(ChannelError::Transient(format!("it responds to ApiVersions with {error}")));
         }
         if protocol.sasl {
             let request = SaslHandshakeRequest::default().with_mechanism(text(NO_MECHANISM));
@@ -107,7 +107,7 @@ impl ListenerAnswer {
         _: Box<dyn ConnectionStream>,
         _: &str,
     ) -> Result<Box<dyn ConnectionStream>, ChannelError> {
-        Err(ChannelError::Passing(crate::not_compiled_in("TLS towards brokers").to_string()))
+        Err(ChannelError::Transient(crate::not_compiled_in("TLS towards brokers").to_string()))
     }
 }
 

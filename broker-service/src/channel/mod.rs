@@ -8,7 +8,7 @@
 //!
 //! A broker's listener determines the security protocol; [`ChannelSecurity`] has the credentials. If either side
 //! refuses the other, the next attempt follows after seconds, and later after minutes, so that no account gets locked.
-//! [`BrokerChannel::troubles`] always shows which brokers don't accept requests, and [`BrokerChannel::probe`] tries
+//! [`BrokerChannel::watch_broker_errors`] always shows which brokers don't accept requests, and [`BrokerChannel::probe`] tries
 //! each broker before the controller role is claimed.
 
 mod client_requests;
@@ -94,7 +94,7 @@ pub struct TcpBrokerChannel {
     troubles: Arc<ChannelErrors>,
     probes: ProbeCache,
     encodings: EncodingCache,
-    turns: Arc<LargeRequestLimiter>,
+    large_request_limiter: Arc<LargeRequestLimiter>,
 }
 
 #[derive(Debug)]
@@ -119,7 +119,7 @@ impl TcpBrokerChannel {
     /// The same, for a cluster whose log has this metadata version: a probe then also reports brokers that could not be
     /// followed at it.
     #[must_use]
-    pub fn at(self, metadata_version: MetadataVersion) -> Self {
+    pub fn with_metadata_version(self, metadata_version: MetadataVersion) -> Self {
         Self { metadata_version: Some(metadata_version), ..self }
     }
 
@@ -131,7 +131,7 @@ impl TcpBrokerChannel {
 
     /// Shows what brokers have accepted. It stays up to date.
     pub fn deliveries(&self) -> DeliveryMonitor {
-        DeliveryMonitor { brokers: Arc::downgrade(&self.brokers), troubles: Some(self.troubles()) }
+        DeliveryMonitor { brokers: Arc::downgrade(&self.brokers), troubles: Some(self.watch_broker_errors()) }
     }
 
     /// The same, with these topics in ZooKeeper: a probe then also reports brokers that keep replicas of them under
@@ -156,7 +156,7 @@ impl BrokerChannel for TcpBrokerChannel {
         self.probes.expire();
     }
 
-    fn troubles(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
+    fn watch_broker_errors(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
         self.troubles.0.subscribe()
     }
 
@@ -164,7 +164,7 @@ impl BrokerChannel for TcpBrokerChannel {
         let queue = Arc::new(RequestQueue::new(QUEUE_MAX, taken));
         let (security, troubles) = (Arc::clone(&self.security), Arc::clone(&self.troubles));
         let route = BrokerRoute { receiver: receiver.clone(), security, oldest_release: self.oldest_release.clone() };
-        let delivering = deliver(route, Arc::clone(&queue), troubles, Arc::clone(&self.turns));
+        let delivering = deliver(route, Arc::clone(&queue), troubles, Arc::clone(&self.large_request_limiter));
         let delivering = tokio::spawn(delivering).abort_handle();
         self.brokers().insert(receiver.id, OpenQueue { queue, delivering });
         Ok(())
@@ -183,7 +183,7 @@ impl BrokerChannel for TcpBrokerChannel {
     }
 
     async fn list_topics(&self, receiver: &RequestReceiver) -> Result<migration::propagate::HostedTopics> {
-        // The queue's own attempts find out when it is over, with pauses that keep the account from being locked.
+        // The queue's own attempts find out when the failure has ended, with pauses that keep the account from being locked.
         if let Some(reason) = self.troubles.0.borrow().get(&receiver.id) {
             return Err(Error::not_applied(ErrorKind::Unavailable, reason.clone()));
         }

@@ -72,7 +72,7 @@ pub(super) async fn send_leader_and_isr(
     let release = link.read_release(own).await?;
     let version = ControlVersions::of(release).leader_and_isr;
     if release < BrokerRelease::V3_2 {
-        // They know no recovery (KIP-704). The first change of the ISR ends it in the log.
+        // These releases have no leader recovery state (KIP-704). The first change of the ISR ends it in the log.
         let partitions = request.topic_states.iter_mut().flat_map(|topic| &mut topic.partition_states);
         partitions.for_each(|partition| partition.leader_recovery_state = 0);
     }

@@ -15,7 +15,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::connection::{connect, stop_nothing};
+use super::connection::{connect, send_empty_stop_replica};
 use super::describe::{SettingsDenied, read_settings};
 use super::error::{ChannelError, RetryBackoff};
 use super::keys::AUTHORIZER;
@@ -27,10 +27,10 @@ use super::topic_ids::TopicIds;
 use super::{INIT_PRODUCER_ID_VERSION, TcpBrokerChannel};
 
 /// In a probe, a broker responds to each request within this time.
-pub(super) const ANSWERED_WITHIN: Duration = Duration::from_secs(15);
+pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// For how long a successful probe counts.
-const GOOD_FOR: Duration = Duration::from_secs(30);
+const PASSED_PROBE_TTL: Duration = Duration::from_secs(30);
 
 /// Decides whether a broker can be taken over with the settings that it has. The crate `controller` has ours.
 pub trait SettingsRules: std::fmt::Debug + Send + Sync {
@@ -63,7 +63,7 @@ impl TcpBrokerChannel {
         let (probes, ids) = (&self.probes, TopicIds::of(&self.assigned));
         let mut asking = JoinSet::new();
         for receiver in receivers.iter().filter(|receiver| probes.is_due(receiver)).cloned() {
-            let with = ProbeContext {
+            let context = ProbeContext {
                 security: Arc::clone(&self.security),
                 metadata: self.metadata_version,
                 oldest_release: self.oldest_release.clone(),
@@ -71,8 +71,10 @@ impl TcpBrokerChannel {
                 rules: probes.rules.clone(),
             };
             asking.spawn(async move {
-                let outcome = match reach(&receiver, &with.security, own).await {
-                    Ok(mut link) => ProbeOutcome::Asked(ask(&mut link, &receiver, &with, own).await.map(|()| link)),
+                let outcome = match connect_and_authorize(&receiver, &context.security, own).await {
+                    Ok(mut link) => {
+                        ProbeOutcome::Reached(check_broker(&mut link, &receiver, &context, own).await.map(|()| link))
+                    }
                     Err(trouble) => ProbeOutcome::Unreachable(trouble),
                 };
                 (receiver, outcome)
@@ -81,14 +83,14 @@ impl TcpBrokerChannel {
         let mut outcomes = asking.join_all().await;
         outcomes.sort_by_key(|(receiver, _)| receiver.id);
         // All brokers have their names from the same controller, and the response is large, so one of them is asked.
-        if let Some((_, outcome)) = outcomes.iter_mut().find(|(_, outcome)| outcome.trouble().is_none())
-            && let ProbeOutcome::Asked(Ok(link)) = outcome
+        if let Some((_, outcome)) = outcomes.iter_mut().find(|(_, outcome)| outcome.error().is_none())
+            && let ProbeOutcome::Reached(Ok(link)) = outcome
             && let Err(trouble) = ids.compare_names(link, own).await
         {
-            *outcome = ProbeOutcome::Asked(Err(trouble));
+            *outcome = ProbeOutcome::Reached(Err(trouble));
         }
         for (receiver, outcome) in &outcomes {
-            self.troubles.note(receiver.id, outcome.trouble().map_or(Ok(()), Err));
+            self.troubles.note(receiver.id, outcome.error().map_or(Ok(()), Err));
             probes.note(receiver, outcome);
         }
         let known = probes.known();
@@ -110,7 +112,7 @@ impl ProbeCache {
         self.tried.lock()
     }
 
-    /// Makes the brokers due that have passed. Those that have refused the controller keep their pause.
+    /// Forgets passed probes, so that those brokers are probed again. Those that have refused the controller keep their pause.
     pub(super) fn expire(&self) {
         self.known().retain(|_, it| it.result != ProbeResult::Passed);
     }
@@ -125,17 +127,17 @@ impl ProbeCache {
     fn note(&self, receiver: &RequestReceiver, outcome: &ProbeOutcome) {
         let mut known = self.known();
         let mut pauses = known.remove(&receiver.id).map(|it| it.pauses).unwrap_or_default();
-        let pause = match outcome.trouble() {
+        let pause = match outcome.error() {
             None => {
                 pauses.note_success();
-                GOOD_FOR
+                PASSED_PROBE_TTL
             }
             Some(trouble) => pauses.pause_after(trouble),
         };
         let result = match outcome {
             ProbeOutcome::Unreachable(trouble) => ProbeResult::Unreachable(trouble.to_string()),
-            ProbeOutcome::Asked(Err(trouble)) => ProbeResult::Failed(trouble.to_string()),
-            ProbeOutcome::Asked(Ok(_)) => ProbeResult::Passed,
+            ProbeOutcome::Reached(Err(trouble)) => ProbeResult::Failed(trouble.to_string()),
+            ProbeOutcome::Reached(Ok(_)) => ProbeResult::Passed,
         };
         let probed =
             ProbeAttempt { incarnation_id: receiver.incarnation_id, result, pauses, due: Instant::now() + pause };
@@ -147,14 +149,14 @@ impl ProbeCache {
 enum ProbeOutcome {
     Unreachable(ChannelError),
     /// The connection is kept if every check has passed.
-    Asked(Result<BrokerLink, ChannelError>),
+    Reached(Result<BrokerLink, ChannelError>),
 }
 
 impl ProbeOutcome {
-    fn trouble(&self) -> Option<&ChannelError> {
+    fn error(&self) -> Option<&ChannelError> {
         match self {
-            Self::Unreachable(trouble) | Self::Asked(Err(trouble)) => Some(trouble),
-            Self::Asked(Ok(_)) => None,
+            Self::Unreachable(trouble) | Self::Reached(Err(trouble)) => Some(trouble),
+            Self::Reached(Ok(_)) => None,
         }
     }
 }
@@ -169,22 +171,22 @@ struct ProbeContext {
 }
 
 /// Connects, and finds out whether the broker takes requests from this controller. The epoch is outdated for every broker.
-async fn reach(
+async fn connect_and_authorize(
     receiver: &RequestReceiver,
     security: &ChannelSecurity,
     own: NodeId,
 ) -> Result<BrokerLink, ChannelError> {
     let mut link = connect(receiver, security, own).await?;
-    link.patience = ANSWERED_WITHIN;
+    link.response_timeout = PROBE_TIMEOUT;
     // An older one would close the connection, and seem to be down.
     if link.read_release(own).await? >= BrokerRelease::OLDEST_SUPPORTED {
-        stop_nothing(&mut link, StopReplicaRequest::default().with_broker_epoch(0), own).await?;
+        send_empty_stop_replica(&mut link, StopReplicaRequest::default().with_broker_epoch(0), own).await?;
     }
     Ok(link)
 }
 
 /// Checks a broker's topic ids and its settings.
-async fn ask(
+async fn check_broker(
     link: &mut BrokerLink,
     receiver: &RequestReceiver,
     ProbeContext { metadata, oldest_release, ids, rules, .. }: &ProbeContext,
@@ -200,13 +202,13 @@ async fn ask(
     let reasons = rules.find_objections(receiver, settings);
     if !reasons.is_empty() {
         // It has accepted the controller, and may be restarted with other settings at any moment.
-        return Err(ChannelError::Passing(reasons.join(", and ")));
+        return Err(ChannelError::Transient(reasons.join(", and ")));
     }
     if in_migration_mode {
         return Ok(());
     }
     if needs_right {
-        may_take_producer_ids(link, own).await?;
+        check_idempotent_write(link, own).await?;
     }
     match release.highest_metadata_version().zip(*metadata) {
         Some((highest, metadata)) if metadata > highest => Err(ChannelError::Refused(format!(
@@ -218,14 +220,14 @@ async fn ask(
 }
 
 /// After the takeover the controller uses up a broker's producer ids, to make it call. This request takes none, because it has an id without
-/// an epoch, which Kafka checks after the right (`KafkaApis.handleInitProducerIdRequest`).
-async fn may_take_producer_ids(link: &mut BrokerLink, own: NodeId) -> Result<(), ChannelError> {
+/// an epoch, which Kafka checks after authorization (`KafkaApis.handleInitProducerIdRequest`).
+async fn check_idempotent_write(link: &mut BrokerLink, own: NodeId) -> Result<(), ChannelError> {
     let request =
         InitProducerIdRequest::default().with_transactional_id(None).with_producer_id(0.into()).with_producer_epoch(-1);
     if link.ask(&request, INIT_PRODUCER_ID_VERSION, own).await?.error_code
         == ResponseError::ClusterAuthorizationFailed.code()
     {
-        return Err(ChannelError::Passing(
+        return Err(ChannelError::Transient(
             "the controllers' user lacks IdempotentWrite on the cluster: allow that with kafka-acls.sh".to_owned(),
         ));
     }
@@ -302,7 +304,8 @@ mod tests {
     #[tokio::test]
     async fn a_broker_passes_only_at_a_metadata_version_at_which_others_can_replicate_from_it() {
         for (version, passes) in [("3.8-IV0", true), ("3.9-IV0", false)] {
-            let channel = TcpBrokerChannel::new(ChannelSecurity::default()).at(version.parse().unwrap());
+            let channel =
+                TcpBrokerChannel::new(ChannelSecurity::default()).with_metadata_version(version.parse().unwrap());
             let channel = channel.with_settings_rules(Arc::new(OnlyVersion("3.7")));
             let result = &channel.probe(&[broker(with("3.7")).await], NodeId(3000)).await[&NodeId(1)];
             let names_fitting = matches!(result, ProbeResult::Failed(why) if why.ends_with("metadata.version=3.8-IV0"));

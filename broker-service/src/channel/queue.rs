@@ -18,7 +18,7 @@ use super::update_encoding::QueuedMessage;
 pub(super) struct RequestQueue {
     inner: Mutex<QueueState>,
     max: usize,
-    news: Notify,
+    request_queued: Notify,
     answers: Notify,
 }
 
@@ -26,11 +26,11 @@ pub(super) struct RequestQueue {
 struct QueueState {
     requests: VecDeque<QueueEntry>,
     /// The oldest change that has been waiting since the queue became full.
-    owed: Option<UnansweredRequest>,
+    oldest_deferred: Option<UnansweredRequest>,
     /// What was answered so far, without what is still in the queue.
     delivery: DeliveryState,
     /// The offset up to which everything was answered.
-    taken: Option<Offset>,
+    answered_end: Option<Offset>,
     has_refused: bool,
     /// Whether another controller has sent it the full state. That counts once the broker has answered any request.
     knows_everything: bool,
@@ -45,8 +45,8 @@ struct QueueEntry {
 impl RequestQueue {
     /// An empty queue. `taken`: the offset up to which the broker has accepted everything from another controller.
     pub(super) fn new(max: usize, taken: Option<Offset>) -> Self {
-        let inner = QueueState { taken, knows_everything: taken.is_some(), ..QueueState::default() };
-        Self { inner: Mutex::new(inner), max, news: Notify::new(), answers: Notify::new() }
+        let inner = QueueState { answered_end: taken, knows_everything: taken.is_some(), ..QueueState::default() };
+        Self { inner: Mutex::new(inner), max, request_queued: Notify::new(), answers: Notify::new() }
     }
 
     fn inner(&self) -> MutexGuard<'_, QueueState> {
@@ -58,13 +58,13 @@ impl RequestQueue {
         let mut inner = self.inner();
         let unanswered = UnansweredRequest { since: Instant::now(), end };
         if !inner.requests.is_empty() && inner.requests.len() + more.len() > self.max {
-            inner.owed.get_or_insert(unanswered);
+            inner.oldest_deferred.get_or_insert(unanswered);
             return EnqueueOutcome::Full;
         }
-        inner.owed = None;
+        inner.oldest_deferred = None;
         inner.requests.extend(more.map(|message| QueueEntry { message: Arc::new(message), unanswered }));
         drop(inner);
-        self.news.notify_one();
+        self.request_queued.notify_one();
         EnqueueOutcome::Queued
     }
 
@@ -74,11 +74,11 @@ impl RequestQueue {
             if let Some(first) = self.inner().requests.front() {
                 return Arc::clone(&first.message);
             }
-            self.news.notified().await;
+            self.request_queued.notified().await;
         }
     }
 
-    /// Takes what the broker's answer says about its disks.
+    /// Records the offline replicas in the broker's response.
     pub(super) fn note_offline_replicas(&self, request: &LeaderAndIsrRequest, answer: &LeaderAndIsrResponse) {
         self.inner().delivery.offline.follow(request, answer);
     }
@@ -110,10 +110,10 @@ impl RequestQueue {
         }
         inner.delivery.answered_everything |= inner.knows_everything;
         if inner.delivery.answered_everything {
-            inner.delivery.told = Some(unanswered.end);
+            inner.delivery.delivered_end = Some(unanswered.end);
             // One change may take several requests.
             if inner.requests.front().is_none_or(|next| next.unanswered.end != unanswered.end) {
-                inner.taken = Some(unanswered.end);
+                inner.answered_end = Some(unanswered.end);
                 self.answers.notify_waiters();
             }
         }
@@ -123,7 +123,7 @@ impl RequestQueue {
     pub(super) async fn wait_for_answers(&self, end: Offset) {
         loop {
             let answered = self.answers.notified();
-            if self.inner().taken >= Some(end) {
+            if self.inner().answered_end >= Some(end) {
                 return;
             }
             answered.await;
@@ -133,14 +133,14 @@ impl RequestQueue {
     /// The offset up to which the broker has answered everything; `None` if it has not yet.
     pub(super) fn taken(&self) -> Option<QueueProgress> {
         let inner = self.inner();
-        let is_all = inner.requests.is_empty() && inner.owed.is_none();
-        Some(QueueProgress { end: inner.taken?, is_all, has_refused: inner.has_refused })
+        let is_all = inner.requests.is_empty() && inner.oldest_deferred.is_none();
+        Some(QueueProgress { end: inner.answered_end?, is_fully_answered: is_all, has_refused: inner.has_refused })
     }
 
     /// What the broker has accepted.
     pub(super) fn delivery(&self) -> DeliveryState {
         let inner = self.inner();
-        let unanswered = inner.requests.front().map(|first| first.unanswered).or(inner.owed);
+        let unanswered = inner.requests.front().map(|first| first.unanswered).or(inner.oldest_deferred);
         DeliveryState { unanswered, ..inner.delivery.clone() }
     }
 }
@@ -185,7 +185,7 @@ mod tests {
         push(vec![small()], 9);
         let seen = |answered_everything, told: Option<i64>, waits: Option<i64>| {
             let now = queue.delivery();
-            assert_eq!((now.answered_everything, now.told), (answered_everything, told.map(Offset)));
+            assert_eq!((now.answered_everything, now.delivered_end), (answered_everything, told.map(Offset)));
             assert_eq!(now.unanswered.map(|it| it.end), waits.map(Offset));
             now.refused
         };

@@ -1,4 +1,4 @@
-//! Which release a broker runs, and the versions in which a controller speaks to it.
+//! Which release a broker runs, and the request versions that a controller sends it.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ const FIRST_SUPPORTED: [(BrokerRelease, ApiKey, i16); 10] = [
     (BrokerRelease::V2_1, ApiKey::Fetch, 10),
 ];
 
-/// A preview does not wait any longer.
+/// How long `ask_for_release` waits for a response.
 const ASKED_WITHIN: Duration = Duration::from_secs(3);
 
 /// Every broker supports this version.
@@ -60,7 +60,7 @@ impl ControlVersions {
 
 fn conclude_release(answer: &ApiVersionsResponse) -> Result<BrokerRelease, ChannelError> {
     if answer.error_code != 0 {
-        return Err(ChannelError::passing(format!("it responds to ApiVersions with error {}", answer.error_code)));
+        return Err(ChannelError::transient(format!("it responds to ApiVersions with error {}", answer.error_code)));
     }
     let supports =
         |key, version| answer.api_keys.iter().any(|it| it.api_key == key as i16 && it.max_version >= version);
@@ -95,7 +95,7 @@ pub(super) fn check_release(release: BrokerRelease, oldest: &OldestRelease) -> R
         }
         _ => return Ok(()),
     };
-    Err(ChannelError::Passing(format!("it runs {release}, {reason}")))
+    Err(ChannelError::Transient(format!("it runs {release}, {reason}")))
 }
 
 /// Asks a broker at this address which requests it supports, which needs no authentication. `None` if it does not

@@ -26,7 +26,7 @@ fn is_kraft(stamp: RequestStamp) -> bool {
 pub(super) fn leader_and_isr(request: &propagate::LeaderAndIsrRequest) -> LeaderAndIsrRequest {
     let controller = request.stamp.controller;
     let topics = request.topics.iter().map(|topic| {
-        let partitions = topic.partitions.iter().map(|partition| led_partition(controller, partition));
+        let partitions = topic.partitions.iter().map(|partition| leader_and_isr_partition(controller, partition));
         LeaderAndIsrTopicState::default()
             .with_topic_name(topic_name(&topic.name))
             .with_topic_id(to_kafka(topic.id.0))
@@ -48,7 +48,7 @@ pub(super) fn leader_and_isr(request: &propagate::LeaderAndIsrRequest) -> Leader
         .with_live_leaders(leaders.collect())
 }
 
-fn led_partition(
+fn leader_and_isr_partition(
     controller: ActingController,
     partition: &propagate::LeaderAndIsrPartition,
 ) -> LeaderAndIsrPartitionState {
@@ -71,7 +71,7 @@ fn led_partition(
 pub(super) fn update_metadata(request: &propagate::UpdateMetadataRequest) -> UpdateMetadataRequest {
     let controller = request.stamp.controller;
     let topics = request.topics.iter().map(|topic| {
-        let partitions = topic.partitions.iter().map(|partition| known_partition(controller, partition));
+        let partitions = topic.partitions.iter().map(|partition| update_metadata_partition(controller, partition));
         UpdateMetadataTopicState::default()
             .with_topic_name(topic_name(&topic.name))
             .with_topic_id(to_kafka(topic.id.0))
@@ -87,7 +87,10 @@ pub(super) fn update_metadata(request: &propagate::UpdateMetadataRequest) -> Upd
         .with_live_brokers(request.live_brokers.iter().map(live_broker).collect())
 }
 
-fn known_partition(controller: ActingController, partition: &UpdateMetadataPartition) -> UpdateMetadataPartitionState {
+fn update_metadata_partition(
+    controller: ActingController,
+    partition: &UpdateMetadataPartition,
+) -> UpdateMetadataPartitionState {
     let state = UpdateMetadataPartitionState::default();
     match partition {
         UpdateMetadataPartition::Present { partition, registration, offline_replicas } => state

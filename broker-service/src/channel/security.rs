@@ -126,14 +126,14 @@ impl ChannelSecurity {
     ///
     /// # Errors
     /// The credential that is missing, or that may not be sent there.
-    pub(crate) fn towards<'a>(
+    pub(crate) fn for_endpoint<'a>(
         &'a self,
         endpoint: &'a ListenerEndpoint,
     ) -> std::result::Result<ConnectionSecurity<'a>, ChannelError> {
         let (encrypted, protocol) = self.encrypted_towards(endpoint, true)?;
         match (protocol.sasl, &self.sasl) {
-            (true, None) => Err(ChannelError::passing(lacks(protocol, "no user is configured"))),
-            (true, Some(_)) if self.logs_in_only_over_tls && !protocol.tls => Err(ChannelError::passing(lacks(
+            (true, None) => Err(ChannelError::transient(lacks(protocol, "no user is configured"))),
+            (true, Some(_)) if self.logs_in_only_over_tls && !protocol.tls => Err(ChannelError::transient(lacks(
                 protocol,
                 "credentials are only sent over TLS. Find out who has registered that listener; if it is meant to be \
                  unencrypted, set security.protocol=SASL_PLAINTEXT among the client's settings",
@@ -156,8 +156,8 @@ impl ChannelSecurity {
         let limit = SECURED_WITHIN.as_secs();
         let connected = connecting
             .await
-            .map_err(|_| ChannelError::passing(format!("the TLS handshake did not finish within {limit} s")))?;
-        connected.map_err(ChannelError::passing)
+            .map_err(|_| ChannelError::transient(format!("the TLS handshake did not finish within {limit} s")))?;
+        connected.map_err(ChannelError::transient)
     }
 
     /// The credentials for a connection to `endpoint`, without SASL. Our certificate is shown if a SASL user takes
@@ -169,12 +169,13 @@ impl ChannelSecurity {
         as_ourselves: bool,
     ) -> std::result::Result<(ConnectionSecurity<'a>, SecurityProtocol), ChannelError> {
         let number = endpoint.security_protocol;
-        let protocol = SecurityProtocol::of_number(number)
-            .ok_or_else(|| ChannelError::passing(format!("its listener has the unknown security protocol {number}")))?;
+        let protocol = SecurityProtocol::of_number(number).ok_or_else(|| {
+            ChannelError::transient(format!("its listener has the unknown security protocol {number}"))
+        })?;
         #[cfg(feature = "tls")]
         let tls = match (protocol.tls, if protocol.sasl || as_ourselves { &self.tls } else { &self.unnamed_tls }) {
             (true, None) => {
-                return Err(ChannelError::passing(lacks(
+                return Err(ChannelError::transient(lacks(
                     protocol,
                     "no authorities for the brokers' certificates are configured",
                 )));
@@ -221,26 +222,30 @@ impl ConnectionSecurity<'_> {
         };
         let secured = timeout(SECURED_WITHIN, securing).await.unwrap_or_else(|_| {
             let limit = SECURED_WITHIN.as_secs();
-            Err(ChannelError::Passing(format!("TLS and SASL did not finish within {limit} s")))
+            Err(ChannelError::Transient(format!("TLS and SASL did not finish within {limit} s")))
         });
-        secured.map_err(|trouble| trouble.during(&self.nowhere()))
+        secured.map_err(|trouble| trouble.with_context(&self.describe_connect_failure()))
     }
 
-    fn nowhere(&self) -> String {
+    fn describe_connect_failure(&self) -> String {
         format!("no connection to {}:{}", self.endpoint.host, self.endpoint.port)
     }
 
     async fn open_stream(&self) -> std::result::Result<Box<dyn ConnectionStream>, ChannelError> {
         let connecting = self.network.connect(&self.endpoint.host, self.endpoint.port);
         match timeout(CONNECTED_WITHIN, connecting).await {
-            Ok(connected) => Ok(connected.map_err(|error| format!("{}: {error}", self.nowhere()))?),
-            Err(_) => Err(ChannelError::Passing(format!("{} within {} s", self.nowhere(), CONNECTED_WITHIN.as_secs()))),
+            Ok(connected) => Ok(connected.map_err(|error| format!("{}: {error}", self.describe_connect_failure()))?),
+            Err(_) => Err(ChannelError::Transient(format!(
+                "{} within {} s",
+                self.describe_connect_failure(),
+                CONNECTED_WITHIN.as_secs()
+            ))),
         }
     }
 
     async fn open_encrypted(&self) -> std::result::Result<Box<dyn ConnectionStream>, ChannelError> {
         let tcp = self.open_stream().await?;
-        self.encrypt_stream(tcp).await.map_err(|trouble| trouble.during(&self.nowhere()))
+        self.encrypt_stream(tcp).await.map_err(|trouble| trouble.with_context(&self.describe_connect_failure()))
     }
 
     async fn encrypt_stream(
@@ -277,7 +282,7 @@ mod tests {
             (-1, Some("security protocol -1")),
         ] {
             let endpoint = ListenerEndpoint { host: "b".into(), port: 1, security_protocol };
-            let refused = security.towards(&endpoint).map(|_| ()).err();
+            let refused = security.for_endpoint(&endpoint).map(|_| ()).err();
             match (&refused, part) {
                 (None, None) => {}
                 (Some(reason), Some(part)) => assert!(reason.to_string().contains(part), "{reason}"),
@@ -290,7 +295,7 @@ mod tests {
             password: Secret::new("hunter2"),
         };
         let security = security.with_sasl(credentials);
-        assert!(security.towards(&ListenerEndpoint { host: "b".into(), port: 1, security_protocol: 2 }).is_ok());
+        assert!(security.for_endpoint(&ListenerEndpoint { host: "b".into(), port: 1, security_protocol: 2 }).is_ok());
         assert!(!format!("{security:?}").contains("hunter2"));
     }
 

@@ -8,9 +8,9 @@ use kafka_config::cluster_settings::ClusterSettings;
 use kafka_config::{BrokerRelease, ProtocolVersion, SecurityProtocol};
 
 use self::keys::{
-    ADVERTISED_LISTENERS, AUTHORIZER, BETWEEN_BROKERS, CLIENT_AUTH, CONTROL_PLANE, KERBEROS_RULES, KERBEROS_SERVICE,
-    LISTENERS, MECHANISM, MECHANISMS, MESSAGE_FORMAT, MIN_IN_SYNC, PRINCIPAL_BUILDER, PRINCIPAL_RULES,
-    PROTOCOL_BETWEEN_BROKERS, PROTOCOL_MAP, PROTOCOL_VERSION, SET_ACL, TIERED,
+    ADVERTISED_LISTENERS, AUTHORIZER, CLIENT_AUTH, CONTROL_PLANE, INTER_BROKER_LISTENER,
+    INTER_BROKER_SECURITY_PROTOCOL, KERBEROS_RULES, KERBEROS_SERVICE, LISTENERS, MECHANISM, MECHANISMS, MESSAGE_FORMAT,
+    MIN_IN_SYNC, PRINCIPAL_BUILDER, PRINCIPAL_RULES, PROTOCOL_MAP, PROTOCOL_VERSION, SET_ACL, TIERED,
 };
 
 /// The keys that [`BrokerSettings`] keeps.
@@ -22,12 +22,12 @@ pub mod keys {
     /// A listener only for the controller's requests.
     pub const CONTROL_PLANE: &str = "control.plane.listener.name";
     /// The listener between brokers.
-    pub const BETWEEN_BROKERS: &str = "inter.broker.listener.name";
-    /// Determines the listener between brokers if [`BETWEEN_BROKERS`] is not set.
-    pub(crate) const PROTOCOL_BETWEEN_BROKERS: &str = "security.inter.broker.protocol";
+    pub const INTER_BROKER_LISTENER: &str = "inter.broker.listener.name";
+    /// Determines the listener between brokers if [`INTER_BROKER_LISTENER`] is not set.
+    pub(crate) const INTER_BROKER_SECURITY_PROTOCOL: &str = "security.inter.broker.protocol";
     /// The addresses that it binds.
     pub(crate) const LISTENERS: &str = "listeners";
-    /// The addresses that it gives to clients, if they are others.
+    /// The addresses that it gives to clients, if they differ from those it binds.
     pub const ADVERTISED_LISTENERS: &str = "advertised.listeners";
     /// If empty, a certificate need not name its host.
     pub const VERIFY_HOST: &str = "ssl.endpoint.identification.algorithm";
@@ -58,14 +58,14 @@ pub mod keys {
 }
 
 /// The settings that decide whether a broker can be taken over, and later restarted.
-const LOOKED_AT: [&str; 21] = [
+const RELEVANT_KEYS: [&str; 21] = [
     MESSAGE_FORMAT,
     ADVERTISED_LISTENERS,
     LISTENERS,
     PROTOCOL_VERSION,
     CONTROL_PLANE,
-    BETWEEN_BROKERS,
-    PROTOCOL_BETWEEN_BROKERS,
+    INTER_BROKER_LISTENER,
+    INTER_BROKER_SECURITY_PROTOCOL,
     PROTOCOL_MAP,
     MECHANISM,
     MECHANISMS,
@@ -110,7 +110,7 @@ impl BrokerSettings {
             [CLIENT_AUTH, PRINCIPAL_RULES, PRINCIPAL_BUILDER, MECHANISMS, KERBEROS_RULES, KERBEROS_SERVICE]
                 .map(|setting| format!(".{setting}"));
         let matters = |key: &str| {
-            LOOKED_AT.contains(&key)
+            RELEVANT_KEYS.contains(&key)
                 || key.starts_with(BROKERS_PREFIX)
                 || (key.starts_with("listener.name.") && of_listener.iter().any(|setting| key.ends_with(setting)))
         };
@@ -144,7 +144,7 @@ impl BrokerSettings {
 
     /// The listener that brokers use among themselves, in upper case.
     pub fn inter_broker_listener(&self) -> String {
-        let name = self.get(BETWEEN_BROKERS).or_else(|| self.get(PROTOCOL_BETWEEN_BROKERS));
+        let name = self.get(INTER_BROKER_LISTENER).or_else(|| self.get(INTER_BROKER_SECURITY_PROTOCOL));
         name.unwrap_or(SecurityProtocol::PLAINTEXT.name()).to_uppercase()
     }
 
@@ -163,7 +163,7 @@ impl BrokerSettings {
     /// that don't log in, for example by their address, and an authorizer goes by that name.
     pub fn foreign_builder_at(&self, listener: &str) -> Option<&str> {
         let do_names_matter = self.get(AUTHORIZER).is_some() || self.has_login_at(listener);
-        self.at(listener, PRINCIPAL_BUILDER).filter(|class| *class != DEFAULT_BUILDER && do_names_matter)
+        self.get_for_listener(listener, PRINCIPAL_BUILDER).filter(|class| *class != DEFAULT_BUILDER && do_names_matter)
     }
 
     /// The address that it advertises to the clients of this listener, if that has another port than it binds, or another host than
@@ -187,7 +187,7 @@ impl BrokerSettings {
 
     /// Whether clients authenticate with mTLS alone at the listener with this name.
     pub fn has_mtls_at(&self, listener: &str) -> bool {
-        self.certificates(listener).is_some()
+        self.mtls_settings(listener).is_some()
     }
 
     /// Whether the listener with this name asks clients who they are, with SASL or mTLS.
@@ -197,7 +197,7 @@ impl BrokerSettings {
 
     /// Whether a client can be `User:ANONYMOUS` at the listener with this name. It can where a certificate is only `requested`.
     pub fn admits_anonymous_at(&self, listener: &str) -> bool {
-        !self.has_login_at(listener) || self.certificates(listener).is_some_and(|(auth, _)| auth != "required")
+        !self.has_login_at(listener) || self.mtls_settings(listener).is_some_and(|(auth, _)| auth != "required")
     }
 
     /// The host that the listener with this name binds; `None` if it binds all interfaces.
@@ -237,21 +237,21 @@ impl BrokerSettings {
     }
 
     /// A setting for the listener with this name, or for all.
-    pub fn at(&self, listener: &str, setting: &str) -> Option<&str> {
+    pub fn get_for_listener(&self, listener: &str, setting: &str) -> Option<&str> {
         self.get(&key_at(listener, setting)).or_else(|| self.get(setting))
     }
 
     /// `ssl.client.auth` at a listener with SASL, in lower case. Only the listener's own key counts there (KIP-684).
-    pub fn certificates_beside_sasl(&self, listener: &str) -> String {
+    pub fn client_auth_with_sasl(&self, listener: &str) -> String {
         self.get(&key_at(listener, CLIENT_AUTH)).unwrap_or("none").to_lowercase()
     }
 
     /// How clients authenticate with mTLS at the listener with this name: `ssl.client.auth`, and the rules for the names
     /// in their certificates. `None` if they don't.
-    pub fn certificates(&self, listener: &str) -> Option<(String, &str)> {
+    pub fn mtls_settings(&self, listener: &str) -> Option<(String, &str)> {
         let by_tls_alone = self.protocol_of(listener) == Some(SecurityProtocol { tls: true, sasl: false });
-        let auth = self.at(listener, CLIENT_AUTH).unwrap_or("none").to_lowercase();
-        let rules = self.at(listener, PRINCIPAL_RULES).unwrap_or("DEFAULT");
+        let auth = self.get_for_listener(listener, CLIENT_AUTH).unwrap_or("none").to_lowercase();
+        let rules = self.get_for_listener(listener, PRINCIPAL_RULES).unwrap_or("DEFAULT");
         (by_tls_alone && auth != "none").then_some((auth, rules))
     }
 }

@@ -235,7 +235,7 @@ async fn requests_never_reach_a_restarted_broker_that_is_not_registered_yet() {
     for _ in 0..2 {
         assert_eq!(asked(&mut accept_as_run(&listener, UNREGISTERED).await).await, None);
     }
-    assert!(channel.troubles().borrow()[&NodeId(1)].contains("has been restarted"));
+    assert!(channel.watch_broker_errors().borrow()[&NodeId(1)].contains("has been restarted"));
     assert_eq!(asked(&mut accept_as_run(&listener, 1).await).await.unwrap().1, 2, "nothing was dropped");
 }
 
@@ -341,7 +341,7 @@ async fn a_probe_tells_who_does_not_take_what_it_will_be_sent_and_asks_nobody_to
         let channel = TcpBrokerChannel::new(ChannelSecurity::default()).with_settings_rules(Arc::new(NoObjections));
         for _ in 0..3 {
             channel.probe(&[with_migration_settings(port)], NodeId(3000)).await;
-            let troubles = channel.troubles().borrow().clone();
+            let troubles = channel.watch_broker_errors().borrow().clone();
             assert_eq!(troubles.len(), usize::from(trouble.is_some()), "{troubles:?}");
             assert!(trouble.is_none_or(|part| troubles[&NodeId(1)].contains(part)), "{troubles:?}");
         }
@@ -355,7 +355,7 @@ async fn a_probe_tells_who_does_not_take_what_it_will_be_sent_and_asks_nobody_to
     let mut secured = receiver(1);
     secured.endpoint.as_mut().unwrap().security_protocol = 2;
     channel.probe(&[secured], NodeId(3000)).await;
-    assert!(channel.troubles().borrow()[&NodeId(1)].contains("no user is configured"));
+    assert!(channel.watch_broker_errors().borrow()[&NodeId(1)].contains("no user is configured"));
 }
 
 /// A request that was refused because the controller was not authorized is accepted once it is; nothing may be lost.
@@ -363,13 +363,13 @@ async fn a_probe_tells_who_does_not_take_what_it_will_be_sent_and_asks_nobody_to
 async fn who_refuses_the_controller_is_known_and_keeps_what_it_is_owed() {
     let (port, _) = answers(31).await;
     let channel = TcpBrokerChannel::new(ChannelSecurity::default());
-    let mut troubles = channel.troubles();
+    let mut troubles = channel.watch_broker_errors();
     channel.open(&receiver(port), None).await.unwrap();
     channel.send(NodeId(1), vec![request(1)], Offset(0)).await.unwrap();
     let told = troubles.wait_for(|all| all.contains_key(&NodeId(1)));
     tokio::time::timeout(Duration::from_secs(30), told).await.unwrap().unwrap();
     channel.close(NodeId(1)).await.unwrap();
-    assert!(channel.troubles().borrow().is_empty());
+    assert!(channel.watch_broker_errors().borrow().is_empty());
 }
 
 /// Partitions by topic name and number.
@@ -550,7 +550,7 @@ async fn a_deletion_that_is_refused_for_an_outdated_epoch_is_not_answered() {
     let (header, _) = read_request(&mut stream).await.unwrap();
     let refusal = LeaderAndIsrResponse::default().with_error_code(crate::error::KafkaError::StaleBrokerEpoch.code());
     respond(&mut stream, header.correlation_id, &refusal, 7).await;
-    let mut troubles = channel.troubles();
+    let mut troubles = channel.watch_broker_errors();
     tokio::select! {
         troubles = troubles.wait_for(|it| !it.is_empty()) => assert!(troubles.unwrap()[&NodeId(1)].contains("refuses to delete")),
         () = async { while channel.taken()[&NodeId(1)].end == Offset(1) { tokio::task::yield_now().await } } => {}
@@ -627,7 +627,7 @@ async fn a_probe_finds_topics_that_a_broker_keeps_under_other_ids() {
         let channel =
             channel.with_topics_of(Arc::new(Looks(Mutex::new(looks)))).with_settings_rules(Arc::new(NoObjections));
         channel.probe(&[with_migration_settings(port)], NodeId(3000)).await;
-        let troubles = channel.troubles().borrow().clone();
+        let troubles = channel.watch_broker_errors().borrow().clone();
         assert_eq!(troubles.len(), usize::from(found.is_some()), "{troubles:?}");
         assert!(found.is_none_or(|part| troubles[&NodeId(1)].contains(part)), "{troubles:?}");
         assert_eq!(disks.names(), ["other-0", "same-0"]);

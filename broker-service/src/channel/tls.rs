@@ -69,7 +69,7 @@ impl BrokerTls {
         tcp: Box<dyn ConnectionStream>,
         host: &str,
     ) -> std::result::Result<Box<dyn ConnectionStream>, ChannelError> {
-        Ok(Box::new(complete_handshake(&self.connector.now(), tcp, host, self.verify_host).await?))
+        Ok(Box::new(complete_handshake(&self.connector.current(), tcp, host, self.verify_host).await?))
     }
 }
 
@@ -88,7 +88,7 @@ async fn complete_handshake(
         Err(error) => return Err(ChannelError::Refused(format!("no certificate can name the host {host:?}: {error}"))),
     };
     let shaken = connector.connect(name, tcp).await;
-    shaken.map_err(|error| ChannelError::from(error).during("its TLS handshake failed"))
+    shaken.map_err(|error| ChannelError::from(error).with_context("its TLS handshake failed"))
 }
 
 /// Completes a handshake with a server to see how it answers, whatever its certificate is. Returns the stream, and the
@@ -100,7 +100,7 @@ pub(super) async fn inspect_server(
     let provider = pem_files::provider();
     let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
-        .map_err(|error| ChannelError::Passing(error.to_string()))?
+        .map_err(|error| ChannelError::Transient(error.to_string()))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(AnyHost { roots: None, provider }))
         .with_no_client_auth();

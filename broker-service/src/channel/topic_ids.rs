@@ -22,7 +22,7 @@
 //! other's ids. That shows in a Metadata response, which has both, for the topics that the controller may describe.
 //!
 //! Before Kafka 3.1 a Fetch has no ids, and only LeaderAndIsr compares them, which no broker may get before the claim. So their disks
-//! are compared by the proof, which gives the role back if they differ ([`of_other_topics`]).
+//! are compared by the proof, which gives the role back if they differ ([`describe_id_conflicts`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -78,7 +78,7 @@ impl TopicIds {
         &self,
         link: &mut BrokerLink,
         own: NodeId,
-        with: NodeId,
+        broker_id: NodeId,
     ) -> Result<(), ChannelError> {
         let Some(source) = &self.source.0 else { return Ok(()) };
         let read = self.topics.get_or_try_init(|| source.list_assigned_topics());
@@ -86,15 +86,15 @@ impl TopicIds {
         if link.read_release(own).await? < BrokerRelease::V3_1 {
             return Ok(());
         }
-        let mut others = find_mismatches(link, topics, own, with).await?;
-        if !others.at_controller.is_empty() {
+        let mut others = find_mismatches(link, topics, own, broker_id).await?;
+        if !others.unknown_ids.is_empty() {
             // Most of these topics were created or deleted since they were read. Those that still exist are checked
             // again.
             let mut left = source.list_assigned_topics().await.map_err(|error| error.to_string())?;
-            left.retain(|topic| topic.id.is_some_and(|id| others.at_controller.contains(&id)));
-            others.at_controller = find_mismatches(link, &left, own, with).await?.at_controller;
+            left.retain(|topic| topic.id.is_some_and(|id| others.unknown_ids.contains(&id)));
+            others.unknown_ids = find_mismatches(link, &left, own, broker_id).await?.unknown_ids;
         }
-        others.named(topics, with).map_or(Ok(()), |reason| Err(ChannelError::Passing(reason)))
+        others.describe(topics, broker_id).map_or(Ok(()), |reason| Err(ChannelError::Transient(reason)))
     }
 
     /// Checks that a broker knows each topic's name under the id that its znode has. Call [`Self::check_replicas`] first, which
@@ -119,11 +119,11 @@ impl TopicIds {
         if misnamed.is_empty() {
             return Ok(());
         }
-        Err(ChannelError::Passing(format!(
+        Err(ChannelError::Transient(format!(
             "the znodes of these topics have other ids than the brokers use for them: {}. Write the id from \
              partition.metadata in a topic's directory into its znode as \"topic_id\" before any other controller is \
              elected: docs/guides/troubleshooting.md has the commands",
-            list(misnamed.into_iter())
+            format_topic_list(misnamed.into_iter())
         )))
     }
 }
@@ -143,21 +143,21 @@ async fn find_mismatches(
     link: &mut BrokerLink,
     topics: &[AssignedTopic],
     own: NodeId,
-    at: NodeId,
+    broker_id: NodeId,
 ) -> Result<TopicIdMismatches, ChannelError> {
     let mut others = TopicIdMismatches::default();
-    for request in questions(topics, own, at) {
+    for request in build_fetch_requests(topics, own, broker_id) {
         let answer = link.ask(&request, FETCH_VERSION, own).await?;
-        others.take(&answer)?;
+        others.record_response(&answer)?;
     }
     Ok(others)
 }
 
-/// The Fetch requests, one after the other, for all replicas of a broker whose topics have an id.
-fn questions(topics: &[AssignedTopic], own: NodeId, of: NodeId) -> Vec<FetchRequest> {
+/// The Fetch requests that cover all replicas of a broker whose topics have an id.
+fn build_fetch_requests(topics: &[AssignedTopic], own: NodeId, broker_id: NodeId) -> Vec<FetchRequest> {
     let mut replicas = Vec::new();
     for (id, topic) in topics.iter().filter_map(|topic| Some((topic.id?, topic))) {
-        let of_topic = topic.replicas.iter().filter(|(_, brokers)| brokers.contains(&of));
+        let of_topic = topic.replicas.iter().filter(|(_, brokers)| brokers.contains(&broker_id));
         replicas.extend(of_topic.map(|(partition, _)| (id, *partition)));
     }
     let requests = replicas.chunks(PARTITIONS_PER_REQUEST).map(|chunk| {
@@ -182,11 +182,11 @@ fn questions(topics: &[AssignedTopic], own: NodeId, of: NodeId) -> Vec<FetchRequ
 struct TopicIdMismatches {
     on_disks: BTreeSet<(TopicId, PartitionId)>,
     offline: BTreeSet<(TopicId, PartitionId)>,
-    at_controller: BTreeSet<TopicId>,
+    unknown_ids: BTreeSet<TopicId>,
 }
 
 impl TopicIdMismatches {
-    fn take(&mut self, answer: &FetchResponse) -> Result<(), ChannelError> {
+    fn record_response(&mut self, answer: &FetchResponse) -> Result<(), ChannelError> {
         if answer.error_code != 0 {
             return Err(format!("it responds to Fetch with {}", name(answer.error_code)).into());
         }
@@ -197,7 +197,7 @@ impl TopicIdMismatches {
                 match KafkaError::of_code(partition.error_code) {
                     Some(KafkaError::InconsistentTopicId) => drop(self.on_disks.insert(replica)),
                     Some(KafkaError::KafkaStorageError) => drop(self.offline.insert(replica)),
-                    Some(KafkaError::UnknownTopicId) => drop(self.at_controller.insert(id)),
+                    Some(KafkaError::UnknownTopicId) => drop(self.unknown_ids.insert(id)),
                     Some(KafkaError::TopicAuthorizationFailed) => {
                         let reason = "it does not let the controllers check its topic ids: name the controllers' user \
                                       in the brokers' super.users, or allow it ClusterAction on the cluster";
@@ -211,7 +211,7 @@ impl TopicIdMismatches {
     }
 
     /// What differs and what to do, as half a sentence that follows "broker 1".
-    fn named(&self, topics: &[AssignedTopic], broker: NodeId) -> Option<String> {
+    fn describe(&self, topics: &[AssignedTopic], broker: NodeId) -> Option<String> {
         let with_ids = || topics.iter().filter_map(|topic| Some((topic, topic.id?)));
         let replicas = || {
             with_ids().flat_map(move |(topic, id)| {
@@ -221,7 +221,7 @@ impl TopicIdMismatches {
         };
         let directories = |among: &BTreeSet<(TopicId, PartitionId)>| {
             let found = replicas().filter(|(_, replica)| among.contains(replica));
-            list(found.map(|(name, (id, partition))| (format!("{name}-{partition}"), id)))
+            format_topic_list(found.map(|(name, (id, partition))| (format!("{name}-{partition}"), id)))
         };
         if !self.on_disks.is_empty() {
             let differing: BTreeSet<TopicId> = self.on_disks.iter().map(|(id, _)| *id).collect();
@@ -248,19 +248,19 @@ impl TopicIdMismatches {
                 directories(&self.offline)
             ));
         }
-        let unknown = with_ids().filter(|(_, id)| self.at_controller.contains(id));
-        (!self.at_controller.is_empty()).then(|| {
+        let unknown = with_ids().filter(|(_, id)| self.unknown_ids.contains(id));
+        (!self.unknown_ids.is_empty()).then(|| {
             format!(
                 "it knows these topics under other ids than their znodes have, or does not know them yet: {}. If this \
                  persists, delete /controller in ZooKeeper before the takeover: the next controller reads the ids again",
-                list(unknown.map(|(topic, id)| (&topic.name, id)))
+                format_topic_list(unknown.map(|(topic, id)| (&topic.name, id)))
             )
         })
     }
 }
 
 /// Topics or partitions with their topic ids; only the first ones are named.
-pub(super) fn list(topics: impl Iterator<Item = (impl fmt::Display, TopicId)>) -> String {
+pub(super) fn format_topic_list(topics: impl Iterator<Item = (impl fmt::Display, TopicId)>) -> String {
     let mut names: Vec<_> = topics.map(|(name, id)| format!("{name} ({id})")).collect();
     let more = names.len().saturating_sub(NAMED_MAX);
     names.truncate(NAMED_MAX);
@@ -270,7 +270,7 @@ pub(super) fn list(topics: impl Iterator<Item = (impl fmt::Display, TopicId)>) -
 /// The topics for which the broker refuses requests because its replicas belong to others, and what to do: half a
 /// sentence that follows "broker 1". This happens for example if it was down when the others were checked. The replicas
 /// stay as they are.
-pub(super) fn of_other_topics(answer: &LeaderAndIsrResponse, request: &LeaderAndIsrRequest) -> Option<String> {
+pub(super) fn describe_id_conflicts(answer: &LeaderAndIsrResponse, request: &LeaderAndIsrRequest) -> Option<String> {
     let refused = answer.topics.iter().filter(|topic| {
         topic.partition_errors.iter().any(|partition| partition.error_code == KafkaError::InconsistentTopicId.code())
     });
@@ -283,7 +283,7 @@ pub(super) fn of_other_topics(answer: &LeaderAndIsrResponse, request: &LeaderAnd
         "it keeps its replicas of these topics under other ids than the log has: {}. They are kept, but the broker \
          refuses the controller's requests for them. Don't restart it into KRaft mode, where it would set them aside: \
          roll the migration back, correct the ids as docs/guides/troubleshooting.md describes, and start again",
-        list(named.map(|topic| (&*topic.name, topic.id)))
+        format_topic_list(named.map(|topic| (&*topic.name, topic.id)))
     ))
 }
 
@@ -321,7 +321,7 @@ mod tests {
         topics.push(AssignedTopic { replicas: [(PartitionId(0), vec![NodeId(3)])].into(), ..topic(91, 1) });
         let asked = |of| {
             let mut asked = Vec::new();
-            for request in questions(&topics, OWN, NodeId(of)) {
+            for request in build_fetch_requests(&topics, OWN, NodeId(of)) {
                 let of_request = request.topics.iter().flat_map(|topic| {
                     topic.partitions.iter().map(|partition| (from_kafka(topic.topic_id), partition.partition))
                 });
@@ -368,16 +368,17 @@ mod tests {
         ];
         for (codes, parts) in cases {
             let mut others = TopicIdMismatches::default();
-            others.take(&answer(codes)).unwrap();
-            let named = others.named(&topics, NodeId(1));
+            others.record_response(&answer(codes)).unwrap();
+            let named = others.describe(&topics, NodeId(1));
             assert_eq!(named.is_some(), !parts.is_empty(), "{codes:?}: {named:?}");
             let named = named.unwrap_or_default();
             assert!(parts.iter().all(|part| named.contains(part)), "{codes:?}: {named}");
         }
-        let refused = TopicIdMismatches::default().take(&answer(&[(1, [0, 29])])).unwrap_err();
+        let refused = TopicIdMismatches::default().record_response(&answer(&[(1, [0, 29])])).unwrap_err();
         assert!(matches!(&refused, ChannelError::Refused(reason) if reason.contains("ClusterAction")), "{refused:?}");
-        let failed = TopicIdMismatches::default().take(&FetchResponse::default().with_error_code(42)).unwrap_err();
-        assert!(matches!(failed, ChannelError::Passing(_)));
+        let failed =
+            TopicIdMismatches::default().record_response(&FetchResponse::default().with_error_code(42)).unwrap_err();
+        assert!(matches!(failed, ChannelError::Transient(_)));
     }
 
     #[test]
@@ -407,7 +408,7 @@ mod tests {
             let errors = [0, code].map(|code| LeaderAndIsrPartitionError::default().with_error_code(code));
             let topic = LeaderAndIsrTopicError::default().with_topic_id(to_kafka(id(2).0));
             let answer = LeaderAndIsrResponse::default().with_topics(vec![topic.with_partition_errors(errors.into())]);
-            of_other_topics(&answer, &request)
+            describe_id_conflicts(&answer, &request)
         };
         assert_eq!([told(0), told(KafkaError::StaleControllerEpoch.code())], [None, None]);
         let told = told(KafkaError::InconsistentTopicId.code()).unwrap();

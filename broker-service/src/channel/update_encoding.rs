@@ -53,7 +53,7 @@ impl EncodedUpdate {
             let this = Arc::clone(self);
             // Encoding it here would delay responses to brokers and operators.
             let encoding = tokio::task::spawn_blocking(move || this.encode(version));
-            encoding.await.map_err(ChannelError::passing)?
+            encoding.await.map_err(ChannelError::transient)?
         };
         let bytes = self.bytes[usize::from(version == UpdateMetadataRequest::VERSION)].get_or_try_init(encode).await?;
         let Range { start, end } = epoch_range(version);
@@ -64,7 +64,7 @@ impl EncodedUpdate {
     fn encode(&self, version: i16) -> Result<Bytes, ChannelError> {
         let mut bytes = BytesMut::new();
         let encoded = update_metadata(&self.request).encode(&mut bytes, version);
-        encoded.map_err(ChannelError::passing)?;
+        encoded.map_err(ChannelError::transient)?;
         Ok(bytes.freeze())
     }
 }

@@ -60,7 +60,7 @@ pub fn create(image: &MetadataImage, entries: &[(AclId, AccessControlEntry)]) ->
     let mut decided = ControllerResult::answer(Vec::with_capacity(entries.len()));
     for (id, entry) in entries {
         let outcome = check(entry).and_then(|()| {
-            let known = image.acls().about(&entry.pattern).any(|(_, present)| present.as_ref() == entry);
+            let known = image.acls().entries_for_pattern(&entry.pattern).any(|(_, present)| present.as_ref() == entry);
             if known || added.contains(entry) {
                 return Ok(());
             }
@@ -114,18 +114,18 @@ impl AclFilter {
     }
 
     /// Whether the filter matches this entry.
-    pub fn means(&self, entry: &AccessControlEntry) -> bool {
+    pub fn matches(&self, entry: &AccessControlEntry) -> bool {
         let code = |wanted: i8, present: i8| wanted == ANY || wanted == present;
         let text = |wanted: &Option<String>, present: &str| wanted.as_ref().is_none_or(|wanted| wanted == present);
         code(self.resource_type, entry.pattern.resource_type)
-            && self.means_pattern(&entry.pattern)
+            && self.matches_pattern(&entry.pattern)
             && text(&self.principal, &entry.principal)
             && text(&self.host, &entry.host)
             && code(self.operation, entry.operation)
             && code(self.permission_type, entry.permission_type)
     }
 
-    fn means_pattern(&self, pattern: &ResourcePattern) -> bool {
+    fn matches_pattern(&self, pattern: &ResourcePattern) -> bool {
         let exact = |name: &str| *pattern.name == *name;
         match (&self.resource_name, self.pattern_type) {
             (None, ANY | MATCH) => true,
@@ -150,7 +150,7 @@ pub fn find<'a>(
     filter: &AclFilter,
 ) -> Result<Vec<(AclId, &'a AccessControlEntry)>, ApiError> {
     filter.check()?;
-    let meant = image.acls().iter().filter(|(_, entry)| filter.means(entry));
+    let meant = image.acls().iter().filter(|(_, entry)| filter.matches(entry));
     Ok(meant.map(|(id, entry)| (id, entry.as_ref())).collect())
 }
 

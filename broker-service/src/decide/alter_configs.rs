@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_config::ProtocolVersion;
 use kafka_config::definitions::{
-    ConfigDefs, ConfigRefusal, check_topic_in_zookeeper_mode, check_topic_whole, check_whole_bytes,
+    ConfigDefs, ConfigRefusal, check_topic_configs, check_topic_in_zookeeper_mode, check_total_size,
 };
 use kafka_config::kraft_mode::TargetRelease;
-use kafka_config::kraft_mode::in_metadata::{check_for_kafka_4, mend_broker_list};
+use kafka_config::kraft_mode::in_metadata::{check_for_kafka_4, clean_broker_list_value};
 use metadata_core::id::NodeId;
 use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage};
 use metadata_core::record::{ConfigRecord, MetadataRecord, ZkMigrationState};
@@ -38,7 +38,7 @@ pub struct ConfigAlteration {
     pub ops: Vec<(String, ConfigOp)>,
     /// Whether configs that are not named are deleted. AlterConfigs, which is older than IncrementalAlterConfigs,
     /// contains the full set.
-    pub is_whole: bool,
+    pub replaces_all: bool,
 }
 
 /// The result for each resource, in the order of the request.
@@ -60,7 +60,7 @@ pub fn alter_configs(
         check_exists(image, controllers, &it.resource, node)?;
         Ok((records, ()))
     };
-    super::each(wanted, |it| it.resource.clone(), alter)
+    super::decide_each(wanted, |it| it.resource.clone(), alter)
 }
 
 fn alter(
@@ -104,7 +104,7 @@ fn alter(
         };
         change(key, value, &mut after);
     }
-    if wanted.is_whole {
+    if wanted.replaces_all {
         for key in before.keys().filter(|key| !named.contains(key)) {
             change(key, None, &mut after);
         }
@@ -127,15 +127,15 @@ fn check(
             let touched = wanted.ops.iter().filter_map(|(key, _)| Some((key, after.get(key)?)));
             for (key, value) in touched {
                 ConfigDefs::broker().check(key, value)?;
-                if mend_broker_list(key, value).is_some() {
+                if clean_broker_list_value(key, value).is_some() {
                     let conflict = format!("{key} has an empty or repeated entry, so Kafka 4 would ignore it");
                     return Err(ConfigRefusal::Conflict { conflict, remedy: "leave that entry out" });
                 }
             }
             check_for_target(defaults.target, ConfigResourceType::Broker, before, after)?;
-            check_whole_bytes(after)
+            check_total_size(after)
         }
-        _ => check_whole_bytes(after),
+        _ => check_total_size(after),
     }
 }
 
@@ -162,7 +162,7 @@ fn check_topic(
             return Err(ConfigRefusal::Conflict { conflict, remedy: "leave it out" });
         }
     }
-    check_topic_whole(before, after, &defaults.inherited(image), defaults.remote_storage)?;
+    check_topic_configs(before, after, &defaults.inherited(image), defaults.remote_storage)?;
     check_for_target(defaults.target, ConfigResourceType::Topic, before, after)
 }
 

@@ -93,13 +93,13 @@ pub(crate) fn alter_partitions(
         if version == 0 && outcome == Err(KafkaError::NotController) {
             return Err(KafkaError::NotController);
         }
-        decided.answer.push((*place, outcome.map_err(|error| in_version(error, version))));
+        decided.answer.push((*place, outcome.map_err(|error| map_error_for_version(error, version))));
     }
     Ok(decided)
 }
 
 /// The error as a leader that sends this version knows it. Version 2 has added three (KIP-841).
-fn in_version(error: KafkaError, version: i16) -> KafkaError {
+fn map_error_for_version(error: KafkaError, version: i16) -> KafkaError {
     match error {
         KafkaError::IneligibleReplica if version < 2 => KafkaError::OperationNotAttempted,
         KafkaError::NewLeaderElected if version < 2 => KafkaError::FencedLeaderEpoch,

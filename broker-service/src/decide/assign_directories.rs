@@ -8,7 +8,7 @@ use metadata_core::image::{PartitionRegistration, TopicPartition};
 use metadata_core::record::{MetadataRecord, NO_LEADER_CHANGE, PartitionChangeRecord};
 
 use super::ControllerResult;
-use super::elections::{ClusterFitness, election, needs_new_epoch, revives_uncleanly};
+use super::elections::{ClusterFitness, decide_election, needs_new_epoch, revives_uncleanly};
 use super::partition::BrokerFitness as _;
 use crate::error::KafkaError;
 
@@ -71,7 +71,7 @@ pub(crate) fn assign_directories(
         let before = image.topics().partition(place.topic_id, place.partition)?;
         // A new, empty replica reports its directory too, and must not become the leader for that.
         let has_returned = !fitness.of_partition(before).may_lead(broker);
-        election(fitness, unclean, *place, now).filter(|change| has_returned || !revives_uncleanly(now, change))
+        decide_election(fitness, unclean, *place, now).filter(|change| has_returned || !revives_uncleanly(now, change))
     });
     decided.records.extend(elected.map(MetadataRecord::from));
     Ok(decided)

@@ -51,7 +51,7 @@ pub fn check(image: &MetadataImage, replicas: &[NodeId], count: Option<usize>) -
 ///
 /// # Errors
 /// As for [`check`]; a partition is listed twice, or one is missing.
-pub(crate) fn consecutive(
+pub(crate) fn check_consecutive(
     image: &MetadataImage,
     assignments: &[ManualAssignment],
     first: i32,

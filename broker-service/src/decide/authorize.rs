@@ -99,7 +99,8 @@ impl<'a> AclAction<'a> {
 impl AclAuthorizer {
     /// Whether the rights of `who` may depend on the address that it connects from.
     pub(crate) fn may_depend_on_host(&self, acls: &AclsImage, who: &KafkaPrincipal) -> bool {
-        !self.super_users.contains(who) && (acls.names_a_host_for(&who.to_string()) || acls.names_a_host_for(ANY_USER))
+        !self.super_users.contains(who)
+            && (acls.has_host_specific_entry_for(&who.to_string()) || acls.has_host_specific_entry_for(ANY_USER))
     }
 
     /// Whether `who`, connecting from `host`, may do this. A deny entry takes precedence over an allow entry.
@@ -107,7 +108,7 @@ impl AclAuthorizer {
         if self.super_users.contains(who) {
             return true;
         }
-        let (who, host) = (who.to_string(), as_java_writes(host));
+        let (who, host) = (who.to_string(), format_java_host_address(host));
         // `User:*` stands for every principal, even if it is not a user
         // (`StandardAuthorizerData.WILDCARD_KAFKA_PRINCIPAL`).
         let concerns = |entry: &AccessControlEntry| {
@@ -116,7 +117,7 @@ impl AclAuthorizer {
         };
         let (mut found, mut allowed) = (false, false);
         for pattern in matching_patterns(acls, action) {
-            for (_, entry) in acls.about(pattern) {
+            for (_, entry) in acls.entries_for_pattern(pattern) {
                 found = true;
                 let Some(operation) = Operation::from_code(entry.operation) else { continue };
                 match PermissionType::from_code(entry.permission_type) {
@@ -136,7 +137,7 @@ impl AclAuthorizer {
 
 /// An address in the form that Kafka compares with the hosts of entries (`InetAddress.getHostAddress`): an IPv6 address
 /// has all eight groups, without leading zeros.
-fn as_java_writes(address: IpAddr) -> String {
+fn format_java_host_address(address: IpAddr) -> String {
     match address.to_canonical() {
         IpAddr::V4(address) => address.to_string(),
         IpAddr::V6(address) => address.segments().map(|group| format!("{group:x}")).join(":"),
@@ -148,7 +149,7 @@ fn matching_patterns<'a>(acls: &'a AclsImage, action: &AclAction<'_>) -> Vec<&'a
     let (resource_type, name) = (action.resource_type.code(), action.name);
     let is_literal = |it: &ResourcePattern| it.pattern_type == PatternType::Literal.code() && *it.name == *name;
     let is_prefix = |it: &ResourcePattern| it.pattern_type == PatternType::Prefixed.code() && !it.name.is_empty();
-    let mut patterns = acls.patterns_at_start_of(resource_type, name);
+    let mut patterns = acls.find_prefix_patterns(resource_type, name);
     patterns.retain(|it| is_prefix(it) || is_literal(it));
     // In a request, the wildcard is a name like any other.
     if name != WILDCARD {

@@ -1,4 +1,4 @@
-//! Has the brokers in KRaft mode list the active controller, for as long as those without migration settings do.
+//! Makes brokers in KRaft mode list the active controller, for as long as those without migration settings do.
 //!
 //! A client asks any broker for the metadata, and drops its connection to a node that the answer lacks, with the requests on it.
 //! So both kinds of brokers must list the same nodes, and those in KRaft mode list what is registered in the log.

@@ -1,7 +1,7 @@
 //! Adds partitions to topics (`ReplicationControlManager.createPartitions`).
 
 use metadata_core::id::{NodeId, PartitionId};
-use metadata_core::placement::{ReplicaPlacer, start};
+use metadata_core::placement::{ReplicaPlacer, start_index};
 use metadata_core::record::MetadataRecord;
 
 use super::ControllerResult;
@@ -31,8 +31,8 @@ pub fn create_partitions(
     wanted: &[NewPartitions],
     charge: MutationCharge<'_>,
 ) -> ControllerResult<NewPartitionsResults> {
-    let placer = ReplicaPlacer::over(fitness.image);
-    super::each(wanted, |growth| growth.name.clone(), |growth| Ok((grow(fitness, &placer, growth, charge)?, ())))
+    let placer = ReplicaPlacer::from_image(fitness.image);
+    super::decide_each(wanted, |growth| growth.name.clone(), |growth| Ok((grow(fitness, &placer, growth, charge)?, ())))
 }
 
 fn grow(
@@ -69,10 +69,10 @@ fn grow(
             let assignments: Vec<_> = numbered
                 .map(|(partition, replicas)| ManualAssignment { partition, replicas: replicas.clone() })
                 .collect();
-            assignment::consecutive(image, &assignments, next, Some(count))?
+            assignment::check_consecutive(image, &assignments, next, Some(count))?
         }
         None => {
-            let start = start(topic_id);
+            let start = start_index(topic_id);
             let placed = (next..growth.total).map(|number| placer.place(PartitionId(number), start, count));
             placed.collect::<Result<_, _>>()?
         }

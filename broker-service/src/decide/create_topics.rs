@@ -7,7 +7,7 @@ use kafka_config::definitions::{InheritedConfigs, RemoteStorage};
 use kafka_config::kraft_mode::TargetRelease;
 use metadata_core::id::{LeaderEpoch, NodeId, PartitionEpoch, PartitionId, TopicId};
 use metadata_core::image::{ConfigResource, MetadataImage};
-use metadata_core::placement::{ReplicaPlacer, start};
+use metadata_core::placement::{ReplicaPlacer, start_index};
 use metadata_core::record::{MetadataRecord, PartitionRecord, TopicRecord};
 
 use super::ControllerResult;
@@ -103,8 +103,8 @@ pub fn create_topics(
     charge: MutationCharge<'_>,
     check_name: impl Fn(&str) -> Result<(), ApiError>,
 ) -> ControllerResult<TopicCreationResults> {
-    let (placer, taken) = (ReplicaPlacer::over(fitness.image), TakenNames::of(fitness.image.topics()));
-    super::each(
+    let (placer, taken) = (ReplicaPlacer::from_image(fitness.image), TakenNames::of(fitness.image.topics()));
+    super::decide_each(
         wanted,
         |topic| topic.name.clone(),
         |topic| {
@@ -131,7 +131,7 @@ fn create(
             let why = "with assigned replicas, the numbers of partitions and of replicas must be -1";
             return Err(ApiError::new(KafkaError::InvalidRequest, why));
         }
-        assignment::consecutive(image, &topic.assignments, 0, None)?
+        assignment::check_consecutive(image, &topic.assignments, 0, None)?
     };
     charge(replicas.len())?;
     let mut records: Vec<MetadataRecord> =
@@ -171,7 +171,7 @@ fn placed(placer: &ReplicaPlacer, defaults: &TopicDefaults, topic: &NewTopic) ->
     };
     // Check the limit before any of them is placed.
     super::check_record_count(usize::try_from(partitions).unwrap_or(usize::MAX))?;
-    let (start, replicas) = (start(topic.id), usize::try_from(replicas).unwrap_or_default());
+    let (start, replicas) = (start_index(topic.id), usize::try_from(replicas).unwrap_or_default());
     (0..partitions).map(|number| Ok(placer.place(PartitionId(number), start, replicas)?)).collect()
 }
 

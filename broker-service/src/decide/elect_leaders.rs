@@ -33,7 +33,8 @@ pub fn elect_leaders(
 ) -> ControllerResult<Vec<ElectionResult>> {
     let mut decided = ControllerResult::answer(Vec::new());
     let mut elect = |topic: &str, partition: PartitionId, all: bool| {
-        let change = find(fitness, topic, partition).and_then(|(place, now)| elected(fitness, wanted, place, now));
+        let change = find(fitness, topic, partition)
+            .and_then(|(place, now)| elect_partition_leader(fitness, wanted, place, now));
         let change = change.and_then(|record| super::check_record_count(decided.records.len() + 1).map(|()| record));
         let outcome = match change {
             Ok(record) => {
@@ -76,11 +77,12 @@ pub(crate) fn rebalance_leaders(fitness: &ClusterFitness<'_>, imbalance_percent:
         !has_threshold || lost.saturating_mul(100) > count * i64::from(imbalance_percent)
     });
     let partitions = imbalanced.flat_map(|(_, led_by_others)| led_by_others);
-    let changes = partitions.filter_map(|(place, now)| elected(fitness, ElectionType::Preferred, place, now).ok());
+    let changes =
+        partitions.filter_map(|(place, now)| elect_partition_leader(fitness, ElectionType::Preferred, place, now).ok());
     changes.map(MetadataRecord::from).take(RECORDS_PER_BATCH_MAX).collect()
 }
 
-fn elected(
+fn elect_partition_leader(
     fitness: &ClusterFitness<'_>,
     wanted: ElectionType,
     place: TopicPartition,

@@ -18,16 +18,16 @@ use super::partition::{BrokerFitness, ElectionScope, PartitionChangeBuilder, new
 const UNCLEAN: &str = "unclean.leader.election.enable";
 
 /// The brokers that are alive in ZooKeeper mode: those in `/brokers/ids`, or all that are registered in that mode while
-/// this can't be read (`there` is `None`). A broker whose registered run `has_ended` counts as dead even so, because the
+/// this can't be read (`znode_ids` is `None`). A broker whose registered run `has_ended` counts as dead even so, because the
 /// znode may be that of its next run, ZooKeeper's sessions may last longer than ours, and while ZooKeeper can't be read,
 /// its last answer proves nothing.
 pub fn alive_in_zookeeper(
     image: &MetadataImage,
-    there: Option<impl Iterator<Item = NodeId>>,
+    znode_ids: Option<impl Iterator<Item = NodeId>>,
     has_ended: impl Fn(NodeId) -> bool,
 ) -> BTreeSet<NodeId> {
-    let mut alive: BTreeSet<NodeId> = match there {
-        Some(there) => there.collect(),
+    let mut alive: BTreeSet<NodeId> = match znode_ids {
+        Some(ids) => ids.collect(),
         None => image.cluster().brokers().filter(|(_, it)| it.is_migrating_zk_broker).map(|(id, _)| id).collect(),
     };
     alive.retain(|id| !has_ended(*id));
@@ -99,11 +99,11 @@ impl PartitionFitness<'_> {
 
 /// Whether a replica in this directory works, if its broker has reported these directories. The broker may have
 /// reported none, and the replica's directory may be unknown.
-fn is_online(directory: DirectoryId, told: &[DirectoryId]) -> bool {
+fn is_online(directory: DirectoryId, reported: &[DirectoryId]) -> bool {
     match directory {
         DirectoryId::MIGRATING | DirectoryId::UNASSIGNED => true,
         DirectoryId::LOST => false,
-        directory => told.is_empty() || told.contains(&directory),
+        directory => reported.is_empty() || reported.contains(&directory),
     }
 }
 
@@ -124,7 +124,7 @@ impl StableBrokers {
     }
 
     /// Whether the leader and the whole ISR may stay, and no reassignment could be waiting for its end.
-    fn have(&self, now: &PartitionRegistration) -> bool {
+    fn is_settled(&self, now: &PartitionRegistration) -> bool {
         let stays = |id: &NodeId| {
             let Some(told) = self.0.get(id) else { return false };
             let place = now.replicas.iter().position(|replica| replica == id);
@@ -187,11 +187,11 @@ pub fn elections(fitness: &ClusterFitness<'_>, unclean: bool, max: usize) -> Vec
     ElectionScanner::default().find_due(fitness, unclean, max)
 }
 
-/// Finds [`elections`] again and again. It goes through all partitions only when a broker or a directory has gone;
-/// otherwise it looks at those that have changed since the last time, and at those that were not in order then.
+/// Finds [`elections`] incrementally. It goes through all partitions only when a broker or a directory has gone;
+/// otherwise it looks at those that have changed since the last time, and at those that were unsettled then.
 #[derive(Debug, Default)]
 pub(crate) struct ElectionScanner {
-    seen: Option<MetadataImage>,
+    last_image: Option<MetadataImage>,
     staying: StableBrokers,
     /// The partitions of `seen` that have no leader, have a replica in the ISR that may not stay, or are being reassigned.
     unsettled: BTreeSet<TopicPartition>,
@@ -220,21 +220,21 @@ impl ElectionScanner {
         let electable = staying.0.keys().copied().filter(|id| fitness.may_lead(*id)).collect();
         self.reconsiders_leaderless |= staying != self.staying
             || electable != self.electable
-            || self.seen.as_ref().is_none_or(|seen| has_unclean_config_changed(seen, fitness.image));
-        match self.seen.replace(fitness.image.clone()) {
+            || self.last_image.as_ref().is_none_or(|seen| has_unclean_config_changed(seen, fitness.image));
+        match self.last_image.replace(fitness.image.clone()) {
             Some(seen) if !seen.topics().is_empty() && staying.includes(&self.staying) => {
                 self.unsettled.extend(topics.partitions_changed_since(seen.topics()));
-                self.unsettled.retain(|place| now(place).is_some_and(|now| !staying.have(now)));
+                self.unsettled.retain(|place| now(place).is_some_and(|now| !staying.is_settled(now)));
             }
             _ => {
-                let unsettled = topics.all_partitions().filter(|(_, now)| !staying.have(now));
+                let unsettled = topics.all_partitions().filter(|(_, now)| !staying.is_settled(now));
                 self.unsettled = unsettled.map(|(place, _)| place).collect();
             }
         }
         (self.staying, self.electable) = (staying, electable);
         let due = self.unsettled.iter().filter_map(|place| {
             let now = now(place)?;
-            let change = election(fitness, unclean, *place, now)?;
+            let change = decide_election(fitness, unclean, *place, now)?;
             (self.reconsiders_leaderless || !revives_uncleanly(now, &change)).then_some(change)
         });
         let due: Vec<_> = due.map(MetadataRecord::from).take(max).collect();
@@ -249,7 +249,7 @@ pub(super) fn revives_uncleanly(now: &PartitionRegistration, change: &PartitionC
 }
 
 /// The change that is due in one partition, whose current state is `now`.
-pub fn election(
+pub fn decide_election(
     fitness: &ClusterFitness<'_>,
     unclean: bool,
     place: TopicPartition,

@@ -59,7 +59,7 @@ impl<A> ControllerResult<A> {
 
 /// Decides about each item of a request. A refused one does not affect the others; items that are listed twice are both
 /// refused; and if the records don't fit into one append, nothing is done.
-pub(crate) fn each<T, K: Ord, A>(
+pub(crate) fn decide_each<T, K: Ord, A>(
     wanted: &[T],
     key: impl Fn(&T) -> K,
     decide: impl Fn(&T) -> Result<(Vec<MetadataRecord>, A), ApiError>,

@@ -20,7 +20,7 @@ pub type MutationCharge<'a> = &'a (dyn Fn(usize) -> Result<(), ApiError> + Sync)
 ///
 /// # Errors
 /// None.
-pub fn free(_partitions: usize) -> Result<(), ApiError> {
+pub fn charge_nothing(_partitions: usize) -> Result<(), ApiError> {
     Ok(())
 }
 
@@ -60,7 +60,7 @@ pub(crate) fn mutation_rate(image: &MetadataImage, user: &str, client_id: &str) 
     })
 }
 
-/// The rest of a quota (`TokenBucket`): it fills at the quota's rate, holds at most what accumulates in `burst`, and
+/// What remains of a quota (`TokenBucket`): it fills at the quota's rate, holds at most what accumulates in `burst`, and
 /// can go below zero.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct MutationBucket {

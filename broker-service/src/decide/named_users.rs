@@ -6,7 +6,7 @@
 //! | another principal builder | the access control entries, for the name that it has built | named users, as `Login:NAME` |
 //! | another authorizer | named users | named users |
 //!
-//! `super.users` and `allow.everyone.if.no.acl.found` count for nothing then, because another authorizer may not read them.
+//! `super.users` and `allow.everyone.if.no.acl.found` are ignored then, because another authorizer may not read them.
 
 use std::collections::BTreeSet;
 

@@ -34,7 +34,7 @@ enum QuotaValueType {
 }
 
 /// The values that quota `key` accepts; `None` if there is no such quota for an address, or for users and client ids.
-fn numbers(is_address: bool, key: &str) -> Option<QuotaValueType> {
+fn quota_value_type(is_address: bool, key: &str) -> Option<QuotaValueType> {
     match key {
         "connection_creation_rate" if is_address => Some(QuotaValueType::WholeUpTo(2_147_483_647.0)),
         "producer_byte_rate" | "consumer_byte_rate" if !is_address => Some(QuotaValueType::WholeUpTo(i64::MAX as f64)),
@@ -49,7 +49,7 @@ fn invalid<T>(why: impl Into<String>) -> Result<T, ApiError> {
 
 /// Decides about all entities of a request. A refused one does not affect the others.
 pub fn alter(image: &MetadataImage, wanted: &[QuotaAlteration]) -> ControllerResult<QuotaResults> {
-    super::each(wanted, entity, |it| Ok((records(image, it)?, ())))
+    super::decide_each(wanted, entity, |it| Ok((records(image, it)?, ())))
 }
 
 fn entity(alteration: &QuotaAlteration) -> QuotaEntity {
@@ -113,7 +113,9 @@ fn check_entity(wanted: &QuotaAlteration, entity: &QuotaEntity) -> Result<bool, 
 }
 
 fn check_value(is_address: bool, key: &str, value: f64) -> Result<(), ApiError> {
-    let Some(numbers) = numbers(is_address, key) else { return invalid(format!("there is no quota {key:?} for it")) };
+    let Some(numbers) = quota_value_type(is_address, key) else {
+        return invalid(format!("there is no quota {key:?} for it"));
+    };
     if !value.is_finite() || value <= 0.0 {
         return invalid(format!("quota {key} can't be {value}: use a number above 0"));
     }

@@ -46,7 +46,7 @@ pub fn reassign(
             let now = changed.get(&place).unwrap_or(known);
             let record = match &wanted.target {
                 Some(target) => begin(fitness, place, now, target)?,
-                None => give_up(fitness, place, now, unclean)?,
+                None => cancel_reassignment(fitness, place, now, unclean)?,
             };
             super::check_record_count(decided.records.len() + 1)?;
             let Some(record) = record else { return Ok(()) };
@@ -98,7 +98,7 @@ fn begin(
     Ok(change.build())
 }
 
-fn give_up(
+fn cancel_reassignment(
     fitness: &ClusterFitness<'_>,
     place: TopicPartition,
     now: &PartitionRegistration,

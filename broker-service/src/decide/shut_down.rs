@@ -36,7 +36,7 @@ pub(crate) fn shut_down(
 pub(crate) fn led_by(image: &MetadataImage, broker: NodeId) -> impl Iterator<Item = TopicPartition> {
     let led = image.topics().all_partitions().filter(move |(_, now)| now.leader == Some(broker));
     // The walk ends at the last one, and does not begin if there is none.
-    led.map(|(place, _)| place).take(image.topics().tally().led_by(broker))
+    led.map(|(place, _)| place).take(image.topics().tally().leader_count(broker))
 }
 
 #[cfg(test)]

@@ -22,7 +22,8 @@ fn first<T>(decided: ControllerResult<Vec<Result<T, ApiError>>>) -> (Outcome, us
 fn config(image: &MetadataImage, text: &str) -> (Outcome, usize) {
     let name = "leader.replication.throttled.replicas".to_owned();
     let ops = vec![(name, alter_configs::ConfigOp::Set(text.to_owned()))];
-    let wanted = alter_configs::ConfigAlteration { resource: ConfigResource::topic("orders"), ops, is_whole: false };
+    let wanted =
+        alter_configs::ConfigAlteration { resource: ConfigResource::topic("orders"), ops, replaces_all: false };
     first(alter_configs::alter_configs(image, &Default::default(), &BTreeSet::new(), &[wanted]))
 }
 

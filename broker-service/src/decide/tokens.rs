@@ -98,7 +98,7 @@ pub(crate) fn create(
     token_id: &str,
     wanted: &TokenRequest,
 ) -> Result<ControllerResult<NewToken>, KafkaError> {
-    let settings = enabled(image, settings)?;
+    let settings = require_enabled(image, settings)?;
     if !wanted.renewers.iter().all(KafkaPrincipal::is_user) {
         return Err(KafkaError::InvalidPrincipalType);
     }
@@ -133,14 +133,14 @@ pub fn renew(
     hmac: &[u8],
     period: Option<Duration>,
 ) -> Result<ControllerResult<TimestampMs>, KafkaError> {
-    let settings = enabled(image, settings)?;
+    let settings = require_enabled(image, settings)?;
     let (token_id, token) = find(image, settings, hmac)?;
     if has_expired(token, now) {
         return Err(KafkaError::DelegationTokenExpired);
     }
-    may_renew(token, asker)?;
+    check_owner_or_renewer(token, asker)?;
     let period = period.map_or(settings.renew_lifetime, |wanted| wanted.min(settings.renew_lifetime));
-    Ok(until(token_id, token, after(now, period)))
+    Ok(set_expiry(token_id, token, after(now, period)))
 }
 
 /// Makes a token expire after `period`, or at once if there is none; returns the expiry time.
@@ -155,13 +155,13 @@ pub fn expire(
     hmac: &[u8],
     period: Option<Duration>,
 ) -> Result<ControllerResult<TimestampMs>, KafkaError> {
-    let settings = enabled(image, settings)?;
+    let settings = require_enabled(image, settings)?;
     let (token_id, token) = find(image, settings, hmac)?;
-    may_renew(token, asker)?;
+    check_owner_or_renewer(token, asker)?;
     match period {
         None => Ok(ControllerResult { records: vec![removal(token_id)], answer: now }),
         Some(_) if has_expired(token, now) => Err(KafkaError::DelegationTokenExpired),
-        Some(period) => Ok(until(token_id, token, after(now, period))),
+        Some(period) => Ok(set_expiry(token_id, token, after(now, period))),
     }
 }
 
@@ -171,7 +171,10 @@ pub(crate) fn sweep(image: &MetadataImage, now: TimestampMs) -> Vec<MetadataReco
     expired.map(|(token_id, _)| removal(token_id)).take(RECORDS_PER_BATCH_MAX).collect()
 }
 
-fn enabled<'a>(image: &MetadataImage, settings: Option<&'a TokenSettings>) -> Result<&'a TokenSettings, KafkaError> {
+fn require_enabled<'a>(
+    image: &MetadataImage,
+    settings: Option<&'a TokenSettings>,
+) -> Result<&'a TokenSettings, KafkaError> {
     let settings = settings.ok_or(KafkaError::DelegationTokenAuthDisabled)?;
     let supported = image.metadata_version_or_lowest().supports_delegation_tokens();
     if supported { Ok(settings) } else { Err(KafkaError::UnsupportedVersion) }
@@ -187,7 +190,7 @@ fn find<'a>(
     found.map(|(token_id, token)| (&**token_id, token.as_ref())).ok_or(KafkaError::DelegationTokenNotFound)
 }
 
-fn may_renew(token: &DelegationToken, asker: &KafkaPrincipal) -> Result<(), KafkaError> {
+fn check_owner_or_renewer(token: &DelegationToken, asker: &KafkaPrincipal) -> Result<(), KafkaError> {
     let asker = asker.to_string();
     let may = *token.owner == *asker || token.renewers.iter().any(|renewer| **renewer == *asker);
     if may { Ok(()) } else { Err(KafkaError::DelegationTokenOwnerMismatch) }
@@ -197,7 +200,7 @@ fn has_expired(token: &DelegationToken, now: TimestampMs) -> bool {
     token.max_timestamp < now || token.expiration_timestamp < now
 }
 
-fn until(token_id: &str, token: &DelegationToken, expires: TimestampMs) -> ControllerResult<TimestampMs> {
+fn set_expiry(token_id: &str, token: &DelegationToken, expires: TimestampMs) -> ControllerResult<TimestampMs> {
     let expires = expires.min(token.max_timestamp);
     let token = DelegationToken { expiration_timestamp: expires, ..token.clone() };
     ControllerResult { records: vec![token.to_record(token_id).into()], answer: expires }

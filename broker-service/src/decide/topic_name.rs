@@ -12,7 +12,7 @@ use crate::error::{ApiError, KafkaError};
 const LENGTH_MAX: usize = 249;
 
 /// The characters that are the same in the names of metrics.
-const IN_METRICS_ALIKE: [char; 2] = ['.', '_'];
+const COLLIDING_CHARS: [char; 2] = ['.', '_'];
 
 /// The names of the existing topics.
 #[derive(Debug)]
@@ -42,7 +42,7 @@ impl<'a> TakenNames<'a> {
         if self.topics.id(name).is_some() {
             return Err(ApiError::new(KafkaError::TopicAlreadyExists, format!("topic {name} exists already")));
         }
-        if !name.contains(IN_METRICS_ALIKE) {
+        if !name.contains(COLLIDING_CHARS) {
             return Ok(());
         }
         match self.in_metrics().get(&metric_name(name)) {
@@ -57,7 +57,7 @@ impl<'a> TakenNames<'a> {
     fn in_metrics(&self) -> &BTreeMap<String, &'a str> {
         self.in_metrics.get_or_init(|| {
             let names = self.topics.iter_by_name().map(|(name, _)| name.as_ref());
-            names.filter(|name| name.contains(IN_METRICS_ALIKE)).map(|name| (metric_name(name), name)).collect()
+            names.filter(|name| name.contains(COLLIDING_CHARS)).map(|name| (metric_name(name), name)).collect()
         })
     }
 }

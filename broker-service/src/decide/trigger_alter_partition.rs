@@ -38,7 +38,7 @@ const IN_SYNC_MIN: usize = 2;
 ///
 /// `brokers` have the `min.insync.replicas` that each reports for itself, if it does. Only `followers` are left out of
 /// an ISR: they must be brokers that fetch as soon as they are told to. `topic_id` must be unused.
-pub(crate) fn prompts(
+pub(crate) fn plan_isr_prompts(
     fitness: &ClusterFitness<'_>,
     brokers: &BTreeMap<NodeId, Option<usize>>,
     followers: &BTreeSet<NodeId>,
@@ -165,7 +165,8 @@ mod tests {
     /// The image after a prompt of broker 1.
     fn prompted(before: &MetadataImage, of_broker: Option<usize>, followers: &[i32]) -> MetadataImage {
         let fitness = ClusterFitness { image: before, in_zookeeper: None };
-        let decided = prompts(&fitness, &[(NodeId(1), of_broker)].into(), &ids(followers).into_iter().collect(), PROOF);
+        let decided =
+            plan_isr_prompts(&fitness, &[(NodeId(1), of_broker)].into(), &ids(followers).into_iter().collect(), PROOF);
         assert_eq!(decided.answer.is_empty(), decided.records.is_empty());
         then(before, &decided.records)
     }

@@ -9,7 +9,7 @@ use rskrb5::client::{self, AP_REQ_AUTHENTICATOR_USAGE};
 use rskrb5::keytab::EncryptionKey;
 use rskrb5::spnego::{GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR, Krb5MechToken};
 
-use super::keys::{AES, KeytabPrincipal, NAME_TYPE, shown};
+use super::keys::{AES, KeytabPrincipal, NAME_TYPE, format_principal};
 use super::names::NameRules;
 use super::replay::ReplayCache;
 use super::wrap::SecurityContext;
@@ -77,14 +77,14 @@ impl TicketAcceptor {
 
     pub(super) fn check_decryptable(&self, ticket: &[u8]) -> Result<(), ChannelError> {
         let ticket = rskrb5::ticket::decode_ticket(ticket).map_err(ChannelError::refused)?;
-        self.opened(&ticket).map(drop).map_err(ChannelError::refused)
+        self.decrypt_ticket(&ticket).map(drop).map_err(ChannelError::refused)
     }
 
     fn user(&self, principal: &client::Principal) -> Result<KafkaPrincipal, KerberosError> {
         self.rules.name_of(&principal.components, &principal.realm).map(KafkaPrincipal::user).ok_or_else(|| {
             KerberosError::new(format!(
                 "none of sasl.kerberos.principal.to.local.rules gives {:?} a name",
-                shown(principal)
+                format_principal(principal)
             ))
         })
     }
@@ -98,7 +98,7 @@ impl TicketAcceptor {
         let token = (message.len() <= MESSAGE_BYTES_MAX).then(|| Krb5MechToken::decode(message).ok()).flatten();
         let request = token.and_then(|token| decode_ap_req(token.ap_req_bytes()?).ok());
         let request = request.ok_or_else(|| KerberosError::new("the message has no Kerberos ticket"))?;
-        let ticket = self.opened(&request.ticket)?;
+        let ticket = self.decrypt_ticket(&request.ticket)?;
         let session_key = aes(&ticket.key)?;
         let authenticator = decrypt_ap_req_authenticator(&request, &session_key, AP_REQ_AUTHENTICATOR_USAGE)
             .map_err(|_| KerberosError::new("the client does not have the ticket's session key"))?;
@@ -111,7 +111,7 @@ impl TicketAcceptor {
         let valid_until = authenticator.ctime.0.timestamp().saturating_add(skew);
         let mut replays = REPLAYS.lock();
         replays
-            .remember(&shown(&client), &request.authenticator.cipher, valid_until, now)
+            .remember(&format_principal(&client), &request.authenticator.cipher, valid_until, now)
             .map_err(KerberosError::new)?;
         drop(replays);
 
@@ -126,16 +126,18 @@ impl TicketAcceptor {
         }
         let key = subkey.as_ref().map_or(Ok(session_key), aes)?;
         let context = SecurityContext { key, flags: GSS_TOKEN_FLAG_SENT_BY_ACCEPTOR, sequence_number };
-        messages.push(context.no_layer()?);
+        messages.push(context.build_no_layer_token()?);
         let end = ticket.end_time.0.timestamp().saturating_add(skew).try_into().unwrap_or_default();
         Ok((messages, AcceptedLogin { user, context, ticket_end: UNIX_EPOCH.checked_add(Duration::from_secs(end)) }))
     }
 
     /// Decrypts a ticket. Only keys of this principal are tried, whatever else is in the keytab, but all their versions,
     /// because tools for Active Directory often write a wrong one.
-    fn opened(&self, ticket: &Ticket) -> Result<EncTicketPart, KerberosError> {
-        let (own, theirs) =
-            (shown(&self.keys.principal), shown(&principal(&ticket.sname, &ticket.realm).map_err(KerberosError::new)?));
+    fn decrypt_ticket(&self, ticket: &Ticket) -> Result<EncTicketPart, KerberosError> {
+        let (own, theirs) = (
+            format_principal(&self.keys.principal),
+            format_principal(&principal(&ticket.sname, &ticket.realm).map_err(KerberosError::new)?),
+        );
         if !theirs.eq_ignore_ascii_case(&own) {
             let theirs: String = theirs.chars().take(200).collect();
             return Err(KerberosError::new(format!("the ticket is for {theirs:?}, but this listener is {own}")));

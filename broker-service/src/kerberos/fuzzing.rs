@@ -89,7 +89,7 @@ impl CapturedLogin {
     /// # Errors
     /// It can't be signed.
     pub fn last_message(&self) -> Result<Vec<u8>> {
-        Ok(self.context(0).no_layer()?)
+        Ok(self.context(0).build_no_layer_token()?)
     }
 
     /// Whether a last message is accepted.

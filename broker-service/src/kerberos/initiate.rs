@@ -13,7 +13,7 @@ use rskrb5::spnego::{
 };
 
 use super::accept::MUTUAL_REQUIRED;
-use super::keys::{KeytabPrincipal, NAME_TYPE, shown};
+use super::keys::{KeytabPrincipal, NAME_TYPE, format_principal};
 use super::wrap::SecurityContext;
 use super::{KerberosError, KeytabLogin, kdc};
 use crate::channel::ChannelError;
@@ -30,7 +30,7 @@ pub(crate) struct LoginInitiator {
 /// Shows no tickets.
 impl fmt::Debug for LoginInitiator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Initiator").field("principal", &shown(&self.keys.principal)).finish_non_exhaustive()
+        f.debug_struct("Initiator").field("principal", &format_principal(&self.keys.principal)).finish_non_exhaustive()
     }
 }
 
@@ -89,7 +89,7 @@ impl PendingLogin {
     pub(crate) fn check_reply(self, reply: &[u8]) -> Result<SecurityContext, KerberosError> {
         let reply = Krb5MechToken::decode(reply).and_then(|token| self.0.verify_ap_rep(&token.message));
         let reply = reply.map_err(|error| {
-            KerberosError::new(format!("it does not prove to be {}: {error}", shown(&self.0.service)))
+            KerberosError::new(format!("it does not prove to be {}: {error}", format_principal(&self.0.service)))
         })?;
         let (key, flags) = reply.subkey.map_or((self.0.session_key, 0), |key| (key, GSS_TOKEN_FLAG_ACCEPTOR_SUBKEY));
         Ok(SecurityContext { key, flags, sequence_number: self.0.sequence_number.unwrap_or_default() })

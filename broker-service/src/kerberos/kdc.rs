@@ -10,7 +10,7 @@ use rskrb5::client::{
 };
 
 use super::KerberosError;
-use super::keys::{AES, KeytabPrincipal, shown};
+use super::keys::{AES, KeytabPrincipal, format_principal};
 use crate::channel::ChannelError;
 
 /// A KDC that takes longer is passed over for the next one.
@@ -39,12 +39,13 @@ pub(super) fn ticket(keys: &KeytabPrincipal, service: Principal) -> Result<TgsRe
         AES.into_iter().filter(|it| keytab.entries().iter().any(|entry| entry.key.etype == *it)).collect();
     // `rskrb5` would refuse a KDC that lacks the extension FAST, which is not used here anyway.
     let options = AsReqOptions::new(SystemTime::now(), nonce()?).with_etypes(usable).with_fast_negotiation(false);
-    let login = login_tgt_with_keytab(&mut kdcs, keys.principal.clone(), &keytab, options)
-        .map_err(|error| explained(error).during(&format!("no login as {}", shown(&keys.principal))))?;
-    let what = format!("no ticket for {}", shown(&service));
+    let login = login_tgt_with_keytab(&mut kdcs, keys.principal.clone(), &keytab, options).map_err(|error| {
+        explain_kdc_error(error).with_context(&format!("no login as {}", format_principal(&keys.principal)))
+    })?;
+    let what = format!("no ticket for {}", format_principal(&service));
     build_tgs_req(&login, service, TgsReqOptions::new(SystemTime::now(), nonce()?).with_etypes(AES))
         .and_then(|request| exchange_tgs_req(&mut kdcs, &request, &login.session_key))
-        .map_err(|error| explained(error).during(&what))
+        .map_err(|error| explain_kdc_error(error).with_context(&what))
 }
 
 /// It has 31 bits, because some KDCs read it as a signed number.
@@ -55,10 +56,10 @@ fn nonce() -> Result<u32, KerberosError> {
 }
 
 /// The codes are those of RFC 4120, 7.5.9.
-fn explained(error: Error) -> ChannelError {
+fn explain_kdc_error(error: Error) -> ChannelError {
     const OTHER_KEY: &str = "the KDC has another key than the keytab: export the keytab again";
     ChannelError::Refused(match error {
-        Error::Transport(reason) => return ChannelError::Passing(reason),
+        Error::Transport(reason) => return ChannelError::Transient(reason),
         Error::Crypto(_) => OTHER_KEY.to_owned(),
         Error::Kdc(error) => match error.error_code {
             6 => "the KDC does not know this principal: check `principal` in sasl.jaas.config".to_owned(),

@@ -25,7 +25,7 @@ pub(super) struct KeytabPrincipal {
 }
 
 /// `NAME@REALM`.
-pub(super) fn shown(principal: &Principal) -> String {
+pub(super) fn format_principal(principal: &Principal) -> String {
     format!("{}@{}", principal.name(), principal.realm)
 }
 
@@ -63,7 +63,7 @@ impl KeytabPrincipal {
         });
         keytab.entries_mut().sort_by_key(|entry| std::cmp::Reverse(entry.kvno));
         if keytab.entries().is_empty() {
-            let principal = shown(&self.principal);
+            let principal = format_principal(&self.principal);
             return Err(KerberosError::new(format!(
                 "the keytab {file} has no AES key of {principal}: `klist -ke {file}` shows what it has"
             )));

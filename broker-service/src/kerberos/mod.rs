@@ -90,7 +90,7 @@ impl KerberosService {
         match TicketAcceptor::new(self)?.try_own_ticket() {
             Ok(()) => Ok(Ok(())),
             Err(ChannelError::Refused(why)) => Ok(Err(KerberosError::new(why))),
-            Err(ChannelError::Passing(why)) => Err(KerberosError::new(why)),
+            Err(ChannelError::Transient(why)) => Err(KerberosError::new(why)),
         }
     }
 }
@@ -109,7 +109,7 @@ impl KerberosError {
 
 impl From<KerberosError> for ChannelError {
     fn from(error: KerberosError) -> Self {
-        Self::Passing(error.0)
+        Self::Transient(error.0)
     }
 }
 

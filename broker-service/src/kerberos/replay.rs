@@ -5,11 +5,11 @@ use std::collections::btree_map::Entry;
 
 use sha2::{Digest as _, Sha256};
 
-/// From this many authenticators on the cache is full: 3,000 logins a second for five minutes.
+/// The cache is full at this many authenticators: 3,000 logins a second for five minutes.
 const FULL: usize = 1_000_000;
 
 /// A principal may have this many in a cache that is full, so that a user who fills it does not lock the brokers out.
-const SHARE: usize = 1_000;
+const PER_PRINCIPAL_MAX_WHEN_FULL: usize = 1_000;
 
 /// Entries stay this many seconds longer, because another thread may have read the clock before this one.
 const KEPT_LONGER: i64 = 60;
@@ -41,7 +41,9 @@ impl ReplayCache {
     ) -> Result<(), &'static str> {
         self.forget_before(now - KEPT_LONGER);
         let client: AuthenticatorDigest = Sha256::digest(client).into();
-        if self.seen.len() >= self.full && self.counts.get(&client).is_some_and(|count| *count >= SHARE) {
+        if self.seen.len() >= self.full
+            && self.counts.get(&client).is_some_and(|count| *count >= PER_PRINCIPAL_MAX_WHEN_FULL)
+        {
             return Err("this principal has logged in too often in the last minutes to recognize a replay");
         }
         let Entry::Vacant(new) = self.seen.entry((valid_until, Sha256::digest(encrypted).into())) else {
@@ -69,9 +71,11 @@ mod tests {
 
     #[test]
     fn a_user_who_fills_the_cache_locks_out_no_other() {
-        let mut cache = ReplayCache { full: 2 * SHARE, ..ReplayCache::new() };
-        let accepted = (0..3 * SHARE).filter(|at| cache.remember("eve", &at.to_be_bytes(), 300, 0).is_ok()).count();
-        assert_eq!(accepted, 2 * SHARE);
+        let mut cache = ReplayCache { full: 2 * PER_PRINCIPAL_MAX_WHEN_FULL, ..ReplayCache::new() };
+        let accepted = (0..3 * PER_PRINCIPAL_MAX_WHEN_FULL)
+            .filter(|at| cache.remember("eve", &at.to_be_bytes(), 300, 0).is_ok())
+            .count();
+        assert_eq!(accepted, 2 * PER_PRINCIPAL_MAX_WHEN_FULL);
         assert_eq!(cache.remember("kafka/one", b"first", 300, 0), Ok(()));
         assert_eq!(cache.remember("kafka/one", b"first", 300, 300 + KEPT_LONGER), Err("the message is a replay"));
         assert_eq!(cache.remember("eve", b"later", 700, 301 + KEPT_LONGER), Ok(()));

@@ -29,7 +29,7 @@ impl SecurityContext {
     }
 
     /// This side's message.
-    pub(super) fn no_layer(&self) -> Result<Vec<u8>, KerberosError> {
+    pub(super) fn build_no_layer_token(&self) -> Result<Vec<u8>, KerberosError> {
         let mut token = WrapToken::new(self.flags, self.sequence_number.into()).with_payload([NO_LAYER, 0, 0, 0]);
         let signed = token.set_checksum(&self.key, usage(self.is_acceptor())).and_then(|()| token.encode());
         signed.map_err(|error| KerberosError::new(format!("a message can't be signed: {error}")))
@@ -68,6 +68,6 @@ impl SecurityContext {
     /// Checks the server's offer, and returns the client's answer.
     pub(crate) fn choose(&self, offer: &[u8]) -> Result<Vec<u8>, KerberosError> {
         self.check(offer)?;
-        self.no_layer()
+        self.build_no_layer_token()
     }
 }

@@ -1,4 +1,4 @@
-//! Which brokers may read the log, and come in KRaft mode, while a migration runs.
+//! Which brokers may read the log, and register in KRaft mode, while a migration runs.
 //!
 //! A broker in KRaft mode sets aside every replica that its first metadata lacks, or has with another topic id. It does
 //! not wait for its registration (`BrokerServer.startup`; seen with Kafka 4.4), so refusing that protects nothing. Instead
@@ -48,7 +48,7 @@ struct LogApplicant {
     has_a_log: bool,
     /// Why it was last turned away.
     refusal: Option<RegistrationRefusal>,
-    asked: Instant,
+    last_fetch_at: Instant,
 }
 
 /// Applies this module's rules.
@@ -90,7 +90,7 @@ fn check_kraft_mode(
     match has_a_log {
         Some(false) => Ok(()),
         Some(true) => Err(RegistrationRefusal::LogOfAnotherAttempt),
-        None => Err(RegistrationRefusal::LogNotAskedFor),
+        None => Err(RegistrationRefusal::LogNotRequested),
     }
 }
 
@@ -138,7 +138,7 @@ impl BrokerAdmission {
             return;
         }
         if before.is_none() {
-            applicants.retain(|_, applicant| asked.duration_since(applicant.asked) < APPLICANT_KEPT);
+            applicants.retain(|_, applicant| asked.duration_since(applicant.last_fetch_at) < APPLICANT_KEPT);
         }
         let refusal = match before.filter(|before| before.has_a_log == has_a_log) {
             Some(before) => before.refusal,
@@ -150,7 +150,7 @@ impl BrokerAdmission {
             }
             None => None,
         };
-        applicants.insert(id, LogApplicant { has_a_log, refusal, asked });
+        applicants.insert(id, LogApplicant { has_a_log, refusal, last_fetch_at: asked });
     }
 
     /// Checks a request to be registered in KRaft mode. It waits for the broker's next request for the log, because the
@@ -161,9 +161,9 @@ impl BrokerAdmission {
     pub(super) async fn check_kraft_mode(&self, image: &MetadataImage, id: NodeId) -> Result<(), RegistrationRefusal> {
         let (began, uncompared) = (Instant::now(), (self.uncompared)());
         loop {
-            let has_a_log = self.applicants().get(&id).filter(|it| it.asked >= began).map(|it| it.has_a_log);
+            let has_a_log = self.applicants().get(&id).filter(|it| it.last_fetch_at >= began).map(|it| it.has_a_log);
             let verdict = check_kraft_mode(image, id, has_a_log, &uncompared);
-            if verdict != Err(RegistrationRefusal::LogNotAskedFor) || began.elapsed() >= ASKS_WITHIN {
+            if verdict != Err(RegistrationRefusal::LogNotRequested) || began.elapsed() >= ASKS_WITHIN {
                 self.applicants().entry(id).and_modify(|applicant| applicant.refusal = verdict.clone().err());
                 return verdict;
             }
@@ -174,7 +174,7 @@ impl BrokerAdmission {
     /// The brokers that were turned away in the last minutes, and why.
     pub(super) fn refusals(&self) -> BTreeMap<NodeId, RegistrationRefusal> {
         let applicants = self.applicants();
-        let recent = applicants.iter().filter(|(_, applicant)| applicant.asked.elapsed() < APPLICANT_KEPT);
+        let recent = applicants.iter().filter(|(_, applicant)| applicant.last_fetch_at.elapsed() < APPLICANT_KEPT);
         let mut refusals: BTreeMap<_, _> = recent.filter_map(|(id, it)| Some((*id, it.refusal.clone()?))).collect();
         refusals.extend(self.without_agent().keys().map(|id| (*id, RegistrationRefusal::AgentMissing)));
         refusals
@@ -185,7 +185,7 @@ impl BrokerAdmission {
 mod tests {
     use std::sync::Arc;
 
-    use RegistrationRefusal::{LogNotAskedFor, LogOfAnotherAttempt, NotBeforeTheCopy, TopicIdsNotCompared};
+    use RegistrationRefusal::{LogNotRequested, LogOfAnotherAttempt, NotBeforeTheCopy, TopicIdsNotCompared};
     use ZkMigrationState::{Migration, PostMigration, PreMigration};
     use metadata_core::record::RegisterBrokerRecord;
 
@@ -257,7 +257,7 @@ mod tests {
                 false,
                 Some(LogOfAnotherAttempt),
             ),
-            ("its log is unknown", 7, Migration, Entry::InZooKeeperMode, None, false, Some(LogNotAskedFor)),
+            ("its log is unknown", 7, Migration, Entry::InZooKeeperMode, None, false, Some(LogNotRequested)),
             ("there is no ZooKeeper mode any more", 7, PostMigration, Entry::Missing, full, true, None),
         ] {
             let uncompared = is_uncompared.then_some(NodeId(id)).into_iter().collect();
@@ -294,7 +294,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn what_an_earlier_process_had_says_nothing_about_the_one_that_registers() {
         for (has_a_log, expected) in
-            [(Some(false), None), (Some(true), Some(LogOfAnotherAttempt)), (None, Some(LogNotAskedFor))]
+            [(Some(false), None), (Some(true), Some(LogOfAnotherAttempt)), (None, Some(LogNotRequested))]
         {
             let (admission, id) = (admission(OldestRelease::default()), NodeId(7));
             let image = cluster(Migration, 7, Entry::InZooKeeperMode);

@@ -7,7 +7,7 @@
 //!
 //! Producer ids come first, because that request changes no partition. Only a broker that has shown by it that it
 //! reaches this controller is prompted for an ISR ([`crate::decide::trigger_alter_partition`]), and only once after each start. A broker with
-//! protocol 2.8 never asks for ids, so it is prompted with an empty topic, and no ISR of yours is touched. Brokers that the operator has
+//! protocol 2.8 never asks for ids, so it is prompted with an empty topic, and no existing ISR is touched. Brokers that the operator has
 //! left out are not asked anything.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +33,7 @@ use crate::channel::keys::PROTOCOL_VERSION;
 use crate::channel::{BrokerConnection, ChannelError, DeliveryMonitor, INIT_PRODUCER_ID_VERSION, METADATA_VERSION};
 use crate::convert::node;
 use crate::decide::elections::ClusterFitness;
-use crate::decide::trigger_alter_partition::{MIN_INSYNC_REPLICAS, delete_proof_topics, prompts};
+use crate::decide::trigger_alter_partition::{MIN_INSYNC_REPLICAS, delete_proof_topics, plan_isr_prompts};
 use crate::proof::ObservedRequests;
 use crate::write::MetadataWriter;
 
@@ -52,7 +52,7 @@ const PRODUCER_IDS_AT_ONCE: usize = 100;
 
 /// The longest time for which up-to-date brokers wait for the others to get the full state, and how often this is
 /// checked.
-const TOLD_WITHIN: Duration = Duration::from_secs(5);
+const FULL_STATE_WAIT_MAX: Duration = Duration::from_secs(5);
 const TOLD_LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// What one run of a broker has proved.
@@ -123,13 +123,13 @@ impl DiscoveryLog {
         let runs =
             brokers.iter().filter_map(|(id, epoch, _)| Some((*id, all.get(id).filter(|it| it.epoch == *epoch)?)));
         let due = runs.filter(|(_, it)| {
-            it.requests.names.is_some() && it.requests.producer_ids && !it.requests.isr && !it.is_prompted
+            it.requests.reported_controller.is_some() && it.requests.producer_ids && !it.requests.isr && !it.is_prompted
         });
         due.map(|(id, it)| (id, it.min_in_sync)).collect()
     }
 }
 
-/// Makes brokers ask.
+/// Makes brokers send requests to this controller.
 pub(super) struct DiscoveryTrigger<'a> {
     pub(super) own: NodeId,
     pub(super) log: &'a Arc<dyn MetadataLog>,
@@ -142,7 +142,10 @@ pub(super) struct DiscoveryTrigger<'a> {
 
 /// The brokers in ZooKeeper mode without migration settings that get requests from this controller, and their
 /// addresses.
-fn without_settings(image: &MetadataImage, listener: &str) -> Vec<(NodeId, BrokerEpoch, ListenerEndpoint)> {
+fn brokers_without_migration_flag(
+    image: &MetadataImage,
+    listener: &str,
+) -> Vec<(NodeId, BrokerEpoch, ListenerEndpoint)> {
     if image.zk_migration_state() != ZkMigrationState::Migration {
         return Vec::new();
     }
@@ -180,7 +183,7 @@ impl DiscoveryTrigger<'_> {
             // A broker that has not heard of this controller yet would ask the old one.
             let (mut brokers, mut others) = self.list_informed();
             let first_told = Instant::now();
-            while !has_waited && !brokers.is_empty() && others > 0 && first_told.elapsed() < TOLD_WITHIN {
+            while !has_waited && !brokers.is_empty() && others > 0 && first_told.elapsed() < FULL_STATE_WAIT_MAX {
                 // Until all of a hundred brokers have asked, they hand out 100,000 producer ids. Partitions that have
                 // just got another leader must not wait for that.
                 tokio::time::sleep(TOLD_LOOK_EVERY).await;
@@ -191,9 +194,10 @@ impl DiscoveryTrigger<'_> {
             self.clean_up().await;
             for (id, epoch, at) in brokers {
                 let requests = self.discoveries.read_requests(id, epoch);
-                if (requests.names != Some(self.own) || !requests.producer_ids) && spoken_with.insert(id) {
+                if (requests.reported_controller != Some(self.own) || !requests.producer_ids) && spoken_with.insert(id)
+                {
                     conversations.push(async move {
-                        if let Err(reason) = self.speak_with(id, epoch, &at).await {
+                        if let Err(reason) = self.query_and_drain_producer_ids(id, epoch, &at).await {
                             tracing::debug!(broker = %id, %reason, "a broker can't be made to ask for producer ids now");
                         }
                         id
@@ -204,24 +208,24 @@ impl DiscoveryTrigger<'_> {
     }
 
     /// The brokers that have to prove that they work with this controller.
-    fn on_trial(&self) -> Vec<(NodeId, BrokerEpoch, ListenerEndpoint)> {
+    fn brokers_to_prove(&self) -> Vec<(NodeId, BrokerEpoch, ListenerEndpoint)> {
         let left_out = (self.left_out)();
-        let mut brokers = without_settings(&self.log.image(), &self.presence.inter_broker_listener);
+        let mut brokers = brokers_without_migration_flag(&self.log.image(), &self.presence.inter_broker_listener);
         brokers.retain(|(id, ..)| !left_out.contains(id));
         brokers
     }
 
     /// Those of them that have the full state, and the number of the others.
     fn list_informed(&self) -> (Vec<(NodeId, BrokerEpoch, ListenerEndpoint)>, usize) {
-        let deliveries = self.deliveries.now();
+        let deliveries = self.deliveries.snapshot();
         let is_told = |id: &NodeId| deliveries.get(id).is_some_and(|delivery| delivery.answered_everything);
-        let (told, others): (Vec<_>, Vec<_>) = self.on_trial().into_iter().partition(|(id, ..)| is_told(id));
+        let (told, others): (Vec<_>, Vec<_>) = self.brokers_to_prove().into_iter().partition(|(id, ..)| is_told(id));
         (told, others.len())
     }
 
     /// Prompts those of `brokers` for an ISR change that are due.
     async fn prompt(&self, brokers: &[(NodeId, BrokerEpoch, ListenerEndpoint)]) {
-        let (image, left_out, deliveries) = (self.log.image(), (self.left_out)(), self.deliveries.now());
+        let (image, left_out, deliveries) = (self.log.image(), (self.left_out)(), self.deliveries.snapshot());
         let alive = || {
             let brokers = image.cluster().brokers();
             brokers.filter(|(id, it)| !it.fenced && !it.in_controlled_shutdown && !left_out.contains(id))
@@ -234,12 +238,12 @@ impl DiscoveryTrigger<'_> {
         if due.is_empty() || is_alone {
             return;
         }
-        let keeps_up = |id| deliveries.get(&id).is_some_and(|it| it.answered_everything && it.trouble.is_none());
+        let keeps_up = |id| deliveries.get(&id).is_some_and(|it| it.answered_everything && it.last_error.is_none());
         let followers =
             alive().filter(|(id, it)| !it.is_migrating_zk_broker || keeps_up(*id)).map(|(id, _)| id).collect();
         let Ok(topic_id) = generate_id().map(TopicId) else { return };
         let decide = |image: &MetadataImage| {
-            Ok(prompts(&ClusterFitness { image, in_zookeeper: None }, &due, &followers, topic_id))
+            Ok(plan_isr_prompts(&ClusterFitness { image, in_zookeeper: None }, &due, &followers, topic_id))
         };
         // If the outcome is unknown, a second prompt may follow. It leaves alone the ISR that the first one has shrunk.
         match self.writer.write_within(WriteClass::Administrative, WRITTEN_WITHIN, decide).await {
@@ -254,14 +258,21 @@ impl DiscoveryTrigger<'_> {
 
     /// Deletes the topics of prompts that are no longer needed.
     async fn clean_up(&self) {
-        let awaited =
-            self.on_trial().into_iter().filter(|(id, epoch, _)| !self.discoveries.read_requests(*id, *epoch).isr);
+        let awaited = self
+            .brokers_to_prove()
+            .into_iter()
+            .filter(|(id, epoch, _)| !self.discoveries.read_requests(*id, *epoch).isr);
         delete_topics_of_prompts(self.log.as_ref(), self.writer, &awaited.map(|(id, ..)| id).collect()).await;
     }
 
     /// Asks a broker which controller it names to clients, and for its `min.insync.replicas`. Then uses up producer
     /// ids, without any producer, until it asks for more. There are more than enough of them.
-    async fn speak_with(&self, id: NodeId, epoch: BrokerEpoch, at: &ListenerEndpoint) -> Result<(), ChannelError> {
+    async fn query_and_drain_producer_ids(
+        &self,
+        id: NodeId,
+        epoch: BrokerEpoch,
+        at: &ListenerEndpoint,
+    ) -> Result<(), ChannelError> {
         let mut connection = BrokerConnection::open(at, &self.presence.channel, self.own).await?;
         let no_topics = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
         let answer = connection.ask(&no_topics, METADATA_VERSION).await?;
@@ -270,7 +281,7 @@ impl DiscoveryTrigger<'_> {
         let has_own_ids =
             protocol.as_deref().and_then(ProtocolVersion::parse).is_some_and(ProtocolVersion::is_before_3_0);
         self.discoveries.note(id, epoch, |it| {
-            it.requests.names = Some(node(answer.controller_id));
+            it.requests.reported_controller = Some(node(answer.controller_id));
             it.requests.producer_ids |= has_own_ids;
             it.min_in_sync = min_in_sync.filter(|_| !has_own_ids);
         });
@@ -279,13 +290,13 @@ impl DiscoveryTrigger<'_> {
             if self.discoveries.read_requests(id, epoch).producer_ids {
                 return Ok(());
             }
-            let answers = connection.ask_often(&request, PRODUCER_IDS_AT_ONCE, INIT_PRODUCER_ID_VERSION).await?;
+            let answers = connection.ask_pipelined(&request, PRODUCER_IDS_AT_ONCE, INIT_PRODUCER_ID_VERSION).await?;
             if let Some(refused) = answers.iter().find(|answer| answer.error_code != 0) {
                 // It is waiting for more ids, or does not authorize us.
-                return Err(ChannelError::passing(format!("error {}", refused.error_code)));
+                return Err(ChannelError::transient(format!("error {}", refused.error_code)));
             }
         }
-        Err(ChannelError::passing(format!("it has handed out {PRODUCER_IDS_MAX} and not asked for more")))
+        Err(ChannelError::transient(format!("it has handed out {PRODUCER_IDS_MAX} and not asked for more")))
     }
 }
 
@@ -315,7 +326,8 @@ mod tests {
             evidence.to_prompt(&[(id, epoch, ListenerEndpoint { host: "h".into(), port: 1, security_protocol: 0 })])
         };
         assert!(due(epoch).is_empty(), "it was not asked yet");
-        evidence.note(id, epoch, |it| (it.requests.names, it.min_in_sync) = (Some(NodeId(3000)), Some(2)));
+        evidence
+            .note(id, epoch, |it| (it.requests.reported_controller, it.min_in_sync) = (Some(NodeId(3000)), Some(2)));
         assert!(due(epoch).is_empty(), "it may be unable to reach the controller");
         evidence.note_request(id, epoch, RequestKind::ProducerIds);
         assert_eq!(due(epoch), [(id, Some(2))].into());

@@ -1,4 +1,4 @@
-//! The response to a request of which nothing was done: it has the error in every place where an error fits.
+//! The response to a request that failed as a whole: it has the error in every place where an error fits.
 
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::StrBytes;
@@ -8,7 +8,7 @@ use crate::error::KafkaError;
 use crate::wire::{Request, Response};
 
 /// The response in `version` of the request.
-pub(crate) fn failed(request: &Request, error: KafkaError, version: i16) -> Response {
+pub(crate) fn error_response(request: &Request, error: KafkaError, version: i16) -> Response {
     let (code, message): (i16, Option<StrBytes>) = (error.code(), Some(text(error.name())));
     match request {
         Request::Fetch(_) => Response::Fetch(FetchResponse::default().with_error_code(code)),

@@ -7,10 +7,10 @@ use metadata_core::image::MetadataImage;
 use metadata_core::metadata_version::{MetadataVersion, MetadataVersionRange};
 
 use crate::convert::text;
-use crate::wire::advertised;
+use crate::wire::advertised_api_versions;
 
 /// The response. `migrates` is this controller's own flag, `zookeeper.metadata.migration.enable`.
-pub(super) fn api_versions(image: &MetadataImage, migrates: bool, asked_in: i16) -> ApiVersionsResponse {
+pub(super) fn api_versions(image: &MetadataImage, migrates: bool, request_version: i16) -> ApiVersionsResponse {
     let supported = MetadataVersionRange::production();
     let supported = SupportedFeatureKey::default()
         .with_name(text(MetadataVersion::FEATURE_NAME))
@@ -24,9 +24,9 @@ pub(super) fn api_versions(image: &MetadataImage, migrates: bool, asked_in: i16)
     // The last record in the image (Kafka: `FinalizedFeatures.epoch`).
     let epoch = image.position().last().map_or(-1, |last| last.0);
     // Only brokers without migration settings send this, and to another listener.
-    let asked_here = advertised().filter(|api| api.api_key != ControlledShutdownRequest::KEY);
+    let asked_here = advertised_api_versions().filter(|api| api.api_key != ControlledShutdownRequest::KEY);
     let response = ApiVersionsResponse::default().with_api_keys(asked_here.collect());
-    if asked_in < 3 {
+    if request_version < 3 {
         return response;
     }
     response

@@ -38,10 +38,10 @@ const DONE_WITHIN: Duration = Duration::from_secs(1);
 
 /// A broker in ZooKeeper mode that shuts down is answered once it leads no partitions, or after this time, which is
 /// less than its own timeout (`controller.socket.timeout.ms`). Then it asks again.
-const TAKEN_OVER_WITHIN: Duration = Duration::from_secs(20);
+const LEADERSHIP_MOVED_WITHIN: Duration = Duration::from_secs(20);
 
 /// How often sessions are checked.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const SESSION_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Answers registrations, heartbeats and shutdowns.
 pub(super) struct LifecycleService {
@@ -49,7 +49,7 @@ pub(super) struct LifecycleService {
     migration: MigrationHandle,
     writer: MetadataWriter,
     admission: Arc<BrokerAdmission>,
-    heard: Mutex<HeartbeatTracker>,
+    heartbeat_tracker: Mutex<HeartbeatTracker>,
 }
 
 impl LifecycleService {
@@ -59,7 +59,7 @@ impl LifecycleService {
         writer: MetadataWriter,
         admission: Arc<BrokerAdmission>,
     ) -> Self {
-        Self { log, migration, writer, admission, heard: Mutex::default() }
+        Self { log, migration, writer, admission, heartbeat_tracker: Mutex::default() }
     }
 
     pub(super) async fn register(&self, request: &BrokerRegistrationRequest) -> BrokerRegistrationResponse {
@@ -72,7 +72,7 @@ impl LifecycleService {
 
     async fn register_and_wait(&self, request: &BrokerRegistrationRequest) -> Result<BrokerEpoch, i16> {
         let leader = self.writer.check_leads().await.map_err(KafkaError::code)?;
-        let mut request = asked(request).map_err(KafkaError::code)?;
+        let mut request = convert_registration(request).map_err(KafkaError::code)?;
         let has_agent = request.features.remove(AGENT_FEATURE).is_some();
         let (id, incarnation_id) = (request.id, request.incarnation_id);
         // The rules depend on the log's first records, which say whether it is for a migration.
@@ -140,9 +140,9 @@ impl LifecycleService {
             want_fence: request.want_fence,
             want_shutdown: request.want_shut_down,
         };
-        let departure = self.migration.broker_heartbeats(id, heartbeat).map_err(|error| error.code())?;
+        let departure = self.migration.handle_broker_heartbeat(id, heartbeat).map_err(|error| error.code())?;
         self.note_heartbeat(id, leader.epoch);
-        let mine = |image: &MetadataImage| {
+        let own_registration = |image: &MetadataImage| {
             image.cluster().broker(id).filter(|it| it.epoch == heartbeat.epoch).map(|it| it.as_ref().clone())
         };
         let failed: Vec<_> = request.offline_log_dirs.iter().map(|id| DirectoryId(from_kafka(*id))).collect();
@@ -150,12 +150,14 @@ impl LifecycleService {
             // The broker repeats this until the response confirms that it was written.
             self.migration.note_directories_failed(id, &failed);
             let without = |image: &MetadataImage| {
-                mine(image).filter(|it| !it.directories.iter().any(|directory| failed.contains(directory)))
+                own_registration(image).filter(|it| !it.directories.iter().any(|directory| failed.contains(directory)))
             };
             self.wait_for_image(REGISTERED_WITHIN, without).await.map_err(KafkaError::code)?;
         }
-        let mut registered = mine(&self.log.image()).ok_or(KafkaError::StaleBrokerEpoch.code())?;
-        let done = |image: &MetadataImage| mine(image).filter(|it| is_done(&heartbeat, departure, it, image, id));
+        let mut registered = own_registration(&self.log.image()).ok_or(KafkaError::StaleBrokerEpoch.code())?;
+        let done = |image: &MetadataImage| {
+            own_registration(image).filter(|it| is_heartbeat_settled(&heartbeat, departure, it, image, id))
+        };
         if let Ok(then) = self.wait_for_image(DONE_WITHIN, done).await {
             registered = then;
         }
@@ -171,7 +173,7 @@ impl LifecycleService {
         let (id, epoch) = (node(request.broker_id), BrokerEpoch(request.broker_epoch));
         self.writer.write(WriteClass::BrokerLifecycle, |image| shut_down(image, id, epoch)).await?;
         let leads_nothing = |image: &MetadataImage| (!leads(image, id)).then_some(());
-        match self.wait_for_image(TAKEN_OVER_WITHIN, leads_nothing).await {
+        match self.wait_for_image(LEADERSHIP_MOVED_WITHIN, leads_nothing).await {
             Err(KafkaError::RequestTimedOut) | Ok(()) => {}
             Err(error) => return Err(error),
         }
@@ -196,18 +198,18 @@ impl LifecycleService {
     }
 
     fn note_heartbeat(&self, id: NodeId, epoch: KRaftLeaderEpoch) {
-        self.heard.lock().record(id, epoch, Instant::now());
+        self.heartbeat_tracker.lock().record(id, epoch, Instant::now());
     }
 
-    /// Ends the sessions of brokers that were not heard for `session`. A broker that is unfenced in the log has a
+    /// Ends the sessions of brokers that sent no heartbeat for `session`. A broker that is unfenced in the log has a
     /// session from the moment when this controller becomes active. Runs until it is dropped, or the log has stopped.
     pub(super) async fn watch(&self, session: Duration) {
         while let Ok(LeaderAndEpoch { epoch, active, .. }) = self.log.wait_for_leadership(None).await {
             match active {
                 true => self.end_sessions(epoch, session),
-                false => *self.heard.lock() = HeartbeatTracker::default(),
+                false => *self.heartbeat_tracker.lock() = HeartbeatTracker::default(),
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(SESSION_CHECK_INTERVAL).await;
         }
     }
 
@@ -219,7 +221,7 @@ impl LifecycleService {
             sends_heartbeats && !(broker.fenced && broker.is_migrating_zk_broker)
         };
         let expected = image.cluster().brokers().filter(|(_, it)| may_be_running(it)).map(|(id, _)| id);
-        let ended = self.heard.lock().take_expired(epoch, expected, session, Instant::now());
+        let ended = self.heartbeat_tracker.lock().take_expired(epoch, expected, session, Instant::now());
         for id in ended {
             // A fenced broker has shut down cleanly, or was never unfenced.
             if image.cluster().broker(id).is_some_and(|broker| !broker.fenced) {
@@ -251,7 +253,7 @@ impl BrokerState {
 
 /// Whether the change that a heartbeat asks for was made, or can't be made yet. `registered` is the registration of its
 /// sender, `id`, in `image`.
-fn is_done(
+fn is_heartbeat_settled(
     heartbeat: &BrokerHeartbeat,
     departure: Option<ShutdownProgress>,
     registered: &BrokerRegistration,
@@ -259,9 +261,9 @@ fn is_done(
     id: NodeId,
 ) -> bool {
     match departure {
-        Some(ShutdownProgress::MayGo) => registered.fenced,
+        Some(ShutdownProgress::MayStop) => registered.fenced,
         // The next heartbeat follows soon after the first response, and finds that the broker leads no partitions.
-        Some(ShutdownProgress::HandsOver) => {
+        Some(ShutdownProgress::MovingLeaders) => {
             registered.fenced || registered.in_controlled_shutdown && !leads(image, id)
         }
         Some(ShutdownProgress::LeadsNothing(_)) => true,
@@ -270,11 +272,11 @@ fn is_done(
 }
 
 fn leads(image: &MetadataImage, id: NodeId) -> bool {
-    image.topics().tally().led_by(id) > 0
+    image.topics().tally().leader_count(id) > 0
 }
 
 /// Converts the request into our own types.
-fn asked(request: &BrokerRegistrationRequest) -> Result<RegistrationRequest, KafkaError> {
+fn convert_registration(request: &BrokerRegistrationRequest) -> Result<RegistrationRequest, KafkaError> {
     let mut listeners = BTreeMap::new();
     for listener in &request.listeners {
         let endpoint = ListenerEndpoint {

@@ -6,15 +6,15 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 use super::BrokerService;
-use super::error_responses::failed;
+use super::error_responses::error_response;
 use crate::decide::named_users::as_login;
 use crate::error::KafkaError;
 use crate::wire::{HostBan, Request, RequestCaller, RequestHandler, Response};
 
-/// Takes no client for the user of the same name, because the builder may give that name to another client.
+/// Never treats a client as the user named like its login, because the builder may give that name to another client.
 pub(super) struct LoginService(pub(super) Arc<BrokerService>);
 
-fn by_login(caller: &RequestCaller) -> RequestCaller {
+fn with_login_principal(caller: &RequestCaller) -> RequestCaller {
     RequestCaller { principal: as_login(&caller.principal), ..caller.clone() }
 }
 
@@ -24,14 +24,14 @@ impl RequestHandler for LoginService {
         match request {
             // It needs no right, and a broker would take the token's owner for the user of that name.
             Request::CreateDelegationToken(_) => {
-                failed(&request, KafkaError::DelegationTokenRequestNotAllowed, version)
+                error_response(&request, KafkaError::DelegationTokenRequestNotAllowed, version)
             }
-            request => self.0.answer(&by_login(caller), request, version).await,
+            request => self.0.answer(&with_login_principal(caller), request, version).await,
         }
     }
 
     fn has_cluster_action(&self, caller: &RequestCaller) -> bool {
-        self.0.has_cluster_action(&by_login(caller))
+        self.0.has_cluster_action(&with_login_principal(caller))
     }
 
     async fn find_ban(&self, address: IpAddr, is_among_brokers: bool) -> Option<HostBan> {

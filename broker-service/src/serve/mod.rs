@@ -33,9 +33,9 @@ use migration::MigrationHandle;
 use migration::gate::WriteClass;
 
 pub use self::admin::AdminOptions;
-pub use self::partitions::{UncleanElections, alive};
+pub use self::partitions::{UncleanElections, live_zk_mode_brokers};
 
-pub(crate) use self::error_responses::failed;
+pub(crate) use self::error_responses::error_response;
 
 use self::admin::AdminService;
 use self::admission::BrokerAdmission;
@@ -142,7 +142,7 @@ pub struct RelayListener {
     /// Whether clients authenticate with mTLS. Then nothing can be relayed to a broker, which would have to see their
     /// certificates: the controller answers what is a controller's business, and closes the connection of any client
     /// that asks for something else, so that it asks a broker.
-    pub by_certificate: bool,
+    pub uses_mtls: bool,
 }
 
 impl BrokerPresenceOptions {
@@ -152,7 +152,7 @@ impl BrokerPresenceOptions {
     }
 }
 
-/// From SASL_PLAINTEXT on, the protocols use SASL, by Kafka's numbers (`SecurityProtocol`).
+/// Kafka's id of this protocol (`SecurityProtocol`). Protocols with this id or a higher one use SASL.
 const SASL_PLAINTEXT: i16 = 2;
 
 /// A broker is unfenced a heartbeat after its registration, and should list the controller by then.
@@ -235,7 +235,7 @@ impl BrokerService {
             async { tokio::join!(self.lifecycle.watch(self.options.broker_session), self.partitions.watch()) };
         tokio::select! {
             _ = brokers => {}
-            () = self.admin.watch() => {}
+            () = self.admin.sweep_expired_tokens() => {}
             () = self.partitions.balance(admin.leader_balance_every, admin.leader_imbalance_percent) => {}
             () = self.partitions.follow_disks(&self.options.deliveries) => {}
             () = self.trigger_discovery() => {}
@@ -275,7 +275,7 @@ impl BrokerService {
 
     /// The brokers that this controller has kept out of KRaft mode in the last minutes, because they would set replicas
     /// aside, or lack the agent.
-    pub fn turned_away(&self) -> BTreeMap<NodeId, RegistrationRefusal> {
+    pub fn refused_registrations(&self) -> BTreeMap<NodeId, RegistrationRefusal> {
         self.admission.refusals()
     }
 
@@ -287,9 +287,9 @@ impl BrokerService {
             return None;
         }
         let alive = self.migration.brokers_in_zookeeper().borrow().clone()?;
-        let mut deliveries = self.options.deliveries.now();
+        let mut deliveries = self.options.deliveries.snapshot();
         let left_out = (self.options.left_out)();
-        let mut of = |id: NodeId, presence: &BrokerPresence| {
+        let mut evidence_for = |id: NodeId, presence: &BrokerPresence| {
             let broker = image.cluster().broker(id).filter(|broker| broker.is_migrating_zk_broker && !broker.fenced);
             let Some(broker) = broker else { return BrokerEvidence::default() };
             let asks_here = watched_czxid(broker.incarnation_id).is_some();
@@ -303,11 +303,11 @@ impl BrokerService {
             let has_failed = presence.log_dir_failures > 0 || !offline.is_empty();
             BrokerEvidence {
                 delivery,
-                acts,
+                observed_requests: acts,
                 failed_directory: has_failed.then(|| PartitionNames::of(&image, &offline)),
             }
         };
-        Some(alive.iter().map(|(id, presence)| (*id, of(*id, presence))).collect())
+        Some(alive.iter().map(|(id, presence)| (*id, evidence_for(*id, presence))).collect())
     }
 
     /// Answers a request that was not forwarded.
@@ -320,10 +320,10 @@ impl BrokerService {
         request: &Request,
         version: i16,
     ) -> Result<Response, KafkaError> {
-        if permission::on_cluster(request)
+        if permission::required_cluster_operation(request)
             .is_some_and(|operation| !self.admin.authorize(caller, AclAction::on_cluster(operation)))
         {
-            return Err(self.not_allowed(caller, request, version));
+            return Err(self.report_unauthorized(caller, request, version));
         }
         let Self { observing, lifecycle, partitions, admin, .. } = self;
         Ok(match request {
@@ -407,7 +407,7 @@ impl BrokerService {
     }
 
     /// The error for a caller that lacks this permission on the cluster, after adding it to the report.
-    fn not_allowed(&self, caller: &RequestCaller, request: &Request, version: i16) -> KafkaError {
+    fn report_unauthorized(&self, caller: &RequestCaller, request: &Request, version: i16) -> KafkaError {
         let (id, reads_log) = match request {
             Request::BrokerRegistration(it) => (node(it.broker_id), false),
             Request::Fetch(it) => (observer::replica_of(it, version), true),
@@ -438,16 +438,18 @@ impl BrokerService {
         match self.answer_direct(client, request, forwarded.version()).await {
             // The client must not get this error: the broker finds the leader, and retries
             // (`RequestChannel.buildResponseSend`).
-            Ok(Response::DescribeQuorum(answer)) if is_elsewhere(&answer) => refused(KafkaError::NotController),
-            Ok(answer) => forwarded.close(&answer),
+            Ok(Response::DescribeQuorum(answer)) if is_not_leader_response(&answer) => {
+                refused(KafkaError::NotController)
+            }
+            Ok(answer) => forwarded.wrap_response(&answer),
             Err(KafkaError::NotController) => refused(KafkaError::NotController),
-            Err(error) => forwarded.close(&failed(request, error, forwarded.version())),
+            Err(error) => forwarded.wrap_response(&error_response(request, error, forwarded.version())),
         }
     }
 }
 
 /// Whether only the quorum's leader can answer.
-fn is_elsewhere(answer: &DescribeQuorumResponse) -> bool {
+fn is_not_leader_response(answer: &DescribeQuorumResponse) -> bool {
     let mut partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
     partitions.any(|partition| partition.error_code == KafkaError::NotLeaderOrFollower.code())
 }
@@ -479,15 +481,16 @@ impl BrokerServer {
         let (security, limits, among) = (options.security.clone(), options.limits, options.among_brokers.clone());
         let network = Arc::clone(&options.network);
         let service = Arc::new(BrokerService::new(log, migration, writer, options));
-        let asked = || Arc::<BrokerService>::clone(&service);
-        let port = wire::listen(&*network, listen, asked(), limits, security).await;
-        let port = port.map_err(|reason| BindError { address: listen.to_owned(), in_place_of: None, reason })?;
+        let clone_service = || Arc::<BrokerService>::clone(&service);
+        let port = wire::listen(&*network, listen, clone_service(), limits, security).await;
+        let port = port.map_err(|reason| BindError { address: listen.to_owned(), broker_listener: None, reason })?;
         let (address, mut ports) = (port.address, vec![port]);
         let verified = among
             .as_ref()
             .map(|it| Arc::new(VerifiedBrokers::new(it.inter_broker_listener.clone(), it.channel.clone())));
         for (name, listener) in among.iter().flat_map(|among| &among.listeners) {
-            let RelayListener { endpoint, bound_address, has_foreign_builder, security, by_certificate } = listener;
+            let RelayListener { endpoint, bound_address, has_foreign_builder, security, uses_mtls: by_certificate } =
+                listener;
             let at = bound_address.clone().unwrap_or_else(|| format!("{}:{}", endpoint.host, endpoint.port));
             let channel = among.as_ref().map(|among| among.channel.clone()).unwrap_or_default();
             let log = Arc::clone(&service.log);
@@ -499,11 +502,15 @@ impl BrokerServer {
             let verified = verified.clone().filter(|_| matches!(login, ClientLogin::Sasl));
             let neighbours =
                 Arc::new(RegisteredBrokers::new(log, name.clone(), listener, channel, verified, &service.options));
-            let asked: Arc<dyn RequestHandler> =
-                if *has_foreign_builder { Arc::new(LoginService(asked())) } else { asked() };
+            let handler: Arc<dyn RequestHandler> =
+                if *has_foreign_builder { Arc::new(LoginService(clone_service())) } else { clone_service() };
             let port =
-                wire::listen_among_brokers(&*network, &at, asked, limits, security.clone(), login, neighbours).await;
-            ports.push(port.map_err(|reason| BindError { address: at, in_place_of: Some(name.clone()), reason })?);
+                wire::listen_among_brokers(&*network, &at, handler, limits, security.clone(), login, neighbours).await;
+            ports.push(port.map_err(|reason| BindError {
+                address: at,
+                broker_listener: Some(name.clone()),
+                reason,
+            })?);
         }
         let running = Arc::clone(&service);
         Ok((Self { address, service, _ports: ports }, async move { running.run().await }))
@@ -517,8 +524,8 @@ pub struct BindError {
     /// The address, `host:port`.
     pub address: String,
     /// The brokers' listener that it stands in for; `None` for the controllers' own.
-    pub in_place_of: Option<String>,
-    /// What the system says.
+    pub broker_listener: Option<String>,
+    /// The operating system's error.
     pub reason: std::io::Error,
 }
 
@@ -530,7 +537,7 @@ impl RequestHandler for BrokerService {
             Request::Envelope(envelope) => Response::Envelope(self.answer_forwarded(caller, envelope).await),
             request => match self.answer_direct(caller, &request, version).await {
                 Ok(answer) => answer,
-                Err(error) => failed(&request, error, version),
+                Err(error) => error_response(&request, error, version),
             },
         }
     }

@@ -57,7 +57,7 @@ const BYTES_MAX: usize = 8 << 20;
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// An observer that was silent for this long is removed (`LeaderState.OBSERVER_SESSION_TIMEOUT_MS`).
-const OBSERVER_KEPT: Duration = Duration::from_secs(300);
+const OBSERVER_SESSION_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A broker that reads the log.
 #[derive(Debug, Clone, Copy)]
@@ -83,7 +83,7 @@ pub(super) struct ObserverService {
     advertised: AdvertisedVoters,
     observers: Mutex<BTreeMap<NodeId, ObserverState>>,
     /// For brokers that have not read past their snapshot yet.
-    beginnings: Mutex<BTreeMap<NodeId, CatchUpStart>>,
+    catch_up_starts: Mutex<BTreeMap<NodeId, CatchUpStart>>,
 }
 
 /// The error for an observer, with the current leader.
@@ -99,7 +99,7 @@ impl ObserverService {
             cluster_id,
             advertised,
             observers: Mutex::default(),
-            beginnings: Mutex::default(),
+            catch_up_starts: Mutex::default(),
         }
     }
 
@@ -116,9 +116,9 @@ impl ObserverService {
     }
 
     /// Checks that this controller leads in the epoch that the observer knows.
-    async fn check_leader_epoch(&self, said: i32) -> Result<LeaderAndEpoch, FetchRefusal> {
+    async fn check_leader_epoch(&self, observer_epoch: i32) -> Result<LeaderAndEpoch, FetchRefusal> {
         let now = self.check_leads().await?;
-        match said.cmp(&now.epoch.0) {
+        match observer_epoch.cmp(&now.epoch.0) {
             std::cmp::Ordering::Less => Err((KafkaError::FencedLeaderEpoch, now)),
             std::cmp::Ordering::Greater => Err((KafkaError::UnknownLeaderEpoch, now)),
             std::cmp::Ordering::Equal => Ok(now),
@@ -171,13 +171,13 @@ impl ObserverService {
             FollowerEnd { offset: Offset(asked.fetch_offset), epoch: KRaftLeaderEpoch(asked.last_fetched_epoch) };
         let data =
             fetch_response::PartitionData::default().with_high_watermark(-1).with_records(Some(Default::default()));
-        let leads = |data: fetch_response::PartitionData, now: LeaderAndEpoch| {
+        let with_leader_info = |data: fetch_response::PartitionData, now: LeaderAndEpoch| {
             let leader = fetch_response::LeaderIdAndEpoch::default()
                 .with_leader_id(broker(now.leader.unwrap_or(NodeId::NONE)))
                 .with_leader_epoch(now.epoch.0);
             (data.with_current_leader(leader), now.leader)
         };
-        let refused = |(error, now): FetchRefusal| leads(data.clone().with_error_code(error.code()), now);
+        let refused = |(error, now): FetchRefusal| with_leader_info(data.clone().with_error_code(error.code()), now);
         let checked = self.check_leader_epoch(asked.current_leader_epoch).await;
         if !matches!(checked, Err((KafkaError::NotLeaderOrFollower, _))) {
             let has_a_log =
@@ -192,7 +192,7 @@ impl ObserverService {
         while !self.admission.may_fetch(&self.log.image(), replica) {
             match timeout_at(until, self.log.wait_for_commit(seen)).await {
                 Ok(Ok(end_offset)) if Instant::now() < until => seen = end_offset,
-                _ => return leads(data, now),
+                _ => return with_leader_info(data, now),
             }
         }
         let fetched = loop {
@@ -207,13 +207,13 @@ impl ObserverService {
                             leader = self.log.wait_for_leadership(Some(now)) => drop(leader),
                         }
                     };
-                    // Either way, the next look shows the result.
+                    // Whether or not the wait timed out, the next iteration fetches again.
                     let _ = timeout_at(until, news).await;
                     if let Err(refusal) = self.check_leader_epoch(asked.current_leader_epoch).await {
                         return refused(refusal);
                     }
                 }
-                Ok(FetchOutcome::Snapshot(id)) if id.end_offset < self.began_at(replica, now.epoch) => {
+                Ok(FetchOutcome::Snapshot(id)) if id.end_offset < self.catch_up_start_offset(replica, now.epoch) => {
                     match timeout_at(until, self.log.renew_snapshot()).await {
                         Ok(Ok(())) => {}
                         Ok(Err(error)) => {
@@ -221,7 +221,7 @@ impl ObserverService {
                             return refused((KafkaError::KafkaStorageError, now));
                         }
                         // Nothing yet: the observer asks again.
-                        Err(_) => return leads(data, now),
+                        Err(_) => return with_leader_info(data, now),
                     }
                 }
                 Ok(fetched) => break fetched,
@@ -250,14 +250,14 @@ impl ObserverService {
                 fetch_response::SnapshotId::default().with_end_offset(id.end_offset.0).with_epoch(id.epoch.0),
             ),
         };
-        leads(data, now)
+        with_leader_info(data, now)
     }
 
     /// Where the log ended when this broker began. The broker keeps asking until there is a snapshot that reaches this
     /// far, while the log grows.
-    fn began_at(&self, replica: NodeId, epoch: KRaftLeaderEpoch) -> Offset {
+    fn catch_up_start_offset(&self, replica: NodeId, epoch: KRaftLeaderEpoch) -> Offset {
         let now = CatchUpStart { epoch, end_offset: self.log.extent().end_offset };
-        let mut beginnings = self.beginnings.lock();
+        let mut beginnings = self.catch_up_starts.lock();
         let beginning = beginnings.entry(replica).or_insert(now);
         if beginning.epoch != epoch {
             // Another controller has led since, and the broker may have got further.
@@ -271,10 +271,10 @@ impl ObserverService {
         if replica.0 < 0 {
             return;
         }
-        self.beginnings.lock().remove(&replica);
+        self.catch_up_starts.lock().remove(&replica);
         let (now, at) = (Instant::now(), now());
         let mut observers = self.observers.lock();
-        observers.retain(|_, observer| now.duration_since(observer.fetched) < OBSERVER_KEPT);
+        observers.retain(|_, observer| now.duration_since(observer.fetched) < OBSERVER_SESSION_TIMEOUT);
         let before = observers.get(&replica).and_then(|observer| observer.caught_up_at);
         let caught_up_at = if end_offset >= high_watermark { Some(at) } else { before };
         observers.insert(replica, ObserverState { end_offset, fetched: now, fetched_at: at, caught_up_at });
@@ -420,7 +420,9 @@ impl ObserverService {
             .iter()
             .map(|member| {
                 let end = if member.id == self.own { Some(high_watermark) } else { member.end_offset };
-                let heard = member.silent.map(|silent| at.0 - i64::try_from(silent.as_millis()).unwrap_or(i64::MAX));
+                let heard = member
+                    .since_last_message
+                    .map(|silent| at.0 - i64::try_from(silent.as_millis()).unwrap_or(i64::MAX));
                 let caught_up = heard.filter(|_| end.is_some_and(|end| end >= high_watermark));
                 let directory = member.directory_id.filter(|_| version >= 2);
                 describe_quorum_response::ReplicaState::default()

@@ -37,7 +37,7 @@ use crate::write::MetadataWriter;
 /// The pause after an election that was refused.
 const REFUSED_PAUSE: Duration = Duration::from_secs(1);
 
-/// How often it is checked whether the run of a broker has ended that was fenced before, which writes no record.
+/// How often to check whether an already fenced broker has stopped, because that writes no record.
 const RUNS_CHECKED_EVERY: Duration = Duration::from_millis(500);
 
 /// How often the brokers' answers are checked for failed log directories.
@@ -47,7 +47,7 @@ const DISKS_CHECKED_EVERY: Duration = Duration::from_millis(250);
 type ZooKeeperPresence = watch::Receiver<Option<BTreeMap<NodeId, BrokerPresence>>>;
 
 /// The brokers in the image that are alive in ZooKeeper mode.
-pub fn alive(migration: &MigrationHandle, image: &MetadataImage) -> BTreeSet<NodeId> {
+pub fn live_zk_mode_brokers(migration: &MigrationHandle, image: &MetadataImage) -> BTreeSet<NodeId> {
     let ended = migration.ended_broker_runs(image);
     let there = migration.brokers_in_zookeeper();
     let there = there.borrow();
@@ -63,13 +63,13 @@ pub struct UncleanElections {
     pub by_default: bool,
     /// How often partitions without a leader are checked even if no broker returns:
     /// `unclean.leader.election.interval.ms`.
-    pub look_every: Duration,
+    pub check_interval: Duration,
 }
 
 impl Default for UncleanElections {
     /// Kafka's defaults: not allowed, and every five minutes.
     fn default() -> Self {
-        Self { by_default: false, look_every: Duration::from_secs(300) }
+        Self { by_default: false, check_interval: Duration::from_secs(300) }
     }
 }
 
@@ -95,12 +95,12 @@ impl PartitionService {
         let response = AlterPartitionResponse::default();
         let (id, epoch) = (node(request.broker_id), BrokerEpoch(request.broker_epoch));
         let decide = |image: &_| {
-            let there = alive(&self.migration, image);
+            let there = live_zk_mode_brokers(&self.migration, image);
             let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
-            alter_partitions(&fitness, id, epoch, &wanted(request, version, image)?, version)
+            alter_partitions(&fitness, id, epoch, &convert_isr_changes(request, version, image)?, version)
         };
         match self.writer.write(WriteClass::LeaderAndIsr, decide).await {
-            Ok(outcomes) => response.with_topics(answered(request, outcomes)),
+            Ok(outcomes) => response.with_topics(build_isr_change_results(request, outcomes)),
             Err(error) => response.with_error_code(error.code()),
         }
     }
@@ -124,14 +124,14 @@ impl PartitionService {
     ) -> AssignReplicasToDirsResponse {
         let response = AssignReplicasToDirsResponse::default();
         let (id, epoch) = (node(request.broker_id), BrokerEpoch(request.broker_epoch));
-        let places: Vec<_> = placed(request).collect();
+        let places: Vec<_> = directory_assignments(request).collect();
         let decide = |image: &_| {
-            let there = alive(&self.migration, image);
+            let there = live_zk_mode_brokers(&self.migration, image);
             let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
             assign_directories(&fitness, self.unclean.by_default, id, epoch, &places)
         };
         match self.writer.write(WriteClass::LeaderAndIsr, decide).await {
-            Ok(outcomes) => response.with_directories(assigned(request, outcomes)),
+            Ok(outcomes) => response.with_directories(build_directory_results(request, outcomes)),
             Err(error) => response.with_error_code(error.code()),
         }
     }
@@ -139,30 +139,30 @@ impl PartitionService {
     /// Elects leaders whenever brokers change, or configs that may allow an unclean election, and also periodically, while
     /// this controller leads. Runs until the log has stopped.
     pub(super) async fn watch(&self) {
-        let mut there = self.migration.brokers_in_zookeeper();
+        let mut zk_presence = self.migration.brokers_in_zookeeper();
         let mut elections = Mutex::<ElectionScanner>::default();
         let mut last_periodic_look = tokio::time::Instant::now();
         while let Ok(now) = self.log.wait_for_leadership(None).await {
-            if last_periodic_look.elapsed() >= self.unclean.look_every {
+            if last_periodic_look.elapsed() >= self.unclean.check_interval {
                 last_periodic_look = tokio::time::Instant::now();
                 elections.get_mut().reconsider_leaderless();
             }
             let image = self.log.image();
             // Changes from here on count as new.
-            there.mark_unchanged();
+            zk_presence.mark_unchanged();
             let ended = self.migration.ended_broker_runs(&image);
             let look_again = match now.active {
                 true => self.elect(now.epoch, &elections).await,
                 false => {
                     // A follower must not keep an old image in memory.
                     elections = Mutex::default();
-                    Some(self.unclean.look_every)
+                    Some(self.unclean.check_interval)
                 }
             };
             // More changes may be due than one append can hold.
             let Some(look_again) = look_again else { continue };
-            let look_again = look_again.min(self.unclean.look_every.saturating_sub(last_periodic_look.elapsed()));
-            if self.wait_for_election_cause(now, &image, &ended, &mut there, look_again).await.is_err() {
+            let look_again = look_again.min(self.unclean.check_interval.saturating_sub(last_periodic_look.elapsed()));
+            if self.wait_for_election_cause(now, &image, &ended, &mut zk_presence, look_again).await.is_err() {
                 return;
             }
         }
@@ -173,13 +173,13 @@ impl PartitionService {
     pub(super) async fn follow_disks(&self, deliveries: &DeliveryMonitor) {
         loop {
             tokio::time::sleep(DISKS_CHECKED_EVERY).await;
-            for (id, DeliveryState { offline, .. }) in deliveries.now() {
+            for (id, DeliveryState { offline, .. }) in deliveries.snapshot() {
                 let has_lost_replicas = self.log.image().topics().tally().lost_replicas(id).next().is_some();
                 if offline.partitions.is_empty() && !has_lost_replicas {
                     continue;
                 }
                 let decide = |image: &_| {
-                    let there = alive(&self.migration, image);
+                    let there = live_zk_mode_brokers(&self.migration, image);
                     let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
                     let records = follow_offline_replicas(&fitness, self.unclean.by_default, id, &offline);
                     Ok(ControllerResult { answer: !records.is_empty(), records })
@@ -200,7 +200,7 @@ impl PartitionService {
         loop {
             tokio::time::sleep(every).await;
             let decide = |image: &_| {
-                let there = alive(&self.migration, image);
+                let there = live_zk_mode_brokers(&self.migration, image);
                 let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
                 let records = rebalance_leaders(&fitness, imbalance_percent);
                 let answer = records.len();
@@ -214,10 +214,10 @@ impl PartitionService {
         }
     }
 
-    /// When to check again even without news; `None` for at once, because something was written.
+    /// Runs due elections. Returns the delay until the next check; `None` for at once, because something was written.
     async fn elect(&self, epoch: KRaftLeaderEpoch, elections: &Mutex<ElectionScanner>) -> Option<Duration> {
         let decide = |image: &_| {
-            let there = alive(&self.migration, image);
+            let there = live_zk_mode_brokers(&self.migration, image);
             let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
             let mut elections = elections.lock();
             let records = elections.find_due(&fitness, self.unclean.by_default, RECORDS_PER_BATCH_MAX);
@@ -233,7 +233,7 @@ impl PartitionService {
                 if !more_will_be {
                     self.migration.note_leaders_elected(epoch);
                 }
-                Some(self.unclean.look_every)
+                Some(self.unclean.check_interval)
             }
             Ok((changed, _)) => {
                 tracing::info!(changed, "changed leaders or ISRs because brokers have changed");
@@ -282,7 +282,7 @@ impl PartitionService {
 }
 
 /// Converts the request into our own types. Before version 2 it has the names of topics; an unknown one gets an id that no topic has.
-fn wanted(
+fn convert_isr_changes(
     request: &AlterPartitionRequest,
     version: i16,
     image: &MetadataImage,
@@ -293,13 +293,13 @@ fn wanted(
         let topic_id = by_name.unwrap_or(TopicId(from_kafka(topic.topic_id)));
         for asked in &topic.partitions {
             let place = TopicPartition { topic_id, partition: PartitionId(asked.partition_index) };
-            all.push((place, of_one(asked)?));
+            all.push((place, convert_isr_change(asked)?));
         }
     }
     Ok(all)
 }
 
-fn of_one(asked: &Asked) -> Result<alter_partition::IsrChange, KafkaError> {
+fn convert_isr_change(asked: &Asked) -> Result<alter_partition::IsrChange, KafkaError> {
     let known = |epoch: i64| (epoch >= 0).then_some(BrokerEpoch(epoch));
     // Before version 3 it contains only the ids.
     let with_epochs = asked.new_isr_with_epochs.iter().map(|it| (node(it.broker_id), known(it.broker_epoch)));
@@ -313,7 +313,7 @@ fn of_one(asked: &Asked) -> Result<alter_partition::IsrChange, KafkaError> {
 }
 
 /// Every replica in the request, in its order.
-fn placed(request: &AssignReplicasToDirsRequest) -> impl Iterator<Item = (DirectoryId, TopicPartition)> {
+fn directory_assignments(request: &AssignReplicasToDirsRequest) -> impl Iterator<Item = (DirectoryId, TopicPartition)> {
     request.directories.iter().flat_map(|directory| {
         let id = DirectoryId(from_kafka(directory.id));
         directory.topics.iter().flat_map(move |topic| {
@@ -325,7 +325,7 @@ fn placed(request: &AssignReplicasToDirsRequest) -> impl Iterator<Item = (Direct
 }
 
 /// The results in the shape of the request.
-fn assigned(
+fn build_directory_results(
     request: &AssignReplicasToDirsRequest,
     outcomes: Vec<Result<(), KafkaError>>,
 ) -> Vec<assign_replicas_to_dirs_response::DirectoryData> {
@@ -348,7 +348,7 @@ fn assigned(
 }
 
 /// The results in the shape of the request.
-fn answered(request: &AlterPartitionRequest, outcomes: IsrChangeResults) -> Vec<TopicData> {
+fn build_isr_change_results(request: &AlterPartitionRequest, outcomes: IsrChangeResults) -> Vec<TopicData> {
     let mut results = outcomes.into_iter().map(|(place, outcome)| {
         let data = PartitionData::default().with_partition_index(place.partition.0);
         match outcome {

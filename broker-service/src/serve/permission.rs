@@ -5,7 +5,7 @@ use crate::wire::Request;
 
 /// The operation on the cluster that a request as a whole needs; `None` if it needs none, or if the topics, the configs
 /// or the owner in it are checked instead.
-pub(super) fn on_cluster(request: &Request) -> Option<Operation> {
+pub(super) fn required_cluster_operation(request: &Request) -> Option<Operation> {
     match request {
         Request::Fetch(_)
         | Request::FetchSnapshot(_)

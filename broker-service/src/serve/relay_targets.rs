@@ -35,7 +35,7 @@ pub(super) struct RegisteredBrokers {
     named_users: NamedUsers,
     has_foreign_builder: bool,
     /// Counts up, so that requests are spread over all brokers.
-    turn: AtomicUsize,
+    round_robin_counter: AtomicUsize,
 }
 
 impl RegisteredBrokers {
@@ -57,7 +57,7 @@ impl RegisteredBrokers {
             authorizer: options.admin.authorizer.clone().unwrap_or_default(),
             named_users: options.admin.named_users.clone(),
             has_foreign_builder: relay.has_foreign_builder,
-            turn: AtomicUsize::new(0),
+            round_robin_counter: AtomicUsize::new(0),
         }
     }
 
@@ -73,7 +73,7 @@ impl RegisteredBrokers {
             let selected = verified.select(&image, &best.iter().map(|(id, _)| *id).collect::<Vec<_>>()).await;
             best.retain(|(id, _)| selected.contains(id));
         }
-        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
+        let turn = self.round_robin_counter.fetch_add(1, Ordering::Relaxed);
         best.get(turn.checked_rem(best.len())?).map(|(id, endpoint)| (*id, (*endpoint).clone()))
     }
 }
@@ -100,7 +100,7 @@ impl RelayTargets for RegisteredBrokers {
         asked.map_err(|why| ConnectionError::new(format!("broker {id} does not say which requests it supports: {why}")))
     }
 
-    fn has_better(&self, than: NodeId) -> bool {
+    fn has_better_broker(&self, than: NodeId) -> bool {
         let image = self.log.image();
         let best = self.candidates(&image);
         !best.is_empty() && best.iter().all(|(id, _)| *id != than)
@@ -109,7 +109,8 @@ impl RelayTargets for RegisteredBrokers {
     fn may_authorize_by_host(&self, user: Option<&KafkaPrincipal>) -> bool {
         // Either class may go by the address, and there is no way to find out.
         if self.has_foreign_builder || self.named_users.has_foreign_authorizer {
-            return user.is_none_or(|user| is_unnamed(user, &self.named_users, self.has_foreign_builder));
+            return user
+                .is_none_or(|user| needs_plugin_to_authorize(user, &self.named_users, self.has_foreign_builder));
         }
         may_authorize_by_host(&self.log.image(), &self.authorizer, user)
     }
@@ -160,7 +161,7 @@ fn brokers_with_protocol<'a>(
 }
 
 /// Whether only a Java class could say what the client that has logged in as `user` may do.
-fn is_unnamed(user: &KafkaPrincipal, named: &NamedUsers, has_foreign_builder: bool) -> bool {
+fn needs_plugin_to_authorize(user: &KafkaPrincipal, named: &NamedUsers, has_foreign_builder: bool) -> bool {
     let user = if has_foreign_builder { as_login(user) } else { user.clone() };
     named.is_in_charge_of(&user) && !named.admins.contains(&user)
 }
@@ -171,7 +172,7 @@ fn needs_brokers_classes(
     named: &NamedUsers,
     has_foreign_builder: bool,
 ) -> bool {
-    let is_unnamed = is_unnamed(user, named, has_foreign_builder);
+    let is_unnamed = needs_plugin_to_authorize(user, named, has_foreign_builder);
     match request {
         Request::AlterConfigs(_) | Request::IncrementalAlterConfigs(_) | Request::AlterClientQuotas(_) => is_unnamed,
         // The authorizer keeps them.
@@ -187,7 +188,10 @@ fn needs_brokers_classes(
 /// Before the copy, the log does not have the ACLs that the brokers apply.
 fn may_authorize_by_host(image: &MetadataImage, authorizer: &AclAuthorizer, user: Option<&KafkaPrincipal>) -> bool {
     image.zk_migration_state() == ZkMigrationState::PreMigration
-        || user.map_or_else(|| image.acls().names_a_host(), |user| authorizer.may_depend_on_host(image.acls(), user))
+        || user.map_or_else(
+            || image.acls().has_host_specific_entry(),
+            |user| authorizer.may_depend_on_host(image.acls(), user),
+        )
 }
 
 #[cfg(test)]

@@ -40,20 +40,21 @@ impl VerifiedBrokers {
         let brokers: Vec<_> = candidates.iter().filter_map(|id| Some((*id, &**image.cluster().broker(*id)?))).collect();
         self.verdicts.send_modify(|verdicts| {
             verdicts.retain(|(id, run), _| image.cluster().broker(*id).is_some_and(|it| it.incarnation_id == *run));
-            brokers.iter().for_each(|(id, broker)| self.begin_test(verdicts, *id, broker));
+            brokers.iter().for_each(|(id, broker)| self.start_verification(verdicts, *id, broker));
         });
-        let with = |verdicts: &VerificationStates, is_meant: fn(&VerificationState) -> bool| {
+        let brokers_in_state = |verdicts: &VerificationStates, is_meant: fn(&VerificationState) -> bool| {
             let found = brokers.iter().filter(|(id, it)| verdicts.get(&(*id, it.incarnation_id)).is_some_and(is_meant));
             found.map(|(id, _)| *id).collect::<Vec<_>>()
         };
-        let verified = |verdicts: &VerificationStates| with(verdicts, |it| matches!(it, VerificationState::Verified));
+        let verified =
+            |verdicts: &VerificationStates| brokers_in_state(verdicts, |it| matches!(it, VerificationState::Verified));
         let is_settled = |all: &VerificationStates| {
-            !verified(all).is_empty() || with(all, |it| matches!(it, VerificationState::Pending)).is_empty()
+            !verified(all).is_empty() || brokers_in_state(all, |it| matches!(it, VerificationState::Pending)).is_empty()
         };
         self.verdicts.subscribe().wait_for(is_settled).await.map(|all| verified(&all)).unwrap_or_default()
     }
 
-    fn begin_test(&self, verdicts: &mut VerificationStates, id: NodeId, broker: &BrokerRegistration) {
+    fn start_verification(&self, verdicts: &mut VerificationStates, id: NodeId, broker: &BrokerRegistration) {
         let key = (id, broker.incarnation_id);
         // All other brokers have registered at the controllers' listener, with their own login.
         if watched_czxid(broker.incarnation_id).is_none() {
@@ -71,13 +72,13 @@ impl VerifiedBrokers {
         let endpoint = broker.endpoints.get(&self.inter_broker_listener).cloned();
         let (security, verdicts) = (self.security.clone(), self.verdicts.clone());
         tokio::spawn(async move {
-            let verdict = test(id, endpoint, &security, pauses).await;
+            let verdict = run_verification(id, endpoint, &security, pauses).await;
             verdicts.send_modify(|verdicts| _ = verdicts.insert(key, verdict));
         });
     }
 }
 
-async fn test(
+async fn run_verification(
     id: NodeId,
     endpoint: Option<ListenerEndpoint>,
     security: &ChannelSecurity,

@@ -16,7 +16,7 @@ use crate::kerberos::{GSSAPI, KeytabLogin};
 
 /// The supported settings that begin with `sasl.` or `ssl.`. Any other is refused, because it may be meant to improve
 /// security.
-const KNOWN: [&str; 10] = [
+const SUPPORTED_SECURITY_KEYS: [&str; 10] = [
     SERVICE_NAME,
     "sasl.jaas.config",
     "sasl.mechanism",
@@ -54,12 +54,12 @@ pub fn client_security(client: &Properties) -> Result<ChannelSecurity, ConfigErr
 ///
 /// # Errors
 /// The key, and why its value can't be used.
-pub fn among_controllers(file: &Properties) -> Result<(SecurityProtocol, ChannelSecurity), ConfigError> {
+pub fn inter_controller_security(file: &Properties) -> Result<(SecurityProtocol, ChannelSecurity), ConfigError> {
     let (protocol, client) = client_settings_among_controllers(file)?;
     Ok((protocol, client_security(&client)?))
 }
 
-/// The same as the settings of one of Kafka's clients.
+/// How Kafka's controllers connect to each other, expressed as the settings of a Kafka client.
 ///
 /// # Errors
 /// The file has no protocol for the controllers' listener.
@@ -72,11 +72,11 @@ pub fn client_settings_among_controllers(file: &Properties) -> Result<(SecurityP
             "listener.security.protocol.map has no entry for {listener:?}, the first of controller.listener.names"
         ))
     })?;
-    let said = |key: &str| file.at_listener(listener, key);
+    let listener_setting = |key: &str| file.get_for_listener(listener, key);
     let mut client = Properties::new();
     if protocol.tls {
-        for key in KNOWN.iter().filter(|key| key.starts_with("ssl.")) {
-            if let Some(value) = said(key) {
+        for key in SUPPORTED_SECURITY_KEYS.iter().filter(|key| key.starts_with("ssl.")) {
+            if let Some(value) = listener_setting(key) {
                 client.set(key, value);
             }
         }
@@ -85,11 +85,11 @@ pub fn client_settings_among_controllers(file: &Properties) -> Result<(SecurityP
         let mechanism = file.get("sasl.mechanism.controller.protocol").unwrap_or_default();
         client.set("sasl.mechanism", mechanism);
         for key in [KRB5_CONF, SERVICE_NAME] {
-            client.set(key, said(key).unwrap_or_default());
+            client.set(key, listener_setting(key).unwrap_or_default());
         }
         client.set(
             "sasl.jaas.config",
-            said(&format!("{}.sasl.jaas.config", mechanism.to_lowercase())).unwrap_or_default(),
+            listener_setting(&format!("{}.sasl.jaas.config", mechanism.to_lowercase())).unwrap_or_default(),
         );
     }
     Ok((protocol, client))
@@ -115,8 +115,8 @@ impl ClientSettings {
     fn of(properties: &Properties) -> Result<Self, ConfigError> {
         let is_oauth = properties.get("sasl.mechanism").map(str::trim) == Some(OAUTHBEARER);
         for key in properties.keys().filter(|key| key.starts_with("sasl.") || key.starts_with("ssl.")) {
-            if !(KNOWN.contains(&key) || is_oauth && oauth::KNOWN.contains(&key)) {
-                return Err(ConfigError::new(format!("{key} {}", objection(key))));
+            if !(SUPPORTED_SECURITY_KEYS.contains(&key) || is_oauth && oauth::KNOWN.contains(&key)) {
+                return Err(ConfigError::new(format!("{key} {}", unsupported_key_reason(key))));
             }
         }
         let keys = SettingsReader(properties);
@@ -148,7 +148,7 @@ impl ClientSettings {
 }
 
 /// The reason why a key is refused.
-pub(super) fn objection(key: &str) -> &'static str {
+pub(super) fn unsupported_key_reason(key: &str) -> &'static str {
     match key {
         "ssl.truststore.password" | "ssl.keystore.password" => "has no effect on PEM files: remove it",
         "ssl.key.password" => {
@@ -171,7 +171,7 @@ pub(super) struct SettingsReader<'a>(pub(super) &'a Properties);
 impl<'a> SettingsReader<'a> {
     /// The value, trimmed; `None` if it is missing or empty.
     fn text(&self, key: &str) -> Result<Option<&'a str>, ConfigError> {
-        self.0.known(key).map_err(ConfigError::new)
+        self.0.get_resolved(key).map_err(ConfigError::new)
     }
 
     /// The location of a store. Its type must be set, because Kafka's default is JKS.
@@ -197,13 +197,13 @@ fn sasl(keys: &SettingsReader<'_>) -> Result<Option<SaslSettings>, ConfigError> 
             None => Ok(None),
         };
     };
-    let module = jaas::parse(config).map_err(of_config)?;
+    let module = jaas::parse(config).map_err(jaas_config_error)?;
     let known = format!("{}, {GSSAPI}, {OAUTHBEARER}", SaslMechanism::ALL.map(SaslMechanism::name).join(", "));
     // GSSAPI is Kafka's default.
     Ok(Some(match mechanism.or((module.class == jaas::KERBEROS_MODULE).then_some(GSSAPI)) {
         None => return Err(ConfigError::new(format!("sasl.mechanism is missing: set it to one of {known}"))),
         Some(GSSAPI) => {
-            let login = kerberos::login(&module, keys.0).map_err(of_config)?;
+            let login = kerberos::login(&module, keys.0).map_err(jaas_config_error)?;
             let service = keys.text(SERVICE_NAME)?.or(module.options.get("serviceName").map(String::as_str));
             let service = service.ok_or_else(|| {
                 ConfigError::new(format!(
@@ -224,7 +224,7 @@ fn sasl(keys: &SettingsReader<'_>) -> Result<Option<SaslSettings>, ConfigError> 
     }))
 }
 
-fn of_config(reason: impl std::fmt::Display) -> ConfigError {
+fn jaas_config_error(reason: impl std::fmt::Display) -> ConfigError {
     ConfigError::new(format!("sasl.jaas.config: {reason}"))
 }
 
@@ -234,14 +234,14 @@ fn password(mechanism: SaslMechanism, module: &jaas::LoginModule) -> Result<Sasl
         SaslMechanism::ScramSha256 | SaslMechanism::ScramSha512 => jaas::SCRAM_MODULE,
     };
     if module.class != wanted {
-        return Err(of_config(format!("{mechanism} needs the login module {wanted}")));
+        return Err(jaas_config_error(format!("{mechanism} needs the login module {wanted}")));
     }
     if module.options.get("tokenauth").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-        return Err(of_config("delegation tokens (tokenauth) are for clients, not for a controller"));
+        return Err(jaas_config_error("delegation tokens (tokenauth) are for clients, not for a controller"));
     }
     let option = |name: &str| {
         let given = module.options.get(name).filter(|value| !value.is_empty());
-        given.cloned().ok_or_else(|| of_config(format!("{name} is missing")))
+        given.cloned().ok_or_else(|| jaas_config_error(format!("{name} is missing")))
     };
     Ok(SaslCredentials {
         mechanism,
@@ -339,7 +339,7 @@ mod tests {
             let security = ClientSettings { tls: None, ..read.unwrap() }.security().unwrap();
             let unencrypted =
                 metadata_core::image::ListenerEndpoint { host: "b".into(), port: 1, security_protocol: 2 };
-            assert_eq!(security.towards(&unencrypted).is_err(), needs_tls, "{protocol} {authorities}");
+            assert_eq!(security.for_endpoint(&unencrypted).is_err(), needs_tls, "{protocol} {authorities}");
         }
     }
 
@@ -389,12 +389,12 @@ mod tests {
                 .with("controller.listener.names", "CTRL")
                 .with("listener.security.protocol.map", format!("PLAINTEXT:PLAINTEXT,CTRL:{security}"))
         };
-        assert_eq!(among_controllers(&file("PLAINTEXT")).unwrap().0, SecurityProtocol::PLAINTEXT);
+        assert_eq!(inter_controller_security(&file("PLAINTEXT")).unwrap().0, SecurityProtocol::PLAINTEXT);
         let login = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"controller\" \
                      password=\"hunter2\" user_controller=\"hunter2\";";
         let sasl = file("SASL_PLAINTEXT").with("sasl.mechanism.controller.protocol", "PLAIN");
         let (protocol, security) =
-            among_controllers(&sasl.clone().with("listener.name.ctrl.plain.sasl.jaas.config", login)).unwrap();
+            inter_controller_security(&sasl.clone().with("listener.name.ctrl.plain.sasl.jaas.config", login)).unwrap();
         assert!(protocol.sasl && !protocol.tls);
         assert!(format!("{security:?}").contains("controller") && !format!("{security:?}").contains("hunter2"));
         let tls = file("SSL")
@@ -405,7 +405,7 @@ mod tests {
             (sasl, "sasl.jaas.config is missing"),
             (tls, "ssl.truststore.location is missing"),
         ] {
-            let reason = among_controllers(&file).unwrap_err();
+            let reason = inter_controller_security(&file).unwrap_err();
             assert!(reason.to_string().contains(part), "{reason}");
         }
     }

@@ -25,7 +25,7 @@ pub(super) fn login(module: &LoginModule, file: &Properties) -> Result<KeytabLog
             ))
         })
     };
-    let krb5_conf = file.known(KRB5_CONF).map_err(ConfigError::new)?.map(Into::into);
+    let krb5_conf = file.get_resolved(KRB5_CONF).map_err(ConfigError::new)?.map(Into::into);
     Ok(KeytabLogin { keytab: option("keyTab")?.into(), principal: option("principal")?.clone(), krb5_conf })
 }
 
@@ -37,7 +37,7 @@ pub(super) fn module_key(listener: &str) -> String {
 /// How the listener with this name accepts tickets; `None` if it has no login module for that.
 pub(super) fn service(file: &Properties, listener: &str) -> Result<Option<KerberosService>, ConfigError> {
     let key = module_key(listener);
-    let Some(config) = file.known(&key).map_err(ConfigError::new)? else { return Ok(None) };
+    let Some(config) = file.get_resolved(&key).map_err(ConfigError::new)? else { return Ok(None) };
     let read = jaas::parse(config).and_then(|module| {
         // Kafka's controllers get the same line at the hand-over, and could not accept a ticket without these.
         let is_on = |name: &&str| module.options.get(*name).is_some_and(|value| value.eq_ignore_ascii_case("true"));
@@ -47,7 +47,8 @@ pub(super) fn service(file: &Properties, listener: &str) -> Result<Option<Kerber
         }
     });
     let login = read.map_err(|why| ConfigError::new(format!("{key}: {why}")))?;
-    let rules = file.at_listener(listener, "sasl.kerberos.principal.to.local.rules").unwrap_or("DEFAULT").to_owned();
+    let rules =
+        file.get_for_listener(listener, "sasl.kerberos.principal.to.local.rules").unwrap_or("DEFAULT").to_owned();
     Ok(Some(KerberosService { login, rules }))
 }
 

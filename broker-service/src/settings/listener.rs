@@ -1,9 +1,9 @@
 //! The security settings for a listener in a Kafka controller's configuration file: the protocol, and the users.
 
-use kafka_config::jaas::{self, USER};
+use kafka_config::jaas::{self, USER_OPTION_PREFIX};
 use kafka_config::{ConfigError, Properties, SecurityProtocol};
 
-use super::client::{SettingsReader, objection};
+use super::client::{SettingsReader, unsupported_key_reason};
 use super::kerberos;
 use crate::Secret;
 use crate::kerberos::{GSSAPI, KerberosService};
@@ -27,11 +27,11 @@ pub struct BrokersListener {
     /// Its entry in `listener.security.protocol.map`.
     pub protocol: Option<SecurityProtocol>,
     /// Whether clients authenticate with mTLS there: `ssl.client.auth`, without SASL.
-    pub by_certificate: bool,
+    pub uses_mtls: bool,
     /// Whether clients are asked for a certificate, instead of SASL or in addition to it.
     pub asks_for_certificates: bool,
     /// Whether clients may leave out the certificate.
-    pub is_optional: bool,
+    pub is_certificate_optional: bool,
     /// How it accepts Kerberos tickets, if it does.
     pub kerberos: Option<KerberosService>,
 }
@@ -46,28 +46,30 @@ pub fn listener_files(properties: &Properties, listener: &str) -> Result<Option<
     let Some(protocol) = settings.protocol.filter(|protocol| protocol.tls) else { return Ok(None) };
     let store = |store: &str, purpose: &str| {
         let keys = ["location", "type", "password"].map(|it| format!("ssl.{store}.{it}"));
-        let found = keys.iter().filter_map(|key| Some((key, properties.at_listener(listener, key)?)));
+        let found = keys.iter().filter_map(|key| Some((key, properties.get_for_listener(listener, key)?)));
         let found = found.fold(Properties::new(), |all, (key, value)| all.with(key, value));
         let [location, _, password] = &keys;
         let file = SettingsReader(&found)
             .pem(store)?
             .ok_or_else(|| ConfigError::new(format!("{location} is missing: set it to a PEM file with {purpose}")))?;
         // Kafka's controller would not start with it after the hand-over.
-        found.get(password).map_or(Ok(file), |_| Err(ConfigError::new(format!("{password} {}", objection(password)))))
+        found
+            .get(password)
+            .map_or(Ok(file), |_| Err(ConfigError::new(format!("{password} {}", unsupported_key_reason(password)))))
     };
     let at_listener = |why: ConfigError| ConfigError::new(format!("listener {listener} is {protocol}, but {why}"));
     let keystore = store("keystore", "the controller's key and certificate").map_err(at_listener)?;
-    if properties.at_listener(listener, KEY_PASSWORD).is_some() {
-        return Err(at_listener(ConfigError::new(format!("{KEY_PASSWORD} {}", objection(KEY_PASSWORD)))));
+    if properties.get_for_listener(listener, KEY_PASSWORD).is_some() {
+        return Err(at_listener(ConfigError::new(format!("{KEY_PASSWORD} {}", unsupported_key_reason(KEY_PASSWORD)))));
     }
     let authorities = || store("truststore", "the authorities of its clients' certificates").map_err(at_listener);
-    let clients = match (settings.asks_for_certificates, settings.is_optional) {
+    let clients = match (settings.asks_for_certificates, settings.is_certificate_optional) {
         (false, _) => ClientCertificates::NotAsked,
         (true, false) => ClientCertificates::Required(authorities()?),
         (true, true) => ClientCertificates::Requested(authorities()?),
     };
     // Names come from certificates only where clients have no SASL user.
-    let rules = properties.at_listener(listener, "ssl.principal.mapping.rules").filter(|_| settings.by_certificate);
+    let rules = properties.get_for_listener(listener, "ssl.principal.mapping.rules").filter(|_| settings.uses_mtls);
     Ok(Some(ListenerFiles {
         certificate: keystore.clone(),
         key: keystore,
@@ -87,15 +89,15 @@ impl BrokersListener {
         // Beside SASL only the listener's own key counts (KIP-684).
         let auth = match sasl {
             true => properties.get(&format!("listener.name.{}.ssl.client.auth", listener.to_lowercase())),
-            false => properties.at_listener(listener, "ssl.client.auth"),
+            false => properties.get_for_listener(listener, "ssl.client.auth"),
         };
         let auth = auth.unwrap_or("none").trim().to_lowercase();
         let asks_for_certificates = tls && auth != "none";
         Ok(Self {
             protocol,
-            by_certificate: asks_for_certificates && !sasl,
+            uses_mtls: asks_for_certificates && !sasl,
             asks_for_certificates,
-            is_optional: auth == "requested",
+            is_certificate_optional: auth == "requested",
             kerberos: kerberos::service(properties, listener)?.filter(|_| sasl),
         })
     }
@@ -152,7 +154,7 @@ fn users(properties: &Properties, listener: &str) -> Result<(PlainUsers, Option<
         )));
     }
     let key = format!("{prefix}.plain.sasl.jaas.config");
-    let config = properties.known(&key).map_err(ConfigError::new)?.ok_or_else(|| {
+    let config = properties.get_resolved(&key).map_err(ConfigError::new)?.ok_or_else(|| {
         ConfigError::new(format!("{key} is missing: it must contain the users, as user_NAME=\"PASSWORD\""))
     })?;
     let module = jaas::parse(config).map_err(|reason| ConfigError::new(format!("{key}: {reason}")))?;
@@ -160,11 +162,12 @@ fn users(properties: &Properties, listener: &str) -> Result<(PlainUsers, Option<
         return Err(ConfigError::new(format!("{key}: {PLAIN} needs the login module {}", jaas::PLAIN_MODULE)));
     }
     let option = |name: &str| module.options.get(name);
-    let login = option("username")
-        .filter(|name| option("password").is_some_and(|password| option(&format!("{USER}{name}")) == Some(password)));
+    let login = option("username").filter(|name| {
+        option("password").is_some_and(|password| option(&format!("{USER_OPTION_PREFIX}{name}")) == Some(password))
+    });
     let login = login.cloned();
     let users = module.options.into_iter().filter_map(|(option, password)| {
-        let name = option.strip_prefix(USER).filter(|name| !name.is_empty())?;
+        let name = option.strip_prefix(USER_OPTION_PREFIX).filter(|name| !name.is_empty())?;
         Some((name.to_owned(), Secret::new(password)))
     });
     let users = PlainUsers::from_iter(users);
@@ -234,7 +237,7 @@ mod tests {
         ] {
             let listener = read(text);
             assert_eq!(
-                (listener.protocol.map(SecurityProtocol::name), listener.by_certificate),
+                (listener.protocol.map(SecurityProtocol::name), listener.uses_mtls),
                 (protocol, by_certificate),
                 "{text}"
             );

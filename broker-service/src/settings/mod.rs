@@ -12,7 +12,9 @@ mod listener;
 mod oauth;
 mod serving;
 
-pub use self::client::{among_controllers, channel_security, client_security, client_settings_among_controllers};
+pub use self::client::{
+    channel_security, client_security, client_settings_among_controllers, inter_controller_security,
+};
 pub use self::kerberos::kerberos_listeners;
 pub use self::listener::{BrokersListener, ListenerSettings, listener_files};
-pub use self::serving::{ServingSettings, ignored};
+pub use self::serving::{ServingSettings, find_ignored_settings};

@@ -27,7 +27,7 @@ pub(super) const KNOWN: [&str; 8] = [
 ];
 
 pub(super) fn login(module: &LoginModule, file: &Properties) -> Result<OAuthLogin, ConfigError> {
-    let setting = |key: &str| file.known(key).map_err(ConfigError::new);
+    let setting = |key: &str| file.get_resolved(key).map_err(ConfigError::new);
     if module.class != OAUTH_MODULE {
         return Err(ConfigError::new(format!("sasl.jaas.config: OAUTHBEARER needs the login module {OAUTH_MODULE}")));
     }
@@ -51,7 +51,7 @@ pub(super) fn login(module: &LoginModule, file: &Properties) -> Result<OAuthLogi
 }
 
 fn provider(url: &str, module: &LoginModule, file: &Properties) -> Result<TokenProvider, ConfigError> {
-    let setting = |key: &str| file.known(key).map_err(ConfigError::new);
+    let setting = |key: &str| file.get_resolved(key).map_err(ConfigError::new);
     let option = |name: &str| module.options.get(name).map(String::as_str);
     let is_encoded = setting(URL_ENCODE)?.is_some_and(|value| value.eq_ignore_ascii_case("true"));
     let credential = |key: &str, name: &str| {

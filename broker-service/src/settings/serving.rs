@@ -36,7 +36,7 @@ const IGNORED_KEYS: [(&str, &str); 7] = [
 ];
 
 /// The settings in a file that have no effect here, each with the reason.
-pub fn ignored<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Vec<(&'static str, &'static str)> {
+pub fn find_ignored_settings<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Vec<(&'static str, &'static str)> {
     IGNORED_KEYS.into_iter().filter(|(key, _)| get(key).is_some_and(|value| !value.trim().is_empty())).collect()
 }
 
@@ -90,7 +90,7 @@ impl ServingSettings {
             admin.unclean_elections.by_default = enable;
         }
         if let Some(every) = millis(properties, "unclean.leader.election.interval.ms")? {
-            admin.unclean_elections.look_every = every;
+            admin.unclean_elections.check_interval = every;
         }
         let windows: u32 = positive(properties, "controller.quota.window.num")?.unwrap_or(11);
         let seconds: u32 = positive(properties, "controller.quota.window.size.seconds")?.unwrap_or(1);
@@ -103,12 +103,12 @@ impl ServingSettings {
         admin.brokers_address_limits = AddressLimits::read(BROKERS_PREFIX, |key| properties.get(key));
         if !admin.brokers_address_limits.are_valid() {
             let keys = format!("{BROKERS_PREFIX}{PER_IP} or {BROKERS_PREFIX}{PER_IP_OVERRIDES}");
-            return Err(wrong(
+            return Err(invalid_setting_error(
                 &keys,
                 "the first must be a number, and the second a list such as 10.0.0.7:0,10.0.0.8:0",
             ));
         }
-        let ignored = ignored(|key| properties.get(key)).into_iter();
+        let ignored = find_ignored_settings(|key| properties.get(key)).into_iter();
         settings.notes =
             ignored.map(|(key, why)| format!("{key} has no effect while these controllers lead: {why}")).collect();
         if let Some(session) = millis(properties, keys::BROKER_SESSION)? {
@@ -127,14 +127,14 @@ impl ServingSettings {
     }
 }
 
-fn wrong(key: &str, why: &str) -> ConfigError {
+fn invalid_setting_error(key: &str, why: &str) -> ConfigError {
     ConfigError::new(format!("{key}: {why}"))
 }
 
 fn value<T: FromStr>(properties: &Properties, key: &str) -> Result<Option<T>, ConfigError> {
     properties
-        .known(key)?
-        .map(|text| text.to_lowercase().parse().map_err(|_| wrong(key, "this is not a valid value")))
+        .get_resolved(key)?
+        .map(|text| text.to_lowercase().parse().map_err(|_| invalid_setting_error(key, "this is not a valid value")))
         .transpose()
 }
 
@@ -142,7 +142,7 @@ fn value<T: FromStr>(properties: &Properties, key: &str) -> Result<Option<T>, Co
 fn positive<T: FromStr + PartialOrd + From<u8>>(properties: &Properties, key: &str) -> Result<Option<T>, ConfigError> {
     let number: Option<T> = value(properties, key)?;
     match number {
-        Some(number) if number < T::from(1) => Err(wrong(key, "it must be at least 1")),
+        Some(number) if number < T::from(1) => Err(invalid_setting_error(key, "it must be at least 1")),
         number => Ok(number),
     }
 }
@@ -154,23 +154,25 @@ fn millis(properties: &Properties, key: &str) -> Result<Option<Duration>, Config
 fn topics(properties: &Properties) -> Result<TopicDefaults, ConfigError> {
     let default = TopicDefaults::default();
     let remote = value(properties, "remote.log.storage.system.enable")?.unwrap_or(false);
-    let target = properties.known(keys::TARGET_RELEASE)?.map(str::parse).transpose();
+    let target = properties.get_resolved(keys::TARGET_RELEASE)?.map(str::parse).transpose();
     Ok(TopicDefaults {
         partitions: positive(properties, "num.partitions")?.unwrap_or(default.partitions),
         replication_factor: positive(properties, "default.replication.factor")?.unwrap_or(default.replication_factor),
         remote_storage: if remote { RemoteStorage::Enabled } else { RemoteStorage::Disabled },
-        target: target.map_err(|why| wrong(keys::TARGET_RELEASE, why))?.unwrap_or_default(),
-        configs: inherited(properties)?,
+        target: target.map_err(|why| invalid_setting_error(keys::TARGET_RELEASE, why))?.unwrap_or_default(),
+        configs: read_inherited_configs(properties)?,
         ..default
     })
 }
 
 /// The brokers' configs that topics inherit.
-fn inherited(properties: &Properties) -> Result<BTreeMap<String, String>, ConfigError> {
+fn read_inherited_configs(properties: &Properties) -> Result<BTreeMap<String, String>, ConfigError> {
     let mut configs = BTreeMap::new();
     for name in inherited_by_topics() {
         let Some(value) = properties.get(name) else { continue };
-        ConfigDefs::broker().check_value(name, value).map_err(|reason| wrong(name, &reason.to_string()))?;
+        ConfigDefs::broker()
+            .check_value(name, value)
+            .map_err(|reason| invalid_setting_error(name, &reason.to_string()))?;
         configs.insert(name.to_owned(), value.to_owned());
     }
     Ok(configs)
@@ -179,7 +181,7 @@ fn inherited(properties: &Properties) -> Result<BTreeMap<String, String>, Config
 fn principals(properties: &Properties, key: &str) -> Result<BTreeSet<KafkaPrincipal>, ConfigError> {
     let listed = properties.get(key).unwrap_or_default().split(';').map(str::trim);
     let users = listed.filter(|user| !user.is_empty()).map(str::parse::<KafkaPrincipal>);
-    users.collect::<Result<_, _>>().map_err(|error| wrong(key, &error.to_string()))
+    users.collect::<Result<_, _>>().map_err(|error| invalid_setting_error(key, &error.to_string()))
 }
 
 fn authorizer(properties: &Properties) -> Result<Option<AclAuthorizer>, ConfigError> {
@@ -210,7 +212,7 @@ fn named_users(properties: &Properties, authorizer: Option<&AclAuthorizer>) -> R
 fn tokens(properties: &Properties) -> Result<Option<TokenSettings>, ConfigError> {
     // The second one is its name up to Kafka 3.0.
     let keys = ["delegation.token.secret.key", "delegation.token.master.key"];
-    let [secret, former] = keys.map(|key| properties.known(key));
+    let [secret, former] = keys.map(|key| properties.get_resolved(key));
     let Some(secret) = secret?.or(former?) else { return Ok(None) };
     let mut settings = TokenSettings::new(secret);
     if let Some(max) = millis(properties, "delegation.token.max.lifetime.ms")? {
@@ -265,7 +267,7 @@ mod tests {
         assert_eq!((tokens.max_lifetime, tokens.check_expiry_every), (Duration::from_secs(60), Duration::from_secs(5)));
         assert_eq!(admin.leader_balance_every, Some(Duration::from_secs(30)));
         assert_eq!(broker_session, Duration::from_secs(18));
-        let unclean = UncleanElections { by_default: true, look_every: Duration::from_secs(1) };
+        let unclean = UncleanElections { by_default: true, check_interval: Duration::from_secs(1) };
         assert_eq!(admin.unclean_elections, unclean);
         let unbalanced = read("auto.leader.rebalance.enable=false").unwrap();
         assert_eq!(unbalanced.admin.leader_balance_every, None);

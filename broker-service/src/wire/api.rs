@@ -32,7 +32,7 @@ pub(super) struct ResponseContext {
 
 /// Why a frame can't be answered.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum NoRequest {
+pub(super) enum RequestDecodeError {
     /// Kafka answers this one in version 0, so that the client learns the supported versions (KIP-35).
     #[error("ApiVersions is not supported in version {version}")]
     ApiVersions { version: i16, correlation_id: i32 },
@@ -111,7 +111,7 @@ macro_rules! apis {
         }
 
         impl Response {
-            /// The frame with the response to a request with this heading.
+            /// The frame with the response to the request that has this context.
             pub(super) fn frame(&self, heading: &ResponseContext) -> Result<Bytes, ConnectionError> {
                 let ResponseContext { version, correlation_id, .. } = *heading;
                 let header = ResponseHeader::default().with_correlation_id(correlation_id);
@@ -197,7 +197,7 @@ apis! {
 }
 
 /// The entries of the ApiVersions response.
-pub fn advertised() -> impl Iterator<Item = ApiVersion> {
+pub fn advertised_api_versions() -> impl Iterator<Item = ApiVersion> {
     let told = |api: &ServedApi| {
         ApiVersion::default().with_api_key(api.key).with_min_version(api.min).with_max_version(api.max)
     };
@@ -213,27 +213,30 @@ pub(super) fn read_api_versions(answer: &Bytes, version: i16) -> Option<ApiVersi
 
 impl Request {
     /// Decodes a frame, without its length.
-    pub(super) fn read(frame: Bytes) -> Result<(ResponseContext, Self), NoRequest> {
+    pub(super) fn read(frame: Bytes) -> Result<(ResponseContext, Self), RequestDecodeError> {
         // Every version of the header begins with these fields.
         let Some(start) = frame.first_chunk::<8>() else {
-            return Err(NoRequest::Header(format!("it has {} bytes", frame.len())));
+            return Err(RequestDecodeError::Header(format!("it has {} bytes", frame.len())));
         };
         let [k0, k1, v0, v1, id @ ..] = *start;
         let (key, version) = (i16::from_be_bytes([k0, k1]), i16::from_be_bytes([v0, v1]));
         let correlation_id = i32::from_be_bytes(id);
-        let api = APIS.iter().find(|api| api.key == key).ok_or(NoRequest::Unknown { key })?;
+        let api = APIS.iter().find(|api| api.key == key).ok_or(RequestDecodeError::Unknown { key })?;
         if !(api.min..=api.max).contains(&version) {
             return Err(match key {
-                ApiVersionsRequest::KEY => NoRequest::ApiVersions { version, correlation_id },
-                _ => NoRequest::Version { name: api.name, version, min: api.min, max: api.max },
+                ApiVersionsRequest::KEY => RequestDecodeError::ApiVersions { version, correlation_id },
+                _ => RequestDecodeError::Version { name: api.name, version, min: api.min, max: api.max },
             });
         }
         let mut bytes = CheckedBytes::new(frame);
         let header = RequestHeader::decode(&mut bytes, header_version(api, version))
-            .map_err(|error| NoRequest::Header(format!("{error:#}").trim().to_owned()))?;
+            .map_err(|error| RequestDecodeError::Header(format!("{error:#}").trim().to_owned()))?;
         let request = Self::body(api, version, bytes.into_rest());
-        let request =
-            request.map_err(|reason| NoRequest::Body { name: api.name, version, reason: reason.to_string() })?;
+        let request = request.map_err(|reason| RequestDecodeError::Body {
+            name: api.name,
+            version,
+            reason: reason.to_string(),
+        })?;
         let client_id = header.client_id.map(|id| id.to_string()).unwrap_or_default();
         Ok((ResponseContext { version, correlation_id, client_id }, request))
     }

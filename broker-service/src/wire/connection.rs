@@ -14,14 +14,16 @@ use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
 
 use super::ConnectionError;
-use super::api::{NoRequest, Request, RequestAudience, Response, ResponseContext, advertised, asked_by};
+use super::api::{
+    Request, RequestAudience, RequestDecodeError, Response, ResponseContext, advertised_api_versions, asked_by,
+};
 use super::frame::{FrameStart, encode_frame};
 use super::lanes::{CallerKind, RequestLanes};
 use super::login::{OwnLogin, log_in};
 use crate::error::KafkaError;
 use crate::principal::KafkaPrincipal;
 
-/// A client accepts a response within this time.
+/// A client must read a response within this time, or its connection is closed.
 const ANSWER_TAKEN_WITHIN: Duration = Duration::from_secs(30);
 
 /// The client that sends a request.
@@ -85,7 +87,7 @@ pub(super) struct RequestExchange<'a, S> {
 /// A frame that has arrived, without its length.
 pub(super) struct ReceivedFrame<'a> {
     pub(super) bytes: Bytes,
-    pub(super) asker: Option<RequestAudience>,
+    pub(super) audience: Option<RequestAudience>,
     pub(super) permit: LanePermit<'a>,
 }
 
@@ -97,7 +99,7 @@ pub(super) struct LanePermit<'a> {
 
 /// A request that waits for its response.
 pub(super) struct PendingRequest<'a> {
-    pub(super) heading: ResponseContext,
+    pub(super) response_context: ResponseContext,
     pub(super) request: Request,
     pub(super) permit: LanePermit<'a>,
 }
@@ -117,8 +119,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         if matches!(asker, None | Some(RequestAudience::Clients | RequestAudience::Tools)) {
             self.refuse_if_banned()?;
         }
-        let kind =
-            caller.map_or(CallerKind::Stranger, |it| CallerKind::of_user(self.service.has_cluster_action(it), asker));
+        let kind = caller
+            .map_or(CallerKind::Unauthenticated, |it| CallerKind::of_user(self.service.has_cluster_action(it), asker));
         self.slot.note_request();
         if kind.has_cluster_action()
             && matches!(asker, Some(RequestAudience::Brokers | RequestAudience::BrokersForClients))
@@ -137,7 +139,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         let bytes = start.finish(&mut self.stream).await.map_err(ConnectionError::new)?;
         let held = if is_broker { self.lanes.permit(kind, length).await } else { early };
         self.lanes.wait_for_turn(kind).await;
-        Ok(Some(ReceivedFrame { bytes, asker, permit: LanePermit { kind, _held: held } }))
+        Ok(Some(ReceivedFrame { bytes, audience: asker, permit: LanePermit { kind, _held: held } }))
     }
 
     /// Fails, with a line in the security log, if the client's address has any ban.
@@ -175,10 +177,12 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         frame: ReceivedFrame<'a>,
     ) -> Result<Option<PendingRequest<'a>>, ConnectionError> {
         match Request::read(frame.bytes) {
-            Ok((heading, request)) => Ok(Some(PendingRequest { heading, request, permit: frame.permit })),
-            Err(NoRequest::ApiVersions { correlation_id, .. }) => {
+            Ok((heading, request)) => {
+                Ok(Some(PendingRequest { response_context: heading, request, permit: frame.permit }))
+            }
+            Err(RequestDecodeError::ApiVersions { correlation_id, .. }) => {
                 let heading = ResponseContext { version: 0, correlation_id, client_id: String::new() };
-                self.answer(&heading, &Response::ApiVersions(unsupported())).await.map(|()| None)
+                self.answer(&heading, &Response::ApiVersions(unsupported_version_response())).await.map(|()| None)
             }
             Err(error) => Err(ConnectionError::new(error)),
         }
@@ -193,7 +197,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
         caller: &mut RequestCaller,
         pending: PendingRequest<'a>,
     ) -> Result<(), ConnectionError> {
-        let PendingRequest { heading, request, permit } = pending;
+        let PendingRequest { response_context: heading, request, permit } = pending;
         caller.client_id.clone_from(&heading.client_id);
         let frame = encode(&heading, &self.service.answer(caller, request, heading.version).await)?;
         // Responses that are not read take memory too. But a broker that was cut off must not hold up other brokers.
@@ -213,7 +217,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
     ///
     /// # Errors
     /// The client does not accept it.
-    pub(super) async fn hand(&mut self, answer: &[u8]) -> Result<(), ConnectionError> {
+    pub(super) async fn send_raw_response(&mut self, answer: &[u8]) -> Result<(), ConnectionError> {
         let frame = encode_frame(|frame| {
             frame.extend_from_slice(answer);
             Ok(())
@@ -239,7 +243,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> RequestExchange<'a, S> {
 
 /// Authenticates the client if there is a `login`, and answers requests until the connection ends or breaks a rule.
 /// Returns the reason, if it did not end normally.
-pub(super) async fn converse<S: AsyncRead + AsyncWrite + Unpin>(
+pub(super) async fn authenticate_and_serve<S: AsyncRead + AsyncWrite + Unpin>(
     mut exchange: RequestExchange<'_, S>,
     mut caller: RequestCaller,
     login: Option<&OwnLogin>,
@@ -265,8 +269,8 @@ fn encode(heading: &ResponseContext, answer: &Response) -> Result<Bytes, Connect
 }
 
 /// Kafka's response to an unknown version of ApiVersions: only the versions of that request, in version 0.
-fn unsupported() -> ApiVersionsResponse {
+fn unsupported_version_response() -> ApiVersionsResponse {
     ApiVersionsResponse::default()
         .with_error_code(KafkaError::UnsupportedVersion.code())
-        .with_api_keys(advertised().filter(|api| api.api_key == ApiVersionsRequest::KEY).collect())
+        .with_api_keys(advertised_api_versions().filter(|api| api.api_key == ApiVersionsRequest::KEY).collect())
 }

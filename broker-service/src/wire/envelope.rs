@@ -55,7 +55,7 @@ impl ForwardedRequest {
     }
 
     /// Wraps the response in an envelope.
-    pub(crate) fn close(&self, answer: &Response) -> EnvelopeResponse {
+    pub(crate) fn wrap_response(&self, answer: &Response) -> EnvelopeResponse {
         match answer.frame(&self.heading) {
             // The frame without its length.
             Ok(frame) => EnvelopeResponse::default().with_response_data(Some(frame.slice(4..))),
@@ -133,7 +133,7 @@ mod tests {
             assert_eq!(forwarded.caller.address.ip().to_string(), "10.0.0.7");
             assert!(forwarded.caller.token_authenticated);
             let answer = Response::DeleteTopics(DeleteTopicsResponse::default());
-            let closed = forwarded.close(&answer);
+            let closed = forwarded.wrap_response(&answer);
             let mut body = closed.response_data.unwrap();
             let header = kafka_protocol::messages::ResponseHeader::decode(
                 &mut body,

@@ -29,7 +29,7 @@ pub(super) enum FrameError {
     #[error("a request has {0} bytes; at most {REQUEST_BYTES_MAX} are accepted")]
     Length(i32),
     #[error("the connection ended within a request")]
-    Half,
+    Truncated,
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -69,12 +69,12 @@ impl FrameStart {
             first => first?,
         };
         let start = async {
-            stream.read_exact(&mut length[1..]).await.map_err(half)?;
+            stream.read_exact(&mut length[1..]).await.map_err(classify_read_error)?;
             let said = i32::from_be_bytes(length);
             let length = usize::try_from(said).ok().filter(|length| *length <= REQUEST_BYTES_MAX);
             let length = length.ok_or(FrameError::Length(said))?;
             let mut key = BytesMut::zeroed(length.min(2));
-            stream.read_exact(&mut key).await.map_err(half)?;
+            stream.read_exact(&mut key).await.map_err(classify_read_error)?;
             Ok(Some(Self { length, key }))
         };
         timeout(REQUEST_WITHIN, start).await.unwrap_or(Err(FrameError::Slow))
@@ -88,7 +88,7 @@ impl FrameStart {
                 let room = (length - frame.len()).min(CHUNK);
                 frame.reserve(room);
                 if (&mut *stream).take(room as u64).read_buf(&mut frame).await? == 0 {
-                    return Err(FrameError::Half);
+                    return Err(FrameError::Truncated);
                 }
             }
             Ok(frame.freeze())
@@ -97,9 +97,9 @@ impl FrameStart {
     }
 }
 
-fn half(error: io::Error) -> FrameError {
+fn classify_read_error(error: io::Error) -> FrameError {
     match error.kind() {
-        io::ErrorKind::UnexpectedEof => FrameError::Half,
+        io::ErrorKind::UnexpectedEof => FrameError::Truncated,
         _ => FrameError::Io(error),
     }
 }
@@ -126,7 +126,7 @@ mod tests {
         assert!(read(&[0, 0, 0, 0]).await.unwrap().unwrap().is_empty());
         assert!(read(&[]).await.unwrap().is_none());
         for half in [&[0][..], &[0, 0, 0], &[0, 0, 0, 2], &[0, 0, 0, 2, 7]] {
-            assert!(matches!(read(half).await, Err(FrameError::Half)), "{half:?}");
+            assert!(matches!(read(half).await, Err(FrameError::Truncated)), "{half:?}");
         }
         for long in [[0xff; 4], [0x7f, 0xff, 0xff, 0xff], [0, 0x20, 0, 1], *b"GET "] {
             assert!(matches!(read(&long).await, Err(FrameError::Length(_))), "{long:?}");

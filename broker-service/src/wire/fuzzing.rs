@@ -12,7 +12,7 @@ use metadata_core::id::NodeId;
 use parking_lot::Mutex;
 use tokio::io::{join, sink};
 
-use super::connection::{RequestExchange, converse};
+use super::connection::{RequestExchange, authenticate_and_serve};
 use super::lanes::RequestLanes;
 use super::login::OwnLogin;
 use super::principal_rules::PrincipalRules;
@@ -20,7 +20,7 @@ use super::{
     ConnectionError, ConnectionStream, ForwardedRequest, ListenerLimits, RelayTargets, Request, RequestCaller,
     RequestHandler, Response, UpstreamConnection,
 };
-use crate::serve::failed;
+use crate::serve::error_response;
 use crate::{KafkaError, KafkaPrincipal, Secret};
 
 const CLIENT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 1);
@@ -40,9 +40,13 @@ impl RequestHandler for RefusingService {
         if let Request::Envelope(envelope) = &request
             && let Ok(forwarded) = ForwardedRequest::open(envelope.clone())
         {
-            return Response::Envelope(forwarded.close(&failed(&forwarded.request, refusal, forwarded.version())));
+            return Response::Envelope(forwarded.wrap_response(&error_response(
+                &forwarded.request,
+                refusal,
+                forwarded.version(),
+            )));
         }
-        failed(&request, refusal, version)
+        error_response(&request, refusal, version)
     }
 
     fn has_cluster_action(&self, _: &RequestCaller) -> bool {
@@ -67,7 +71,7 @@ impl RelayTargets for ScriptedBroker {
         Err(ConnectionError::new("the script has no versions"))
     }
 
-    fn has_better(&self, _: NodeId) -> bool {
+    fn has_better_broker(&self, _: NodeId) -> bool {
         false
     }
 
@@ -126,7 +130,7 @@ pub async fn serve_connection(client: &[u8], requires_login: bool) {
     let lanes = RequestLanes::default();
     let (exchange, caller) = exchange(client, &slot, &lanes);
     let login = OwnLogin::Plain([("alice".to_owned(), Secret::new("secret"))].into_iter().collect());
-    drop(converse(exchange, caller, Some(&login).filter(|_| requires_login)).await);
+    drop(authenticate_and_serve(exchange, caller, Some(&login).filter(|_| requires_login)).await);
 }
 
 /// Serves a `client` at a listener among the brokers, with SASL. `broker` has what a broker sends on each connection that the

@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::ConnectionError;
 use super::api::{Request, Response, ResponseContext};
 use super::connection::RequestExchange;
-use super::login::{LOGIN_WITHIN, REFUSED_AFTER, record_failed_login, verdict};
+use super::login::{FAILED_LOGIN_DELAY, LOGIN_WITHIN, authenticate_response, record_failed_login};
 use crate::KafkaPrincipal;
 use crate::convert::text;
 use crate::kerberos::{GSSAPI, TicketAcceptor};
@@ -41,11 +41,11 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
     };
     if let Err(reason) = &user {
         record_failed_login(exchange.address, GSSAPI, None, &reason.to_string());
-        tokio::time::sleep(REFUSED_AFTER).await;
+        tokio::time::sleep(FAILED_LOGIN_DELAY).await;
     }
-    // The reason may name files and keys, which is none of a stranger's business.
+    // The reason may name files and keys, which an unauthenticated client must not learn.
     let said = user.as_ref().map(drop).map_err(|_| "the Kerberos login is refused, and the controller's log says why");
-    exchange.answer(&heading, &Response::SaslAuthenticate(verdict(said))).await?;
+    exchange.answer(&heading, &Response::SaslAuthenticate(authenticate_response(said))).await?;
     user.map_err(|why| ConnectionError::new(format!("authentication with Kerberos failed: {why}")))
 }
 
@@ -58,7 +58,7 @@ async fn read_message<S: AsyncRead + AsyncWrite + Unpin>(
         ConnectionError::new("it gave up its Kerberos login, as clients do that get no ticket for this host")
     })?;
     match asked.request {
-        Request::SaslAuthenticate(request) => Ok((asked.heading, request.auth_bytes)),
+        Request::SaslAuthenticate(request) => Ok((asked.response_context, request.auth_bytes)),
         other => Err(ConnectionError::new(format!("it sent {} before it authenticated", other.name()))),
     }
 }

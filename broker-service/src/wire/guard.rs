@@ -44,17 +44,17 @@ fn decode<M: Decodable>(
     is_flexible: bool,
     fields_max: u32,
 ) -> Result<M, ConnectionError> {
-    let unread = |error, has_too_many_fields| match has_too_many_fields {
+    let decode_error = |error, has_too_many_fields| match has_too_many_fields {
         true => ConnectionError::new(format!("it has more than {fields_max} fields")),
         false => ConnectionError::new(format!("{error:#}").trim()),
     };
     if is_flexible {
         let mut guarded = CheckedBytes { fields: FieldBudget::up_to(fields_max), ..CheckedBytes::new(bytes) };
-        return M::decode(&mut guarded, version).map_err(|error| unread(error, guarded.fields.are_too_many()));
+        return M::decode(&mut guarded, version).map_err(|error| decode_error(error, guarded.fields.are_too_many()));
     }
     let mut clamped = CappedLengths::new(bytes.clone(), fields_max);
-    M::decode(&mut clamped, version).map_err(|error| unread(error, clamped.fields.are_too_many()))?;
-    M::decode(&mut bytes, version).map_err(|error| unread(error, false))
+    M::decode(&mut clamped, version).map_err(|error| decode_error(error, clamped.fields.are_too_many()))?;
+    M::decode(&mut bytes, version).map_err(|error| decode_error(error, false))
 }
 
 /// Counts the fields that were read, up to a limit (inclusive).

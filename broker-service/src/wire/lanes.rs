@@ -17,7 +17,7 @@ const LARGE_AT_ONCE: usize = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CallerKind {
     /// It has not logged in yet, at a listener that requires it.
-    Stranger,
+    Unauthenticated,
     /// It lacks `ClusterAction`.
     User,
     /// It has `ClusterAction`, and asks what clients ask. That may wait for ZooKeeper, which must not delay brokers.
@@ -82,7 +82,8 @@ mod tests {
 
     use super::*;
 
-    const ALL: [CallerKind; 4] = [CallerKind::Stranger, CallerKind::User, CallerKind::Trusted, CallerKind::Broker];
+    const ALL: [CallerKind; 4] =
+        [CallerKind::Unauthenticated, CallerKind::User, CallerKind::Trusted, CallerKind::Broker];
 
     #[test]
     fn large_requests_wait_only_for_those_in_their_own_lane() {
@@ -108,7 +109,7 @@ mod tests {
             })
         };
         let _flood: Vec<_> =
-            (0..500).flat_map(|_| [request(CallerKind::User), request(CallerKind::Stranger)]).collect();
+            (0..500).flat_map(|_| [request(CallerKind::User), request(CallerKind::Unauthenticated)]).collect();
         let served_before = request(CallerKind::Broker).await.unwrap();
         assert!(served_before < 50, "{served_before}");
     }

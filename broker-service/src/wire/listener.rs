@@ -11,10 +11,12 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
 
 use super::ConnectionError;
-use super::connection::{ConnectionStream, HostBan, RequestCaller, RequestExchange, RequestHandler, converse};
+use super::connection::{
+    ConnectionStream, HostBan, RequestCaller, RequestExchange, RequestHandler, authenticate_and_serve,
+};
 use super::lanes::RequestLanes;
 use super::login::OwnLogin;
-use super::relay::{RelayTargets, answer_alone, relay};
+use super::relay::{RelayTargets, relay, serve_without_relaying};
 use super::security::ListenerSecurity;
 use crate::network::{NetworkListener, NetworkTransport};
 use crate::principal::KafkaPrincipal;
@@ -64,7 +66,7 @@ pub async fn listen(
     limits: ListenerLimits,
     security: ListenerSecurity,
 ) -> io::Result<ListenerPort> {
-    open(network, address, service, limits, ConnectionMode { security, among: None }).await
+    open(network, address, service, limits, ConnectionMode { security, relay_options: None }).await
 }
 
 /// As [`listen`], but acts as one of the brokers: requests that are not for a controller are relayed to one of the
@@ -88,7 +90,7 @@ pub async fn listen_among_brokers(
         address,
         service,
         limits,
-        ConnectionMode { security, among: Some(RelayOptions { login, neighbours }) },
+        ConnectionMode { security, relay_options: Some(RelayOptions { login, relay_targets: neighbours }) },
     )
     .await
 }
@@ -97,14 +99,14 @@ pub async fn listen_among_brokers(
 #[derive(Clone)]
 struct ConnectionMode {
     security: ListenerSecurity,
-    among: Option<RelayOptions>,
+    relay_options: Option<RelayOptions>,
 }
 
 /// The brokers that requests are relayed to.
 #[derive(Clone)]
 struct RelayOptions {
     login: ClientLogin,
-    neighbours: Arc<dyn RelayTargets>,
+    relay_targets: Arc<dyn RelayTargets>,
 }
 
 /// How clients authenticate at a listener that acts as one of the brokers'.
@@ -125,18 +127,18 @@ impl ConnectionMode {
         exchange: RequestExchange<'_, S>,
         caller: RequestCaller,
     ) -> Result<(), ConnectionError> {
-        match &self.among {
-            Some(RelayOptions { login: ClientLogin::Certificate, neighbours }) => {
-                answer_alone(exchange, caller, None, &**neighbours).await
+        match &self.relay_options {
+            Some(RelayOptions { login: ClientLogin::Certificate, relay_targets: neighbours }) => {
+                serve_without_relaying(exchange, caller, None, &**neighbours).await
             }
-            Some(RelayOptions { login, neighbours }) => {
+            Some(RelayOptions { login, relay_targets: neighbours }) => {
                 let kerberos = match &self.security.login {
                     Some(OwnLogin::Kerberos(acceptor)) => Some(&**acceptor),
                     _ => None,
                 };
                 relay(exchange, caller, *login == ClientLogin::Sasl, kerberos, &**neighbours).await
             }
-            None => converse(exchange, caller, self.security.login.as_ref()).await,
+            None => authenticate_and_serve(exchange, caller, self.security.login.as_ref()).await,
         }
     }
 }
@@ -159,7 +161,7 @@ async fn accept(
     mut listener: Box<dyn NetworkListener>,
     service: Arc<dyn RequestHandler>,
     limits: ListenerLimits,
-    manner: ConnectionMode,
+    mode: ConnectionMode,
 ) {
     let slots = ConnectionSlots::new(limits.connections_max, limits.connections_per_ip_max);
     let lanes = Arc::<RequestLanes>::default();
@@ -179,12 +181,12 @@ async fn accept(
         };
         match slots.take(address.ip()) {
             Ok((slot, displaced)) => {
-                let (service, manner, lanes) = (Arc::clone(&service), manner.clone(), Arc::clone(&lanes));
+                let (service, mode, lanes) = (Arc::clone(&service), mode.clone(), Arc::clone(&lanes));
                 connections.spawn(async move {
                     let (idle_max, service) = (limits.idle_max, &*service);
                     let exchange = RequestExchange { stream, address, idle_max, slot: &slot, lanes: &lanes, service, ticket_end: None, ban: None };
                     tokio::select! {
-                        ended = serve(exchange, &manner) => if let Err(reason) = ended {
+                        ended = serve(exchange, &mode) => if let Err(reason) = ended {
                             tracing::info!(%address, %reason, "closed a connection");
                         },
                         () = displaced => {
@@ -210,7 +212,7 @@ async fn serve(
     manner: &ConnectionMode,
 ) -> Result<(), ConnectionError> {
     let address = exchange.address;
-    exchange.ban = exchange.service.find_ban(address.ip(), manner.among.is_some()).await;
+    exchange.ban = exchange.service.find_ban(address.ip(), manner.relay_options.is_some()).await;
     if exchange.ban == Some(HostBan::Total) {
         return exchange.refuse_if_banned();
     }

@@ -27,11 +27,11 @@ use crate::scram_hash::ScramHash;
 /// Kafka's name of the mechanism.
 pub const PLAIN: &str = "PLAIN";
 
-/// A client authenticates within this time.
+/// A client must authenticate within this time.
 pub(super) const LOGIN_WITHIN: Duration = Duration::from_secs(10);
 
 /// The pause before a refusal is sent, which slows down guessing (`connection.failed.authentication.delay.ms`).
-pub(super) const REFUSED_AFTER: Duration = Duration::from_millis(100);
+pub(super) const FAILED_LOGIN_DELAY: Duration = Duration::from_millis(100);
 
 /// The logins that a listener checks itself.
 #[derive(Debug, Clone)]
@@ -70,7 +70,7 @@ impl PlainUsers {
     }
 
     /// The user who sent this message (RFC 4616), or why it is refused.
-    fn who(&self, message: &[u8]) -> Result<&str, &'static str> {
+    fn authenticate(&self, message: &[u8]) -> Result<&str, &'static str> {
         let message = str::from_utf8(message).map_err(|_| "the message is not text")?;
         let mut parts = message.split('\0');
         let (Some(acts_for), Some(name), Some(password), None) =
@@ -110,7 +110,9 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
 ) -> Result<Option<KafkaPrincipal>, ConnectionError> {
     let talking = async {
         let mut agreed = false;
-        while let Some(PendingRequest { heading, request, permit }) = exchange.read_request(None).await? {
+        while let Some(PendingRequest { response_context: heading, request, permit }) =
+            exchange.read_request(None).await?
+        {
             let answer = match &request {
                 Request::ApiVersions(_) => exchange.service.answer(stranger, request, heading.version).await,
                 Request::SaslHandshake(wanted) if !agreed => {
@@ -129,12 +131,12 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
                 Request::SaslAuthenticate(SaslAuthenticateRequest { auth_bytes, .. })
                     if agreed && let OwnLogin::Plain(users) = login =>
                 {
-                    let who = users.who(auth_bytes);
+                    let who = users.authenticate(auth_bytes);
                     if let Err(reason) = who {
                         record_failed_login(exchange.address, PLAIN, users.known_name(auth_bytes), reason);
-                        tokio::time::sleep(REFUSED_AFTER).await;
+                        tokio::time::sleep(FAILED_LOGIN_DELAY).await;
                     }
-                    exchange.answer(&heading, &Response::SaslAuthenticate(verdict(who))).await?;
+                    exchange.answer(&heading, &Response::SaslAuthenticate(authenticate_response(who))).await?;
                     return who
                         .map(|name| Some(KafkaPrincipal::user(name)))
                         .map_err(|why| ConnectionError::new(format!("authentication failed: {why}")));
@@ -149,7 +151,7 @@ pub(super) async fn log_in<S: AsyncRead + AsyncWrite + Unpin>(
     timeout(LOGIN_WITHIN, talking).await.unwrap_or_else(late)
 }
 
-pub(super) fn verdict<T>(who: Result<T, &str>) -> SaslAuthenticateResponse {
+pub(super) fn authenticate_response<T>(who: Result<T, &str>) -> SaslAuthenticateResponse {
     match who {
         Ok(_) => SaslAuthenticateResponse::default().with_error_message(None),
         Err(why) => SaslAuthenticateResponse::default()
@@ -183,7 +185,7 @@ mod tests {
             (b"", Err("not valid for PLAIN")),
             (b"\0broker\0\xff", Err("not text")),
         ] {
-            match (users.who(message), expected) {
+            match (users.authenticate(message), expected) {
                 (Ok(who), Ok(expected)) => assert_eq!(who, expected),
                 (Err(why), Err(part)) => assert!(why.contains(part), "{message:?}: {why}"),
                 (got, _) => panic!("{message:?}: {got:?}"),

@@ -23,7 +23,7 @@ mod subject;
 mod tls;
 
 pub use self::error::ConnectionError;
-pub use api::{APIS, Request, Response, ServedApi, advertised};
+pub use api::{APIS, Request, Response, ServedApi, advertised_api_versions};
 pub use connection::{ConnectionStream, HostBan, RequestCaller, RequestHandler};
 pub(crate) use envelope::ForwardedRequest;
 pub use frame::REQUEST_BYTES_MAX;

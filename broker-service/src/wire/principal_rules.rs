@@ -82,7 +82,8 @@ fn rule(text: &str) -> Result<(PrincipalRule, &str), ConfigError> {
     }
     let unusable = |why: &dyn fmt::Display| ConfigError::new(format!("the rule {text:?} can't be used: {why}"));
     let rest = text.strip_prefix("RULE:").ok_or_else(|| unusable(&"it begins with neither RULE: nor DEFAULT"))?;
-    let parts = part(rest).and_then(|(pattern, rest)| Some((pattern, part(rest)?)));
+    let parts =
+        split_at_unescaped_slash(rest).and_then(|(pattern, rest)| Some((pattern, split_at_unescaped_slash(rest)?)));
     let (pattern, (replacement, after)) = parts.ok_or_else(|| unusable(&"it has no PATTERN/REPLACEMENT/"))?;
     let case = after.chars().next().filter(|case| ['L', 'U'].contains(case));
     let after = after.strip_prefix(['L', 'U']).unwrap_or(after);
@@ -92,7 +93,7 @@ fn rule(text: &str) -> Result<(PrincipalRule, &str), ConfigError> {
 }
 
 /// The text up to a slash that is not escaped, and what follows it.
-fn part(text: &str) -> Option<(&str, &str)> {
+fn split_at_unescaped_slash(text: &str) -> Option<(&str, &str)> {
     let mut escaped = false;
     let end = text.char_indices().find(|(_, char)| {
         let is_end = *char == '/' && !escaped;

@@ -3,7 +3,7 @@
 //! Brokers without migration settings, and all of their clients, treat a controller as one of the brokers, and send it
 //! any request that brokers get. Requests for a controller are answered here. All others are relayed to a broker, byte
 //! for byte, and so are its responses, except for the list of brokers (`listing.rs`). This includes authentication,
-//! so a broker checks the credentials, and knows the client. Only certificates and Kerberos tickets, which are made out
+//! so a broker checks the credentials, and knows the client. Only certificates and Kerberos tickets, which are issued
 //! for this host, are checked here (`local_login.rs`).
 //!
 //! The broker sees this controller's address, not the client's. So if an ACL may name a host for the client's user, only the
@@ -29,19 +29,21 @@ use metadata_core::image::ConfigResourceType;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout};
 
-pub(super) use self::local_login::answer_alone;
 use self::local_login::answer_without_broker;
+pub(super) use self::local_login::serve_without_relaying;
 use self::login::{LoginProgress, SessionEnd};
 use super::ConnectionError;
-use super::api::{NoRequest, Request, RequestAudience, Response, advertised, asked_by, read_api_versions};
+use super::api::{
+    Request, RequestAudience, RequestDecodeError, Response, advertised_api_versions, asked_by, read_api_versions,
+};
 use super::connection::{ConnectionStream, PendingRequest, ReceivedFrame, RequestCaller, RequestExchange};
 use super::login::record_failed_login;
 use crate::KafkaPrincipal;
 use crate::kerberos::{GSSAPI, TicketAcceptor};
 
-/// The most of a response that is examined. Those to SaslAuthenticate and ApiVersions have a few hundred bytes, and a
+/// The maximum number of response bytes that are inspected. Those to SaslAuthenticate and ApiVersions have a few hundred bytes, and a
 /// list of brokers some dozens for each.
-const LOOKED_AT_MAX: usize = 256 << 10;
+const INSPECTED_BYTES_MAX: usize = 256 << 10;
 
 /// How long a broker may take to accept a request, which holds its permit until then.
 const ACCEPTED_WITHIN: Duration = Duration::from_secs(30);
@@ -65,7 +67,7 @@ pub trait RelayTargets: Send + Sync + 'static {
     async fn fetch_api_versions(&self) -> Result<ApiVersionsResponse, ConnectionError>;
 
     /// Whether another broker would be a better choice than this one, so that the client should reconnect.
-    fn has_better(&self, than: NodeId) -> bool;
+    fn has_better_broker(&self, than: NodeId) -> bool;
 
     /// Whether the rights of this user at a broker may depend on the client's address; `None` if only the broker knows the user.
     fn may_authorize_by_host(&self, user: Option<&KafkaPrincipal>) -> bool;
@@ -93,7 +95,7 @@ enum RequestTarget {
 
 /// `known` is true if the client's identity is known. Otherwise, clients' requests for a controller are relayed to a
 /// broker, which knows the client, and includes its identity when it forwards the request.
-fn business(frame: &[u8], known: bool) -> RequestTarget {
+fn route_request(frame: &[u8], known: bool) -> RequestTarget {
     match asked_by(frame) {
         Some(RequestAudience::Clients) if known => RequestTarget::Controller,
         Some(RequestAudience::Brokers) if is_asked_of_zookeepers_controller(frame) => RequestTarget::Controller,
@@ -155,11 +157,11 @@ impl UpstreamConnection {
     }
 
     /// Reads a response that has to be examined.
-    async fn answer(&mut self) -> Result<Bytes, ConnectionError> {
+    async fn read_response(&mut self) -> Result<Bytes, ConnectionError> {
         let lost =
             |error: std::io::Error| ConnectionError::new(format!("broker {} ended the connection: {error}", self.id));
         let length = self.stream.read_u32().await.map_err(lost)? as usize;
-        if length > LOOKED_AT_MAX {
+        if length > INSPECTED_BYTES_MAX {
             return Err(ConnectionError::new(format!("broker {} sent a response of {length} bytes", self.id)));
         }
         let mut answer = vec![0; length];
@@ -171,12 +173,12 @@ impl UpstreamConnection {
     async fn is_still_answering(&mut self) -> bool {
         // Version 0, which has no body, with the correlation id 0 and an empty client id.
         let frame = [&ApiVersionsRequest::KEY.to_be_bytes()[..], &[0; 8]].concat();
-        let asked = async { self.send(&frame.into()).await.is_ok() && self.answer().await.is_ok() };
+        let asked = async { self.send(&frame.into()).await.is_ok() && self.read_response().await.is_ok() };
         timeout(SESSION_CHECK_MAX, asked).await.unwrap_or(false)
     }
 
     /// Relays a response of any length. `edit` may replace its beginning, of which it gets `looked_at` bytes at most.
-    async fn hand_answer(
+    async fn relay_response(
         &mut self,
         to: &mut (impl AsyncWrite + Unpin),
         looked_at: usize,
@@ -210,14 +212,14 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
     mut caller: RequestCaller,
     sasl: bool,
     kerberos: Option<&TicketAcceptor>,
-    neighbours: &dyn RelayTargets,
+    relay_targets: &dyn RelayTargets,
 ) -> Result<(), ConnectionError> {
-    let mut beyond: Option<UpstreamConnection> = None;
+    let mut upstream: Option<UpstreamConnection> = None;
     let mut login = LoginProgress::default();
     let mut versions = None;
     let mut has_assumed_versions = false;
     loop {
-        let has_logged_in = login.identify(&mut caller, neighbours) || !sasl;
+        let has_logged_in = login.identify(&mut caller, relay_targets) || !sasl;
         let frame = exchange.read_frame(Some(&caller).filter(|_| has_logged_in)).await?;
         let Some(frame) = frame else { return Ok(()) };
         if is_newer_api_versions(&frame.bytes) {
@@ -225,21 +227,21 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             exchange.decode(frame).await?;
             continue;
         }
-        let ReceivedFrame { bytes: frame, asker, permit } = frame;
+        let ReceivedFrame { bytes: frame, audience: asker, permit } = frame;
         // A token's owner may have become known during the wait.
-        let known = login.identify(&mut caller, neighbours) || !sasl;
+        let known = login.identify(&mut caller, relay_targets) || !sasl;
         let may_relay = asker == Some(RequestAudience::Anybody)
-            || !neighbours.may_authorize_by_host(Some(&caller.principal).filter(|_| known));
-        if business(&frame, known) == RequestTarget::Controller {
+            || !relay_targets.may_authorize_by_host(Some(&caller.principal).filter(|_| known));
+        if route_request(&frame, known) == RequestTarget::Controller {
             let (heading, request) = Request::read(frame.clone()).map_err(ConnectionError::new)?;
             if !known {
                 let why = "a client that sends this to a controller must authenticate as a user that it can identify";
                 return Err(ConnectionError::new(format!("{} is not answered: {why}", request.name())));
             }
-            let has_session = match (login.session_end(), &mut beyond) {
+            let has_session = match (login.session_end(), &mut upstream) {
                 (SessionEnd::Never, _) => true,
                 (SessionEnd::At(end), _) => Instant::now() < end,
-                (SessionEnd::Undisclosed, Some(broker)) if !neighbours.has_better(broker.id) => {
+                (SessionEnd::Undisclosed, Some(broker)) if !relay_targets.has_better_broker(broker.id) => {
                     broker.is_still_answering().await
                 }
                 (SessionEnd::Undisclosed, _) => return Ok(()),
@@ -247,16 +249,16 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             if !has_session {
                 return Err(ConnectionError::new("its session has ended, and it has not authenticated again"));
             }
-            leave_to_brokers(&request, &caller.principal, neighbours)?;
+            leave_to_brokers(&request, &caller.principal, relay_targets)?;
             if !(may_relay && changes_brokers_configs(&request)) {
-                exchange.serve(&mut caller, PendingRequest { heading, request, permit }).await?;
+                exchange.serve(&mut caller, PendingRequest { response_context: heading, request, permit }).await?;
                 continue;
             }
         }
         if !may_relay {
-            let list = if known { answer_without_broker(&frame, neighbours).await } else { None };
+            let list = if known { answer_without_broker(&frame, relay_targets).await } else { None };
             exchange
-                .hand(&list.ok_or_else(|| {
+                .send_raw_response(&list.ok_or_else(|| {
                     ConnectionError::new("a request for a broker is not relayed, because an ACL may name a host")
                 })?)
                 .await?;
@@ -266,17 +268,17 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             // It may not expect a response, and a client that knows the leaders does not send it here.
             return Err(ConnectionError::new("a controller does not accept messages"));
         }
-        if beyond.as_ref().is_some_and(|beyond| neighbours.has_better(beyond.id)) {
+        if upstream.as_ref().is_some_and(|it| relay_targets.has_better_broker(it.id)) {
             return Ok(());
         }
         let asked = (asker == Some(RequestAudience::Anybody)).then(|| Request::read(frame.clone()).ok()).flatten();
         if let (Some(acceptor), Some((heading, Request::SaslHandshake(wanted)))) = (kerberos, &asked)
             && *wanted.mechanism == *GSSAPI
         {
-            drop((beyond, permit, frame));
+            drop((upstream, permit, frame));
             caller.principal = super::gssapi::log_in(&mut exchange, heading, acceptor).await?;
             caller.token_authenticated = false;
-            return answer_alone(exchange, caller, versions, neighbours).await;
+            return serve_without_relaying(exchange, caller, versions, relay_targets).await;
         }
         if asker != Some(RequestAudience::Anybody) {
             // Consumers send Fetch too, which has counted as a request of brokers up to here.
@@ -286,20 +288,20 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
             // A broker that has come since may not support the version that the client has chosen.
             return Ok(());
         }
-        let connected = match beyond.take() {
+        let connected = match upstream.take() {
             Some(connected) => connected,
-            None => match (neighbours.connect().await, &asked) {
+            None => match (relay_targets.connect().await, &asked) {
                 (Ok(connected), _) => connected,
                 // The last live broker may be asking while it shuts down.
                 (Err(_), Some((heading, Request::ApiVersions(_)))) if !sasl || kerberos.is_some() => {
                     has_assumed_versions = true;
-                    exchange.answer(heading, &Response::ApiVersions(with_ours(assumed_versions()))).await?;
+                    exchange.answer(heading, &Response::ApiVersions(merge_api_versions(assumed_versions()))).await?;
                     continue;
                 }
                 (Err(why), _) => return Err(why),
             },
         };
-        let connected = beyond.insert(connected);
+        let connected = upstream.insert(connected);
         let id = connected.id;
         let sent = timeout(ACCEPTED_WITHIN, connected.send(&frame)).await.unwrap_or_else(|late| Err(late.into()));
         sent.map_err(|error| ConnectionError::new(format!("broker {id} did not accept a request: {error}")))?;
@@ -307,20 +309,21 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
         let responding = async {
             match asked {
                 Some((heading, Request::ApiVersions(_))) => {
-                    let answer = connected.answer().await?;
+                    let answer = connected.read_response().await?;
                     let Some(theirs) = read_api_versions(&answer, heading.version) else {
-                        return exchange.hand(&answer).await;
+                        return exchange.send_raw_response(&answer).await;
                     };
                     versions = Some(theirs.clone());
-                    exchange.answer(&heading, &Response::ApiVersions(with_ours(theirs))).await
+                    exchange.answer(&heading, &Response::ApiVersions(merge_api_versions(theirs))).await
                 }
                 Some((heading, request)) => {
-                    let answer = connected.answer().await?;
+                    let answer = connected.read_response().await?;
                     if let Some(mechanism) = login.refused_mechanism(&request, heading.version, &answer) {
                         record_failed_login(exchange.address, mechanism, None, &format!("broker {id} has refused it"));
                     }
-                    login = std::mem::take(&mut login).advance(&request, heading.version, &answer, neighbours).await?;
-                    exchange.hand(&answer).await
+                    login =
+                        std::mem::take(&mut login).advance(&request, heading.version, &answer, relay_targets).await?;
+                    exchange.send_raw_response(&answer).await
                 }
                 None => {
                     login.note_unread_frame(&frame);
@@ -328,13 +331,13 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
                     // The response takes little memory, however long the broker or the client take with it.
                     drop((frame, permit));
                     let own = match version {
-                        Some(version) => neighbours.describe_self().await.map(|own| (version, own)),
+                        Some(version) => relay_targets.describe_self().await.map(|own| (version, own)),
                         None => None,
                     };
-                    let looked_at = if own.is_some() { LOOKED_AT_MAX } else { 0 };
+                    let looked_at = if own.is_some() { INSPECTED_BYTES_MAX } else { 0 };
                     let edit =
                         |start: &Bytes| own.and_then(|(version, own)| listing::with_controller(start, version, &own));
-                    connected.hand_answer(&mut exchange.stream, looked_at, edit).await
+                    connected.relay_response(&mut exchange.stream, looked_at, edit).await
                 }
             }
         };
@@ -349,7 +352,7 @@ pub(super) async fn relay<S: AsyncRead + AsyncWrite + Unpin>(
 /// and have the client drop all its connections.
 fn is_newer_api_versions(frame: &Bytes) -> bool {
     frame.starts_with(&(ApiKey::ApiVersions as i16).to_be_bytes())
-        && matches!(Request::read(frame.clone()), Err(NoRequest::ApiVersions { .. }))
+        && matches!(Request::read(frame.clone()), Err(RequestDecodeError::ApiVersions { .. }))
 }
 
 /// The version of a request for Metadata; `None` for any other request.
@@ -358,8 +361,8 @@ fn metadata_version(frame: &[u8]) -> Option<i16> {
 }
 
 /// Whether a request with this key is for a controller, if the client's identity is known.
-fn is_ours(key: i16) -> bool {
-    business(&key.to_be_bytes(), true) == RequestTarget::Controller
+fn is_controller_api(key: i16) -> bool {
+    route_request(&key.to_be_bytes(), true) == RequestTarget::Controller
 }
 
 /// The versions to show while no broker can be asked: every request of Kafka's. A client retries after a closed connection,
@@ -371,14 +374,14 @@ fn assumed_versions() -> ApiVersionsResponse {
 }
 
 /// The broker's versions, but ours for requests to a controller, and for ApiVersions itself.
-fn with_ours(theirs: ApiVersionsResponse) -> ApiVersionsResponse {
-    let is_ours = |key| is_ours(key) || key == ApiKey::ApiVersions as i16;
+fn merge_api_versions(theirs: ApiVersionsResponse) -> ApiVersionsResponse {
+    let is_ours = |key| is_controller_api(key) || key == ApiKey::ApiVersions as i16;
     let mut all: Vec<_> = theirs.api_keys.iter().filter(|api| !is_ours(api.api_key)).cloned().collect();
     // The response may have to come from `answer_without_broker`.
     for api in all.iter_mut().filter(|api| api.api_key == ApiKey::DescribeLogDirs as i16) {
         api.max_version = api.max_version.min(DescribeLogDirsResponse::VERSIONS.max);
     }
-    all.extend(advertised().filter(|api| is_ours(api.api_key)));
+    all.extend(advertised_api_versions().filter(|api| is_ours(api.api_key)));
     all.sort_by_key(|api| api.api_key);
     theirs.with_api_keys(all)
 }

@@ -63,7 +63,7 @@ fn relative_name(mut set: &[u8]) -> Option<String> {
     let mut attributes = Vec::new();
     while !set.is_empty() {
         let mut attribute = read_content(&mut set, tag::SEQUENCE)?;
-        let kind = number_of(read_content(&mut attribute, tag::OBJECT_IDENTIFIER)?)?;
+        let kind = decode_oid(read_content(&mut attribute, tag::OBJECT_IDENTIFIER)?)?;
         let value = read_element(&mut attribute)?;
         let name = NAMES.iter().find(|(number, _)| *number == kind).map(|(_, name)| *name);
         attributes.push(match (name, text(&value)) {
@@ -110,7 +110,7 @@ fn read_content<'a>(bytes: &mut &'a [u8], tag: u8) -> Option<&'a [u8]> {
 }
 
 /// An object identifier in dotted notation. `None` if a part has more than 128 bits.
-fn number_of(bytes: &[u8]) -> Option<String> {
+fn decode_oid(bytes: &[u8]) -> Option<String> {
     let mut parts = Vec::new();
     let mut part = 0_u128;
     for byte in bytes {

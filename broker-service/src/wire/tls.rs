@@ -23,7 +23,7 @@ use super::security::{ClientCertificates, ListenerFiles};
 use super::subject::subject;
 use crate::principal::KafkaPrincipal;
 
-/// A handshake finishes within this time.
+/// A handshake must finish within this time.
 const HANDSHAKE_WITHIN: Duration = Duration::from_secs(10);
 
 /// The principal that the first certificate in these files gets.
@@ -33,8 +33,10 @@ const HANDSHAKE_WITHIN: Duration = Duration::from_secs(10);
 pub(super) fn principal_of(files: &ListenerFiles) -> Result<KafkaPrincipal> {
     let shown = pem_files::read_certificates(&files.certificate)?;
     let rules = rules_of(files)?;
-    let named =
-        shown.first().ok_or_else(|| ConnectionError::new("it has no certificate")).and_then(|it| named(it, &rules));
+    let named = shown
+        .first()
+        .ok_or_else(|| ConnectionError::new("it has no certificate"))
+        .and_then(|it| map_to_principal(it, &rules));
     named.map_err(|reason| unusable(&files.certificate, reason))
 }
 
@@ -63,7 +65,10 @@ fn rules_of(files: &ListenerFiles) -> Result<PrincipalRules> {
 }
 
 /// The principal of a certificate, or why it has none.
-fn named(certificate: &[u8], rules: &PrincipalRules) -> std::result::Result<KafkaPrincipal, ConnectionError> {
+fn map_to_principal(
+    certificate: &[u8],
+    rules: &PrincipalRules,
+) -> std::result::Result<KafkaPrincipal, ConnectionError> {
     let subject =
         subject(certificate).ok_or_else(|| ConnectionError::new("the subject of its certificate can't be read"))?;
     let name = rules.name_of(&subject);
@@ -127,7 +132,7 @@ impl ListenerTls {
         plain: S,
         address: SocketAddr,
     ) -> std::result::Result<(TlsStream<S>, KafkaPrincipal), ConnectionError> {
-        let stream = match timeout(HANDSHAKE_WITHIN, self.acceptor.now().accept(plain)).await {
+        let stream = match timeout(HANDSHAKE_WITHIN, self.acceptor.current().accept(plain)).await {
             Ok(Ok(stream)) => stream,
             Ok(Err(error)) => {
                 // Other kinds mean that the client has gone, as a load balancer's probe does.
@@ -144,7 +149,7 @@ impl ListenerTls {
             }
         };
         let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let principal = shown.map(|certificate| named(certificate, &self.rules)).transpose();
+        let principal = shown.map(|certificate| map_to_principal(certificate, &self.rules)).transpose();
         let principal =
             principal.inspect_err(|reason| record_failed_login(address, "TLS", None, &reason.to_string()))?;
         let principal = principal.unwrap_or_else(KafkaPrincipal::anonymous);

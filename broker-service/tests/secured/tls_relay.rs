@@ -60,7 +60,7 @@ impl RelayTargets for OneBroker {
         Ok(ApiVersionsResponse::default().with_api_keys(vec![metadata]))
     }
 
-    fn has_better(&self, _: NodeId) -> bool {
+    fn has_better_broker(&self, _: NodeId) -> bool {
         false
     }
 

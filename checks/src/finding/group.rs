@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use metadata_core::foreign_text::PrintableText;
 
-use super::subject::{FindingSubject, named};
+use super::subject::{FindingSubject, summarize_subjects};
 use super::{Code, Finding};
 
 /// Findings with the same code, cause and remedy.
@@ -23,8 +23,8 @@ pub struct FindingGroup<'a> {
 
 impl FindingGroup<'_> {
     /// What they concern, in a few words.
-    pub fn whom(&self) -> String {
-        PrintableText(named(&self.subjects)).to_string()
+    pub fn describe_subjects(&self) -> String {
+        PrintableText(summarize_subjects(&self.subjects)).to_string()
     }
 
     /// The group for a terminal: what it concerns, the cause, and the remedy, each on a line.
@@ -32,12 +32,12 @@ impl FindingGroup<'_> {
         let Self { code, cause, remedy, .. } = self;
         let [cause, remedy] = [cause, remedy].map(|text| text.replace('\n', "\n    "));
         let remedy = if remedy.is_empty() { String::new() } else { format!("\n    -> {remedy}") };
-        format!("{:<7}  {}  {}\n    {cause}{remedy}", code.severity().name(), code.name(), self.whom())
+        format!("{:<7}  {}  {}\n    {cause}{remedy}", code.severity().name(), code.name(), self.describe_subjects())
     }
 }
 
 /// Groups findings. The ones that hurt most come first; of the same code, those that concern most.
-pub fn grouped(findings: &[Finding]) -> Vec<FindingGroup<'_>> {
+pub fn group_findings(findings: &[Finding]) -> Vec<FindingGroup<'_>> {
     let mut groups: BTreeMap<_, BTreeSet<&FindingSubject>> = BTreeMap::new();
     for Finding { code, subject, cause, remedy, .. } in findings {
         let same = (*code, subject.plural(), cause.as_str(), remedy.as_str());
@@ -125,7 +125,7 @@ mod tests {
             ),
         ];
         for (case, findings, expected) in rows {
-            let lines: Vec<_> = grouped(&findings).iter().map(FindingGroup::text).collect();
+            let lines: Vec<_> = group_findings(&findings).iter().map(FindingGroup::text).collect();
             assert_eq!(lines, expected, "{case}");
         }
     }

@@ -8,8 +8,8 @@ use metadata_core::foreign_text::PrintableText;
 use serde::Serialize;
 
 pub use self::code::{Code, Severity};
-pub use self::group::{FindingGroup, grouped};
-pub use self::subject::{FindingSubject, named};
+pub use self::group::{FindingGroup, group_findings};
+pub use self::subject::{FindingSubject, summarize_subjects};
 
 /// Something that an operator should know before a migration begins.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -20,7 +20,7 @@ pub struct Finding {
     pub code: Code,
     /// What it concerns, for example a broker or a znode.
     pub subject: FindingSubject,
-    /// What is wrong with it. This does not name the subject, and reads the same for several of them, so that [`grouped`]
+    /// What is wrong with it. This does not name the subject, and reads the same for several of them, so that [`group_findings`]
     /// can say it once.
     pub cause: String,
     /// What to do; empty if nothing must be done. The same holds for it.

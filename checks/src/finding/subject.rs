@@ -6,7 +6,7 @@ use std::fmt;
 use metadata_core::id::NodeId;
 use serde::{Serialize, Serializer};
 
-/// How many subjects are named in full; of more than that, a group has the number.
+/// How many subjects are listed in full; a larger group is summarized by its count.
 const IN_FULL_MAX: usize = 3;
 
 /// What a finding concerns. Subjects of one kind are in the order in which people look for them: broker 2 before 10.
@@ -23,7 +23,7 @@ pub enum FindingSubject {
     Topic(String),
     /// A znode.
     Znode(String),
-    /// A configuration file of which it is not known whose it is.
+    /// A configuration file whose owner is unknown.
     File(String),
     /// A directory.
     Directory(String),
@@ -85,7 +85,7 @@ impl From<NodeId> for FindingSubject {
 
 /// Names subjects of one kind: a few in full, and many by their number. Of brokers all ids are there, because that is
 /// short, and because the one that is missing may matter.
-pub fn named(subjects: &BTreeSet<&FindingSubject>) -> String {
+pub fn summarize_subjects(subjects: &BTreeSet<&FindingSubject>) -> String {
     if subjects.len() <= IN_FULL_MAX {
         return subjects.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use broker_service::settings::ignored;
+use broker_service::settings::find_ignored_settings;
 use kafka_config::cluster_settings::is_compared;
 use kafka_config::controller_config::keys;
 use kafka_config::kraft_mode::{QuorumAddresses, find_refusals};
@@ -106,14 +106,16 @@ fn check_file(file: &BrokerFile, facts: &ClusterFacts) -> Vec<Finding> {
         found(Code::MetadataVersion, cause, "start with metadata version 3.7-IV2 or later")
     });
     // The comparison with the controllers' settings reports plug-ins.
-    let ignored = ignored(|key| config.get(key)).into_iter().filter(|(key, _)| !is_compared(key)).map(|(key, why)| {
-        let cause = format!("{key} has no effect while zk2kraft's controllers are active: {why}");
-        found(
-            Code::SettingIgnored,
-            cause,
-            "Apache Kafka's own controllers apply it again if it is in their kafka.properties",
-        )
-    });
+    let ignored = find_ignored_settings(|key| config.get(key)).into_iter().filter(|(key, _)| !is_compared(key)).map(
+        |(key, why)| {
+            let cause = format!("{key} has no effect while zk2kraft's controllers are active: {why}");
+            found(
+                Code::SettingIgnored,
+                cause,
+                "Apache Kafka's own controllers apply it again if it is in their kafka.properties",
+            )
+        },
+    );
     let gone = config.advice().into_iter().map(|advice| {
         // Some replacements are for the operator to choose, so only those count that the converted file has.
         let is_in_file = |line: &String| converted.get(line.split('=').next().unwrap_or(line)).is_some();

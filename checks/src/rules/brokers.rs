@@ -12,7 +12,7 @@ use crate::{ClusterFacts, Code, Finding, FindingSubject, MigrationProcedure};
 
 /// If neither the controllers nor a broker say which listener is the one between brokers, it looks at those that the controllers' file
 /// names, and at a broker's only one.
-pub(super) fn other_registered_protocols(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
+pub(super) fn registered_protocol_mismatches(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
     let is_relayed = |name: &String, is_only: bool| match &controllers.inter_broker_listener {
         _ if controllers.procedure != MigrationProcedure::OneRestart => false,
         _ if !controllers.relays.is_empty() => controllers.relays.contains_key(name),
@@ -39,8 +39,8 @@ pub(super) fn unknown_settings(ClusterFacts { brokers, controllers, machines, ..
     // With the machines, the controllers' real login was used, so it is no excuse that a broker's file is known. If some brokers
     // answer, the others may only be slow, or hidden from the operator's machine.
     let was_login_tried = !machines.is_empty() && controllers.missing_files.is_empty();
-    let are_all_silent = brokers.not_asked.len() == brokers.running.len();
-    let silent = brokers.not_asked.iter().filter_map(|(id, why)| match (was_login_tried, brokers.file_of(*id)) {
+    let are_all_silent = brokers.query_failures.len() == brokers.running.len();
+    let silent = brokers.query_failures.iter().filter_map(|(id, why)| match (was_login_tried, brokers.file_of(*id)) {
         (true, _) => Some(Finding::new(
             if are_all_silent { Code::BrokersSilent } else { Code::BrokerNotAsked },
             *id,
@@ -73,7 +73,7 @@ pub(super) fn unreachable_listeners(facts: &ClusterFacts) -> Vec<Finding> {
 }
 
 /// With `kraft.version` 1 a broker looks the leader's address up by its own name for that listener, and exits if the leader has another.
-pub(super) fn other_listener_names(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
+pub(super) fn listener_name_mismatches(ClusterFacts { controllers, brokers, .. }: &ClusterFacts) -> Vec<Finding> {
     let finding = |(subject, _, settings): (FindingSubject, _, BrokerSettings)| {
         let (theirs, ours) = (
             BrokerConfig::controllers_listener_beside(settings.listeners().map(|(name, _)| name)),
@@ -125,8 +125,8 @@ mod tests {
         let answers = [
             Ok(Ok(BrokerSettings::default())),
             Ok(Err(SettingsDenied::new("refused"))),
-            Err(ChannelError::passing("silent")),
-            Err(ChannelError::passing("silent")),
+            Err(ChannelError::transient("silent")),
+            Err(ChannelError::transient("silent")),
         ];
         (1..).zip(answers).for_each(|(id, answer)| facts.brokers.add_answer(NodeId(id), answer));
         facts
@@ -148,7 +148,7 @@ mod tests {
             let mut facts = ClusterFacts::default();
             facts.controllers.own_listener = own.into();
             facts.brokers.settings.insert(NodeId(1), BrokerSettings::of([("listeners", listeners)]));
-            assert_eq!(other_listener_names(&facts).len(), usize::from(is_refused), "{listeners}, {own}");
+            assert_eq!(listener_name_mismatches(&facts).len(), usize::from(is_refused), "{listeners}, {own}");
         }
     }
 
@@ -178,7 +178,7 @@ mod tests {
             for (id, expected) in [(1, Code::BrokerNotAsked), (2, Code::BrokersSilent)] {
                 let config = kafka_config::BrokerConfig::parse(&format!("broker.id={id}")).unwrap();
                 facts.brokers.files.extend(are_files_known.then(|| crate::BrokerFile { name: "file".into(), config }));
-                facts.brokers.add_answer(NodeId(id), Err(ChannelError::passing("wrong password")));
+                facts.brokers.add_answer(NodeId(id), Err(ChannelError::transient("wrong password")));
                 let found = unknown_settings(&facts);
                 assert!(found.iter().any(|it| it.code == expected && it.cause.contains("wrong password")), "{found:?}");
             }

@@ -58,7 +58,7 @@ pub(super) fn open_listener(facts: &ClusterFacts) -> Vec<Finding> {
     let is_open = match controllers.file.protocol_of(own) {
         None => has_login(controllers, &between) || controllers.protocol_at(&between).tls,
         Some(chosen) if chosen.tls && !chosen.sasl => {
-            has_login(controllers, &between) && controllers.file.at(own, "ssl.client.auth").is_none()
+            has_login(controllers, &between) && controllers.file.get_for_listener(own, "ssl.client.auth").is_none()
         }
         Some(_) => false,
     };
@@ -154,7 +154,7 @@ pub(super) fn joined_networks(facts: &ClusterFacts) -> Vec<Finding> {
     relays_where(facts, is_joined).filter(|name| !controllers.firewalled.contains(*name)).map(finding).collect()
 }
 
-/// Nor has a relay the brokers' firewall, which we can't see.
+/// A relay is not behind the brokers' firewall, and we can't see whether they have one.
 pub(super) fn open_relays(facts: &ClusterFacts) -> Vec<Finding> {
     let is_open = |broker: &BrokerSettings, name: &str| {
         !broker.has_login_at(name) && broker.listeners().any(|(other, _)| broker.has_login_at(&other.to_uppercase()))
@@ -211,7 +211,7 @@ pub(super) fn missing_authorizer(facts: &ClusterFacts) -> Vec<Finding> {
         .collect()
 }
 
-/// Access control entries can't stand in for that, because Kafka's controllers read them only once there is a leader. Restarted
+/// Access control entries can't replace `super.users`, because Kafka's controllers read them only once there is a leader. Restarted
 /// brokers get the same user, unless the listener has another super user.
 pub(super) fn missing_super_user(ClusterFacts { controllers, .. }: &ClusterFacts) -> Vec<Finding> {
     let own = &controllers.own_listener;
@@ -381,7 +381,7 @@ mod tests {
     fn relays_are_not_taken_for_safe_while_a_broker_was_not_asked() {
         let mut facts = ClusterFacts::default();
         facts.controllers.relays.insert("PLAINTEXT".into(), kafka_config::SecurityProtocol::PLAINTEXT);
-        facts.brokers.add_answer(NodeId(1), Err(ChannelError::passing("no route")));
+        facts.brokers.add_answer(NodeId(1), Err(ChannelError::transient("no route")));
         for stage in [crate::CheckStage::Takeover, crate::CheckStage::InCharge] {
             assert_eq!(
                 crate::check(stage, &facts).iter().map(|it| it.code).collect::<Vec<_>>(),

@@ -135,7 +135,7 @@ pub(super) fn skewed_clocks(facts: &ClusterFacts) -> Vec<Finding> {
 }
 
 /// `metadata.version` can only be raised to what all have.
-pub(super) fn other_releases(facts: &ClusterFacts) -> Vec<Finding> {
+pub(super) fn mismatched_releases(facts: &ClusterFacts) -> Vec<Finding> {
     let line =
         |machine: &MachineFacts| Some(machine.release.as_ref()?.split('.').take(2).collect::<Vec<_>>().join("."));
     let lines: BTreeSet<_> = facts.machines.iter().filter_map(line).collect();

@@ -7,7 +7,7 @@ use kafka_config::is_password_key;
 use kafka_config::kraft_mode::TargetRelease;
 use kafka_config::kraft_mode::changed_defaults::{JMX_REPORTER, METRIC_REPORTERS};
 use kafka_config::kraft_mode::in_metadata::{
-    TranslatedConfig, all_translated, check_for_kafka_4, resource as resource_text,
+    TranslatedConfig, check_for_kafka_4, describe_resource as resource_text, translate_all_configs,
 };
 use metadata_core::id::NodeId;
 use metadata_core::image::{ConfigResourceType, MetadataImage, PartitionRegistration};
@@ -75,11 +75,11 @@ pub(super) fn too_few_replicas(facts: &ClusterFacts) -> Vec<Finding> {
     let is_to_restart = |id| facts.brokers.modes.get(id) != Some(&BrokerMode::KRaft);
     let (mut single, mut strict) = <(TopicsOnBrokers<'_>, TopicsOnBrokers<'_>)>::default();
     for (topic, _, partition) in without_spare_replica(image, facts.brokers.min_in_sync()) {
-        let of = if partition.replicas.len() == 1 { &mut single } else { &mut strict };
+        let group = if partition.replicas.len() == 1 { &mut single } else { &mut strict };
         let brokers: Vec<_> = partition.replicas.iter().filter(|id| is_to_restart(*id)).collect();
         if !brokers.is_empty() {
-            of.names.insert(topic);
-            of.brokers.extend(brokers);
+            group.names.insert(topic);
+            group.brokers.extend(brokers);
         }
     }
     let rows = [
@@ -143,7 +143,7 @@ pub(super) fn dynamic_configs(facts: &ClusterFacts) -> Vec<Finding> {
             let remedy = "protect the controllers' directories, or move it into the brokers' files";
             found.push(Finding::new(
                 Code::SecretReadable,
-                with_configs(resource.resource_type, &resource.name),
+                config_resource_subject(resource.resource_type, &resource.name),
                 cause,
                 remedy,
             ));
@@ -158,7 +158,7 @@ fn image_for_kafka_4(facts: &ClusterFacts) -> Option<&MetadataImage> {
 }
 
 pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
-    let finding = |TranslatedConfig { was, becomes, change }| {
+    let finding = |TranslatedConfig { original: was, replacements: becomes, change }| {
         let name = &was.name;
         let names: Vec<_> = becomes.iter().map(|it: &ConfigRecord| it.name.as_str()).collect();
         // Afterwards kafka-configs.sh refuses that, because brokers of Kafka 4 don't show the config.
@@ -172,10 +172,10 @@ pub(super) fn ignored_configs(facts: &ClusterFacts) -> Vec<Finding> {
                 format!("before the first restart, set {} to the same value; {delete}", renamed.join(" and ")),
             ),
         };
-        let subject = with_configs(ConfigResourceType::from_code(was.resource_type), &was.resource_name);
+        let subject = config_resource_subject(ConfigResourceType::from_code(was.resource_type), &was.resource_name);
         Some(Finding::new(Code::ConfigGone, subject, cause, remedy))
     };
-    image_for_kafka_4(facts).into_iter().flat_map(all_translated).filter_map(finding).collect()
+    image_for_kafka_4(facts).into_iter().flat_map(translate_all_configs).filter_map(finding).collect()
 }
 
 /// Brokers in ZooKeeper mode accept these until the last one is restarted.
@@ -188,7 +188,7 @@ pub(super) fn refused_configs(facts: &ClusterFacts) -> Vec<Finding> {
                 let remedy = format!("{remedy}, with kafka-configs.sh");
                 found.push(Finding::new(
                     Code::TopicConfigRefused,
-                    with_configs(kind, &resource.name),
+                    config_resource_subject(kind, &resource.name),
                     conflict,
                     remedy,
                 ));
@@ -221,12 +221,14 @@ pub(super) fn dynamic_reporters(facts: &ClusterFacts) -> Vec<Finding> {
     let remedy =
         format!("add {JMX_REPORTER} with kafka-configs.sh, and put the jars of the others into the new release");
     lacking
-        .map(|(it, _)| Finding::new(Code::ReporterMissing, with_configs(it.resource_type, &it.name), &cause, &remedy))
+        .map(|(it, _)| {
+            Finding::new(Code::ReporterMissing, config_resource_subject(it.resource_type, &it.name), &cause, &remedy)
+        })
         .collect()
 }
 
 /// What has these configs.
-fn with_configs(kind: ConfigResourceType, name: &str) -> FindingSubject {
+fn config_resource_subject(kind: ConfigResourceType, name: &str) -> FindingSubject {
     match (kind, name.parse()) {
         (ConfigResourceType::Topic, _) => FindingSubject::Topic(name.to_owned()),
         (ConfigResourceType::Broker, Ok(id)) => NodeId(id).into(),
@@ -243,7 +245,7 @@ mod tests {
     use metadata_core::uuid::Uuid;
 
     use super::*;
-    use crate::grouped;
+    use crate::group_findings;
 
     #[test]
     fn topics_without_a_replica_to_spare_are_told_with_their_number_and_that_of_their_brokers() {
@@ -287,10 +289,10 @@ mod tests {
                     .insert(NodeId(1), BrokerSettings::of([("min.insync.replicas", in_file.as_str())]));
                 too_few_replicas(&facts)
             };
-            let groups = grouped(&found);
+            let groups = group_findings(&found);
             assert_eq!(groups.len(), expected.len(), "{topics:?}: {groups:?}");
             for (group, (whom, why, brokers)) in groups.iter().zip(expected) {
-                assert_eq!(group.whom(), *whom);
+                assert_eq!(group.describe_subjects(), *whom);
                 assert!(group.cause.starts_with(why) && group.cause.ends_with(brokers), "{}", group.cause);
             }
         }

@@ -1,4 +1,4 @@
-//! Rules for the programs around a cluster that the migration takes something from.
+//! Rules for third-party tools around a cluster that the migration may break.
 
 use kafka_config::kraft_mode::TargetRelease;
 
@@ -50,7 +50,7 @@ pub(super) fn zookeeper_users(ClusterFacts { zookeeper, .. }: &ClusterFacts) -> 
     within.chain(beside).chain(groups).collect()
 }
 
-/// No cluster shows what monitors it. These are for every one whose operator has come as far as naming its machines.
+/// Monitoring tools can't be detected, so these findings appear for every cluster whose machines are configured.
 pub(super) fn monitors(facts: &ClusterFacts) -> Vec<Finding> {
     if facts.machines.is_empty() {
         return Vec::new();

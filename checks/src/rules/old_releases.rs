@@ -52,7 +52,7 @@ pub(super) fn releases_to_follow(ClusterFacts { brokers, controllers, .. }: &Clu
             format!("brokers in KRaft mode could not replicate from this release at metadata version {version}"),
             format!("set {}={fits} in the controllers' file", keys::METADATA_VERSION),
         )),
-        _ if release.crosses_with_agent() => Some(Finding::new(
+        _ if release.is_migratable_with_agent() => Some(Finding::new(
             Code::OldRelease,
             *id,
             format!("it runs {release}, from which an unchanged broker in KRaft mode can't replicate"),

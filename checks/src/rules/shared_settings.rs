@@ -7,7 +7,7 @@ use kafka_config::cluster_settings::{
 };
 use metadata_core::foreign_text::PrintableText;
 
-use crate::{ClusterFacts, Code, Finding, FindingSubject, named};
+use crate::{ClusterFacts, Code, Finding, FindingSubject, summarize_subjects};
 
 /// With another value of one of these a leader could do harm that can't be undone, such as deleting a protected topic.
 const PROTECTIVE: [&str; 4] =
@@ -39,9 +39,9 @@ fn of_kind(
 /// All plain differences share one finding, so that its remedy has all the lines to add.
 pub(super) fn differences(facts: &ClusterFacts) -> Vec<Finding> {
     let mismatches = find_mismatches(facts);
-    let mut found = differing(&of_kind(&mismatches, MismatchKind::Differs));
+    let mut found = report_differences(&of_kind(&mismatches, MismatchKind::Differs));
     found.extend(of_kind(&mismatches, MismatchKind::BrokersDisagree).into_iter().map(disagreement));
-    found.extend(of_kind(&mismatches, MismatchKind::Unloadable).into_iter().flat_map(unloadable));
+    found.extend(of_kind(&mismatches, MismatchKind::Unloadable).into_iter().flat_map(report_unloadable_class));
     found
 }
 
@@ -50,7 +50,7 @@ pub(super) fn differences(facts: &ClusterFacts) -> Vec<Finding> {
 pub(super) fn harmful_differences(facts: &ClusterFacts) -> Vec<Finding> {
     let mismatches = find_mismatches(facts);
     let plain = of_kind(&mismatches, MismatchKind::Differs);
-    if plain.iter().any(|it| PROTECTIVE.contains(&it.setting)) { differing(&plain) } else { Vec::new() }
+    if plain.iter().any(|it| PROTECTIVE.contains(&it.setting)) { report_differences(&plain) } else { Vec::new() }
 }
 
 /// The controllers have only their own copy of a broker's file, whatever other files are known here.
@@ -69,7 +69,7 @@ pub(super) fn unverified(ClusterFacts { controllers, brokers, .. }: &ClusterFact
     for_each_broker(Code::SettingUnverified, &hidden, &cause, &how_to_verify(&names))
 }
 
-fn differing(mismatches: &[&SettingMismatch<FindingSubject>]) -> Vec<Finding> {
+fn report_differences(mismatches: &[&SettingMismatch<FindingSubject>]) -> Vec<Finding> {
     let values = mismatches.iter().map(|SettingMismatch { setting, brokers, controllers, .. }| {
         let theirs: Vec<&str> = brokers.iter().map(|(value, _)| value.as_str()).collect();
         format!(
@@ -83,9 +83,9 @@ fn differing(mismatches: &[&SettingMismatch<FindingSubject>]) -> Vec<Finding> {
 }
 
 fn disagreement(SettingMismatch { setting, brokers, fixes, .. }: &SettingMismatch<FindingSubject>) -> Finding {
-    let values = brokers
-        .iter()
-        .map(|(value, brokers)| format!("{} on {}", PrintableText(value), named(&brokers.iter().collect())));
+    let values = brokers.iter().map(|(value, brokers)| {
+        format!("{} on {}", PrintableText(value), summarize_subjects(&brokers.iter().collect()))
+    });
     let cause = match values.collect::<Vec<_>>().as_slice() {
         [value] => format!("it is {value}, but the controllers follow the cluster's dynamic default, which differs"),
         values => format!("the controllers can have only one value, but it is {}", values.join(", and ")),
@@ -98,7 +98,7 @@ fn disagreement(SettingMismatch { setting, brokers, fixes, .. }: &SettingMismatc
     Finding::with_lines(Code::BrokersDisagree, FindingSubject::Other(format!("setting {setting}")), cause, remedy)
 }
 
-fn unloadable(mismatch: &SettingMismatch<FindingSubject>) -> Vec<Finding> {
+fn report_unloadable_class(mismatch: &SettingMismatch<FindingSubject>) -> Vec<Finding> {
     let cause = format!(
         "{} is a Java class, which zk2kraft's controllers can't load: they don't apply it from the takeover until the \
          hand-over to Kafka's controllers",
@@ -147,7 +147,7 @@ mod tests {
     use metadata_core::id::NodeId;
 
     use super::*;
-    use crate::{BrokerFile, grouped};
+    use crate::{BrokerFile, group_findings};
 
     fn facts(brokers: &[&str], controllers: &str) -> ClusterFacts {
         let read = |text: &str| BrokerSettings::of(Properties::parse(text).unwrap().iter());
@@ -158,7 +158,7 @@ mod tests {
     }
 
     fn texts(brokers: &[&str], controllers: &str) -> Vec<String> {
-        grouped(&differences(&facts(brokers, controllers))).iter().map(|group| group.text()).collect()
+        group_findings(&differences(&facts(brokers, controllers))).iter().map(|group| group.text()).collect()
     }
 
     #[test]

@@ -67,7 +67,7 @@ pub(super) fn access_lists(facts: &ClusterFacts) -> Vec<Finding> {
     locked.chain(owned).collect()
 }
 
-/// The brokers' logins are then worth no more than the way to ZooKeeper (`docs/guides/security.md`).
+/// If any client can register a broker, logins are only as safe as access to ZooKeeper (`docs/guides/security.md`).
 pub(super) fn open_broker_list(facts: &ClusterFacts) -> Vec<Finding> {
     let has_logins =
         facts.brokers.listeners.values().flat_map(|listeners| listeners.values()).any(|protocol| protocol.sasl);
@@ -138,7 +138,7 @@ pub(super) fn held_back_lists(ClusterFacts { zookeeper, .. }: &ClusterFacts) -> 
 
 fn describe_problem(problem: &ImportProblem) -> Finding {
     let code = match problem.remedy {
-        ImportRemedy::DoWithout(_) => Code::VendorFeature,
+        ImportRemedy::StopUsingFeature(_) => Code::VendorFeature,
         _ => Code::ZnodeUnreadable,
     };
     Finding::new(code, FindingSubject::Znode(problem.path.clone()), &problem.reason, problem.remedy.to_string())

@@ -79,7 +79,7 @@ pub struct AclBinding {
 }
 
 impl AclBinding {
-    pub(super) fn in_image(&self) -> AccessControlEntry {
+    pub(super) fn to_image_entry(&self) -> AccessControlEntry {
         AccessControlEntry {
             pattern: ResourcePattern {
                 resource_type: self.resource_type as i8,

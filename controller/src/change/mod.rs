@@ -20,7 +20,7 @@ use broker_service::decide::create_topics::{NewTopic, create_topics};
 use broker_service::decide::delete_topics::delete_topics;
 use broker_service::decide::elect_leaders::{ElectionType, elect_leaders};
 use broker_service::decide::elections::ClusterFitness;
-use broker_service::decide::mutation_quota::free;
+use broker_service::decide::mutation_quota::charge_nothing;
 use broker_service::decide::reassign::{PartitionReassignment, reassign};
 use broker_service::decide::{ControllerResult, acls, quotas, scram as credentials};
 use broker_service::serve::AdminOptions;
@@ -192,20 +192,25 @@ pub fn decide(
                 assignments: Vec::new(),
                 configs: configs.collect(),
             };
-            only(create_topics(fitness, &rules.topics, &[wanted], &free, check_topic_name), |topic| {
-                format!("topic {name} created with {}, id {}", counted(topic.partitions, "partition"), topic.id)
-            })
+            summarize_single_outcome(
+                create_topics(fitness, &rules.topics, &[wanted], &charge_nothing, check_topic_name),
+                |topic| {
+                    format!("topic {name} created with {}, id {}", counted(topic.partitions, "partition"), topic.id)
+                },
+            )
         }
         MetadataChange::DeleteTopic { .. } if !rules.delete_topics => {
             refused(KafkaError::TopicDeletionDisabled, "delete.topic.enable is false")
         }
         MetadataChange::DeleteTopic { name } => match image.topics().id(name) {
-            Some(id) => only(delete_topics(image, &[id], &free), |()| format!("topic {name} deleted")),
+            Some(id) => summarize_single_outcome(delete_topics(image, &[id], &charge_nothing), |()| {
+                format!("topic {name} deleted")
+            }),
             None => refused(KafkaError::UnknownTopicOrPartition, format!("there is no topic {name:?}")),
         },
         MetadataChange::AddPartitions { name, total } => {
             let wanted = NewPartitions { name: name.clone(), total: *total, assignments: None };
-            only(create_partitions(fitness, &[wanted], &free), |()| {
+            summarize_single_outcome(create_partitions(fitness, &[wanted], &charge_nothing), |()| {
                 format!("topic {name} now has {}", counted(*total, "partition"))
             })
         }
@@ -213,7 +218,7 @@ pub fn decide(
             let target = Some(replicas.iter().copied().map(NodeId).collect());
             let wanted = PartitionReassignment { topic: name.clone(), partition: PartitionId(*partition), target };
             let ids: Vec<_> = replicas.iter().map(ToString::to_string).collect();
-            only(reassign(fitness, &[wanted], rules.unclean_elections.by_default), |()| {
+            summarize_single_outcome(reassign(fitness, &[wanted], rules.unclean_elections.by_default), |()| {
                 format!("partition {partition} of topic {name} moves to {}", ids.join(", "))
             })
         }
@@ -221,26 +226,40 @@ pub fn decide(
             let wanted = [(name.clone(), PartitionId(*partition))];
             let ControllerResult { records, answer } = elect_leaders(fitness, ElectionType::Preferred, Some(&wanted));
             let answer = answer.into_iter().map(|(_, _, outcome)| outcome).collect();
-            only(ControllerResult { records, answer }, |()| {
+            summarize_single_outcome(ControllerResult { records, answer }, |()| {
                 format!("partition {partition} of topic {name} is led by its preferred leader")
             })
         }
         MetadataChange::SetConfigs { resource, values } => {
             let ops = values.iter().map(|(key, value)| (key.clone(), ConfigOp::Set(value.expose().to_owned())));
-            altered(context, resource, ops.collect(), &format!("{resource} now has {}", names(values.keys())))
+            decide_config_change(
+                context,
+                resource,
+                ops.collect(),
+                &format!("{resource} now has {}", names(values.keys())),
+            )
         }
         MetadataChange::DeleteConfigs { resource, keys } => {
             let ops = keys.iter().map(|key| (key.clone(), ConfigOp::Delete));
-            altered(context, resource, ops.collect(), &format!("{resource} no longer has {} of its own", names(keys)))
+            decide_config_change(
+                context,
+                resource,
+                ops.collect(),
+                &format!("{resource} no longer has {} of its own", names(keys)),
+            )
         }
         MetadataChange::SetQuotas { owner, values } => {
             let wanted = owner.alteration(values.iter().map(|(key, value)| (key.clone(), Some(*value))));
             let shown: Vec<_> = values.iter().map(|(key, value)| format!("{key}={value}")).collect();
-            only(quotas::alter(image, &[wanted]), |()| format!("{owner} now has {}", shown.join(", ")))
+            summarize_single_outcome(quotas::alter(image, &[wanted]), |()| {
+                format!("{owner} now has {}", shown.join(", "))
+            })
         }
         MetadataChange::DeleteQuotas { owner, keys } => {
             let wanted = owner.alteration(keys.iter().map(|key| (key.clone(), None)));
-            only(quotas::alter(image, &[wanted]), |()| format!("{owner} no longer has {}", names(keys)))
+            summarize_single_outcome(quotas::alter(image, &[wanted]), |()| {
+                format!("{owner} no longer has {}", names(keys))
+            })
         }
         MetadataChange::AddAcl(_) | MetadataChange::RemoveAcl(_)
             if *serves && (rules.authorizer.is_none() || rules.named_users.has_foreign_authorizer) =>
@@ -251,12 +270,14 @@ pub fn decide(
             )
         }
         MetadataChange::AddAcl(entry) => {
-            only(acls::create(image, &[(AclId(*fresh_id), entry.in_image())]), |()| format!("entry added: {entry}"))
+            summarize_single_outcome(acls::create(image, &[(AclId(*fresh_id), entry.to_image_entry())]), |()| {
+                format!("entry added: {entry}")
+            })
         }
         MetadataChange::RemoveAcl(entry) => {
-            only(acls::delete(image, &[entry.filter()]), |_| format!("entry removed: {entry}"))
+            summarize_single_outcome(acls::delete(image, &[entry.filter()]), |_| format!("entry removed: {entry}"))
         }
-        MetadataChange::SetScram { user, mechanism, password } => credential(
+        MetadataChange::SetScram { user, mechanism, password } => decide_scram_change(
             image,
             &[],
             &[password.upsertion(user, *mechanism)],
@@ -264,7 +285,7 @@ pub fn decide(
         ),
         MetadataChange::DeleteScram { user, mechanism } => {
             let wanted = credentials::ScramDeletion { user: user.clone(), mechanism: *mechanism as i8 };
-            credential(image, &[wanted], &[], format!("{user} no longer has a {mechanism} credential"))
+            decide_scram_change(image, &[wanted], &[], format!("{user} no longer has a {mechanism} credential"))
         }
     };
     if decided.records.is_empty() && decided.answer.is_ok() {
@@ -274,7 +295,7 @@ pub fn decide(
 }
 
 /// The outcome of the only change in a request.
-fn only<A>(
+fn summarize_single_outcome<A>(
     decided: ControllerResult<Vec<Result<A, ApiError>>>,
     say: impl FnOnce(A) -> String,
 ) -> ControllerResult<Result<String, ApiError>> {
@@ -287,25 +308,25 @@ fn refused(error: KafkaError, why: impl Into<String>) -> ControllerResult<Result
     ControllerResult::answer(Err(ApiError::new(error, why)))
 }
 
-fn altered(
+fn decide_config_change(
     context: &ChangeContext<'_>,
     resource: &ConfigTarget,
     ops: Vec<(String, ConfigOp)>,
     done: &str,
 ) -> ControllerResult<Result<String, ApiError>> {
-    let wanted = alter_configs::ConfigAlteration { resource: resource.in_image(), ops, is_whole: false };
+    let wanted = alter_configs::ConfigAlteration { resource: resource.to_config_resource(), ops, replaces_all: false };
     let AdminOptions { topics, controllers, .. } = context.rules;
-    only(alter_configs(context.fitness.image, topics, controllers, &[wanted]), |()| done.to_owned())
+    summarize_single_outcome(alter_configs(context.fitness.image, topics, controllers, &[wanted]), |()| done.to_owned())
 }
 
-fn credential(
+fn decide_scram_change(
     image: &MetadataImage,
     deletions: &[credentials::ScramDeletion],
     upsertions: &[credentials::ScramUpsertion],
     done: String,
 ) -> ControllerResult<Result<String, ApiError>> {
     let ControllerResult { records, answer } = credentials::alter(image, deletions, upsertions);
-    only(ControllerResult { records, answer: answer.into_values().collect() }, |()| done)
+    summarize_single_outcome(ControllerResult { records, answer: answer.into_values().collect() }, |()| done)
 }
 
 fn names<'a>(keys: impl IntoIterator<Item = &'a String>) -> String {

@@ -17,7 +17,7 @@ pub enum ConfigTarget {
 }
 
 impl ConfigTarget {
-    pub(super) fn in_image(&self) -> ConfigResource {
+    pub(super) fn to_config_resource(&self) -> ConfigResource {
         match self {
             Self::Topic(name) => ConfigResource::topic(name.as_str()),
             Self::Broker(id) => ConfigResource::broker(Some(NodeId(*id))),

@@ -135,7 +135,7 @@ pub enum ControlRequest {
 impl ControlRequest {
     /// Whether the request is finished even if the client disconnects. A request with several steps must not stop
     /// between two of them because of a Ctrl-C.
-    pub fn goes_on(&self) -> bool {
+    pub fn survives_disconnect(&self) -> bool {
         match self {
             Self::Status
             | Self::Health

@@ -59,7 +59,7 @@ impl ProgressReporter {
 /// Answers requests.
 #[async_trait]
 pub trait ControlHandler: Send + Sync + 'static {
-    /// Carries out a request. The future is dropped if the client disconnects, unless [`ControlRequest::goes_on`].
+    /// Carries out a request. The future is dropped if the client disconnects, unless [`ControlRequest::survives_disconnect`].
     ///
     /// # Errors
     /// The failure that the client gets instead.
@@ -110,7 +110,7 @@ async fn accept(
     audit: AuditLog,
     mut finishing: watch::Receiver<bool>,
 ) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let connection_permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     // The conversations end with this task.
     let mut conversations = JoinSet::new();
     loop {
@@ -120,11 +120,11 @@ async fn accept(
             _ = finishing.wait_for(|finish| *finish) => break,
         };
         match accepted {
-            Ok((stream, _)) => match Arc::clone(&places).try_acquire_owned() {
+            Ok((stream, _)) => match Arc::clone(&connection_permits).try_acquire_owned() {
                 Ok(place) => {
                     let (handler, audit) = (Arc::clone(&handler), audit.clone());
                     conversations.spawn(async move {
-                        converse(stream, handler.as_ref(), &audit).await;
+                        serve_connection(stream, handler.as_ref(), &audit).await;
                         drop(place);
                     });
                 }
@@ -147,7 +147,7 @@ async fn accept(
 }
 
 /// Answers one request. A failed connection affects only its own client.
-async fn converse(stream: UnixStream, handler: &dyn ControlHandler, audit: &AuditLog) {
+async fn serve_connection(stream: UnixStream, handler: &dyn ControlHandler, audit: &AuditLog) {
     let (reader, mut writer) = stream.into_split();
     let mut reader = BufReader::new(reader);
     let request = match timeout(REQUEST_TIMEOUT, read_request(&mut reader)).await {
@@ -190,7 +190,7 @@ async fn answer(
     writer: &mut OwnedWriteHalf,
 ) -> Option<ControlResponse> {
     let (reporter, mut reports) = ProgressReporter::new();
-    let goes_on = request.goes_on();
+    let goes_on = request.survives_disconnect();
     let mut handling = pin!(audit.record_around(operator, &request, handler.handle(request.clone(), &reporter)));
     let mut working = interval(WORKING_INTERVAL);
     let mut progress = None;

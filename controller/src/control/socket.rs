@@ -27,7 +27,7 @@ const PATH_BYTES_MAX: usize = 100;
 /// socket before its mode is set.
 const FOLDER_PREFIX: &str = ".control-";
 /// The prefix of the folder below the temporary one.
-const FAR_PREFIX: &str = "xtask-control-";
+const TEMP_FOLDER_PREFIX: &str = "xtask-control-";
 /// A longer pointer file is ignored.
 const POINTER_BYTES_MAX: u64 = 4096;
 
@@ -66,15 +66,15 @@ pub(super) fn bind(data_dir: &Path) -> Result<(UnixListener, BoundSocket), Failu
 fn bind_in(data_dir: &Path, temporary: &Path) -> io::Result<(UnixListener, BoundSocket)> {
     remove_left_overs(data_dir);
     let near = create_private_folder(FOLDER_PREFIX, data_dir)?;
-    let made = near.path().join("s");
-    if fits(&made) {
-        let listener = bind_at(&made)?;
+    let staging_socket = near.path().join("s");
+    if fits(&staging_socket) {
+        let listener = bind_at(&staging_socket)?;
         let socket = data_dir.join(SOCKET_FILE);
         // The rename moves the socket, and replaces that of a dead process atomically.
-        fs::rename(&made, &socket)?;
+        fs::rename(&staging_socket, &socket)?;
         return Ok((listener, BoundSocket { socket, pointer: None, _folder: None }));
     }
-    let far = create_private_folder(FAR_PREFIX, temporary)?;
+    let far = create_private_folder(TEMP_FOLDER_PREFIX, temporary)?;
     let socket = far.path().join(SOCKET_FILE);
     let listener = bind_at(&socket)?;
     let pointer = data_dir.join(POINTER_FILE);
@@ -95,9 +95,9 @@ fn bind_at(path: &Path) -> io::Result<UnixListener> {
 /// Removes what a killed process left: its socket, its pointer and the folders that the socket was in.
 fn remove_left_overs(data_dir: &Path) {
     if let Some(socket) = read_pointer(data_dir) {
-        let ours = socket
-            .parent()
-            .filter(|folder| folder.file_name().is_some_and(|name| name.as_bytes().starts_with(FAR_PREFIX.as_bytes())));
+        let ours = socket.parent().filter(|folder| {
+            folder.file_name().is_some_and(|name| name.as_bytes().starts_with(TEMP_FOLDER_PREFIX.as_bytes()))
+        });
         if let Some(folder) = ours {
             ignore(fs::remove_file(&socket));
             ignore(fs::remove_dir(folder));

@@ -264,7 +264,7 @@ async fn the_audit_log_has_who_changed_something_and_neither_questions_nor_dry_r
     ] {
         ask::<Value>(dir.path(), &request, |_| {}).await.unwrap();
     }
-    let entries = crate::audit::read(&[crate::audit::file_in(dir.path())]).unwrap();
+    let entries = crate::audit::read(&[crate::audit::audit_log_path(dir.path())]).unwrap();
     let entries: Vec<_> = entries.into_iter().map(|it| (it.operator, it.command, it.result)).collect();
     assert_eq!(entries, [(crate::audit::operator(), "finalize".to_owned(), Some("done".to_owned()))]);
 }

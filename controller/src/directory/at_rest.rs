@@ -1,4 +1,4 @@
-//! The log of stopped controllers, for ports that expect a running one.
+//! The log of stopped controllers, for code that expects the `MetadataLog` of a running one.
 
 use async_trait::async_trait;
 use metadata_core::error::{Error, ErrorKind, Result};

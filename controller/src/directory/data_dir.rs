@@ -108,7 +108,7 @@ impl DataDir {
         metadata_version: MetadataVersion,
     ) -> Result<Self, Failure> {
         if let Some(found) = Self::read(path)? {
-            let found = found.expect(node_id, cluster_id)?;
+            let found = found.check_identity(node_id, cluster_id)?;
             return create_private_dir(path).map(|()| found);
         }
         refuse_foreign_content(path)?;
@@ -124,7 +124,7 @@ impl DataDir {
         Ok(Self { is_new: true, ..made })
     }
 
-    fn expect(self, node_id: NodeId, cluster_id: &str) -> Result<Self, Failure> {
+    fn check_identity(self, node_id: NodeId, cluster_id: &str) -> Result<Self, Failure> {
         let path = self.path.display();
         if self.cluster_id != cluster_id {
             return Err(Failure::failed(format!("{path} is the data directory of another cluster"))

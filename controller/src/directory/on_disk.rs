@@ -124,10 +124,10 @@ fn replay(loader: &mut ImageLoader, batch: &DumpedBatch) -> Result<(), Failure> 
     let records = decode_metadata(batch)?;
     loader
         .replay_batch(header.base_offset, header.end_offset(), header.epoch, header.timestamp, &records)
-        .map_err(|error| contradiction(batch).because(&error))
+        .map_err(|error| inconsistent_log_failure(batch).because(&error))
 }
 
-fn contradiction(batch: &DumpedBatch) -> Failure {
+fn inconsistent_log_failure(batch: &DumpedBatch) -> Failure {
     Failure::damaged(format!("{} is inconsistent at offset {}", batch.file.display(), batch.header.base_offset))
         .next_by(OperatorAction::DumpLog(batch.file.clone()), "inspect it")
         .next("restore the data directory from a backup")
@@ -140,7 +140,7 @@ fn decode_metadata(batch: &DumpedBatch) -> Result<Vec<VersionedRecord>, Failure>
         match &record.content {
             Ok(RecordContent::Metadata(metadata)) => records.push(metadata.clone()),
             Ok(RecordContent::Control(_)) => {}
-            Err(error) => return Err(contradiction(batch).because(error)),
+            Err(error) => return Err(inconsistent_log_failure(batch).because(error)),
         }
     }
     Ok(records)
@@ -171,7 +171,9 @@ fn load_newest_snapshot(dir: &Path, at: Option<Offset>) -> Result<MetadataImage,
                 time = header.last_contained_log_timestamp;
             }
         }
-        delta.replay_all(&decode_metadata(&batch)?).map_err(|error| contradiction(&batch).because(&error))?;
+        delta
+            .replay_all(&decode_metadata(&batch)?)
+            .map_err(|error| inconsistent_log_failure(&batch).because(&error))?;
     }
     Ok(delta.apply(id.position(), time))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use checks::{Finding, grouped};
+use checks::{Finding, group_findings};
 
 use super::Failure;
 
@@ -14,8 +14,9 @@ pub fn refuse(found: &[Finding], what: &str) -> Result<(), Failure> {
     if found.is_empty() {
         return Ok(());
     }
-    let groups = grouped(found);
-    let failure = Failure::blocked(what).whys(groups.iter().map(|it| format!("{}: {}", it.whom(), it.cause)));
+    let groups = group_findings(found);
+    let failure =
+        Failure::blocked(what).whys(groups.iter().map(|it| format!("{}: {}", it.describe_subjects(), it.cause)));
     // One remedy may fix several causes.
     let mut told = BTreeSet::new();
     let remedies = groups.iter().map(|it| it.remedy).filter(|remedy| told.insert(*remedy));

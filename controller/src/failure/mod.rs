@@ -110,7 +110,7 @@ impl Failure {
     /// Adds an error and its chain of causes as reasons, in words.
     #[must_use]
     pub fn because(mut self, error: &(dyn StdError + 'static)) -> Self {
-        self.reasons.extend(in_words(error));
+        self.reasons.extend(describe_error_chain(error));
         self
     }
 
@@ -189,7 +189,7 @@ impl fmt::Display for Failure {
 }
 
 /// An error and its causes in words, nearest first. A cause that the error before it already quotes is left out.
-pub fn in_words(error: &(dyn StdError + 'static)) -> Vec<String> {
+pub fn describe_error_chain(error: &(dyn StdError + 'static)) -> Vec<String> {
     let mut words: Vec<String> = Vec::new();
     let mut next = Some(error);
     while let Some(cause) = next {
@@ -203,7 +203,7 @@ pub fn in_words(error: &(dyn StdError + 'static)) -> Vec<String> {
 }
 
 /// The failure of a read from ZooKeeper.
-pub fn unread(error: metadata_core::error::Error) -> Failure {
+pub fn zookeeper_read_failure(error: metadata_core::error::Error) -> Failure {
     let step = match error.kind() {
         metadata_core::error::ErrorKind::Unauthorized => CHECK_CREDENTIALS,
         _ => "check the log of the ZooKeeper server, then run the same command again",
@@ -213,7 +213,7 @@ pub fn unread(error: metadata_core::error::Error) -> Failure {
 
 impl From<metadata_core::error::Error> for Failure {
     fn from(error: metadata_core::error::Error) -> Self {
-        let mut words = in_words(&error).into_iter();
+        let mut words = describe_error_chain(&error).into_iter();
         Self::new(error.kind().into(), words.next().unwrap_or_default()).whys(words)
     }
 }
@@ -265,7 +265,7 @@ mod tests {
         let io = std::io::Error::new(std::io::ErrorKind::NotFound, "no such thing");
         let inner = Error::not_applied(ErrorKind::Unavailable, "the log can't be read: no such thing").with_source(io);
         let outer = Error::not_applied(ErrorKind::Corrupt, "can't open the store").with_source(inner);
-        assert_eq!(in_words(&outer), ["can't open the store", "the log can't be read: no such thing"]);
+        assert_eq!(describe_error_chain(&outer), ["can't open the store", "the log can't be read: no such thing"]);
         let failure = Failure::from(outer);
         assert_eq!((failure.exit(), failure.what()), (ExitStatus::Damaged, "can't open the store"));
         assert_eq!(failure.reasons(), ["the log can't be read: no such thing"]);

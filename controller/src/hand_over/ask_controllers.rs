@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use broker_service::KafkaError;
 use broker_service::channel::{BrokerConnection, ChannelError, ChannelSecurity};
-use broker_service::settings::among_controllers;
+use broker_service::settings::inter_controller_security;
 use kafka_config::{Properties, SecurityProtocol};
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -35,7 +35,7 @@ const METADATA_TOPIC_ID: Uuid = Uuid::from_u64_pair(0, 1);
 pub(super) struct ControllerQuery<'a> {
     protocol: SecurityProtocol,
     security: ChannelSecurity,
-    here: &'a LeftBehindDirectory,
+    local_directory: &'a LeftBehindDirectory,
 }
 
 impl<'a> ControllerQuery<'a> {
@@ -45,27 +45,27 @@ impl<'a> ControllerQuery<'a> {
     /// # Errors
     /// A key of that file can't be used: which one, and why.
     pub(super) fn of(file: &Properties, here: &'a LeftBehindDirectory) -> Result<Self, ChannelError> {
-        let (protocol, security) = among_controllers(file)?;
-        Ok(Self { protocol, security, here })
+        let (protocol, security) = inter_controller_security(file)?;
+        Ok(Self { protocol, security, local_directory: here })
     }
 
     /// Finds out what answers at this address.
     pub(super) async fn ask(&self, address: &str) -> ControllerProbe {
         let asked = timeout(ANSWERED_WITHIN, self.answer(address)).await;
         let answer = asked.unwrap_or_else(|_| {
-            Err(ChannelError::passing(format!("no answer within {} s", ANSWERED_WITHIN.as_secs())))
+            Err(ChannelError::transient(format!("no answer within {} s", ANSWERED_WITHIN.as_secs())))
         });
-        answer.unwrap_or_else(|reason| ControllerProbe::None(format!("{address}: {reason}")))
+        answer.unwrap_or_else(|reason| ControllerProbe::NoAnswer(format!("{address}: {reason}")))
     }
 
     async fn answer(&self, address: &str) -> Result<ControllerProbe, ChannelError> {
-        let (host, port) = address.rsplit_once(':').ok_or_else(|| ChannelError::passing("it is not HOST:PORT"))?;
+        let (host, port) = address.rsplit_once(':').ok_or_else(|| ChannelError::transient("it is not HOST:PORT"))?;
         let endpoint = ListenerEndpoint {
             host: host.trim_start_matches('[').trim_end_matches(']').to_owned(),
-            port: port.parse().map_err(|_| ChannelError::passing("it is not HOST:PORT"))?,
+            port: port.parse().map_err(|_| ChannelError::transient("it is not HOST:PORT"))?,
             security_protocol: self.protocol.number(),
         };
-        let mut connection = BrokerConnection::open(&endpoint, &self.security, self.here.node_id).await?;
+        let mut connection = BrokerConnection::open(&endpoint, &self.security, self.local_directory.node_id).await?;
         let known = connection.ask(&ApiVersionsRequest::default(), API_VERSIONS).await?;
         // Our controllers have their own elections, and don't support this request (KIP-595).
         if !known.api_keys.iter().any(|api| api.api_key == ApiKey::Vote as i16) {
@@ -80,11 +80,11 @@ impl<'a> ControllerQuery<'a> {
         let partition = quorum.topics.first().and_then(|topic| topic.partitions.first());
         // A controller that does not lead answers with an error. Before a majority follows there is no high watermark.
         let Some(led) = partition.filter(|it| it.error_code == 0 && it.high_watermark >= 0) else {
-            return Ok(ControllerProbe::Kafkas);
+            return Ok(ControllerProbe::KafkaNonLeader);
         };
         let voters = led.current_voters.iter().map(|voter| NodeId(voter.replica_id.0)).collect();
         let log = self.compare_logs(&mut connection, KRaftLeaderEpoch(led.leader_epoch)).await?;
-        Ok(log.map_or(ControllerProbe::Kafkas, |log| ControllerProbe::Leads(voters, log)))
+        Ok(log.map_or(ControllerProbe::KafkaNonLeader, |log| ControllerProbe::KafkaLeader(voters, log)))
     }
 
     /// Compares the leader's log with the one here, by the request with which a follower fetches what comes next
@@ -94,7 +94,7 @@ impl<'a> ControllerQuery<'a> {
         connection: &mut BrokerConnection,
         leader_epoch: KRaftLeaderEpoch,
     ) -> Result<Option<KafkasLog>, ChannelError> {
-        let end = self.here.end;
+        let end = self.local_directory.end;
         if end.epoch > leader_epoch {
             return Ok(Some(KafkasLog::LacksTheEnd));
         }
@@ -106,21 +106,21 @@ impl<'a> ControllerQuery<'a> {
         let topic = FetchTopic::default().with_topic_id(METADATA_TOPIC_ID).with_partitions(vec![next]);
         // No replica id is sent, because a follower's fetch would count for the high watermark.
         let request = FetchRequest::default()
-            .with_cluster_id(Some(StrBytes::from_string(self.here.cluster_id.clone())))
+            .with_cluster_id(Some(StrBytes::from_string(self.local_directory.cluster_id.clone())))
             .with_replica_id(BrokerId(NodeId::NONE.0))
             .with_max_wait_ms(0)
             .with_topics(vec![topic]);
-        compared(&connection.ask(&request, FETCH).await?)
+        interpret_fetch_response(&connection.ask(&request, FETCH).await?)
     }
 }
 
-fn compared(answer: &FetchResponse) -> Result<Option<KafkasLog>, ChannelError> {
+fn interpret_fetch_response(answer: &FetchResponse) -> Result<Option<KafkasLog>, ChannelError> {
     if answer.error_code == KafkaError::InconsistentClusterId.code() {
         return Ok(Some(KafkasLog::OfAnotherCluster));
     }
     check_authorized("Fetch", answer.error_code)?;
     let partition = answer.responses.first().and_then(|topic| topic.partitions.first());
-    let partition = partition.ok_or_else(|| ChannelError::passing("it answers Fetch without the metadata log"))?;
+    let partition = partition.ok_or_else(|| ChannelError::transient("it answers Fetch without the metadata log"))?;
     let no_longer = [KafkaError::NotLeaderOrFollower, KafkaError::FencedLeaderEpoch, KafkaError::UnknownLeaderEpoch];
     if no_longer.iter().any(|error| error.code() == partition.error_code) {
         return Ok(None);
@@ -128,7 +128,7 @@ fn compared(answer: &FetchResponse) -> Result<Option<KafkasLog>, ChannelError> {
     check_authorized("Fetch", partition.error_code)?;
     // If it answers with a snapshot, the log here is so old that Kafka's no longer reaches back to its end.
     let differs = partition.diverging_epoch != fetch_response::EpochEndOffset::default();
-    Ok(Some(if differs { KafkasLog::LacksTheEnd } else { KafkasLog::GoesOn }))
+    Ok(Some(if differs { KafkasLog::LacksTheEnd } else { KafkasLog::ExtendsOurs }))
 }
 
 fn check_authorized(request: &str, code: i16) -> Result<(), ChannelError> {
@@ -136,5 +136,5 @@ fn check_authorized(request: &str, code: i16) -> Result<(), ChannelError> {
         return Ok(());
     }
     let name = KafkaError::of_code(code).map_or_else(|| format!("error {code}"), |error| error.name().to_owned());
-    Err(ChannelError::passing(format!("it answers {request} with {name}")))
+    Err(ChannelError::transient(format!("it answers {request} with {name}")))
 }

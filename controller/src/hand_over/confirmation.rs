@@ -40,7 +40,7 @@ pub struct HandOverOutcome {
 /// What a directory contained when it was handed over.
 struct HandOverBaseline {
     directory: PathBuf,
-    given: HandOverRecord,
+    record: HandOverRecord,
     image: MetadataImage,
 }
 
@@ -50,12 +50,12 @@ impl HandOverBaseline {
             Failure::failed(format!("{} was not handed over", directory.display())).next("check that path")
         })?;
         let image = LogOnDisk::read(directory, Some(Offset(given.end_offset)))?.image;
-        Ok(Self { directory: directory.to_owned(), given, image })
+        Ok(Self { directory: directory.to_owned(), record: given, image })
     }
 
     /// Refuses a leader that was elected by other voters than those to which the log was handed over, because the rest
     /// may elect a second one.
-    fn has_its_voters(&self, leader: NodeId) -> Result<(), Failure> {
+    fn check_voters(&self, leader: NodeId) -> Result<(), Failure> {
         // Once the voters are in the log (KIP-853), the file does not name them.
         let now = read_quorum_state(&self.directory)?.voters;
         let path = self.directory.join(KAFKA_PROPERTIES);
@@ -84,9 +84,9 @@ impl HandOverBaseline {
     }
 
     /// The present leader and its epoch, if there has been one since the hand-over.
-    fn led_by(&self) -> Option<(NodeId, i32)> {
+    fn read_new_leader(&self) -> Option<(NodeId, i32)> {
         let found = read_quorum_state(&self.directory).ok()?;
-        Some((found.leader?, found.leader_epoch.0)).filter(|(_, epoch)| *epoch > self.given.epoch)
+        Some((found.leader?, found.leader_epoch.0)).filter(|(_, epoch)| *epoch > self.record.epoch)
     }
 }
 
@@ -104,7 +104,7 @@ pub async fn confirm_hand_over(
     let (began, deadline) = (Instant::now(), Instant::now() + within);
     let before = HandOverBaseline::read(directory)?;
     let (leader, epoch) = loop {
-        match before.led_by() {
+        match before.read_new_leader() {
             Some(led) => break led,
             None if Instant::now() > deadline => {
                 return Err(Failure::failed("Apache Kafka's controllers do not lead")
@@ -120,17 +120,17 @@ pub async fn confirm_hand_over(
         }
     };
     let led_after_seconds = began.elapsed().as_secs_f64();
-    before.has_its_voters(leader)?;
-    let now = LogOnDisk::read(directory, Some(Offset(before.given.end_offset)))?.image;
+    before.check_voters(leader)?;
+    let now = LogOnDisk::read(directory, Some(Offset(before.record.end_offset)))?.image;
     if !now.same_metadata(&before.image) {
         return Err(Failure::damaged("Kafka's log is not the one that was handed over")
-            .why(format!("its records below offset {} differ", before.given.end_offset))
+            .why(format!("its records below offset {} differ", before.record.end_offset))
             .next(format!("stop Kafka's controllers, and keep {} as it is", directory.display())));
     }
     let expected = before.image.topics().all_partitions().filter(|(_, partition)| partition.leader.is_some()).count();
     loop {
-        let asked = ask(&before.image, security).await;
-        let told = asked.as_ref().map(online);
+        let asked = fetch_metadata(&before.image, security).await;
+        let told = asked.as_ref().map(count_partitions);
         match told {
             Ok((partitions, online)) if online >= expected => {
                 return Ok(HandOverOutcome {
@@ -164,9 +164,9 @@ pub async fn confirm_hand_over(
     }
 }
 
-/// The metadata that the first broker to answer reports to clients. Its fullest answer counts, because at some listeners we are a user
+/// The metadata that the first broker to answer reports to clients. Its most complete answer counts, because on some listeners we are a user
 /// from whom it hides topics.
-async fn ask(image: &MetadataImage, security: &ChannelSecurity) -> Result<MetadataResponse, ChannelError> {
+async fn fetch_metadata(image: &MetadataImage, security: &ChannelSecurity) -> Result<MetadataResponse, ChannelError> {
     let request = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
     let mut reason = "none is registered".to_owned();
     let brokers = image.cluster().brokers().filter(|(_, broker)| !broker.fenced);
@@ -189,11 +189,11 @@ async fn ask(image: &MetadataImage, security: &ChannelSecurity) -> Result<Metada
             return Ok(answer);
         }
     }
-    Err(ChannelError::passing(reason))
+    Err(ChannelError::transient(reason))
 }
 
 /// How many partitions there are, and how many have a leader.
-fn online(answer: &MetadataResponse) -> (usize, usize) {
+fn count_partitions(answer: &MetadataResponse) -> (usize, usize) {
     let partitions = || answer.topics.iter().flat_map(|topic| &topic.partitions);
     let led = partitions().filter(|partition| partition.error_code == 0 && partition.leader_id.0 >= 0);
     (partitions().count(), led.count())

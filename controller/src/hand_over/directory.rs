@@ -15,10 +15,10 @@ use crate::failure::{Failure, OperatorAction};
 use crate::{DirectoryHold, LogOnDisk, audit};
 
 /// The folder for our own files after a hand-over.
-pub const APART: &str = "before-hand-over";
+pub const SET_ASIDE_DIR: &str = "before-hand-over";
 
-/// The note about the hand-over.
-const NOTE: &str = "hand-over.json";
+/// The file that holds the `HandOverRecord`.
+const RECORD_FILE: &str = "hand-over.json";
 /// The Raft log, without which none of our controllers starts.
 const RAFT: &str = "raft";
 /// The cache, which can be rebuilt. Damaged ones that were set aside have the same prefix.
@@ -35,8 +35,8 @@ pub struct HandOverRecord {
     pub taken_back: bool,
 }
 
-fn apart(data_dir: &Path) -> PathBuf {
-    data_dir.join(APART)
+fn set_aside_dir(data_dir: &Path) -> PathBuf {
+    data_dir.join(SET_ASIDE_DIR)
 }
 
 fn failed(what: &str, path: &Path) -> impl Fn(io::Error) -> Failure {
@@ -54,7 +54,7 @@ impl HandOverRecord {
     /// # Errors
     /// The note can't be read.
     pub fn read(data_dir: &Path) -> Result<Option<Self>, Failure> {
-        let path = apart(data_dir).join(NOTE);
+        let path = set_aside_dir(data_dir).join(RECORD_FILE);
         match fs::read(&path) {
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
             Err(error) => Err(failed("read", &path)(error)),
@@ -67,8 +67,8 @@ impl HandOverRecord {
     }
 
     /// Whether the directory is Kafka's now.
-    pub fn is_given(data_dir: &Path) -> bool {
-        apart(data_dir).join(RAFT).exists()
+    pub fn is_handed_over(data_dir: &Path) -> bool {
+        set_aside_dir(data_dir).join(RAFT).exists()
     }
 
     /// Refuses to start one of our controllers in a directory that is Kafka's.
@@ -76,7 +76,7 @@ impl HandOverRecord {
     /// # Errors
     /// Blocked, if it is.
     pub fn check(data_dir: &Path) -> Result<(), Failure> {
-        if !Self::is_given(data_dir) {
+        if !Self::is_handed_over(data_dir) {
             return Ok(());
         }
         let path = data_dir.display();
@@ -90,9 +90,9 @@ impl HandOverRecord {
     ///
     /// # Errors
     /// A process holds it, or it can't be changed. Then it is still ours.
-    pub fn give(data_dir: &Path) -> Result<Self, Failure> {
+    pub fn hand_over(data_dir: &Path) -> Result<Self, Failure> {
         let _hold = DirectoryHold::take(data_dir)?;
-        if let (true, Some(noted)) = (Self::is_given(data_dir), Self::read(data_dir)?) {
+        if let (true, Some(noted)) = (Self::is_handed_over(data_dir), Self::read(data_dir)?) {
             return Ok(noted);
         }
         let noted = Self::capture(data_dir)?;
@@ -103,8 +103,8 @@ impl HandOverRecord {
                 remove(&entry.path())?;
             }
         }
-        move_to(&data_dir.join(RAFT), &apart(data_dir).join(RAFT))?;
-        move_to(&data_dir.join(audit::FILE), &apart(data_dir).join(audit::FILE))?;
+        move_to(&data_dir.join(RAFT), &set_aside_dir(data_dir).join(RAFT))?;
+        move_to(&data_dir.join(audit::FILE), &set_aside_dir(data_dir).join(audit::FILE))?;
         Ok(noted)
     }
 
@@ -113,18 +113,18 @@ impl HandOverRecord {
     /// hand-over all the same, and its controller must not stop because of that.
     ///
     /// # Errors
-    /// As [`Self::may_be_taken_back`]; or it can't be changed.
+    /// As [`Self::check_take_back`]; or it can't be changed.
     pub fn take_back(data_dir: &Path) -> Result<bool, Failure> {
-        Self::may_be_taken_back(data_dir)?;
+        Self::check_take_back(data_dir)?;
         let _hold = DirectoryHold::take(data_dir)?;
-        let given = Self::is_given(data_dir);
+        let given = Self::is_handed_over(data_dir);
         let noted = match Self::read(data_dir)? {
             Some(noted) => noted,
             None => Self::capture(data_dir)?,
         };
         Self { taken_back: true, ..noted }.write(data_dir)?;
-        move_to(&apart(data_dir).join(audit::FILE), &data_dir.join(audit::FILE))?;
-        move_to(&apart(data_dir).join(RAFT), &data_dir.join(RAFT))?;
+        move_to(&set_aside_dir(data_dir).join(audit::FILE), &data_dir.join(audit::FILE))?;
+        move_to(&set_aside_dir(data_dir).join(RAFT), &data_dir.join(RAFT))?;
         Ok(given)
     }
 
@@ -132,10 +132,10 @@ impl HandOverRecord {
     ///
     /// # Errors
     /// Blocked: Kafka runs or has run there. Failed: the directory can't be read.
-    pub fn may_be_taken_back(data_dir: &Path) -> Result<(), Failure> {
+    pub fn check_take_back(data_dir: &Path) -> Result<(), Failure> {
         let _hold = DirectoryHold::take(data_dir)?;
         let path = data_dir.display();
-        if let (true, Some(noted)) = (Self::is_given(data_dir), Self::read(data_dir)?) {
+        if let (true, Some(noted)) = (Self::is_handed_over(data_dir), Self::read(data_dir)?) {
             let now = Self::capture(data_dir)?;
             if now.end_offset != noted.end_offset || now.epoch != noted.epoch {
                 return Err(Failure::blocked(format!("{path} can't be taken back: Apache Kafka has started on it"))
@@ -158,18 +158,18 @@ impl HandOverRecord {
         Ok(Self { end_offset: end_offset.0, epoch: read_epoch(data_dir)?.0, taken_back: false })
     }
 
-    /// Removes the note that the directory was handed over.
+    /// Removes the folder of set-aside files, including the hand-over record.
     ///
     /// # Errors
     /// The note can't be removed.
     pub(crate) fn forget(data_dir: &Path) -> Result<(), Failure> {
-        remove(&apart(data_dir))
+        remove(&set_aside_dir(data_dir))
     }
 
     fn write(&self, data_dir: &Path) -> Result<(), Failure> {
-        let folder = apart(data_dir);
+        let folder = set_aside_dir(data_dir);
         fs::create_dir_all(&folder).map_err(failed("make", &folder))?;
-        let path = folder.join(NOTE);
+        let path = folder.join(RECORD_FILE);
         let text = serde_json::to_string_pretty(self).unwrap_or_default();
         write_private(&path, &text).map_err(failed("write", &path))
     }
@@ -222,7 +222,7 @@ mod tests {
         KraftLog::format(&dir, NodeId(3000), "c", MetadataVersion::V3_9_IV0).unwrap();
         let log = open(&dir).await.unwrap();
         log.bootstrap(MetadataVersion::V3_9_IV0, ZkMigrationState::None).await.unwrap();
-        assert_eq!(HandOverRecord::give(&dir).unwrap_err().exit(), ExitStatus::Blocked, "a process holds it");
+        assert_eq!(HandOverRecord::hand_over(&dir).unwrap_err().exit(), ExitStatus::Blocked, "a process holds it");
         let end = log.image().position().end_offset;
         log.shutdown().await.unwrap();
         HandOverRecord::check(&dir).unwrap();
@@ -230,9 +230,9 @@ mod tests {
         HandOverRecord::check(&dir).unwrap();
 
         fs::create_dir(dir.join("cache.damaged-1")).unwrap();
-        let given = HandOverRecord::give(&dir).unwrap();
+        let given = HandOverRecord::hand_over(&dir).unwrap();
         assert_eq!(given.end_offset, end.0);
-        assert_eq!(HandOverRecord::give(&dir).unwrap(), given);
+        assert_eq!(HandOverRecord::hand_over(&dir).unwrap(), given);
         for ours in ["raft", "cache", "cache.damaged-1"] {
             assert!(!dir.join(ours).exists(), "{ours}");
         }
@@ -255,7 +255,7 @@ mod tests {
         let dir = outer.path().join("d");
         KraftLog::format(&dir, NodeId(3000), "c", MetadataVersion::V3_9_IV0).unwrap();
         open(&dir).await.unwrap().shutdown().await.unwrap();
-        let given = HandOverRecord::give(&dir).unwrap();
+        let given = HandOverRecord::hand_over(&dir).unwrap();
         let file = dir.join("__cluster_metadata-0/quorum-state");
         let text = fs::read_to_string(&file).unwrap();
         let (old, new) = (format!("\"leaderEpoch\":{}", given.epoch), format!("\"leaderEpoch\":{}", given.epoch + 1));
@@ -264,6 +264,6 @@ mod tests {
         let refused = HandOverRecord::take_back(&dir).unwrap_err();
         assert_eq!(refused.exit(), ExitStatus::Blocked);
         assert!(refused.to_string().contains("has started on it"), "{refused}");
-        assert!(HandOverRecord::is_given(&dir));
+        assert!(HandOverRecord::is_handed_over(&dir));
     }
 }

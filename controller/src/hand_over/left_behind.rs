@@ -53,20 +53,20 @@ pub(super) struct LeftBehindDirectory {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ControllerProbe {
     /// Nothing, or nothing that behaves like a controller: the reason.
-    None(String),
+    NoAnswer(String),
     /// One of our controllers.
     Ours,
     /// One of Kafka's controllers, which does not lead.
-    Kafkas,
+    KafkaNonLeader,
     /// One of Kafka's controllers, which leads: its voters, and how its log compares with the one here.
-    Leads(BTreeSet<NodeId>, KafkasLog),
+    KafkaLeader(BTreeSet<NodeId>, KafkasLog),
 }
 
 /// How the log of Kafka's leader compares with the one here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum KafkasLog {
-    /// It goes on where the one here ends.
-    GoesOn,
+    /// It contains the local log, and continues from its end.
+    ExtendsOurs,
     /// It has other records at that place, or none.
     LacksTheEnd,
     /// It belongs to another cluster.
@@ -78,8 +78,8 @@ pub(super) enum KafkasLog {
 ///
 /// # Errors
 /// Blocked, with what answers instead; or the configuration for Kafka's controller can't be read.
-pub async fn may_follow(data_dir: &DataDir) -> Result<(), Failure> {
-    if HandOverRecord::is_given(&data_dir.path) {
+pub async fn check_left_behind(data_dir: &DataDir) -> Result<(), Failure> {
+    if HandOverRecord::is_handed_over(&data_dir.path) {
         return Ok(());
     }
     let path = data_dir.path.join(KAFKA_PROPERTIES);
@@ -124,8 +124,8 @@ pub async fn may_follow(data_dir: &DataDir) -> Result<(), Failure> {
         let asked = others.iter().map(|(id, address)| async { (**id, asking.ask(address).await) });
         let answers: BTreeMap<NodeId, ControllerProbe> = futures::future::join_all(asked).await.into_iter().collect();
         // They elect a leader as soon as a majority has started.
-        let may_be_electing = answers.values().any(|answer| *answer == ControllerProbe::Kafkas)
-            && !answers.values().any(|answer| matches!(answer, ControllerProbe::Leads(..)));
+        let may_be_electing = answers.values().any(|answer| *answer == ControllerProbe::KafkaNonLeader)
+            && !answers.values().any(|answer| matches!(answer, ControllerProbe::KafkaLeader(..)));
         if !may_be_electing || Instant::now() > deadline {
             return assess_directory(&left_behind, &answers).map_err(refused);
         }
@@ -154,7 +154,7 @@ fn assess_directory(here: &LeftBehindDirectory, answers: &BTreeMap<NodeId, Contr
     }
     let mut leads = false;
     for (id, answer) in answers {
-        if let ControllerProbe::Leads(voters, log) = answer {
+        if let ControllerProbe::KafkaLeader(voters, log) = answer {
             compare_with_leader(here, *id, voters, *log)?;
             leads = true;
         }
@@ -163,9 +163,9 @@ fn assess_directory(here: &LeftBehindDirectory, answers: &BTreeMap<NodeId, Contr
         return Ok(());
     }
     let told = answers.iter().map(|(id, answer)| match answer {
-        ControllerProbe::None(reason) => format!("controller {id}: {reason}"),
+        ControllerProbe::NoAnswer(reason) => format!("controller {id}: {reason}"),
         ControllerProbe::Ours => format!("controller {id} is one of zk2kraft's, not Kafka's"),
-        ControllerProbe::Kafkas | ControllerProbe::Leads(..) => {
+        ControllerProbe::KafkaNonLeader | ControllerProbe::KafkaLeader(..) => {
             format!("controller {id} is Kafka's, but does not lead")
         }
     });

@@ -6,7 +6,7 @@
 //! - [`HandOverRecord`] is a data directory that was handed over: our own files are set aside in it, and it can be taken
 //!   back until Kafka has started;
 //! - [`HandedOverDirectories`] finds which directories are handed over, and what is to be done about the rest;
-//! - [`may_follow`] decides whether one that was left behind can be handed over as well;
+//! - [`check_left_behind`] decides whether one that was left behind can be handed over as well;
 //! - [`confirm_hand_over`] waits for Kafka's controllers, and checks that the cluster is unchanged.
 //!
 //! The quorum's seal ([`crate::Controller::hand_over`]) makes every directory complete before it is handed over.
@@ -21,11 +21,11 @@ mod reopen;
 mod successor;
 
 pub use self::confirmation::{HandOverOutcome, confirm_hand_over};
-pub use self::directory::{APART, HandOverRecord};
-pub use self::left_behind::may_follow;
+pub use self::directory::{HandOverRecord, SET_ASIDE_DIR};
+pub use self::left_behind::check_left_behind;
 pub use self::ownership::HandedOverDirectories;
 pub use self::readiness::{HandOverFacts, HandOverVerdict, assess_hand_over};
-pub(crate) use self::reopen::open_again;
+pub(crate) use self::reopen::reopen_log;
 pub use self::successor::{KAFKA_PROPERTIES, SuccessorConfig};
 pub(crate) use self::successor::{OwnPrincipal, find_own_principal, find_uncertified_host};
 pub use kafka_config::kraft_mode::KafkaRelease;

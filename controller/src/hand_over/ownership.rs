@@ -24,7 +24,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HandedOverDirectories {
     /// Directories that are Apache Kafka's.
-    pub kafkas: Vec<PathBuf>,
+    pub handed_over: Vec<PathBuf>,
     /// Directories that are still ours.
     pub ours: Vec<PathBuf>,
 }
@@ -32,8 +32,8 @@ pub struct HandedOverDirectories {
 impl HandedOverDirectories {
     /// Sorts these directories by owner.
     pub fn of(directories: &[PathBuf]) -> Self {
-        let (kafkas, ours) = directories.iter().cloned().partition(|dir| HandOverRecord::is_given(dir));
-        Self { kafkas, ours }
+        let (kafkas, ours) = directories.iter().cloned().partition(|dir| HandOverRecord::is_handed_over(dir));
+        Self { handed_over: kafkas, ours }
     }
 
     /// Waits until all of them are Kafka's, or until the controllers of the rest have stopped without handing them
@@ -55,7 +55,7 @@ impl HandedOverDirectories {
 
     /// Whether the directories that are Kafka's are enough for a leader, if there are no other controllers.
     pub fn is_majority(&self) -> bool {
-        self.kafkas.len() > self.ours.len()
+        self.handed_over.len() > self.ours.len()
     }
 
     /// Fails with what to do, unless every directory is Kafka's.
@@ -85,7 +85,7 @@ impl HandedOverDirectories {
             );
             return Err(by_hand(failure, "if Kafka's controllers already lead on the other machines, stop it and"));
         }
-        let starts = self.kafkas.iter().map(|dir| dir.join(KAFKA_PROPERTIES).display().to_string());
+        let starts = self.handed_over.iter().map(|dir| dir.join(KAFKA_PROPERTIES).display().to_string());
         let failure = starts.fold(failure, |failure, file| {
             failure.next(format!("start Kafka's controller now: bin/kafka-server-start.sh {file}"))
         });
@@ -99,7 +99,7 @@ mod tests {
 
     fn failure(kafkas: usize, ours: usize) -> Option<String> {
         let dirs = |what: &str, count| (0..count).map(|number| PathBuf::from(format!("{what}-{number}"))).collect();
-        let given = HandedOverDirectories { kafkas: dirs("kafkas", kafkas), ours: dirs("ours", ours) };
+        let given = HandedOverDirectories { handed_over: dirs("kafkas", kafkas), ours: dirs("ours", ours) };
         given.check().err().map(|failure| format!("{failure:#}"))
     }
 

@@ -28,7 +28,7 @@ pub struct HandOverFacts<'a> {
     pub authorizer: Option<&'a AclAuthorizer>,
 }
 
-/// The result.
+/// The blockers and notes for a hand-over.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct HandOverVerdict {
     /// What stands in the way, each with what to do.
@@ -38,8 +38,8 @@ pub struct HandOverVerdict {
 }
 
 /// Finds all blockers and notes at once. Pure.
-pub fn assess_hand_over(standing: &HandOverFacts<'_>) -> HandOverVerdict {
-    let HandOverFacts { image, release, .. } = standing;
+pub fn assess_hand_over(hand_over_facts: &HandOverFacts<'_>) -> HandOverVerdict {
+    let HandOverFacts { image, release, .. } = hand_over_facts;
     let mut judgement = HandOverVerdict::default();
     let state = image.zk_migration_state();
     if state != ZkMigrationState::PostMigration {
@@ -54,43 +54,43 @@ pub fn assess_hand_over(standing: &HandOverFacts<'_>) -> HandOverVerdict {
     }
     check_brokers(image, &mut judgement);
     check_configs(image, *release, &mut judgement);
-    check_successor(standing, &mut judgement);
+    check_successor(hand_over_facts, &mut judgement);
     judgement
 }
 
 fn check_brokers(image: &MetadataImage, judgement: &mut HandOverVerdict) {
-    let (mut fenced, mut there) = (Vec::new(), 0);
+    let (mut fenced, mut unfenced_count) = (Vec::new(), 0);
     for (id, broker) in image.cluster().brokers() {
         if broker.is_migrating_zk_broker {
             judgement.blockers.push(format!("broker {id} is registered in ZooKeeper mode: restart it in KRaft mode"));
         }
-        there += usize::from(!broker.fenced);
+        unfenced_count += usize::from(!broker.fenced);
         if broker.fenced {
             fenced.push(format!("broker {id}"));
         }
     }
-    if there == 0 {
+    if unfenced_count == 0 {
         judgement.notes.push("no broker is running, so the controllers' settings were not compared".to_owned());
     }
-    judgement.notes.extend(named(fenced).map(|who| {
+    judgement.notes.extend(list_with_verb(fenced).map(|who| {
         format!(
             "{who} fenced: no heartbeat was received lately. Remove one that has left for good with `kafka-cluster.sh unregister`, \
              because metadata.version can't be raised beyond the release that it ran last"
         )
     }));
     let unregistered = image.topics().tally().brokers().filter(|id| image.cluster().broker(*id).is_none());
-    let unregistered = named(unregistered.map(|id| format!("broker {id}")).collect());
+    let unregistered = list_with_verb(unregistered.map(|id| format!("broker {id}")).collect());
     judgement.notes.extend(unregistered.map(|who| format!("{who} assigned replicas, but not registered")));
     let leaderless = image.topics().all_partitions().filter(|(_, partition)| partition.leader.is_none());
     let leaderless = leaderless
         .map(|(key, _)| format!("{}-{}", image.topics().name(key.topic_id).map_or("", |name| name), key.partition));
-    judgement
-        .notes
-        .extend(named(leaderless.collect()).map(|which| format!("{which} without a leader, and will remain so")));
+    judgement.notes.extend(
+        list_with_verb(leaderless.collect()).map(|which| format!("{which} without a leader, and will remain so")),
+    );
 }
 
 /// "a, b and 7 more are"; `None` for an empty list.
-fn named(mut all: Vec<String>) -> Option<String> {
+fn list_with_verb(mut all: Vec<String>) -> Option<String> {
     let count = all.len();
     all.truncate(NAMED_MAX);
     let more = if count > NAMED_MAX { format!(" and {} more", count - NAMED_MAX) } else { String::new() };
@@ -116,13 +116,13 @@ fn check_successor(standing: &HandOverFacts<'_>, judgement: &mut HandOverVerdict
         );
         return;
     };
-    let told = successor.voters();
-    if told != *standing.voters {
+    let configured_voters = successor.voters();
+    if configured_voters != *standing.voters {
         let ids = |ids: &BTreeSet<NodeId>| ids.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ");
         judgement.blockers.push(format!(
             "Kafka's controllers would be configured with the voters {}, but the quorum has {}: restart our \
              controllers one by one with a controller.quorum.voters that names all of these",
-            ids(&told),
+            ids(&configured_voters),
             ids(standing.voters)
         ));
     }

@@ -12,7 +12,7 @@ const REOPEN_PAUSE: Duration = Duration::from_millis(200);
 /// Opens the log again in a directory that was taken back from Kafka, once this controller leads. Runs until this
 /// controller knows that the log is open, and only then removes the note: after an earlier restart it must not take the
 /// undone hand-over for a valid one.
-pub(crate) async fn open_again(log: std::sync::Arc<dyn QuorumLog>, data_dir: std::path::PathBuf) {
+pub(crate) async fn reopen_log(log: std::sync::Arc<dyn QuorumLog>, data_dir: std::path::PathBuf) {
     let own = log.node_id();
     while log.seal() != Some(QuorumSeal::HandOverUndone) {
         let Ok(now) = log.wait_for_leadership(None).await else { return };
@@ -58,13 +58,13 @@ mod on_files {
         };
         for rollback in [QuorumSeal::RollbackBegun, QuorumSeal::RolledBack] {
             seal(rollback).await;
-            timeout(3 * REOPEN_PAUSE, open_again(Arc::<KraftLog>::clone(&log), folder.path().to_owned()))
+            timeout(3 * REOPEN_PAUSE, reopen_log(Arc::<KraftLog>::clone(&log), folder.path().to_owned()))
                 .await
                 .unwrap_err();
             assert_eq!(log.seal(), Some(rollback));
         }
         seal(QuorumSeal::HandedOver).await;
-        open_again(Arc::<KraftLog>::clone(&log), folder.path().to_owned()).await;
+        reopen_log(Arc::<KraftLog>::clone(&log), folder.path().to_owned()).await;
         assert!(!log.is_sealed());
     }
 }

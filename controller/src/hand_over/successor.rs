@@ -55,7 +55,9 @@ impl SuccessorConfig {
             config: config.clone(),
             missing: Vec::new(),
         };
-        if settings.protocol.is_some_and(|it| it.tls) && ours.at_listener(name, "ssl.truststore.location").is_none() {
+        if settings.protocol.is_some_and(|it| it.tls)
+            && ours.get_for_listener(name, "ssl.truststore.location").is_none()
+        {
             successor.missing.push(format!(
                     "{prefix}.ssl.truststore.type=PEM and {prefix}.ssl.truststore.location with the authorities that signed the controllers' \
                      certificates: Kafka's controllers connect to each other"
@@ -88,7 +90,7 @@ impl SuccessorConfig {
         voters.unwrap_or_default().0.into_keys().collect()
     }
 
-    /// Its host, if its certificate does not name that. The certificate is read now, because it may have been replaced since the start.
+    /// This controller's host, if its certificate does not name it. The certificate is read now, because it may have been replaced since the start.
     pub(super) fn find_uncertified_host(&self) -> Option<String> {
         find_uncertified_host(&self.config.quorum, Some(self.config.node_id))
     }
@@ -150,7 +152,7 @@ pub(crate) fn find_own_principal(quorum: &QuorumConfig) -> Result<OwnPrincipal, 
 /// id, it is enough that it names any of them. A certificate that can't be read is refused when a controller starts.
 pub(crate) fn find_uncertified_host(quorum: &QuorumConfig, id: Option<NodeId>) -> Option<String> {
     let (properties, name) = (&quorum.properties, &quorum.listener_name);
-    let is_verified = properties.at_listener(name, VERIFY_HOST).is_none_or(|it| !it.trim().is_empty());
+    let is_verified = properties.get_for_listener(name, VERIFY_HOST).is_none_or(|it| !it.trim().is_empty());
     let files = listener_files(properties, name).ok().flatten().filter(|_| is_verified)?;
     let voters = quorum.voters.as_ref()?.0.iter().filter(|(voter, _)| id.is_none_or(|id| id == **voter));
     let hosts: Vec<_> = voters.filter_map(|(_, address)| Some(split_address(address)?.0)).collect();
@@ -162,7 +164,7 @@ fn select(all: &Properties, is_kept: impl Fn(&str) -> bool) -> Properties {
     all.iter().filter(|(key, _)| is_kept(key)).fold(Properties::new(), |kept, (key, value)| kept.with(key, value))
 }
 
-/// Leaves out what is about the brokers' listeners too, and spells out what we have a default for and Kafka does not.
+/// Drops our keys, ZooKeeper's and those of the brokers' listeners, and writes out the settings for which only we have a default.
 fn convert_file(config: &ControllerConfig, protocol: SecurityProtocol) -> Properties {
     let (quorum, name) = (&config.quorum, &config.quorum.listener_name);
     let own_prefix = format!("listener.name.{}.", name.to_lowercase());

@@ -27,7 +27,7 @@ impl MetadataCensus {
             topics: topics.len(),
             partitions: topics.partition_count(),
             offline: unsettled.filter(|partition| partition.leader.is_none()).count(),
-            not_preferred: topics.tally().not_preferred(),
+            not_preferred: topics.tally().non_preferred_leader_count(),
             ..Self::default()
         };
         for (id, broker) in image.cluster().brokers() {

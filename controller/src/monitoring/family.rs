@@ -15,7 +15,7 @@ pub struct MetricFamily {
     /// What it measures, in a sentence without a full stop.
     pub help: &'static str,
     /// Whether it only grows.
-    pub counts: bool,
+    pub is_counter: bool,
     /// The values, each with its labels; empty while they are unknown.
     pub values: Vec<(Vec<(&'static str, String)>, f64)>,
 }
@@ -28,7 +28,7 @@ impl MetricFamily {
 
     /// A value that only grows.
     pub(crate) fn counter(name: &'static str, help: &'static str, value: Option<f64>) -> Self {
-        Self { counts: true, ..Self::gauge(name, help, value) }
+        Self { is_counter: true, ..Self::gauge(name, help, value) }
     }
 
     /// The present one of several states, as the value 1 with the state as a label.
@@ -41,7 +41,7 @@ impl MetricFamily {
         help: &'static str,
         values: impl IntoIterator<Item = (Vec<(&'static str, String)>, f64)>,
     ) -> Self {
-        Self { name, help, counts: false, values: values.into_iter().collect() }
+        Self { name, help, is_counter: false, values: values.into_iter().collect() }
     }
 }
 
@@ -50,7 +50,9 @@ struct MetricCollector(Vec<MetricFamily>);
 
 impl Collector for MetricCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        for MetricFamily { name, help, counts, values } in self.0.iter().filter(|family| !family.values.is_empty()) {
+        for MetricFamily { name, help, is_counter: counts, values } in
+            self.0.iter().filter(|family| !family.values.is_empty())
+        {
             let kind = if *counts { MetricType::Counter } else { MetricType::Gauge };
             let mut metric = encoder.encode_descriptor(name, help, None, kind)?;
             let encode = |metric: &mut MetricEncoder<'_>, value: &f64| match counts {
@@ -69,7 +71,7 @@ impl Collector for MetricCollector {
 }
 
 /// The metrics in the format that Prometheus reads.
-pub(crate) fn exposition(families: Vec<MetricFamily>) -> Result<String, fmt::Error> {
+pub(crate) fn encode_metrics(families: Vec<MetricFamily>) -> Result<String, fmt::Error> {
     let mut registry = Registry::default();
     registry.register_collector(Box::new(MetricCollector(families)));
     let mut text = String::new();
@@ -83,7 +85,7 @@ mod tests {
 
     #[test]
     fn what_is_not_known_has_no_line() {
-        let text = exposition(vec![
+        let text = encode_metrics(vec![
             MetricFamily::gauge("known", "Known", Some(7.0)),
             MetricFamily::gauge("unknown", "Unknown", None),
             MetricFamily::counter("counted", "Counted", Some(2.0)),

@@ -23,30 +23,30 @@ pub(crate) struct RateSample {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RateWindow {
     /// Ascending; the first may be older than the window, so that there is something to compare with.
-    seen: VecDeque<(Duration, RateSample)>,
+    samples: VecDeque<(Duration, RateSample)>,
 }
 
 impl RateWindow {
     /// Adds the totals of one moment. Rates need at least one moment within the window.
-    pub(crate) fn observe(&mut self, now: Duration, progressed: RateSample) {
+    pub(crate) fn observe(&mut self, now: Duration, sample: RateSample) {
         // After a change of role the rates begin again.
-        if self.seen.back().is_some_and(|(_, last)| last.leads != progressed.leads) {
-            self.seen.clear();
+        if self.samples.back().is_some_and(|(_, last)| last.leads != sample.leads) {
+            self.samples.clear();
         }
-        while self.seen.get(1).is_some_and(|(at, _)| now.saturating_sub(*at) >= WINDOW) {
-            self.seen.pop_front();
+        while self.samples.get(1).is_some_and(|(at, _)| now.saturating_sub(*at) >= WINDOW) {
+            self.samples.pop_front();
         }
-        self.seen.push_back((now, progressed));
+        self.samples.push_back((now, sample));
     }
 
     fn span(&self) -> Option<(f64, &RateSample, &RateSample)> {
-        let ((from, first), (to, last)) = (self.seen.front()?, self.seen.back()?);
+        let ((from, first), (to, last)) = (self.samples.front()?, self.samples.back()?);
         let seconds = to.saturating_sub(*from).as_secs_f64();
         (seconds > 0.0).then_some((seconds, first, last))
     }
 
-    /// How many records a second came to the log while this controller leads, or while it does not.
-    pub(crate) fn records(&self, leads: bool) -> Option<f64> {
+    /// Records per second added to the log; `None` unless `leads` matches this controller's current role.
+    pub(crate) fn records_per_second(&self, leads: bool) -> Option<f64> {
         let (seconds, first, last) = self.span()?;
         (last.leads == leads).then(|| (last.log_end - first.log_end) as f64 / seconds)
     }
@@ -69,7 +69,7 @@ mod tests {
         let mut at = |second: u64, leads, log_end, count: u64| {
             let commits = CommitCounter { count, time: Duration::from_millis(10) * u32::try_from(count).unwrap() };
             rates.observe(Duration::from_secs(second), RateSample { leads, log_end, commits });
-            (rates.records(true), rates.records(false), rates.commit_latency())
+            (rates.records_per_second(true), rates.records_per_second(false), rates.commit_latency())
         };
         assert_eq!(at(0, true, 0, 0), (None, None, None));
         assert_eq!(at(10, true, 1000, 4), (Some(100.0), None, Some(Duration::from_millis(10))));

@@ -52,7 +52,7 @@ pub(crate) struct MemberReading {
 #[derive(Debug, Clone, Default)]
 pub struct MetricsReading {
     /// Whether it is the active controller.
-    pub(crate) acts: bool,
+    pub(crate) is_active: bool,
     pub(crate) role: RaftRole,
     pub(crate) leader: Option<i32>,
     pub(crate) epoch: i32,
@@ -113,7 +113,7 @@ impl MetricsReading {
     pub fn families(&self) -> Vec<MetricFamily> {
         let mut families = self.controller();
         families.extend(self.raft());
-        families.extend(self.own());
+        families.extend(self.zk2kraft_metrics());
         families
     }
 
@@ -122,7 +122,7 @@ impl MetricsReading {
         let counted = |name, help, count: fn(&MetadataCensus) -> usize| {
             MetricFamily::gauge(name, help, self.census.as_ref().map(|census| number(count(census))))
         };
-        let acts = Some(f64::from(u8::from(self.acts)));
+        let acts = Some(f64::from(u8::from(self.is_active)));
         vec![
             MetricFamily::gauge(
                 "kafka_controller_kafkacontroller_activecontrollercount",
@@ -227,7 +227,7 @@ impl MetricsReading {
         ]
     }
 
-    fn own(&self) -> Vec<MetricFamily> {
+    fn zk2kraft_metrics(&self) -> Vec<MetricFamily> {
         let count = |count: Option<usize>| count.map(|count| count as f64);
         let of_members = |value: fn(&MemberReading) -> Option<f64>| {
             self.members
@@ -313,7 +313,7 @@ mod tests {
     const DASHBOARD: &str = include_str!("../../../zk2kraft/package/monitoring/dashboard.json");
 
     fn values(reading: &MetricsReading) -> Vec<String> {
-        let text = super::super::family::exposition(reading.families()).unwrap();
+        let text = super::super::family::encode_metrics(reading.families()).unwrap();
         text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect()
     }
 

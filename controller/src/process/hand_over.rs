@@ -89,7 +89,7 @@ impl Controller {
             blockers.extend(settings.find_blockers(&*self.log, despite_brokers).await);
         }
         let silent_max = Duration::from_millis(SILENT_MS);
-        let (there, away): (Vec<_>, Vec<_>) =
+        let (reachable, away): (Vec<_>, Vec<_>) =
             quorum.members.iter().partition(|member| member.silent.is_some_and(|silent| silent < silent_max));
         if !quorum.has_majority() {
             blockers.push("no majority of the controllers is running: start those that are missing".to_owned());
@@ -97,7 +97,7 @@ impl Controller {
         let ids = |members: &[&store_kraft::QuorumMember]| {
             members.iter().map(|member| member.id).collect::<BTreeSet<NodeId>>()
         };
-        let (there, mut left_behind) = (ids(&there), ids(&away));
+        let (there, mut left_behind) = (ids(&reachable), ids(&away));
         let uncompared = quorum.members.iter().filter(|it| it.announcement.is_none() || left_behind.contains(&it.id));
         notes.extend(uncompared.map(|member| member.id).map(|id| {
             format!("the settings of controller {id} were not compared: check its kafka.properties against the others'")
@@ -124,7 +124,7 @@ impl Controller {
             return Ok(report(image.position().end_offset.0, there, left_behind));
         }
         // Lets a change that is under way finish.
-        let _turn = self.turns.turn.lock().await;
+        let _turn = self.write_locks.turn.lock().await;
         let several = quorum.members.len() > 1;
         if several {
             self.log.set_seal(Some(QuorumSeal::HandOverBegun)).await.map_err(|error| {
@@ -133,7 +133,7 @@ impl Controller {
                     .next_by(OperatorAction::ShowStatus, "run the same command again once a controller leads")
             })?;
         }
-        self.turns.closed.store(true, Ordering::SeqCst);
+        self.write_locks.closed.store(true, Ordering::SeqCst);
         self.suspend().await;
         let sealing = async {
             let end = self.log.end().await?;
@@ -146,7 +146,7 @@ impl Controller {
             Ok(end) => end,
             Err(error) => {
                 self.rollback_context
-                    .over
+                    .outcome
                     .send_replace(Some(Err(EndingError::new(format!("a hand-over was begun and failed: {error}")))));
                 return Err(Failure::from(error)
                     .while_doing(
@@ -163,7 +163,7 @@ impl Controller {
             tokio::time::sleep(COMMITTED_WITHIN).await;
             left_behind.extend(there.difference(&complete));
         }
-        self.rollback_context.over.send_replace(Some(Ok(ShutdownReason::HandedOver)));
+        self.rollback_context.outcome.send_replace(Some(Ok(ShutdownReason::HandedOver)));
         Ok(report(end, complete, left_behind))
     }
 

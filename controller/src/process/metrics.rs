@@ -11,13 +11,13 @@ use crate::takeover::StoredOrder;
 
 impl Controller {
     /// The totals so far, from which rates are calculated.
-    pub(super) fn progressed(&self) -> RateSample {
+    pub(super) fn rate_sample(&self) -> RateSample {
         let log_end = self.log.extent().end_offset.0;
         RateSample { leads: self.watch().borrow().leadership.is_some(), log_end, commits: self.log.commits() }
     }
 
     /// The present values. This goes through every partition.
-    pub(super) fn reading(&self, rates: &RateWindow) -> MetricsReading {
+    pub(super) fn read_metrics(&self, rates: &RateWindow) -> MetricsReading {
         let quorum = self.log.quorum();
         let (status, image) = (self.watch().borrow().clone(), self.log.image());
         let copied =
@@ -34,14 +34,14 @@ impl Controller {
         let lacking = served.iter().flatten().filter(|broker| !broker.lacks.is_empty()).count();
         let others = quorum.members.iter().filter(|member| member.id != self.data_dir.node_id);
         MetricsReading {
-            acts: status.leadership.is_some(),
+            is_active: status.leadership.is_some(),
             role,
             leader: quorum.leader.map(|leader| leader.0),
             epoch: quorum.epoch.0,
             voted_for: quorum.voted_for.map(|id| id.0),
             log_end,
-            append_rate: rates.records(true),
-            fetch_rate: rates.records(false),
+            append_rate: rates.records_per_second(true),
+            fetch_rate: rates.records_per_second(false),
             commit_latency: rates.commit_latency(),
             migration_state: image.zk_migration_state().code(),
             metadata_type: (log_end > 0)
@@ -63,7 +63,7 @@ impl Controller {
             unanswered: served.iter().flatten().filter_map(|broker| Some((broker.id, broker.unanswered_ms?))).collect(),
             held_back: leads.then(|| self.gate().waiting),
             foreign_writes: self.store.foreign_writes(),
-            unclean_elections: self.turns.unclean_elections.load(Ordering::Relaxed),
+            unclean_elections: self.write_locks.unclean_elections.load(Ordering::Relaxed),
             members: others
                 .map(|member| MemberReading {
                     id: member.id.0,

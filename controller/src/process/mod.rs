@@ -35,7 +35,7 @@ pub use self::monitoring_server::MonitoringServer;
 pub use self::rollback::roll_back_on_disk;
 pub use self::takeover::GoReport;
 use crate::changes::ChangeRules;
-use crate::compare::estimate;
+use crate::compare::estimate_znode_count;
 use crate::directory::data_dir::{DataDir, describe_holder};
 use crate::end_conditions::EndConditions;
 use crate::failure::{Failure, OperatorAction, run_blocking};
@@ -53,7 +53,7 @@ use crate::settings::SettingsCheck;
 use crate::takeover::TakeoverVerdict;
 
 /// Why a data directory was not opened. `of_several`: it belongs to one of several controllers.
-fn not_opened(error: Error, path: &Path, of_several: bool) -> Failure {
+fn explain_open_failure(error: Error, path: &Path, of_several: bool) -> Failure {
     if let Some(holder) = describe_holder(path) {
         return holder;
     }
@@ -99,11 +99,11 @@ pub struct Controller {
     /// Decides what may be written now.
     gate: Gate,
     /// Lets one writer in at a time. Closed while this controller itself rolls back or hands over, and afterwards.
-    turns: WriteLocks,
+    write_locks: WriteLocks,
     writer: MetadataWriter,
     rules: ChangeRules,
     /// The brokers' listeners at which clients find this controller as if it were a broker.
-    found_at: BTreeSet<String>,
+    relay_listeners: BTreeSet<String>,
     data_dir: DataDir,
     connector: Arc<dyn ZkConnector>,
     /// Everything that a rollback needs.
@@ -122,7 +122,7 @@ pub struct Controller {
     /// The Apache Kafka controller that would replace this one.
     successor: Option<SuccessorConfig>,
     settings: ZkSettings,
-    _attended: Vec<SupervisedTask>,
+    _supervised_tasks: Vec<SupervisedTask>,
     /// Answers brokers, until the controller stops.
     serving: parking_lot::Mutex<Option<(BrokerServer, SupervisedTask)>>,
 }
@@ -161,7 +161,7 @@ impl Controller {
                 run_blocking("the earlier logs were not looked at", move || Ok(find_ended_logs(&path))).await?;
         }
         let opened = KraftLog::open(log_options).await;
-        let log = opened.map_err(|error| not_opened(error, &data_dir.path, options.peers.is_some()))?;
+        let log = opened.map_err(|error| explain_open_failure(error, &data_dir.path, options.peers.is_some()))?;
         let recovery = log.recovery();
         for damage in [&recovery.torn_raft_log, &recovery.torn_kafka_log].into_iter().flatten() {
             tracing::info!("{damage}: it was cut off, and nothing that was acknowledged is lost");
@@ -242,6 +242,6 @@ impl Controller {
 
     /// About how many znodes are read by a walk over everything in the log.
     pub fn znodes_expected(&self) -> u64 {
-        estimate(&self.log.image())
+        estimate_znode_count(&self.log.image())
     }
 }

@@ -24,7 +24,7 @@ use super::Controller;
 use crate::control::ProgressReporter;
 use crate::failure::Failure;
 use crate::monitoring::RateWindow;
-use crate::monitoring::family::exposition;
+use crate::monitoring::family::encode_metrics;
 
 /// How many connections are served at a time; a further one displaces another.
 const CONNECTIONS_MAX: usize = 128;
@@ -100,7 +100,8 @@ async fn accept(listener: TcpListener, answering: Arc<MonitoringState>) {
             Ok((stream, client)) => {
                 // No slot is protected, so there is always one.
                 let Ok((slot, displaced)) = slots.take(client.ip()) else { continue };
-                let conversation = timeout(ANSWERED_WITHIN, converse(stream, client.ip(), Arc::clone(&answering)));
+                let conversation =
+                    timeout(ANSWERED_WITHIN, serve_http_connection(stream, client.ip(), Arc::clone(&answering)));
                 connections.spawn(async move {
                     tokio::select! {
                         ended = conversation => if ended.is_err() {
@@ -119,7 +120,7 @@ async fn accept(listener: TcpListener, answering: Arc<MonitoringState>) {
     }
 }
 
-async fn converse(stream: TcpStream, client: IpAddr, answering: Arc<MonitoringState>) {
+async fn serve_http_connection(stream: TcpStream, client: IpAddr, answering: Arc<MonitoringState>) {
     let service = service_fn(move |request| {
         let answering = Arc::clone(&answering);
         async move { Ok::<_, Infallible>(answering.answer(&request, client).await) }
@@ -142,7 +143,7 @@ impl MonitoringState {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let at = ticks.tick().await;
-            let progressed = self.controller.progressed();
+            let progressed = self.controller.rate_sample();
             self.rates().observe(at.saturating_duration_since(self.started), progressed);
         }
     }
@@ -162,12 +163,12 @@ impl MonitoringState {
                 let reading = tokio::task::spawn_blocking(move || {
                     let _turn = turn;
                     let rates = self.rates().clone();
-                    let reading = self.controller.reading(&rates);
+                    let reading = self.controller.read_metrics(&rates);
                     let is_finalized = reading.migration_state == ZkMigrationState::PostMigration.code();
                     self.controller.scrapers.record(client, is_finalized, Instant::now());
                     reading
                 });
-                match reading.await.ok().and_then(|reading| exposition(reading.families()).ok()) {
+                match reading.await.ok().and_then(|reading| encode_metrics(reading.families()).ok()) {
                     Some(metrics) => response(StatusCode::OK, prometheus_text::CONTENT_TYPE, metrics),
                     None => text(StatusCode::INTERNAL_SERVER_ERROR, "the metrics can't be written\n"),
                 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use broker_service::serve::alive;
+use broker_service::serve::live_zk_mode_brokers;
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
@@ -18,7 +18,7 @@ use crate::changes::{self};
 use crate::compare::{ComparisonDetail, ComparisonTarget, compare};
 use crate::control::{ChangeReport, ProgressReporter};
 use crate::failure::{Failure, NextStep, OperatorAction, list_mending_steps};
-use crate::quorum::{QuorumReport, lead, members_unchanged};
+use crate::quorum::{QuorumReport, explain_membership_failure, wait_until_active};
 use crate::report::modes::BrokerModes;
 use crate::report::refusal::reasons_of;
 use crate::report::{FinalizeChecks, FinalizeReport, SyncedReport, VerifyReport};
@@ -28,7 +28,7 @@ const SETTLE_MAX: Duration = Duration::from_secs(60);
 /// How many settings are compared again, because brokers may change them during a comparison.
 const CHANGING_MAX: usize = 10_000;
 /// How often they are compared again. A setting that a broker changes every few milliseconds still differs then.
-const LOOKS_AT_SETTINGS: u32 = 10;
+const SETTINGS_RECHECKS_MAX: u32 = 10;
 
 /// How long it may take to bring ZooKeeper in line with the log.
 const MEND_MAX: Duration = Duration::from_secs(1800);
@@ -40,13 +40,13 @@ impl Controller {
     /// # Errors
     /// The change breaks a rule, or can't be made now.
     pub async fn change(&self, change: &MetadataChange) -> Result<ChangeReport, Failure> {
-        lead(&*self.log).await?;
+        wait_until_active(&*self.log).await?;
         changes::check_ready(self.log.as_ref()).await?;
         let there = |image: &MetadataImage| match self.rules.serves {
-            true => alive(&self.handle, image),
+            true => live_zk_mode_brokers(&self.handle, image),
             false => self.watch().borrow().brokers.keys().copied().collect(),
         };
-        changes::make(&self.writer, &self.rules, there, change).await
+        changes::apply_change(&self.writer, &self.rules, there, change).await
     }
 
     /// Makes random changes, many in flight.
@@ -60,7 +60,7 @@ impl Controller {
         seed: u64,
         reporter: &ProgressReporter,
     ) -> Result<ChangeReport, Failure> {
-        lead(&*self.log).await?;
+        wait_until_active(&*self.log).await?;
         if self.takeover.is_some() {
             return Err(Failure::failed(
                 "no random changes can be made: these controllers take over brokers without migration settings",
@@ -68,7 +68,7 @@ impl Controller {
             .why("brokers in ZooKeeper mode decide settings, and random ones in the log would be reverted")
             .next("make changes with Kafka's tools, through any broker"));
         }
-        let entrance = crate::random_changes::LogEntrance { gate: self.gate.clone(), turns: self.turns.clone() };
+        let entrance = crate::random_changes::LogEntrance { gate: self.gate.clone(), turns: self.write_locks.clone() };
         crate::random_changes::make_random(self.log.as_ref(), &entrance, count, seed, reporter).await
     }
 
@@ -77,8 +77,8 @@ impl Controller {
     /// # Errors
     /// This controller does not lead, the other can't be reached or refuses, or it is not known whether it was added.
     pub async fn add_voter(&self, id: NodeId, address: &str) -> Result<QuorumReport, Failure> {
-        lead(&*self.log).await?;
-        self.log.add_voter(id, address).await.map_err(members_unchanged)?;
+        wait_until_active(&*self.log).await?;
+        self.log.add_voter(id, address).await.map_err(explain_membership_failure)?;
         Ok(self.quorum())
     }
 
@@ -87,8 +87,8 @@ impl Controller {
     /// # Errors
     /// This controller does not lead, it is not a member or the only voter, or it is not known whether it was removed.
     pub async fn remove_voter(&self, id: NodeId) -> Result<QuorumReport, Failure> {
-        lead(&*self.log).await?;
-        self.log.remove_voter(id).await.map_err(members_unchanged)?;
+        wait_until_active(&*self.log).await?;
+        self.log.remove_voter(id).await.map_err(explain_membership_failure)?;
         Ok(self.quorum())
     }
 
@@ -96,7 +96,7 @@ impl Controller {
         QuorumReport::of(&self.log.quorum(), self.log.image().position().end_offset.0)
     }
 
-    /// The figures of the gate before the log.
+    /// The status of the gate that holds back administrative changes.
     pub fn gate(&self) -> GateStatus {
         self.gate.status()
     }
@@ -118,7 +118,7 @@ impl Controller {
     }
 
     async fn finalize_with(&self, options: FinalizeOptions) -> Result<FinalizeReport, Failure> {
-        lead(&*self.log).await?;
+        wait_until_active(&*self.log).await?;
         if !self.is_proved() {
             return Err(Failure::blocked(
                 "the migration can't be finalized yet: the brokers have not shown that they work with the new \
@@ -149,7 +149,7 @@ impl Controller {
                     zookeeper: self.connector.describe(),
                     compared,
                     modes: BrokerModes::of(&image),
-                    out_of_step: self.quorum().out_of_step(),
+                    out_of_step: self.quorum().describe_silent_members(),
                 };
                 Ok(FinalizeReport { end_offset: image.position().end_offset.0, already, checked: Some(checked) })
             }
@@ -185,14 +185,14 @@ impl Controller {
         showing: ComparisonDetail,
         reporter: &ProgressReporter,
     ) -> Result<VerifyReport, Failure> {
-        lead(&*self.log).await?;
+        wait_until_active(&*self.log).await?;
         let mut held = self.pause_for_comparison().await?;
         let zookeeper =
             ComparisonTarget { store: &self.store, connector: self.connector.as_ref(), settings: &self.settings };
         let everything = ComparisonDetail { differences_max: showing.differences_max.max(CHANGING_MAX), ..showing };
         let log_end = self.log.image().position().end_offset.0;
         let mut report = compare(zookeeper, &held.image, log_end, everything, reporter).await?;
-        for _ in 0..LOOKS_AT_SETTINGS {
+        for _ in 0..SETTINGS_RECHECKS_MAX {
             // Brokers in ZooKeeper mode may have written these since dual-write was paused.
             let changing = report.settings_that_differ();
             if changing.is_empty() || !self.handle.watch().borrow().dual_write.shares_settings {
@@ -228,7 +228,7 @@ impl Controller {
     /// # Errors
     /// Dual-write is not running, or ZooKeeper can't be accessed.
     pub async fn mend(&self) -> Result<SyncedReport, Failure> {
-        lead(&*self.log).await?;
+        wait_until_active(&*self.log).await?;
         self.store.request_repair_after_restore();
         let mended = timeout(MEND_MAX, self.handle.mend()).await.unwrap_or_else(|_| {
             let message = format!("it took longer than {} minutes", MEND_MAX.as_secs() / 60);

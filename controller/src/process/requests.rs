@@ -25,12 +25,12 @@ impl ControlHandler for Controller {
             ControlRequest::Go { order } => to_value(self.go(order).await?),
             ControlRequest::CheckGo { without } => to_value(self.check_go(&without).await?),
             ControlRequest::CheckFinalize { despite_brokers } => to_value(self.check_finalize(despite_brokers).await?),
-            ControlRequest::Roll(question) => to_value(self.roll(&question).await?),
+            ControlRequest::Roll(question) => to_value(self.assess_roll(&question).await?),
             ControlRequest::AllowRestart { question, by, valid_for } => {
                 to_value(self.allow_restart(question, &by, valid_for).await?)
             }
             ControlRequest::ReturnPermits { by } => {
-                self.permits.take_back(&by);
+                self.permits.revoke(&by);
                 Ok(Value::Null)
             }
             ControlRequest::BeforeRestart { broker } => to_value(self.prepare_restart(NodeId(broker)).await?),

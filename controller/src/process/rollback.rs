@@ -11,7 +11,7 @@ use store_kraft::{KraftLog, QuorumLog};
 use store_zk::ZkStore;
 use tokio::time::{Instant, sleep};
 
-use super::{Controller, not_opened};
+use super::{Controller, explain_open_failure};
 use crate::directory::at_rest::LogAtRest;
 use crate::directory::data_dir::DataDir;
 use crate::directory::on_disk::LogOnDisk;
@@ -54,7 +54,7 @@ impl Controller {
     /// # Errors
     /// One of them stopped the migration but was not finished. The client that asked for it got the full failure.
     pub async fn wait_until_over(&self) -> Result<ShutdownReason, Failure> {
-        let mut over = self.rollback_context.over.subscribe();
+        let mut over = self.rollback_context.outcome.subscribe();
         let over = over.wait_for(Option::is_some).await.map(|over| over.clone());
         match over {
             Ok(Some(Err(reason))) => {
@@ -85,7 +85,7 @@ pub async fn roll_back_on_disk(
             if error.kind() == ErrorKind::Invalid
                 && let Some(seal) = RollbackSeal::read(&data_dir.path)?.filter(RollbackSeal::is_done) =>
         {
-            return look_again(options, data_dir, &seal, order, error).await;
+            return report_finished_rollback(options, data_dir, &seal, order, error).await;
         }
         Err(error) => return Err(not_opened_alone(error, &data_dir)),
     };
@@ -102,14 +102,14 @@ pub async fn roll_back_on_disk(
         Some(report) => Ok(report),
         None => {
             drop(log);
-            with_a_controller(options, data_dir, order).await
+            roll_back_with_controller(options, data_dir, order).await
         }
     }
 }
 
 /// Reports on a rollback that is done: whether a broker is the controller by now. The log, which could not be opened
 /// (`not_opened`), is only read.
-async fn look_again(
+async fn report_finished_rollback(
     options: ControllerOptions,
     data_dir: DataDir,
     seal: &RollbackSeal,
@@ -143,7 +143,7 @@ async fn look_again(
 
 fn not_opened_alone(error: Error, data_dir: &DataDir) -> Failure {
     let invalid = error.kind() == ErrorKind::Invalid;
-    let failure = not_opened(error, &data_dir.path, false);
+    let failure = explain_open_failure(error, &data_dir.path, false);
     if !invalid {
         return failure;
     }
@@ -154,7 +154,7 @@ fn not_opened_alone(error: Error, data_dir: &DataDir) -> Failure {
     )
 }
 
-async fn with_a_controller(
+async fn roll_back_with_controller(
     options: ControllerOptions,
     data_dir: DataDir,
     order: RollbackOrder,
@@ -193,7 +193,7 @@ mod on_the_fake_zookeeper {
         let connector = FakeZooKeeper::holding(&backup).connector().as_superuser();
         let properties = Properties::new().with("zookeeper.connect", "localhost:2181");
         let settings = ZkSettings::from_properties(&properties, &|_| Ok(String::new())).unwrap();
-        let cluster_id = crate::look_first(&connector).await.unwrap().cluster_id;
+        let cluster_id = crate::inspect_cluster(&connector).await.unwrap().cluster_id;
         let outer = tempfile::tempdir().unwrap();
         let path = outer.path().join("controller-3000");
         let version = MetadataVersion::LATEST_PRODUCTION;

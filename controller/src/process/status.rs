@@ -159,8 +159,8 @@ impl Controller {
             return report;
         }
         let mut lost = ImageProjector::new(&image, &context(&self.settings)).unrepresentable();
-        lost.extend(self.store.left_out());
-        report.lacking(&lost).holding_back(&self.store.held_back())
+        lost.extend(self.store.oversized_entities());
+        report.with_unrepresentable(&lost).with_held_back(&self.store.held_back())
     }
 
     /// Why no controller is active on a sealed log; `None` if one may be.
@@ -175,7 +175,7 @@ impl Controller {
     pub fn health(&self) -> HealthReport {
         let quorum = self.log.quorum();
         let (log_end, sync) = (self.log.image().position(), self.chronicle.spent_in(DriverState::SyncKRaftToZk));
-        let lacks = self.lacks(&BTreeSet::new());
+        let lacks = self.describe_unserved_brokers(&BTreeSet::new());
         // The values stay in `status`, because any client can read the health.
         let other_settings = (!self.setting_differences().is_empty())
             .then(|| "the brokers and the controllers don't have the same settings".to_owned());
@@ -187,7 +187,8 @@ impl Controller {
             state: status.state,
             is_copied: status.log_state != ZkMigrationState::PreMigration,
             is_held_up: status.reason.is_some(),
-            is_blind: status.leadership.is_some() && self.handle.brokers_in_zookeeper().borrow().is_none(),
+            cannot_read_broker_ids: status.leadership.is_some()
+                && self.handle.brokers_in_zookeeper().borrow().is_none(),
             holds_role: status.holds_role,
             has_order: self.log.standing_order().is_some(),
         };
@@ -219,7 +220,7 @@ impl Controller {
     /// What live brokers in ZooKeeper mode have not shown yet, as sentences, except for those in `without`. Empty if no
     /// such broker can depend on this controller: it serves none, or the migration is not between copy and
     /// finalization.
-    pub(super) fn lacks(&self, without: &BTreeSet<i32>) -> Vec<String> {
+    pub(super) fn describe_unserved_brokers(&self, without: &BTreeSet<i32>) -> Vec<String> {
         if !self.rules.serves || self.log.image().zk_migration_state() != ZkMigrationState::Migration {
             return Vec::new();
         }
@@ -260,8 +261,8 @@ fn waits_only_for_brokers(status: &MigrationStatus) -> bool {
 fn unready(status: &MigrationStatus) -> Vec<UnreadyReport> {
     let assessment = status.assessment.as_ref().filter(|_| status.leadership.is_some());
     let standings = assessment.into_iter().flat_map(|assessment| &assessment.brokers);
-    let worth_a_word = standings.filter(|it| !it.unready.is_empty() || !it.warnings.is_empty());
-    worth_a_word
+    let unready_or_warned = standings.filter(|it| !it.unready.is_empty() || !it.warnings.is_empty());
+    unready_or_warned
         .map(|it| UnreadyReport {
             id: it.facts.id.0,
             registered: it.facts.registered.map(|registered| registered.epoch.0),

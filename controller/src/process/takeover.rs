@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Controller;
-use crate::failure::{Failure, OperatorAction, in_words};
-use crate::quorum::lead;
+use crate::failure::{Failure, OperatorAction, describe_error_chain};
+use crate::quorum::wait_until_active;
 use crate::report::refusal::reasons_of;
 use crate::takeover::one_restart::not_taken_over_by_go;
 use crate::takeover::{GoOrder, StoredOrder, TakeoverVerdict, proof};
@@ -28,7 +28,7 @@ const CHECKED_WITHIN: Duration = Duration::from_secs(10);
 /// How long a dry run waits for the brokers to be probed, which takes longer the more partitions they have.
 const PROBED_WITHIN: Duration = Duration::from_secs(300);
 
-/// The way past a broker that can't be asked.
+/// Advice on how to proceed without an unreachable broker.
 const LEAVE_OUT: &str = "a broker that is down or can't be reached can be left out; it must then run once more in \
     ZooKeeper mode before it is restarted into KRaft mode";
 
@@ -59,7 +59,7 @@ impl Controller {
     }
 
     /// Whether a takeover is under way. It ends when the brokers work with this controller, or have their own one back.
-    pub fn sees_a_takeover_through(&self) -> bool {
+    pub fn is_taking_over(&self) -> bool {
         self.takeover.is_some() && !self.is_proved()
     }
 
@@ -72,9 +72,9 @@ impl Controller {
     /// and nothing happens until the next `go`. A broker has not shown in time that it works with this controller: then
     /// the brokers have their own one back, and this one exits.
     pub async fn go(&self, order: GoOrder) -> Result<GoReport, Failure> {
-        lead(&*self.log).await?;
-        let Some(told) = &self.takeover else { return Err(not_taken_over_by_go(self.rules.serves)) };
-        let mut verdict = told.subscribe();
+        wait_until_active(&*self.log).await?;
+        let Some(verdict_sender) = &self.takeover else { return Err(not_taken_over_by_go(self.rules.serves)) };
+        let mut verdict = verdict_sender.subscribe();
         match self.log.image().zk_migration_state() {
             ZkMigrationState::Migration if self.is_proved() => return self.answer_repeated_go(&order).await,
             ZkMigrationState::PostMigration => {
@@ -86,13 +86,13 @@ impl Controller {
         // The order has the brokers' oldest release, and a controller that has just started does not know them yet.
         drop(timeout(CHECKED_WITHIN, self.watch().wait_for(|now| now.assessment.is_some())).await);
         // A takeover that is under way must come to its verdict.
-        let mut standing = self.standing(order.clone());
+        let mut standing = self.build_stored_order(order.clone());
         if self.is_proved() {
             standing.old_release = self.check_settings_for_go().await?;
         }
         let is_trial = order.trial_seconds.is_some();
         // The verdict on an earlier order does not answer this one.
-        told.send_replace(None);
+        verdict_sender.send_replace(None);
         let ordered = standing.write(&*self.log).await;
         ordered.map_err(|failure| failure.while_doing("the brokers are not taken over"))?;
         let mut status = self.watch();
@@ -133,7 +133,7 @@ impl Controller {
     /// # Errors
     /// This controller does not lead, the brokers were already taken over, or something is in the way.
     pub(crate) async fn check_go(&self, without: &BTreeSet<i32>) -> Result<GoReport, Failure> {
-        lead(&*self.log).await?;
+        wait_until_active(&*self.log).await?;
         if self.takeover.is_none() {
             return Err(not_taken_over_by_go(self.rules.serves));
         }
@@ -157,16 +157,16 @@ impl Controller {
         let old_release = self.check_settings_for_go().await?;
         if !is_ready {
             let now = status.borrow();
-            return Err(advising(refused(obstacles(&now, without)), &now));
+            return Err(add_leave_out_advice(refused(obstacles(&now, without)), &now));
         }
-        migration::copy::rehearse(self.store.as_ref()).await.map_err(|error| refused(in_words(&error)))?;
+        migration::copy::rehearse(self.store.as_ref()).await.map_err(|error| refused(describe_error_chain(&error)))?;
         let listeners =
             status.borrow().brokers.values().flat_map(|it| it.endpoints.keys().cloned()).collect::<BTreeSet<_>>();
-        Ok(GoReport { without_controller: &listeners - &self.found_at, old_release, ..self.report(without) })
+        Ok(GoReport { without_controller: &listeners - &self.relay_listeners, old_release, ..self.report(without) })
     }
 
     /// An order that replaces the one in the log.
-    fn standing(&self, order: GoOrder) -> StoredOrder {
+    fn build_stored_order(&self, order: GoOrder) -> StoredOrder {
         StoredOrder { old_release: self.old_release(), ..StoredOrder::new(order, &self.watch().borrow().brokers) }
     }
 
@@ -183,8 +183,8 @@ impl Controller {
     fn report(&self, without: &BTreeSet<i32>) -> GoReport {
         let brokers = self.watch().borrow().brokers.keys().map(|id| id.0).filter(|id| !without.contains(id)).collect();
         let left_out = without.iter().copied().collect();
-        let without_controller = without_controller(&self.log.image(), &self.found_at);
-        let out_of_step = self.quorum().out_of_step();
+        let without_controller = listeners_without_controller(&self.log.image(), &self.relay_listeners);
+        let out_of_step = self.quorum().describe_silent_members();
         GoReport {
             brokers,
             left_out,
@@ -206,9 +206,11 @@ impl Controller {
         loop {
             if self.left_out() != order.without {
                 let uncompared = StoredOrder::uncompared_brokers(&*self.log);
-                StoredOrder { proved: true, uncompared, ..self.standing(order.clone()) }.write(&*self.log).await?;
+                StoredOrder { proved: true, uncompared, ..self.build_stored_order(order.clone()) }
+                    .write(&*self.log)
+                    .await?;
             }
-            let lacks = self.lacks_of_proof(order);
+            let lacks = self.describe_missing_proof(order);
             if lacks.is_empty() && self.watch().borrow().state == DriverState::DualWrite {
                 return Ok(self.report(&order.without));
             }
@@ -225,10 +227,17 @@ impl Controller {
         }
     }
 
-    fn lacks_of_proof(&self, order: &GoOrder) -> Vec<String> {
+    fn describe_missing_proof(&self, order: &GoOrder) -> Vec<String> {
         let evidence = self.service().and_then(|service| service.evidence());
         let own = self.data_dir.node_id;
-        proof::lacks(&self.log.image(), evidence.as_ref(), &BTreeSet::new(), &order.without, own, Instant::now())
+        proof::describe_missing_proof(
+            &self.log.image(),
+            evidence.as_ref(),
+            &BTreeSet::new(),
+            &order.without,
+            own,
+            Instant::now(),
+        )
     }
 
     /// Returns the oldest release among the brokers, if that needs the agent.
@@ -260,8 +269,8 @@ fn obstacles(status: &MigrationStatus, without: &BTreeSet<i32>) -> Vec<String> {
     }
 }
 
-/// Adds the way past a broker that can't be asked, if there is one.
-fn advising(refusal: Failure, status: &MigrationStatus) -> Failure {
+/// If a broker is down or unreachable, adds the advice to leave it out.
+fn add_leave_out_advice(refusal: Failure, status: &MigrationStatus) -> Failure {
     match status.assessment.iter().flat_map(|it| &it.brokers).flat_map(|it| &it.unready).any(UnreadyReason::is_absence)
     {
         true => refusal.next_by(OperatorAction::TakeOverWithoutBroker, LEAVE_OUT),
@@ -290,7 +299,7 @@ fn report_verdict(
                 ))
         }
         TakeoverVerdict::Proved => Ok(report),
-        TakeoverVerdict::NotTakenOver { why } => Err(advising(
+        TakeoverVerdict::NotTakenOver { why } => Err(add_leave_out_advice(
             Failure::blocked("the brokers are not taken over")
                 .whys(why)
                 .next("fix these problems, then run the same command again; until then nothing happens"),
@@ -335,7 +344,7 @@ fn failed_rollback(lacks: Vec<String>, why: Vec<String>) -> Failure {
 
 /// The brokers' listeners at which clients find no controller: it is not `found_at` them, and no broker there can
 /// forward requests to it.
-fn without_controller(image: &MetadataImage, found_at: &BTreeSet<String>) -> BTreeSet<String> {
+fn listeners_without_controller(image: &MetadataImage, found_at: &BTreeSet<String>) -> BTreeSet<String> {
     let brokers = || image.cluster().brokers().map(|(_, broker)| broker);
     let listeners = |old: bool| {
         let brokers = brokers().filter(move |broker| broker.is_migrating_zk_broker == old);
@@ -380,7 +389,7 @@ mod tests {
             brokers.iter().for_each(|broker| delta.replay(&broker.clone().into()).expect("a broker"));
             let image = delta.apply(Position::START, TimestampMs(0));
             let found_at = found_at.iter().map(ToString::to_string).collect();
-            assert!(without_controller(&image, &found_at).iter().eq(without), "{found_at:?}");
+            assert!(listeners_without_controller(&image, &found_at).iter().eq(without), "{found_at:?}");
         }
     }
 }

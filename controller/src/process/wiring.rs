@@ -24,7 +24,7 @@ use crate::changes::ChangeRules;
 use crate::directory::data_dir::DataDir;
 use crate::end_conditions::EndConditions;
 use crate::failure::Failure;
-use crate::hand_over::{HandOverRecord, open_again};
+use crate::hand_over::{HandOverRecord, reopen_log};
 use crate::monitoring::ScraperTracker;
 use crate::options::{BrokerServiceOptions, ControllerOptions};
 use crate::replica_counter::ReplicaCounter;
@@ -39,7 +39,7 @@ use crate::startup::claim::CheckedStore;
 use crate::startup::secret::{DeferredSecretCheck, SecretCheck, check_secret, secret_of};
 use crate::startup::start::{gather_start_facts, refuse_start};
 use crate::takeover::{StoredOrder, TakeoverContext};
-use crate::zookeeper_store::{enabled, store_options};
+use crate::zookeeper_store::{is_migration_enabled, store_options};
 
 /// Starts a controller on a log that is open. If a check refuses the start, the log is closed.
 pub(super) async fn start_controller(
@@ -112,9 +112,9 @@ impl ControllerBuilder {
 
         let (gate, turns) = (Gate::over(&self.log.image(), DivergenceBudget::default()), WriteLocks::default());
         let rollback_context = self.rollback_context(&store, &handle, &turns);
-        let mut attended = self.attend_log(&rollback_context, &gate)?;
+        let mut attended = self.spawn_log_tasks(&rollback_context, &gate)?;
         let writer = self.writer(&gate, &turns, &handle);
-        attended.extend(self.attend_brokers());
+        attended.extend(self.spawn_broker_tasks());
         let serving = match &self.options.brokers {
             Some(brokers) => Some(self.serve(brokers, &handle, &writer, deliveries).await?),
             None => None,
@@ -132,11 +132,11 @@ impl ControllerBuilder {
             verdict: Arc::new(watch::Sender::new(None)),
         });
         let verdict = takeover.as_ref().map(|takeover| Arc::clone(&takeover.verdict));
-        attended.extend(takeover.map(|takeover| self.log.attend("seeing a takeover through", takeover.see_through())));
+        attended.extend(takeover.map(|takeover| self.log.attend("seeing a takeover through", takeover.run())));
 
         Ok(Controller {
             rules: ChangeRules { admin: self.admin_settings(), serves: self.options.brokers.is_some() },
-            found_at: self.among_brokers().iter().flat_map(|it| it.listeners.keys().cloned()).collect(),
+            relay_listeners: self.among_brokers().iter().flat_map(|it| it.listeners.keys().cloned()).collect(),
             takeover: verdict,
             rollback_context,
             serving: parking_lot::Mutex::new(serving),
@@ -148,7 +148,7 @@ impl ControllerBuilder {
             tool_requests,
             running,
             gate,
-            turns,
+            write_locks: turns,
             writer,
             data_dir: self.data_dir,
             connector: self.options.connector,
@@ -159,7 +159,7 @@ impl ControllerBuilder {
             scrapers: ScraperTracker::default(),
             successor: self.options.successor,
             settings: self.options.settings,
-            _attended: attended,
+            _supervised_tasks: attended,
         })
     }
 
@@ -209,11 +209,11 @@ impl ControllerBuilder {
             let channel = TcpBrokerChannel::new(brokers.channel.clone()).with_settings_rules(rules);
             channel
                 .with_oldest_release(self.oldest_release())
-                .at(*metadata_version)
+                .with_metadata_version(*metadata_version)
                 .with_topics_of(Arc::<ZkStore>::clone(store))
         });
         let deliveries = channel.as_ref().map(TcpBrokerChannel::deliveries).unwrap_or_default();
-        let secret = (secret_check == SecretCheck::NotYet).then(|| DeferredSecretCheck {
+        let secret = (secret_check == SecretCheck::Deferred).then(|| DeferredSecretCheck {
             log: log(),
             secret: secret_of(settings),
             connector: Arc::clone(connector),
@@ -234,7 +234,7 @@ impl ControllerBuilder {
         // Brokers that are taken over are asked directly for what matters about it.
         let protocol = if self.takes_over() { Some(options.metadata_version) } else { options.inter_broker_protocol };
         let mut migration = MigrationOptions::new(cluster_id);
-        migration.migration_enable = enabled(&options.settings);
+        migration.migration_enable = is_migration_enabled(&options.settings);
         migration.metadata_version = options.metadata_version;
         migration.service = match &options.brokers {
             Some(_) => BrokerServiceKind::Served,
@@ -264,19 +264,19 @@ impl ControllerBuilder {
             data_dir: self.data_dir.clone(),
             connector: Arc::clone(&self.options.connector),
             interceptor: self.options.interceptor.clone(),
-            over: watch::Sender::new(None),
+            outcome: watch::Sender::new(None),
         }
     }
 
     /// Starts the tasks that follow the log: for its seal, and for the gate.
-    fn attend_log(&self, rollback_context: &RollbackContext, gate: &Gate) -> Result<Vec<SupervisedTask>, Failure> {
+    fn spawn_log_tasks(&self, rollback_context: &RollbackContext, gate: &Gate) -> Result<Vec<SupervisedTask>, Failure> {
         let (log, path) = (&self.log, &self.data_dir.path);
-        let RollbackContext { over, turns, handle, .. } = rollback_context;
+        let RollbackContext { outcome: over, turns, handle, .. } = rollback_context;
         let opens_again = HandOverRecord::read(path)?.is_some_and(|noted| noted.taken_back);
         let sealed = follow_seal(Arc::clone(log), path.clone(), over.clone(), Arc::clone(&turns.closed), opens_again);
         let mut attended = vec![log.attend("following the log's seal", sealed)];
         if opens_again {
-            attended.push(log.attend("opening the log again", open_again(Arc::clone(log), path.clone())));
+            attended.push(log.attend("opening the log again", reopen_log(Arc::clone(log), path.clone())));
         }
         let (status, followed, gate) = (handle.watch(), Arc::<dyn QuorumLog>::clone(log), gate.clone());
         // This ends with the migration or the log.
@@ -288,7 +288,7 @@ impl ControllerBuilder {
     }
 
     /// Starts the tasks that keep asking the brokers, if any are served.
-    fn attend_brokers(&self) -> impl Iterator<Item = SupervisedTask> {
+    fn spawn_broker_tasks(&self) -> impl Iterator<Item = SupervisedTask> {
         let log = || Arc::<dyn QuorumLog>::clone(&self.log);
         let observing = self.restarts.clone().map(|it| self.log.attend("observing the brokers", it.observe(log())));
         let comparing = self.settings_check.clone().map(|it| self.log.attend("comparing settings", it.watch(log())));
@@ -325,7 +325,7 @@ impl ControllerBuilder {
             node_id: self.data_dir.node_id,
             cluster_id: self.data_dir.cluster_id.clone(),
             advertised: brokers.advertised.clone(),
-            migration_enable: enabled(&self.options.settings),
+            migration_enable: is_migration_enabled(&self.options.settings),
             broker_session: self.options.serving.broker_session,
             admin: self.admin_settings(),
             network: brokers.channel.network(),
@@ -334,7 +334,7 @@ impl ControllerBuilder {
             among_brokers: brokers.among_brokers.clone(),
             deliveries,
             left_out: Arc::new(move || {
-                StoredOrder::of(&*ordered).map(|it| it.left_alone(&ordered.image())).unwrap_or_default()
+                StoredOrder::of(&*ordered).map(|it| it.exempt_from_proof(&ordered.image())).unwrap_or_default()
             }),
             uncompared: Arc::new(move || StoredOrder::uncompared_brokers(&*compared).into_iter().map(NodeId).collect()),
             oldest_release: self.oldest_release(),
@@ -342,7 +342,7 @@ impl ControllerBuilder {
         let log = Arc::<dyn QuorumLog>::clone(&self.log);
         let serving = BrokerServer::start(log, handle.clone(), writer.clone(), &brokers.listen, options).await;
         let (serving, following) = serving.map_err(|error| {
-            let key = match &error.in_place_of {
+            let key = match &error.broker_listener {
                 None => format!("{} and {}", keys::LISTENERS, keys::VOTERS),
                 Some(name) => keys::relay(name),
             };

@@ -41,7 +41,7 @@ pub(crate) struct ServiceFacts {
     /// Whether the migration has a reason for not going on.
     pub(crate) is_held_up: bool,
     /// Whether this controller leads, and can't read `/brokers/ids`.
-    pub(crate) is_blind: bool,
+    pub(crate) cannot_read_broker_ids: bool,
     pub(crate) holds_role: bool,
     pub(crate) has_order: bool,
 }
@@ -50,10 +50,10 @@ impl ServiceFacts {
     /// `lacks` are what brokers have not shown yet. During the first requests to them the migration is still at work, so a
     /// lack is not a fault. But a leader that can't go on, or is blind, elects no leaders for those brokers.
     pub(crate) fn why_unserved(self, lacks: Vec<String>) -> Option<String> {
-        if !self.is_copied && (self.holds_role || self.is_blind && self.has_order) {
+        if !self.is_copied && (self.holds_role || self.cannot_read_broker_ids && self.has_order) {
             return Some(UNCOPIED.to_owned());
         }
-        let is_stalled = self.is_blind || self.is_held_up;
+        let is_stalled = self.cannot_read_broker_ids || self.is_held_up;
         lacks.into_iter().next().filter(|_| self.state == DriverState::DualWrite || is_stalled)
     }
 }
@@ -69,7 +69,7 @@ mod tests {
             state: DriverState::SyncKRaftToZk,
             is_copied: true,
             is_held_up: false,
-            is_blind: false,
+            cannot_read_broker_ids: false,
             holds_role: true,
             has_order: true,
         };
@@ -82,10 +82,14 @@ mod tests {
                 ServiceFacts { state: DriverState::ZkMigration, holds_role: true, ..waiting },
                 Some(UNCOPIED),
             ),
-            ("an earlier leader may have claimed", ServiceFacts { is_blind: true, ..waiting }, Some(UNCOPIED)),
+            (
+                "an earlier leader may have claimed",
+                ServiceFacts { cannot_read_broker_ids: true, ..waiting },
+                Some(UNCOPIED),
+            ),
             ("it sends the first requests", syncing, None),
             ("it can't go on", ServiceFacts { is_held_up: true, ..syncing }, Some(LACK)),
-            ("it can't see the brokers", ServiceFacts { is_blind: true, ..syncing }, Some(LACK)),
+            ("it can't see the brokers", ServiceFacts { cannot_read_broker_ids: true, ..syncing }, Some(LACK)),
             ("it dual-writes", ServiceFacts { state: DriverState::DualWrite, ..syncing }, Some(LACK)),
         ] {
             assert_eq!(facts.why_unserved(vec![LACK.to_owned()]).as_deref(), expected, "{what}");

@@ -347,7 +347,7 @@ impl SyncedReport {
 impl StatusReport {
     /// Adds what ZooKeeper can't hold.
     #[must_use]
-    pub(crate) fn lacking(mut self, lost: &[UnrepresentableEntity]) -> Self {
+    pub(crate) fn with_unrepresentable(mut self, lost: &[UnrepresentableEntity]) -> Self {
         self.unrepresentable_count = lost.len() as u64;
         self.unrepresentable =
             lost.iter().take(WARNINGS_MAX).map(|it| format!("{}: {}", it.entity, it.reason)).collect();
@@ -356,7 +356,7 @@ impl StatusReport {
 
     /// Adds what brokers have written to ZooKeeper and no log can hold.
     #[must_use]
-    pub(crate) fn holding_back(mut self, problems: &[ImportProblem]) -> Self {
+    pub(crate) fn with_held_back(mut self, problems: &[ImportProblem]) -> Self {
         self.held_back_count = problems.len() as u64;
         let told = problems.iter().take(WARNINGS_MAX).map(|ImportProblem { path, reason, remedy }| HeldBackReport {
             path: path.clone(),
@@ -435,7 +435,7 @@ impl VerifyReport {
             differences: comparison
                 .differences
                 .into_iter()
-                .map(|it| DifferenceReport { path: it.entity, expected: it.oracle, found: it.candidate })
+                .map(|it| DifferenceReport { path: it.entity, expected: it.expected, found: it.actual })
                 .collect(),
             unknown: comparison.unknown,
             ignored_requests: comparison.ignored_requests,
@@ -496,11 +496,12 @@ mod tests {
         let counts = |compared, divergent| FamilyCounts { compared, masked: 1, ignored: 2, divergent };
         let comparison = StoreComparison {
             families: [("topics".to_owned(), counts(10, 1)), ("acls".to_owned(), counts(5, 2))].into(),
-            differences: vec![EntityDifference { entity: "/a".into(), oracle: Some("x".into()), candidate: None }],
+            differences: vec![EntityDifference { entity: "/a".into(), expected: Some("x".into()), actual: None }],
             ignored_requests: Vec::new(),
             unknown: vec!["/brokers/odd".into()],
         };
-        let image = MetadataImage::empty().at(Position::after(Offset(9), KRaftLeaderEpoch(1)), TimestampMs(0));
+        let image =
+            MetadataImage::empty().with_position(Position::after(Offset(9), KRaftLeaderEpoch(1)), TimestampMs(0));
         VerifyReport::of(comparison, &image, 12)
     }
 
@@ -524,7 +525,7 @@ mod tests {
     #[test]
     fn a_status_lists_the_first_hundred_and_counts_all() {
         let lost = |n: i32| UnrepresentableEntity { entity: format!("topic {n}"), reason: "too large".to_owned() };
-        let status = StatusReport::default().lacking(&(0..120).map(lost).collect::<Vec<_>>());
+        let status = StatusReport::default().with_unrepresentable(&(0..120).map(lost).collect::<Vec<_>>());
         assert_eq!((status.unrepresentable.len(), status.unrepresentable_count), (100, 120));
     }
 }

@@ -9,7 +9,7 @@ use crate::failure::{CHECK_CREDENTIALS, Failure, OperatorAction};
 /// After this many refusals in a row before the copy, waiting for other credentials is pointless.
 const REFUSALS_MAX: u32 = 3;
 
-/// Why a migration can't go on by itself; `None` while it can. It waits for whatever may pass, for example for an
+/// Why a migration can't go on by itself; `None` while it can. It waits out transient problems, for example an
 /// unreachable ZooKeeper. Once everything is copied it also waits if its credentials are refused, because a controller
 /// that exits then leaves the cluster without one.
 pub fn explain_stop(status: &MigrationStatus) -> Option<Failure> {
@@ -53,7 +53,7 @@ pub fn explain_stop(status: &MigrationStatus) -> Option<Failure> {
                     .next("set zookeeper.metadata.migration.enable on every controller"),
             )
         }
-        // The brokers themselves are the reason here. A failure to read their state would pass.
+        // The brokers themselves are the reason here. A failure to read their state would be transient.
         (DriverState::WaitForBrokers, None) if status.reason.is_some() && !status.serves_brokers => {
             Some(Failure::blocked("the brokers don't allow the migration").whys(reasons).next("set listeners, so that the controllers serve the brokers")
                 .next("if this controller's id belongs to a broker, choose another node.id and a new directory in log.dirs")

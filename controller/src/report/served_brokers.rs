@@ -32,14 +32,14 @@ pub struct ServedReport {
 
 impl ServedReport {
     fn of(id: NodeId, evidence: &BrokerEvidence, own: NodeId, log_end: Offset, now: Instant) -> Self {
-        let DeliveryState { told, unanswered, .. } = evidence.delivery.clone().unwrap_or_default();
+        let DeliveryState { delivered_end: told, unanswered, .. } = evidence.delivery.clone().unwrap_or_default();
         let millis = |waits: Duration| i64::try_from(waits.as_millis()).unwrap_or(i64::MAX);
         Self {
             id: id.0,
             told_offset: told.map(|end| end.0),
             behind_records: unanswered.map_or(0, |_| log_end.0 - told.map_or(0, |end| end.0)),
             unanswered_ms: unanswered.map(|request| millis(now.saturating_duration_since(request.since))),
-            lacks: evidence.lacks(own, now).iter().map(ToString::to_string).collect(),
+            lacks: evidence.missing_evidence(own, now).iter().map(ToString::to_string).collect(),
         }
     }
 
@@ -58,13 +58,13 @@ impl ServedReport {
         self.lacks.iter().map(|lack| format!("broker {} {lack}", self.id))
     }
 
-    /// As [`Self::lacks_of`]; it is a lack too if the brokers are unknown.
+    /// As [`Self::describe_missing_proof`]; it is a lack too if the brokers are unknown.
     pub(crate) fn lacks_if_known(all: Option<&[Self]>, without: &BTreeSet<i32>) -> Vec<String> {
-        all.map_or_else(|| vec![BROKERS_UNKNOWN.to_owned()], |all| Self::lacks_of(all, without))
+        all.map_or_else(|| vec![BROKERS_UNKNOWN.to_owned()], |all| Self::describe_missing_proof(all, without))
     }
 
     /// What all brokers have not shown yet, as sentences, except for the brokers in `without`.
-    pub(crate) fn lacks_of(all: &[Self], without: &BTreeSet<i32>) -> Vec<String> {
+    pub(crate) fn describe_missing_proof(all: &[Self], without: &BTreeSet<i32>) -> Vec<String> {
         all.iter().filter(|broker| !without.contains(&broker.id)).flat_map(Self::sentences).collect()
     }
 }
@@ -94,7 +94,7 @@ mod tests {
         let report = |told: Option<i64>, waits: Option<u64>| {
             let unanswered =
                 waits.map(|seconds| UnansweredRequest { since: now - Duration::from_secs(seconds), end: Offset(90) });
-            let delivery = DeliveryState { told: told.map(Offset), unanswered, ..DeliveryState::default() };
+            let delivery = DeliveryState { delivered_end: told.map(Offset), unanswered, ..DeliveryState::default() };
             let evidence = BrokerEvidence { delivery: Some(delivery), ..BrokerEvidence::default() };
             let all = ServedReport::of_all(&[(NodeId(1), evidence)].into(), NodeId(3000), Offset(100), now);
             (all[0].told_offset, all[0].behind_records, all[0].unanswered_ms)

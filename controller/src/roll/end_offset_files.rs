@@ -103,6 +103,6 @@ mod on_files {
         let restarted = EndOffsetFiles::new(folder.path().to_owned());
         let found = restarted.load_all().await;
         assert_eq!(*found, *files.load_all().await);
-        assert!(found.keys().eq(&[NodeId(1), NodeId(2)]) && !found[&NodeId(1)].questions(&cluster).is_empty());
+        assert!(found.keys().eq(&[NodeId(1), NodeId(2)]) && !found[&NodeId(1)].epochs_by_leader(&cluster).is_empty());
     }
 }

@@ -12,7 +12,7 @@ use broker_service::channel::PartitionName;
 use metadata_core::id::{LeaderEpoch, NodeId, PartitionId, TopicId};
 use metadata_core::image::{MetadataImage, TopicPartition};
 
-use super::report::some_of;
+use super::report::format_partition_sample;
 
 /// The leader epochs of some partitions, to ask their leader about.
 pub(super) type LeaderEpochs = BTreeMap<PartitionName, LeaderEpoch>;
@@ -90,7 +90,7 @@ impl EndOffsets {
     }
 
     /// The partitions that still exist and were not empty: name, present leader, epoch and end offset from before.
-    fn written<'a>(
+    fn non_empty_partitions<'a>(
         &'a self,
         image: &'a MetadataImage,
     ) -> impl Iterator<Item = (PartitionName, Option<NodeId>, LeaderEpoch, i64)> {
@@ -101,9 +101,9 @@ impl EndOffsets {
     }
 
     /// What to ask each of the present leaders.
-    pub(super) fn questions(&self, image: &MetadataImage) -> BTreeMap<NodeId, LeaderEpochs> {
+    pub(super) fn epochs_by_leader(&self, image: &MetadataImage) -> BTreeMap<NodeId, LeaderEpochs> {
         let mut questions: BTreeMap<NodeId, LeaderEpochs> = BTreeMap::new();
-        for (name, leader, epoch, _) in self.written(image) {
+        for (name, leader, epoch, _) in self.non_empty_partitions(image) {
             if let Some(leader) = leader {
                 questions.entry(leader).or_default().insert(name, epoch);
             }
@@ -119,7 +119,7 @@ impl EndOffsets {
         ends: &BTreeMap<PartitionName, i64>,
     ) -> EndOffsetComparison {
         let (mut lost, mut pending) = (Vec::new(), Vec::new());
-        for (name, _, _, before) in self.written(image) {
+        for (name, _, _, before) in self.non_empty_partitions(image) {
             let shown = format!("{}-{}", name.0, name.1);
             match ends.get(&name) {
                 None => pending.push(shown),
@@ -127,7 +127,7 @@ impl EndOffsets {
                 Some(_) => {}
             }
         }
-        let listed = |all: Vec<String>| (!all.is_empty()).then(|| some_of(&all, all.len()));
+        let listed = |all: Vec<String>| (!all.is_empty()).then(|| format_partition_sample(&all, all.len()));
         EndOffsetComparison {
             loss: listed(lost)
                 .map(|lost| format!("broker {id} has lost messages of which it had the only in-sync replica: {lost}")),
@@ -163,7 +163,7 @@ mod tests {
         assert_eq!(before.still_empty(&cluster, epochs.clone()), LeaderEpochs::new());
         before.record(&cluster, &epochs, &ends(&[(0, 0)]));
         assert_eq!(EndOffsets::from_json(&before.to_json().unwrap()).as_ref(), Some(&before));
-        assert_eq!(before.questions(&cluster), [(ONE, epochs)].into());
+        assert_eq!(before.epochs_by_leader(&cluster), [(ONE, epochs)].into());
         type Row<'a> = (&'a str, &'a [(i32, i64)], Option<&'a str>, Option<&'a str>);
         let rows: [Row<'_>; 5] = [
             ("everything is there", &[(0, 200), (1, 9)], None, None),

@@ -1,4 +1,4 @@
-//! Whether brokers may be restarted now: the rules that the active controller applies to every permit, whichever verb
+//! Whether brokers may be restarted now: the rules that the active controller applies to every permit, whichever command
 //! asks for it.
 //!
 //! | the brokers | permitted if |
@@ -32,7 +32,7 @@ impl MessageRetention {
     /// Blocked: a restart has lost messages, or may have.
     pub(crate) fn check(self, despite_brokers: bool) -> Result<(), Failure> {
         let pending: Vec<_> = self.compared.iter().filter_map(|it| it.pending.clone()).collect();
-        RollReport::default().retaining(self).check_nothing_lost()?;
+        RollReport::default().with_message_retention(self).check_nothing_lost()?;
         if pending.is_empty() || despite_brokers {
             return Ok(());
         }
@@ -50,7 +50,7 @@ impl RollReport {
         let uncompared: Vec<_> =
             with_replicas.filter(|id| brokers.contains(id) && !self.in_kraft_mode.contains(id)).collect();
         let reasons = uncompared.iter().copied().map(never_compared).collect();
-        Self { uncompared, ..self.waiting_also_for(reasons) }
+        Self { uncompared, ..self.with_wait_reasons(reasons) }
     }
 
     /// Checks that no restart has lost messages.

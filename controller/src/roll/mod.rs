@@ -12,8 +12,8 @@ mod schedule;
 #[cfg(test)]
 pub(crate) mod testkit;
 
-pub use self::permits::another_restart;
-pub(crate) use self::permits::{RestartPermit, RestartPermits, VALID};
+pub use self::permits::refuse_concurrent_restart;
+pub(crate) use self::permits::{PERMIT_VALIDITY, RestartPermit, RestartPermits};
 pub use self::report::{RollQuestion, RollReport, RollStage};
 pub use self::restarts::RestartBaseline;
 pub(crate) use self::restarts::RestartTracker;

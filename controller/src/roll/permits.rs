@@ -1,5 +1,5 @@
 //! Remembers which brokers operators were allowed to restart, so that two operators never restart two brokers at the same
-//! time because both were asked before either was down. Another controller does not know it.
+//! time because both were asked before either was down. Permits are not shared with other controllers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,14 +10,17 @@ use tokio::time::Instant;
 use crate::failure::{Failure, OperatorAction};
 
 /// How long a permit is valid, unless its holder asks for less. An operator who needs longer asks again.
-pub(crate) const VALID: Duration = Duration::from_secs(600);
+pub(crate) const PERMIT_VALIDITY: Duration = Duration::from_secs(600);
 
 /// The refusal of a restart while other operators have a permit. Each reason names one of them, and the broker.
-pub fn another_restart(reasons: Vec<String>) -> Failure {
+pub fn refuse_concurrent_restart(reasons: Vec<String>) -> Failure {
     Failure::blocked("another broker is being restarted")
         .whys(reasons)
         .next_by(OperatorAction::AwaitBroker, "wait until it is back")
-        .next(format!("if it is not restarted after all, its permit expires within {} minutes", VALID.as_secs() / 60))
+        .next(format!(
+            "if it is not restarted after all, its permit expires within {} minutes",
+            PERMIT_VALIDITY.as_secs() / 60
+        ))
 }
 
 /// The permit to restart one broker.
@@ -50,7 +53,7 @@ impl RestartPermits {
         held
     }
 
-    /// The brokers that operators may restart now, each with its operator. `is_back` is as in [`Self::give`].
+    /// The brokers that operators may restart now, each with its operator. `is_back` is as in [`Self::grant`].
     pub(crate) fn holders(&self, now: Instant, is_back: impl Fn(i32) -> bool) -> BTreeMap<i32, String> {
         self.valid(now, is_back).iter().map(|(id, permit)| (*id, permit.holder.clone())).collect()
     }
@@ -71,7 +74,7 @@ impl RestartPermits {
     ///
     /// # Errors
     /// The other restarts.
-    pub(crate) fn give(
+    pub(crate) fn grant(
         &self,
         brokers: &[i32],
         asked: &RestartPermit,
@@ -92,11 +95,11 @@ impl RestartPermits {
             held.extend(brokers.iter().map(|id| (*id, asked.clone())));
             return Ok(());
         }
-        Err(another_restart(reasons))
+        Err(refuse_concurrent_restart(reasons))
     }
 
     /// Forgets what `by` was allowed to do.
-    pub(crate) fn take_back(&self, by: &str) {
+    pub(crate) fn revoke(&self, by: &str) {
         self.held().retain(|_, permit| permit.holder != by);
     }
 }
@@ -108,14 +111,15 @@ mod tests {
     const MINUTE: Duration = Duration::from_secs(60);
 
     fn ask(holder: &str, since: Instant) -> RestartPermit {
-        RestartPermit { holder: holder.to_owned(), since, valid_for: VALID }
+        RestartPermit { holder: holder.to_owned(), since, valid_for: PERMIT_VALIDITY }
     }
 
     #[test]
     fn a_short_permit_of_a_process_that_was_killed_is_soon_free() {
         let (began, permits) = (Instant::now(), RestartPermits::default());
-        permits.give(&[2], &RestartPermit { valid_for: MINUTE, ..ask("one@ops", began) }, false, |_| false).unwrap();
-        let give = |seconds| permits.give(&[2], &ask("two@ops", began + Duration::from_secs(seconds)), true, |_| false);
+        permits.grant(&[2], &RestartPermit { valid_for: MINUTE, ..ask("one@ops", began) }, false, |_| false).unwrap();
+        let give =
+            |seconds| permits.grant(&[2], &ask("two@ops", began + Duration::from_secs(seconds)), true, |_| false);
         assert_eq!([59, 60].map(|seconds| give(seconds).is_ok()), [false, true]);
     }
 
@@ -141,7 +145,7 @@ mod tests {
         ];
         let permits = RestartPermits::default();
         for (minute, by, brokers, are_down, back, allowed) in rows {
-            let given = permits.give(brokers, &ask(by, began + MINUTE * minute), are_down, |id| back.contains(&id));
+            let given = permits.grant(brokers, &ask(by, began + MINUTE * minute), are_down, |id| back.contains(&id));
             assert_eq!(given.is_ok(), allowed, "minute {minute}, {by}, {brokers:?}: {given:?}");
         }
     }
@@ -149,13 +153,13 @@ mod tests {
     #[test]
     fn a_permit_is_kept_by_asking_again_and_can_be_returned() {
         let (began, permits) = (Instant::now(), RestartPermits::default());
-        let give = |by, minute| permits.give(&[2], &ask(by, began + MINUTE * minute), false, |_| false).is_ok();
+        let give = |by, minute| permits.grant(&[2], &ask(by, began + MINUTE * minute), false, |_| false).is_ok();
         assert!(!permits.renew(&[2], &ask("one@ops", began)), "there is none");
         assert!(give("one@ops", 0) && permits.renew(&[2], &ask("one@ops", began + MINUTE * 9)));
         assert!(!permits.renew(&[2], &ask("two@ops", began)) && !permits.renew(&[2, 3], &ask("one@ops", began)));
         assert!(!give("two@ops", 18), "it was renewed");
         assert_eq!(permits.holders(began + MINUTE * 18, |_| false), [(2, "one@ops".to_owned())].into());
-        permits.take_back("one@ops");
+        permits.revoke("one@ops");
         assert!(give("two@ops", 18));
         assert!(!permits.renew(&[2], &ask("two@ops", began + MINUTE * 28)), "it has expired");
     }

@@ -8,7 +8,7 @@ use metadata_core::image::{MetadataImage, TopicPartition};
 use serde::{Deserialize, Serialize};
 
 use super::restarts::{ListenerStatus, MessageRetention};
-use super::schedule::together;
+use super::schedule::choose_restart_group;
 use crate::takeover::proof::undeleted_topics;
 
 /// How many partitions are named for one reason; all are counted.
@@ -35,7 +35,7 @@ pub enum RollStage {
 pub struct RollQuestion {
     /// The `min.insync.replicas` that the brokers have in their files. It applies where nothing else is configured.
     pub min_in_sync: Option<usize>,
-    /// The brokers that are meant; all if it is empty.
+    /// The brokers that the question is about; all if it is empty.
     #[serde(default)]
     pub among: BTreeSet<i32>,
     /// How many brokers may be restarted at the same time; 0 means 1.
@@ -53,7 +53,7 @@ pub struct RollQuestion {
 }
 
 impl RollQuestion {
-    /// Whether this broker is meant.
+    /// Whether the question includes this broker.
     pub fn is_about(&self, id: i32) -> bool {
         self.among.is_empty() || self.among.contains(&id)
     }
@@ -82,7 +82,7 @@ pub struct RollReport {
     /// Brokers that an operator was allowed to restart, and that are not back yet, each with its operator.
     #[serde(default)]
     pub permitted: BTreeMap<i32, String>,
-    /// Why no broker may be restarted now. Each reason passes by itself, or can be fixed.
+    /// Why no broker may be restarted now. Each reason is transient, or can be fixed.
     pub waiting_for: Vec<String>,
     /// Partitions that can't be written, or perhaps not even read, while a broker is down, by broker. Waiting does not
     /// help.
@@ -171,7 +171,7 @@ impl RollReport {
         ready.retain(|id| question.despite_partitions || !without.contains(id));
         let meant: Vec<i32> = ready.iter().copied().filter(|id| question.is_about(*id)).collect();
         let rack = |id: i32| image.cluster().broker(NodeId(id)).and_then(|broker| broker.rack.as_deref());
-        let together = together(image, rack, &min_in_sync, &meant, question.at_once);
+        let together = choose_restart_group(image, rack, &min_in_sync, &meant, question.at_once);
         Self {
             in_kraft_mode: new.iter().map(|(id, _)| id.0).collect(),
             remaining: ids(&remaining),
@@ -186,7 +186,7 @@ impl RollReport {
     }
 
     /// How far broker `id` is.
-    pub fn standing(&self, id: i32) -> RollStage {
+    pub fn stage_of(&self, id: i32) -> RollStage {
         match id {
             id if self.in_kraft_mode.contains(&id) => RollStage::InKraftMode,
             id if self.away.contains(&id) => RollStage::Away,
@@ -205,21 +205,21 @@ impl RollReport {
 impl RollReport {
     /// Adds how the listeners of restarted brokers answer.
     #[must_use]
-    pub(crate) fn answering(self, ListenerStatus { worse, renewed, as_before }: ListenerStatus) -> Self {
-        Self { as_before, renewed, worse: worse.clone(), ..self.waiting_also_for(worse) }
+    pub(crate) fn with_listener_status(self, ListenerStatus { worse, renewed, as_before }: ListenerStatus) -> Self {
+        Self { as_before, renewed, worse: worse.clone(), ..self.with_wait_reasons(worse) }
     }
 
     /// Adds whether restarted brokers still have their messages.
     #[must_use]
-    pub(crate) fn retaining(self, MessageRetention { compared, unmeasured }: MessageRetention) -> Self {
+    pub(crate) fn with_message_retention(self, MessageRetention { compared, unmeasured }: MessageRetention) -> Self {
         let lost = compared.iter().filter_map(|it| it.loss.clone()).collect();
         let reasons = compared.into_iter().flat_map(|it| [it.loss, it.pending]).flatten().collect();
-        Self { lost, unmeasured, ..self.waiting_also_for(reasons) }
+        Self { lost, unmeasured, ..self.with_wait_reasons(reasons) }
     }
 
     /// Adds reasons that keep every broker from being restarted: while there are any, none is ready.
     #[must_use]
-    pub(crate) fn waiting_also_for(mut self, reasons: Vec<String>) -> Self {
+    pub(crate) fn with_wait_reasons(mut self, reasons: Vec<String>) -> Self {
         if !reasons.is_empty() {
             self.ready.clear();
             self.together.clear();
@@ -245,7 +245,7 @@ impl PartitionSample {
     }
 
     fn line(&self, what: &str) -> Option<String> {
-        (self.count > 0).then(|| format!("{what}: {}", some_of(&self.named, self.count)))
+        (self.count > 0).then(|| format!("{what}: {}", format_partition_sample(&self.named, self.count)))
     }
 }
 
@@ -291,7 +291,7 @@ impl BlockingPartitions {
 }
 
 /// Some of the partitions, and how many more there are.
-pub(super) fn some_of(partitions: &[String], count: usize) -> String {
+pub(super) fn format_partition_sample(partitions: &[String], count: usize) -> String {
     let named = partitions.iter().take(NAMED_MAX).cloned().collect::<Vec<_>>().join(", ");
     match count.saturating_sub(NAMED_MAX.min(partitions.len())) {
         0 => named,
@@ -302,7 +302,7 @@ pub(super) fn some_of(partitions: &[String], count: usize) -> String {
 impl UnavailablePartitions {
     /// The reason as a sentence.
     pub fn reason(&self) -> String {
-        let some = some_of(&self.partitions, self.count);
+        let some = format_partition_sample(&self.partitions, self.count);
         format!(
             "while broker {} is down, clients can't write to {some}, because there are too few replicas",
             self.broker
@@ -432,7 +432,7 @@ mod tests {
         ];
         for (what, alive, changes, id, expected) in rows {
             let roll = roll_beside(alive, &changes, None);
-            assert_eq!((roll.standing(id), roll.known().contains(&id)), (expected, expected != Unknown), "{what}");
+            assert_eq!((roll.stage_of(id), roll.known().contains(&id)), (expected, expected != Unknown), "{what}");
         }
     }
 

@@ -77,7 +77,7 @@ struct ListenerBaseline {
 pub(crate) struct RestartTracker {
     security: ChannelSecurity,
     inter_broker_listener: String,
-    tried: Mutex<BTreeMap<NodeId, ListenerBaseline>>,
+    listener_baselines: Mutex<BTreeMap<NodeId, ListenerBaseline>>,
     end_offsets: EndOffsetFiles,
     downtimes: Mutex<DowntimeTracker>,
 }
@@ -112,14 +112,14 @@ impl RestartTracker {
         Self {
             security,
             inter_broker_listener,
-            tried: Mutex::default(),
+            listener_baselines: Mutex::default(),
             end_offsets: EndOffsetFiles::new(folder),
             downtimes: Mutex::default(),
         }
     }
 
-    fn tried(&self) -> MutexGuard<'_, BTreeMap<NodeId, ListenerBaseline>> {
-        locked(&self.tried)
+    fn lock_listener_baselines(&self) -> MutexGuard<'_, BTreeMap<NodeId, ListenerBaseline>> {
+        locked(&self.listener_baselines)
     }
 
     /// Observes the brokers in ZooKeeper mode during dual-write: which are down, and how far the partitions are written
@@ -144,7 +144,7 @@ impl RestartTracker {
     }
 
     async fn observe_end_offsets(&self, log: &dyn MetadataLog) {
-        // By run of a broker: when all its partitions are due, and whether it has failed to answer.
+        // Per broker incarnation: when all its partitions are next queried, and whether it has failed to answer.
         let mut rounds: BTreeMap<(NodeId, IncarnationId), (Instant, bool)> = BTreeMap::new();
         loop {
             let (image, began) = (log.image(), Instant::now());
@@ -153,7 +153,7 @@ impl RestartTracker {
             rounds.retain(|run, _| running.contains(run));
             // For a broker in KRaft mode it is too late, but one without an entry gets an empty one while it needs none.
             let known: BTreeSet<NodeId> = self.end_offsets.load_all().await.keys().copied().collect();
-            running.retain(|(id, _)| back(&image, *id).is_none() || !known.contains(id));
+            running.retain(|(id, _)| running_kraft_broker(&image, *id).is_none() || !known.contains(id));
             let mut sole = if running.is_empty() { BTreeMap::new() } else { sole_replicas(&image) };
             for run @ (id, _) in running {
                 let Some(mut epochs) = sole.remove(&id) else {
@@ -163,7 +163,7 @@ impl RestartTracker {
                     continue;
                 };
                 let (due, has_failed) = rounds.entry(run).or_insert((began, false));
-                if back(&image, id).is_some() || *has_failed && began < *due {
+                if running_kraft_broker(&image, id).is_some() || *has_failed && began < *due {
                     continue;
                 }
                 if began >= *due {
@@ -200,7 +200,7 @@ impl RestartTracker {
     ) -> Result<BTreeMap<PartitionName, i64>, ChannelError> {
         let endpoint = self
             .endpoint(image, id)
-            .ok_or_else(|| ChannelError::passing(format!("it has no listener {}", self.inter_broker_listener)))?;
+            .ok_or_else(|| ChannelError::transient(format!("it has no listener {}", self.inter_broker_listener)))?;
         let late = |_| format!("it did not respond within {} s", ANSWERED_WITHIN.as_secs());
         timeout(ANSWERED_WITHIN, read_end_offsets(endpoint, &self.security, epochs)).await.map_err(late)?
     }
@@ -225,9 +225,11 @@ impl RestartTracker {
     pub(crate) async fn compare_end_offsets(&self, image: &MetadataImage) -> MessageRetention {
         let (restarted, unmeasured) = {
             let known = self.end_offsets.load_all().await;
-            let restarted =
-                known.iter().filter(|(id, _)| back(image, **id).is_some()).map(|(id, it)| (*id, it.clone()));
-            let is_unknown = |id: &NodeId| back(image, *id).is_some() && !known.contains_key(id);
+            let restarted = known
+                .iter()
+                .filter(|(id, _)| running_kraft_broker(image, **id).is_some())
+                .map(|(id, it)| (*id, it.clone()));
+            let is_unknown = |id: &NodeId| running_kraft_broker(image, *id).is_some() && !known.contains_key(id);
             let mut unmeasured: BTreeSet<_> = in_dual_write(image).map(|(id, _)| id).filter(is_unknown).collect();
             if !unmeasured.is_empty() {
                 unmeasured = &unmeasured & &sole_replicas(image).into_keys().collect();
@@ -237,7 +239,7 @@ impl RestartTracker {
         let mut compared = Vec::new();
         for (id, before) in restarted {
             let mut ends = BTreeMap::new();
-            for (leader, epochs) in before.questions(image) {
+            for (leader, epochs) in before.epochs_by_leader(image) {
                 match self.read_ends(image, leader, &epochs).await {
                     Ok(more) => ends.extend(more),
                     Err(reason) => tracing::debug!(broker = %leader, %reason, "end offsets can't be compared now"),
@@ -254,8 +256,12 @@ impl RestartTracker {
 
     /// Accepts the partitions of restarted brokers as they are now.
     pub(crate) async fn accept_loss(&self, image: &MetadataImage) {
-        let restarted: Vec<_> =
-            image.cluster().brokers().map(|(id, _)| id).filter(|id| back(image, *id).is_some()).collect();
+        let restarted: Vec<_> = image
+            .cluster()
+            .brokers()
+            .map(|(id, _)| id)
+            .filter(|id| running_kraft_broker(image, *id).is_some())
+            .collect();
         for id in restarted {
             self.end_offsets.update(id, |known| *known = EndOffsets::default()).await;
         }
@@ -297,7 +303,7 @@ impl RestartTracker {
         let mut silent: Vec<_> = silent.collect();
         before.retain(|_, answer| answer.is_comparable());
         if broker.is_migrating_zk_broker {
-            self.tried().insert(id, ListenerBaseline { before, proved: None });
+            self.lock_listener_baselines().insert(id, ListenerBaseline { before, proved: None });
             if let Some(epochs) = sole_replicas(image).remove(&id)
                 && let Some(why) = match self.note_end_offsets(image, id, &epochs).await {
                     Ok(unknown) => (unknown > 0).then(|| format!("it has none for {unknown} of them")),
@@ -322,8 +328,10 @@ impl RestartTracker {
     pub(crate) async fn check_listeners(&self, image: &MetadataImage) -> ListenerStatus {
         let mut answering = ListenerStatus::default();
         let restarted: Vec<_> = {
-            let tried = self.tried();
-            let back = tried.iter().filter_map(|(id, tried)| Some((*id, back(image, *id)?.clone(), tried.clone())));
+            let tried = self.lock_listener_baselines();
+            let back = tried
+                .iter()
+                .filter_map(|(id, tried)| Some((*id, running_kraft_broker(image, *id)?.clone(), tried.clone())));
             back.collect()
         };
         for (id, broker, tried) in restarted {
@@ -334,7 +342,7 @@ impl RestartTracker {
                         try_listeners(&*self.security.network(), &broker, |name| tried.before.contains_key(name)).await;
                     let judged = ListenerComparison::of(id, &tried.before, &now);
                     if judged.worse.is_empty()
-                        && let Some(tried) = self.tried().get_mut(&id)
+                        && let Some(tried) = self.lock_listener_baselines().get_mut(&id)
                     {
                         tried.proved = Some((broker.incarnation_id, judged.clone()));
                     }
@@ -351,8 +359,8 @@ impl RestartTracker {
     }
 
     /// Accepts the listeners of restarted brokers as they are now.
-    pub(crate) fn accept(&self, image: &MetadataImage) {
-        self.tried().retain(|id, _| back(image, *id).is_none());
+    pub(crate) fn accept_listeners(&self, image: &MetadataImage) {
+        self.lock_listener_baselines().retain(|id, _| running_kraft_broker(image, *id).is_none());
     }
 }
 
@@ -363,7 +371,7 @@ fn in_dual_write(image: &MetadataImage) -> impl Iterator<Item = (NodeId, &Arc<Br
 }
 
 /// The broker, if it is back in KRaft mode.
-fn back(image: &MetadataImage, id: NodeId) -> Option<&BrokerRegistration> {
+fn running_kraft_broker(image: &MetadataImage, id: NodeId) -> Option<&BrokerRegistration> {
     let broker = image.cluster().broker(id)?;
     (!broker.fenced && !broker.is_migrating_zk_broker).then_some(broker)
 }

@@ -12,7 +12,7 @@ use super::report::RollQuestion;
 /// which every partition can still be written. Brokers without a rack count as one rack.
 ///
 /// Each of `ready` may be down alone, and every replica is in sync.
-pub(super) fn together<'a>(
+pub(super) fn choose_restart_group<'a>(
     image: &MetadataImage,
     rack: impl Fn(i32) -> Option<&'a str>,
     min_in_sync: &MinInSync<'_>,
@@ -67,7 +67,7 @@ pub fn schedule(
     let rack = |id: i32| racks.get(&id)?.as_deref();
     let mut groups = Vec::new();
     while !ready.is_empty() {
-        let group = together(image, rack, &min_in_sync, &ready, question.at_once);
+        let group = choose_restart_group(image, rack, &min_in_sync, &ready, question.at_once);
         ready.retain(|id| !group.contains(id));
         groups.push(group);
     }
@@ -126,7 +126,7 @@ mod tests {
             let image = image(partitions);
             // Brokers 0, 2 and 4 are in rack `a`, the others in `b`.
             let rack = |id: i32| racks.then_some(if id % 2 == 0 { "a" } else { "b" });
-            let chosen = together(&image, rack, &MinInSync::of(&image, Some(min_in_sync)), ready, at_most);
+            let chosen = choose_restart_group(&image, rack, &MinInSync::of(&image, Some(min_in_sync)), ready, at_most);
             assert_eq!(chosen, expected, "{what}");
         }
     }

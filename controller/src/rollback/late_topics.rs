@@ -44,13 +44,13 @@ pub(super) async fn repair_late_topics(
 ) -> Result<TopicRepair, RepairError> {
     let mut repair = TopicRepair { topics: BTreeSet::new(), elected };
     let Some(elected) = elected else {
-        return take_step(store, image, &mut repair).await.map(|()| repair);
+        return repair_once(store, image, &mut repair).await.map(|()| repair);
     };
     let patience = patience.max(PATIENCE_MIN);
     wait_for_controller_start(store, elected, patience).await?;
     let (began, mut quiet_since) = (Instant::now(), Instant::now());
     loop {
-        match take_step(store, image, &mut repair).await {
+        match repair_once(store, image, &mut repair).await {
             Err(trouble) if began.elapsed() >= patience => return Err(trouble),
             Err(_) => quiet_since = Instant::now(),
             Ok(()) if quiet_since.elapsed() >= QUIET_FOR => return Ok(repair),
@@ -80,7 +80,7 @@ async fn wait_for_controller_start(store: &ZkStore, elected: NodeId, patience: D
 }
 
 /// Fails with what is left to do.
-async fn take_step(store: &ZkStore, image: &MetadataImage, repair: &mut TopicRepair) -> Result<(), RepairError> {
+async fn repair_once(store: &ZkStore, image: &MetadataImage, repair: &mut TopicRepair) -> Result<(), RepairError> {
     let failed = |error| {
         RepairError(format!("new topics may have replicas on a controller, and could not be repaired: {error}"))
     };

@@ -54,7 +54,7 @@ pub(crate) struct RollbackJob {
     ports: RollbackPorts,
     store: Arc<ZkStore>,
     handle: Option<MigrationHandle>,
-    place: RollbackTarget,
+    target: RollbackTarget,
     order: RollbackOrder,
     /// See [`RollbackOptions::despite_leftovers`].
     despite_leftovers: bool,
@@ -68,7 +68,7 @@ impl RollbackJob {
         place: RollbackTarget,
         order: RollbackOrder,
     ) -> Self {
-        Self { ports, store, handle: None, place, order, despite_leftovers: false }
+        Self { ports, store, handle: None, target: place, order, despite_leftovers: false }
     }
 
     pub(crate) fn new(
@@ -92,7 +92,7 @@ impl RollbackJob {
             Some(interceptor) => interceptor.rollback(ports),
             None => ports,
         };
-        Self { ports, store, handle, place, order, despite_leftovers: false }
+        Self { ports, store, handle, target: place, order, despite_leftovers: false }
     }
 
     fn options(&self) -> RollbackOptions {
@@ -111,7 +111,8 @@ impl RollbackJob {
         if state != ZkMigrationState::Migration {
             return Ok(None);
         }
-        Ok(Some(plan_rollback(&self.ports).await.map_err(refused)?).filter(|plan| plan.must_drain(state)))
+        Ok(Some(plan_rollback(&self.ports).await.map_err(explain_rollback_error)?)
+            .filter(|plan| plan.must_drain(state)))
     }
 
     /// [`Self::run`], or `None` if that needs a controller and nothing forbids it.
@@ -120,7 +121,10 @@ impl RollbackJob {
             && let Some(plan) = self.plan_that_needs_a_controller().await?
         {
             // Now, because the partition states that the controller writes would look newer than a restart.
-            return check_rollback(&self.ports, None, &plan, self.options()).await.map(|()| None).map_err(refused);
+            return check_rollback(&self.ports, None, &plan, self.options())
+                .await
+                .map(|()| None)
+                .map_err(explain_rollback_error);
         }
         self.run().await.map(Some)
     }
@@ -135,21 +139,23 @@ impl RollbackJob {
             brokers.retain(|id, _| !voters.contains(id));
         }
         if self.order.dry_run {
-            let plan = plan_rollback(&self.ports).await.map_err(refused)?;
-            let governance = self.ports.role.read_active_controller().await.map_err(refused)?;
-            let report = RollbackReport::planned(self.place, state, &plan, &governance, &brokers);
+            let plan = plan_rollback(&self.ports).await.map_err(explain_rollback_error)?;
+            let governance = self.ports.role.read_active_controller().await.map_err(explain_rollback_error)?;
+            let report = RollbackReport::planned(self.target, state, &plan, &governance, &brokers);
             let objections = find_objections(&self.ports, self.handle.as_ref(), &plan, RollbackOptions::default())
                 .await
-                .map_err(refused)?;
+                .map_err(explain_rollback_error)?;
             return Ok(report.with_objections(objections));
         }
-        let done = roll_back(&self.ports, self.handle.as_ref(), self.options()).await.map_err(refused)?;
+        let done =
+            roll_back(&self.ports, self.handle.as_ref(), self.options()).await.map_err(explain_rollback_error)?;
         let image = self.ports.log.image();
         let leftover_topics = proof_topic_names(&image).map(ToString::to_string).collect();
-        let mut report = RollbackReport { leftover_topics, ..RollbackReport::done(self.place, state, &done, &brokers) };
+        let mut report =
+            RollbackReport { leftover_topics, ..RollbackReport::done(self.target, state, &done, &brokers) };
         // Before the copy no broker has heard of a controller.
         let was_among_brokers = state == ZkMigrationState::Migration && has_brokers_without_migration_settings(&image);
-        if was_among_brokers && done.migrating_anew.is_none() {
+        if was_among_brokers && done.other_kraft_controller.is_none() {
             match repair_late_topics(&self.store, &image, done.elected, self.order.election_max).await {
                 Ok(repair) => (report.repaired_topics, report.elected) = (repair.topics, repair.elected.map(|id| id.0)),
                 Err(trouble) => report.troubles.push(trouble.to_string()),
@@ -160,7 +166,7 @@ impl RollbackJob {
 }
 
 /// Turns an error of the ports into the failure that the command reports.
-fn refused(error: Error) -> Failure {
+fn explain_rollback_error(error: Error) -> Failure {
     let (kind, outcome) = (error.kind(), error.outcome());
     let cause = std::error::Error::source(&error);
     let is_restored = cause.is_some_and(<dyn std::error::Error>::is::<RestoredZooKeeper>);
@@ -204,7 +210,7 @@ pub(crate) struct RollbackContext {
     pub(crate) connector: Arc<dyn ZkConnector>,
     pub(crate) interceptor: Option<Arc<dyn PortInterceptor>>,
     /// How the controller's work ended, once it has.
-    pub(crate) over: watch::Sender<EndingResult>,
+    pub(crate) outcome: watch::Sender<EndingResult>,
 }
 
 impl RollbackContext {
@@ -225,7 +231,7 @@ impl RollbackContext {
     }
 
     /// Whether ZooKeeper holds anything of this log, even if only the controller role.
-    pub(crate) async fn has_taken(&self) -> Result<bool, Failure> {
+    pub(crate) async fn has_claimed_zookeeper(&self) -> Result<bool, Failure> {
         let plan = RollbackOrder { dry_run: true, election_max: Duration::ZERO, despite_brokers: false };
         Ok(self.run(plan).await?.stage != RollbackStage::NothingTaken)
     }
@@ -237,7 +243,7 @@ impl RollbackContext {
 
     /// [`Self::run`] for a rollback that no operator has ordered, and that is tried until it succeeds. A failure does not stop the
     /// controller.
-    pub(crate) async fn run_again_and_again(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
+    pub(crate) async fn run_automatic(&self, order: RollbackOrder) -> Result<RollbackReport, Failure> {
         self.carry_out(order, true).await
     }
 
@@ -251,7 +257,7 @@ impl RollbackContext {
         let place = self.connector.describe();
         let work = RollbackJob::new(log, store, handle, &self.data_dir, place, order, self.interceptor.as_ref());
         let work = RollbackJob { despite_leftovers: is_automatic, ..work };
-        let (over, status, log) = (self.over.clone(), self.handle.watch(), Arc::clone(&self.log));
+        let (over, status, log) = (self.outcome.clone(), self.handle.watch(), Arc::clone(&self.log));
         let this = self.clone();
         self.turns.closed.fetch_or(!order.dry_run, Ordering::SeqCst);
         let working = tokio::spawn(async move {
@@ -337,7 +343,7 @@ pub(crate) async fn follow_seal(
     log: Arc<dyn QuorumLog>,
     data_dir: PathBuf,
     over: watch::Sender<EndingResult>,
-    ending_itself: Arc<AtomicBool>,
+    writes_closed: Arc<AtomicBool>,
     mut opens_again: bool,
 ) {
     let mut known = log.seal();
@@ -349,7 +355,7 @@ pub(crate) async fn follow_seal(
             Some(QuorumSeal::HandedOver) if !opens_again => Some(ShutdownReason::HandedOver),
             _ => None,
         };
-        if ending.is_some() && ending_itself.load(Ordering::SeqCst) {
+        if ending.is_some() && writes_closed.load(Ordering::SeqCst) {
             return;
         }
         if ending == Some(ShutdownReason::HandedOver) {
@@ -432,7 +438,7 @@ pub async fn check_nothing_to_roll_back(
     let absent = DataDir { path: path.to_owned(), ..DataDir::placeholder(cluster_id) };
     let version = MetadataVersion::LATEST_PRODUCTION;
     let store = zk_store(Arc::clone(&options.connector), &options.settings, absent.quorum(), version, None);
-    let governance = store.read_active_controller().await.map_err(refused)?;
+    let governance = store.read_active_controller().await.map_err(explain_rollback_error)?;
     let mut traces = Vec::new();
     if governance.marker {
         traces.push("/migration is there: a migration was begun with another data directory".to_owned());
@@ -448,10 +454,10 @@ pub async fn check_nothing_to_roll_back(
         };
         return Ok(RollbackReport::nothing(place, &governance));
     }
-    let partitions = store.read_partition_epoch_max().await.map_err(refused)?;
+    let partitions = store.read_partition_epoch_max().await.map_err(explain_rollback_error)?;
     let kraft = governance.controller.and_then(|(_, epoch)| epoch);
     let raised = fencing::choose_rollback_epoch(governance.epoch.max(partitions), kraft);
-    let raised = raised.map_err(|refusal| refused(refusal.into()))?.0;
+    let raised = raised.map_err(|refusal| explain_rollback_error(refusal.into()))?.0;
     Err(Failure::blocked(format!("{} is not a data directory, but there is something to roll back", path.display()))
         .whys(traces)
         .next("name the data directory of the controller that took over")
@@ -462,9 +468,9 @@ pub async fn check_nothing_to_roll_back(
 }
 
 /// Why no controller may start in this directory, for commands that only read; `None` if one may.
-pub fn sealed(data_dir: &Path) -> Option<String> {
+pub fn describe_rollback_seal(data_dir: &Path) -> Option<String> {
     match RollbackSeal::read(data_dir) {
-        Ok(seal) => seal.map(|seal| seal.says()),
+        Ok(seal) => seal.map(|seal| seal.describe()),
         Err(failure) => Some(failure.to_string()),
     }
 }

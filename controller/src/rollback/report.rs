@@ -130,11 +130,11 @@ impl RollbackReport {
             epoch_raised: plan.raise.map(|raise| raise.raised.0),
             partition_epoch_max: partitions.epoch_max.map(|epoch| epoch.0),
             removed: plan.deleted.iter().map(|entry| entry.path.clone()).collect(),
-            kept_in: kept_in.filter(|_| plan.writes()),
+            kept_in: kept_in.filter(|_| plan.has_writes()),
             partition_states: partitions.states,
             versions_above: partitions.version_above,
             versions_below: partitions.version_below,
-            restart: partitions.named.clone(),
+            restart: partitions.mismatch_examples.clone(),
             marked_for_deletion: plan.marked_for_deletion.clone(),
             ..Self::default()
         }
@@ -185,9 +185,9 @@ impl RollbackReport {
             epoch: done.epoch.map(|epoch| epoch.0),
             partition_epoch_max: done.partition_epoch_max.map(|epoch| epoch.0),
             elected: done.elected.map(|id| id.0),
-            migrating_anew: done.migrating_anew.map(|id| id.0),
+            migrating_anew: done.other_kraft_controller.map(|id| id.0),
             election_seconds: done.elected.map(|_| done.waited.as_secs_f64()),
-            troubles: done.troubles(),
+            troubles: done.describe_problems(),
             leftover_replicas: by_number(done.leftover_replicas.clone()),
             ..Self::of(place, state, &done.plan)
         };
@@ -233,7 +233,7 @@ fn steps(plan: &RollbackPlan, state: ZkMigrationState, report: &RollbackReport) 
         .chain(&plan.deleted)
         .map(|entry| format!("{} has version {}", entry.path, entry.zk_version))
         .collect();
-    if plan.writes() {
+    if plan.has_writes() {
         steps.extend(report.kept_in.as_ref().map(|kept| {
             step(
                 format!("save a copy of what changes in {kept}"),

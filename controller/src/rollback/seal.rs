@@ -97,7 +97,7 @@ impl RollbackSeal {
         let file = data_dir.join(ROLLBACK_FILE);
         match fs::read(&file) {
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
-            Err(error) => Err(unread(&file, &error, |path| path.symlink_metadata().is_ok())),
+            Err(error) => Err(explain_unreadable_seal(&file, &error, |path| path.symlink_metadata().is_ok())),
             Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|error| {
                 Failure::damaged(format!("{} is damaged", file.display())).because(&error).next(
                     "a rollback of this data directory was begun: roll back again after the file is restored, or use a new data \
@@ -113,7 +113,7 @@ impl RollbackSeal {
     }
 
     /// The seal in a sentence.
-    pub fn says(&self) -> String {
+    pub fn describe(&self) -> String {
         match self.done_ms {
             Some(done) => format!("rolled back at {}; a new migration needs a new data directory", utc(done)),
             None => format!("a rollback was begun at {} and may not be finished", utc(self.begun_ms)),
@@ -137,7 +137,7 @@ impl RollbackSeal {
         } else {
             NextStep::by(OperatorAction::RollBackWith(data_dir.to_owned()), "finish it")
         };
-        Err(Failure::blocked(format!("no controller may start in {path}")).why(seal.says()).next(next))
+        Err(Failure::blocked(format!("no controller may start in {path}")).why(seal.describe()).next(next))
     }
 
     fn write(&self, data_dir: &Path) -> io::Result<()> {
@@ -147,7 +147,7 @@ impl RollbackSeal {
 
 /// Why a seal can't be read. Only if the file itself `is_seen` is it certain that a rollback was begun, because this
 /// user may lack access to a folder above it.
-fn unread(file: &Path, error: &io::Error, is_seen: impl Fn(&Path) -> bool) -> Failure {
+fn explain_unreadable_seal(file: &Path, error: &io::Error, is_seen: impl Fn(&Path) -> bool) -> Failure {
     let seen = file.ancestors().find(|path| is_seen(path)).unwrap_or(file);
     match error.kind() {
         io::ErrorKind::PermissionDenied if seen != file => {
@@ -210,7 +210,7 @@ impl SealKeeper {
     }
 
     fn mark_done(&self, stage: &str) -> Result<()> {
-        let seal = self.seal_of(stage)?;
+        let seal = self.read_or_new_seal(stage)?;
         if seal.is_done() {
             return Ok(());
         }
@@ -218,7 +218,7 @@ impl SealKeeper {
     }
 
     /// The present seal, or else a new one that begins in `stage`.
-    fn seal_of(&self, stage: &str) -> Result<RollbackSeal> {
+    fn read_or_new_seal(&self, stage: &str) -> Result<RollbackSeal> {
         let fresh = || RollbackSeal {
             version: VERSION,
             begun_ms: TimestampMs::from(SystemTime::now()).0,
@@ -243,7 +243,7 @@ impl RollbackKeeper for SealKeeper {
     }
 
     async fn begin(&self, plan: &RollbackPlan) -> Result<()> {
-        let mut seal = self.seal_of(plan.stage.name())?;
+        let mut seal = self.read_or_new_seal(plan.stage.name())?;
         let znodes = plan.epoch_znode.iter().chain(&plan.deleted).map(SavedZnode::from).collect();
         seal.kept.push(ZooKeeperBackup { at_ms: TimestampMs::from(SystemTime::now()).0, znodes });
         seal.raised_to = plan.raise.map(|raise| raise.raised.0);
@@ -345,7 +345,7 @@ mod tests {
             ("/a/b", io::ErrorKind::Other, "/a/b/rollback.json can't be read", false),
         ];
         for (seen, kind, what, begun) in rows {
-            let failure = unread(file, &kind.into(), |path| Path::new(seen).starts_with(path));
+            let failure = explain_unreadable_seal(file, &kind.into(), |path| Path::new(seen).starts_with(path));
             assert_eq!((failure.what(), failure.to_string().contains("begun")), (what, begun), "{seen} {kind}");
         }
     }

@@ -30,39 +30,39 @@ impl RollbackContext {
         loop {
             let was_interrupted = self.is_interrupted();
             sleep(RETRY_PAUSE).await;
-            if self.over.borrow().is_some() {
+            if self.outcome.borrow().is_some() {
                 return;
             }
             // Before the copy it is no sign of anything if ZooKeeper has no trace of this log.
             let is_copied = self.log.image().zk_migration_state() == ZkMigrationState::Migration;
             let may_have_missed_end = is_copied && is_on_trial(&*self.log) && self.log.quorum().leader.is_none();
             if may_have_missed_end && matches!(self.store.has_trace_of_quorum().await, Ok(false)) {
-                return end_after_rollback(keeper(), &self.over).await;
+                return end_after_rollback(keeper(), &self.outcome).await;
             }
             if !(was_interrupted && self.is_interrupted()) {
                 continue;
             }
             if self.log.seal() == Some(QuorumSeal::RolledBack) {
-                return end_after_rollback(keeper(), &self.over).await;
+                return end_after_rollback(keeper(), &self.outcome).await;
             }
             let Ok(now) = self.log.wait_for_leadership(None).await else { return };
             match now.leader {
                 Some(leader) if leader == self.data_dir.node_id => {
-                    if let Err(failure) = self.run_again_and_again(ORDER).await {
+                    if let Err(failure) = self.run_automatic(ORDER).await {
                         tracing::warn!(%failure, reasons = ?failure.reasons(), "the rollback is not finished yet; no broker is served until it is");
                     }
                 }
                 Some(_) => {}
                 None => match self.store.has_trace_of_quorum().await {
                     Ok(true) => {}
-                    Ok(false) => return end_after_rollback(keeper(), &self.over).await,
+                    Ok(false) => return end_after_rollback(keeper(), &self.outcome).await,
                     Err(error) => tracing::warn!(%error, "it is unknown whether the rollback was finished"),
                 },
             }
         }
     }
 
-    /// Whether a rollback has begun, and no task of this controller works on it: such a task holds the turn.
+    /// Whether a rollback has begun, and no task of this controller works on it: such a task holds the write lock.
     fn is_interrupted(&self) -> bool {
         self.may_have_rolled_back() && self.turns.turn.try_lock().is_ok()
     }
@@ -149,7 +149,7 @@ mod on_the_fake_zookeeper {
             .with("zookeeper.connect", "localhost:2181")
             .with("password.encoder.secret", "encoders-secret");
         let settings = ZkSettings::from_properties(&properties, &|_| Ok(String::new())).unwrap();
-        let cluster_id = crate::look_first(&connector).await.unwrap().cluster_id;
+        let cluster_id = crate::inspect_cluster(&connector).await.unwrap().cluster_id;
         let folder = tempfile::tempdir().unwrap();
         let version = MetadataVersion::LATEST_PRODUCTION;
         let data_dir = DataDir::prepare(&folder.path().join("c"), NodeId(3000), &cluster_id, version).unwrap();

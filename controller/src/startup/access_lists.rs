@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::start::{NOT_FIT, is_first_start};
-use crate::failure::{Failure, refuse, unread};
+use crate::failure::{Failure, refuse, zookeeper_read_failure};
 
 /// How long a check waits for the lists, which is enough for a small cluster. For a larger one the caller tries again,
 /// so that `status` shows what it waits for.
@@ -33,7 +33,7 @@ async fn check_lists(connector: &dyn ZkConnector, settings: &ZkSettings) -> Stor
     let with_steps = |failure: &Failure| format!("{failure:#}");
     let access = AccessLists::read(connector, &settings.client).await.map_err(|error| {
         let kind = error.kind();
-        Error::not_applied(kind, with_steps(&unread(error)))
+        Error::not_applied(kind, with_steps(&zookeeper_read_failure(error)))
     })?;
     let mut facts = ClusterFacts::default();
     facts.controllers.file = BrokerSettings::of([(SET_ACL, settings.secure_acls.to_string().as_str())]);
@@ -107,7 +107,7 @@ impl AccessListCheck {
             (reading.found.clone(), reading.failed.clone())
         };
         let found = timeout(LISTS_WITHIN, found.wait_for(Option::is_some)).await;
-        let (kind, words) = match found.ok().and_then(Result::ok).and_then(|found| found.clone()) {
+        let (kind, message) = match found.ok().and_then(Result::ok).and_then(|found| found.clone()) {
             Some(Ok(())) => return Ok(()),
             Some(Err(failed)) => {
                 if let Some(reading) = &mut *self.reading() {
@@ -116,11 +116,11 @@ impl AccessListCheck {
                 failed
             }
             None => failed.unwrap_or_else(|| {
-                let words = "the access lists of all znodes are being read: the takeover waits for that";
-                (ErrorKind::Unavailable, words.to_owned())
+                let message = "the access lists of all znodes are being read: the takeover waits for that";
+                (ErrorKind::Unavailable, message.to_owned())
             }),
         };
-        Err(Error::not_applied(kind, words))
+        Err(Error::not_applied(kind, message))
     }
 }
 

@@ -22,7 +22,7 @@ const SILENT_MAX: Duration = Duration::from_secs(3);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterSummary {
     /// ZooKeeper's connect string.
-    pub place: String,
+    pub connect_string: String,
     /// The id in `/cluster/id`.
     pub cluster_id: String,
     /// How many topics there are, including those that are being deleted.
@@ -46,15 +46,17 @@ impl ClusterSummary {
 /// # Errors
 /// There is no session within the connection timeout, no such chroot or no Kafka cluster, or the credentials are
 /// refused.
-pub async fn look_first(connector: &dyn ZkConnector) -> Result<ClusterSummary, Failure> {
-    look_if_reachable(connector).await?.map_err(Failure::from)
+pub async fn inspect_cluster(connector: &dyn ZkConnector) -> Result<ClusterSummary, Failure> {
+    inspect_cluster_if_reachable(connector).await?.map_err(Failure::from)
 }
 
-/// [`look_first`] for callers that can go on without ZooKeeper: the inner error is [`ConnectError::Unreachable`].
+/// [`inspect_cluster`] for callers that can go on without ZooKeeper: the inner error is [`ConnectError::Unreachable`].
 ///
 /// # Errors
-/// The other errors of [`look_first`].
-pub async fn look_if_reachable(connector: &dyn ZkConnector) -> Result<Result<ClusterSummary, ConnectError>, Failure> {
+/// The other errors of [`inspect_cluster`].
+pub async fn inspect_cluster_if_reachable(
+    connector: &dyn ZkConnector,
+) -> Result<Result<ClusterSummary, ConnectError>, Failure> {
     let mut connecting = connector.connect();
     let connected = match timeout(SILENT_MAX, &mut connecting).await {
         Ok(connected) => connected,
@@ -110,7 +112,7 @@ async fn inspect_zookeeper(session: &dyn ZkSession, place: String) -> Result<Clu
         (Some(ReadOutcome::Data(topics)), Some(ReadOutcome::Children(alive))) => {
             let topics = u64::try_from(topics.stat.num_children).unwrap_or_default();
             let (alive, ownerless) = split_by_owner(session, alive).await.map_err(doing)?;
-            Ok(ClusterSummary { place, cluster_id, topics, alive, ownerless })
+            Ok(ClusterSummary { connect_string: place, cluster_id, topics, alive, ownerless })
         }
         (topics, _) => {
             let missing = if topics.is_none() { path::TOPICS } else { path::BROKER_IDS };
@@ -180,7 +182,7 @@ mod tests {
             let make = nodes.into_iter().filter(|node| *node != lost);
             let data = |node: &str| if node == "/cluster/id" { id } else { "" };
             zookeeper.foreign(make.map(|node| ZkOp::create(node, data(node), ZkAcl::world_all())).collect()).unwrap();
-            match look_first(&zookeeper.connector()).await {
+            match inspect_cluster(&zookeeper.connector()).await {
                 Ok(seen) => assert_eq!((lost, seen.topics), ("", 0)),
                 Err(failure) => assert!(!lost.is_empty() && format!("{failure:#}").contains(lost), "{failure}"),
             }

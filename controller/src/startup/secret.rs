@@ -37,9 +37,9 @@ const CONNECT_MAX: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SecretCheck {
     /// The secret is the right one, or none is needed.
-    Fits,
+    Passed,
     /// ZooKeeper is unreachable. Nothing may be written there before the secret is checked.
-    NotYet,
+    Deferred,
 }
 
 /// The config keys of a log that are passwords, by the znode that has them encrypted.
@@ -61,7 +61,7 @@ pub(crate) async fn check_secret(
 ) -> Result<SecretCheck, Failure> {
     let passwords = passwords(image);
     if image.zk_migration_state() != ZkMigrationState::Migration || passwords.is_empty() {
-        return Ok(SecretCheck::Fits);
+        return Ok(SecretCheck::Passed);
     }
     let Some(secret) = secret else {
         let names = passwords.iter().flat_map(|(path, keys)| keys.iter().map(move |key| format!("`{key}` of {path}")));
@@ -72,7 +72,7 @@ pub(crate) async fn check_secret(
     };
     let session = match timeout(CONNECT_MAX, connector.connect()).await {
         Ok(Ok(session)) => session,
-        Err(_) | Ok(Err(ConnectError::Unreachable { .. })) => return Ok(SecretCheck::NotYet),
+        Err(_) | Ok(Err(ConnectError::Unreachable { .. })) => return Ok(SecretCheck::Deferred),
         Ok(Err(error)) => return Err(Failure::from(error).while_doing("can't check password.encoder.secret")),
     };
     let judged = find_unreadable(session.as_ref(), &passwords, secret).await;
@@ -80,7 +80,7 @@ pub(crate) async fn check_secret(
         tracing::debug!("the session that read the passwords was not closed: {error}");
     }
     match judged? {
-        unreadable if unreadable.is_empty() => Ok(SecretCheck::Fits),
+        unreadable if unreadable.is_empty() => Ok(SecretCheck::Passed),
         unreadable => Err(Failure::blocked("ZooKeeper's passwords are encrypted with another secret")
             .whys(unreadable)
             .next("set password.encoder.secret in the controllers' file to the brokers' own")),
@@ -102,11 +102,11 @@ impl DeferredSecretCheck {
             return Ok(());
         }
         match check_secret(&self.log.image(), self.secret.as_ref(), self.connector.as_ref()).await {
-            Ok(SecretCheck::Fits) => {
+            Ok(SecretCheck::Passed) => {
                 self.fits.store(true, Ordering::Relaxed);
                 Ok(())
             }
-            Ok(SecretCheck::NotYet) => {
+            Ok(SecretCheck::Deferred) => {
                 let place = self.connector.describe();
                 let message =
                     format!("ZooKeeper at {place} is unreachable, and password.encoder.secret is still to be checked");
@@ -213,7 +213,7 @@ mod tests {
         let zookeeper = zookeeper(&right);
         let connector = zookeeper.connector();
         let copied = log(ZkMigrationState::Migration, KEY);
-        assert_eq!(check_secret(&copied, Some(&right), &connector).await.unwrap(), SecretCheck::Fits);
+        assert_eq!(check_secret(&copied, Some(&right), &connector).await.unwrap(), SecretCheck::Passed);
         for (secret, reason) in [(None, "is not set"), (Some(&wrong), "can't be decrypted")] {
             let failure = check_secret(&copied, secret, &connector).await.unwrap_err();
             assert_eq!(failure.exit(), ExitStatus::Blocked);
@@ -230,7 +230,7 @@ mod tests {
         let nobody = FakeZooKeeper::new();
         nobody.set_reachable(false);
         for image in [log(ZkMigrationState::Migration, "log.retention.ms"), log(ZkMigrationState::PreMigration, KEY)] {
-            assert_eq!(check_secret(&image, None, &nobody.connector()).await.unwrap(), SecretCheck::Fits);
+            assert_eq!(check_secret(&image, None, &nobody.connector()).await.unwrap(), SecretCheck::Passed);
         }
     }
 
@@ -240,7 +240,7 @@ mod tests {
         let zookeeper = zookeeper(&right);
         zookeeper.set_reachable(false);
         let (copied, connector) = (log(ZkMigrationState::Migration, KEY), zookeeper.connector());
-        assert_eq!(check_secret(&copied, Some(&right), &connector).await.unwrap(), SecretCheck::NotYet);
+        assert_eq!(check_secret(&copied, Some(&right), &connector).await.unwrap(), SecretCheck::Deferred);
         assert_eq!(check_secret(&copied, None, &connector).await.unwrap_err().exit(), ExitStatus::Blocked);
     }
 }

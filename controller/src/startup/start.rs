@@ -14,9 +14,9 @@ use store_zk::client::{ReadOutcome, ZkConnector, ZkError, ZkRead, ZkSession};
 use store_zk::znode::acl::{AclZnode, PatternType, ResourceType};
 use store_zk::znode::path::acl_root;
 
-use crate::failure::{Failure, refuse, run_blocking, unread};
+use crate::failure::{Failure, refuse, run_blocking, zookeeper_read_failure};
 
-/// The head of the refusal.
+/// The first line of the error when a start is refused.
 pub(super) const NOT_FIT: &str = "this controller's configuration does not fit the cluster";
 
 /// Znodes read in one request.
@@ -44,10 +44,11 @@ pub async fn gather_start_facts(
 ) -> Result<ClusterFacts, Failure> {
     let mut facts = ClusterFacts { controllers: controllers.clone(), ..ClusterFacts::default() };
     if is_first_start(image, settings) {
-        facts.zookeeper.registrations = ZkBrokerIds::new(Arc::clone(connector)).next_brokers().await.map_err(unread)?;
+        facts.zookeeper.registrations =
+            ZkBrokerIds::new(Arc::clone(connector)).next_brokers().await.map_err(zookeeper_read_failure)?;
         facts.brokers.add_listeners(&facts.zookeeper.registrations);
         facts.zookeeper.access_lists =
-            AccessLists::read_containers(connector.as_ref(), &settings.client).await.map_err(unread)?;
+            AccessLists::read_containers(connector.as_ref(), &settings.client).await.map_err(zookeeper_read_failure)?;
         try_keytabs(&mut facts.controllers).await?;
     }
     for (id, broker) in

@@ -25,7 +25,9 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 pub use self::order::GoOrder;
 pub(crate) use self::order::StoredOrder;
-use self::step::{TakeoverActivity, TakeoverState, TakeoverStep, TimeSpent, has_waited_for_zookeeper, step};
+use self::step::{
+    TakeoverActivity, TakeoverState, TakeoverStep, TimeSpent, decide_next_step, has_waited_for_zookeeper,
+};
 use crate::failure::Failure;
 use crate::report::refusal::reasons_of;
 use crate::rollback::{RollbackContext, RollbackOrder};
@@ -81,8 +83,8 @@ struct OrderProgress {
     /// The epoch in which this controller leads.
     epoch: KRaftLeaderEpoch,
     /// Whether the migration was told to go. Once is enough, because each time makes it retry at once.
-    heard: bool,
-    looked: Instant,
+    go_sent: bool,
+    last_checked_at: Instant,
     spent: TimeSpent,
     /// All brokers that have been alive since the order. One that our requests brought down is no longer in
     /// `/brokers/ids`, and has proved nothing.
@@ -90,7 +92,7 @@ struct OrderProgress {
     proved: Option<Instant>,
     failed_rollback: Option<Instant>,
     /// Why the migration was stopped to give the role back. After that nothing else is left to do.
-    gives_back: Option<Vec<String>>,
+    rollback_reasons: Option<Vec<String>>,
 }
 
 impl OrderProgress {
@@ -98,13 +100,13 @@ impl OrderProgress {
         Self {
             order,
             epoch,
-            heard: false,
-            looked: Instant::now(),
+            go_sent: false,
+            last_checked_at: Instant::now(),
             spent: TimeSpent::default(),
             alive: BTreeSet::new(),
             proved: None,
             failed_rollback: None,
-            gives_back: None,
+            rollback_reasons: None,
         }
     }
 }
@@ -112,7 +114,7 @@ impl OrderProgress {
 impl TakeoverContext {
     /// Carries out the standing order while this controller leads. Runs until it is dropped, or until the role is given
     /// back.
-    pub(crate) async fn see_through(self) {
+    pub(crate) async fn run(self) {
         let mut look = interval(LOOK_EVERY);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut last = None;
@@ -139,7 +141,7 @@ impl TakeoverContext {
             let known = last.take().filter(|known: &OrderProgress| known.order == order && known.epoch == epoch);
             let mut known = known.unwrap_or_else(|| OrderProgress::new(order, epoch));
             if known.failed_rollback.is_none_or(|at| at.elapsed() >= TRIED_AGAIN_AFTER)
-                && self.is_over(&mut known).await
+                && self.advance(&mut known).await
             {
                 return;
             }
@@ -155,8 +157,8 @@ impl TakeoverContext {
     }
 
     /// Takes the next step. Returns whether there is nothing left to control.
-    async fn is_over(&self, known: &mut OrderProgress) -> bool {
-        if let Some(lacks) = known.gives_back.clone() {
+    async fn advance(&self, known: &mut OrderProgress) -> bool {
+        if let Some(lacks) = known.rollback_reasons.clone() {
             return self.roll_back(known, lacks).await;
         }
         if self.rollback_context.has_begun() {
@@ -166,15 +168,15 @@ impl TakeoverContext {
             return self.roll_back(known, lacks).await;
         }
         // The order may have been given to an earlier leader.
-        if !known.heard && self.handle.go(known.epoch, known.order.left_out()).await.is_err() {
+        if !known.go_sent && self.handle.go(known.epoch, known.order.left_out()).await.is_err() {
             return true;
         }
-        known.heard = true;
+        known.go_sent = true;
         let moment = self.read_state(known);
-        match step(&known.order, moment) {
+        match decide_next_step(&known.order, moment) {
             TakeoverStep::Wait => {}
             TakeoverStep::Proved if known.order.trial_seconds.is_some() => known.proved = Some(Instant::now()),
-            TakeoverStep::Proved => self.prove(known).await,
+            TakeoverStep::Proved => self.mark_proved(known).await,
             TakeoverStep::GiveUp => return self.give_up(known).await,
             TakeoverStep::RollBack(lacks) => {
                 self.service.abandon_proof().await;
@@ -192,10 +194,10 @@ impl TakeoverContext {
         }
         known.alive.extend(status.brokers.keys());
         let does = TakeoverActivity::of(&status);
-        known.spent.add_time(does, known.looked.elapsed());
-        known.looked = Instant::now();
+        known.spent.add_time(does, known.last_checked_at.elapsed());
+        known.last_checked_at = Instant::now();
         TakeoverState {
-            does,
+            activity: does,
             spent: known.spent,
             lacks: self.lacks(known),
             proved: known.proved.map(|at| at.elapsed()),
@@ -205,11 +207,18 @@ impl TakeoverContext {
     /// What brokers have not shown yet, except for those that were left out.
     fn lacks(&self, known: &OrderProgress) -> Vec<String> {
         let (image, evidence) = (self.log.image(), self.service.evidence());
-        proof::lacks(&image, evidence.as_ref(), &known.alive, &known.order.without, self.own, Instant::now())
+        proof::describe_missing_proof(
+            &image,
+            evidence.as_ref(),
+            &known.alive,
+            &known.order.without,
+            self.own,
+            Instant::now(),
+        )
     }
 
     /// Marks the order as done. It stays in the log only if brokers were left out, to remember them.
-    async fn prove(&self, known: &OrderProgress) {
+    async fn mark_proved(&self, known: &OrderProgress) {
         let Some(standing) = StoredOrder::of(&*self.log).filter(|standing| standing.order == known.order) else {
             return;
         };
@@ -246,13 +255,13 @@ impl TakeoverContext {
             why.push(format!("the migration has been in state {} for too long", status.state));
         }
         // The migration is told of the order again, unless the order is taken back.
-        known.heard = false;
+        known.go_sent = false;
         // From here on nothing new is claimed.
         let Ok(state) = self.handle.withdraw_go().await else { return true };
         if state != status.state {
             return false;
         }
-        match self.rollback_context.has_taken().await {
+        match self.rollback_context.has_claimed_zookeeper().await {
             Ok(true) if has_waited_for_zookeeper(&status) => known.spent.waiting = Duration::ZERO,
             Ok(true) => return self.roll_back(known, why).await,
             Ok(false) => match self.log.set_standing_order(None).await {
@@ -270,7 +279,7 @@ impl TakeoverContext {
             tracing::warn!(?lacks, "brokers don't work with this controller, so the role is to go back to them");
         }
         let order = RollbackOrder { dry_run: false, election_max: ELECTED_WITHIN, despite_brokers: false };
-        match self.rollback_context.run_again_and_again(order).await {
+        match self.rollback_context.run_automatic(order).await {
             Ok(report) => {
                 let troubles = report.describe_leftovers().into_iter().chain(report.troubles).collect();
                 let rolled_back = TakeoverRollback { controller: report.elected, troubles };
@@ -279,7 +288,7 @@ impl TakeoverContext {
             }
             Err(failure) => {
                 if self.handle.watch().has_changed().is_err() {
-                    known.gives_back = Some(lacks.clone());
+                    known.rollback_reasons = Some(lacks.clone());
                 }
                 self.note_failed_rollback(known, lacks, &failure);
                 false

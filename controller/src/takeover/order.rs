@@ -79,19 +79,19 @@ impl StoredOrder {
             || Failure::usage("too many brokers are left out").next("leave out only those that are known to be broken");
         let is_done =
             self.proved && self.order.without.is_empty() && self.uncompared.is_empty() && self.old_release.is_none();
-        let order = if is_done { None } else { Some(self.written().ok_or_else(too_long)?) };
+        let order = if is_done { None } else { Some(self.to_standing_order().ok_or_else(too_long)?) };
         Ok(log.set_standing_order(order).await?)
     }
 
     /// The brokers that must not be made to prove anything: those that the order leaves out, until they are restarted.
     /// A new run may have been repaired, and has no producer ids yet that the proof could use up.
-    pub(crate) fn left_alone(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
+    pub(crate) fn exempt_from_proof(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
         let is_restarted = |id: &NodeId| image.cluster().broker(*id).is_some_and(|it| it.epoch.0 > self.newest_run);
         self.order.left_out().into_iter().filter(|id| !is_restarted(id)).collect()
     }
 
     /// The order as the log keeps it; `None` if it names so many brokers that it is too long.
-    fn written(&self) -> Option<StandingOrder> {
+    fn to_standing_order(&self) -> Option<StandingOrder> {
         StandingOrder::new(serde_json::to_string(self).ok()?)
     }
 
@@ -161,7 +161,7 @@ mod tests {
         let is_left_alone = |epoch| {
             let run =
                 RegisterBrokerRecord { broker_id: NodeId(2), broker_epoch: BrokerEpoch(epoch), ..Default::default() };
-            standing.left_alone(&image([run.into()])).contains(&NodeId(2))
+            standing.exempt_from_proof(&image([run.into()])).contains(&NodeId(2))
         };
         assert_eq!([is_left_alone(50), is_left_alone(51)], [true, false]);
     }
@@ -170,7 +170,7 @@ mod tests {
     fn an_order_that_cannot_be_read_leaves_every_broker_uncompared() {
         let image = image([partition(0, &[1, 2], &[1, 2])]);
         let readable = StoredOrder::new(GoOrder { without: [2].into(), ..GoOrder::default() }, &BTreeMap::new());
-        assert_eq!(StoredOrder::uncompared_under(&readable.written().unwrap(), &image), [2].into());
+        assert_eq!(StoredOrder::uncompared_under(&readable.to_standing_order().unwrap(), &image), [2].into());
         let of_a_newer_version = StandingOrder::new("{}".to_owned()).unwrap();
         assert_eq!(StoredOrder::uncompared_under(&of_a_newer_version, &image), [1, 2].into());
     }
@@ -180,7 +180,7 @@ mod tests {
         use BrokerRelease::{V2_8, V3_3, V3_5};
         use ZkMigrationState::{Migration, PostMigration, PreMigration};
         let order = |old_release| {
-            StoredOrder { old_release, ..StoredOrder::new(GoOrder::default(), &BTreeMap::new()) }.written()
+            StoredOrder { old_release, ..StoredOrder::new(GoOrder::default(), &BTreeMap::new()) }.to_standing_order()
         };
         for (what, order, state, expected) in [
             ("nothing is ordered yet", None, PreMigration, V2_8),
@@ -198,7 +198,7 @@ mod tests {
     fn an_order_is_kept_as_it_is_and_one_for_too_many_brokers_is_none() {
         let order = GoOrder { trial_seconds: Some(5), without: [3, 11].into(), ..GoOrder::default() };
         let standing = StoredOrder::new(order, &BTreeMap::new());
-        let kept = standing.written().unwrap();
+        let kept = standing.to_standing_order().unwrap();
         assert_eq!(
             kept.as_str(),
             concat!(
@@ -208,6 +208,6 @@ mod tests {
         );
         assert_eq!(StoredOrder::read(&kept), Some(standing));
         let order = GoOrder { without: (0..1_000).collect(), ..GoOrder::default() };
-        assert_eq!(StoredOrder::new(order, &BTreeMap::new()).written(), None);
+        assert_eq!(StoredOrder::new(order, &BTreeMap::new()).to_standing_order(), None);
     }
 }

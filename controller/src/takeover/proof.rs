@@ -13,7 +13,7 @@ use crate::report::served_brokers::{BROKERS_UNKNOWN, ServedReport};
 /// Everything that is missing, as sentences. The proof is owed to controller `own` by every broker in ZooKeeper mode
 /// that runs, that has replicas, or that this leader has `seen` since the order, except for those in `without`.
 /// `evidence` is that of the brokers in `/brokers/ids`; `None` while they are unknown.
-pub(crate) fn lacks(
+pub(crate) fn describe_missing_proof(
     image: &MetadataImage,
     evidence: Option<&BTreeMap<NodeId, BrokerEvidence>>,
     seen: &BTreeSet<NodeId>,
@@ -27,8 +27,10 @@ pub(crate) fn lacks(
     let gone = expected
         .into_iter()
         .filter(|id| !evidence.contains_key(id) && !is_in_kraft_mode(*id) && !without.contains(&id.0));
-    let mut lacks =
-        ServedReport::lacks_of(&ServedReport::of_all(evidence, own, image.position().end_offset, now), without);
+    let mut lacks = ServedReport::describe_missing_proof(
+        &ServedReport::of_all(evidence, own, image.position().end_offset, now),
+        without,
+    );
     lacks.extend(gone.map(|id| format!("broker {id} has left /brokers/ids since the takeover began")));
     if lacks.is_empty() {
         lacks.extend(undeleted_topics(image));
@@ -41,7 +43,7 @@ pub(crate) fn proof_topic_names(image: &MetadataImage) -> impl Iterator<Item = &
     proof_topics(image).filter_map(|id| Some(&**image.topics().name(id)?))
 }
 
-/// The same, a sentence for each.
+/// A sentence for each proof topic that is not deleted yet.
 pub(crate) fn undeleted_topics(image: &MetadataImage) -> impl Iterator<Item = String> {
     proof_topic_names(image).map(|name| format!("topic {name}, which the proof has created, is not deleted yet"))
 }
@@ -88,7 +90,14 @@ mod tests {
         for (what, evidence, without, expected) in rows {
             let evidence = evidence.map(|all| (1..).map(NodeId).zip(all).collect());
             let without = without.iter().copied().collect();
-            let found = lacks(&image, evidence.as_ref(), &BTreeSet::new(), &without, NodeId(3000), Instant::now());
+            let found = describe_missing_proof(
+                &image,
+                evidence.as_ref(),
+                &BTreeSet::new(),
+                &without,
+                NodeId(3000),
+                Instant::now(),
+            );
             assert_eq!(found.len(), expected.len(), "{what}: {found:?}");
             assert!(found.iter().zip(expected).all(|(found, start)| found.starts_with(start)), "{what}: {found:?}");
         }

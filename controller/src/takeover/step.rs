@@ -32,7 +32,7 @@ const CLAIMS_MAX: u32 = 5;
 /// What the migration does about a takeover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TakeoverActivity {
-    /// Waits for something that may pass.
+    /// Waits for a transient problem to clear.
     Waits,
     /// Rehearses the copy, claims, copies, or sends the metadata to the brokers.
     Copies,
@@ -58,14 +58,14 @@ impl TakeoverActivity {
 }
 
 /// Whether a new leader has only waited for its first look at ZooKeeper, or for the order after that look. If the role is
-/// taken, such a leader gets its time anew once ZooKeeper answers, because only it knows which brokers were restarted
+/// taken, such a leader's timeout starts over once ZooKeeper answers, because only it knows which brokers were restarted
 /// while they had no controller.
 pub(crate) fn has_waited_for_zookeeper(status: &MigrationStatus) -> bool {
     status.state == DriverState::WaitForControllerQuorum
         && matches!(status.decision, None | Some(DriverDecision::ResumeCopy))
 }
 
-/// How long a leader has spent on each. A failed attempt does not reset the time, so that retries come to an end.
+/// How long a leader has spent on each activity. A failed attempt does not reset the time, so that retries come to an end.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct TimeSpent {
     /// Waiting and copying since the last dual-write.
@@ -96,7 +96,7 @@ impl TimeSpent {
 /// The present state of a takeover.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TakeoverState {
-    pub(crate) does: TakeoverActivity,
+    pub(crate) activity: TakeoverActivity,
     pub(crate) spent: TimeSpent,
     /// What brokers have not shown yet, as sentences. Whatever is unknown counts as not shown.
     pub(crate) lacks: Vec<String>,
@@ -119,8 +119,8 @@ pub(crate) enum TakeoverStep {
 }
 
 /// Decides the next step by the table above.
-pub(crate) fn step(order: &GoOrder, moment: TakeoverState) -> TakeoverStep {
-    let TakeoverState { does, spent, lacks, proved } = moment;
+pub(crate) fn decide_next_step(order: &GoOrder, moment: TakeoverState) -> TakeoverStep {
+    let TakeoverState { activity: does, spent, lacks, proved } = moment;
     match (does, proved, order.trial()) {
         (TakeoverActivity::Nothing, ..) => TakeoverStep::GiveUp,
         (TakeoverActivity::Waits, ..) if spent.waiting >= WAITS_MAX => TakeoverStep::GiveUp,
@@ -158,8 +158,8 @@ mod tests {
             let mut spent = TimeSpent::default();
             spent.add_time(does, Duration::from_secs(seconds));
             for lacks in [lacks(), vec![]] {
-                let moment = TakeoverState { does, spent, lacks, proved: None };
-                assert_eq!(step(&GoOrder::default(), moment), expected, "{what}");
+                let moment = TakeoverState { activity: does, spent, lacks, proved: None };
+                assert_eq!(decide_next_step(&GoOrder::default(), moment), expected, "{what}");
             }
         }
     }
@@ -169,7 +169,7 @@ mod tests {
         let go = GoOrder::default();
         let trial = GoOrder { trial_seconds: Some(30), ..GoOrder::default() };
         let moment = |written: u64, lacks: &[String], proved: Option<u64>| TakeoverState {
-            does: TakeoverActivity::Writes,
+            activity: TakeoverActivity::Writes,
             spent: TimeSpent { writing: Duration::from_secs(written), ..TimeSpent::default() },
             lacks: lacks.to_vec(),
             proved: proved.map(Duration::from_secs),
@@ -185,7 +185,7 @@ mod tests {
             ("the trial is over", &trial, moment(90, &[], Some(30)), TakeoverStep::RollBack(vec![])),
             ("and one has stopped working", &trial, moment(90, &lacks(), Some(30)), TakeoverStep::RollBack(lacks())),
         ] {
-            assert_eq!(step(order, moment), expected, "{what}");
+            assert_eq!(decide_next_step(order, moment), expected, "{what}");
         }
     }
 
@@ -206,12 +206,16 @@ mod tests {
             "what it waited for has passed"
         );
         for _ in 0..299 {
-            let moment = TakeoverState { does: TakeoverActivity::Writes, spent, lacks: lacks(), proved: None };
-            assert_eq!(step(&GoOrder::default(), moment), TakeoverStep::Wait, "each claim has its own time");
+            let moment = TakeoverState { activity: TakeoverActivity::Writes, spent, lacks: lacks(), proved: None };
+            assert_eq!(
+                decide_next_step(&GoOrder::default(), moment),
+                TakeoverStep::Wait,
+                "each claim has its own time"
+            );
             spent.add_time(TakeoverActivity::Waits, second);
             spent.add_time(TakeoverActivity::Writes, second);
         }
-        let moment = TakeoverState { does: TakeoverActivity::Writes, spent, lacks: lacks(), proved: None };
-        assert_eq!(step(&GoOrder::default(), moment), TakeoverStep::RollBack(lacks()), "but not for ever");
+        let moment = TakeoverState { activity: TakeoverActivity::Writes, spent, lacks: lacks(), proved: None };
+        assert_eq!(decide_next_step(&GoOrder::default(), moment), TakeoverStep::RollBack(lacks()), "but not for ever");
     }
 }

@@ -41,7 +41,8 @@ fn log() -> ExpectedContent {
     ExpectedContent::Log(LogExtent {
         epochs: vec![(KRaftLeaderEpoch(1), Offset(0)), (KRaftLeaderEpoch(2), Offset(100))],
         end_offset: Offset(200),
-        began: [(KRaftLeaderEpoch(1), TimestampMs(1_000)), (KRaftLeaderEpoch(5), TimestampMs(5_000))].into(),
+        epoch_start_times: [(KRaftLeaderEpoch(1), TimestampMs(1_000)), (KRaftLeaderEpoch(5), TimestampMs(5_000))]
+            .into(),
     })
 }
 

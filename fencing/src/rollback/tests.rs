@@ -295,7 +295,7 @@ fn a_missing_epoch_is_named_with_the_number_to_restore() {
 
 #[test]
 fn kafkas_own_controllers_are_taken_back_by_who_is_registered() {
-    let kafkas = QuorumIdentity::of_kafkas("cluster");
+    let kafkas = QuorumIdentity::for_apache_kafka("cluster");
     let marker =
         |last| Some(ObservedMarker { quorum: None, epoch_zk_version: None, sync: SyncState::Running, ..marker(last) });
     for (state, last, holder, expected) in [

@@ -113,7 +113,7 @@ fn compare_setting<B: Clone>(
     let is_overridden = brokers.iter().any(|(_, broker)| broker.overrides_cluster_default(setting));
     let any_hidden = groups.iter().any(|group| group.value.normalized.is_none()) || ours.normalized.is_none();
     let with_acceptance = |value: &SettingValue<'_>| {
-        vec![fix_to(setting, value, &ours), ConfigFix::add(&format!("{ACCEPT_PREFIX}{}", setting.name), "true")]
+        vec![choose_fix(setting, value, &ours), ConfigFix::add(&format!("{ACCEPT_PREFIX}{}", setting.name), "true")]
     };
     let set = groups.iter().map(|group| &group.value).find(|value| value.key.is_some());
     let (kind, fixes) = match set {
@@ -127,7 +127,7 @@ fn compare_setting<B: Clone>(
             let has_default = !setting.default.is_empty();
             (MismatchKind::BrokersDisagree, with_acceptance(if has_default { theirs } else { set }))
         }
-        _ if differs(setting, theirs, &ours) => (MismatchKind::Differs, vec![fix_to(setting, theirs, &ours)]),
+        _ if differs(setting, theirs, &ours) => (MismatchKind::Differs, vec![choose_fix(setting, theirs, &ours)]),
         _ if any_hidden => (MismatchKind::Unverified, Vec::new()),
         _ => return None,
     };
@@ -181,7 +181,7 @@ fn differs(setting: &ComparedSetting, theirs: &SettingValue<'_>, ours: &SettingV
 
 /// How the controllers get the value `theirs`. The line is spelled as in the brokers' files, unless the controllers
 /// have a synonym that would override it.
-fn fix_to(setting: &ComparedSetting, theirs: &SettingValue<'_>, ours: &SettingValue<'_>) -> ConfigFix {
+fn choose_fix(setting: &ComparedSetting, theirs: &SettingValue<'_>, ours: &SettingValue<'_>) -> ConfigFix {
     let rank = |key: Option<&str>| setting.keys.iter().position(|it| Some(*it) == key).unwrap_or(usize::MAX);
     match (theirs.key, theirs.written, theirs.normalized.as_deref()) {
         (None, _, Some("")) | (Some(_), Some(""), _) if ours.key.is_some() => {

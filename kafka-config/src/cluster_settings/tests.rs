@@ -40,7 +40,8 @@ fn every_setting_of_kafka_is_classified_once() {
 fn kafkas_controllers_get_every_compared_setting_that_kafka_4_has() {
     for SettingRole { name, .. } in roles().filter(|row| row.role.is_compared()) {
         let value = "2000000";
-        let handed_over = BrokerConfig::from(Properties::new().with(name, value)).of_controller("CONTROLLER");
+        let handed_over =
+            BrokerConfig::from(Properties::new().with(name, value)).select_controller_settings("CONTROLLER");
         let is_removed = crate::kraft_mode::removed::advice(name, value).is_some();
         assert_eq!(handed_over.get(name), (!is_removed).then_some(value), "{name}");
     }

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::LazyLock;
 
 use super::role::{SettingOwner, is_compared, role_of, roles};
-use crate::definitions::{ConfigDefs, in_units_of_topics};
+use crate::definitions::{ConfigDefs, convert_to_millis};
 use crate::is_secret;
 use crate::kraft_mode::STANDARD_AUTHORIZER;
 use crate::kraft_mode::removed::advice;
@@ -70,7 +70,7 @@ impl ComparedSetting {
 
     /// One spelling for all values that mean the same, in the unit of the setting's name.
     fn normalize(&self, key: &str, value: &str) -> String {
-        let value = ConfigDefs::broker().normalize(self.name, &in_units_of_topics(key, value));
+        let value = ConfigDefs::broker().normalize(self.name, &convert_to_millis(key, value));
         match self.name {
             // Every negative time means "for ever" (`KafkaConfig.logRetentionTimeMillis`).
             "log.retention.ms" if value.starts_with('-') => "-1".to_owned(),

@@ -35,7 +35,7 @@ pub const PEER_KEYSTORE: &str = "zk2kraft.quorum.ssl.keystore.location";
 pub const PEER_TRUSTSTORE: &str = "zk2kraft.quorum.ssl.truststore.location";
 /// Followed by the name of one of the brokers' listeners: see [`relay`].
 pub const RELAY_PREFIX: &str = "zk2kraft.relay.";
-/// The listeners without a login whose relays the operator keeps strangers from, separated by commas.
+/// The unauthenticated listeners whose relays the operator protects with a firewall, separated by commas.
 pub const FIREWALLED_LISTENERS: &str = "zk2kraft.firewalled.listeners";
 /// Followed by a setting of a Kafka client, with which the controllers connect to brokers.
 pub const CLIENT_PREFIX: &str = "zk2kraft.client.";

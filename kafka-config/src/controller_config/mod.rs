@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use metadata_core::id::NodeId;
 
 pub use self::quorum::{PeerProtocol, QuorumConfig};
-use crate::{ConfigError, Properties, QuorumVoters, address_of};
+use crate::{ConfigError, Properties, QuorumVoters, parse_host_port};
 
 /// The configuration of one controller.
 #[derive(Debug, Clone)]
@@ -55,14 +55,14 @@ impl ControllerConfig {
         if properties.get("broker.id").is_some() {
             return Err(invalid("broker.id", "this is a broker's file; a controller needs one of its own"));
         }
-        if properties.known(keys::PROCESS_ROLES)? != Some("controller") {
+        if properties.get_resolved(keys::PROCESS_ROLES)? != Some("controller") {
             return Err(invalid(keys::PROCESS_ROLES, "set it to controller"));
         }
         let node_id = parse(properties, keys::NODE_ID, parse_node_id)?
             .ok_or_else(|| invalid(keys::NODE_ID, "set it to an id that no broker has, for example 3000"))?;
         let data_dir = read_data_dir(properties)?;
         let listener = quorum.bound_addresses.get(&quorum.listener_name).cloned();
-        let peer_listener = parse(properties, keys::PEER_LISTENER, address_of)?;
+        let peer_listener = parse(properties, keys::PEER_LISTENER, parse_host_port)?;
         let peer_listener = peer_listener.or_else(|| quorum.peers.as_ref()?.0.get(&node_id).cloned());
         if peer_listener.is_none() && quorum.peers.is_some() {
             let why = format!(
@@ -72,8 +72,8 @@ impl ControllerConfig {
             );
             return Err(invalid(keys::PEER_VOTERS, why));
         }
-        let metrics_listener = parse(properties, keys::METRICS_LISTENER, address_of)?;
-        let first_list = quorum.lists_for_brokers().next().map(|(key, _)| key);
+        let metrics_listener = parse(properties, keys::METRICS_LISTENER, parse_host_port)?;
+        let first_list = quorum.advertised_voter_lists().next().map(|(key, _)| key);
         match (&listener, first_list) {
             (None, Some(key)) => {
                 let why = format!("{key} sends brokers here: set it to {}://HOST:PORT", quorum.listener_name);
@@ -98,7 +98,7 @@ impl ControllerConfig {
             (peers, _) => peers.as_ref(),
         };
         let members: BTreeSet<_> = known.iter().flat_map(|it| it.0.keys().copied()).chain([self.node_id]).collect();
-        let Some((key, voters)) = self.quorum.lists_for_brokers().find(|(_, it)| !it.0.keys().eq(&members)) else {
+        let Some((key, voters)) = self.quorum.advertised_voter_lists().find(|(_, it)| !it.0.keys().eq(&members)) else {
             return Ok(());
         };
         let (named, members) = (join_ids(voters.0.keys()), join_ids(&members));
@@ -120,7 +120,7 @@ fn parse<T, E: fmt::Display>(
     key: &str,
     parser: impl FnOnce(&str) -> Result<T, E>,
 ) -> Result<Option<T>, ConfigError> {
-    properties.known(key)?.map(parser).transpose().map_err(|why| invalid(key, why))
+    properties.get_resolved(key)?.map(parser).transpose().map_err(|why| invalid(key, why))
 }
 
 fn join_ids<'a>(ids: impl IntoIterator<Item = &'a NodeId>) -> String {
@@ -132,7 +132,7 @@ fn parse_node_id(text: &str) -> Result<NodeId, &'static str> {
 }
 
 fn read_data_dir(properties: &Properties) -> Result<PathBuf, ConfigError> {
-    match (properties.known(keys::METADATA_LOG_DIR)?, properties.known(keys::LOG_DIRS)?) {
+    match (properties.get_resolved(keys::METADATA_LOG_DIR)?, properties.get_resolved(keys::LOG_DIRS)?) {
         (Some(dir), _) => Ok(dir.into()),
         (None, Some(dir)) if !dir.contains(',') => Ok(dir.into()),
         _ => Err(invalid(keys::LOG_DIRS, "set it to one directory, which only this controller uses")),

@@ -9,7 +9,7 @@ use metadata_core::metadata_version::MetadataVersion;
 use super::{invalid, keys, parse};
 use crate::cluster_settings::ACCEPT_PREFIX;
 use crate::{
-    BrokerConfig, ConfigError, Properties, QuorumVoters, SecurityProtocol, address_of, resolve, split_address,
+    BrokerConfig, ConfigError, Properties, QuorumVoters, SecurityProtocol, parse_host_port, resolve, split_address,
 };
 
 /// The usual name of the controllers' own listener.
@@ -66,7 +66,7 @@ pub struct QuorumConfig {
 }
 
 impl Default for QuorumConfig {
-    /// That of an empty file.
+    /// The configuration of an empty file.
     fn default() -> Self {
         Self {
             written: Properties::new(),
@@ -99,7 +99,7 @@ impl QuorumConfig {
     pub fn of(written: Properties) -> Result<Self, ConfigError> {
         let properties = resolve(&written, |name| std::env::var(name).ok()).properties;
         refuse_unknown_keys(&properties)?;
-        let upper_case = |key| Ok::<_, ConfigError>(properties.known(key)?.map(str::to_uppercase));
+        let upper_case = |key| Ok::<_, ConfigError>(properties.get_resolved(key)?.map(str::to_uppercase));
         let names = upper_case(keys::LISTENER_NAMES)?;
         let first_name = names.as_deref().and_then(|names| names.split(',').next());
         let config = Self {
@@ -114,7 +114,7 @@ impl QuorumConfig {
             metadata_version: parse(&properties, keys::METADATA_VERSION, parse_first_version)?,
             broker_protocol_version: parse(&properties, keys::BROKER_PROTOCOL_VERSION, str::parse)?,
             deleted_topics_share: parse(&properties, keys::DELETED_TOPICS_SHARE, parse_share)?,
-            broker_file: properties.known(keys::BROKER_FILE)?.map(PathBuf::from),
+            broker_file: properties.get_resolved(keys::BROKER_FILE)?.map(PathBuf::from),
             written,
             properties,
         };
@@ -163,7 +163,7 @@ impl QuorumConfig {
     }
 
     /// The lists of addresses that brokers connect to, each with its key.
-    pub(super) fn lists_for_brokers(&self) -> impl Iterator<Item = (String, &QuorumVoters)> {
+    pub(super) fn advertised_voter_lists(&self) -> impl Iterator<Item = (String, &QuorumVoters)> {
         let own = self.voters.iter().map(|voters| (keys::VOTERS.to_owned(), voters));
         own.chain(self.relays.iter().map(|(listener, voters)| (keys::relay(listener), voters)))
     }
@@ -173,7 +173,7 @@ impl QuorumConfig {
         let is_unspecified = |address: &str| {
             split_address(address).is_some_and(|(host, _)| host.parse().is_ok_and(|it: IpAddr| it.is_unspecified()))
         };
-        for (key, voters) in self.lists_for_brokers() {
+        for (key, voters) in self.advertised_voter_lists() {
             if let Some((id, address)) = voters.0.iter().find(|(_, address)| is_unspecified(address)) {
                 let why = format!(
                     "{address} stands for all interfaces, so brokers can't connect to it: write {id}@HOST:PORT"
@@ -218,7 +218,7 @@ fn parse_listeners(text: &str) -> Result<BTreeMap<String, String>, ConfigError> 
         let (name, address) =
             entry.split_once("://").ok_or_else(|| ConfigError::new("write each listener as NAME://HOST:PORT"))?;
         let host = if address.starts_with(':') { "0.0.0.0" } else { "" };
-        if listeners.insert(name.to_uppercase(), address_of(&format!("{host}{address}"))?).is_some() {
+        if listeners.insert(name.to_uppercase(), parse_host_port(&format!("{host}{address}"))?).is_some() {
             return Err(ConfigError::new(format!("it names {name} twice")));
         }
     }
@@ -227,7 +227,7 @@ fn parse_listeners(text: &str) -> Result<BTreeMap<String, String>, ConfigError> 
 
 fn read_peer_protocol(properties: &Properties) -> Result<PeerProtocol, ConfigError> {
     let protocol = parse(properties, keys::PEER_PROTOCOL, str::parse::<SecurityProtocol>)?.map(SecurityProtocol::name);
-    match (protocol, properties.known(keys::PEER_KEYSTORE)?, properties.known(keys::PEER_TRUSTSTORE)?) {
+    match (protocol, properties.get_resolved(keys::PEER_KEYSTORE)?, properties.get_resolved(keys::PEER_TRUSTSTORE)?) {
         (None, None, None) => Ok(PeerProtocol::Unset),
         (Some("PLAINTEXT"), None, None) => Ok(PeerProtocol::Plaintext),
         (None | Some("SSL"), Some(keystore), Some(truststore)) => {

@@ -64,7 +64,7 @@ impl<'a> InheritedConfigs<'a> {
         for (source, configs) in self.layers {
             let set = def.synonyms.iter().find_map(|name| Some((*name, configs?.get(*name)?)));
             if let Some((name, value)) = set {
-                return (Some(in_units_of_topics(name, value)), source);
+                return (Some(convert_to_millis(name, value)), source);
             }
         }
         (def.default.map(Cow::Borrowed), ConfigSource::Default)
@@ -73,7 +73,7 @@ impl<'a> InheritedConfigs<'a> {
 
 /// Converts a broker's hours or minutes to the milliseconds that topics use. A value that is not a number counts as 0
 /// (`ConfigSynonym`).
-pub(crate) fn in_units_of_topics<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
+pub(crate) fn convert_to_millis<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
     let minutes = if name.ends_with(".hours") {
         60
     } else if name.ends_with(".minutes") {

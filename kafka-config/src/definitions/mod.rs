@@ -2,7 +2,7 @@
 //!
 //! - [`ConfigDefs`]: the configs of topics and brokers, from `data/config-defs.tsv`, which Kafka's own classes printed;
 //! - [`ConfigDefs::check`]: checks one value;
-//! - [`check_topic_whole`]: checks all configs of a topic, as they would be after a change;
+//! - [`check_topic_configs`]: checks all configs of a topic, as they would be after a change;
 //! - [`InheritedConfigs`]: the values that a topic inherits where it has none of its own;
 //! - [`ConfigDefs::append`] and [`ConfigDefs::subtract`]: the changes of IncrementalAlterConfigs that only lists
 //!   support;
@@ -42,11 +42,11 @@ use std::sync::LazyLock;
 
 use metadata_core::image::ConfigResourceType;
 
-pub(crate) use self::inherited::in_units_of_topics;
+pub(crate) use self::inherited::convert_to_millis;
 pub use self::inherited::{ConfigSource, InheritedConfigs};
 pub use self::refusal::{ConfigRefusal, ShownValue};
-pub use self::size::{NAME_BYTES_MAX, VALUE_BYTES_MAX, WHOLE_BYTES_MAX, check_whole_bytes};
-pub use self::topic::{RemoteStorage, check_topic_in_zookeeper_mode, check_topic_whole};
+pub use self::size::{NAME_BYTES_MAX, VALUE_BYTES_MAX, WHOLE_BYTES_MAX, check_total_size};
+pub use self::topic::{RemoteStorage, check_topic_configs, check_topic_in_zookeeper_mode};
 pub use self::validator::ConfigValidator;
 pub use self::value::ConfigType;
 use self::value::ParsedValue;
@@ -59,7 +59,7 @@ const LISTENER_PREFIX: &str = "listener.name.";
 
 /// The configs that may be set for a single SASL mechanism of a listener, with the mechanism's name as a prefix
 /// (`DynamicBrokerConfig.ListenerMechanismConfigs`).
-const OF_MECHANISMS: [&str; 5] = [
+const SASL_MECHANISM_CONFIGS: [&str; 5] = [
     "connections.max.reauth.ms",
     "sasl.jaas.config",
     "sasl.login.callback.handler.class",
@@ -131,23 +131,23 @@ impl ConfigDefs {
 
     /// The definition that a name refers to: the config of this name or, if the name overrides a config for a single
     /// listener, that config (`DynamicBrokerConfig.brokerConfigSynonyms`).
-    pub fn meant_by(&self, name: &str) -> Option<&ConfigDef> {
+    pub fn resolve_name(&self, name: &str) -> Option<&ConfigDef> {
         self.get(name).or_else(|| {
             let of_listener = name.strip_prefix(LISTENER_PREFIX).filter(|_| self.is_of_brokers())?;
             let (_, base) = of_listener.split_once('.')?;
-            let of_mechanism = OF_MECHANISMS.into_iter().find(|config| base.ends_with(config));
+            let of_mechanism = SASL_MECHANISM_CONFIGS.into_iter().find(|config| base.ends_with(config));
             self.get(of_mechanism.unwrap_or(base))
         })
     }
 
     /// Whether a client may set this config to this value, as far as a single config shows. For topics,
-    /// [`check_topic_whole`] must check the whole change as well.
+    /// [`check_topic_configs`] must check the whole change as well.
     ///
     /// # Errors
     /// The reason, for the client.
     pub fn check(&self, name: &str, value: &str) -> Result<(), ConfigRefusal> {
-        size::check_bytes(name, value)?;
-        if self.meant_by(name).is_none() && !self.is_of_brokers() {
+        size::check_entry_size(name, value)?;
+        if self.resolve_name(name).is_none() && !self.is_of_brokers() {
             return Err(ConfigRefusal::unknown_topic_config(name));
         }
         self.check_value(name, value)
@@ -159,7 +159,7 @@ impl ConfigDefs {
     /// # Errors
     /// The reason why they don't.
     pub fn check_value(&self, name: &str, value: &str) -> Result<(), ConfigRefusal> {
-        let Some(def) = self.meant_by(name) else { return Ok(()) };
+        let Some(def) = self.resolve_name(name) else { return Ok(()) };
         // Brokers replace `${provider:key}` before they check the type (`DynamicBrokerConfig.resolveVariableConfigs`).
         if self.is_of_brokers() && value::has_variable(value) {
             return Ok(());
@@ -173,10 +173,10 @@ impl ConfigDefs {
         }
     }
 
-    /// Whether Kafka takes two values of a config for the same one.
-    pub(crate) fn mean_the_same(&self, name: &str, one: &str, other: &str) -> bool {
+    /// Whether Kafka treats two values of a config as equal.
+    pub(crate) fn are_values_equivalent(&self, name: &str, one: &str, other: &str) -> bool {
         // Kafka 3.9 has some lists as plain texts, for example log.dirs.
-        let config_type = self.meant_by(name).map(|def| def.config_type).filter(|it| *it != ConfigType::String);
+        let config_type = self.resolve_name(name).map(|def| def.config_type).filter(|it| *it != ConfigType::String);
         let config_type = config_type.unwrap_or(ConfigType::List);
         let [one, other] = [one, other].map(|value| config_type.parse(value).ok_or(value));
         one == other
@@ -207,6 +207,6 @@ pub fn inherited_by_topics() -> impl Iterator<Item = &'static str> {
 /// Whether a value may be a secret: either it is a password, or the config is unknown (`KafkaConfig.maybeSensitive`,
 /// `KafkaConfigSchema.isSensitive`).
 pub fn is_sensitive(resource_type: ConfigResourceType, name: &str) -> bool {
-    let def = ConfigDefs::of(resource_type).and_then(|defs| defs.meant_by(name));
+    let def = ConfigDefs::of(resource_type).and_then(|defs| defs.resolve_name(name));
     def.is_none_or(|def| def.config_type == ConfigType::Password)
 }

@@ -39,7 +39,7 @@ pub enum ConfigRefusal {
         "all its configs together would have {bytes} bytes, but at most {WHOLE_BYTES_MAX} are allowed, because they must fit into \
          one znode: delete some, or set shorter values"
     )]
-    WholeTooLong {
+    TotalTooLarge {
         /// Their total size in bytes.
         bytes: usize,
     },
@@ -91,12 +91,12 @@ impl ShownValue {
             // Kafka's own placeholder (`Password.HIDDEN`).
             return Self("[hidden]".to_owned());
         }
-        Self(format!("\"{}\"", beginning(value)))
+        Self(format!("\"{}\"", truncate_and_escape(value)))
     }
 
     /// The name of a config.
     pub fn name(name: &str) -> Self {
-        Self(beginning(name))
+        Self(truncate_and_escape(name))
     }
 }
 
@@ -106,7 +106,7 @@ impl fmt::Display for ShownValue {
     }
 }
 
-fn beginning(text: &str) -> String {
+fn truncate_and_escape(text: &str) -> String {
     let mut chars = text.chars();
     let mut shown: String = chars.by_ref().take(SHOWN_CHARS_MAX).flat_map(char::escape_debug).collect();
     if chars.next().is_some() {

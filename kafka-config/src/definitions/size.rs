@@ -23,7 +23,7 @@ pub const WHOLE_BYTES_MAX: usize = 1_000_000;
 /// The JSON overhead of a name and its value: four quotation marks, a colon and a comma.
 const PAIR_BYTES: usize = 6;
 
-pub(super) fn check_bytes(name: &str, value: &str) -> Result<(), ConfigRefusal> {
+pub(super) fn check_entry_size(name: &str, value: &str) -> Result<(), ConfigRefusal> {
     if name.is_empty() {
         return Err(ConfigRefusal::NoName);
     }
@@ -40,10 +40,10 @@ pub(super) fn check_bytes(name: &str, value: &str) -> Result<(), ConfigRefusal> 
 ///
 /// # Errors
 /// They don't fit.
-pub fn check_whole_bytes(whole: &BTreeMap<String, String>) -> Result<(), ConfigRefusal> {
-    let pairs = whole.iter().map(|(name, value)| json_bytes(name) + json_bytes(value) + PAIR_BYTES);
+pub fn check_total_size(configs: &BTreeMap<String, String>) -> Result<(), ConfigRefusal> {
+    let pairs = configs.iter().map(|(name, value)| json_bytes(name) + json_bytes(value) + PAIR_BYTES);
     let bytes = pairs.sum();
-    if bytes > WHOLE_BYTES_MAX { Err(ConfigRefusal::WholeTooLong { bytes }) } else { Ok(()) }
+    if bytes > WHOLE_BYTES_MAX { Err(ConfigRefusal::TotalTooLarge { bytes }) } else { Ok(()) }
 }
 
 /// An upper bound for the size of a text in JSON, in bytes.

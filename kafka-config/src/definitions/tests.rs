@@ -78,7 +78,7 @@ fn check_whole(
     remote_storage: RemoteStorage,
 ) -> Result<(), ConfigRefusal> {
     let (image, file) = (MetadataImage::default(), BTreeMap::new());
-    check_topic_whole(before, after, &InheritedConfigs::of(&image, None, &file), remote_storage)
+    check_topic_configs(before, after, &InheritedConfigs::of(&image, None, &file), remote_storage)
 }
 
 #[test]
@@ -246,13 +246,13 @@ fn names_and_values_have_a_length_that_is_the_most() {
 
     let whole = |name_bytes: usize| {
         let halves = [("a".to_owned(), "v".repeat(500_000)), ("b".repeat(name_bytes), "v".repeat(400_000))];
-        check_whole_bytes(&BTreeMap::from(halves))
+        check_total_size(&BTreeMap::from(halves))
     };
     let room = WHOLE_BYTES_MAX - 900_000 - 1 - 12;
     assert_eq!(whole(room), Ok(()));
-    assert_eq!(whole(room + 1), Err(ConfigRefusal::WholeTooLong { bytes: WHOLE_BYTES_MAX + 1 }));
+    assert_eq!(whole(room + 1), Err(ConfigRefusal::TotalTooLarge { bytes: WHOLE_BYTES_MAX + 1 }));
     // Characters that are longer in JSON count with their length there.
-    assert!(check_whole_bytes(&BTreeMap::from([("x".to_owned(), "\u{1}".repeat(200_000))])).is_err());
+    assert!(check_total_size(&BTreeMap::from([("x".to_owned(), "\u{1}".repeat(200_000))])).is_err());
     let replicas = vec!["1:1"; 10_000].join(",");
     let wanted = BTreeMap::from([("leader.replication.throttled.replicas".to_owned(), replicas)]);
     let reason = check_whole(&BTreeMap::new(), &wanted, RemoteStorage::Disabled).unwrap_err().to_string();
@@ -380,7 +380,7 @@ fn what_a_topic_inherits_must_fit_to_what_it_has() {
         let mut own = configs(own);
         own.insert("remote.storage.enable".into(), "true".into());
         let inherited = InheritedConfigs::of(&image, None, &file);
-        let checked = check_topic_whole(&BTreeMap::new(), &own, &inherited, RemoteStorage::Enabled);
+        let checked = check_topic_configs(&BTreeMap::new(), &own, &inherited, RemoteStorage::Enabled);
         assert_eq!(checked.is_ok(), fits, "{file:?} {own:?}: {checked:?}");
     }
 }

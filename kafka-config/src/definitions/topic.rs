@@ -4,10 +4,10 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::value::ParsedValue;
-use super::{ConfigDefs, ConfigRefusal, InheritedConfigs, check_whole_bytes};
+use super::{ConfigDefs, ConfigRefusal, InheritedConfigs, check_total_size};
 
-/// Means "the same as for the whole log" in both local retentions.
-const AS_WHOLE: i64 = -2;
+/// In `local.retention.ms` and `local.retention.bytes`: "the same as the total retention".
+const SAME_AS_TOTAL_RETENTION: i64 = -2;
 
 /// Means "unlimited" in retentions.
 const UNBOUNDED: i64 = -1;
@@ -33,7 +33,7 @@ pub enum RemoteStorage {
 ///
 /// # Errors
 /// The reason, for the client.
-pub fn check_topic_whole(
+pub fn check_topic_configs(
     before: &BTreeMap<String, String>,
     after: &BTreeMap<String, String>,
     inherited: &InheritedConfigs<'_>,
@@ -43,11 +43,11 @@ pub fn check_topic_whole(
     for (name, value) in after {
         defs.check(name, value)?;
     }
-    check_whole_bytes(after)?;
+    check_total_size(after)?;
     let topic = EffectiveConfigs { defs, configs: after, inherited };
     let (min_lag, max_lag) = (topic.integer(MIN_LAG), topic.integer(MAX_LAG));
     if min_lag > max_lag {
-        return check_conflicts(
+        return refuse_conflict(
             format!("{MIN_LAG} is {min_lag}, which is more than {MAX_LAG}, which is {max_lag}"),
             "lower the first or raise the second",
         );
@@ -58,7 +58,7 @@ pub fn check_topic_whole(
     // Kafka reads the previous value with `Boolean.parseBoolean`, which does not ignore white space.
     let was_remote = before.get(REMOTE).is_some_and(|value| value.eq_ignore_ascii_case("true"));
     if was_remote && !topic.boolean(DELETE_ON_DISABLE) {
-        return check_conflicts(
+        return refuse_conflict(
             format!("{REMOTE} changes from true to false, which would leave data behind in remote storage"),
             "set remote.log.delete.on.disable=true to delete it, or keep remote.storage.enable=true and set \
              remote.log.copy.disable=true to keep it",
@@ -76,7 +76,7 @@ pub fn check_topic_whole(
 pub fn check_topic_in_zookeeper_mode(configs: &BTreeMap<String, String>) -> Result<(), ConfigRefusal> {
     let is_set = |name: &&str| configs.get(*name).is_some_and(|it| it.trim().eq_ignore_ascii_case("true"));
     [COPY_DISABLE, DELETE_ON_DISABLE].into_iter().find(is_set).map_or(Ok(()), |name| {
-        check_conflicts(
+        refuse_conflict(
             format!("{name} is true, but brokers in ZooKeeper mode don't support that"),
             "set it after the migration has been finalized",
         )
@@ -93,13 +93,13 @@ struct EffectiveConfigs<'a> {
 impl EffectiveConfigs<'_> {
     fn check_remote(&self, remote_storage: RemoteStorage) -> Result<(), ConfigRefusal> {
         if remote_storage == RemoteStorage::Disabled {
-            return check_conflicts(
+            return refuse_conflict(
                 format!("{REMOTE} is true, but this cluster has no remote storage"),
                 "leave it false, or set remote.log.storage.system.enable=true for the cluster",
             );
         }
         if self.is_compacted() {
-            return check_conflicts(
+            return refuse_conflict(
                 format!(
                     "{REMOTE} is true and cleanup.policy contains compact, but compacted logs can't be in remote storage"
                 ),
@@ -109,11 +109,11 @@ impl EffectiveConfigs<'_> {
         let bytes = RetentionLimits::of(self, "bytes");
         let ms = RetentionLimits::of(self, "ms");
         // Any negative number of bytes means unlimited; for milliseconds, only -1 is allowed.
-        bytes.check_local(bytes.whole > UNBOUNDED)?;
-        ms.check_local(ms.whole != UNBOUNDED)?;
+        bytes.check_local(bytes.total > UNBOUNDED)?;
+        ms.check_local(ms.total != UNBOUNDED)?;
         if self.boolean(COPY_DISABLE) {
-            bytes.check_same()?;
-            ms.check_same()?;
+            bytes.check_local_equals_total()?;
+            ms.check_local_equals_total()?;
         }
         Ok(())
     }
@@ -147,7 +147,7 @@ impl EffectiveConfigs<'_> {
 /// How much of a log is kept: in total, and on the brokers.
 struct RetentionLimits {
     unit: &'static str,
-    whole: i64,
+    total: i64,
     local: i64,
 }
 
@@ -156,15 +156,15 @@ impl RetentionLimits {
         let whole = topic.integer(&format!("retention.{unit}"));
         // For milliseconds, brokers take any negative number as "unlimited" (`KafkaConfig.logRetentionTimeMillis`).
         let whole = if unit == "ms" { whole.max(UNBOUNDED) } else { whole };
-        Self { unit, whole, local: topic.integer(&format!("local.retention.{unit}")) }
+        Self { unit, total: whole, local: topic.integer(&format!("local.retention.{unit}")) }
     }
 
     /// Brokers can't keep more than the total.
     fn check_local(&self, is_bounded: bool) -> Result<(), ConfigRefusal> {
-        let Self { unit, whole, local } = self;
+        let Self { unit, total: whole, local } = self;
         let is_more = *local == UNBOUNDED || local > whole;
-        if is_bounded && *local != AS_WHOLE && is_more {
-            return check_conflicts(
+        if is_bounded && *local != SAME_AS_TOTAL_RETENTION && is_more {
+            return refuse_conflict(
                 format!("local.retention.{unit} is {local}, which is more than retention.{unit}, which is {whole}"),
                 "lower the first or raise the second; a local retention of -2 follows the other, and -1 has no bound",
             );
@@ -173,10 +173,10 @@ impl RetentionLimits {
     }
 
     /// If nothing is copied to remote storage any longer, what brokers keep is all there is.
-    fn check_same(&self) -> Result<(), ConfigRefusal> {
-        let Self { unit, whole, local } = self;
-        if *local != AS_WHOLE && local != whole {
-            return check_conflicts(
+    fn check_local_equals_total(&self) -> Result<(), ConfigRefusal> {
+        let Self { unit, total: whole, local } = self;
+        if *local != SAME_AS_TOTAL_RETENTION && local != whole {
+            return refuse_conflict(
                 format!("{COPY_DISABLE} is true, local.retention.{unit} is {local}, and retention.{unit} is {whole}"),
                 "set both retentions to the same, because nothing is copied to remote storage any longer",
             );
@@ -185,6 +185,6 @@ impl RetentionLimits {
     }
 }
 
-fn check_conflicts(conflict: String, remedy: &'static str) -> Result<(), ConfigRefusal> {
+fn refuse_conflict(conflict: String, remedy: &'static str) -> Result<(), ConfigRefusal> {
     Err(ConfigRefusal::Conflict { conflict, remedy })
 }

@@ -14,11 +14,11 @@ const OLDEST_VERSION: &str = "0.8.0";
 const THROTTLED_REPLICAS: &str = "[partitionId]:[brokerId],[partitionId]:[brokerId],...";
 
 /// How Kafka prints its rule for the quorum's addresses, which are set in files and never changed by clients.
-const QUORUM: &str = "non-empty list";
+const QUORUM_ADDRESSES_RULE: &str = "non-empty list";
 
 /// How Kafka prints its rule for thread pools that by default, with -1, have the size of another pool
 /// (`RemoteLogManagerConfig`).
-const POOL_LIKE_ANOTHER: &str = "The default value of -1 means that this will be set to the configured value of \
+const INHERITED_POOL_SIZE_RULE: &str = "The default value of -1 means that this will be set to the configured value of \
                                  remote.log.manager.thread.pool.size, if available; otherwise, it defaults to 10.";
 
 /// Which values a config may have.
@@ -65,25 +65,25 @@ impl ConfigValidator {
             return Some(Self::ThrottledReplicas);
         }
         // Clients never set a value to null.
-        if text.is_empty() || text == "non-null string" || text == QUORUM {
+        if text.is_empty() || text == "non-null string" || text == QUORUM_ADDRESSES_RULE {
             return Some(Self::Any);
         }
-        if text == POOL_LIKE_ANOTHER {
+        if text == INHERITED_POOL_SIZE_RULE {
             return Some(Self::RangeOr { min: 1.0, max: None, or: -1.0 });
         }
         if let Some(listed) = text.strip_prefix("(case insensitive) ") {
-            return listed_in(listed).map(Self::InAnyCase);
+            return parse_list(listed).map(Self::InAnyCase);
         }
         if let Some((range, or)) = text.split_once(" or ") {
-            let (min, max) = range_of(range)?;
+            let (min, max) = parse_range(range)?;
             return Some(Self::RangeOr { min: min?, max, or: or.parse().ok()? });
         }
         match config_type {
             ConfigType::Int | ConfigType::Short | ConfigType::Long | ConfigType::Double => {
-                range_of(text).map(|(min, max)| Self::Range { min, max })
+                parse_range(text).map(|(min, max)| Self::Range { min, max })
             }
             ConfigType::String | ConfigType::List => {
-                let listed = listed_in(text)?;
+                let listed = parse_list(text)?;
                 let is_version = listed.first() == Some(&OLDEST_VERSION);
                 Some(if is_version { Self::Version(listed) } else { Self::In(listed) })
             }
@@ -151,7 +151,7 @@ fn number(value: &ParsedValue<'_>) -> Option<f64> {
 }
 
 /// `[1,...,9]`, `[1,...]` or `[...,9]`.
-fn range_of(text: &str) -> Option<(Option<f64>, Option<f64>)> {
+fn parse_range(text: &str) -> Option<(Option<f64>, Option<f64>)> {
     let inside = text.strip_prefix('[')?.strip_suffix(']')?;
     let (min, max) = inside.split_once("...")?;
     let bound = |text: &str| if text.is_empty() { Some(None) } else { text.parse().ok().map(Some) };
@@ -159,7 +159,7 @@ fn range_of(text: &str) -> Option<(Option<f64>, Option<f64>)> {
 }
 
 /// `[a, b]`
-fn listed_in(text: &'static str) -> Option<Vec<&'static str>> {
+fn parse_list(text: &'static str) -> Option<Vec<&'static str>> {
     let inside = text.strip_prefix('[')?.strip_suffix(']')?;
     Some(inside.split(", ").collect())
 }
@@ -175,9 +175,9 @@ fn is_version(known: &[&str], text: &str) -> bool {
         Some(first) if parts.len() > numbers => first.join("."),
         _ => text.to_owned(),
     };
-    let finished = known.iter().position(|version| *version == LATEST_PRODUCTION).map_or(0, |last| last + 1);
+    let production_count = known.iter().position(|version| *version == LATEST_PRODUCTION).map_or(0, |last| last + 1);
     let release_of = |version: &&str| version.split_once("-IV").map_or(*version, |(release, _)| release) == name;
-    known.contains(&name.as_str()) || known.iter().take(finished).any(release_of)
+    known.contains(&name.as_str()) || known.iter().take(production_count).any(release_of)
 }
 
 /// Whether these are pairs of a partition and a broker (the list may be empty), or a single `*`.

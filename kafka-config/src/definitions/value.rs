@@ -67,7 +67,7 @@ impl ConfigType {
             Self::Int => value.parse::<i32>().ok().map(|number| ParsedValue::Integer(number.into())),
             Self::Short => value.parse::<i16>().ok().map(|number| ParsedValue::Integer(number.into())),
             Self::Long => value.parse().ok().map(ParsedValue::Integer),
-            Self::Double => double(value).map(ParsedValue::Double),
+            Self::Double => parse_java_double(value).map(ParsedValue::Double),
             Self::List if value.is_empty() => Some(ParsedValue::List(Vec::new())),
             // White space around commas is not part of a value; an empty text between two commas is a value.
             Self::List => Some(ParsedValue::List(value.split(',').map(|part| part.trim_matches(is_space)).collect())),
@@ -101,7 +101,7 @@ fn is_space(character: char) -> bool {
 
 /// Parses a number as Java's `Double.parseDouble` does, except for hexadecimal ones: a suffix of `f` or `d` is allowed,
 /// and so are `NaN` and `Infinity`.
-fn double(value: &str) -> Option<f64> {
+fn parse_java_double(value: &str) -> Option<f64> {
     let unsigned = value.strip_prefix(['+', '-']).unwrap_or(value);
     if matches!(unsigned, "NaN" | "Infinity") {
         return value.parse().ok();

@@ -16,7 +16,7 @@ impl BrokerConfig {
     pub fn as_combined_node(&self, id: NodeId, voters: &QuorumVoters) -> Properties {
         let quorum = QuorumAddresses { node_id: id, voters: voters.clone(), data_dir: Default::default() };
         let mut node = self.as_broker(id, &quorum);
-        // The metadata log is in the first of `log.dirs`. Kafka would begin an empty one there, and set all replicas aside.
+        // The metadata log is in the first of `log.dirs`. Otherwise Kafka would start an empty one there, and treat all replicas as strays.
         node.remove(METADATA_LOG_DIR);
         let (mut listeners, advertised) = self.find_listeners();
         advertised.into_iter().for_each(|it| node.set("advertised.listeners", it));
@@ -42,7 +42,7 @@ impl BrokerConfig {
         )
     }
 
-    /// The host at which other brokers reach it, if the configuration says that.
+    /// The host at which other brokers reach it, if the configuration specifies it.
     fn find_host(&self) -> Option<String> {
         let name = self
             .get("inter.broker.listener.name")

@@ -7,7 +7,7 @@
 use metadata_core::image::{ConfigResourceType, MetadataImage};
 use metadata_core::record::ConfigRecord;
 
-use super::{LISTS, SEGMENT_BYTES_MIN, without_leftovers};
+use super::{LISTS, SEGMENT_BYTES_MIN, remove_empty_and_duplicates};
 use crate::definitions::ConfigRefusal;
 
 /// Whether brokers of Kafka 4 start if a topic or a broker has this config, given that Kafka 3.9 accepts it.
@@ -29,9 +29,9 @@ pub fn check_for_kafka_4(kind: ConfigResourceType, name: &str, value: &str) -> R
 /// The value that a broker's dynamic config must have instead, if it is a list with an empty or repeated entry. Kafka 4 would ignore it
 /// with only a line in its log (KIP-1161), and so for example delete what `log.cleanup.policy=compact,compact` has kept.
 /// The settings of listeners are left alone, because they are copied into the broker's file without such entries.
-pub fn mend_broker_list(name: &str, value: &str) -> Option<String> {
+pub fn clean_broker_list_value(name: &str, value: &str) -> Option<String> {
     let is_copied = LISTS.contains(&name) || name.starts_with("listener.name.");
-    Some(without_leftovers(name, value)).filter(|mended| !is_copied && mended != value)
+    Some(remove_empty_and_duplicates(name, value)).filter(|mended| !is_copied && mended != value)
 }
 
 /// How a config was changed instead of being copied.
@@ -68,7 +68,7 @@ pub fn translate(record: ConfigRecord, is_set: impl Fn(&str) -> bool) -> (Vec<Co
     let Some(name) = record.name.strip_prefix(prefix) else { return (vec![record], None) };
     let change = |is_left_out, what: String| {
         Some(ConfigChange {
-            resource: resource(kind, &record.resource_name),
+            resource: describe_resource(kind, &record.resource_name),
             name: record.name.clone(),
             is_left_out,
             what,
@@ -110,15 +110,15 @@ pub fn translate(record: ConfigRecord, is_set: impl Fn(&str) -> bool) -> (Vec<Co
 #[derive(Debug, Clone, PartialEq)]
 pub struct TranslatedConfig {
     /// The config as it is in the metadata.
-    pub was: ConfigRecord,
+    pub original: ConfigRecord,
     /// The configs with the same effect in Kafka 4.x; empty if it no longer has any effect.
-    pub becomes: Vec<ConfigRecord>,
+    pub replacements: Vec<ConfigRecord>,
     /// The resource and config, and what was changed.
     pub change: ConfigChange,
 }
 
 /// All configs in the metadata that must be changed for Kafka 4.x.
-pub fn all_translated(image: &MetadataImage) -> Vec<TranslatedConfig> {
+pub fn translate_all_configs(image: &MetadataImage) -> Vec<TranslatedConfig> {
     let mut all = Vec::new();
     for (resource, entries) in image.configs() {
         for (name, value) in &entries.0 {
@@ -130,7 +130,7 @@ pub fn all_translated(image: &MetadataImage) -> Vec<TranslatedConfig> {
                 ..ConfigRecord::default()
             };
             if let (becomes, Some(change)) = translate(was.clone(), |other| entries.0.contains_key(other)) {
-                all.push(TranslatedConfig { was, becomes, change });
+                all.push(TranslatedConfig { original: was, replacements: becomes, change });
             }
         }
     }
@@ -138,7 +138,7 @@ pub fn all_translated(image: &MetadataImage) -> Vec<TranslatedConfig> {
 }
 
 /// Describes a resource that has configs, for messages.
-pub fn resource(kind: ConfigResourceType, name: &str) -> String {
+pub fn describe_resource(kind: ConfigResourceType, name: &str) -> String {
     match (kind, name) {
         (ConfigResourceType::Broker, "") => "all brokers".to_owned(),
         (ConfigResourceType::Broker, name) => format!("broker {name}"),

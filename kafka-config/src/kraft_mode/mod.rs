@@ -9,7 +9,7 @@
 //!   them;
 //! - [`BrokerConfig::keep_behaviour_of`]: the lines that stand in for what only old releases do;
 //! - [`needed_at_start`]: dynamic configs that a broker must also have in its file;
-//! - [`refusals`]: why a broker would not start with the result;
+//! - [`find_refusals`]: why a broker would not start with the result;
 //! - [`list_plugins`]: the classes that it needs for that;
 //! - [`in_metadata`]: the configs of topics and brokers in the metadata.
 
@@ -58,7 +58,7 @@ const CONTROLLER_LISTENERS: [&str; 2] = ["CONTROLLER", "KRAFT_CONTROLLER"];
 const CONTROLLER_USER: &str = "controller";
 
 /// The placeholder for a password in proposed configurations, which the operator replaces.
-pub const PASSWORD: &str = "CHANGE-THIS-PASSWORD";
+pub const PASSWORD_PLACEHOLDER: &str = "CHANGE-THIS-PASSWORD";
 
 /// Kafka's setting that maps listener names to security protocols.
 pub const PROTOCOL_MAP: &str = "listener.security.protocol.map";
@@ -78,7 +78,7 @@ impl BrokerConfig {
     /// The broker's configuration in KRaft mode.
     pub fn as_broker(&self, id: NodeId, quorum: &QuorumAddresses) -> Properties {
         let mut broker = Properties::new().with("process.roles", "broker").with("node.id", id);
-        self.keep(&mut broker);
+        self.copy_accepted_settings(&mut broker);
         self.keep_defaults(&mut broker);
         self.add_shared_settings(&mut broker, quorum);
         broker
@@ -94,7 +94,7 @@ impl BrokerConfig {
             .with("node.id", quorum.node_id)
             .with("listeners", format!("{listener}://:{port}"))
             .with("log.dirs", quorum.data_dir.display());
-        for (key, value) in self.of_controller(listener).iter() {
+        for (key, value) in self.select_controller_settings(listener).iter() {
             controller.set(key, value);
         }
         self.add_shared_settings(&mut controller, quorum);
@@ -114,17 +114,17 @@ impl BrokerConfig {
     /// The settings that KRaft still has, with their current names and values.
     pub fn without_zookeeper(&self) -> Properties {
         let mut kept = Properties::new();
-        self.keep(&mut kept);
+        self.copy_accepted_settings(&mut kept);
         kept
     }
 
-    /// `new`, with [`PASSWORD`] in place of each secret that this file does not have. Kafka accepts that if it accepts `new`, because
-    /// it does not look into passwords when it reads a file. A setting that Kafka does not know may be a plug-in's secret.
+    /// `new`, with [`PASSWORD_PLACEHOLDER`] in place of each secret that this file does not have. Kafka accepts that if it accepts `new`, because
+    /// it does not validate passwords when it reads a file. A setting that Kafka does not know may be a plug-in's secret.
     pub fn without_new_secrets(&self, new: &Properties) -> Properties {
         let is_known = |value: &str| self.written.iter().any(|(_, it)| it == value);
-        let may_be_secret = |key: &str| is_secret(key) || ConfigDefs::broker().meant_by(key).is_none();
+        let may_be_secret = |key: &str| is_secret(key) || ConfigDefs::broker().resolve_name(key).is_none();
         new.iter().fold(Properties::new(), |all, (key, value)| {
-            all.with(key, if may_be_secret(key) && !is_known(value) { PASSWORD } else { value })
+            all.with(key, if may_be_secret(key) && !is_known(value) { PASSWORD_PLACEHOLDER } else { value })
         })
     }
 
@@ -133,14 +133,14 @@ impl BrokerConfig {
         let is_kafkas = |key: &str| {
             role_of(key).is_some()
                 || advice(key, "").is_some()
-                || ConfigDefs::broker().meant_by(key).is_some()
+                || ConfigDefs::broker().resolve_name(key).is_some()
                 || ["listener.name.", "config.providers"].iter().any(|prefix| key.starts_with(prefix))
         };
         self.properties.keys().filter(move |key| !is_kafkas(key))
     }
 
     /// The settings among these that a controller with a listener of this name needs.
-    pub(crate) fn of_controller(&self, listener: &str) -> Properties {
+    pub(crate) fn select_controller_settings(&self, listener: &str) -> Properties {
         let listeners_own = format!("listener.name.{}.", listener.to_lowercase());
         let (all, mut own) = (self.without_zookeeper(), Properties::new());
         let is_plugin = |(key, value): (&str, &str)| match key {
@@ -148,7 +148,7 @@ impl BrokerConfig {
             _ => key == "principal.builder.class" || role_of(key) == Some(SettingOwner::Plugin),
         };
         let has_plugin = all.iter().any(is_plugin);
-        let is_needed = |key: &str| is_controllers(key, has_plugin) || key.starts_with(&listeners_own);
+        let is_needed = |key: &str| is_controller_setting(key, has_plugin) || key.starts_with(&listeners_own);
         for (key, value) in all.iter().filter(|(key, _)| is_needed(key)) {
             own.set(key, value);
         }
@@ -157,7 +157,7 @@ impl BrokerConfig {
 
     /// Whether there is an authorizer. If so, the controllers must authenticate their clients, because on an unsecured
     /// listener every client is `User:ANONYMOUS`, who may do either nothing or everything.
-    fn is_secured(&self) -> bool {
+    fn has_authorizer(&self) -> bool {
         self.properties.get("authorizer.class.name").is_some_and(|class| !class.trim().is_empty())
     }
 
@@ -183,13 +183,13 @@ impl BrokerConfig {
     }
 
     /// Whether it configures how the controllers' listener is secured.
-    pub(crate) fn names_controllers(&self) -> bool {
+    pub(crate) fn has_controller_listener(&self) -> bool {
         self.protocols_with_controllers().is_some()
     }
 
-    /// Whether the proposed configuration has credentials for the controllers' listener, with [`PASSWORD`] in them.
+    /// Whether the proposed configuration has credentials for the controllers' listener, with [`PASSWORD_PLACEHOLDER`] in them.
     pub fn adds_login(&self) -> bool {
-        self.is_secured() && self.protocols_with_controllers().is_none()
+        self.has_authorizer() && self.protocols_with_controllers().is_none()
     }
 
     /// Settings that are the same on all nodes of a KRaft cluster.
@@ -202,7 +202,7 @@ impl BrokerConfig {
             return;
         }
         let protocols = self.properties.get(PROTOCOL_MAP).unwrap_or(PROTOCOLS);
-        let protocol = match (self.is_secured(), self.properties.get("ssl.keystore.location").is_some()) {
+        let protocol = match (self.has_authorizer(), self.properties.get("ssl.keystore.location").is_some()) {
             (false, _) => "PLAINTEXT",
             (true, false) => "SASL_PLAINTEXT",
             (true, true) => "SASL_SSL",
@@ -213,7 +213,7 @@ impl BrokerConfig {
             let listener = format!("listener.name.{}", listener.to_lowercase());
             let login = format!(
                 "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"{CONTROLLER_USER}\" \
-                 password=\"{PASSWORD}\" user_{CONTROLLER_USER}=\"{PASSWORD}\";"
+                 password=\"{PASSWORD_PLACEHOLDER}\" user_{CONTROLLER_USER}=\"{PASSWORD_PLACEHOLDER}\";"
             );
             properties.set("sasl.mechanism.controller.protocol", "PLAIN");
             properties.set(&format!("{listener}.sasl.enabled.mechanisms"), "PLAIN");
@@ -222,10 +222,10 @@ impl BrokerConfig {
     }
 
     /// Copies the settings that are still accepted, with their current names and values.
-    fn keep(&self, target: &mut Properties) {
+    fn copy_accepted_settings(&self, target: &mut Properties) {
         for (key, value) in self.written.iter() {
             match (key, advice(key, self.properties.get(key).unwrap_or_default())) {
-                (_, None) => target.set(key, oauth::with_current_handler(without_leftovers(key, value))),
+                (_, None) => target.set(key, oauth::with_current_handler(remove_empty_and_duplicates(key, value))),
                 ("authorizer.class.name", Some(_)) => target.set(key, STANDARD_AUTHORIZER),
                 ("delegation.token.master.key", Some(_)) => target.set("delegation.token.secret.key", value),
                 (
@@ -242,12 +242,12 @@ impl BrokerConfig {
     }
 }
 
-/// Lists that Kafka 3.9 has as texts.
+/// List settings that Kafka 3.9 defines as plain strings.
 const LISTS: [&str; 4] = ["listeners", "advertised.listeners", "log.dirs", PROTOCOL_MAP];
 
 /// A list without its empty and repeated entries, which Kafka 4 refuses (KIP-1161), and any other value as it is.
-fn without_leftovers(key: &str, value: &str) -> String {
-    let is_list = ConfigDefs::broker().meant_by(key).is_some_and(|def| def.config_type == ConfigType::List);
+fn remove_empty_and_duplicates(key: &str, value: &str) -> String {
+    let is_list = ConfigDefs::broker().resolve_name(key).is_some_and(|def| def.config_type == ConfigType::List);
     let entries: Vec<&str> = value.split(',').map(str::trim).collect();
     let mut kept: Vec<&str> = Vec::new();
     for entry in &entries {
@@ -261,7 +261,7 @@ fn without_leftovers(key: &str, value: &str) -> String {
 
 /// Whether a controller needs this setting. Settings that Kafka does not know may belong to a plug-in, so they are
 /// needed if the controller has one.
-fn is_controllers(key: &str, has_plugin: bool) -> bool {
+fn is_controller_setting(key: &str, has_plugin: bool) -> bool {
     // Copied values may refer to the providers.
     const PREFIXES: [&str; 3] = ["config.providers", "authorizer.", "ssl."];
     match role_of(key) {
@@ -272,8 +272,8 @@ fn is_controllers(key: &str, has_plugin: bool) -> bool {
 }
 
 /// The lines of a configuration for display, without secrets.
-pub fn shown(properties: &Properties) -> Vec<String> {
-    let is_shown = |key: &str, value: &str| !is_secret(key) || value.contains(PASSWORD);
+pub fn format_redacted_lines(properties: &Properties) -> Vec<String> {
+    let is_shown = |key: &str, value: &str| !is_secret(key) || value.contains(PASSWORD_PLACEHOLDER);
     let value = |key: &str, value: &str| if is_shown(key, value) { value } else { "[redacted]" }.to_owned();
     properties.iter().map(|(key, it)| format!("{key}={}", value(key, it))).collect()
 }
@@ -306,7 +306,7 @@ mod tests {
             assert_eq!(proposed.get("controller.quorum.voters"), Some("3000@c:9093,3001@d:9094"));
             assert_eq!(proposed.get("authorizer.class.name"), Some(STANDARD_AUTHORIZER));
             assert_eq!(proposed.get("delegation.token.secret.key"), Some("hush"));
-            assert!(!shown(proposed).concat().contains("hush"));
+            assert!(!format_redacted_lines(proposed).concat().contains("hush"));
         }
         assert_eq!(broker.get("super.users"), Some("User:admin"));
         assert_eq!(controller.get("super.users"), Some("User:admin;User:controller"));
@@ -327,9 +327,9 @@ mod tests {
         for (key, value, expected) in [
             ("ssl.key.password", "known", "known"),
             ("plugin.a", "known", "known"),
-            ("ssl.key.password", "dynamic", PASSWORD),
-            ("listener.name.controller.plain.sasl.jaas.config", "login", PASSWORD),
-            ("plugin.token", "dynamic", PASSWORD),
+            ("ssl.key.password", "dynamic", PASSWORD_PLACEHOLDER),
+            ("listener.name.controller.plain.sasl.jaas.config", "login", PASSWORD_PLACEHOLDER),
+            ("plugin.token", "dynamic", PASSWORD_PLACEHOLDER),
             ("controller.quorum.voters", "1@c:1", "1@c:1"),
             ("listener.name.controller.ssl.truststore.location", "/t", "/t"),
             ("listener.name.controller.sasl.kerberos.service.name", "mq", "mq"),
@@ -340,7 +340,7 @@ mod tests {
 
     #[test]
     fn a_policy_takes_its_own_settings_to_the_controller() {
-        let of = |text: &str| BrokerConfig::parse(text).unwrap().of_controller("CONTROLLER").text();
+        let of = |text: &str| BrokerConfig::parse(text).unwrap().select_controller_settings("CONTROLLER").text();
         let others = "zookeeper.auth.sasl.file=f\nlistener.name.out.ssl.client.auth=none\nnum.io.threads=2\n";
         let policy = "create.topic.policy.class.name=a.Policy\npolicy.replicas.min=3\n";
         assert_eq!(of(&format!("{others}{policy}")), policy);
@@ -357,7 +357,7 @@ mod tests {
             ("log.dirs", "/a, /b", "/a, /b"),
             ("broker.rack", "a,,a", "a,,a"),
         ] {
-            assert_eq!(without_leftovers(key, value), expected, "{key}={value}");
+            assert_eq!(remove_empty_and_duplicates(key, value), expected, "{key}={value}");
         }
     }
 
@@ -385,12 +385,19 @@ mod tests {
         let config = BrokerConfig::parse("authorizer.class.name=kafka.security.authorizer.AclAuthorizer\n").unwrap();
         for proposed in [config.as_broker(NodeId(1), &quorum()), config.as_controller(&quorum())] {
             let login = proposed.get("listener.name.controller.plain.sasl.jaas.config").unwrap();
-            assert!(login.contains(PASSWORD) && shown(&proposed).concat().contains(PASSWORD), "{login}");
+            assert!(
+                login.contains(PASSWORD_PLACEHOLDER)
+                    && format_redacted_lines(&proposed).concat().contains(PASSWORD_PLACEHOLDER),
+                "{login}"
+            );
         }
         assert_eq!(config.as_controller(&quorum()).get("super.users"), Some("User:controller"));
         // An operator who has configured the listener already has credentials for it, or wants none.
         let theirs =
             BrokerConfig::parse("authorizer.class.name=X\nlistener.security.protocol.map=CONTROLLER:SSL\n").unwrap();
-        assert!(!theirs.adds_login() && !shown(&theirs.as_controller(&quorum())).concat().contains("User:controller"));
+        assert!(
+            !theirs.adds_login()
+                && !format_redacted_lines(&theirs.as_controller(&quorum())).concat().contains("User:controller")
+        );
     }
 }

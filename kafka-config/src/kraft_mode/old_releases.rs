@@ -1,4 +1,4 @@
-//! What releases before 3.5 conclude from a file, and newer ones must be told.
+//! Behaviour that releases before 3.5 derive implicitly from a file, and that newer ones need set explicitly.
 
 use crate::{BrokerConfig, BrokerRelease, Properties, ProtocolVersion};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::definitions::{ConfigDefs, ConfigType};
 use crate::{BrokerConfig, Properties, jaas};
 
-/// The settings with classes that Kafka defines as texts or lists. So it finds out only at its start that one is missing.
+/// The settings with classes that Kafka defines as strings or lists, so that it notices a missing class only at startup.
 const WITH_CLASSES: [&str; 8] = [
     "authorizer.class.name",
     "group.consumer.assignors",
@@ -50,7 +50,7 @@ pub struct PluginClass {
 }
 
 impl PluginClass {
-    /// `None` if every release has it, or it is no class, like the short names of Kafka's own assignors.
+    /// `None` if every release has it, or it is not a class name, like the short names of Kafka's own assignors.
     fn named(name: &str, setting: &str) -> Option<Self> {
         let name = name.trim();
         let is_class = name.contains('.') && name.chars().all(|it| it.is_ascii_alphanumeric() || "._$".contains(it));
@@ -66,7 +66,7 @@ impl PluginClass {
 pub fn list_plugins(config: &Properties) -> BTreeSet<PluginClass> {
     let (config, mut found) = (BrokerConfig::from(config.clone()), BTreeSet::new());
     for (key, value) in config.all() {
-        let def = ConfigDefs::broker().meant_by(key);
+        let def = ConfigDefs::broker().resolve_name(key);
         let names = match def {
             Some(def) if def.name == "sasl.jaas.config" => jaas::parse(value).map(|it| it.class).unwrap_or_default(),
             Some(def) if def.config_type == ConfigType::Class || WITH_CLASSES.contains(&def.name) => value.to_owned(),

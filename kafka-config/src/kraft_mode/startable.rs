@@ -10,7 +10,7 @@ use crate::definitions::ConfigDefs;
 use crate::providers::has_reference;
 use crate::{BrokerConfig, Properties};
 
-/// Why Kafka would refuse the configuration, a sentence for each reason; empty if nothing speaks against it.
+/// Why Kafka would refuse the configuration, a sentence for each reason; empty if there is none.
 pub fn find_refusals(properties: &Properties) -> Vec<String> {
     let config = BrokerConfig::from(properties.clone());
     let values = config.all().filter(|(_, value)| !has_reference(value));

@@ -15,21 +15,22 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
     let missing = |key: &str| ConfigError::new(format!("the controller's configuration has no usable {key}"));
     let get = |key: &str| controller.get(key).ok_or_else(|| missing(key));
     let voters: QuorumVoters = get("controller.quorum.voters")?.parse()?;
-    let theirs = get("controller.listener.names")?;
+    let controller_listener = get("controller.listener.names")?;
     let mut protocols = get(PROTOCOL_MAP)?.split(',').filter_map(|entry| entry.split_once(':'));
-    let protocol = protocols.find(|(name, _)| name.trim() == theirs).ok_or_else(|| missing(PROTOCOL_MAP))?.1.trim();
+    let protocol =
+        protocols.find(|(name, _)| name.trim() == controller_listener).ok_or_else(|| missing(PROTOCOL_MAP))?.1.trim();
     let mut new = old.as_broker(id, &QuorumAddresses { node_id: id, voters, data_dir: Default::default() });
     let name = old.controllers_listener();
     let listener = format!("listener.name.{}.", name.to_lowercase());
     let login = format!("{listener}plain.sasl.jaas.config");
-    let says_whom_it_trusts = new.iter().any(|(key, _)| key.starts_with(&format!("{listener}ssl.")));
-    if protocol.ends_with("SSL") && !old.reaches_controllers() && !says_whom_it_trusts {
+    let has_listener_tls_settings = new.iter().any(|(key, _)| key.starts_with(&format!("{listener}ssl.")));
+    if protocol.ends_with("SSL") && !old.reaches_controllers() && !has_listener_tls_settings {
         // Until now the broker reached the controllers at the brokers' own listener, with the same certificate.
-        for (setting, value) in old.tls_between_brokers() {
+        for (setting, value) in old.inter_broker_tls_settings() {
             new.set(&format!("{listener}{setting}"), value);
         }
     }
-    if old.names_controllers() {
+    if old.has_controller_listener() {
         // The operator has configured how brokers talk to the controllers; the credentials may still be missing.
         let has_login = new.iter().any(|(key, _)| key.starts_with(&listener) && key.ends_with("sasl.jaas.config"));
         if has_login || !protocol.starts_with("SASL_") {
@@ -45,14 +46,14 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
     }
     if protocol.starts_with("SASL_") && controller.get("sasl.mechanism.controller.protocol") == Some("GSSAPI") {
         new.remove(&login);
-        with_kerberos(&mut new, old, &listener, get("sasl.kerberos.service.name")?)?;
+        add_kerberos_login(&mut new, old, &listener, get("sasl.kerberos.service.name")?)?;
     } else if protocol.starts_with("SASL_") {
-        let users = format!("listener.name.{}.plain.sasl.jaas.config", theirs.to_lowercase());
+        let users = format!("listener.name.{}.plain.sasl.jaas.config", controller_listener.to_lowercase());
         // A user who is not a super user may lack ClusterAction, and a broker does not start without it.
         let authorizer = controller.get("authorizer.class.name").is_some_and(|class| !class.trim().is_empty());
         let super_users = controller.get("super.users").unwrap_or_default();
         let is_super = |user: &str| super_users.split(';').any(|it| it.trim().strip_prefix("User:") == Some(user));
-        let module = login_of_broker(get(&users)?, |user| !authorizer || is_super(user))
+        let module = build_broker_jaas_config(get(&users)?, |user| !authorizer || is_super(user))
             .map_err(|reason| ConfigError::new(format!("{users}: {reason}")))?;
         new.set("sasl.mechanism.controller.protocol", "PLAIN");
         new.set(&login, module);
@@ -67,15 +68,20 @@ pub fn in_kraft_mode(id: NodeId, old: &BrokerConfig, controller: &Properties) ->
 /// their listener.
 ///
 /// # Errors
-/// It does not use Kerberos so far.
-fn with_kerberos(new: &mut Properties, old: &BrokerConfig, listener: &str, service: &str) -> Result<(), ConfigError> {
+/// The broker has no Kerberos login configured.
+fn add_kerberos_login(
+    new: &mut Properties,
+    old: &BrokerConfig,
+    listener: &str,
+    service: &str,
+) -> Result<(), ConfigError> {
     const MODULE: &str = "gssapi.sasl.jaas.config";
     let key = format!("{listener}{MODULE}");
     let of_any_listener = || new.iter().find(|(key, _)| key.ends_with(MODULE));
-    let module = new.get(&key).or_else(|| Some(old.between_brokers(MODULE).pop().or_else(of_any_listener)?.1));
+    let module = new.get(&key).or_else(|| Some(old.inter_broker_settings(MODULE).pop().or_else(of_any_listener)?.1));
     let has_kerberos = |listener: &String| {
         let name = listener.split(':').next().unwrap_or_default();
-        let mechanisms = new.at_listener(name, "sasl.enabled.mechanisms").unwrap_or("GSSAPI");
+        let mechanisms = new.get_for_listener(name, "sasl.enabled.mechanisms").unwrap_or("GSSAPI");
         mechanisms.contains("GSSAPI")
             && matches!(SecurityProtocol::in_map(new.get(PROTOCOL_MAP), name), Ok(Some(it)) if it.sasl)
     };
@@ -99,11 +105,15 @@ fn with_kerberos(new: &mut Properties, old: &BrokerConfig, listener: &str, servi
 ///
 /// # Errors
 /// Why `config` can't be used.
-fn login_of_broker(config: &str, may_be_a_broker: impl Fn(&str) -> bool) -> Result<String, ConfigError> {
+fn build_broker_jaas_config(config: &str, may_be_a_broker: impl Fn(&str) -> bool) -> Result<String, ConfigError> {
     let module = jaas::parse(config)?;
     let own = module.options.get("username");
-    let users =
-        || module.options.iter().filter_map(|(option, password)| Some((option.strip_prefix(jaas::USER)?, password)));
+    let users = || {
+        module
+            .options
+            .iter()
+            .filter_map(|(option, password)| Some((option.strip_prefix(jaas::USER_OPTION_PREFIX)?, password)))
+    };
     let is_own = |name: &str| own.is_some_and(|own| own == name);
     let user = users().find(|(name, _)| !is_own(name) && may_be_a_broker(name));
     let user = user.or_else(|| users().find(|(name, _)| is_own(name))).or_else(|| users().next());
@@ -183,7 +193,7 @@ mod tests {
             ("listeners=SASL_SSL://b:1", None),
         ] {
             let new = made(more).expect("a configuration");
-            let get = |key: &str| new.at_listener("CONTROLLER", key);
+            let get = |key: &str| new.get_for_listener("CONTROLLER", key);
             assert_eq!((get("gssapi.sasl.jaas.config"), get("plain.sasl.jaas.config")), (expected, None), "{more}");
             assert_eq!(
                 (get("sasl.mechanism.controller.protocol"), get("sasl.kerberos.service.name")),

@@ -57,7 +57,7 @@ pub enum DecodeReason {
     UnknownApiKey {
         /// The key found.
         found: u32,
-        /// The version behind it.
+        /// The version that follows the key.
         version: u32,
     },
     /// No control record has this type, or none that may be in this log.
@@ -145,7 +145,7 @@ pub enum EncodeReason {
         /// Length in bytes.
         length: usize,
     },
-    /// More bytes or elements than a length can say.
+    /// More bytes or elements than a length field can express.
     #[error("{length} bytes or elements are too many for a length of 31 bits")]
     TooLong {
         /// The length.

@@ -40,7 +40,7 @@ impl<'a> SliceReader<'a> {
         DecodeError::new(self.offset, reason)
     }
 
-    /// The end of what there is to read.
+    /// Finishes reading, and checks that no bytes are left.
     ///
     /// # Errors
     /// `TrailingBytes` when bytes are left.

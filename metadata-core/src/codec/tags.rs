@@ -102,14 +102,14 @@ impl TagWriter {
 
 /// Reads the tag section of a struct and returns what it does not know.
 ///
-/// `known` is called with each tag below `known_end` and a reader of its bytes; it stores the field and returns true,
+/// `read_known_tag` is called with each tag below `known_end` and a reader of its bytes; it stores the field and returns true,
 /// or returns false when the struct's `version` lacks the tag, which is an error as in Kafka. Stricter than Kafka: the
 /// tags must ascend, and a field must fill its size.
 pub(crate) fn read_tags(
     reader: &mut SliceReader<'_>,
     version: i16,
     known_end: u32,
-    mut known: impl FnMut(u32, &mut SliceReader<'_>) -> Result<bool, DecodeError>,
+    mut read_known_tag: impl FnMut(u32, &mut SliceReader<'_>) -> Result<bool, DecodeError>,
 ) -> Result<UnknownTags, DecodeError> {
     let in_tags = |error: DecodeError| error.in_field("tags");
     let mut previous = None;
@@ -128,7 +128,7 @@ pub(crate) fn read_tags(
             unknown.push(RawTag { tag, bytes: field.take(declared)?.to_vec() });
             continue;
         }
-        if !known(tag, &mut field)? {
+        if !read_known_tag(tag, &mut field)? {
             return Err(refuse(DecodeReason::TagNotInVersion { tag, version }));
         }
         if field.remaining() > 0 {

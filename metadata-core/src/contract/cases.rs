@@ -473,7 +473,7 @@ async fn a_batch_for_another_position_is_refused_and_changes_nothing(harness: &m
     for shift in [1, 7] {
         let elsewhere = Position { end_offset: here.end_offset.plus(shift), ..here };
         let change = open.changes(4, 1).pop().unwrap_or_default();
-        let wrong = batch(&open.image.at(elsewhere, TimestampMs(0)), open.leadership, change)?;
+        let wrong = batch(&open.image.with_position(elsewhere, TimestampMs(0)), open.leadership, change)?;
         let error = refused(open.writer.submit(wrong).await, "a batch for another position")?;
         ensure!(error.kind() == ErrorKind::Conflict, "refused as {:?}, not as a conflict", error.kind());
         ensure!(error.outcome() == WriteOutcome::NotApplied, "a refused batch must be known as not applied");
@@ -491,7 +491,7 @@ async fn a_failed_batch_takes_all_later_ones_with_it(harness: &mut dyn StoreHarn
     let here = open.image.position();
     let elsewhere = Position { end_offset: here.end_offset.plus(5), ..here };
     let change = open.changes(5, 1).pop().unwrap_or_default();
-    let wrong = batch(&open.image.at(elsewhere, TimestampMs(0)), open.leadership, change.clone())?;
+    let wrong = batch(&open.image.with_position(elsewhere, TimestampMs(0)), open.leadership, change.clone())?;
     let right = open.batch(change.clone())?;
     let (first, second) = (open.writer.submit(wrong), open.writer.submit(right));
     refused(first.await, "a batch for another position")?;
@@ -513,15 +513,15 @@ async fn a_newer_claim_fences_the_earlier_writer(harness: &mut dyn StoreHarness)
     let mut writer = old.store.open_writer(claimed).await.map_err(text("newer writer"))?;
 
     // The deposed writer's batch is correct except for the claim.
-    let before = load(&*old.store).await?.at(position, TimestampMs(0));
-    let late = batch(&old.image.at(position, TimestampMs(0)), old.leadership, change.clone())?;
+    let before = load(&*old.store).await?.with_position(position, TimestampMs(0));
+    let late = batch(&old.image.with_position(position, TimestampMs(0)), old.leadership, change.clone())?;
     let error = refused(old.writer.submit(late).await, "a deposed writer's batch")?;
     ensure!(error.outcome() == WriteOutcome::NotApplied, "a fenced batch must be known as not applied: {error}");
     ensure!(error.kind() == ErrorKind::ControllerFenced, "refused as {:?}, not as fenced: {error}", error.kind());
     ensure!(old.writer.barrier().await.is_err(), "a deposed writer's barrier must fail");
     old.holds(&before).await?;
 
-    let next = batch(&old.image.at(position, TimestampMs(0)), leadership, change)?;
+    let next = batch(&old.image.with_position(position, TimestampMs(0)), leadership, change)?;
     let after = next.after.clone();
     writer.submit(next).await.map_err(text("the newer writer's batch"))?;
     old.holds(&after).await?;
@@ -701,7 +701,7 @@ async fn another_copy_of_the_log_does_not_claim(harness: &mut dyn StoreHarness) 
         ExpectedContent::Log(LogExtent {
             epochs: vec![(position.epoch, Offset::ZERO), (second.epoch, position.end_offset.plus(50))],
             end_offset: position.end_offset.plus(100),
-            began: [(second.epoch, TimestampMs(began))].into(),
+            epoch_start_times: [(second.epoch, TimestampMs(began))].into(),
         })
     };
     open.store.claim(&second, &copy(1_000)).await.map_err(text("the claim of one copy"))?;

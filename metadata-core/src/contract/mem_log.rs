@@ -136,7 +136,7 @@ impl MemLog {
             }
             let base = state.end();
             state.epochs.push((epoch, base));
-            let image = state.image().at(Position { epoch, end_offset: base.plus(1) }, TimestampMs(0));
+            let image = state.image().with_position(Position { epoch, end_offset: base.plus(1) }, TimestampMs(0));
             state.push(base, base.plus(1), epoch, Arc::new([]), image);
         }
         let leader = LeaderAndEpoch { leader: Some(id), epoch, active: true };

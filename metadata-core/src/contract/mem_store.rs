@@ -90,7 +90,7 @@ impl MemStore {
 
     /// Replaces the content without a claim, as a controller in ZooKeeper mode writes it before the migration.
     pub fn fill(&self, image: &MetadataImage) {
-        self.state().image = image.at(Position::START, image.timestamp());
+        self.state().image = image.with_position(Position::START, image.timestamp());
     }
 
     /// What the store holds.
@@ -148,7 +148,7 @@ impl MemStore {
                 format!("the store is at {}, which is not in the log of node {}", state.position, leadership.id),
             ));
         }
-        let ours = state.claim.and_then(|holder| expected.extent()?.began.get(&holder.epoch).copied());
+        let ours = state.claim.and_then(|holder| expected.extent()?.epoch_start_times.get(&holder.epoch).copied());
         if state.began.zip(ours).is_some_and(|(theirs, ours)| theirs != ours)
             && !self.is(StoreMutant::AnotherCopyMayClaim)
         {
@@ -304,7 +304,7 @@ impl MetadataStore for MemStore {
     async fn claim(&self, leadership: &KraftLeadership, expected: &ExpectedContent) -> Result<ClaimGrant> {
         let mut state = self.state();
         self.may_claim(&state, leadership, expected)?;
-        let began = |epoch| expected.extent().and_then(|extent| extent.began.get(&epoch).copied());
+        let began = |epoch| expected.extent().and_then(|extent| extent.epoch_start_times.get(&epoch).copied());
         let of_earlier_claim =
             state.began.filter(|_| state.claim.is_some_and(|holder| holder.epoch == leadership.epoch));
         state.began = began(leadership.epoch).or(of_earlier_claim);

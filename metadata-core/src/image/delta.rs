@@ -161,11 +161,11 @@ impl MetadataDelta {
         let topics = &mut self.image.topics;
         let has_any =
             |partition: &PartitionRegistration| !(partition.elr.is_empty() && partition.last_known_elr.is_empty());
-        let of = match record.topic_name.as_str() {
+        let topic_filter = match record.topic_name.as_str() {
             "" => None,
             name => Some(topics.id(name).ok_or_else(|| RecordConflict::UnknownTopicName(name.to_owned()))?),
         };
-        let concerned = |key: &TopicPartition| of.is_none_or(|id| id == key.topic_id);
+        let concerned = |key: &TopicPartition| topic_filter.is_none_or(|id| id == key.topic_id);
         let found: Vec<_> = topics
             .all_partitions()
             .filter(|(key, partition)| concerned(key) && has_any(partition))

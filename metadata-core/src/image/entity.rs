@@ -264,7 +264,7 @@ pub struct AclsImage {
     entries: OrdMap<AclId, Arc<AccessControlEntry>>,
     by_pattern: OrdMap<ResourcePattern, OrdSet<AclId>>,
     /// How many entries that apply to one host each principal has.
-    with_host: OrdMap<Arc<str>, usize>,
+    host_entry_counts: OrdMap<Arc<str>, usize>,
 }
 
 impl AclsImage {
@@ -279,13 +279,13 @@ impl AclsImage {
     }
 
     /// Whether any entry applies to one host only. It takes constant time.
-    pub fn names_a_host(&self) -> bool {
-        !self.with_host.is_empty()
+    pub fn has_host_specific_entry(&self) -> bool {
+        !self.host_entry_counts.is_empty()
     }
 
     /// Whether any entry of exactly this principal, such as `User:alice` or `User:*`, applies to one host only.
-    pub fn names_a_host_for(&self, principal: &str) -> bool {
-        self.with_host.contains_key(principal)
+    pub fn has_host_specific_entry_for(&self, principal: &str) -> bool {
+        self.host_entry_counts.contains_key(principal)
     }
 
     /// One entry.
@@ -304,7 +304,10 @@ impl AclsImage {
     }
 
     /// The entries for one pattern, in the order of their ids.
-    pub fn about(&self, pattern: &ResourcePattern) -> impl Iterator<Item = (AclId, &Arc<AccessControlEntry>)> {
+    pub fn entries_for_pattern(
+        &self,
+        pattern: &ResourcePattern,
+    ) -> impl Iterator<Item = (AclId, &Arc<AccessControlEntry>)> {
         self.by_pattern
             .get(pattern)
             .into_iter()
@@ -316,7 +319,7 @@ impl AclsImage {
     ///
     /// The time is linear in the length of `name`, which a client chooses before it is authorized: each step goes to the
     /// preceding pattern, and from there to the prefix that both share (as Kafka's `StandardAuthorizerData.checkSection`).
-    pub fn patterns_at_start_of(&self, resource_type: i8, name: &str) -> Vec<&ResourcePattern> {
+    pub fn find_prefix_patterns(&self, resource_type: i8, name: &str) -> Vec<&ResourcePattern> {
         let last_with = |name: &str| ResourcePattern { resource_type, name: name.into(), pattern_type: i8::MAX };
         let (mut found, mut end) = (Vec::new(), Bound::Included(last_with(name)));
         loop {
@@ -349,7 +352,7 @@ impl AclsImage {
         ids.insert(id);
         self.by_pattern.insert(entry.pattern.clone(), ids);
         if entry.names_a_host() {
-            *self.with_host.entry(Arc::clone(&entry.principal)).or_default() += 1;
+            *self.host_entry_counts.entry(Arc::clone(&entry.principal)).or_default() += 1;
         }
         self.entries.insert(id, Arc::new(entry));
     }
@@ -357,9 +360,9 @@ impl AclsImage {
     pub(super) fn remove(&mut self, id: AclId) -> Option<Arc<AccessControlEntry>> {
         let entry = self.entries.remove(&id)?;
         if entry.names_a_host()
-            && let Some(count @ 2..) = self.with_host.remove(&entry.principal)
+            && let Some(count @ 2..) = self.host_entry_counts.remove(&entry.principal)
         {
-            self.with_host.insert(Arc::clone(&entry.principal), count - 1);
+            self.host_entry_counts.insert(Arc::clone(&entry.principal), count - 1);
         }
         let mut ids = self.by_pattern.get(&entry.pattern).cloned().unwrap_or_default();
         ids.remove(&id);

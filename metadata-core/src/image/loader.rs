@@ -52,7 +52,7 @@ impl ImageLoader {
     ) -> Result<(), ReplayError> {
         let mut delta = MetadataDelta::new(&self.working);
         for (index, record) in (0..).zip(records) {
-            let at = |delta: MetadataDelta| {
+            let image_before_record = |delta: MetadataDelta| {
                 let position = Position { epoch, end_offset: base_offset.plus(index) };
                 // If the Begin is a batch's first record, the position stays at the end of the previous batch.
                 if index == 0 { delta.image().clone() } else { delta.apply(position, timestamp) }
@@ -64,7 +64,7 @@ impl ImageLoader {
                     if self.before_txn.is_some() {
                         return Err(misplaced("a transaction is open already"));
                     }
-                    let before = at(delta);
+                    let before = image_before_record(delta);
                     delta = MetadataDelta::new(&before);
                     self.before_txn = Some(before);
                 }

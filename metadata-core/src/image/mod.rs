@@ -74,7 +74,7 @@ impl MetadataImage {
 
     /// The same metadata at another position: for batches that change nothing, and for tests.
     #[must_use]
-    pub fn at(&self, position: Position, timestamp: TimestampMs) -> Self {
+    pub fn with_position(&self, position: Position, timestamp: TimestampMs) -> Self {
         Self { position, timestamp, ..self.clone() }
     }
 

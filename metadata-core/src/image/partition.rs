@@ -64,7 +64,10 @@ pub struct PartitionRegistration {
 
 /// Empty if all are MIGRATING, so that "unknown" has only one form. Otherwise there must be as many directories as
 /// replicas, whatever they are.
-fn normal_directories(directories: &[DirectoryId], replica_count: usize) -> Result<Box<[DirectoryId]>, RecordConflict> {
+fn normalize_directories(
+    directories: &[DirectoryId],
+    replica_count: usize,
+) -> Result<Box<[DirectoryId]>, RecordConflict> {
     if !directories.is_empty() && directories.len() != replica_count {
         return Err(RecordConflict::DirectoryCount(directories.len(), replica_count));
     }
@@ -98,7 +101,7 @@ impl PartitionRegistration {
             isr: record.isr.as_slice().into(),
             removing_replicas: record.removing_replicas.as_slice().into(),
             adding_replicas: record.adding_replicas.as_slice().into(),
-            directories: normal_directories(&record.directories, record.replicas.len())?,
+            directories: normalize_directories(&record.directories, record.replicas.len())?,
             elr: record.eligible_leader_replicas.as_deref().unwrap_or_default().into(),
             last_known_elr: record.last_known_elr.as_deref().unwrap_or_default().into(),
             leader: record.leader.known(),
@@ -151,7 +154,7 @@ impl PartitionRegistration {
         };
         let replicas = or_else(&change.replicas, &self.replicas);
         let directories = match &change.directories {
-            Some(directories) => normal_directories(directories, replicas.len())?,
+            Some(directories) => normalize_directories(directories, replicas.len())?,
             None if self.directories.is_empty() || replicas.len() == self.replicas.len() => self.directories.clone(),
             None => return Err(RecordConflict::DirectoriesMissing),
         };

@@ -53,7 +53,7 @@ impl MetadataImage {
 
     /// The first thing found that `version` can't express.
     fn unwritable_at(&self, version: MetadataVersion) -> Option<UnwritableMetadata> {
-        let lost = |needed: MetadataVersion, find: &dyn Fn() -> Option<String>| {
+        let find_unwritable = |needed: MetadataVersion, find: &dyn Fn() -> Option<String>| {
             let what = if version < needed { find() } else { None };
             what.map(|what| UnwritableMetadata { what, version, needed })
         };
@@ -66,41 +66,41 @@ impl MetadataImage {
             Some(format!("{what} of partition {topic}-{}", key.partition))
         };
         let state = self.features.zk_migration_state;
-        lost(MetadataVersion::V3_3_IV3, &|| broker("the controlled shutdown", |b| b.in_controlled_shutdown))
+        find_unwritable(MetadataVersion::V3_3_IV3, &|| broker("the controlled shutdown", |b| b.in_controlled_shutdown))
             .or_else(|| {
-                lost(MetadataVersion::V3_4_IV0, &|| {
+                find_unwritable(MetadataVersion::V3_4_IV0, &|| {
                     let state = (state != ZkMigrationState::None).then(|| format!("the migration state {state}"));
                     state.or_else(|| broker("the mark as a migrating ZooKeeper broker", |b| b.is_migrating_zk_broker))
                 })
             })
             .or_else(|| {
-                lost(MetadataVersion::V3_5_IV2, &|| {
+                find_unwritable(MetadataVersion::V3_5_IV2, &|| {
                     self.scram.keys().next().map(|key| format!("the SCRAM credential of user {:?}", key.user))
                 })
             })
             .or_else(|| {
-                lost(MetadataVersion::V3_6_IV2, &|| {
+                find_unwritable(MetadataVersion::V3_6_IV2, &|| {
                     self.tokens.keys().next().map(|id| format!("the delegation token {id:?}"))
                 })
             })
             .or_else(|| {
-                lost(MetadataVersion::V3_7_IV0, &|| {
+                find_unwritable(MetadataVersion::V3_7_IV0, &|| {
                     self.cluster.controllers().next().map(|(id, _)| format!("the registration of controller {id}"))
                 })
             })
             .or_else(|| {
-                lost(MetadataVersion::V3_7_IV2, &|| {
+                find_unwritable(MetadataVersion::V3_7_IV2, &|| {
                     broker("the log directories", |b| !b.directories.is_empty())
                         .or_else(|| partition("the log directories", |p| !p.directories.is_empty()))
                 })
             })
             .or_else(|| {
-                lost(MetadataVersion::V4_0_IV1, &|| {
+                find_unwritable(MetadataVersion::V4_0_IV1, &|| {
                     partition("the eligible leader replicas", |p| !p.elr.is_empty() || !p.last_known_elr.is_empty())
                 })
             })
             .or_else(|| {
-                lost(MetadataVersion::V4_3_IV0, &|| {
+                find_unwritable(MetadataVersion::V4_3_IV0, &|| {
                     broker("the cordoned log directories", |b| b.cordoned_directories.is_some())
                 })
             })

@@ -1,4 +1,4 @@
-//! What is asked about all partitions again and again, for example before each restart of a broker. A walk over a million
+//! Statistics over all partitions that are needed often, for example before each restart of a broker. A walk over a million
 //! partitions takes a second, so the answers are updated with each change instead.
 
 use imbl::{OrdMap, OrdSet};
@@ -28,12 +28,12 @@ impl PartitionTally {
     }
 
     /// How many partitions a broker leads.
-    pub fn led_by(&self, broker: NodeId) -> usize {
+    pub fn leader_count(&self, broker: NodeId) -> usize {
         self.leaders.0.get(&broker).copied().unwrap_or_default()
     }
 
     /// In how many partitions that have a leader a broker is in sync. A partition without one keeps its last ISR.
-    pub fn in_sync_on(&self, broker: NodeId) -> usize {
+    pub fn in_sync_count(&self, broker: NodeId) -> usize {
         self.in_sync.0.get(&broker).copied().unwrap_or_default()
     }
 
@@ -53,7 +53,7 @@ impl PartitionTally {
     }
 
     /// How many partitions are not led by their first replica.
-    pub fn not_preferred(&self) -> usize {
+    pub fn non_preferred_leader_count(&self) -> usize {
         self.not_preferred
     }
 
@@ -63,25 +63,26 @@ impl PartitionTally {
     }
 
     /// Follows the change of a partition; `None` stands for one that does not exist.
-    pub(super) fn follow(
+    pub(super) fn apply_change(
         &mut self,
         key: TopicPartition,
-        was: Option<&PartitionRegistration>,
-        is: Option<&PartitionRegistration>,
+        before: Option<&PartitionRegistration>,
+        after: Option<&PartitionRegistration>,
     ) {
-        let [replicas_were, replicas] = [was, is].map(|it| it.map_or(&[][..], |it| &it.replicas));
+        let [replicas_were, replicas] = [before, after].map(|it| it.map_or(&[][..], |it| &it.replicas));
         self.replicas.replace_all(replicas_were, replicas);
-        let [isr_was, isr] = [was, is].map(|it| it.filter(|it| it.leader.is_some()).map_or(&[][..], |it| &it.isr));
+        let [isr_was, isr] =
+            [before, after].map(|it| it.filter(|it| it.leader.is_some()).map_or(&[][..], |it| &it.isr));
         self.in_sync.replace_all(isr_was, isr);
-        self.leaders.replace(was.and_then(|it| it.leader), is.and_then(|it| it.leader));
+        self.leaders.replace(before.and_then(|it| it.leader), after.and_then(|it| it.leader));
         let size = |it: &PartitionRegistration| (it.replicas.len(), key.topic_id);
-        self.sizes.replace(was.map(size), is.map(size));
-        match (was.is_some_and(is_unsettled), is.is_some_and(is_unsettled)) {
+        self.sizes.replace(before.map(size), after.map(size));
+        match (before.is_some_and(is_unsettled), after.is_some_and(is_unsettled)) {
             (false, true) => drop(self.unsettled.insert(key)),
             (true, false) => drop(self.unsettled.remove(&key)),
             _ => {}
         }
-        for broker in was.into_iter().flat_map(PartitionRegistration::lost_replicas) {
+        for broker in before.into_iter().flat_map(PartitionRegistration::lost_replicas) {
             if let Some(lost) = self.lost.get_mut(&broker) {
                 lost.remove(&key);
                 if lost.is_empty() {
@@ -89,12 +90,12 @@ impl PartitionTally {
                 }
             }
         }
-        for broker in is.into_iter().flat_map(PartitionRegistration::lost_replicas) {
+        for broker in after.into_iter().flat_map(PartitionRegistration::lost_replicas) {
             self.lost.entry(broker).or_default().insert(key);
         }
         let not_preferred = |it: &PartitionRegistration| it.leader != it.replicas.first().copied();
-        self.not_preferred += usize::from(is.is_some_and(not_preferred));
-        self.not_preferred -= usize::from(was.is_some_and(not_preferred));
+        self.not_preferred += usize::from(after.is_some_and(not_preferred));
+        self.not_preferred -= usize::from(before.is_some_and(not_preferred));
     }
 }
 
@@ -102,7 +103,7 @@ fn is_unsettled(partition: &PartitionRegistration) -> bool {
     partition.leader.is_none() || partition.is_being_reassigned() || partition.isr.len() < partition.replicas.len()
 }
 
-/// How often each key occurs; none is there with 0.
+/// How often each key occurs; keys with a count of 0 are removed.
 #[derive(Debug, Clone, PartialEq)]
 struct KeyCounts<K: Ord>(OrdMap<K, usize>);
 
@@ -192,12 +193,12 @@ mod tests {
             let brokers: BTreeSet<_> = all().flat_map(|(_, it)| it.replicas.iter().copied()).collect();
             prop_assert!(tally.brokers().eq(brokers));
             prop_assert!(tally.unsettled().eq(all().filter(|(_, it)| is_unsettled(it)).map(|(key, _)| key)));
-            prop_assert_eq!(tally.not_preferred(), all().filter(|(_, it)| it.leader != Some(it.replicas[0])).count());
+            prop_assert_eq!(tally.non_preferred_leader_count(), all().filter(|(_, it)| it.leader != Some(it.replicas[0])).count());
             for n in 0..4_u8 {
                 let (id, size) = (NodeId(n.into()), usize::from(n));
-                prop_assert_eq!(tally.led_by(id), all().filter(|(_, it)| it.leader == Some(id)).count());
+                prop_assert_eq!(tally.leader_count(id), all().filter(|(_, it)| it.leader == Some(id)).count());
                 let in_sync = all().filter(|(_, it)| it.leader.is_some() && it.isr.contains(&id));
-                prop_assert_eq!(tally.in_sync_on(id), in_sync.count());
+                prop_assert_eq!(tally.in_sync_count(id), in_sync.count());
                 let lost = all().filter(|(_, it)| it.lost_replicas().any(|lost| lost == id));
                 prop_assert!(tally.lost_replicas(id).eq(lost.map(|(key, _)| key)));
                 let small = all().filter(|(_, it)| it.replicas.len() <= size).map(|(key, _)| key.topic_id);
@@ -206,7 +207,7 @@ mod tests {
             let sizes: BTreeSet<_> = all().map(|(key, it)| (it.replicas.len(), key.topic_id)).collect();
             prop_assert!(tally.topics_most_replicated_first().eq(sizes.into_iter().rev().map(|(_, topic)| topic)));
             let mut anew = PartitionTally::default();
-            all().for_each(|(key, it)| anew.follow(key, None, Some(it)));
+            all().for_each(|(key, it)| anew.apply_change(key, None, Some(it)));
             prop_assert_eq!(tally, &anew);
         }
     }

@@ -30,7 +30,7 @@ pub struct TopicsImage {
     tally: PartitionTally,
 }
 
-fn all_of(topic_id: TopicId) -> RangeInclusive<TopicPartition> {
+fn partition_key_range(topic_id: TopicId) -> RangeInclusive<TopicPartition> {
     TopicPartition { topic_id, partition: PartitionId(i32::MIN) }..=TopicPartition {
         topic_id,
         partition: PartitionId(i32::MAX),
@@ -80,7 +80,7 @@ impl TopicsImage {
 
     /// The partitions of a topic, in the order of their numbers.
     pub fn partitions(&self, topic_id: TopicId) -> impl Iterator<Item = (PartitionId, &Arc<PartitionRegistration>)> {
-        self.partitions.range(all_of(topic_id)).map(|(key, registration)| (key.partition, registration))
+        self.partitions.range(partition_key_range(topic_id)).map(|(key, registration)| (key.partition, registration))
     }
 
     /// Every partition, by topic id and number.
@@ -135,14 +135,14 @@ impl TopicsImage {
     pub(super) fn set_partition(&mut self, key: TopicPartition, registration: PartitionRegistration) {
         let is = Arc::new(registration);
         let was = self.partitions.insert(key, Arc::clone(&is));
-        self.tally.follow(key, was.as_deref(), Some(&is));
+        self.tally.apply_change(key, was.as_deref(), Some(&is));
     }
 
     fn remove_partitions(&mut self, id: TopicId) {
-        let keys: Vec<TopicPartition> = self.partitions.range(all_of(id)).map(|(key, _)| *key).collect();
+        let keys: Vec<TopicPartition> = self.partitions.range(partition_key_range(id)).map(|(key, _)| *key).collect();
         for key in keys {
             let was = self.partitions.remove(&key);
-            self.tally.follow(key, was.as_deref(), None);
+            self.tally.apply_change(key, was.as_deref(), None);
         }
     }
 }

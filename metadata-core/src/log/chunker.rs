@@ -16,7 +16,7 @@ pub const BYTES_PER_APPEND: usize = 2 << 20;
 
 /// The most encoded bytes of records that belong together: the 8 MiB of Kafka's batches
 /// (`KafkaRaftClient.MAX_BATCH_SIZE_BYTES`), less what a batch contains beside its records.
-const BYTES_TOGETHER_MAX: usize = 7 << 20;
+const GROUP_BYTES_MAX: usize = 7 << 20;
 
 /// Gathers records into appends, none of which exceeds the log's limits in number or bytes, or both sets and removes
 /// SCRAM credentials.
@@ -30,9 +30,9 @@ pub struct AppendChunker {
     records: Vec<VersionedRecord>,
     bytes: usize,
     /// How many records, and how many bytes, come before the group that the last record belongs to.
-    before: (usize, usize),
+    current_group_start: (usize, usize),
     /// The last change of a credential, and how many records there are up to it.
-    credentials: Option<(CredentialChange, usize)>,
+    last_credential_change: Option<(CredentialChange, usize)>,
     scratch: Vec<u8>,
 }
 
@@ -42,7 +42,7 @@ impl AppendChunker {
     ///
     /// # Errors
     /// `Invalid`: one of them can't be written into any log.
-    pub fn in_appends(records: Vec<VersionedRecord>) -> Result<Vec<Vec<VersionedRecord>>, Error> {
+    pub fn split_into_appends(records: Vec<VersionedRecord>) -> Result<Vec<Vec<VersionedRecord>>, Error> {
         let (mut gathered, mut appends) = (Self { is_packed: true, ..Self::default() }, Vec::new());
         for record in records {
             let name = record.record.name();
@@ -64,18 +64,19 @@ impl AppendChunker {
         self.scratch.clear();
         record.encode(&mut self.scratch)?;
         let bytes = self.scratch.len();
-        if !self.records.last().is_some_and(|last| belongs_to(&record.record, &last.record)) {
-            self.before = (self.records.len(), self.bytes);
+        if !self.records.last().is_some_and(|last| is_same_group(&record.record, &last.record)) {
+            self.current_group_start = (self.records.len(), self.bytes);
         }
         let is_beyond = |records_max, bytes_max| self.records.len() >= records_max || self.bytes + bytes > bytes_max;
-        let (change, earlier) = (CredentialChange::of(&record), self.credentials.map(|(earlier, _)| earlier));
+        let (change, earlier) =
+            (CredentialChange::of(&record), self.last_credential_change.map(|(earlier, _)| earlier));
         let reserved = if change.or(earlier).is_some() { TRANSACTION_RECORDS } else { 0 };
-        let is_full = is_beyond(RECORDS_PER_BATCH_MAX - reserved, BYTES_TOGETHER_MAX);
+        let is_full = is_beyond(RECORDS_PER_BATCH_MAX - reserved, GROUP_BYTES_MAX);
         let has_enough = is_full || !self.is_packed && is_beyond(RECORDS_PER_APPEND, BYTES_PER_APPEND);
         let full = if change.zip(earlier).is_some_and(|(change, earlier)| change != earlier) {
             Some(self.take())
-        } else if self.before.0 > 0 && has_enough {
-            Some(self.take_first(self.before))
+        } else if self.current_group_start.0 > 0 && has_enough {
+            Some(self.take_first(self.current_group_start))
         } else if !self.records.is_empty() && is_full {
             Some(self.take())
         } else {
@@ -83,7 +84,7 @@ impl AppendChunker {
         };
         self.bytes += bytes;
         self.records.push(record);
-        self.credentials = change.map(|change| (change, self.records.len())).or(self.credentials);
+        self.last_credential_change = change.map(|change| (change, self.records.len())).or(self.last_credential_change);
         Ok(full)
     }
 
@@ -95,15 +96,17 @@ impl AppendChunker {
     fn take_first(&mut self, (records, bytes): (usize, usize)) -> Vec<VersionedRecord> {
         let rest = self.records.split_off(records.min(self.records.len()));
         self.bytes -= bytes;
-        self.before = (0, 0);
-        self.credentials =
-            self.credentials.filter(|(_, up_to)| *up_to > records).map(|(change, up_to)| (change, up_to - records));
+        self.current_group_start = (0, 0);
+        self.last_credential_change = self
+            .last_credential_change
+            .filter(|(_, up_to)| *up_to > records)
+            .map(|(change, up_to)| (change, up_to - records));
         std::mem::replace(&mut self.records, rest)
     }
 }
 
 /// Whether `record` continues the change of a topic or of a resource's configs that `last` is part of.
-fn belongs_to(record: &MetadataRecord, last: &MetadataRecord) -> bool {
+fn is_same_group(record: &MetadataRecord, last: &MetadataRecord) -> bool {
     use MetadataRecord::{Config, Partition, RemoveTopic, Topic};
 
     let is_topic = |code| ConfigResourceType::from_code(code) == ConfigResourceType::Topic;
@@ -153,7 +156,7 @@ mod tests {
             _ => 'c',
         };
         let written = |text: &str| -> Vec<String> {
-            let appends = AppendChunker::in_appends(text.chars().map(of).collect()).unwrap();
+            let appends = AppendChunker::split_into_appends(text.chars().map(of).collect()).unwrap();
             appends.iter().map(|append| append.iter().map(letter).collect()).collect()
         };
         assert_eq!(written("cc"), ["cc"]);
@@ -218,7 +221,7 @@ mod tests {
                 })
             };
             let records: Vec<_> = (0..10_500 / change.len()).flat_map(of_topic).collect();
-            let lengths: Vec<_> = AppendChunker::in_appends(records).unwrap().iter().map(Vec::len).collect();
+            let lengths: Vec<_> = AppendChunker::split_into_appends(records).unwrap().iter().map(Vec::len).collect();
             assert_eq!(lengths, [per_append, 10_500 - per_append], "{change}");
         }
     }

@@ -51,7 +51,7 @@ pub struct VoterState {
     /// The end of its log (exclusive), if it has reported it recently.
     pub end_offset: Option<Offset>,
     /// How long ago the last message came from it; zero for this member, `None` if there never was one.
-    pub silent: Option<Duration>,
+    pub since_last_message: Option<Duration>,
 }
 
 /// Where a follower's log ends, according to its Fetch request.

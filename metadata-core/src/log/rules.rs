@@ -24,22 +24,22 @@ impl AppendRequest {
     }
 }
 
-fn broken(rule: impl Into<String>) -> Error {
+fn rule_violation(rule: impl Into<String>) -> Error {
     Error::not_applied(ErrorKind::Invalid, rule.into())
 }
 
 fn check_count(records: &[VersionedRecord]) -> Result<()> {
     match records.len() {
-        0 => Err(broken("there are no records to append")),
+        0 => Err(rule_violation("there are no records to append")),
         1..=RECORDS_PER_BATCH_MAX => Ok(()),
-        many => Err(broken(format!("one append has at most {RECORDS_PER_BATCH_MAX} records, not {many}"))),
+        many => Err(rule_violation(format!("one append has at most {RECORDS_PER_BATCH_MAX} records, not {many}"))),
     }
 }
 
 fn check_expected(append: &AppendRequest) -> Result<()> {
     match (append.txn, append.expected) {
-        (TransactionPart::None, None) => Err(broken("outside a transaction the expected offset must be given")),
-        (TransactionPart::Begin | TransactionPart::In, Some(expected)) => Err(broken(format!(
+        (TransactionPart::None, None) => Err(rule_violation("outside a transaction the expected offset must be given")),
+        (TransactionPart::Begin | TransactionPart::In, Some(expected)) => Err(rule_violation(format!(
             "within a transaction no offset can be expected, since its End decides; {expected} was given"
         ))),
         _ => Ok(()),
@@ -54,10 +54,14 @@ fn check_transaction(txn: TransactionPart, records: &[VersionedRecord]) -> Resul
         match &record.record {
             MetadataRecord::BeginTransaction(_) if index == 0 => begins = true,
             MetadataRecord::EndTransaction(_) if index == last => ends = true,
-            MetadataRecord::BeginTransaction(_) => return Err(broken("a Begin must be the first record of its batch")),
-            MetadataRecord::EndTransaction(_) => return Err(broken("an End must be the last record of its batch")),
+            MetadataRecord::BeginTransaction(_) => {
+                return Err(rule_violation("a Begin must be the first record of its batch"));
+            }
+            MetadataRecord::EndTransaction(_) => {
+                return Err(rule_violation("an End must be the last record of its batch"));
+            }
             MetadataRecord::AbortTransaction(_) => {
-                return Err(broken("a transaction is aborted by not ending it; Abort is never written"));
+                return Err(rule_violation("a transaction is aborted by not ending it; Abort is never written"));
             }
             _ => {}
         }
@@ -68,7 +72,7 @@ fn check_transaction(txn: TransactionPart, records: &[VersionedRecord]) -> Resul
         TransactionPart::In => (!begins && !ends, "a batch within a transaction has no Begin and no End"),
         TransactionPart::End { .. } => (!begins && ends, "a batch that closes a transaction has an End and no Begin"),
     };
-    if sound { Ok(()) } else { Err(broken(rule)) }
+    if sound { Ok(()) } else { Err(rule_violation(rule)) }
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ impl RecordKind {
     /// # Errors
     /// The bytes are not a frame of a metadata record.
     pub fn of(bytes: &[u8]) -> Result<Self, DecodeError> {
-        front(bytes).map(|front| front.kind)
+        read_frame_header(bytes).map(|front| front.kind)
     }
 
     /// Whether [`VersionedRecord::decode`] knows this type in this version.
@@ -48,7 +48,7 @@ struct RecordFrame<'a> {
     body: SliceReader<'a>,
 }
 
-fn front(bytes: &[u8]) -> Result<RecordFrame<'_>, DecodeError> {
+fn read_frame_header(bytes: &[u8]) -> Result<RecordFrame<'_>, DecodeError> {
     let mut reader = SliceReader::new(bytes);
     let found = reader.uvarint().map_err(|error| error.in_field("frameVersion"))?;
     if found != FRAME_VERSION {
@@ -107,7 +107,7 @@ impl VersionedRecord {
     /// # Errors
     /// The bytes are not exactly one metadata record. The error tells where and why.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let RecordFrame { kind, key_offset, version_offset, body: mut reader } = front(bytes)?;
+        let RecordFrame { kind, key_offset, version_offset, body: mut reader } = read_frame_header(bytes)?;
         let RecordKind { api_key: key, version: found } = kind;
         let unknown_key = || DecodeError::new(key_offset, DecodeReason::UnknownApiKey { found: key, version: found });
         let api_key = i16::try_from(key).map_err(|_| unknown_key())?;

@@ -52,6 +52,6 @@ pub enum DriverEffect {
     Stop,
     /// Wait, longer each time, then answer `RetryDue`.
     RetryLater,
-    /// Report why nothing goes on. No answer.
+    /// Report why the migration makes no progress. No answer.
     Report,
 }

@@ -19,7 +19,7 @@ pub struct DecisionFacts {
     /// The log's state.
     pub log: LogFinding,
     /// This controller's own flag.
-    pub own: bool,
+    pub has_own_flag: bool,
     /// The other voters.
     pub peers: PeerSummary,
     /// What was found in ZooKeeper.
@@ -31,11 +31,11 @@ pub struct DecisionFacts {
 impl DecisionFacts {
     /// Looks the decision up in the table.
     pub fn decision(&self) -> DriverDecision {
-        decide(self.log, self.own, self.peers.flags, self.marker)
+        decide(self.log, self.has_own_flag, self.peers.flags, self.marker)
     }
 
     /// Why the decision makes the migration wait or stop, and how to fix it; `None` when it goes on.
-    pub(super) fn waits_for(&self) -> Option<WaitReasons> {
+    pub(super) fn wait_reasons(&self) -> Option<WaitReasons> {
         let refusal = || self.refusal.as_ref().map(|error| crate::failure::chain(error));
         let reason = match self.decision() {
             DriverDecision::WaitForControllers => return WaitReasons::of(self.disagreement()),
@@ -69,7 +69,7 @@ impl DecisionFacts {
     }
 
     /// A hint about ZooKeeper settings that no longer have an effect, or never had one.
-    pub(super) fn left_behind(&self) -> Option<&'static str> {
+    pub(super) fn unused_settings_hint(&self) -> Option<&'static str> {
         match self.decision() {
             DriverDecision::Finalized => Some(
                 "the migration is finalized, so this controller's ZooKeeper settings have no effect any more, \
@@ -85,7 +85,7 @@ impl DecisionFacts {
 
     /// The controllers that disagree about the flag, a sentence each, and what to do about it.
     pub(super) fn disagreement(&self) -> Vec<String> {
-        self.peers.disagreement(self.own, self.log == LogFinding::Migration)
+        self.peers.disagreement(self.has_own_flag, self.log == LogFinding::Migration)
     }
 }
 
@@ -145,10 +145,10 @@ impl PeerSummary {
         };
         let mut out_of_reach = false;
         let disagreeing: Vec<String> = if own {
-            use UnreadyControllerReason::{NoInformation, NoVoter, ZooKeeperOutOfReach};
+            use UnreadyControllerReason::{NoVoter, NotAnnounced, ZooKeeperOutOfReach};
             let mut unready = unready_controllers(voters, expected);
             unready.retain(|it| it.id != expected.id || it.reason == NoVoter);
-            out_of_reach = unready.iter().all(|it| matches!(it.reason, NoInformation | ZooKeeperOutOfReach));
+            out_of_reach = unready.iter().all(|it| matches!(it.reason, NotAnnounced | ZooKeeperOutOfReach));
             unready.iter().map(ToString::to_string).collect()
         } else {
             let others = voters.iter().filter(|(id, _)| **id != expected.id);
@@ -166,8 +166,8 @@ impl PeerSummary {
     }
 }
 
-fn disagreement_about_leaving(id: NodeId, told: Option<&ControllerAnnouncement>) -> Option<String> {
-    match told {
+fn disagreement_about_leaving(id: NodeId, announcement: Option<&ControllerAnnouncement>) -> Option<String> {
+    match announcement {
         None => Some(format!("controller {id} has not announced whether it has zookeeper.metadata.migration.enable")),
         Some(told) => {
             told.migration_enabled.then(|| format!("controller {id} has zookeeper.metadata.migration.enable"))

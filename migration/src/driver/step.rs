@@ -49,10 +49,10 @@ pub struct MigrationDriver {
     /// Whether ZooKeeper's controller role was taken under this leadership, or by an earlier leader that did not finish
     /// the copy. Unlike the claim, this outlasts failures, because the role is not given back.
     pub holds_role: bool,
-    /// Why nothing goes on, in the words of the last failure or verdict; cleared by progress.
+    /// Why the migration is stalled, according to the last failure or verdict; cleared by progress.
     pub reason: Option<WaitReasons>,
     /// The kind of the failure in `reason`; `None` when it is a verdict.
-    pub failed_by: Option<ErrorKind>,
+    pub failure_kind: Option<ErrorKind>,
     /// Failures in a row without progress; the pause before the next attempt grows with them.
     pub attempt: u32,
     /// The last decision under this leadership.
@@ -71,7 +71,7 @@ impl Default for MigrationDriver {
             claimed: None,
             holds_role: false,
             reason: None,
-            failed_by: None,
+            failure_kind: None,
             attempt: 0,
             decision: None,
             warnings: Vec::new(),
@@ -118,10 +118,10 @@ impl MigrationDriver {
         match kind {
             EventKind::ReadyWithoutGo => self.note_setback(Some(WaitReasons::awaiting_takeover(AWAITS_GO)), None),
             EventKind::InterruptedWithoutGo => {
-                self.remember(event);
+                self.apply_event(event);
                 self.note_setback(Some(WaitReasons::awaiting_takeover(INTERRUPTED)), None);
             }
-            _ => self.remember(event),
+            _ => self.apply_event(event),
         }
         row.effects.iter().map(|effect| DriverOrder { epoch: self.epoch(), effect: *effect }).collect()
     }
@@ -148,10 +148,10 @@ impl MigrationDriver {
 
     /// Updates everything but the state. Only moving data, or a new leadership, counts as progress: a claim that
     /// succeeds again and again moves nothing.
-    fn remember(&mut self, event: DriverEvent) {
+    fn apply_event(&mut self, event: DriverEvent) {
         match event {
-            DriverEvent::LeadershipGained(leadership) => self.begin_anew(Some(leadership)),
-            DriverEvent::LeadershipLost => self.begin_anew(None),
+            DriverEvent::LeadershipGained(leadership) => self.reset_for_leadership(Some(leadership)),
+            DriverEvent::LeadershipLost => self.reset_for_leadership(None),
             DriverEvent::Surveyed(facts) => self.apply_decision(&facts),
             DriverEvent::Claimed(claimed) => {
                 self.claimed = Some(claimed);
@@ -171,7 +171,7 @@ impl MigrationDriver {
                 self.note_setback(WaitReasons::of(brokers.iter().map(ToString::to_string)), None);
             }
             // Another verdict replaces the last one. A failure stays the reason until there is progress.
-            DriverEvent::BrokersJudged(ClaimReadiness::Ready { .. }) if self.failed_by.is_none() => {
+            DriverEvent::BrokersJudged(ClaimReadiness::Ready { .. }) if self.failure_kind.is_none() => {
                 self.note_progress()
             }
             DriverEvent::FlagsDiffer(warnings) => {
@@ -204,7 +204,7 @@ impl MigrationDriver {
         self.warnings = vec![FINALIZATION_ANNOUNCED.to_owned()];
     }
 
-    fn begin_anew(&mut self, leadership: Option<KraftLeadership>) {
+    fn reset_for_leadership(&mut self, leadership: Option<KraftLeadership>) {
         self.leadership = leadership;
         self.holds_role = false;
         self.decision = None;
@@ -218,11 +218,11 @@ impl MigrationDriver {
         self.decision = Some(decision);
         self.warnings = match decision {
             DriverDecision::DualWriteDisagreed => facts.disagreement(),
-            _ => facts.left_behind().map(str::to_owned).into_iter().collect(),
+            _ => facts.unused_settings_hint().map(str::to_owned).into_iter().collect(),
         };
-        if let Some(reasons) = facts.waits_for() {
+        if let Some(reasons) = facts.wait_reasons() {
             self.note_setback(Some(reasons), facts.refusal.as_ref().map(Error::kind));
-        } else if self.failed_by.is_none() {
+        } else if self.failure_kind.is_none() {
             self.note_progress();
         }
         match facts.marker {
@@ -234,13 +234,13 @@ impl MigrationDriver {
 
     fn note_progress(&mut self) {
         self.reason = None;
-        self.failed_by = None;
+        self.failure_kind = None;
         self.attempt = 0;
     }
 
     fn note_setback(&mut self, reasons: Option<WaitReasons>, failed_by: Option<ErrorKind>) {
         self.reason = reasons;
-        self.failed_by = failed_by;
+        self.failure_kind = failed_by;
         self.attempt = self.attempt.saturating_add(1);
     }
 }

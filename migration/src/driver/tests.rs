@@ -16,7 +16,13 @@ fn gained(epoch: i32) -> DriverEvent {
 
 /// Facts of a controller with the flag whose peers agree.
 fn facts(log: LogFinding, marker: MarkerFinding) -> DriverEvent {
-    DriverEvent::Surveyed(DecisionFacts { log, own: true, peers: PeerSummary::none(true), marker, refusal: None })
+    DriverEvent::Surveyed(DecisionFacts {
+        log,
+        has_own_flag: true,
+        peers: PeerSummary::none(true),
+        marker,
+        refusal: None,
+    })
 }
 
 fn empty_log() -> DriverEvent {
@@ -35,7 +41,7 @@ fn copied() -> DriverEvent {
 fn flags_gone() -> DriverEvent {
     let peers = PeerSummary::none(false);
     let (log, marker) = (LogFinding::Migration, MarkerFinding::Written);
-    DriverEvent::Surveyed(DecisionFacts { log, own: false, peers, marker, refusal: None })
+    DriverEvent::Surveyed(DecisionFacts { log, has_own_flag: false, peers, marker, refusal: None })
 }
 
 fn ready() -> DriverEvent {
@@ -193,9 +199,9 @@ fn what_the_decision_refuses_blocks_and_says_why_and_what_would_help() {
         step(&mut driver, gained(1));
         let refusal = refusal.map(|kind| Error::not_applied(kind, "it is foreign"));
         let kind = refusal.as_ref().map(Error::kind);
-        let facts = DecisionFacts { log, own: true, peers: PeerSummary::none(true), marker, refusal };
+        let facts = DecisionFacts { log, has_own_flag: true, peers: PeerSummary::none(true), marker, refusal };
         assert_eq!(step(&mut driver, DriverEvent::Surveyed(facts)), [DriverEffect::Stop, DriverEffect::Report]);
-        assert_eq!((driver.state, driver.failed_by), (DriverState::Blocked, kind));
+        assert_eq!((driver.state, driver.failure_kind), (DriverState::Blocked, kind));
         let reason = driver.reason.as_ref().map(ToString::to_string).unwrap_or_default();
         assert!(texts.iter().all(|text| reason.contains(text)), "{log:?}: {reason}");
         assert_eq!(step(&mut driver, DriverEvent::RetryDue), &[] as &[DriverEffect]);
@@ -208,7 +214,7 @@ fn a_controller_without_the_flag_leaves_a_frozen_log_alone_and_says_so() {
     step(&mut driver, gained(1));
     let facts = DecisionFacts {
         log: LogFinding::Pre,
-        own: false,
+        has_own_flag: false,
         peers: PeerSummary { flags: PeerFlags::Everywhere, disagreeing: vec![] },
         marker: MarkerFinding::NotAsked,
         refusal: None,
@@ -227,8 +233,13 @@ fn a_plain_or_finalized_cluster_is_healthy_and_has_nothing_to_do() {
     ] {
         let mut driver = MigrationDriver::default();
         step(&mut driver, gained(1));
-        let facts =
-            DecisionFacts { log, own, peers: PeerSummary::none(own), marker: MarkerFinding::NotAsked, refusal: None };
+        let facts = DecisionFacts {
+            log,
+            has_own_flag: own,
+            peers: PeerSummary::none(own),
+            marker: MarkerFinding::NotAsked,
+            refusal: None,
+        };
         assert_eq!(step(&mut driver, DriverEvent::Surveyed(facts)), [DriverEffect::Stop]);
         let seen = (driver.state, driver.decision, driver.reason);
         assert_eq!(seen, (DriverState::Inactive, Some(decision), None));
@@ -242,7 +253,7 @@ fn a_plain_or_finalized_cluster_is_healthy_and_has_nothing_to_do() {
 fn controllers_that_disagree_are_named_and_asked_again() {
     let disagree = |log| DecisionFacts {
         log,
-        own: true,
+        has_own_flag: true,
         peers: PeerSummary { flags: PeerFlags::Mixed, disagreeing: vec!["controller 7 lacks it".into()] },
         marker: MarkerFinding::Absent,
         refusal: None,
@@ -473,9 +484,9 @@ fn attempts_count_failures_in_a_row_and_only_what_moves_data_clears_them() {
     }
     assert_eq!((driver.attempt, reason_of(&driver)), (3, Some("it failed".to_owned())), "a claim moves nothing");
     step(&mut driver, DriverEvent::InStep);
-    assert_eq!((driver.attempt, &driver.reason, driver.failed_by), (0, &None, None));
+    assert_eq!((driver.attempt, &driver.reason, driver.failure_kind), (0, &None, None));
     step(&mut driver, failed(ErrorKind::Unavailable));
-    assert_eq!((driver.attempt, driver.failed_by), (1, Some(ErrorKind::Unavailable)));
+    assert_eq!((driver.attempt, driver.failure_kind), (1, Some(ErrorKind::Unavailable)));
     step(&mut driver, gained(2));
     assert_eq!((driver.attempt, driver.reason), (0, None));
 }
@@ -577,7 +588,7 @@ fn a_failure_stays_the_reason_while_the_brokers_are_looked_at_again_and_a_verdic
     step(&mut driver, gained(1));
     step(&mut driver, nothing_copied());
     step(&mut driver, waiting());
-    assert_eq!((driver.reason.is_some(), driver.failed_by), (true, None));
+    assert_eq!((driver.reason.is_some(), driver.failure_kind), (true, None));
     step(&mut driver, DriverEvent::RetryDue);
     step(&mut driver, ready());
     assert_eq!((&driver.reason, driver.attempt), (&None, 0));

@@ -152,7 +152,7 @@ impl DivergenceBudget {
     pub const LAG_MS_MAX: u64 = 60_000;
 
     /// Whether a lag is within both bounds.
-    pub fn holds(&self, lag: ZooKeeperLag) -> bool {
+    pub fn allows(&self, lag: ZooKeeperLag) -> bool {
         lag.records <= self.lag_records_max && lag.ms <= self.lag_ms_max
     }
 }
@@ -280,7 +280,7 @@ pub fn admission(seen: GateObservation, class: WriteClass, budget: DivergenceBud
         (AdmissionRule::Pass, _) => GateVerdict::Pass,
         (AdmissionRule::Refuse(reason), _) => GateVerdict::Refuse(reason),
         (AdmissionRule::Bounded, None) => GateVerdict::Wait(WaitReason::LagUnknown),
-        (AdmissionRule::Bounded, Some(lag)) if budget.holds(lag) => GateVerdict::Pass,
+        (AdmissionRule::Bounded, Some(lag)) if budget.allows(lag) => GateVerdict::Pass,
         (AdmissionRule::Bounded, Some(lag)) => GateVerdict::Wait(WaitReason::OverBudget(lag)),
     }
 }

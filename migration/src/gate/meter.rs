@@ -72,7 +72,7 @@ struct ClosedPeriod {
     raised: bool,
 }
 
-/// News for the log of this process.
+/// A change of the alarm, to be logged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum AlarmEvent {
     /// The budget is exceeded.
@@ -80,7 +80,7 @@ pub(super) enum AlarmEvent {
     /// ZooKeeper's position has been unknown for this long.
     LagUnknown(Duration),
     /// The gate is open again: how long it was closed, and the largest lag meanwhile.
-    Back { after: Duration, worst: ZooKeeperLag },
+    Reopened { after: Duration, worst: ZooKeeperLag },
 }
 
 impl LagAlarm {
@@ -101,7 +101,7 @@ impl LagAlarm {
     ) -> Option<AlarmEvent> {
         let GateVerdict::Wait(reason) = admission(seen, WriteClass::Administrative, budget) else {
             let closed = self.closed.take().filter(|closed| closed.raised)?;
-            return Some(AlarmEvent::Back { after: now.saturating_sub(closed.since), worst: closed.worst });
+            return Some(AlarmEvent::Reopened { after: now.saturating_sub(closed.since), worst: closed.worst });
         };
         let closed =
             self.closed.get_or_insert(ClosedPeriod { since: now, worst: ZooKeeperLag::default(), raised: false });

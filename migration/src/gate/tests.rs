@@ -60,7 +60,7 @@ fn only_administrative_writes_in_migration_ever_wait() {
                 let verdict = admission(GateObservation { phase, lag }, class, BUDGET);
                 let may_wait = phase == LogPhase::Migration && MAY_WAIT.contains(&class);
                 match lag {
-                    Some(lag) if may_wait && BUDGET.holds(lag) => assert_eq!(verdict, GateVerdict::Pass),
+                    Some(lag) if may_wait && BUDGET.allows(lag) => assert_eq!(verdict, GateVerdict::Pass),
                     Some(lag) if may_wait => assert_eq!(verdict, GateVerdict::Wait(WaitReason::OverBudget(lag))),
                     None if may_wait => assert_eq!(verdict, GateVerdict::Wait(WaitReason::LagUnknown)),
                     _ => assert!(!matches!(verdict, GateVerdict::Wait(_)), "{phase} {class:?} {lag:?}"),
@@ -73,7 +73,7 @@ fn only_administrative_writes_in_migration_ever_wait() {
 #[test]
 fn both_bounds_are_inclusive() {
     for (records, ms, holds) in [(100, 1000, true), (101, 1000, false), (100, 1001, false), (0, 0, true)] {
-        assert_eq!(BUDGET.holds(ZooKeeperLag { records, ms }), holds, "{records} {ms}");
+        assert_eq!(BUDGET.allows(ZooKeeperLag { records, ms }), holds, "{records} {ms}");
     }
 }
 
@@ -314,7 +314,7 @@ fn the_alarm_rings_once_and_tells_when_it_is_over() {
         (10, lag(500, 20), Some(AlarmEvent::Exceeded(ZooKeeperLag { records: 500, ms: 20 }))),
         (20, lag(900, 30), None),
         (30, lag(700, 40), None),
-        (40, lag(100, 10), Some(AlarmEvent::Back { after: at(30), worst: ZooKeeperLag { records: 900, ms: 40 } })),
+        (40, lag(100, 10), Some(AlarmEvent::Reopened { after: at(30), worst: ZooKeeperLag { records: 900, ms: 40 } })),
         (50, lag(0, 0), None),
         // An election: the position is unknown for less than a lag may last.
         (60, unknown, None),
@@ -327,7 +327,7 @@ fn the_alarm_rings_once_and_tells_when_it_is_over() {
         (
             9001,
             in_phase(LogPhase::PostMigration),
-            Some(AlarmEvent::Back { after: at(7001), worst: ZooKeeperLag::default() }),
+            Some(AlarmEvent::Reopened { after: at(7001), worst: ZooKeeperLag::default() }),
         ),
         (9002, in_phase(LogPhase::PostMigration), None),
     ];

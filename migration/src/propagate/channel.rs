@@ -35,7 +35,7 @@ pub struct QueueProgress {
     /// sent everything before.
     pub end: Offset,
     /// Whether no request is left unanswered.
-    pub is_all: bool,
+    pub is_fully_answered: bool,
     /// Whether it has refused any, so that it may lack something.
     pub has_refused: bool,
 }
@@ -93,7 +93,7 @@ pub trait BrokerChannel: Send + Sync {
 
     /// The brokers that don't take what is sent, found by a probe or by the requests themselves, each with the reason:
     /// half a sentence that continues "broker 1".
-    fn troubles(&self) -> watch::Receiver<BTreeMap<NodeId, String>>;
+    fn watch_broker_errors(&self) -> watch::Receiver<BTreeMap<NodeId, String>>;
 
     /// Opens an empty queue for this broker. Whatever an earlier queue for the same id still held is never sent; a
     /// request of it that is under way is answered, or its connection closed, before the first request of the new queue

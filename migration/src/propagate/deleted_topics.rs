@@ -28,7 +28,7 @@ use super::stray_replicas::StrayReplicas;
 /// How many names are remembered. Beyond that the older half is forgotten, and brokers that have not answered it are asked.
 const NAMES_MAX: usize = 100_000;
 
-/// How the names of the topics begin with which a controller tests a broker. The rest comes from the topic's id, so that no name is used
+/// The name prefix of the topics with which a controller tests a broker. The rest comes from the topic's id, so that no name is used
 /// twice, and a directory that stays on a broker is never taken for a replica.
 pub const PROOF_TOPIC_PREFIX: &str = "__zk2kraft_proof_";
 
@@ -81,9 +81,9 @@ pub struct DeletedTopics(Arc<watch::Sender<DeletionState>>);
 #[derive(Debug, Default)]
 struct DeletionState {
     /// False if no broker is served, so that no image will ever arrive.
-    is_fed: bool,
+    receives_images: bool,
     /// The last image that was followed.
-    seen: MetadataImage,
+    last_image: MetadataImage,
     by_name: BTreeMap<Arc<str>, TopicDeletion>,
     /// The greatest [`TopicDeletion::end_offset`].
     newest: Option<Offset>,
@@ -127,7 +127,7 @@ fn find_last_epoch(image: &MetadataImage, topic: TopicId) -> Option<LeaderEpoch>
 
 impl DeletionState {
     fn follow(&mut self, image: &MetadataImage, unsent_until: Option<Offset>) {
-        let before = std::mem::replace(&mut self.seen, image.clone());
+        let before = std::mem::replace(&mut self.last_image, image.clone());
         if !is_migrating(image) {
             (self.strays, self.has_gap) = (StrayReplicas::default(), false);
         }
@@ -177,7 +177,7 @@ impl DeletionState {
     fn summarize(&self) -> DeletionSummary {
         let deletions = || self.by_name.iter().filter(|(name, _)| !name.starts_with(PROOF_TOPIC_PREFIX));
         let newest = deletions().map(|(_, it)| it.end_offset).max();
-        let suspects = self.seen.cluster().brokers().map(|(id, _)| id).filter(|id| self.strays.is_suspect(*id));
+        let suspects = self.last_image.cluster().brokers().map(|(id, _)| id).filter(|id| self.strays.is_suspect(*id));
         DeletionSummary {
             names: deletions().map(|(name, _)| name.to_string()).collect(),
             has_gap: self.has_gap,
@@ -188,29 +188,29 @@ impl DeletionState {
 
     /// The suspects that can be asked for their topics, at `listener`.
     fn list_suspects(&self, listener: &str) -> Vec<(RequestReceiver, Offset)> {
-        let due = self.strays.list_running(&self.seen).filter(|(id, until)| self.has_answered(*id, *until));
+        let due = self.strays.list_running(&self.last_image).filter(|(id, until)| self.has_answered(*id, *until));
         let due: BTreeMap<_, _> = due.collect();
         if due.is_empty() {
             return Vec::new();
         }
-        in_zookeeper_mode(&self.seen, listener)
+        in_zookeeper_mode(&self.last_image, listener)
             .filter_map(|(to, _)| due.get(&to.id).map(|until| (to, *until)))
             .collect()
     }
 
     /// The brokers in ZooKeeper mode that have not answered up to `end_offset`.
     fn list_brokers_behind(&self, end_offset: Offset) -> impl Iterator<Item = NodeId> {
-        let brokers = self.seen.cluster().brokers().filter(|(_, it)| it.is_migrating_zk_broker).map(|(id, _)| id);
+        let brokers = self.last_image.cluster().brokers().filter(|(_, it)| it.is_migrating_zk_broker).map(|(id, _)| id);
         brokers.filter(move |id| !self.has_answered(*id, end_offset))
     }
 
-    /// The topic of that name that `seen` still has, although it has left `image`.
+    /// The topic of that name that `last_image` still has, although it has left `image`.
     fn find_just_deleted(&self, name: &str, image: &MetadataImage) -> Option<TopicId> {
-        self.seen.topics().id(name).filter(|id| is_migrating(image) && image.topics().name(*id).is_none())
+        self.last_image.topics().id(name).filter(|id| is_migrating(image) && image.topics().name(*id).is_none())
     }
 
     fn knows_history(&self, epoch: KRaftLeaderEpoch) -> bool {
-        !self.is_fed || self.seen.position().epoch >= epoch
+        !self.receives_images || self.last_image.position().epoch >= epoch
     }
 
     fn check_name(&self, name: &str, image: &MetadataImage) -> Result<(), TopicCreationError> {
@@ -222,21 +222,21 @@ impl DeletionState {
         }
         if let Some(deletion) = self.by_name.get(name) {
             let behind = || self.list_brokers_behind(deletion.end_offset);
-            if behind().any(|id| is_running(&self.seen, id)) {
+            if behind().any(|id| is_running(&self.last_image, id)) {
                 return Err(TopicCreationError::BeingDeleted);
             }
             if let Some(broker) = behind().find(|id| deletion.replicas.contains(id)) {
                 return Err(TopicCreationError::ReplicaAbsent(broker));
             }
         }
-        self.strays.check_name(name, &self.seen)
+        self.strays.check_name(name, &self.last_image)
     }
 }
 
 impl DeletedTopics {
     /// An empty record that will be given the log's images by [`Self::follow`].
-    pub(crate) fn fed() -> Self {
-        Self(Arc::new(watch::Sender::new(DeletionState { is_fed: true, ..DeletionState::default() })))
+    pub(crate) fn expecting_images() -> Self {
+        Self(Arc::new(watch::Sender::new(DeletionState { receives_images: true, ..DeletionState::default() })))
     }
 
     /// Takes the next image of the log. It must get every image that brokers are sent, before they are. Deletions up to
@@ -272,7 +272,7 @@ impl DeletedTopics {
 
     /// Takes the topics that a broker of [`Self::wait_for_suspects`] has, or why it has not listed them.
     pub(super) fn note_topics(&self, suspect: (NodeId, Offset), topics: Result<BTreeSet<String>, String>) {
-        self.0.send_if_modified(|it| it.strays.note_answer(suspect, topics, &it.seen));
+        self.0.send_if_modified(|it| it.strays.note_answer(suspect, topics, &it.last_image));
     }
 
     /// Whether this broker may have missed a deletion that this controller will not send it.
@@ -298,8 +298,11 @@ impl DeletedTopics {
     pub(crate) fn awaits_answers(&self) -> bool {
         let deletions = self.0.borrow();
         let mut behind = deletions.newest.into_iter().flat_map(|newest| deletions.list_brokers_behind(newest));
-        behind.any(|id| is_running(&deletions.seen, id))
-            || deletions.strays.list_running(&deletions.seen).any(|(id, until)| !deletions.has_answered(id, until))
+        behind.any(|id| is_running(&deletions.last_image, id))
+            || deletions
+                .strays
+                .list_running(&deletions.last_image)
+                .any(|(id, until)| !deletions.has_answered(id, until))
     }
 
     /// Whether the deletions of all leaders before `epoch` are known.
@@ -324,13 +327,13 @@ impl DeletedTopics {
     /// Why no topic at all can be created, if some broker is the reason.
     pub fn find_creation_blocker(&self) -> Option<TopicCreationError> {
         let deletions = self.0.borrow();
-        deletions.strays.find_creation_blocker(&deletions.seen)
+        deletions.strays.find_creation_blocker(&deletions.last_image)
     }
 
     /// The deletions up to `image` at least; `None` if this record has not followed the log that far.
     pub(crate) fn summarize(&self, image: &MetadataImage) -> Option<DeletionSummary> {
         let state = self.0.borrow();
-        (state.seen.position().end_offset >= image.position().end_offset).then(|| state.summarize())
+        (state.last_image.position().end_offset >= image.position().end_offset).then(|| state.summarize())
     }
 
     /// Returns once all of these names pass [`Self::check_name`]. That may be never, so set a timeout.
@@ -356,7 +359,7 @@ impl DeletedTopics {
                         continue;
                     };
                     let just_deleted = deletions.find_just_deleted(name, image);
-                    let last = just_deleted.and_then(|id| find_last_epoch(&deletions.seen, id));
+                    let last = just_deleted.and_then(|id| find_last_epoch(&deletions.last_image, id));
                     if let Some(last) = last.max(deletions.by_name.get(name).map(|it| it.last_epoch)) {
                         partition.leader_epoch = partition.leader_epoch.max(LeaderEpoch(last.0.saturating_add(1)));
                     }
@@ -409,7 +412,7 @@ mod tests {
             });
         let migration = ZkMigrationState::Migration.to_record().into();
         let records = [&brokers[..], &topic_on(replicas, "t", OLD, 4), &[migration]].concat();
-        let (deleted, before) = (DeletedTopics::fed(), apply(&MetadataImage::empty(), &records, 10));
+        let (deleted, before) = (DeletedTopics::expecting_images(), apply(&MetadataImage::empty(), &records, 10));
         deleted.follow(&before, None);
         assert!(deleted.check_name("t", &before).is_ok() && !deleted.awaits_answers());
         (deleted, apply(&before, &[RemoveTopicRecord { topic_id: OLD, ..Default::default() }.into()], 20))
@@ -473,7 +476,7 @@ mod tests {
     #[test]
     fn after_a_gap_in_the_history_only_names_that_no_broker_has_are_free() {
         let (_, image) = before_deletion(&[1, 2]);
-        let deleted = DeletedTopics::fed();
+        let deleted = DeletedTopics::expecting_images();
         deleted.note_gap(&image);
         deleted.follow(&image, None);
         let check = |name| deleted.check_name(name, &image);

@@ -26,7 +26,7 @@ use metadata_core::image::{MetadataImage, PartitionRegistration, TopicPartition}
 use metadata_core::record::ZkMigrationState;
 
 use super::channel::RequestReceiver;
-use super::plan::{IncrementalUpdate, push, started_or_stopped};
+use super::plan::{IncrementalUpdate, push_partition, started_or_stopped};
 use super::request::{LeaderAndIsrPartition, StopReplicaPartition, UpdateMetadataPartition};
 
 /// How many partitions are remembered. Beyond that the oldest is forgotten, and its replicas stay where they are.
@@ -35,14 +35,14 @@ const PARTITIONS_MAX: usize = 20_000;
 /// For this long, by the log's timestamps, no partition is forgotten, because a broker that lags may still lead it.
 const KEPT_AT_LEAST_MS: i64 = 3_600_000;
 
-/// What has left brokers since this controller began to follow the log.
+/// The replicas that were removed from brokers since this controller began to follow the log.
 #[derive(Debug, Default)]
 pub(crate) struct ReplicaDepartures {
-    seen: MetadataImage,
-    /// See [`Self::was_told_by_another`].
-    told_by_another: BTreeMap<NodeId, BrokerEpoch>,
+    last_image: MetadataImage,
+    /// See [`Self::was_served_by_predecessor`].
+    served_by_predecessor: BTreeMap<NodeId, BrokerEpoch>,
     partitions: VecDeque<(TopicPartition, ReplicaDeparture)>,
-    /// The newest [`ReplicaDeparture::by`] that was forgotten.
+    /// The newest [`ReplicaDeparture::removed_at_offset`] that was forgotten.
     forgotten_until: Option<Offset>,
     /// Brokers that were registered or unregistered.
     pub(super) came_or_went: BTreeSet<NodeId>,
@@ -57,20 +57,20 @@ struct ReplicaDeparture {
     /// Those of them that are not known to have deleted it.
     unconfirmed: Vec<NodeId>,
     /// The log no longer has the partition from here on (exclusive end).
-    by: Offset,
+    removed_at_offset: Offset,
     time: TimestampMs,
 }
 
 impl ReplicaDepartures {
     /// Starts empty. Everything that leaves brokers after this image is recorded.
     pub(super) fn since(image: &MetadataImage) -> Self {
-        Self { seen: image.clone(), ..Self::default() }
+        Self { last_image: image.clone(), ..Self::default() }
     }
 
-    /// Adds what others have seen leave brokers, and their record of brokers that registered or unregistered.
+    /// Merges the departures in `others`, and takes over its record of brokers that registered or unregistered.
     pub(super) fn extend(&mut self, others: Self) {
-        if others.seen.position().end_offset > self.seen.position().end_offset {
-            self.follow(&others.seen);
+        if others.last_image.position().end_offset > self.last_image.position().end_offset {
+            self.follow(&others.last_image);
         }
         self.partitions.extend(others.partitions);
         self.came_or_went = others.came_or_went;
@@ -78,8 +78,8 @@ impl ReplicaDepartures {
     }
 
     /// The last image that was followed.
-    pub(crate) fn seen(&self) -> &MetadataImage {
-        &self.seen
+    pub(crate) fn last_image(&self) -> &MetadataImage {
+        &self.last_image
     }
 
     /// Replicas that have left brokers up to here (exclusive) may be forgotten.
@@ -89,32 +89,34 @@ impl ReplicaDepartures {
 
     /// `taken` returns the offset (exclusive) up to which a broker has accepted everything.
     pub(super) fn confirm(&mut self, taken: impl Fn(NodeId) -> Option<Offset>) {
-        for (_, ReplicaDeparture { unconfirmed, by, .. }) in &mut self.partitions {
+        for (_, ReplicaDeparture { unconfirmed, removed_at_offset: by, .. }) in &mut self.partitions {
             unconfirmed.retain(|id| taken(*id) < Some(*by));
         }
     }
 
     fn forget_the_oldest(&mut self) {
         let too_many = self.partitions.len().saturating_sub(PARTITIONS_MAX);
-        let is_old =
-            |(_, it): &&(_, ReplicaDeparture)| self.seen.timestamp().0.saturating_sub(it.time.0) > KEPT_AT_LEAST_MS;
+        let is_old = |(_, it): &&(_, ReplicaDeparture)| {
+            self.last_image.timestamp().0.saturating_sub(it.time.0) > KEPT_AT_LEAST_MS
+        };
         let forgotten = self.partitions.iter().take(too_many).take_while(is_old).count();
-        self.forgotten_until = self.partitions.drain(..forgotten).map(|(_, it)| it.by).max().max(self.forgotten_until);
+        self.forgotten_until =
+            self.partitions.drain(..forgotten).map(|(_, it)| it.removed_at_offset).max().max(self.forgotten_until);
     }
 
     /// Whether this run of a broker was already served by another controller, possibly one in ZooKeeper mode, and
     /// therefore knows topics.
-    pub(crate) fn was_told_by_another(&self, broker: &RequestReceiver) -> bool {
-        broker.epoch.is_some_and(|epoch| self.told_by_another.get(&broker.id) == Some(&epoch))
+    pub(crate) fn was_served_by_predecessor(&self, broker: &RequestReceiver) -> bool {
+        broker.epoch.is_some_and(|epoch| self.served_by_predecessor.get(&broker.id) == Some(&epoch))
     }
 
     /// Takes the next image of the log. The cost is that of the differences.
     pub(crate) fn follow(&mut self, image: &MetadataImage) {
-        let before = std::mem::replace(&mut self.seen, image.clone());
+        let before = std::mem::replace(&mut self.last_image, image.clone());
         self.came_or_went.extend(started_or_stopped(&before, image));
         let is_copied = |image: &MetadataImage| image.zk_migration_state() == ZkMigrationState::Migration;
         if before.position().epoch < image.position().epoch || is_copied(image) && !is_copied(&before) {
-            self.told_by_another = before.cluster().brokers().map(|(id, broker)| (id, broker.epoch)).collect();
+            self.served_by_predecessor = before.cluster().brokers().map(|(id, broker)| (id, broker.epoch)).collect();
         }
         if image.position().end_offset < before.position().end_offset {
             // Such a step never occurs in one log. Whatever this image is, it is no evidence of deletions.
@@ -131,8 +133,10 @@ impl ReplicaDepartures {
             let brokers: Vec<NodeId> = was.replicas.iter().copied().filter(|id| !stays(id)).collect();
             if let Some(name) = before.topics().name(key.topic_id).filter(|_| !brokers.is_empty()) {
                 let (name, by, time) = (Arc::clone(name), image.position().end_offset, image.timestamp());
-                self.partitions
-                    .push_back((*key, ReplicaDeparture { name, unconfirmed: brokers.clone(), brokers, by, time }));
+                self.partitions.push_back((
+                    *key,
+                    ReplicaDeparture { name, unconfirmed: brokers.clone(), brokers, removed_at_offset: by, time },
+                ));
             }
         }
         self.forget_the_oldest();
@@ -143,23 +147,23 @@ impl ReplicaDepartures {
     /// all of its replicas by then (`ReplicaManager.startHighWatermarkCheckPointThread`). This includes the replicas of
     /// a topic that was recreated under its old name, which can't be created before the old ones are gone.
     ///
-    /// Covers only what has left brokers since the image `but`, and was not in it: the difference from that image
+    /// Covers only what has left brokers since the image `baseline`, and was not in it: the difference from that image
     /// covers the rest.
     pub(super) fn missed_by(
         &self,
         receivers: &BTreeMap<NodeId, &RequestReceiver>,
-        but: Option<&MetadataImage>,
+        baseline: Option<&MetadataImage>,
     ) -> IncrementalUpdate {
-        let (mut deleted, mut stopped, mut anew) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        let topics = self.seen.topics();
-        let since = but.map(|but| but.position().end_offset);
+        let (mut deleted, mut stopped, mut recreated) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let topics = self.last_image.topics();
+        let since = baseline.map(|it| it.position().end_offset);
         for (key, ReplicaDeparture { name, brokers, unconfirmed, .. }) in
-            self.partitions.iter().filter(|(_, it)| Some(it.by) > since)
+            self.partitions.iter().filter(|(_, it)| Some(it.removed_at_offset) > since)
         {
             let there = topics.partition(key.topic_id, key.partition);
             let namesake = topics.id(name).map(|topic_id| TopicPartition { topic_id, ..*key });
             let namesake = namesake.and_then(|key| Some((key, topics.partition(key.topic_id, key.partition)?)));
-            let was = but.and_then(|but| but.topics().partition(key.topic_id, key.partition));
+            let was = baseline.and_then(|but| but.topics().partition(key.topic_id, key.partition));
             if namesake.is_none() && was.is_none() {
                 deleted.insert(*key, (name, brokers));
             }
@@ -170,7 +174,7 @@ impl ReplicaDepartures {
             for id in left.filter(|id| receivers.contains_key(id)) {
                 stopped.insert((*id, *key), (name, there.map(|there| there.leader_epoch)));
                 if let Some((key, is)) = namesake.filter(|(_, is)| is.replicas.contains(id)) {
-                    anew.insert((*id, key), (name, is));
+                    recreated.insert((*id, key), (name, is));
                 }
             }
         }
@@ -180,16 +184,16 @@ impl ReplicaDepartures {
             let partition = UpdateMetadataPartition::Deleted { partition, replicas, offline_replicas: Vec::new() };
             // A broker takes the id that comes with a name for the id of the topic, but another topic may have that
             // name by now.
-            push(&mut changes.deleted, name, topics.id(name).unwrap_or(key.topic_id), partition);
+            push_partition(&mut changes.deleted, name, topics.id(name).unwrap_or(key.topic_id), partition);
         }
         for ((id, key), (name, leader_epoch)) in stopped {
             let partition = StopReplicaPartition { partition: key.partition, leader_epoch };
-            push(changes.stopped.entry(id).or_default(), name, key.topic_id, partition);
+            push_partition(changes.stopped.entry(id).or_default(), name, key.topic_id, partition);
         }
-        for ((id, key), (name, is)) in anew {
+        for ((id, key), (name, is)) in recreated {
             let (partition, registration) = (key.partition, Arc::clone(is));
             let partition = LeaderAndIsrPartition { partition, registration, is_new: false };
-            push(changes.replicas.entry(id).or_default(), name, key.topic_id, partition);
+            push_partition(changes.replicas.entry(id).or_default(), name, key.topic_id, partition);
         }
         changes
     }
@@ -207,7 +211,7 @@ mod tests {
     fn a_large_deletion_is_remembered_in_full_while_a_broker_may_lag_behind_it() {
         let mut departures = ReplicaDepartures::default();
         let mut follow = |records: Vec<MetadataRecord>, time| {
-            let mut delta = MetadataDelta::new(&departures.seen);
+            let mut delta = MetadataDelta::new(&departures.last_image);
             records.iter().for_each(|record| delta.replay(record).unwrap());
             departures.follow(&delta.apply(Position::START, TimestampMs(time)));
             (departures.partitions.len(), departures.forgotten_until().is_some())

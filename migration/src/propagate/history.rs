@@ -1,4 +1,4 @@
-//! Finds the deletions that a controller has not watched: it was not running, or it has applied many batches at once.
+//! Finds the deletions that a controller did not see happen: it was not running, or it has applied many batches at once.
 //!
 //! The previous leader may have died before a broker was sent such a deletion. That broker then goes on leading the topic, and would
 //! acknowledge the messages of a new one with the same name. Where the log can't tell, [the brokers are asked](super::stray_replicas).
@@ -14,19 +14,19 @@ use super::departures::ReplicaDepartures;
 use super::inherited::RECORDS_MAX;
 use crate::dual_write::{RECORDS_PER_BATCH, replay};
 
-/// Brings both records up to `image`, with every deletion since the image that they saw last.
+/// Advances `departures` and `deleted_topics` to `image`, with every deletion since the image that they saw last.
 pub(crate) async fn follow_history(
     log: &dyn MetadataLog,
     image: &MetadataImage,
     departures: &mut ReplicaDepartures,
     deleted_topics: &DeletedTopics,
 ) {
-    if !deleted_topics.knows_history(departures.seen().position().epoch) {
+    if !deleted_topics.knows_history(departures.last_image().position().epoch) {
         // Another leader came while brokers were being greeted, and only `departures` was given that image.
         deleted_topics.note_gap(image);
     }
     if is_migrating(image)
-        && !is_own_step(log, departures.seen(), image).await
+        && !is_own_step(log, departures.last_image(), image).await
         && let Err(error) = replay_deletions(log, image, departures, deleted_topics).await
     {
         tracing::warn!(error = crate::failure::chain(&error), "the log could not be searched for deleted topics");
@@ -55,7 +55,7 @@ async fn replay_deletions(
     departures: &mut ReplicaDepartures,
     deleted_topics: &DeletedTopics,
 ) -> Result<()> {
-    let (mut first, end) = (departures.seen().clone(), image.position().end_offset);
+    let (mut first, end) = (departures.last_image().clone(), image.position().end_offset);
     if first.position().end_offset == Offset::ZERO {
         first = read_older_image(log, end).await?.unwrap_or_else(|| image.clone());
         if is_migrating(&first) {

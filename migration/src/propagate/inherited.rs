@@ -22,21 +22,21 @@ pub(super) const RECORDS_MAX: i64 = 200_000;
 /// See the module. By default nothing is known, and brokers are sent everything.
 #[derive(Debug, Default)]
 pub struct InheritedProgress {
-    wanted: BTreeMap<NodeId, (BrokerEpoch, Offset)>,
+    acknowledged_offsets: BTreeMap<NodeId, (BrokerEpoch, Offset)>,
     pub(super) brokers: BTreeMap<NodeId, (BrokerEpoch, MetadataImage)>,
     pub(super) departures: Option<ReplicaDepartures>,
 }
 
 impl InheritedProgress {
-    /// These brokers have taken the log up to these positions. [`Self::follow`] must be given the images there.
+    /// These brokers have acknowledged the log up to these offsets. [`Self::follow`] must be given the images there.
     pub fn of(taken: BTreeMap<NodeId, (BrokerEpoch, Offset)>) -> Self {
-        Self { wanted: taken, ..Self::default() }
+        Self { acknowledged_offsets: taken, ..Self::default() }
     }
 
     /// Takes the next image of the log. Call it with every image from the first of the positions on.
     pub fn follow(&mut self, image: &MetadataImage) {
         let end = image.position().end_offset;
-        let here = self.wanted.iter().filter(|(_, (_, taken))| *taken == end);
+        let here = self.acknowledged_offsets.iter().filter(|(_, (_, taken))| *taken == end);
         self.brokers.extend(here.map(|(id, (epoch, _))| (*id, (*epoch, image.clone()))));
         self.departures.get_or_insert_with(|| ReplicaDepartures::since(image)).follow(image);
     }
@@ -48,8 +48,8 @@ impl InheritedProgress {
     pub(crate) async fn read(log: &dyn MetadataLog, taken: PropagationProgress) -> Result<Self> {
         let end = log.image().position().end_offset;
         let mut before = Self::of(taken.brokers);
-        before.wanted.retain(|_, (_, taken)| end.0 - taken.0 <= RECORDS_MAX && *taken <= end);
-        let places: BTreeSet<Offset> = before.wanted.values().map(|(_, taken)| *taken).collect();
+        before.acknowledged_offsets.retain(|_, (_, taken)| end.0 - taken.0 <= RECORDS_MAX && *taken <= end);
+        let places: BTreeSet<Offset> = before.acknowledged_offsets.values().map(|(_, taken)| *taken).collect();
         let Some(first) = places.first() else { return Ok(Self::default()) };
         let Some(below) = log.read_image_at_most(*first).await? else { return Ok(Self::default()) };
         if first.0 - below.position().end_offset.0 > RECORDS_MAX {

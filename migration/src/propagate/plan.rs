@@ -25,7 +25,7 @@ pub(super) fn receivers(image: &MetadataImage, listener: &str) -> BTreeMap<NodeI
     in_zookeeper_mode(image, listener).filter(|(_, broker)| !broker.fenced).map(|(to, _)| (to.id, to)).collect()
 }
 
-/// The same, fenced or not: before the copy all are fenced.
+/// The brokers in ZooKeeper mode, fenced or not: before the copy all are fenced.
 pub(crate) fn in_zookeeper_mode<'a>(
     image: &'a MetadataImage,
     listener: &str,
@@ -50,7 +50,7 @@ pub(crate) fn in_zookeeper_mode<'a>(
 /// replicas as offline.
 pub(crate) fn is_running(image: &MetadataImage, id: NodeId) -> bool {
     // A broker with migration settings is fenced from the copy until its next heartbeat, and goes on leading.
-    image.cluster().broker(id).is_some_and(|broker| !broker.fenced || image.topics().tally().led_by(id) > 0)
+    image.cluster().broker(id).is_some_and(|broker| !broker.fenced || image.topics().tally().leader_count(id) > 0)
 }
 
 /// The running brokers, of either mode.
@@ -63,7 +63,7 @@ fn live_broker((id, broker): (NodeId, &Arc<BrokerRegistration>)) -> LiveBroker {
 }
 
 /// The broker that stands in for a controller at each listener, by the listener's name.
-fn deputy_at_each(image: &MetadataImage) -> BTreeMap<&str, (NodeId, &ListenerEndpoint)> {
+fn deputy_by_listener(image: &MetadataImage) -> BTreeMap<&str, (NodeId, &ListenerEndpoint)> {
     let listeners = image.cluster().brokers().flat_map(|(_, broker)| broker.endpoints.keys());
     let listeners: BTreeSet<&str> = listeners.map(String::as_str).collect();
     listeners.into_iter().filter_map(|listener| Some((listener, *deputies(image, listener).first()?))).collect()
@@ -71,12 +71,12 @@ fn deputy_at_each(image: &MetadataImage) -> BTreeMap<&str, (NodeId, &ListenerEnd
 
 /// The running brokers, with the controller among them. The controller is reached `at` these addresses, and at each other
 /// listener through a deputy, because clients must find a controller on every listener.
-pub(super) fn live_brokers_with(
+pub(super) fn live_brokers_with_controller(
     controller: NodeId,
     image: &MetadataImage,
     at: &BTreeMap<String, ListenerEndpoint>,
 ) -> Arc<[LiveBroker]> {
-    let deputies = deputy_at_each(image).into_iter();
+    let deputies = deputy_by_listener(image).into_iter();
     let mut endpoints: BTreeMap<_, _> = deputies.map(|(name, (_, at))| (name.to_owned(), at.clone())).collect();
     endpoints.extend(at.iter().map(|(listener, at)| (listener.clone(), at.clone())));
     // A broker that creates a topic takes the controller for another broker, and refuses if only some of them have a
@@ -124,32 +124,32 @@ impl FullUpdate {
     }
 }
 
-/// The whole content, with the replicas of the brokers in `told`.
-pub(super) fn everything(image: &MetadataImage, told: &BTreeSet<NodeId>) -> FullUpdate {
+/// The whole content, with the replicas of the brokers in `receiver_ids`.
+pub(super) fn build_full_update(image: &MetadataImage, receiver_ids: &BTreeSet<NodeId>) -> FullUpdate {
     let mut topics = Vec::new();
     let mut replicas = StatesByBroker::new();
     for (key, registration) in image.topics().all_partitions() {
         let Some(name) = image.topics().name(key.topic_id) else { continue };
-        push(&mut topics, name, key.topic_id, present(image, key, registration));
-        for id in registration.replicas.iter().filter(|id| told.contains(id)) {
+        push_partition(&mut topics, name, key.topic_id, to_present_partition(image, key, registration));
+        for id in registration.replicas.iter().filter(|id| receiver_ids.contains(id)) {
             let is_new = false;
             let registration = Arc::clone(registration);
             let partition = LeaderAndIsrPartition { partition: key.partition, registration, is_new };
-            push(replicas.entry(*id).or_default(), name, key.topic_id, partition);
+            push_partition(replicas.entry(*id).or_default(), name, key.topic_id, partition);
         }
     }
     FullUpdate { topics: topics.into(), replicas }
 }
 
 /// Adds to the last topic, or begins the next one, because keys come in order.
-pub(super) fn push<P>(topics: &mut Vec<TopicStates<P>>, name: &Arc<str>, id: TopicId, partition: P) {
+pub(super) fn push_partition<P>(topics: &mut Vec<TopicStates<P>>, name: &Arc<str>, id: TopicId, partition: P) {
     match topics.last_mut() {
         Some(topic) if topic.id == id && topic.name == *name => topic.partitions.push(partition),
         _ => topics.push(TopicStates { name: Arc::clone(name), id, partitions: vec![partition] }),
     }
 }
 
-fn present(
+fn to_present_partition(
     image: &MetadataImage,
     key: TopicPartition,
     registration: &Arc<PartitionRegistration>,
@@ -157,12 +157,12 @@ fn present(
     UpdateMetadataPartition::Present {
         partition: key.partition,
         registration: Arc::clone(registration),
-        offline_replicas: offline(image, registration),
+        offline_replicas: list_offline_replicas(image, registration),
     }
 }
 
 /// The replicas on brokers that are not running, or in a log directory that has failed.
-fn offline(image: &MetadataImage, partition: &PartitionRegistration) -> Vec<NodeId> {
+fn list_offline_replicas(image: &MetadataImage, partition: &PartitionRegistration) -> Vec<NodeId> {
     let is_lost = |id: NodeId| partition.lost_replicas().any(|lost| lost == id);
     partition.replicas.iter().copied().filter(|id| !is_running(image, *id) || is_lost(*id)).collect()
 }
@@ -171,7 +171,7 @@ fn offline(image: &MetadataImage, partition: &PartitionRegistration) -> Vec<Node
 #[derive(Default)]
 pub(super) struct IncrementalUpdate {
     /// Whether the list of live brokers has changed.
-    pub(super) brokers: bool,
+    pub(super) live_brokers_changed: bool,
     /// Partitions that were removed.
     pub(super) deleted: Vec<TopicStates<UpdateMetadataPartition>>,
     /// Replicas that each broker no longer has.
@@ -187,7 +187,7 @@ impl IncrementalUpdate {
     /// broker that has seen only a part of them would keep the rest if there is another topic of that name.
     pub(super) fn merge_possibly_sent(&mut self, came_and_went: Self) {
         // It is also unknown which list of brokers they have.
-        self.brokers = true;
+        self.live_brokers_changed = true;
         self.deleted.extend(came_and_went.deleted);
         for (id, stopped) in came_and_went.stopped {
             self.stopped.entry(id).or_default().extend(stopped);
@@ -222,8 +222,8 @@ type StoppedReplicas<'a> = BTreeMap<TopicPartition, (&'a Arc<str>, Option<Leader
 /// Partitions that were removed, and existing ones that must be sent.
 #[derive(Default)]
 struct ImageDifference<'a> {
-    gone: BTreeMap<TopicPartition, (&'a Arc<str>, &'a PartitionRegistration)>,
-    there: BTreeMap<TopicPartition, PartitionTransition<'a>>,
+    removed: BTreeMap<TopicPartition, (&'a Arc<str>, &'a PartitionRegistration)>,
+    added_or_changed: BTreeMap<TopicPartition, PartitionTransition<'a>>,
 }
 
 impl<'a> ImageDifference<'a> {
@@ -237,15 +237,15 @@ impl<'a> ImageDifference<'a> {
                 DiffItem::Add(key, _) | DiffItem::Remove(key, _) | DiffItem::Update { new: (key, _), .. }
                     if whole.contains(&key.topic_id) => {}
                 DiffItem::Add(key, registration) => {
-                    difference.there.insert(*key, (None, registration));
+                    difference.added_or_changed.insert(*key, (None, registration));
                 }
                 DiffItem::Update { old: (_, old), new: (key, new) } if old != new => {
-                    difference.there.insert(*key, (Some(old), new));
+                    difference.added_or_changed.insert(*key, (Some(old), new));
                 }
                 DiffItem::Update { .. } => {}
                 DiffItem::Remove(key, registration) => {
                     if let Some(name) = before.topics().name(key.topic_id) {
-                        difference.gone.insert(*key, (name, registration));
+                        difference.removed.insert(*key, (name, registration));
                     }
                 }
             }
@@ -257,7 +257,7 @@ impl<'a> ImageDifference<'a> {
         difference
     }
 
-    /// Takes topics that were created or deleted, as a whole. Another name for the same id is another topic.
+    /// Adds all partitions of topics that were created or deleted. Another name for the same id is another topic.
     fn add_whole_topics(&mut self, before: &'a MetadataImage, after: &'a MetadataImage) -> BTreeSet<TopicId> {
         let mut whole = BTreeSet::new();
         for item in before.topics().names().diff(after.topics().names()) {
@@ -271,17 +271,17 @@ impl<'a> ImageDifference<'a> {
             let key = |partition| TopicPartition { topic_id: id, partition };
             if let Some(name) = gone {
                 let partitions = before.topics().partitions(id);
-                self.gone.extend(partitions.map(|(partition, was)| (key(partition), (name, was.as_ref()))));
+                self.removed.extend(partitions.map(|(partition, was)| (key(partition), (name, was.as_ref()))));
             }
             if made {
                 let partitions = after.topics().partitions(id);
-                self.there.extend(partitions.map(|(partition, is)| (key(partition), (None, is))));
+                self.added_or_changed.extend(partitions.map(|(partition, is)| (key(partition), (None, is))));
             }
         }
         whole
     }
 
-    /// Takes partitions with a replica on a broker that came or went, because their offline replicas
+    /// Adds partitions with a replica on a broker that started or stopped, because their offline replicas
     /// differ.
     fn add_partitions_of_brokers(&mut self, after: &'a MetadataImage, came_or_went: &BTreeSet<NodeId>) {
         if came_or_went.is_empty() {
@@ -289,7 +289,7 @@ impl<'a> ImageDifference<'a> {
         }
         for (key, registration) in after.topics().all_partitions() {
             if registration.replicas.iter().any(|id| came_or_went.contains(id)) {
-                self.there.entry(key).or_insert((Some(registration), registration));
+                self.added_or_changed.entry(key).or_insert((Some(registration), registration));
             }
         }
     }
@@ -303,7 +303,7 @@ pub(super) fn started_or_stopped(before: &MetadataImage, after: &MetadataImage) 
 
 /// The changes from `before` to `after` that concern these receivers, and those that they may have been sent while
 /// brokers in `came_or_went` were running, or were not.
-pub(super) fn changes(
+pub(super) fn build_incremental_update(
     before: &MetadataImage,
     after: &MetadataImage,
     receivers: &BTreeMap<NodeId, RequestReceiver>,
@@ -312,26 +312,26 @@ pub(super) fn changes(
     let difference = ImageDifference::between(before, after, came_or_went);
     let sees_deputies = receivers.values().any(|receiver| receiver.mode == ControllerMode::ZooKeeper);
     let brokers = !live_brokers(before).eq(live_brokers(after))
-        || sees_deputies && deputy_at_each(before) != deputy_at_each(after);
-    let mut changes = IncrementalUpdate { brokers, ..IncrementalUpdate::default() };
+        || sees_deputies && deputy_by_listener(before) != deputy_by_listener(after);
+    let mut changes = IncrementalUpdate { live_brokers_changed: brokers, ..IncrementalUpdate::default() };
     let mut stopped: BTreeMap<NodeId, StoppedReplicas<'_>> = BTreeMap::new();
     let mut stop = |id: NodeId, key, name, epoch| {
         if receivers.contains_key(&id) {
             stopped.entry(id).or_default().insert(key, (name, epoch));
         }
     };
-    for (key, (name, was)) in difference.gone {
+    for (key, (name, was)) in difference.removed {
         let partition = UpdateMetadataPartition::Deleted {
             partition: key.partition,
             replicas: was.replicas.to_vec(),
-            offline_replicas: offline(after, was),
+            offline_replicas: list_offline_replicas(after, was),
         };
-        push(&mut changes.deleted, name, key.topic_id, partition);
+        push_partition(&mut changes.deleted, name, key.topic_id, partition);
         was.replicas.iter().for_each(|id| stop(*id, key, name, None));
     }
-    for (key, (was, is)) in difference.there {
+    for (key, (was, is)) in difference.added_or_changed {
         let Some(name) = after.topics().name(key.topic_id) else { continue };
-        push(&mut changes.changed, name, key.topic_id, present(after, key, is));
+        push_partition(&mut changes.changed, name, key.topic_id, to_present_partition(after, key, is));
         if was == Some(is.as_ref()) {
             continue;
         }
@@ -339,7 +339,7 @@ pub(super) fn changes(
         for id in is.replicas.iter().filter(|id| receivers.contains_key(id)) {
             let (partition, registration, is_new) = (key.partition, Arc::clone(is), !had(id));
             let partition = LeaderAndIsrPartition { partition, registration, is_new };
-            push(changes.replicas.entry(*id).or_default(), name, key.topic_id, partition);
+            push_partition(changes.replicas.entry(*id).or_default(), name, key.topic_id, partition);
         }
         let left = was.into_iter().flat_map(|was| &was.replicas).filter(|id| !is.replicas.contains(id));
         left.for_each(|id| stop(*id, key, name, Some(is.leader_epoch)));
@@ -347,7 +347,7 @@ pub(super) fn changes(
     for (id, partitions) in stopped {
         for (key, (name, leader_epoch)) in partitions {
             let partition = StopReplicaPartition { partition: key.partition, leader_epoch };
-            push(changes.stopped.entry(id).or_default(), name, key.topic_id, partition);
+            push_partition(changes.stopped.entry(id).or_default(), name, key.topic_id, partition);
         }
     }
     changes

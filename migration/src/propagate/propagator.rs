@@ -12,7 +12,8 @@ use super::channel::{BrokerChannel, EnqueueOutcome, QueueProgress, RequestReceiv
 use super::departures::ReplicaDepartures;
 use super::inherited::InheritedProgress;
 use super::plan::{
-    FullUpdate, IncrementalUpdate, changes, everything, live_brokers, live_brokers_with, live_leaders, receivers,
+    FullUpdate, IncrementalUpdate, build_full_update, build_incremental_update, live_brokers,
+    live_brokers_with_controller, live_leaders, receivers,
 };
 use super::request::{
     ActingController, BrokerRequest, ControllerMode, LeaderAndIsrPartition, LeaderAndIsrRequest, LiveBroker,
@@ -39,7 +40,7 @@ pub struct PropagationReport {
     /// Brokers that are sent anything at all.
     pub receivers: usize,
     /// Brokers that were sent everything.
-    pub told_everything: usize,
+    pub full_updates: usize,
     /// Requests that were queued.
     pub requests: usize,
     /// Brokers that have not yet taken what they were sent before. All changes in the meantime are sent as one change,
@@ -51,7 +52,7 @@ pub struct PropagationReport {
 #[derive(Debug, Clone)]
 enum ReceiverState {
     /// It was sent the whole content of this image.
-    Told(MetadataImage),
+    Sent(MetadataImage),
     /// It was sent the whole content of this image, and has not taken it yet: nothing more is sent until
     /// [`MetadataPropagator::resume`].
     Busy(MetadataImage),
@@ -59,14 +60,14 @@ enum ReceiverState {
     Greeted,
     /// Requests were ordered for it. If they are lost, it must be sent everything; `before` is what it was sent
     /// earlier.
-    Owed { before: Option<MetadataImage> },
+    Pending { before: Option<MetadataImage> },
     /// It must not be sent anything any more, and its queue must be closed.
     Closing,
 }
 
 /// Brokers whose last requests covered the same image.
 struct ReceiverGroup {
-    told: MetadataImage,
+    sent_image: MetadataImage,
     /// See [`MetadataPropagator::unsure`].
     unsure: bool,
     brokers: BTreeSet<NodeId>,
@@ -81,13 +82,13 @@ pub struct MetadataPropagator {
     controller: ActingController,
     listener: String,
     /// The addresses of this controller as one of the brokers, by the name of the listener.
-    among_brokers: BTreeMap<String, ListenerEndpoint>,
+    relay_endpoints: BTreeMap<String, ListenerEndpoint>,
     /// The image of the last plan.
     planned: MetadataImage,
     brokers: BTreeMap<NodeId, (RequestReceiver, ReceiverState)>,
     departures: ReplicaDepartures,
     /// What an earlier controller sent to brokers, until they are greeted.
-    before: Option<InheritedProgress>,
+    inherited_progress: Option<InheritedProgress>,
     /// Brokers that an earlier controller may have sent more than is known, until they have taken something from this
     /// one.
     unsure: BTreeSet<NodeId>,
@@ -102,19 +103,19 @@ impl MetadataPropagator {
         Self {
             controller,
             listener: listener.into(),
-            among_brokers: BTreeMap::new(),
+            relay_endpoints: BTreeMap::new(),
             planned: MetadataImage::empty(),
             brokers: BTreeMap::new(),
             departures: ReplicaDepartures::default(),
-            before: Some(InheritedProgress::default()),
+            inherited_progress: Some(InheritedProgress::default()),
             unsure: BTreeSet::new(),
             log_dir_failures: BTreeMap::new(),
         }
     }
 
-    /// Adds what this controller has seen leave brokers before it led.
+    /// Sets the replica removals that this controller saw before it became the leader.
     #[must_use]
-    pub(crate) fn after(mut self, departures: ReplicaDepartures) -> Self {
+    pub(crate) fn with_departures(mut self, departures: ReplicaDepartures) -> Self {
         self.departures = departures;
         self
     }
@@ -123,11 +124,11 @@ impl MetadataPropagator {
     #[must_use]
     pub fn with_inherited_progress(mut self, mut before: InheritedProgress) -> Self {
         self.departures.extend(before.departures.take().unwrap_or_default());
-        self.before = Some(before);
+        self.inherited_progress = Some(before);
         self
     }
 
-    /// What this controller has seen leave brokers.
+    /// The replica removals that this controller has seen.
     pub(crate) fn departures_mut(&mut self) -> &mut ReplicaDepartures {
         &mut self.departures
     }
@@ -135,8 +136,8 @@ impl MetadataPropagator {
     /// Adds the addresses at which brokers that take this controller for one in ZooKeeper mode find it, and their
     /// clients, by the name of the listener. Without an address for the inter-broker listener, they find no controller.
     #[must_use]
-    pub fn among_brokers(mut self, at: BTreeMap<String, ListenerEndpoint>) -> Self {
-        self.among_brokers = at;
+    pub fn with_relay_endpoints(mut self, at: BTreeMap<String, ListenerEndpoint>) -> Self {
+        self.relay_endpoints = at;
         self
     }
 
@@ -145,7 +146,7 @@ impl MetadataPropagator {
         self.controller = controller;
         for (_, standing) in self.brokers.values_mut() {
             if !matches!(standing, ReceiverState::Closing) {
-                *standing = ReceiverState::Owed { before: None };
+                *standing = ReceiverState::Pending { before: None };
             }
         }
     }
@@ -161,23 +162,26 @@ impl MetadataPropagator {
             }
             match self.brokers.get_mut(id) {
                 Some((_, ReceiverState::Closing)) | None => {}
-                Some((_, standing)) => *standing = ReceiverState::Owed { before: None },
+                Some((_, standing)) => *standing = ReceiverState::Pending { before: None },
             }
         }
     }
 
     /// The receivers that were sent something before, grouped by the image that was sent last. Usually it is the same
     /// for all.
-    fn groups(&self, now: &BTreeMap<NodeId, RequestReceiver>) -> Vec<ReceiverGroup> {
+    fn group_by_sent_image(&self, now: &BTreeMap<NodeId, RequestReceiver>) -> Vec<ReceiverGroup> {
         let mut groups: BTreeMap<(Offset, bool), ReceiverGroup> = BTreeMap::new();
         for now in now.values() {
-            if let Some((was, ReceiverState::Told(told))) = self.brokers.get(&now.id)
+            if let Some((was, ReceiverState::Sent(told))) = self.brokers.get(&now.id)
                 && was == now
             {
                 let unsure = self.unsure.contains(&now.id);
                 let group = groups.entry((told.position().end_offset, unsure));
-                let group =
-                    group.or_insert_with(|| ReceiverGroup { told: told.clone(), unsure, brokers: BTreeSet::new() });
+                let group = group.or_insert_with(|| ReceiverGroup {
+                    sent_image: told.clone(),
+                    unsure,
+                    brokers: BTreeSet::new(),
+                });
                 group.brokers.insert(now.id);
             }
         }
@@ -188,8 +192,8 @@ impl MetadataPropagator {
     /// rest is planned; the others would report to clients that there are no topics. Empty from the second call on.
     pub fn greet(&mut self, image: &MetadataImage) -> Vec<ChannelOrder> {
         self.departures.follow(image);
-        let Some(mut before) = self.before.take() else { return Vec::new() };
-        let saying = RequestBuilder::new(self.controller, &self.listener, &self.among_brokers, image);
+        let Some(mut before) = self.inherited_progress.take() else { return Vec::new() };
+        let builder = RequestBuilder::new(self.controller, &self.listener, &self.relay_endpoints, image);
         let mut orders = Vec::new();
         for (id, receiver) in receivers(image, &self.listener) {
             let told = before.brokers.remove(&id).filter(|(epoch, told)| {
@@ -198,15 +202,15 @@ impl MetadataPropagator {
             // Only the answer to a full request shows whether lost replicas work again.
             let has_lost_replicas = image.topics().tally().lost_replicas(id).next().is_some();
             let told = told.filter(|_| !has_lost_replicas).map(|(_, told)| told);
-            if told.is_none() && !self.departures.was_told_by_another(&receiver) {
+            if told.is_none() && !self.departures.was_served_by_predecessor(&receiver) {
                 continue;
             }
             let taken = told.as_ref().map(|told| told.position().end_offset);
             if taken.is_some() {
                 self.unsure.insert(id);
             }
-            orders.push(ChannelOrder::Greet(receiver.clone(), saying.greeting(&receiver), taken));
-            self.brokers.insert(id, (receiver, told.map_or(ReceiverState::Greeted, ReceiverState::Told)));
+            orders.push(ChannelOrder::Greet(receiver.clone(), builder.greeting(&receiver), taken));
+            self.brokers.insert(id, (receiver, told.map_or(ReceiverState::Greeted, ReceiverState::Sent)));
         }
         orders
     }
@@ -221,7 +225,7 @@ impl MetadataPropagator {
     /// Everything but greetings.
     fn plan_rest(&mut self, image: &MetadataImage) -> Vec<ChannelOrder> {
         let now = receivers(image, &self.listener);
-        let groups = self.groups(&now);
+        let groups = self.group_by_sent_image(&now);
         let known: BTreeSet<NodeId> = groups.iter().flat_map(|group| group.brokers.iter().copied()).collect();
         let is_busy = |now: &RequestReceiver| matches!(self.brokers.get(&now.id), Some((was, ReceiverState::Busy(_))) if was == now);
         let unknown = now.values().filter(|now| !known.contains(&now.id) && !is_busy(now));
@@ -232,28 +236,28 @@ impl MetadataPropagator {
             *standing = ReceiverState::Closing;
             orders.push(ChannelOrder::Close(*id));
         }
-        let saying = RequestBuilder::new(self.controller, &self.listener, &self.among_brokers, image);
-        for ReceiverGroup { told, brokers, unsure } in groups {
+        let builder = RequestBuilder::new(self.controller, &self.listener, &self.relay_endpoints, image);
+        for ReceiverGroup { sent_image: told, brokers, unsure } in groups {
             let of_group = || now.values().filter(|now| brokers.contains(&now.id));
             let came_or_went = if unsure { &self.departures.came_or_went } else { &BTreeSet::new() };
-            let mut changes = changes(&told, image, &now, came_or_went);
+            let mut changes = build_incremental_update(&told, image, &now, came_or_went);
             if unsure {
                 let of_group = of_group().map(|now| (now.id, now)).collect();
                 changes.merge_possibly_sent(self.departures.missed_by(&of_group, Some(&told)));
             }
-            orders.extend(saying.changes(changes, of_group()));
+            orders.extend(builder.build_incremental_orders(changes, of_group()));
         }
         if !unknown.is_empty() {
-            let everything = everything(image, &unknown);
+            let everything = build_full_update(image, &unknown);
             let unknown = || now.values().filter(|now| unknown.contains(&now.id));
             // The others drop by themselves what a full request does not list.
             let keeps_all =
                 unknown().filter(|now| now.mode == ControllerMode::ZooKeeper).map(|now| (now.id, now)).collect();
             let missed = self.departures.missed_by(&keeps_all, None);
             let everything = everything.without(&missed.replicas);
-            let mut missed = saying.missed(missed, &keeps_all);
+            let mut missed = builder.build_missed_requests(missed, &keeps_all);
             let is_greeted = |receiver: &RequestReceiver| matches!(self.brokers.get(&receiver.id), Some((was, ReceiverState::Greeted)) if was == receiver);
-            orders.extend(saying.everything(everything, is_greeted, unknown()).map(|order| match order {
+            orders.extend(builder.build_full_orders(everything, is_greeted, unknown()).map(|order| match order {
                 ChannelOrder::Send(id, requests) => ChannelOrder::Send(
                     id,
                     requests.into_iter().chain(missed.remove(&id).into_iter().flatten()).collect(),
@@ -266,15 +270,15 @@ impl MetadataPropagator {
                 && let Some(now) = now.get(id)
             {
                 let before = match self.brokers.remove(id) {
-                    Some((_, ReceiverState::Told(told) | ReceiverState::Busy(told))) => Some(told),
+                    Some((_, ReceiverState::Sent(told) | ReceiverState::Busy(told))) => Some(told),
                     _ => None,
                 };
-                self.brokers.insert(*id, (now.clone(), ReceiverState::Owed { before }));
+                self.brokers.insert(*id, (now.clone(), ReceiverState::Pending { before }));
             }
         }
         // No change concerned the others.
         for (id, (_, standing)) in &mut self.brokers {
-            if let ReceiverState::Told(told) = standing {
+            if let ReceiverState::Sent(told) = standing {
                 *told = image.clone();
                 self.unsure.remove(id);
             }
@@ -288,7 +292,7 @@ impl MetadataPropagator {
         match self.brokers.get_mut(&id) {
             Some((_, ReceiverState::Closing)) => drop(self.brokers.remove(&id)),
             Some((_, standing)) => {
-                *standing = ReceiverState::Told(self.planned.clone());
+                *standing = ReceiverState::Sent(self.planned.clone());
                 self.unsure.remove(&id);
             }
             None => {}
@@ -296,7 +300,7 @@ impl MetadataPropagator {
     }
 
     /// How much of the log each broker has answered, computed from what it has answered of its queue.
-    pub(crate) fn answered(
+    pub(crate) fn answered_progress(
         &self,
         of_queues: &BTreeMap<NodeId, QueueProgress>,
     ) -> impl Iterator<Item = (&RequestReceiver, QueueProgress)> {
@@ -304,8 +308,8 @@ impl MetadataPropagator {
             let up_to = of_queues.get(id)?;
             let end = match standing {
                 // No change since then has concerned it.
-                ReceiverState::Told(told) if up_to.is_all => told.position().end_offset,
-                ReceiverState::Told(_) | ReceiverState::Busy(_) | ReceiverState::Owed { .. } => up_to.end,
+                ReceiverState::Sent(told) if up_to.is_fully_answered => told.position().end_offset,
+                ReceiverState::Sent(_) | ReceiverState::Busy(_) | ReceiverState::Pending { .. } => up_to.end,
                 ReceiverState::Greeted | ReceiverState::Closing => return None,
             };
             Some((receiver, QueueProgress { end, ..*up_to }))
@@ -313,12 +317,15 @@ impl MetadataPropagator {
     }
 
     /// The same for the brokers that have refused nothing, each with its epoch.
-    pub fn taken(&self, of_queues: &BTreeMap<NodeId, QueueProgress>) -> BTreeMap<NodeId, (BrokerEpoch, Offset)> {
-        let accepted = self.answered(of_queues).filter(|(_, up_to)| !up_to.has_refused);
+    pub fn accepted_offsets(
+        &self,
+        of_queues: &BTreeMap<NodeId, QueueProgress>,
+    ) -> BTreeMap<NodeId, (BrokerEpoch, Offset)> {
+        let accepted = self.answered_progress(of_queues).filter(|(_, up_to)| !up_to.has_refused);
         accepted.filter_map(|(receiver, up_to)| Some((receiver.id, (receiver.epoch?, up_to.end)))).collect()
     }
 
-    /// Takes the result of [`Self::taken`]. A deletion that a broker has taken is not sent again after its next restart.
+    /// Takes the result of [`Self::accepted_offsets`]. A deletion that a broker has taken is not sent again after its next restart.
     pub fn forget_taken_deletions(&mut self, taken: &BTreeMap<NodeId, (BrokerEpoch, Offset)>) {
         self.departures.confirm(|id| taken.get(&id).map(|(_, end)| *end));
     }
@@ -327,7 +334,7 @@ impl MetadataPropagator {
     /// sent nothing until [`Self::resume`], and then all changes since.
     pub(crate) fn note_postponed(&mut self, id: NodeId) {
         if let Some((_, standing)) = self.brokers.get_mut(&id)
-            && let ReceiverState::Owed { before: Some(before) } = standing
+            && let ReceiverState::Pending { before: Some(before) } = standing
         {
             *standing = ReceiverState::Busy(before.clone());
         }
@@ -338,7 +345,7 @@ impl MetadataPropagator {
     pub fn resume(&mut self) {
         for (_, standing) in self.brokers.values_mut() {
             if let ReceiverState::Busy(told) = standing {
-                *standing = ReceiverState::Told(told.clone());
+                *standing = ReceiverState::Sent(told.clone());
             }
         }
     }
@@ -352,7 +359,7 @@ impl MetadataPropagator {
             self.carry_out(channel, order, image.position().end_offset, &mut PropagationReport::default()).await?;
         }
         let now = receivers(image, &self.listener);
-        Ok(now.keys().any(|id| !matches!(self.brokers.get(id), Some((_, ReceiverState::Told(_))))))
+        Ok(now.keys().any(|id| !matches!(self.brokers.get(id), Some((_, ReceiverState::Sent(_))))))
     }
 
     /// Sends every broker the content of `image`. Does not wait for brokers: the channel sends what is queued. Dropping
@@ -396,7 +403,7 @@ impl MetadataPropagator {
         match order {
             ChannelOrder::Open(receiver) => {
                 channel.open(&receiver, None).await?;
-                done.told_everything += 1;
+                done.full_updates += 1;
             }
             ChannelOrder::Greet(receiver, greeting, taken) => {
                 let id = receiver.id;
@@ -405,10 +412,10 @@ impl MetadataPropagator {
                     channel.send(id, vec![greeting], taken.unwrap_or(Offset::ZERO)).await
                 };
                 if let Err(error) = greeted.await {
-                    self.brokers.insert(id, (receiver, ReceiverState::Owed { before: None }));
+                    self.brokers.insert(id, (receiver, ReceiverState::Pending { before: None }));
                     return Err(error);
                 }
-                done.told_everything += usize::from(taken.is_none());
+                done.full_updates += usize::from(taken.is_none());
                 done.requests += 1;
             }
             ChannelOrder::Send(id, requests) => {
@@ -450,7 +457,7 @@ impl<'a> RequestBuilder<'a> {
         let live_brokers: Arc<[_]> = live_brokers(image).collect();
         let with_controller = match among_brokers.is_empty() {
             true => Arc::clone(&live_brokers),
-            false => live_brokers_with(controller.id, image, among_brokers),
+            false => live_brokers_with_controller(controller.id, image, among_brokers),
         };
         Self { controller, listener, image, live_brokers, with_controller }
     }
@@ -458,11 +465,11 @@ impl<'a> RequestBuilder<'a> {
     /// Announces the controller, and the live brokers. The rest is 50 MB in a cluster with a million partitions, and a
     /// hundred brokers would wait for it in turn.
     fn greeting(&self, receiver: &RequestReceiver) -> BrokerRequest {
-        self.update(self.stamp(receiver), RequestType::Incremental, Arc::new([]))
+        self.build_update_metadata(self.stamp(receiver), RequestType::Incremental, Arc::new([]))
     }
 
     /// Brokers that were greeted have a queue already.
-    fn everything<'r>(
+    fn build_full_orders<'r>(
         &self,
         everything: FullUpdate,
         is_greeted: impl Fn(&RequestReceiver) -> bool,
@@ -471,31 +478,32 @@ impl<'a> RequestBuilder<'a> {
         let FullUpdate { topics, mut replicas } = everything;
         to.flat_map(move |receiver| {
             let stamp = self.stamp(receiver);
-            let update = self.update(stamp, RequestType::Full, Arc::clone(&topics));
+            let update = self.build_update_metadata(stamp, RequestType::Full, Arc::clone(&topics));
             // A broker without replicas is sent an empty list, so that it drops its strays.
             let replicas = replicas.remove(&receiver.id).unwrap_or_default();
             // A new leader must know all partitions, or it drops a transaction's markers for the others.
-            let everything = vec![update, self.lead(stamp, RequestType::Full, replicas)];
+            let everything = vec![update, self.build_leader_and_isr(stamp, RequestType::Full, replicas)];
             let open = (!is_greeted(receiver)).then(|| ChannelOrder::Open(receiver.clone()));
             open.into_iter().chain([ChannelOrder::Send(receiver.id, everything)])
         })
     }
 
-    fn changes<'r>(
+    fn build_incremental_orders<'r>(
         &self,
         changes: IncrementalUpdate,
         to: impl Iterator<Item = &'r RequestReceiver>,
     ) -> impl Iterator<Item = ChannelOrder> {
-        let IncrementalUpdate { brokers, deleted, mut stopped, mut replicas, changed } = changes;
+        let IncrementalUpdate { live_brokers_changed: brokers, deleted, mut stopped, mut replicas, changed } = changes;
         let first = brokers || !deleted.is_empty();
         let (deleted, changed): (Arc<[_]>, Arc<[_]>) = (deleted.into(), changed.into());
         to.filter_map(move |receiver| {
             let stamp = self.stamp(receiver);
-            let update = |topics: &Arc<[_]>| self.update(stamp, RequestType::Incremental, Arc::clone(topics));
+            let update =
+                |topics: &Arc<[_]>| self.build_update_metadata(stamp, RequestType::Incremental, Arc::clone(topics));
             let stopped = stopped.remove(&receiver.id);
             let stop = stopped.map(|topics| BrokerRequest::StopReplica(StopReplicaRequest { stamp, topics }));
             let replicas = replicas.remove(&receiver.id);
-            let lead = replicas.map(|topics| self.lead(stamp, RequestType::Incremental, topics));
+            let lead = replicas.map(|topics| self.build_leader_and_isr(stamp, RequestType::Incremental, topics));
             let requests: Vec<_> =
                 [first.then(|| update(&deleted)), stop, lead, (!changed.is_empty()).then(|| update(&changed))]
                     .into_iter()
@@ -505,12 +513,12 @@ impl<'a> RequestBuilder<'a> {
         })
     }
 
-    fn missed(
+    fn build_missed_requests(
         &self,
         changes: IncrementalUpdate,
         to: &BTreeMap<NodeId, &RequestReceiver>,
     ) -> BTreeMap<NodeId, Vec<BrokerRequest>> {
-        let requests = self.changes(changes, to.values().copied()).filter_map(|order| match order {
+        let requests = self.build_incremental_orders(changes, to.values().copied()).filter_map(|order| match order {
             ChannelOrder::Send(id, requests) => Some((id, requests)),
             _ => None,
         });
@@ -521,7 +529,7 @@ impl<'a> RequestBuilder<'a> {
         RequestStamp { controller: self.controller, mode: receiver.mode, broker_epoch: receiver.epoch }
     }
 
-    fn update(
+    fn build_update_metadata(
         &self,
         stamp: RequestStamp,
         request_type: RequestType,
@@ -534,7 +542,7 @@ impl<'a> RequestBuilder<'a> {
         BrokerRequest::UpdateMetadata(UpdateMetadataRequest { stamp, request_type, topics, live_brokers })
     }
 
-    fn lead(
+    fn build_leader_and_isr(
         &self,
         stamp: RequestStamp,
         request_type: RequestType,

@@ -139,7 +139,7 @@ pub struct UpdateMetadataRequest {
     pub request_type: RequestType,
     /// By topic id.
     pub topics: Arc<[TopicStates<UpdateMetadataPartition>]>,
-    /// Every registered broker, and this controller where it acts as a broker. A broker replaces its list with this
+    /// Every running broker, and this controller where it acts as a broker. A broker replaces its list with this
     /// one, so it is always complete.
     pub live_brokers: Arc<[LiveBroker]>,
 }
@@ -160,7 +160,7 @@ pub enum UpdateMetadataPartition {
         partition: PartitionId,
         /// Replicas, ISR, leader, epochs. The field `ZkVersion` is the partition epoch.
         registration: Arc<PartitionRegistration>,
-        /// Replicas on brokers that are not registered.
+        /// Replicas on brokers that are not running, or in a failed log directory.
         offline_replicas: Vec<NodeId>,
     },
     /// The partition was deleted: leader -2, leader epoch 0, version 0, and the claimed ZooKeeper epoch instead of the
@@ -170,7 +170,7 @@ pub enum UpdateMetadataPartition {
         partition: PartitionId,
         /// The replicas that it had.
         replicas: Vec<NodeId>,
-        /// Those of them that are on brokers that are not registered.
+        /// Those of them on brokers that are not running, or in a failed log directory.
         offline_replicas: Vec<NodeId>,
     },
 }

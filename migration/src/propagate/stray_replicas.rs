@@ -70,7 +70,7 @@ impl StrayReplicas {
     }
 
     /// Takes the topics of a broker that was asked when it was suspected `until` that offset, or why it has not listed them. Returns
-    /// whether that is news.
+    /// whether anything has changed.
     pub(super) fn note_answer(
         &mut self,
         (broker, until): (NodeId, Offset),

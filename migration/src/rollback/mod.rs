@@ -1,6 +1,6 @@
 //! The way back: ZooKeeper's controller role is returned to the brokers, and this log never claims it again.
 //!
-//! [`plan_rollback`] only looks. [`roll_back`] does the work:
+//! [`plan_rollback`] only reads. [`roll_back`] does the work:
 //!
 //! 1. Dual-write pauses at a batch boundary ([`MigrationHandle::hold`]). A migration that has copied nothing yet is
 //!    stopped.
@@ -54,7 +54,7 @@ pub use self::objections::{RollbackObjections, find_objections};
 use crate::driver::{DriverState, LogFinding};
 use crate::runner::{DualWritePause, MigrationHandle};
 
-/// The pause between two looks, and between two attempts.
+/// The pause between two polls, and between two attempts.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// How often a plan is made again because something changed, or because there was no answer.
@@ -114,19 +114,19 @@ pub struct RollbackOutcome {
     /// The present controller, if it runs in ZooKeeper mode.
     pub elected: Option<NodeId>,
     /// The present controller, if it is the KRaft controller of another log: a new migration has begun.
-    pub migrating_anew: Option<NodeId>,
+    pub other_kraft_controller: Option<NodeId>,
     /// How long it took from the write until the new controller was seen, or how long none was.
     pub waited: Duration,
-    /// The replicas of deleted topics despite which it was rolled back. Only an operator can remove them now.
+    /// The replicas of deleted topics that the rollback left behind. Only an operator can remove them now.
     pub leftover_replicas: LeftoverReplicas,
 }
 
 impl RollbackOutcome {
     /// What keeps partitions from being served, a sentence each; empty if all is well. With brokers alive and no
     /// controller elected, the cluster has no controller.
-    pub fn troubles(&self) -> Vec<String> {
+    pub fn describe_problems(&self) -> Vec<String> {
         let mut troubles = Vec::new();
-        if self.elected.is_none() && self.migrating_anew.is_none() && !self.brokers.is_empty() {
+        if self.elected.is_none() && self.other_kraft_controller.is_none() && !self.brokers.is_empty() {
             troubles.push(format!(
                 "no broker became the controller within {:.1} s, though {} are alive",
                 self.waited.as_secs_f64(),
@@ -152,7 +152,7 @@ impl RollbackOutcome {
 /// Those of [`ControllerRole::plan_rollback`] and of the log.
 pub async fn plan_rollback(ports: &RollbackPorts) -> Result<RollbackPlan> {
     ports.log.end().await?;
-    plan(ports, &ports.log.image(), None).await
+    plan_with_retries(ports, &ports.log.image(), None).await
 }
 
 /// Checks that a plan would harm no broker, and writes nothing.
@@ -221,7 +221,11 @@ pub async fn roll_back(
 
 /// Makes a plan. While a migration runs, ZooKeeper may get records between the look at the log and the look at the
 /// marker. That does not mean that the log is behind, as long as it has grown.
-async fn plan(ports: &RollbackPorts, image: &MetadataImage, drained: Option<Position>) -> Result<RollbackPlan> {
+async fn plan_with_retries(
+    ports: &RollbackPorts,
+    image: &MetadataImage,
+    drained: Option<Position>,
+) -> Result<RollbackPlan> {
     for _ in 1..ATTEMPTS_MAX {
         let end = ports.log.extent().end_offset;
         match plan_once(ports, image, drained).await {
@@ -280,7 +284,7 @@ async fn return_role(
                 return Err(error);
             }
         };
-        if !planned.writes() {
+        if !planned.has_writes() {
             // A write without an answer was applied, or everything was done before.
             return Ok(match last {
                 Some((tried, _)) => CompletedRollback { plan: tried, wrote: true, since: Instant::now(), held },
@@ -324,19 +328,23 @@ async fn drain_and_plan(
     options: RollbackOptions,
     image: &MetadataImage,
 ) -> Result<(Option<DualWritePause>, RollbackPlan)> {
-    let found = plan(ports, image, None).await?;
+    let found = plan_with_retries(ports, image, None).await?;
     check_rollback(ports, handle, &found, options).await?;
     let Some(handle) = handle.filter(|_| found.must_drain(image.zk_migration_state())) else {
         return Ok((None, found));
     };
-    let held = hold(ports, handle, options.drain_max).await?;
-    let planned = plan(ports, &held.image, Some(held.image.position())).await?;
+    let held = pause_dual_write(ports, handle, options.drain_max).await?;
+    let planned = plan_with_retries(ports, &held.image, Some(held.image.position())).await?;
     check_rollback(ports, Some(handle), &planned, options).await?;
     Ok((Some(held), planned))
 }
 
 /// Pauses dual-write, retrying within the limit until it is reached.
-async fn hold(ports: &RollbackPorts, handle: &MigrationHandle, drain_max: Duration) -> Result<DualWritePause> {
+async fn pause_dual_write(
+    ports: &RollbackPorts,
+    handle: &MigrationHandle,
+    drain_max: Duration,
+) -> Result<DualWritePause> {
     let began = Instant::now();
     let deadline = began + drain_max;
     loop {
@@ -350,7 +358,7 @@ async fn hold(ports: &RollbackPorts, handle: &MigrationHandle, drain_max: Durati
         // If the migration was finalized in the meantime, dual-write never comes back, and the plan returns that error.
         let image = ports.log.image();
         if image.zk_migration_state() == ZkMigrationState::PostMigration {
-            plan(ports, &image, None).await?;
+            plan_with_retries(ports, &image, None).await?;
         }
         let status = handle.watch().borrow().clone();
         let for_good = matches!(status.state, DriverState::Blocked | DriverState::ZkGoverned);
@@ -395,7 +403,7 @@ async fn verify_election(
                 let partition_epoch_max = ports.role.read_partition_epoch_max().await?;
                 return Ok(RollbackOutcome {
                     elected: now.elected_broker(),
-                    migrating_anew: now.controller.and_then(|(id, kraft)| kraft.map(|_| id)),
+                    other_kraft_controller: now.controller.and_then(|(id, kraft)| kraft.map(|_| id)),
                     epoch: now.epoch,
                     brokers: now.brokers,
                     plan,

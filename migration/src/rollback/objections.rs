@@ -91,7 +91,7 @@ pub async fn find_objections(
     options: RollbackOptions,
 ) -> Result<RollbackObjections> {
     // A rollback that is already finished is only reported again.
-    if !plan.writes() {
+    if !plan.has_writes() {
         return Ok(RollbackObjections::default());
     }
     let list_restarts = |is_unseen: &dyn Fn(&BrokerRestart) -> bool| {

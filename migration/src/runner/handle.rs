@@ -28,7 +28,7 @@ use crate::status::MigrationStatus;
 #[derive(Debug, Clone)]
 pub(super) struct TakeoverOrder {
     pub(super) epoch: KRaftLeaderEpoch,
-    pub(super) left_out: BTreeSet<NodeId>,
+    pub(super) excluded_brokers: BTreeSet<NodeId>,
 }
 
 /// A request to the runner.
@@ -38,11 +38,11 @@ pub(super) enum RunnerRequest {
     /// Take the brokers over.
     Go(TakeoverOrder),
     /// Take `Go` back if it is not too late; the answer is the driver's state.
-    NotNow(oneshot::Sender<DriverState>),
+    WithdrawGo(oneshot::Sender<DriverState>),
     /// Probe the brokers again; the answer comes once the status no longer has the old results.
     ProbeAgain(oneshot::Sender<()>),
     /// Claim again, and make ZooKeeper equal to the log.
-    Mend,
+    FullSync,
     /// Finalize.
     Finalize(FinalizeOptions, oneshot::Sender<Result<FinalizationOutcome>>),
 }
@@ -51,9 +51,9 @@ pub(super) enum RunnerRequest {
 #[derive(Clone)]
 pub struct MigrationHandle {
     pub(super) status: watch::Receiver<MigrationStatus>,
-    pub(super) words: mpsc::Sender<RunnerRequest>,
+    pub(super) requests: mpsc::Sender<RunnerRequest>,
     /// Requests for the turn to change settings. The channel holds one, so that clients that went away leave no queue.
-    pub(super) turns: mpsc::Sender<TurnRequest>,
+    pub(super) settings_turn_requests: mpsc::Sender<TurnRequest>,
     pub(super) stop: Arc<watch::Sender<bool>>,
     pub(super) registry: BrokerRegistry,
     pub(super) log: Arc<dyn MetadataLog>,
@@ -62,7 +62,7 @@ pub struct MigrationHandle {
     /// The channel to brokers in ZooKeeper mode and the name of their listener, if they are served.
     pub(crate) channel: Option<(Arc<dyn BrokerChannel>, String)>,
     /// Whether a full sync was requested.
-    pub(super) mends: Arc<watch::Sender<bool>>,
+    pub(super) full_sync_requested: Arc<watch::Sender<bool>>,
     /// See [`Self::note_leaders_elected`].
     pub(super) elected: Arc<watch::Sender<Option<KRaftLeaderEpoch>>>,
 }
@@ -74,7 +74,7 @@ pub struct DualWritePause {
     _release: oneshot::Sender<()>,
 }
 
-fn writes_nothing(state: DriverState) -> Error {
+fn not_writing_error(state: DriverState) -> Error {
     let message = format!("the migration is in state {state} and does not write to ZooKeeper; wait for DUAL_WRITE");
     Error::not_applied(ErrorKind::Unavailable, message)
 }
@@ -101,11 +101,11 @@ impl MigrationHandle {
                 let message = "dual-write can't be paused now: ZooKeeper does not answer";
                 Error::not_applied(ErrorKind::Unavailable, message)
             }
-            state => writes_nothing(state),
+            state => not_writing_error(state),
         };
         let (answer, image) = oneshot::channel();
         let (release, released) = oneshot::channel();
-        self.words.send(RunnerRequest::Hold(HoldRequest { answer, released })).await.map_err(|_| not_writing())?;
+        self.requests.send(RunnerRequest::Hold(HoldRequest { answer, released })).await.map_err(|_| not_writing())?;
         let image = image.await.map_err(|_| not_writing())??;
         Ok(DualWritePause { image, _release: release })
     }
@@ -124,7 +124,7 @@ impl MigrationHandle {
         let ended = Error::not_applied(ErrorKind::Unavailable, "dual-write has just ended");
         tokio::select! {
             biased;
-            turn = take_turn(&self.turns) => turn.ok_or(ended),
+            turn = take_turn(&self.settings_turn_requests) => turn.ok_or(ended),
             _ = status.wait_for(|status| status.state != DriverState::DualWrite) => Err(ended),
         }
     }
@@ -154,7 +154,7 @@ impl MigrationHandle {
     pub async fn withdraw_go(&self) -> Result<DriverState> {
         let stopped = || Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
         let (answer, state) = oneshot::channel();
-        self.words.send(RunnerRequest::NotNow(answer)).await.map_err(|_| stopped())?;
+        self.requests.send(RunnerRequest::WithdrawGo(answer)).await.map_err(|_| stopped())?;
         state.await.map_err(|_| stopped())
     }
 
@@ -167,10 +167,13 @@ impl MigrationHandle {
     /// `Unavailable`: the migration has been stopped.
     pub async fn go(&self, epoch: KRaftLeaderEpoch, left_out: BTreeSet<NodeId>) -> Result<()> {
         let stopped = |_| Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
-        self.words.send(RunnerRequest::Go(TakeoverOrder { epoch, left_out })).await.map_err(stopped)
+        self.requests
+            .send(RunnerRequest::Go(TakeoverOrder { epoch, excluded_brokers: left_out }))
+            .await
+            .map_err(stopped)
     }
 
-    /// Has the brokers probed again before the claim, as [`Self::go`] does. When this returns, the status counts them
+    /// Requests a new probe of the brokers before the claim, as [`Self::go`] does. When this returns, the status counts them
     /// as not probed, until there are new results.
     ///
     /// # Errors
@@ -178,7 +181,7 @@ impl MigrationHandle {
     pub async fn probe_again(&self) -> Result<()> {
         let stopped = || Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
         let (answer, done) = oneshot::channel();
-        self.words.send(RunnerRequest::ProbeAgain(answer)).await.map_err(|_| stopped())?;
+        self.requests.send(RunnerRequest::ProbeAgain(answer)).await.map_err(|_| stopped())?;
         done.await.map_err(|_| stopped())
     }
 
@@ -189,20 +192,20 @@ impl MigrationHandle {
     /// `Unavailable`: there is no dual-write now, or it stopped meanwhile; in the latter case the next claim of this
     /// controller does the work.
     pub async fn mend(&self) -> Result<()> {
-        let (mut status, mut mends) = (self.watch(), self.mends.subscribe());
+        let (mut status, mut mends) = (self.watch(), self.full_sync_requested.subscribe());
         let state = status.borrow().state;
         if state != DriverState::DualWrite {
-            return Err(writes_nothing(state));
+            return Err(not_writing_error(state));
         }
         let stopped = || Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped");
-        self.mends.send_replace(true);
-        self.words.send(RunnerRequest::Mend).await.map_err(|_| stopped())?;
+        self.full_sync_requested.send_replace(true);
+        self.requests.send(RunnerRequest::FullSync).await.map_err(|_| stopped())?;
         loop {
             let (state, wanted) = (status.borrow_and_update().state, *mends.borrow_and_update());
             match state {
                 DriverState::DualWrite if !wanted => return Ok(()),
                 DriverState::Inactive | DriverState::Blocked | DriverState::ZkGoverned => {
-                    return Err(writes_nothing(state));
+                    return Err(not_writing_error(state));
                 }
                 _ => {}
             }
@@ -237,7 +240,7 @@ impl MigrationHandle {
             return Ok(refusal);
         }
         let (answer, answered) = oneshot::channel();
-        let asked = self.words.send(RunnerRequest::Finalize(options, answer)).await;
+        let asked = self.requests.send(RunnerRequest::Finalize(options, answer)).await;
         asked.map_err(|_| Error::not_applied(ErrorKind::Unavailable, "the migration has been stopped"))?;
         match answered.await {
             Ok(Err(error)) if error.outcome() == WriteOutcome::NotApplied => done().ok_or(error),
@@ -272,7 +275,7 @@ impl MigrationHandle {
     /// # Errors
     /// `STALE_BROKER_EPOCH`: the log has no registration with this epoch by the broker itself; it must register again.
     /// `NOT_CONTROLLER`: this controller does not lead, or has not noticed yet that it does; the broker retries.
-    pub fn broker_heartbeats(
+    pub fn handle_broker_heartbeat(
         &self,
         id: NodeId,
         heartbeat: BrokerHeartbeat,

@@ -92,9 +92,9 @@ pub struct Migration {
     authority: LeaderAuthority,
     claim: ClaimState,
     presence: PresenceTracker,
-    registering: Option<RunningRegistrar>,
+    registrar: Option<RunningRegistrar>,
     /// Sends requests to brokers in ZooKeeper mode, if there is a channel.
-    telling: Option<PropagationHandle>,
+    propagation: Option<PropagationHandle>,
     assessment: Option<ReadinessAssessment>,
     zookeeper_at: Option<Position>,
     sync: Option<metadata_core::store::SyncReport>,
@@ -103,18 +103,18 @@ pub struct Migration {
     finalization_check: Option<Arc<dyn FinalizationCheck>>,
     finalizing: Option<PendingFinalization>,
     /// Since when ZooKeeper has not been reached.
-    out_of_reach_since: Option<Instant>,
+    zk_unreachable_since: Option<Instant>,
     /// When it was last checked whether to resign for that reason.
-    looked_at: Option<Instant>,
+    last_resign_check: Option<Instant>,
     /// The next attempt.
     retry: Option<EpochDeadline>,
     /// When the announced finalization is due.
-    finalizes: Option<EpochDeadline>,
+    finalization_deadline: Option<EpochDeadline>,
     /// Since when the driver is in its state, and since when it has been waiting.
     since: Instant,
     waiting_since: Option<Instant>,
     /// The warnings and the reason that were logged last. They are logged again only if they have changed.
-    told: (Vec<String>, Option<WaitReasons>),
+    last_logged: (Vec<String>, Option<WaitReasons>),
     status: watch::Sender<MigrationStatus>,
     inputs: Option<RunnerInputs>,
 }
@@ -123,10 +123,10 @@ pub struct Migration {
 struct RunnerInputs {
     broker_ids: Box<dyn BrokerIds>,
     controllers: Box<dyn ControllerWatch>,
-    words: mpsc::Receiver<RunnerRequest>,
+    requests: mpsc::Receiver<RunnerRequest>,
     stop: watch::Receiver<bool>,
     /// The work of `telling`.
-    tells: Option<BoxFuture<'static, ()>>,
+    propagation_task: Option<BoxFuture<'static, ()>>,
 }
 
 impl Migration {
@@ -136,20 +136,25 @@ impl Migration {
         let (turn_sender, turns) = mpsc::channel(1);
         let since = Instant::now();
         let status = watch::Sender::new(MigrationStatus::first(&ports.log.image(), since));
-        let registry = BrokerRegistry::new(&options, ports.channel.as_ref().map(|channel| channel.troubles()));
+        let registry =
+            BrokerRegistry::new(&options, ports.channel.as_ref().map(|channel| channel.watch_broker_errors()));
         let listener = options.inter_broker_listener.clone().unwrap_or_else(|| "PLAINTEXT".to_owned());
         let channel = ports.channel.map(|channel| (channel, listener));
         let handle = MigrationHandle {
             status: status.subscribe(),
-            words: word_sender,
-            turns: turn_sender.clone(),
+            requests: word_sender,
+            settings_turn_requests: turn_sender.clone(),
             stop: Arc::new(stop_sender),
             registry: registry.clone(),
             log: Arc::clone(&ports.log),
             finalization_check: ports.finalization_check.clone(),
-            deleted_topics: if channel.is_some() { DeletedTopics::fed() } else { DeletedTopics::default() },
+            deleted_topics: if channel.is_some() {
+                DeletedTopics::expecting_images()
+            } else {
+                DeletedTopics::default()
+            },
             channel: channel.clone(),
-            mends: Arc::default(),
+            full_sync_requested: Arc::default(),
             elected: Arc::default(),
         };
         let disclosure = TopicDisclosure::default();
@@ -180,17 +185,17 @@ impl Migration {
                 disclosure,
                 deleted_topics: handle.deleted_topics.clone(),
                 turns: Arc::new(Mutex::new(turns)),
-                overrules: Arc::new(AtomicBool::new(options.overrule_zk_governed)),
+                overrule_permitted: Arc::new(AtomicBool::new(options.overrule_zk_governed)),
                 started: tokio::time::Instant::now(),
-                mends: Arc::clone(&handle.mends),
+                full_sync_requested: Arc::clone(&handle.full_sync_requested),
             },
             options,
             driver: MigrationDriver { permit, ..MigrationDriver::default() },
             authority: LeaderAuthority::default(),
             claim: ClaimState::default(),
             presence: PresenceTracker::new(),
-            registering: None,
-            telling,
+            registrar: None,
+            propagation: telling,
             assessment: None,
             zookeeper_at: None,
             sync: None,
@@ -199,19 +204,19 @@ impl Migration {
             finalization_check: ports.finalization_check,
             finalizing: None,
             retry: None,
-            finalizes: None,
-            out_of_reach_since: None,
-            looked_at: None,
+            finalization_deadline: None,
+            zk_unreachable_since: None,
+            last_resign_check: None,
             since,
             waiting_since: None,
-            told: Default::default(),
+            last_logged: Default::default(),
             status,
             inputs: Some(RunnerInputs {
                 broker_ids: ports.broker_ids,
                 controllers: ports.controllers,
-                words,
+                requests: words,
                 stop,
-                tells,
+                propagation_task: tells,
             }),
         };
         (migration, handle)
@@ -223,7 +228,9 @@ impl Migration {
     /// The error of a log that was stopped or is damaged, so that the leader can no longer be determined. Every other
     /// failure is part of the migration and shows in its status.
     pub async fn run(mut self) -> Result<()> {
-        let Some(RunnerInputs { broker_ids, controllers, mut words, mut stop, mut tells }) = self.inputs.take() else {
+        let Some(RunnerInputs { broker_ids, controllers, requests: mut words, mut stop, propagation_task: mut tells }) =
+            self.inputs.take()
+        else {
             return Ok(());
         };
         let log = Arc::clone(&self.shared.log);
@@ -234,11 +241,11 @@ impl Migration {
         let mut brokers = next_brokers(broker_ids, Duration::ZERO);
         let mut voters = next_voters(controllers, Duration::ZERO);
         let mut sessions = self.shared.registry.sessions();
-        let mut troubles = self.shared.registry.troubles();
+        let mut troubles = self.shared.registry.delivery_failures();
         let mut known: Option<LeaderAndEpoch> = None;
         let mut under_way: Option<RunningOrder> = None;
         loop {
-            if self.is_over() {
+            if self.is_zookeeper_unneeded() {
                 self.shared.registry.forget_present();
             }
             self.publish();
@@ -248,7 +255,7 @@ impl Migration {
                 () = wait_for_stop(&mut stop) => return Ok(()),
                 leader = log.wait_for_leadership(known) => {
                     let leader = leader?;
-                    let news = news_of(known, leader);
+                    let news = detect_leadership_change(known, leader);
                     known = Some(leader);
                     news
                 }
@@ -265,21 +272,21 @@ impl Migration {
                     self.retry = None;
                     Some(DriverAnswer { epoch, event: DriverEvent::RetryDue })
                 }
-                epoch = wait_for_deadline(self.finalizes) => {
-                    self.finalizes = None;
+                epoch = wait_for_deadline(self.finalization_deadline) => {
+                    self.finalization_deadline = None;
                     Some(DriverAnswer { epoch, event: DriverEvent::FinalizationDue })
                 }
                 (epoch, event) = wait_for_finalization(&mut self.finalizing) => {
                     self.finalizing = None;
                     event.map(|event| DriverAnswer { epoch, event })
                 }
-                (broker_ids, seen) = &mut brokers, if !self.is_over() => {
+                (broker_ids, seen) = &mut brokers, if !self.is_zookeeper_unneeded() => {
                     brokers = next_brokers(broker_ids, again_after(seen.is_err()));
                     self.note_zookeeper_reachable(seen.is_ok(), announcer.as_deref());
                     let news = self.shared.registry.update_brokers(&mut self.presence, seen);
                     self.handle_broker_change(news)
                 }
-                () = drive_registrar(&mut self.registering) => self.handle_broker_change(true),
+                () = drive_registrar(&mut self.registrar) => self.handle_broker_change(true),
                 () = drive_propagation(&mut tells) => None,
                 Ok(()) = sessions.changed() => self.handle_broker_change(true),
                 Ok(()) = troubles.changed() => {
@@ -297,22 +304,22 @@ impl Migration {
             };
             let Some(answer) = answer else { continue };
             let before = self.driver.state;
-            self.take(answer, &mut under_way);
+            self.handle_answer(answer, &mut under_way);
             if self.driver.state == DriverState::DualWrite && before != DriverState::DualWrite {
                 // Voters may have changed since the decision, when there was no dual-write that this could end.
                 if let Some(news) = self.handle_flag_change() {
-                    self.take(news, &mut under_way);
+                    self.handle_answer(news, &mut under_way);
                 }
             }
-            if self.shared.registry.lead(self.driver.leadership) {
+            if self.shared.registry.set_leadership(self.driver.leadership) {
                 sessions = self.shared.registry.sessions();
             }
-            if let Some(telling) = self.telling.as_ref().filter(|_| self.driver.leadership.is_none()) {
+            if let Some(telling) = self.propagation.as_ref().filter(|_| self.driver.leadership.is_none()) {
                 telling.stop();
             }
-            let running = self.registering.take();
+            let running = self.registrar.take();
             if self.options.registers_brokers && self.authority() != LeaderAuthority::InDoubt {
-                self.registering = RunningRegistrar::kept(running, &log, &self.driver, &self.shared.registry);
+                self.registrar = RunningRegistrar::start_or_stop(running, &log, &self.driver, &self.shared.registry);
             }
         }
     }
@@ -335,7 +342,7 @@ impl Migration {
         if let Some(announcer) = announcer {
             announcer.announce_zookeeper_reachable(reached);
         }
-        self.out_of_reach_since = match self.out_of_reach_since {
+        self.zk_unreachable_since = match self.zk_unreachable_since {
             _ if reached => None,
             None => Some(Instant::now()),
             since => since,
@@ -345,17 +352,17 @@ impl Migration {
     /// When to check whether this leader should resign; `None` while it reaches ZooKeeper or does not lead.
     fn resigns_at(&self) -> Option<Instant> {
         self.driver.leadership?;
-        let due = self.out_of_reach_since? + self.options.resign_after;
+        let due = self.zk_unreachable_since? + self.options.resign_after;
         // Checked repeatedly, because another voter may reach ZooKeeper later.
-        Some(due.max(self.looked_at.map_or(due, |looked| looked + self.options.resign_after)))
+        Some(due.max(self.last_resign_check.map_or(due, |looked| looked + self.options.resign_after)))
     }
 
     fn resign_if_another_could_go_on(&mut self) {
-        self.looked_at = Some(Instant::now());
+        self.last_resign_check = Some(Instant::now());
         let Some(KraftLeadership { id, epoch }) = self.driver.leadership else { return };
         let voters = self.shared.voters.borrow();
         let Some(voters) = voters.known() else { return };
-        let out_of_reach = self.out_of_reach_since.map(|since| since.elapsed());
+        let out_of_reach = self.zk_unreachable_since.map(|since| since.elapsed());
         let state = self.shared.log.image().zk_migration_state();
         if should_resign(state, id, out_of_reach, self.options.resign_after, voters) {
             tracing::warn!(%epoch, "another voter reaches ZooKeeper, but this controller does not: it resigns");
@@ -364,16 +371,16 @@ impl Migration {
     }
 
     /// Whether ZooKeeper is not needed any more, or never was: then it may be switched off without a complaint.
-    fn is_over(&self) -> bool {
+    fn is_zookeeper_unneeded(&self) -> bool {
         // A follower does not decide; it learns this from the log.
         self.shared.log.image().zk_migration_state() == ZkMigrationState::PostMigration
             || matches!(self.driver.decision, Some(DriverDecision::Finalized | DriverDecision::PlainKRaft))
     }
 
-    fn take(&mut self, answer: DriverAnswer, under_way: &mut Option<RunningOrder>) {
+    fn handle_answer(&mut self, answer: DriverAnswer, under_way: &mut Option<RunningOrder>) {
         if self.driver.is_current(&answer) {
             self.authority = self.authority.after(&answer.event);
-            self.note(&answer.event);
+            self.record_event(&answer.event);
         }
         for order in self.step(answer) {
             self.carry_out(order, under_way);
@@ -391,7 +398,7 @@ impl Migration {
             tracing::info!(state = %self.driver.state, from = %before, reason, "driver state");
         }
         match &self.driver.reason {
-            None => (self.waiting_since, self.told.1) = (None, None),
+            None => (self.waiting_since, self.last_logged.1) = (None, None),
             Some(_) => self.waiting_since = self.waiting_since.or_else(|| Some(Instant::now())),
         }
         orders
@@ -402,7 +409,7 @@ impl Migration {
             DriverEffect::Stop => {
                 *under_way = None;
                 self.retry = None;
-                self.finalizes = None;
+                self.finalization_deadline = None;
                 self.claim = ClaimState::default();
                 self.to_writer = None;
                 self.finalizing = None;
@@ -412,17 +419,20 @@ impl Migration {
                 self.retry = Some(EpochDeadline { at: Instant::now() + pause, epoch });
             }
             DriverEffect::AnnounceFinalization => {
-                self.finalizes = Some(EpochDeadline { at: Instant::now() + self.options.finalize_after, epoch });
+                self.finalization_deadline =
+                    Some(EpochDeadline { at: Instant::now() + self.options.finalize_after, epoch });
             }
             // If the dual writer has been asked to finalize already, it checks the flags itself at the last moment.
-            DriverEffect::CallOffFinalization => (self.finalizes, self.retry) = (None, None),
+            DriverEffect::CallOffFinalization => (self.finalization_deadline, self.retry) = (None, None),
             DriverEffect::Report => {
-                let before =
-                    std::mem::replace(&mut self.told, (self.driver.warnings.clone(), self.driver.reason.clone()));
-                for warning in self.told.0.iter().filter(|warning| !before.0.contains(warning)) {
+                let before = std::mem::replace(
+                    &mut self.last_logged,
+                    (self.driver.warnings.clone(), self.driver.reason.clone()),
+                );
+                for warning in self.last_logged.0.iter().filter(|warning| !before.0.contains(warning)) {
                     tracing::warn!(state = %self.driver.state, warning, "the migration goes on");
                 }
-                if let Some(reason) = self.told.1.as_ref().filter(|reason| before.1.as_ref() != Some(reason)) {
+                if let Some(reason) = self.last_logged.1.as_ref().filter(|reason| before.1.as_ref() != Some(reason)) {
                     // The first line says what is wrong. The status also has the details and the advice.
                     tracing::warn!(state = %self.driver.state, reason = reason.to_string().lines().next(), "waiting");
                 }
@@ -433,13 +443,13 @@ impl Migration {
             }
             order => {
                 self.retry = None;
-                *under_way = self.order(order).map(|work| RunningOrder { epoch, work });
+                *under_way = self.start_order(order).map(|work| RunningOrder { epoch, work });
             }
         }
     }
 
     /// Keeps what the driver does not need but the status shows.
-    fn note(&mut self, event: &DriverEvent) {
+    fn record_event(&mut self, event: &DriverEvent) {
         match event {
             DriverEvent::Synced(report) => {
                 self.sync = Some(report.clone());
@@ -474,7 +484,7 @@ impl Migration {
             return None;
         }
         self.zookeeper_at = Some(progress.acknowledged);
-        let news = progress.confirmed && self.driver.failed_by.is_some();
+        let news = progress.confirmed && self.driver.failure_kind.is_some();
         news.then(|| DriverAnswer { epoch: self.driver.epoch(), event: DriverEvent::InStep })
     }
 
@@ -483,14 +493,14 @@ impl Migration {
         if news {
             self.assess();
         }
-        self.hurry(news && self.driver.state == DriverState::WaitForBrokers)
+        self.retry_now_if(news && self.driver.state == DriverState::WaitForBrokers)
     }
 
     fn assess(&mut self) {
         self.assessment = self.shared.registry.assess_now(&self.shared.log.image());
     }
 
-    /// Takes what the voters announce, or that it is unknown.
+    /// Handles the voters' announcements, or the failure to get them.
     fn handle_voter_change(&mut self, voters: Result<VoterAnnouncements>) -> Option<DriverAnswer> {
         match voters {
             Ok(now) => {
@@ -498,7 +508,11 @@ impl Migration {
                 self.shared.voters.send_replace(WatchState::Known(now));
             }
             Err(error) => {
-                WatchState::lose(&self.shared.voters, &error, "the announcements of the controllers are not available");
+                WatchState::mark_lost(
+                    &self.shared.voters,
+                    &error,
+                    "the announcements of the controllers are not available",
+                );
             }
         }
         self.handle_flag_change()
@@ -511,7 +525,7 @@ impl Migration {
         let own = self.options.migration_enable;
         let known = self.shared.voters.borrow().known().is_some();
         match self.driver.state {
-            DriverState::WaitForControllerQuorum => return self.hurry(known),
+            DriverState::WaitForControllerQuorum => return self.retry_now_if(known),
             DriverState::DualWrite => {}
             _ => return None,
         }
@@ -520,7 +534,7 @@ impl Migration {
         if !own && peers.flags == PeerFlags::Nowhere {
             let known = self.driver.decision == Some(DriverDecision::DualWriteToFinalize);
             return if known {
-                self.hurry(true)
+                self.retry_now_if(true)
             } else {
                 Some(DriverAnswer { epoch: self.driver.epoch(), event: DriverEvent::FlagsGone })
             };
@@ -532,7 +546,7 @@ impl Migration {
     }
 
     /// Makes the next attempt due at once, if one is planned.
-    fn hurry(&mut self, now: bool) -> Option<DriverAnswer> {
+    fn retry_now_if(&mut self, now: bool) -> Option<DriverAnswer> {
         let retry = if now { self.retry.take() } else { None };
         retry.map(|retry| DriverAnswer { epoch: retry.epoch, event: DriverEvent::RetryDue })
     }
@@ -542,7 +556,7 @@ impl Migration {
             RunnerRequest::Go(order) => {
                 self.set_order(Some(order));
                 let resumes = self.driver.decision == Some(DriverDecision::ResumeCopy);
-                return self.probe_again().or_else(|| self.hurry(resumes));
+                return self.probe_again().or_else(|| self.retry_now_if(resumes));
             }
             RunnerRequest::ProbeAgain(answer) => {
                 let retry = self.probe_again();
@@ -551,20 +565,20 @@ impl Migration {
                 let _ = answer.send(());
                 return retry;
             }
-            RunnerRequest::NotNow(answer) => {
+            RunnerRequest::WithdrawGo(answer) => {
                 self.set_order(None);
                 // The caller may be gone.
                 let _ = answer.send(self.driver.state);
                 return self.handle_broker_change(true);
             }
-            RunnerRequest::Hold(hold) => self.pass_on(DualWriteRequest::Hold(hold)),
-            RunnerRequest::Mend => self.pass_on(DualWriteRequest::Mend),
+            RunnerRequest::Hold(hold) => self.forward_to_dual_writer(DualWriteRequest::Hold(hold)),
+            RunnerRequest::FullSync => self.forward_to_dual_writer(DualWriteRequest::Resync),
             RunnerRequest::Finalize(options, answer) => {
                 if self.driver.state != DriverState::DualWrite {
                     // The caller may be gone.
                     let _ = answer.send(Err(not_dual_writing(self.driver.state)));
                 } else if let Some(request) = self.finalize_request(options, RequestOrigin::Operator, answer) {
-                    self.pass_on(request);
+                    self.forward_to_dual_writer(request);
                 }
             }
         }
@@ -580,7 +594,7 @@ impl Migration {
         self.handle_broker_change(true)
     }
 
-    /// Takes the operator's `go`, or that it was withdrawn.
+    /// Records the operator's `go`; `None` withdraws it.
     fn set_order(&mut self, order: Option<TakeoverOrder>) {
         if self.driver.permit != TakeoverPermit::NotNeeded {
             self.driver.permit =
@@ -633,7 +647,7 @@ impl Migration {
 
     /// Passes a request on to the dual writer. If its channel is full or closed, the request is dropped, which informs
     /// the caller.
-    fn pass_on(&self, request: DualWriteRequest) {
+    fn forward_to_dual_writer(&self, request: DualWriteRequest) {
         if let Some(writer) = &self.to_writer {
             let _ = writer.try_send(request);
         }
@@ -668,24 +682,24 @@ impl Migration {
             status.reason.clone_from(&self.driver.reason);
             status.waiting = waiting;
             status.warnings.clone_from(&self.driver.warnings);
-            status.blocked_by = self.driver.failed_by;
+            status.blocked_by = self.driver.failure_kind;
             status.attempt = self.driver.attempt;
-            status.finalizes_at = self.finalizes.map(|deadline| deadline.at);
+            status.finalizes_at = self.finalization_deadline.map(|deadline| deadline.at);
             status.copy = self.shared.copy.borrow().clone();
             status.sync.clone_from(&self.sync);
             status.dual_write = *self.shared.dual_write.borrow();
             status.brokers.clone_from(self.presence.brokers());
             status.assessment.clone_from(&self.assessment);
-            status.registrar = self.registering.as_ref().map(RunningRegistrar::report);
+            status.registrar = self.registrar.as_ref().map(RunningRegistrar::report);
             status.voters = self.shared.voters.borrow().known().cloned().unwrap_or_default();
-            status.serves_brokers = self.telling.is_some();
-            let unserved = holds_role && self.telling.is_none();
+            status.serves_brokers = self.propagation.is_some();
+            let unserved = holds_role && self.propagation.is_none();
             status.unserved = if unserved { self.presence.brokers().keys().copied().collect() } else { Vec::new() };
         });
     }
 
     /// Starts an order.
-    fn order(&mut self, order: DriverEffect) -> Option<OrderFuture> {
+    fn start_order(&mut self, order: DriverEffect) -> Option<OrderFuture> {
         let claim = std::mem::take(&mut self.claim);
         let (shared, options) = (self.shared.clone(), &self.options);
         let leadership = self.driver.leadership?;
@@ -701,7 +715,7 @@ impl Migration {
             DriverEffect::Copy => shared.copy(claim, leadership),
             DriverEffect::Sync if shared.is_overruling() => shared.overrule(claim, leadership),
             DriverEffect::Sync => {
-                let telling = self.telling.clone().zip(self.driver.claimed);
+                let telling = self.propagation.clone().zip(self.driver.claimed);
                 Box::pin(async move {
                     let Some((telling, claimed)) = telling else { return shared.sync(claim, leadership).await };
                     // The log has everything, so brokers need not be without a controller until the comparison is
@@ -714,7 +728,7 @@ impl Migration {
             }
             // Without a channel no broker is served, which the status shows.
             DriverEffect::TellBrokers => {
-                let (telling, claimed) = (self.telling.clone(), self.driver.claimed);
+                let (telling, claimed) = (self.propagation.clone(), self.driver.claimed);
                 Box::pin(async move {
                     if let (Some(telling), Some(claimed)) = (telling, claimed) {
                         telling.send_full_update(claimed).await;
@@ -803,7 +817,7 @@ async fn wait_for_stop(stop: &mut watch::Receiver<bool>) {
     }
 }
 
-fn news_of(known: Option<LeaderAndEpoch>, now: LeaderAndEpoch) -> Option<DriverAnswer> {
+fn detect_leadership_change(known: Option<LeaderAndEpoch>, now: LeaderAndEpoch) -> Option<DriverAnswer> {
     let gained = now.active && known.is_none_or(|known| !known.active || known.epoch != now.epoch);
     match now.leader {
         Some(id) if gained => Some(DriverAnswer::leadership(Some(KraftLeadership { id, epoch: now.epoch }))),

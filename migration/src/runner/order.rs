@@ -26,21 +26,21 @@ use crate::copy::{CopyProgress, copy, rehearse};
 use crate::driver::{DecisionFacts, DriverDecision, DriverEvent, LogFinding, MarkerFinding};
 use crate::dual_write::{
     AcknowledgedImage, DualWriteEnd, DualWriteProgress, DualWriteRequest, DualWriter, TurnRequest, append_at_the_end,
-    has_records_after, led_by_another, rebuild_image_at,
+    has_records_after, newer_leader_error, rebuild_image_at,
 };
 use crate::first_configs::TopicDisclosure;
 use crate::propagate::{BrokerChannel, DeletedTopics, in_zookeeper_mode};
 use crate::shared_settings;
-use crate::store_answers::check_next;
+use crate::store_answers::check_claim_follow_up;
 
 /// How many producer ids the log leaves to a controller in ZooKeeper mode that may be active without our knowledge: a
 /// thousand blocks. The ids suffice for nine million million such steps.
 pub const PRODUCER_IDS_LEFT_OUT: i64 = 1_000_000;
 
 /// How often a sync takes over changes that others made in ZooKeeper before it is retried later.
-const TAKEOVERS_MAX: u32 = 10;
+const SYNC_ATTEMPTS_MAX: u32 = 10;
 
-/// The longest that the first look at ZooKeeper may take. No broker is registered or fenced before it, and trying to
+/// The timeout of the first survey of ZooKeeper. No broker is registered or fenced before it, and trying to
 /// reach an unavailable ZooKeeper takes longer than a broker's session lasts.
 const FIRST_LOOK_MAX: Duration = Duration::from_secs(5);
 
@@ -79,14 +79,14 @@ pub(super) struct OrderContext {
     /// Requests for the turn to change settings. The running dual writer serves them.
     pub(super) turns: Arc<Mutex<mpsc::Receiver<TurnRequest>>>,
     /// The operator's permission to leave ZK_GOVERNED, until the log has what the other controller wrote.
-    pub(super) overrules: Arc<AtomicBool>,
+    pub(super) overrule_permitted: Arc<AtomicBool>,
     /// When the migration began to run.
     pub(super) started: tokio::time::Instant,
     /// Whether an operator requested a full sync, until one has been done.
-    pub(super) mends: Arc<watch::Sender<bool>>,
+    pub(super) full_sync_requested: Arc<watch::Sender<bool>>,
 }
 
-fn event(result: Result<DriverEvent>) -> DriverEvent {
+fn event_or_failure(result: Result<DriverEvent>) -> DriverEvent {
     result.unwrap_or_else(DriverEvent::Failed)
 }
 
@@ -118,11 +118,14 @@ impl OrderContext {
         first: bool,
     ) -> OrderFuture {
         if first && self.started.elapsed() > OVERRULING_PERMITTED_FOR {
-            self.overrules.store(false, Ordering::Relaxed);
+            self.overrule_permitted.store(false, Ordering::Relaxed);
         }
         let (options, look_max) = (options.clone(), if first { FIRST_LOOK_MAX } else { Duration::MAX });
         Box::pin(async move {
-            (event(self.gather_facts(leadership, &options, look_max).await.map(DriverEvent::Surveyed)), claim)
+            (
+                event_or_failure(self.gather_facts(leadership, &options, look_max).await.map(DriverEvent::Surveyed)),
+                claim,
+            )
         })
     }
 
@@ -132,7 +135,7 @@ impl OrderContext {
         options: &MigrationOptions,
         look_max: Duration,
     ) -> Result<DecisionFacts> {
-        // A linearizable look, so that the image contains everything that an earlier leader committed.
+        // A linearizable read, so that the image contains everything that an earlier leader committed.
         self.log.end().await?;
         let image = self.log.image();
         let (log, own) = (LogFinding::of(&image), options.migration_enable);
@@ -142,16 +145,16 @@ impl OrderContext {
             WatchState::wait_for_first(&mut voters).await;
         }
         let peers = voters.borrow().peers(&expected_of_controllers(&image, leadership.id, options), own);
-        let mut facts = DecisionFacts { log, own, peers, marker: MarkerFinding::NotAsked, refusal: None };
+        let mut facts = DecisionFacts { log, has_own_flag: own, peers, marker: MarkerFinding::NotAsked, refusal: None };
         if facts.decision() == DriverDecision::LookAtZooKeeper {
-            let expected = self.expected();
+            let expected = self.expected_store_content();
             let look = timeout(look_max, self.store.survey(&leadership, &expected));
             let survey = look.await.unwrap_or_else(|_| {
                 let message = format!("ZooKeeper has not answered within {} s", look_max.as_secs());
                 Err(Error::not_applied(ErrorKind::Unavailable, message))
             });
             if let Ok(survey) = &survey {
-                check_next(&expected, survey.next)?;
+                check_claim_follow_up(&expected, survey.next)?;
             }
             (facts.marker, facts.refusal) = MarkerFinding::of(survey)?;
         }
@@ -164,14 +167,14 @@ impl OrderContext {
         self.log.end().await?;
         let image = self.log.image();
         let newest = image.position().epoch;
-        if newest > leadership.epoch { Err(led_by_another(newest, leadership.epoch)) } else { Ok(image) }
+        if newest > leadership.epoch { Err(newer_leader_error(newest, leadership.epoch)) } else { Ok(image) }
     }
 
     pub(super) fn is_overruling(&self) -> bool {
-        self.overrules.load(Ordering::Relaxed)
+        self.overrule_permitted.load(Ordering::Relaxed)
     }
 
-    fn expected(&self) -> ExpectedContent {
+    fn expected_store_content(&self) -> ExpectedContent {
         match self.log.image().zk_migration_state() {
             ZkMigrationState::Migration if self.is_overruling() => ExpectedContent::LogOverruling(self.log.extent()),
             ZkMigrationState::Migration => ExpectedContent::Log(self.log.extent()),
@@ -190,13 +193,13 @@ impl OrderContext {
         let version = options.metadata_version;
         Box::pin(async move {
             let done = bootstrap(&*self.log, leadership, version, state).await;
-            (event(done.map(|()| DriverEvent::Bootstrapped)), claim)
+            (event_or_failure(done.map(|()| DriverEvent::Bootstrapped)), claim)
         })
     }
 
     /// The order to judge the brokers.
     pub(super) fn check_brokers(self, claim: ClaimState, leadership: KraftLeadership) -> OrderFuture {
-        Box::pin(async move { (event(self.assess_brokers(leadership).await), claim) })
+        Box::pin(async move { (event_or_failure(self.assess_brokers(leadership).await), claim) })
     }
 
     /// The order to read everything as the copy would. This may take long, so all the facts that led here are checked
@@ -218,7 +221,7 @@ impl OrderContext {
             let still = facts.decision() == DriverDecision::WaitForBrokers;
             Ok(if still { DriverEvent::Rehearsed } else { DriverEvent::Surveyed(facts) })
         };
-        Box::pin(async move { (event(rehearsing.await), claim) })
+        Box::pin(async move { (event_or_failure(rehearsing.await), claim) })
     }
 
     async fn assess_brokers(&self, leadership: KraftLeadership) -> Result<DriverEvent> {
@@ -249,11 +252,11 @@ impl OrderContext {
     /// the changes since then can't be computed, so a full sync must find them.
     async fn claim_zookeeper(&self, leadership: KraftLeadership) -> Result<(ClaimGrant, ClaimState)> {
         self.read_image_of(leadership).await?;
-        let expected = self.expected();
+        let expected = self.expected_store_content();
         let mut claimed = self.store.claim(&leadership, &expected).await?;
-        check_next(&expected, claimed.next)?;
+        check_claim_follow_up(&expected, claimed.next)?;
         let mut image = None;
-        if claimed.next == ClaimFollowUp::Resume && *self.mends.borrow() {
+        if claimed.next == ClaimFollowUp::Resume && *self.full_sync_requested.borrow() {
             (claimed.next, claimed.batch_end) = (ClaimFollowUp::FullSync, None);
         }
         if claimed.next == ClaimFollowUp::Resume {
@@ -287,7 +290,7 @@ impl OrderContext {
                 Some(writer) => copy(&*self.log, &*self.store, writer, leadership.epoch, &self.copy).await,
                 None => Err(no_claim()),
             };
-            (event(copied.map(|_| DriverEvent::Copied)), claim)
+            (event_or_failure(copied.map(|_| DriverEvent::Copied)), claim)
         })
     }
 
@@ -311,7 +314,7 @@ impl OrderContext {
             let synced = async {
                 let writer = claim.writer.as_deref_mut().ok_or_else(no_claim)?;
                 let (mut written, mut deleted) = (0, 0);
-                for _ in 0..TAKEOVERS_MAX {
+                for _ in 0..SYNC_ATTEMPTS_MAX {
                     let now = self.read_image_of(leadership).await?;
                     // Once the sync is done, the next dual-write continues from here. If overruling is refused, the
                     // next attempt needs the base again.
@@ -323,19 +326,19 @@ impl OrderContext {
                     let ahead = std::mem::take(&mut report.ahead);
                     (written, deleted) = (written + report.written, deleted + report.deleted);
                     if ahead.is_empty() {
-                        self.mends.send_replace(false);
+                        self.full_sync_requested.send_replace(false);
                         self.acknowledged.keep(now.clone());
                         (claim.image, claim.base) = (Some(now), None);
                         (report.written, report.deleted) = (written, deleted);
                         return Ok(DriverEvent::Synced(report));
                     }
-                    self.take_over(ahead, &now, leadership).await?;
+                    self.append_zookeeper_changes(ahead, &now, leadership).await?;
                 }
                 let message = "others kept changing ZooKeeper while it was being synced";
                 Err(Error::not_applied(ErrorKind::Unavailable, message))
             };
             let synced = synced.await;
-            (event(synced), claim)
+            (event_or_failure(synced), claim)
         })
     }
 
@@ -348,7 +351,7 @@ impl OrderContext {
                 if let Err(error) = self.leave_out_producer_ids(leadership).await {
                     return (DriverEvent::Failed(error), claim);
                 }
-                self.overrules.store(false, Ordering::Relaxed);
+                self.overrule_permitted.store(false, Ordering::Relaxed);
             }
             (event, claim)
         })
@@ -357,7 +360,7 @@ impl OrderContext {
     /// Writes into the log what ZooKeeper has and `image` lacks. Records about brokers and partitions are written all
     /// the time, and only affect this if it is about partitions. If anything else was written since the image, the next
     /// sync finds the rest again.
-    async fn take_over(
+    async fn append_zookeeper_changes(
         &self,
         ahead: Vec<VersionedRecord>,
         image: &MetadataImage,
@@ -366,14 +369,14 @@ impl OrderContext {
         let mut end = image.position().end_offset;
         let has_ids = ahead.iter().any(|record| matches!(record.record, MetadataRecord::ProducerIds(_)));
         let has_partitions = ahead.iter().any(|record| matches!(record.record, MetadataRecord::Partition(_)));
-        let speaks_of_others = |record: &VersionedRecord| {
+        let is_unrelated = |record: &VersionedRecord| {
             if matches!(record.record, MetadataRecord::PartitionChange(_)) {
                 return !has_partitions;
             }
             shared_settings::is_of_brokers_or_leaders(record)
                 || !has_ids && matches!(record.record, MetadataRecord::ProducerIds(_))
         };
-        for records in shared_settings::appends(ahead) {
+        for records in shared_settings::split_into_appends(ahead) {
             loop {
                 let (expected, records) = (Some(end), records.clone());
                 let append = AppendRequest { epoch: leadership.epoch, expected, txn: TransactionPart::None, records };
@@ -387,7 +390,7 @@ impl OrderContext {
                         self.log.end().await?;
                         let since = self.log.read(end, RECORDS_PER_BATCH_MAX).await?;
                         let mut records = since.iter().flat_map(|batch| batch.records.iter());
-                        match since.last().filter(|_| records.all(speaks_of_others)) {
+                        match since.last().filter(|_| records.all(is_unrelated)) {
                             Some(last) => end = last.end_offset,
                             None => return Ok(()),
                         }
@@ -416,11 +419,11 @@ impl OrderContext {
             let batch_end = batch_end.filter(|end| *end > image.position().end_offset);
             let writer = DualWriter::new(self.log, epoch, writer, image, batch_end, self.dual_write, self.acknowledged)
                 .protecting_first_configs(self.disclosure)
-                .after_deletions(self.deleted_topics);
+                .with_deleted_topics(self.deleted_topics);
             let ended = match writer.run(requests, &mut *self.turns.lock().await).await {
                 DualWriteEnd::Failed(error) => DriverEvent::Failed(error),
                 DualWriteEnd::Finalized => DriverEvent::Finalized,
-                DualWriteEnd::ToMend => DriverEvent::MendAsked,
+                DualWriteEnd::ResyncRequested => DriverEvent::MendAsked,
             };
             (ended, ClaimState::default())
         })

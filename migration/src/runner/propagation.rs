@@ -29,9 +29,9 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The shortest and the longest pause before brokers are sent what they had no room for. In between, the pause is a
 /// multiple of the time that it takes to find out what they lack, so one broker that does not answer costs little,
 /// however much else changes.
-const LATER_MIN: Duration = Duration::from_millis(20);
-const LATER_MAX: Duration = Duration::from_secs(1);
-const LATER_TIMES: u32 = 20;
+const RESUME_DELAY_MIN: Duration = Duration::from_millis(20);
+const RESUME_DELAY_MAX: Duration = Duration::from_secs(1);
+const RESUME_DELAY_FACTOR: u32 = 20;
 
 /// The longest wait for the first elections of a leadership. Brokers would learn of leaders that change right
 /// afterwards only after everything else, which is 50 MB for each broker in a cluster of a million partitions.
@@ -60,7 +60,7 @@ pub(super) struct PropagationHandle {
     /// The number of the last claim. Each claim gets its own, because each has a controller epoch of its own.
     claims: Arc<AtomicU64>,
     /// The number of the last claim after which every broker was sent what it needs.
-    told: watch::Receiver<u64>,
+    last_propagated_claim: watch::Receiver<u64>,
 }
 
 impl PropagationHandle {
@@ -79,14 +79,14 @@ impl PropagationHandle {
         let (claims, deleted_topics) = (acting.subscribe(), sources.deleted_topics.clone());
         let work = async move {
             let propagator =
-                |controller| MetadataPropagator::new(controller, &listener).among_brokers(among_brokers.clone());
+                |controller| MetadataPropagator::new(controller, &listener).with_relay_endpoints(among_brokers.clone());
             tokio::select! {
                 biased;
                 () = run_propagation(log, Arc::clone(&channel), propagator, claims, done, sources) => {}
                 () = find_stray_replicas(&deleted_topics, &*channel, &listener) => {}
             }
         };
-        (Self { acting, claims: Arc::default(), told }, Box::pin(work))
+        (Self { acting, claims: Arc::default(), last_propagated_claim: told }, Box::pin(work))
     }
 
     /// Sends every broker everything, or all that it lacks, once for each claim. Returns once it is queued for every
@@ -101,7 +101,7 @@ impl PropagationHandle {
             self.acting.send_replace(Some((controller, number)));
         }
         // It ends only with the log, whose error is reported elsewhere.
-        let _ = self.told.wait_for(|told| *told >= number).await;
+        let _ = self.last_propagated_claim.wait_for(|told| *told >= number).await;
     }
 
     /// Another controller serves the brokers now, or none.
@@ -124,7 +124,7 @@ impl PropagationSources {
     /// What brokers know from the previous active controller; nothing if yet another controller may have sent them
     /// something since.
     async fn read_inherited_progress(&self, log: &dyn MetadataLog, now: ActingController) -> InheritedProgress {
-        let taken = self.announcer.as_ref().and_then(|announcer| announcer.taken_before());
+        let taken = self.announcer.as_ref().and_then(|announcer| announcer.previous_leader_progress());
         let Some(taken) = taken.filter(|taken| taken.zk_epoch.0.checked_add(1) == Some(now.zk_epoch.0)) else {
             return InheritedProgress::default();
         };
@@ -142,7 +142,7 @@ impl PropagationSources {
     /// Follows what has happened under other leaders, because this controller must send their deletions to a broker that they did
     /// not reach. Returns the end of the log.
     async fn catch_up(&self, log: &dyn MetadataLog, departures: &mut ReplicaDepartures) -> Offset {
-        if let Some(taken) = self.announcer.as_ref().and_then(|announcer| announcer.taken_before()) {
+        if let Some(taken) = self.announcer.as_ref().and_then(|announcer| announcer.previous_leader_progress()) {
             self.deleted_topics.confirm(taken.brokers.into_iter().map(|(id, (_, end))| (id, end)));
         }
         let image = log.image();
@@ -153,13 +153,14 @@ impl PropagationSources {
     /// Notes which deletions brokers have answered. Returns whether any is still waited for.
     fn confirm_deletions(&self, propagator: &MetadataPropagator, channel: &dyn BrokerChannel) -> bool {
         self.deleted_topics.awaits_answers() && {
-            self.deleted_topics.confirm(propagator.answered(&channel.taken()).map(|(to, up_to)| (to.id, up_to.end)));
+            self.deleted_topics
+                .confirm(propagator.answered_progress(&channel.taken()).map(|(to, up_to)| (to.id, up_to.end)));
             self.deleted_topics.awaits_answers()
         }
     }
 
     fn announce(&self, propagator: &mut MetadataPropagator, controller: ActingController, channel: &dyn BrokerChannel) {
-        let mut brokers = propagator.taken(&channel.taken());
+        let mut brokers = propagator.accepted_offsets(&channel.taken());
         propagator.forget_taken_deletions(&brokers);
         // A standby may know a deletion that this controller could not send, and would count the progress as its answer.
         brokers.retain(|id, _| !self.deleted_topics.may_have_stray_replicas(*id));
@@ -189,7 +190,7 @@ async fn run_propagation(
     announces.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut telling: Option<(MetadataPropagator, u64)> = None;
     // When busy brokers are to be sent what they lack.
-    let mut later: Option<Instant> = None;
+    let mut resume_at: Option<Instant> = None;
     let mut departures = ReplicaDepartures::default();
     loop {
         let now = *acting.borrow_and_update();
@@ -209,7 +210,7 @@ async fn run_propagation(
             sources.catch_up(&*log, &mut departures).await;
             let before = sources.read_inherited_progress(&*log, controller).await;
             let departures = std::mem::take(&mut departures);
-            let mut propagator = propagator_of(controller).after(departures).with_inherited_progress(before);
+            let mut propagator = propagator_of(controller).with_departures(departures).with_inherited_progress(before);
             // A failure here is made up for below.
             if propagator.send_greetings(&*channel, &log.image()).await.unwrap_or(true) {
                 sources.wait_for_elections(controller.kraft_epoch).await;
@@ -229,15 +230,15 @@ async fn run_propagation(
         sources.disclosure.disclose(&image).await;
         let end = image.position().end_offset;
         let began = Instant::now();
-        if later.is_some_and(|later| later <= began) {
+        if resume_at.is_some_and(|at| at <= began) {
             propagator.resume();
-            later = None;
+            resume_at = None;
         }
         match propagator.propagate(&*channel, &image).await {
             Ok(done) => {
                 told.send_replace(number);
-                let pause = (began.elapsed() * LATER_TIMES).clamp(LATER_MIN, LATER_MAX);
-                later = if done.waiting > 0 { later.or(Some(Instant::now() + pause)) } else { None };
+                let pause = (began.elapsed() * RESUME_DELAY_FACTOR).clamp(RESUME_DELAY_MIN, RESUME_DELAY_MAX);
+                resume_at = if done.waiting > 0 { resume_at.or(Some(Instant::now() + pause)) } else { None };
             }
             Err(error) => {
                 tracing::warn!(error = crate::failure::chain(&error), "brokers could not be reached");
@@ -251,7 +252,7 @@ async fn run_propagation(
                 changed = acting.changed() => if changed.is_err() { return },
                 committed = log.wait_for_commit(end) => if committed.is_err() { return },
                 Ok(()) = sources.present.changed() => {}
-                () = tokio::time::sleep_until(later.unwrap_or(began)), if later.is_some() => {}
+                () = tokio::time::sleep_until(resume_at.unwrap_or(began)), if resume_at.is_some() => {}
                 () = tokio::time::sleep(CONFIRMED_EVERY), if is_deleting => continue,
                 _ = announces.tick() => {
                     sources.announce(propagator, controller, &*channel);

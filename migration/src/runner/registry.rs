@@ -31,7 +31,7 @@ pub(super) struct BrokerRegistry {
     /// The brokers in `/brokers/ids`, or why they are unknown.
     pub(super) brokers: Arc<watch::Sender<WatchState<PresentBrokers>>>,
     /// What belongs to the present leadership; nothing while this controller does not lead.
-    led: Arc<Mutex<Option<LeaderSessions>>>,
+    leader_sessions: Arc<Mutex<Option<LeaderSessions>>>,
     settings: Arc<watch::Sender<RegistrySettings>>,
     /// The same as `brokers`, in the form that the registrar needs.
     present: Arc<watch::Sender<Option<PresentBrokers>>>,
@@ -42,8 +42,8 @@ pub(super) struct BrokerRegistry {
     has_channel: bool,
     /// The operator's `go`, while it stands.
     order: Arc<watch::Sender<Option<TakeoverOrder>>>,
-    /// Brokers that don't take what they are sent.
-    troubles: watch::Receiver<BTreeMap<NodeId, String>>,
+    /// Brokers to which requests can't be delivered, with the reason.
+    delivery_failures: watch::Receiver<BTreeMap<NodeId, String>>,
 }
 
 /// What a leadership knows of the brokers beside the log. It is discarded with the leadership, because brokers may have
@@ -77,25 +77,25 @@ impl BrokerRegistry {
         };
         Self {
             brokers: Arc::new(watch::Sender::new(WatchState::NotYet)),
-            led: Arc::default(),
+            leader_sessions: Arc::default(),
             settings: Arc::new(watch::Sender::new(settings)),
             present: Arc::new(watch::Sender::new(None)),
             assigned: Arc::default(),
             service: options.service,
             has_channel: troubles.is_some(),
             order: Arc::default(),
-            troubles: troubles.unwrap_or_else(|| watch::channel(BTreeMap::new()).1),
+            delivery_failures: troubles.unwrap_or_else(|| watch::channel(BTreeMap::new()).1),
         }
     }
 
     /// Brokers that don't take what they are sent, to wait on.
-    pub(super) fn troubles(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
-        self.troubles.clone()
+    pub(super) fn delivery_failures(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
+        self.delivery_failures.clone()
     }
 
-    /// Takes the leadership of this controller. Returns whether it is a new one, which has sessions of its own.
-    pub(super) fn lead(&self, leadership: Option<KraftLeadership>) -> bool {
-        let mut led = self.led.lock();
+    /// Records this controller's current leadership. Returns whether it is a new one, which has sessions of its own.
+    pub(super) fn set_leadership(&self, leadership: Option<KraftLeadership>) -> bool {
+        let mut led = self.leader_sessions.lock();
         if led.as_ref().map(|led| led.leadership) == leadership {
             return false;
         }
@@ -110,7 +110,7 @@ impl BrokerRegistry {
     /// Changes the sessions of the present leadership. Changes are serialized, so that none is lost. `None` if this
     /// controller does not lead.
     pub(super) fn change_sessions<T>(&self, change: impl FnOnce(&mut BrokerSessions) -> T) -> Option<T> {
-        let led = self.led.lock();
+        let led = self.leader_sessions.lock();
         let sender = &led.as_ref()?.sessions;
         let mut sessions = sender.borrow().clone();
         let answer = change(&mut sessions);
@@ -126,11 +126,11 @@ impl BrokerRegistry {
     /// The sessions of the present leadership, to read or to wait on. Without a leadership there are none, and never
     /// will be.
     pub(super) fn sessions(&self) -> watch::Receiver<BrokerSessions> {
-        let led = self.led.lock();
+        let led = self.leader_sessions.lock();
         led.as_ref().map_or_else(|| watch::channel(BrokerSessions::new()).1, |led| led.sessions.subscribe())
     }
 
-    /// Takes the present brokers, or that they are unknown. Returns whether anything has changed.
+    /// Records the brokers in `/brokers/ids`, or the failure to read them. Returns whether anything has changed.
     pub(super) fn update_brokers(&self, presence: &mut PresenceTracker, brokers: Result<PresentBrokers>) -> bool {
         match brokers {
             Ok(now) => {
@@ -144,7 +144,7 @@ impl BrokerRegistry {
             }
             Err(error) => {
                 self.present.send_replace(None);
-                WatchState::lose(&self.brokers, &error, "/brokers/ids can't be watched at the moment");
+                WatchState::mark_lost(&self.brokers, &error, "/brokers/ids can't be watched at the moment");
                 false
             }
         }
@@ -167,7 +167,7 @@ impl BrokerRegistry {
         });
     }
 
-    /// Takes whether our quorum may have the controller role in ZooKeeper.
+    /// Records whether our quorum may have the controller role in ZooKeeper.
     pub(super) fn set_holds_role(&self, holds_role: bool) {
         self.settings
             .send_if_modified(|settings| std::mem::replace(&mut settings.holds_role, holds_role) != holds_role);
@@ -192,7 +192,7 @@ impl BrokerRegistry {
 
     /// Takes the results of a probe of these brokers.
     pub(super) fn record_probes(&self, receivers: &[RequestReceiver], mut results: BTreeMap<NodeId, ProbeResult>) {
-        if let Some(led) = self.led.lock().as_mut() {
+        if let Some(led) = self.leader_sessions.lock().as_mut() {
             led.probes
                 .extend(receivers.iter().filter_map(|it| Some((it.id, (it.incarnation_id, results.remove(&it.id)?)))));
         }
@@ -200,12 +200,12 @@ impl BrokerRegistry {
 
     /// Forgets every result that could let the claim go on.
     pub(super) fn expire_probes(&self) {
-        if let Some(led) = self.led.lock().as_mut() {
+        if let Some(led) = self.leader_sessions.lock().as_mut() {
             led.probes.retain(|_, (_, result)| matches!(result, ProbeResult::Failed(_)));
         }
     }
 
-    /// Takes the operator's `go`, or that it was withdrawn.
+    /// Records the operator's `go`; `None` withdraws it.
     pub(super) fn set_order(&self, order: Option<TakeoverOrder>) {
         self.order.send_replace(order);
     }
@@ -223,7 +223,7 @@ impl BrokerRegistry {
             assess(&view, &self.assigned.borrow(), self.service)
         };
         if !self.has_channel || image.zk_migration_state() != ZkMigrationState::PreMigration {
-            return assessment.with_untold(&self.troubles.borrow());
+            return assessment.with_delivery_failures(&self.delivery_failures.borrow());
         }
         let (probes, left_out) = self.probes_and_left_out(image);
         assessment.with_probes(&probes).leaving_out(&left_out)
@@ -231,14 +231,14 @@ impl BrokerRegistry {
 
     /// The probes of the runs that the log has, and the brokers that are left out, under the present leadership.
     fn probes_and_left_out(&self, image: &MetadataImage) -> (BTreeMap<NodeId, ProbeResult>, BTreeSet<NodeId>) {
-        let led = self.led.lock();
+        let led = self.leader_sessions.lock();
         let Some(led) = led.as_ref() else { return Default::default() };
         let is_registered = |id, run| image.cluster().broker(id).is_some_and(|it| it.incarnation_id == run);
         let probes = led.probes.iter().filter(|(id, (run, _))| is_registered(**id, *run));
         let order = self.order.borrow().clone().filter(|order| order.epoch == led.leadership.epoch);
         (
             probes.map(|(id, (_, result))| (*id, result.clone())).collect(),
-            order.map(|order| order.left_out).unwrap_or_default(),
+            order.map(|order| order.excluded_brokers).unwrap_or_default(),
         )
     }
 
@@ -285,7 +285,7 @@ impl RunningRegistrar {
 
     /// Starts or stops the registrar as needed. A leader registers brokers if its decision concerns a migration, from
     /// the log's first records on. (So does Kafka.)
-    pub(super) fn kept(
+    pub(super) fn start_or_stop(
         running: Option<Self>,
         log: &Arc<dyn MetadataLog>,
         driver: &MigrationDriver,
@@ -295,7 +295,7 @@ impl RunningRegistrar {
         let finding = LogFinding::of(&log.image());
         let concerned = match driver.decision {
             Some(decision) => concerns_brokers(decision, served),
-            None => served && driver.failed_by.is_some() && goes_on_undecided(finding),
+            None => served && driver.failure_kind.is_some() && registers_without_decision(finding),
         };
         let leadership = driver.leadership.filter(|_| concerned)?;
         match running {
@@ -322,7 +322,7 @@ fn registers_in(log: LogFinding, served: bool) -> bool {
 ///
 /// No broker is registered before the first look at ZooKeeper, nor if that look found another controller or newer
 /// metadata: such a log may lack topics, and a KRaft broker that starts with it sets their replicas aside as strays.
-fn goes_on_undecided(log: LogFinding) -> bool {
+fn registers_without_decision(log: LogFinding) -> bool {
     log == LogFinding::Migration
 }
 

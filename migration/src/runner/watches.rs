@@ -41,7 +41,7 @@ impl<T> WatchState<T> {
     }
 
     /// Notes that the watch failed. A lasting failure is logged once, as `what`.
-    pub(super) fn lose(watched: &watch::Sender<Self>, error: &Error, what: &str) {
+    pub(super) fn mark_lost(watched: &watch::Sender<Self>, error: &Error, what: &str) {
         let text = crate::failure::chain(error);
         let before = watched.send_replace(Self::Lost(error.kind(), text.clone()));
         if !matches!(before, Self::Lost(_, said) if said == text) {

@@ -117,7 +117,7 @@ impl BrokerChannel for Channel {
         receivers.iter().map(|receiver| (receiver.id, result(receiver.id))).collect()
     }
 
-    fn troubles(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
+    fn watch_broker_errors(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
         self.troubles.subscribe()
     }
 

@@ -149,7 +149,7 @@ impl BrokerChannel for Cluster {
         BTreeMap::new()
     }
 
-    fn troubles(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
+    fn watch_broker_errors(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
         watch::channel(BTreeMap::new()).1
     }
 
@@ -190,7 +190,10 @@ impl BrokerChannel for Cluster {
     fn taken(&self) -> BTreeMap<NodeId, QueueProgress> {
         let inner = self.inner();
         let of = |(id, queue): (&NodeId, &VecDeque<BrokerRequest>)| {
-            Some((*id, QueueProgress { end: inner.taken[id]?, is_all: queue.is_empty(), has_refused: false }))
+            Some((
+                *id,
+                QueueProgress { end: inner.taken[id]?, is_fully_answered: queue.is_empty(), has_refused: false },
+            ))
         };
         inner.queues.iter().filter_map(of).collect()
     }

@@ -150,7 +150,10 @@ pub(crate) fn apply(image: &MetadataImage, records: &[MetadataRecord]) -> Metada
 
 fn six_brokers() -> MetadataImage {
     let records: Vec<_> = (1..=6).map(|id| registration(id, 0, id != 6, false)).collect();
-    apply(&MetadataImage::empty().at(Position::after(Offset(0), KRaftLeaderEpoch(1)), TimestampMs(0)), &records)
+    apply(
+        &MetadataImage::empty().with_position(Position::after(Offset(0), KRaftLeaderEpoch(1)), TimestampMs(0)),
+        &records,
+    )
 }
 
 /// Checks what a new controller sends new brokers over the disks of the others.
@@ -159,7 +162,7 @@ async fn told_at_once(image: &MetadataImage, as_told: &Cluster) {
     fresh.becomes(image);
     let mut propagator = MetadataPropagator::new(controller(1), "PLAINTEXT");
     let done = propagator.propagate(&fresh, image).await.expect("nothing fails");
-    assert_eq!((done.told_everything, done.requests), (done.receivers, 2 * done.receivers));
+    assert_eq!((done.full_updates, done.requests), (done.receivers, 2 * done.receivers));
     fresh.deliver_all();
     fresh.assert_equals(image);
     for id in fresh.queued().keys() {
@@ -257,7 +260,7 @@ proptest! {
                         drop(propagator.propagate(&cluster, &image).await);
                     }
                     Happening::Resumed => propagator.resume(),
-                    Happening::Announced => announced = propagator.taken(&cluster.taken()),
+                    Happening::Announced => announced = propagator.accepted_offsets(&cluster.taken()),
                     Happening::Succeeded => {
                         claims += 1;
                         cluster.dies();

@@ -514,7 +514,7 @@ fn brokers_that_never_asked_find_the_controller_among_the_brokers() {
 
     let at = |port| ListenerEndpoint { host: "controller".into(), port, security_protocol: 0 };
     let own: BTreeMap<_, _> = [("PLAINTEXT".to_owned(), at(7)), ("CLIENTS".to_owned(), at(8))].into();
-    let mut propagator = MetadataPropagator::new(controller(7), "PLAINTEXT").among_brokers(own.clone());
+    let mut propagator = MetadataPropagator::new(controller(7), "PLAINTEXT").with_relay_endpoints(own.clone());
     let seen = |orders: &[ChannelOrder]| {
         let mut seen = Vec::new();
         for order in orders {
@@ -552,7 +552,7 @@ fn a_broker_without_migration_settings_does_not_list_brokers_that_are_down() {
     };
     let image = apply(&start(), &[without_settings(1), without_settings(5)]);
     let own = [("PLAINTEXT".to_owned(), ListenerEndpoint { host: "controller".into(), port: 7, security_protocol: 0 })];
-    let mut propagator = MetadataPropagator::new(controller(7), "PLAINTEXT").among_brokers(own.into());
+    let mut propagator = MetadataPropagator::new(controller(7), "PLAINTEXT").with_relay_endpoints(own.into());
     plan(&mut propagator, &image);
     let told = lines(&plan(&mut propagator, &apply(&image, &[fence(4), fence(5)])));
     assert!(told.iter().any(|line| line.starts_with("1: update INCREMENTAL live 1,2,3,3000")), "{told:?}");
@@ -673,7 +673,7 @@ async fn strays_go_with_the_full_request_even_where_no_replica_is_left() {
     }
     let mut propagator = MetadataPropagator::new(controller(7), "PLAINTEXT");
     let done = propagator.propagate(&cluster, &image).await.expect("nothing fails");
-    assert_eq!((done.receivers, done.told_everything, done.requests, done.waiting), (4, 4, 8, 0));
+    assert_eq!((done.receivers, done.full_updates, done.requests, done.waiting), (4, 4, 8, 0));
     cluster.deliver_all();
     cluster.assert_equals(&image);
 }
@@ -721,12 +721,12 @@ async fn what_changes_while_a_broker_is_slow_is_told_as_one_change() {
         image = apply(&image, &[change(1, 0, |c| c.leader = NodeId(1 + turn % 2))]);
         cluster.becomes(&image);
         let done = propagator.propagate(&cluster, &image).await.expect("a slow broker is not a failure");
-        assert_eq!((done.told_everything, done.waiting), (0, 1), "the others are told the change alone");
+        assert_eq!((done.full_updates, done.waiting), (0, 1), "the others are told the change alone");
     }
     cluster.deliver_all();
     propagator.resume();
     let done = propagator.propagate(&cluster, &image).await.expect("nothing fails");
-    assert_eq!((done.told_everything, done.waiting, done.requests), (0, 0, 2), "one change for ten");
+    assert_eq!((done.full_updates, done.waiting, done.requests), (0, 0, 2), "one change for ten");
     cluster.deliver_all();
     cluster.assert_equals(&image);
 }
@@ -741,7 +741,7 @@ async fn what_a_stopped_channel_did_not_take_is_made_up_for() {
     let error = propagator.propagate(&cluster, &image).await.expect_err("it is stopped");
     assert_eq!(error.kind(), ErrorKind::Unavailable);
     cluster.stop(false);
-    assert_eq!(propagator.propagate(&cluster, &image).await.expect("it works").told_everything, 4);
+    assert_eq!(propagator.propagate(&cluster, &image).await.expect("it works").full_updates, 4);
     // A failure to close a queue is made up for as well.
     let fenced = apply(&image, &[fence(5)]);
     cluster.becomes(&fenced);

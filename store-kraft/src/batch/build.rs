@@ -33,7 +33,7 @@ pub enum BuildError {
 /// Collects records of one kind, data or control, into a batch.
 ///
 /// As in Kafka, all records share one timestamp: the time when the batch was opened. The base offset and epoch are set
-/// last, because they are only known when the batch is written to the log ([`place`]).
+/// last, because they are only known when the batch is written to the log ([`set_offset_and_epoch`]).
 #[derive(Debug)]
 pub struct BatchBuilder {
     bytes: Vec<u8>,
@@ -143,14 +143,14 @@ impl BatchBuilder {
         if let Some(target) = self.bytes.get_mut(17..CRC_START) {
             target.copy_from_slice(&crc.to_be_bytes());
         }
-        place(&mut self.bytes, base_offset, epoch);
+        set_offset_and_epoch(&mut self.bytes, base_offset, epoch);
         self.bytes
     }
 }
 
 /// Moves a finished batch to another place in the log. Its base offset and epoch are the only fields that the checksum
 /// does not cover, so everything else stays as it is.
-pub fn place(batch: &mut [u8], base_offset: Offset, epoch: KRaftLeaderEpoch) {
+pub fn set_offset_and_epoch(batch: &mut [u8], base_offset: Offset, epoch: KRaftLeaderEpoch) {
     if let Some(field) = batch.get_mut(0..8) {
         field.copy_from_slice(&base_offset.0.to_be_bytes());
     }

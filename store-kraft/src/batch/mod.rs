@@ -12,7 +12,7 @@ mod build;
 mod flaw;
 mod read;
 
-pub use build::{BatchBuilder, BatchFull, BuildError, place};
+pub use build::{BatchBuilder, BatchFull, BuildError, set_offset_and_epoch};
 pub use flaw::{BatchFlaw, FlawReason};
 pub use read::{BatchHeader, BatchRecord, BatchRecords, RecordBatch};
 

@@ -241,7 +241,7 @@ fn a_batch_holds_eight_mebibytes_and_no_more() {
 #[test]
 fn placing_a_batch_elsewhere_leaves_its_checksum_valid() {
     let mut bytes = data(0, 0, &[vec![1, 20, 0, 0]]);
-    place(&mut bytes, Offset(77), KRaftLeaderEpoch(9));
+    set_offset_and_epoch(&mut bytes, Offset(77), KRaftLeaderEpoch(9));
     let batch = RecordBatch::parse(&bytes).unwrap();
     assert_eq!((batch.header().base_offset, batch.header().epoch), (Offset(77), KRaftLeaderEpoch(9)));
 }

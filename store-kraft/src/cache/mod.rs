@@ -43,7 +43,7 @@ pub(crate) struct ImageCache {
     /// How long to wait for an answer of the thread.
     wait_max: Duration,
     /// The end of the cached image if it belongs to the log (exclusive), otherwise -1.
-    usable: AtomicI64,
+    cached_end_offset: AtomicI64,
 }
 
 /// The thread that calls sled.
@@ -58,21 +58,21 @@ struct CacheThread {
 const WAIT_MAX: Duration = Duration::from_secs(if cfg!(test) { 10 } else { 120 });
 
 /// The message for a thread that did not answer.
-fn silent(wait_max: Duration) -> String {
+fn timeout_message(wait_max: Duration) -> String {
     format!("the cache did not answer within {} s and is not used", wait_max.as_secs())
 }
 
 /// Waits for an answer of the thread.
 fn receive<T>(answered: &mpsc::Receiver<T>, wait_max: Duration) -> Result<T, CacheError> {
     answered.recv_timeout(wait_max).map_err(|error| match error {
-        mpsc::RecvTimeoutError::Timeout => CacheError::new(silent(wait_max)),
+        mpsc::RecvTimeoutError::Timeout => CacheError::new(timeout_message(wait_max)),
         mpsc::RecvTimeoutError::Disconnected => CacheError::new("the thread of the cache ended"),
     })
 }
 
 /// An image that is at most this many records ahead of the cached one is not stored, because replaying them takes
 /// almost no time.
-const RECORDS_NOT_WORTH_IT: i64 = 10_000;
+const MIN_RECORDS_BETWEEN_STORES: i64 = 10_000;
 
 enum CacheCommand {
     Load { latest: Offset, answer: mpsc::Sender<Result<Option<CachedImage>, CacheError>> },
@@ -96,14 +96,14 @@ impl ImageCache {
         let (running, ended) = mpsc::channel::<()>();
         let dir = dir.to_owned();
         let run = move || {
-            // What a crash has left of a store is of no use, and a failure to remove it shows at the next store.
+            // A database that a crash left half written is useless. If removing it fails, the next write reports that.
             let _ = remove(&dir.with_extension("new"));
             let (trees, trouble) = open_or_rebuild(&dir);
             let usable = trees.is_some();
             // The caller of `open` waits for this answer.
             let _ = opened.send((usable, trouble));
             if let Some(trees) = trees {
-                CacheWorker { dir, trees: Some(trees) }.run(&receiver);
+                CacheWorker { dir, database: Some(trees) }.run(&receiver);
             }
             drop(guard);
             drop(running);
@@ -123,7 +123,7 @@ impl ImageCache {
     }
 
     fn of(orders: mpsc::Sender<CacheCommand>, thread: CacheThread, wait_max: Duration) -> Self {
-        Self { orders, thread: Mutex::new(Some(thread)), wait_max, usable: AtomicI64::new(-1) }
+        Self { orders, thread: Mutex::new(Some(thread)), wait_max, cached_end_offset: AtomicI64::new(-1) }
     }
 
     /// The cached image, if it ends at or before `latest` (exclusive end) and belongs to the log: `mark_of` returns the
@@ -144,7 +144,7 @@ impl ImageCache {
         // either.
         let loaded = loaded.filter(|loaded| mark_of(loaded.image.position()) == Some(loaded.mark));
         if let Some(loaded) = &loaded {
-            self.usable.store(loaded.image.position().end_offset.0, Ordering::Relaxed);
+            self.cached_end_offset.store(loaded.image.position().end_offset.0, Ordering::Relaxed);
         }
         Ok(loaded.map(|loaded| loaded.image))
     }
@@ -153,9 +153,9 @@ impl ImageCache {
     /// at its position.
     pub(crate) fn store(&self, image: MetadataImage, mark: BatchMark) {
         let end = image.position().end_offset.0;
-        let usable = self.usable.swap(end, Ordering::Relaxed);
-        if usable >= 0 && (usable..usable.saturating_add(RECORDS_NOT_WORTH_IT)).contains(&end) {
-            self.usable.store(usable, Ordering::Relaxed);
+        let usable = self.cached_end_offset.swap(end, Ordering::Relaxed);
+        if usable >= 0 && (usable..usable.saturating_add(MIN_RECORDS_BETWEEN_STORES)).contains(&end) {
+            self.cached_end_offset.store(usable, Ordering::Relaxed);
             return;
         }
         // Without its thread there is no cache, so there is nothing to store.
@@ -169,7 +169,7 @@ impl ImageCache {
         let _ = self.orders.send(CacheCommand::Close);
         let Some(CacheThread { handle, ended }) = thread else { return };
         if ended.recv_timeout(self.wait_max) == Err(mpsc::RecvTimeoutError::Timeout) {
-            let trouble = silent(self.wait_max);
+            let trouble = timeout_message(self.wait_max);
             tracing::warn!("{trouble}; the data directory stays locked until this process ends");
             return;
         }
@@ -179,7 +179,7 @@ impl ImageCache {
 }
 
 /// Runs a function that calls sled, and turns a panic into an error.
-fn guarded<T>(call: impl FnOnce() -> Result<T, CacheError>) -> Result<T, CacheError> {
+fn catch_sled_panic<T>(call: impl FnOnce() -> Result<T, CacheError>) -> Result<T, CacheError> {
     let caught = std::panic::catch_unwind(std::panic::AssertUnwindSafe(call));
     caught.unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
@@ -197,7 +197,7 @@ const IN_USE_WAIT: Duration = Duration::from_millis(50);
 /// alone.
 fn open_or_rebuild(dir: &Path) -> (Option<CacheDatabase>, Option<String>) {
     for _ in 0..IN_USE_TRIES {
-        match guarded(|| CacheDatabase::open(dir)) {
+        match catch_sled_panic(|| CacheDatabase::open(dir)) {
             Ok(trees) => return (Some(trees), None),
             Err(reason) if reason.to_string().contains(IN_USE) => std::thread::park_timeout(IN_USE_WAIT),
             Err(reason) => return rebuild(dir, &reason),
@@ -220,7 +220,7 @@ fn rebuild(dir: &Path, reason: &CacheError) -> (Option<CacheDatabase>, Option<St
         Err(error) => return (None, Some(format!("{error}, and it could not be used: {reason}"))),
     };
     tracing::warn!("{trouble}");
-    match guarded(|| CacheDatabase::open(dir)) {
+    match catch_sled_panic(|| CacheDatabase::open(dir)) {
         Ok(trees) => (Some(trees), Some(trouble)),
         Err(again) => (None, Some(format!("{trouble}; and a new one can't be created: {again}"))),
     }
@@ -228,7 +228,7 @@ fn rebuild(dir: &Path, reason: &CacheError) -> (Option<CacheDatabase>, Option<St
 
 struct CacheWorker {
     dir: PathBuf,
-    trees: Option<CacheDatabase>,
+    database: Option<CacheDatabase>,
 }
 
 impl CacheWorker {
@@ -236,7 +236,7 @@ impl CacheWorker {
         while let Ok(order) = orders.recv() {
             match order {
                 CacheCommand::Load { latest, answer } => {
-                    let loaded = self.with_trees(|trees| trees.load(latest));
+                    let loaded = self.with_database(|trees| trees.load(latest));
                     let _ = answer.send(loaded);
                 }
                 CacheCommand::Store(image, mark) => {
@@ -250,10 +250,10 @@ impl CacheWorker {
         self.close();
     }
 
-    /// Has sled close its files, which may cause a panic.
+    /// Closes the database. sled may panic while it closes its files.
     fn close(&mut self) {
-        let trees = self.trees.take();
-        let _ = guarded(|| {
+        let trees = self.database.take();
+        let _ = catch_sled_panic(|| {
             drop(trees);
             Ok(())
         });
@@ -262,7 +262,7 @@ impl CacheWorker {
     fn store(&mut self, image: &MetadataImage, mark: BatchMark) -> Result<(), CacheError> {
         let new = self.dir.with_extension("new");
         remove(&new)?;
-        if let Err(reason) = guarded(|| CacheDatabase::open(&new)?.store(image, mark)) {
+        if let Err(reason) = catch_sled_panic(|| CacheDatabase::open(&new)?.store(image, mark)) {
             // On a full disk the log needs the space.
             remove(&new)?;
             return Err(reason);
@@ -273,17 +273,20 @@ impl CacheWorker {
     }
 
     /// Runs `call` on the database. If it fails, the database is set aside, and the error mentions that.
-    fn with_trees<T>(&mut self, call: impl FnOnce(&CacheDatabase) -> Result<T, CacheError>) -> Result<T, CacheError> {
-        if self.trees.is_none() {
-            self.trees = open_or_rebuild(&self.dir).0;
+    fn with_database<T>(
+        &mut self,
+        call: impl FnOnce(&CacheDatabase) -> Result<T, CacheError>,
+    ) -> Result<T, CacheError> {
+        if self.database.is_none() {
+            self.database = open_or_rebuild(&self.dir).0;
         }
-        let trees = self.trees.as_ref().ok_or_else(|| CacheError::new("there is no cache"))?;
-        match guarded(|| call(trees)) {
+        let trees = self.database.as_ref().ok_or_else(|| CacheError::new("there is no cache"))?;
+        match catch_sled_panic(|| call(trees)) {
             Ok(value) => Ok(value),
             Err(reason) => {
                 self.close();
                 let (trees, trouble) = rebuild(&self.dir, &reason);
-                self.trees = trees;
+                self.database = trees;
                 Err(trouble.map_or(reason, CacheError::new))
             }
         }

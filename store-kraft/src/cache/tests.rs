@@ -61,7 +61,7 @@ fn many_images_take_no_more_room_than_one() {
     let stored = image(3_000, 10);
     let mut first = None;
     for _ in 0..60 {
-        cache.usable.store(-1, Ordering::Relaxed);
+        cache.cached_end_offset.store(-1, Ordering::Relaxed);
         cache.store(stored.clone(), MARK);
         if first.is_none() {
             assert!(load(&cache).unwrap().is_some());

@@ -13,7 +13,7 @@ use super::{BatchMark, CachedImage};
 use crate::codec::{self, ByteBlob, ValueKind};
 
 /// The key that describes the values. It is written last: without it there is no image.
-const PRESENT: &[u8] = b"present";
+const HEADER_KEY: &[u8] = b"present";
 /// The maximum size of the records in a value, except for a single larger record, because sled stores values from about
 /// 128 KiB on separately.
 const VALUE_BYTES: usize = 64 * 1024;
@@ -51,20 +51,22 @@ impl CacheDatabase {
         Ok(Self { database: config.open().map_err(CacheError::new)? })
     }
 
-    fn present(&self) -> Result<Option<CacheHeader>, CacheError> {
-        let Some(bytes) = self.database.get(PRESENT).map_err(CacheError::new)? else { return Ok(None) };
-        unseal(ValueKind::CachePosition, &bytes).map(Some)
+    fn read_header(&self) -> Result<Option<CacheHeader>, CacheError> {
+        let Some(bytes) = self.database.get(HEADER_KEY).map_err(CacheError::new)? else { return Ok(None) };
+        decode_with_checksum(ValueKind::CachePosition, &bytes).map(Some)
     }
 
     /// The stored image, unless there is none or it ends after `latest` (exclusive end).
     pub(super) fn load(&self, latest: Offset) -> Result<Option<CachedImage>, CacheError> {
-        let Some(present) = self.present()?.filter(|present| present.end_offset <= latest.0) else { return Ok(None) };
+        let Some(present) = self.read_header()?.filter(|present| present.end_offset <= latest.0) else {
+            return Ok(None);
+        };
         let mut delta = MetadataDelta::new(&MetadataImage::empty());
         for number in 0..present.values {
             let bytes = self.database.get(number.to_be_bytes()).map_err(CacheError::new)?;
             let bytes =
                 bytes.ok_or_else(|| CacheError::new(format!("value {number} of {} is missing", present.values)))?;
-            let value: CacheValue = unseal(ValueKind::CacheValue, &bytes)?;
+            let value: CacheValue = decode_with_checksum(ValueKind::CacheValue, &bytes)?;
             for frame in value.frames {
                 let record = VersionedRecord::decode(&frame.0).map_err(CacheError::new)?;
                 delta.replay(&record.record).map_err(CacheError::new)?;
@@ -83,7 +85,9 @@ impl CacheDatabase {
             if value.frames.is_empty() {
                 return Ok(());
             }
-            self.database.insert(values.to_be_bytes(), seal(ValueKind::CacheValue, value)?).map_err(CacheError::new)?;
+            self.database
+                .insert(values.to_be_bytes(), encode_with_checksum(ValueKind::CacheValue, value)?)
+                .map_err(CacheError::new)?;
             values += 1;
             value.frames.clear();
             Ok::<_, CacheError>(())
@@ -110,21 +114,23 @@ impl CacheDatabase {
             batch_crc: mark.1,
         };
         self.database.flush().map_err(CacheError::new)?;
-        self.database.insert(PRESENT, seal(ValueKind::CachePosition, &present)?).map_err(CacheError::new)?;
+        self.database
+            .insert(HEADER_KEY, encode_with_checksum(ValueKind::CachePosition, &present)?)
+            .map_err(CacheError::new)?;
         self.database.flush().map_err(CacheError::new)?;
         Ok(())
     }
 }
 
 /// Encodes a value with its checksum in front, because sled checks its own only when it reads a page from disk.
-fn seal<T: Serialize>(kind: ValueKind, value: &T) -> Result<Vec<u8>, CacheError> {
+fn encode_with_checksum<T: Serialize>(kind: ValueKind, value: &T) -> Result<Vec<u8>, CacheError> {
     let encoded = codec::encode(kind, value).map_err(CacheError::new)?;
     let mut bytes = crc32c::crc32c(&encoded).to_be_bytes().to_vec();
     bytes.extend(encoded);
     Ok(bytes)
 }
 
-fn unseal<T: serde::de::DeserializeOwned>(kind: ValueKind, bytes: &[u8]) -> Result<T, CacheError> {
+fn decode_with_checksum<T: serde::de::DeserializeOwned>(kind: ValueKind, bytes: &[u8]) -> Result<T, CacheError> {
     let (stored, encoded) = bytes.split_first_chunk::<4>().ok_or_else(|| CacheError::new("a value is cut off"))?;
     if *stored != crc32c::crc32c(encoded).to_be_bytes() {
         return Err(CacheError::new("a value's checksum is wrong"));

@@ -10,7 +10,7 @@ use metadata_core::id::Offset;
 use metadata_core::log::{FetchOutcome, FollowerEnd, ObservedLog, SnapshotPiece, VoterState};
 
 use super::KraftLog;
-use crate::fetch::{FollowerPosition, is_within, locate_follower};
+use crate::fetch::{FollowerPosition, is_prefix_by_epochs, locate_follower};
 use crate::log::SnapshotId;
 use crate::log::read::read_bytes;
 use crate::log::snapshot::list_snapshots;
@@ -28,7 +28,7 @@ impl ObservedLog for KraftLog {
                     let view = view.borrow();
                     (view.extent.clone(), view.start)
                 };
-                let within = is_within(&extent, start, follower);
+                let within = is_prefix_by_epochs(&extent, start, follower);
                 let snapshots = if within { Vec::new() } else { list_snapshots(&dir)? };
                 match locate_follower(&extent, start, &snapshots, follower) {
                     FollowerPosition::Diverging { epoch, end_offset } => {
@@ -72,7 +72,7 @@ impl ObservedLog for KraftLog {
                 id: member.id,
                 directory_id: member.directory_id,
                 end_offset: member.end_offset,
-                silent: member.silent,
+                since_last_message: member.silent,
             })
             .collect()
     }

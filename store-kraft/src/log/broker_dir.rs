@@ -22,7 +22,7 @@ pub const BACKUP: &str = "meta.properties.zk-backup";
 pub(super) const PARTITION_METADATA: &str = "partition.metadata";
 
 /// Kafka's suffixes for logs that are no longer in use, or not yet (`LocalLog.scala`, `UnifiedLog.scala`).
-const MARKS: [&str; 3] = ["-delete", "-future", "-stray"];
+const INACTIVE_LOG_SUFFIXES: [&str; 3] = ["-delete", "-future", "-stray"];
 
 /// The content of a log directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub struct BrokerDir {
     pub path: PathBuf,
     /// The content of its `meta.properties`; `None` if the file does not exist.
     pub properties: Option<(MetaPropertiesVersion, MetaProperties)>,
-    /// The process that uses it, for messages.
+    /// The process that holds its lock, for error messages.
     pub held_by: Option<String>,
     /// Its replicas, sorted by name.
     pub replicas: Vec<ReplicaDir>,
@@ -72,7 +72,7 @@ impl BrokerDir {
             let entry = entry.context("list", path)?;
             let name = entry.file_name().to_string_lossy().into_owned();
             if entry.path().is_dir() {
-                let is_replica = replica_of(&name).is_some();
+                let is_replica = parse_replica_dir_name(&name).is_some();
                 let topic_id = if is_replica { read_topic_id(&entry.path().join(PARTITION_METADATA))? } else { None };
                 directories.push((name, topic_id));
             }
@@ -100,9 +100,9 @@ impl BrokerDir {
         for (name, topic_id) in directories {
             if name == PARTITION_DIR && is_of_metadata_topic(topic_id) {
                 dir.has_metadata_log = true;
-            } else if MARKS.iter().any(|mark| name.ends_with(mark)) {
+            } else if INACTIVE_LOG_SUFFIXES.iter().any(|mark| name.ends_with(mark)) {
                 dir.marked.push(name.to_owned());
-            } else if let Some((topic, partition)) = replica_of(name) {
+            } else if let Some((topic, partition)) = parse_replica_dir_name(name) {
                 dir.replicas.push(ReplicaDir { topic: topic.to_owned(), partition, topic_id });
             }
         }
@@ -136,7 +136,7 @@ fn is_of_metadata_topic(id: Option<TopicId>) -> bool {
 }
 
 /// Topic and partition from a directory's name: for example, `a-b-7` is partition 7 of `a-b`.
-fn replica_of(name: &str) -> Option<(&str, PartitionId)> {
+fn parse_replica_dir_name(name: &str) -> Option<(&str, PartitionId)> {
     let (topic, partition) = name.rsplit_once('-')?;
     let number: i32 = partition.parse().ok().filter(|number| *number >= 0)?;
     // Kafka never writes numbers like `+7` or `007`.
@@ -192,7 +192,7 @@ pub fn convert(dir: &Path, node_id: NodeId, cluster_id: &str, directory_id: Dire
     if found.cluster_id.is_empty() {
         cluster_id.clone_into(&mut found.cluster_id);
     }
-    found.expect(&path, node_id, cluster_id)?;
+    found.check_owner(&path, node_id, cluster_id)?;
     if version == MetaPropertiesVersion::V1 && found.directory_id.is_some() {
         return Ok(());
     }
@@ -266,7 +266,7 @@ mod tests {
             ("orders-99999999999", None),
         ] {
             let expected = expected.map(|(topic, number)| (topic, PartitionId(number)));
-            assert_eq!(replica_of(name), expected, "{name}");
+            assert_eq!(parse_replica_dir_name(name), expected, "{name}");
         }
     }
 

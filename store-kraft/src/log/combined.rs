@@ -60,7 +60,7 @@ fn remove_unused_log(dir: &Path, _: &DirectoryLock) -> Result<()> {
 /// Writes a metadata log that begins with `image` as its snapshot, in place of one that was never used.
 ///
 /// # Errors
-/// As [`remove_metadata_log`] and [`write_whole`](super::write_whole).
+/// As [`remove_metadata_log`] and [`write_full_directory`](super::write_full_directory).
 pub fn write_metadata_log(dir: &Path, image: &MetadataImage) -> Result<()> {
     let (version, lock) = (check_image(image)?, DirectoryLock::take(dir)?);
     remove_unused_log(dir, &lock)?;

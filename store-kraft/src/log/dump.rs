@@ -144,7 +144,7 @@ impl LogDump {
                 self.current = None;
                 continue;
             };
-            return Ok(Some(match sequence.take(batch.header()) {
+            return Ok(Some(match sequence.check_and_advance(batch.header()) {
                 Ok(()) => DumpItem::Batch(dump_batch(file, position, &batch)),
                 Err(reason) => {
                     // The batch itself is valid, so continue after it, from the place that its header contains.

@@ -35,11 +35,11 @@ const BEGUN: &str = "meta.properties.begun";
 pub enum DirectoryOccupancy {
     /// Nothing: the directory is empty or does not exist.
     Free,
-    /// The remains of an interrupted [`write_whole`], which can be run again.
+    /// The remains of an interrupted [`write_full_directory`], which can be run again.
     Begun,
     /// A formatted directory.
     Formatted(MetaProperties),
-    /// Something else, with one of the names.
+    /// Other content, with the name of one of its entries.
     Foreign(String),
 }
 
@@ -61,8 +61,8 @@ pub fn occupancy(dir: &Path) -> Result<DirectoryOccupancy> {
     Ok(foreign.map_or(DirectoryOccupancy::Begun, DirectoryOccupancy::Foreign))
 }
 
-/// The files that [`write_whole`] writes for an image at `position`, relative to the directory.
-pub fn files_of_whole(position: Position) -> Vec<PathBuf> {
+/// The files that [`write_full_directory`] writes for an image at `position`, relative to the directory.
+pub fn list_full_directory_files(position: Position) -> Vec<PathBuf> {
     let partition = Path::new(PARTITION_DIR);
     vec![
         META_PROPERTIES.into(),
@@ -80,7 +80,7 @@ pub fn files_of_whole(position: Position) -> Vec<PathBuf> {
 /// `Invalid`: the directory is not free, the image's position is that of an empty log, or its metadata version can't
 /// represent it. `Unavailable`: it can't be written, or another process uses it. `Corrupt`: what was read back differs
 /// from what was written.
-pub fn write_whole(dir: &Path, properties: &MetaProperties, image: &MetadataImage) -> Result<()> {
+pub fn write_full_directory(dir: &Path, properties: &MetaProperties, image: &MetadataImage) -> Result<()> {
     write_on(&FileSystem::default(), dir, properties, image)
 }
 
@@ -203,7 +203,7 @@ mod tests {
     }
 
     fn bytes(dir: &Path, image: &MetadataImage) -> Vec<Vec<u8>> {
-        files_of_whole(image.position()).iter().map(|file| fs::read(dir.join(file)).unwrap()).collect()
+        list_full_directory_files(image.position()).iter().map(|file| fs::read(dir.join(file)).unwrap()).collect()
     }
 
     #[test]
@@ -212,11 +212,11 @@ mod tests {
         let image = image(3000);
         let [one, other] = ["one", "other"].map(|name| outer.path().join(name));
         for dir in [&one, &other] {
-            write_whole(dir, &properties(), &image).unwrap();
+            write_full_directory(dir, &properties(), &image).unwrap();
         }
         assert_eq!(bytes(&one, &image), bytes(&other, &image));
         assert_eq!(occupancy(&one).unwrap(), DirectoryOccupancy::Formatted(properties()));
-        let snapshot = one.join(&files_of_whole(image.position())[3]);
+        let snapshot = one.join(&list_full_directory_files(image.position())[3]);
         for path in [&snapshot, &one] {
             let mut records = 0;
             for item in LogDump::open(path).unwrap() {
@@ -254,7 +254,7 @@ mod tests {
             fs::create_dir_all(dir.join(PARTITION_DIR)).unwrap();
             fs::write(dir.join(PARTITION_DIR).join("00000000000000000001-0000000001.checkpoint.part"), "x").unwrap();
             fs::write(dir.join(BEGUN), "").unwrap();
-            write_whole(&dir, &properties(), &image).unwrap();
+            write_full_directory(&dir, &properties(), &image).unwrap();
             assert_eq!(bytes(&dir, &image).len(), 4);
             assert_eq!(fs::read_dir(dir.join(PARTITION_DIR)).unwrap().count(), 2);
             room += 41;
@@ -275,20 +275,22 @@ mod tests {
                 fs::write(dir.join(BEGUN), "").unwrap();
             }
             assert_eq!(occupancy(dir).unwrap(), DirectoryOccupancy::Foreign(name.to_owned()));
-            let refused = write_whole(dir, &properties(), &image(1)).unwrap_err();
+            let refused = write_full_directory(dir, &properties(), &image(1)).unwrap_err();
             assert!(refused.to_string().contains(name), "{refused}");
             fs::remove_file(dir.join(name)).unwrap();
             let _ = fs::remove_file(dir.join(BEGUN));
         }
-        write_whole(dir, &properties(), &image(1)).unwrap();
-        assert!(write_whole(dir, &properties(), &image(1)).unwrap_err().to_string().contains("formatted already"));
+        write_full_directory(dir, &properties(), &image(1)).unwrap();
+        assert!(
+            write_full_directory(dir, &properties(), &image(1)).unwrap_err().to_string().contains("formatted already")
+        );
     }
 
     #[test]
     fn an_image_of_nowhere_is_refused() {
         let outer = tempfile::tempdir().unwrap();
-        let nowhere = image(1).at(Position::START, TimestampMs(0));
-        let refused = write_whole(outer.path(), &properties(), &nowhere).unwrap_err();
+        let nowhere = image(1).with_position(Position::START, TimestampMs(0));
+        let refused = write_full_directory(outer.path(), &properties(), &nowhere).unwrap_err();
         assert_eq!(refused.kind(), ErrorKind::Invalid);
         assert_eq!(fs::read_dir(outer.path()).unwrap().count(), 0, "nothing was written");
     }

@@ -36,7 +36,7 @@ pub use combined::{
 };
 pub use damage::{FileDamage, FormatError};
 pub use dump::{DumpItem, DumpedBatch, DumpedRecord, LogDump, RecordContent, UnknownRecord, UnreadableRecord};
-pub use full_directory::{DirectoryOccupancy, files_of_whole, occupancy, write_whole};
+pub use full_directory::{DirectoryOccupancy, list_full_directory_files, occupancy, write_full_directory};
 pub use lock::DirectoryLock;
 pub use metadata_core::log::SnapshotId;
 pub use properties::{MetaProperties, MetaPropertiesVersion};

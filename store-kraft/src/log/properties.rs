@@ -36,7 +36,7 @@ impl MetaProperties {
     /// migrated broker keeps.
     ///
     /// # Errors
-    /// `Corrupt` names what is missing or wrong; `Unavailable`: it can't be read.
+    /// `Corrupt`: a property is missing or malformed; `Unavailable`: it can't be read.
     pub fn read(path: &Path) -> Result<Option<Self>> {
         Ok(Self::read_versioned(path)?.map(|(_, properties)| properties))
     }
@@ -107,7 +107,7 @@ impl MetaProperties {
     ///
     /// # Errors
     /// `Invalid` names both owners.
-    pub fn expect(&self, path: &Path, node_id: NodeId, cluster_id: &str) -> Result<()> {
+    pub fn check_owner(&self, path: &Path, node_id: NodeId, cluster_id: &str) -> Result<()> {
         let refuse = |what: &str, found: &dyn std::fmt::Display, wanted: &dyn std::fmt::Display| {
             let path = path.display();
             let message = format!(
@@ -197,10 +197,10 @@ mod tests {
     fn another_clusters_or_nodes_directory_is_refused_by_name() {
         let found = MetaProperties { node_id: NodeId(1), cluster_id: "ours".into(), directory_id: None };
         let path = Path::new("/data/meta.properties");
-        found.expect(path, NodeId(1), "ours").unwrap();
-        let error = found.expect(path, NodeId(1), "theirs").unwrap_err();
+        found.check_owner(path, NodeId(1), "ours").unwrap();
+        let error = found.check_owner(path, NodeId(1), "theirs").unwrap_err();
         assert!(error.to_string().contains("cluster id ours, not to cluster id theirs"), "{error}");
-        let error = found.expect(path, NodeId(2), "ours").unwrap_err();
+        let error = found.check_owner(path, NodeId(2), "ours").unwrap_err();
         assert!(error.to_string().contains("node id 1, not to node id 2"), "{error}");
         assert_eq!(error.kind(), ErrorKind::Invalid);
     }

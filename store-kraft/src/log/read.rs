@@ -32,7 +32,7 @@ impl LogReader {
 
     /// The next batch, or `None` at the end.
     pub(crate) fn read_batch(&mut self) -> Result<Option<LogBatch>, LogError> {
-        self.take(|batch| {
+        self.map_next_batch(|batch| {
             let header = *batch.header();
             let records = match header.control {
                 true => check_control(batch).map(|()| Vec::new()),
@@ -49,7 +49,10 @@ impl LogReader {
     }
 
     /// Applies `of` to the next batch; `None` at the end. An error of `of` is reported as damage.
-    fn take<T>(&mut self, of: impl Fn(&RecordBatch<'_>) -> Result<T, FormatError>) -> Result<Option<T>, LogError> {
+    fn map_next_batch<T>(
+        &mut self,
+        of: impl Fn(&RecordBatch<'_>) -> Result<T, FormatError>,
+    ) -> Result<Option<T>, LogError> {
         loop {
             let expected = self.sequence.next;
             if expected >= self.end {
@@ -77,7 +80,7 @@ impl LogReader {
             if header.base_offset < expected {
                 return Err(LogError::InsideBatch { from: expected, base: header.base_offset });
             }
-            return match self.sequence.take(&header).and_then(|()| of(&batch)) {
+            return match self.sequence.check_and_advance(&header).and_then(|()| of(&batch)) {
                 Ok(taken) => Ok(Some(taken)),
                 Err(reason) => Err(damage(reason.to_string()).into()),
             };
@@ -128,7 +131,7 @@ pub(crate) fn read_bytes(
     loop {
         let room = bytes_max.saturating_sub(bytes.len());
         let first = bytes.is_empty();
-        let next = reader.take(|batch| {
+        let next = reader.map_next_batch(|batch| {
             let fits = first || batch.bytes().len() <= room;
             Ok(fits.then(|| (batch.bytes().to_vec(), batch.header().end_offset())))
         });

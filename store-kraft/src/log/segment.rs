@@ -109,7 +109,7 @@ impl BatchSequence {
     }
 
     /// Accepts the next batch, or returns what is wrong with its place.
-    pub(crate) fn take(&mut self, header: &BatchHeader) -> Result<(), FormatError> {
+    pub(crate) fn check_and_advance(&mut self, header: &BatchHeader) -> Result<(), FormatError> {
         if header.base_offset != self.next {
             return Err(FormatError::new(format!(
                 "the batch starts at offset {}, but {} was expected",

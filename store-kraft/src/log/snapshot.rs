@@ -189,7 +189,7 @@ impl SnapshotReader {
         let mut sequence = BatchSequence::starting_at(Offset(0));
         let damage = |reason: String| FileDamage { file: path.to_owned(), position: 0, offset: None, reason };
         let batch = file.read_batch(None)?.ok_or_else(|| damage("the file is empty".to_owned()))?;
-        sequence.take(batch.header()).map_err(|error| damage(error.to_string()))?;
+        sequence.check_and_advance(batch.header()).map_err(|error| damage(error.to_string()))?;
         check_control(&batch).map_err(|error| damage(error.to_string()))?;
         let first = batch.records().next().and_then(Result::ok).and_then(|record| record.control());
         let last_contained = match first {
@@ -227,7 +227,7 @@ impl SnapshotReader {
             if self.complete {
                 return Err(damage("a batch follows the footer".to_owned()).into());
             }
-            self.sequence.take(batch.header()).map_err(|error| damage(error.to_string()))?;
+            self.sequence.check_and_advance(batch.header()).map_err(|error| damage(error.to_string()))?;
             if batch.header().control {
                 check_control(&batch).map_err(|error| damage(error.to_string()))?;
                 self.complete = batch.records().flatten().any(|record| is_footer(&record));

@@ -17,7 +17,7 @@ use super::epochs::EpochCheckpoint;
 use super::segment::BatchReader;
 use super::snapshot::{SnapshotReader, SnapshotWriter, list_snapshots, remove_unfinished, write_snapshot};
 use super::writer::{KnownLogState, LogTruncation, SegmentWriter};
-use crate::batch::{BatchBuilder, BatchHeader, HEADER_LEN, RecordBatch, place};
+use crate::batch::{BatchBuilder, BatchHeader, HEADER_LEN, RecordBatch, set_offset_and_epoch};
 use crate::disk::FileSystem;
 
 const TIME: TimestampMs = TimestampMs(1_700_000_000_000);
@@ -524,7 +524,7 @@ proptest! {
         for (records, step) in sizes {
             epoch += step;
             let mut bytes = batch(0, 0, records);
-            place(&mut bytes, log.end(), KRaftLeaderEpoch(epoch));
+            set_offset_and_epoch(&mut bytes, log.end(), KRaftLeaderEpoch(epoch));
             log.append(&BatchHeader::parse(&bytes).unwrap(), &bytes).unwrap();
             expected.extend(bytes);
         }

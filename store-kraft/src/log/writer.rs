@@ -112,7 +112,7 @@ pub(crate) struct SegmentWriter {
     segments: Arc<LogSegments>,
     epochs: EpochCheckpoint,
     /// When each epoch began, according to the LeaderChange batches in the log.
-    began: BTreeMap<KRaftLeaderEpoch, TimestampMs>,
+    epoch_start_times: BTreeMap<KRaftLeaderEpoch, TimestampMs>,
     start: Offset,
     end: Offset,
     synced: Offset,
@@ -145,7 +145,7 @@ impl SegmentWriter {
             segment_bytes,
             segments: Arc::default(),
             epochs: EpochCheckpoint::default(),
-            began: BTreeMap::new(),
+            epoch_start_times: BTreeMap::new(),
             start,
             end: start,
             synced: start,
@@ -199,7 +199,7 @@ impl SegmentWriter {
             let header = *batch.header();
             let damage = |reason| FileDamage { file: path.clone(), position, offset: Some(sequence.next), reason };
             let mut after = *sequence;
-            after.take(&header).map_err(|error| damage(error.to_string()))?;
+            after.check_and_advance(&header).map_err(|error| damage(error.to_string()))?;
             // The checksum does not cover the epoch.
             let epoch = kept.epochs.epoch_before(header.base_offset.plus(1));
             if epoch != Some(header.epoch) {
@@ -237,8 +237,8 @@ impl SegmentWriter {
     }
 
     /// When each epoch began, if the log still contains its first batch.
-    pub(crate) fn began(&self) -> &BTreeMap<KRaftLeaderEpoch, TimestampMs> {
-        &self.began
+    pub(crate) fn epoch_start_times(&self) -> &BTreeMap<KRaftLeaderEpoch, TimestampMs> {
+        &self.epoch_start_times
     }
 
     /// Records a batch. The first batch of an epoch is its LeaderChange, the epoch's only control batch.
@@ -248,7 +248,7 @@ impl SegmentWriter {
         if is_new {
             self.forget_epochs();
             if header.control {
-                self.began.insert(header.epoch, header.timestamp);
+                self.epoch_start_times.insert(header.epoch, header.timestamp);
             }
         }
     }
@@ -256,7 +256,7 @@ impl SegmentWriter {
     /// Removes the start times of epochs that are no longer in the log.
     fn forget_epochs(&mut self) {
         let epochs = self.epochs.as_slice();
-        self.began.retain(|began, _| epochs.iter().any(|(epoch, _)| epoch == began));
+        self.epoch_start_times.retain(|began, _| epochs.iter().any(|(epoch, _)| epoch == began));
     }
 
     /// The first offset of the log (inclusive).
@@ -378,7 +378,7 @@ impl SegmentWriter {
         self.replaced = self.segments.with(|segments| segments.drain(..).map(|segment| segment.base).collect());
         let offset = position.end_offset;
         self.epochs = EpochCheckpoint::default();
-        self.began.clear();
+        self.epoch_start_times.clear();
         if offset > Offset::ZERO {
             self.epochs.observe(position.epoch, offset);
         }
@@ -401,7 +401,7 @@ fn find_first_flaw(reader: &mut BatchReader, mut sequence: BatchSequence) -> Res
         match reader.read_batch(Some(sequence.next)) {
             Ok(None) => return Ok(None),
             Ok(Some(batch)) => {
-                if let Err(reason) = sequence.take(batch.header()) {
+                if let Err(reason) = sequence.check_and_advance(batch.header()) {
                     return Ok(Some(FileDamage {
                         file,
                         position,

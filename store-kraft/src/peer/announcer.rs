@@ -24,7 +24,7 @@ use crate::quorum::types::MemberAddress;
 use crate::quorum::view::AppliedView;
 
 /// How often each controller sends its announcement to all others.
-const EVERY: Duration = Duration::from_secs(1);
+const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// This controller's own announcement, parts of which change at run time. Clones belong to the same controller.
 #[derive(Clone)]
@@ -64,7 +64,7 @@ impl PeerAnnouncer for OwnAnnouncement {
         }
     }
 
-    fn taken_before(&self) -> Option<PropagationProgress> {
+    fn previous_leader_progress(&self) -> Option<PropagationProgress> {
         self.taken().clone()
     }
 }
@@ -84,7 +84,7 @@ impl AnnouncementSource {
         let position = self.view.borrow().image.position();
         let active = self.leadership.borrow().active;
         let hold = self.held.borrow().filter(|_| active);
-        let taken = self.announcement.taken_before().filter(|_| active);
+        let taken = self.announcement.previous_leader_progress().filter(|_| active);
         PeerAnnouncement::new(&self.announcement.now(), position, hold, taken)
     }
 
@@ -104,7 +104,7 @@ impl AnnouncementSource {
 
 /// Sends this controller's announcement to all members, again and again. Never returns.
 pub(crate) async fn announce(dialer: Arc<PeerDialer>, announcing: Arc<AnnouncementSource>) {
-    let mut every = tokio::time::interval(EVERY);
+    let mut every = tokio::time::interval(ANNOUNCE_INTERVAL);
     every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut asked = JoinSet::new();
     loop {
@@ -124,7 +124,7 @@ async fn send_announcements(
     member: MemberAddress,
 ) {
     let request = PeerRequest::Announce(announcing.now());
-    match timeout(EVERY, dialer.call(id, &member, &request)).await {
+    match timeout(ANNOUNCE_INTERVAL, dialer.call(id, &member, &request)).await {
         Ok(Ok((PeerResponse::Announce(announced), incarnation))) => {
             announcing.follow_leader_hold(id, &announced);
             dialer.roster().note_announcement(id, incarnation, announced);
@@ -143,7 +143,7 @@ pub(crate) struct QuorumControllers {
     /// `None` in a quorum of one without peers.
     pub(crate) roster: Option<Arc<PeerRoster>>,
     pub(crate) health: LogHealth,
-    pub(crate) told: Option<BTreeMap<NodeId, Option<ControllerAnnouncement>>>,
+    pub(crate) last_reported: Option<BTreeMap<NodeId, Option<ControllerAnnouncement>>>,
 }
 
 impl QuorumControllers {
@@ -175,8 +175,8 @@ impl ControllerWatch for QuorumControllers {
                 news.mark_unchanged();
             }
             let now = self.now();
-            if !now.is_empty() && self.told.as_ref() != Some(&now) {
-                self.told = Some(now.clone());
+            if !now.is_empty() && self.last_reported.as_ref() != Some(&now) {
+                self.last_reported = Some(now.clone());
                 return Ok(now);
             }
             let heard = async {
@@ -191,7 +191,7 @@ impl ControllerWatch for QuorumControllers {
                 _ = heard => {}
                 _ = self.health.wait() => {}
                 // Announcements expire after some time.
-                () = tokio::time::sleep(EVERY) => {}
+                () = tokio::time::sleep(ANNOUNCE_INTERVAL) => {}
             }
         }
     }

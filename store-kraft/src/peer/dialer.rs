@@ -52,7 +52,7 @@ impl PeerDialer {
     ) -> Result<(PeerResponse, u64), PeerError> {
         let (answer, incarnation) = self.exchange(target, member, request).await?;
         check_answer(request, &answer)
-            .map_err(|flaw| PeerError::Nonsense { address: member.address.clone(), reason: flaw.to_string() })?;
+            .map_err(|flaw| PeerError::InvalidResponse { address: member.address.clone(), reason: flaw.to_string() })?;
         Ok((answer, incarnation))
     }
 
@@ -79,7 +79,7 @@ impl PeerDialer {
     ///
     /// # Errors
     /// As [`Self::call`].
-    pub(crate) async fn meet(
+    pub(crate) async fn probe_directory_id(
         &self,
         target: NodeId,
         address: &str,
@@ -88,11 +88,11 @@ impl PeerDialer {
         let request = encode(request)?;
         let mut link = self.dial(target, &MemberAddress::at(address)).await?;
         link.call(&request).await?;
-        Ok(link.found.directory_id.map(|bytes| DirectoryId(Uuid::from_bytes(bytes))))
+        Ok(link.introduction.directory_id.map(|bytes| DirectoryId(Uuid::from_bytes(bytes))))
     }
 
     fn answered(&self, target: NodeId, link: PeerLink, answer: PeerResponse) -> (PeerResponse, u64) {
-        let incarnation = link.found.incarnation;
+        let incarnation = link.introduction.incarnation;
         self.roster.note_contact(target, incarnation);
         let mut idle = self.idle.lock();
         let kept = idle.entry(target).or_default();

@@ -27,9 +27,11 @@ pub fn read_peer_message(message: &[u8]) {
     let check = RequestCheck { sender: NodeId(3000), own_term: 1 };
     match decode(ValueKind::PeerRequest, message) {
         Some(PeerRequest::Append { vote, prev, committed, entries }) => {
-            drop(append_request(vote, prev, committed, &entries).map(|request| check.append(&request)));
+            drop(append_request(vote, prev, committed, &entries).map(|request| check.check_append_request(&request)));
         }
-        Some(PeerRequest::Vote(request) | PeerRequest::PreVote(request)) => _ = check.vote(&request.into()),
+        Some(PeerRequest::Vote(request) | PeerRequest::PreVote(request)) => {
+            _ = check.check_vote_request(&request.into())
+        }
         Some(PeerRequest::Snapshot(chunk)) => _ = check.check_leader(chunk.vote, chunk.meta.last),
         Some(PeerRequest::Transfer { vote, last, .. }) => _ = check.check_leader(vote, last),
         Some(PeerRequest::Announce(announced)) => drop((announced.announcement(), announced.taken())),

@@ -26,15 +26,15 @@ pub(crate) enum PeerError {
     #[error("{address} refuses: {reason}")]
     Refused { address: String, reason: String },
     #[error("this controller refuses {address}: {refusal}")]
-    NotSpokenWith { address: String, refusal: PeerRefusal },
+    RefusedLocally { address: String, refusal: PeerRefusal },
     #[error("the connection to {address} broke: {source}")]
     Broken { address: String, source: io::Error },
     #[error("{address} sent something that is not an answer: {reason}")]
-    Nonsense { address: String, reason: String },
+    InvalidResponse { address: String, reason: String },
     #[error("{address} could not process the request: {reason}")]
     Failed { address: String, reason: String },
     #[error("{address} did not answer within {} s", patience.as_secs())]
-    Silent { address: String, patience: std::time::Duration },
+    TimedOut { address: String, patience: std::time::Duration },
     #[error("the snapshot can't be read: {0}")]
     Snapshot(io::Error),
     #[error("this controller's log has stopped")]
@@ -52,7 +52,7 @@ impl PeerError {
             self,
             Self::Connect { .. }
                 | Self::Refused { .. }
-                | Self::NotSpokenWith { .. }
+                | Self::RefusedLocally { .. }
                 | Self::NoAddress(_)
                 | Self::Stopped
         )
@@ -64,7 +64,7 @@ impl PeerError {
 pub(super) struct PeerLink {
     stream: BoxedStream,
     address: String,
-    pub(super) found: PeerIntroduction,
+    pub(super) introduction: PeerIntroduction,
 }
 
 impl PeerLink {
@@ -81,14 +81,15 @@ impl PeerLink {
         frame::write(&mut stream, &hello).await.map_err(broken)?;
         let welcome = frame::read(&mut stream, HELLO_BYTES_MAX).await.map_err(broken)?;
         let welcome = welcome.ok_or_else(|| broken(io::ErrorKind::UnexpectedEof.into()))?;
-        let nonsense = |error: CodecError| PeerError::Nonsense { address: address.clone(), reason: error.to_string() };
+        let nonsense =
+            |error: CodecError| PeerError::InvalidResponse { address: address.clone(), reason: error.to_string() };
         let found = match codec::decode(ValueKind::Welcome, &welcome).map_err(nonsense)? {
             HandshakeResponse::Accepted(found) => found,
             HandshakeResponse::Refused(reason) => return Err(PeerError::Refused { address, reason }),
         };
         match roster.check_responder(target, &found).await {
-            Ok(()) => Ok(Self { stream, address, found }),
-            Err(refusal) => Err(PeerError::NotSpokenWith { address, refusal }),
+            Ok(()) => Ok(Self { stream, address, introduction: found }),
+            Err(refusal) => Err(PeerError::RefusedLocally { address, refusal }),
         }
     }
 
@@ -100,7 +101,7 @@ impl PeerLink {
         let answer = frame::read(&mut self.stream, MESSAGE_BYTES_MAX).await.map_err(broken)?;
         let answer = answer.ok_or_else(|| broken(io::ErrorKind::UnexpectedEof.into()))?;
         let answer = codec::decode(ValueKind::PeerAnswer, &answer);
-        answer.map_err(|error| PeerError::Nonsense { address: address.clone(), reason: error.to_string() })
+        answer.map_err(|error| PeerError::InvalidResponse { address: address.clone(), reason: error.to_string() })
     }
 }
 

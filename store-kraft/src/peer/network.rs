@@ -67,7 +67,7 @@ impl PeerClient {
         let dialer = self.network.dialer.as_ref().ok_or(PeerError::NoAddress(target))?;
         tokio::select! {
             called = dialer.call(target, &self.member, request) => called.map(|(answer, _)| answer),
-            () = tokio::time::sleep(patience) => Err(PeerError::Silent { address: address(), patience }),
+            () = tokio::time::sleep(patience) => Err(PeerError::TimedOut { address: address(), patience }),
             // Otherwise openraft's task would keep the directory locked until the other side answers.
             _ = self.network.health.wait() => Err(PeerError::Stopped),
         }
@@ -78,7 +78,7 @@ impl PeerClient {
         let address = self.member.address.clone();
         match answer {
             PeerResponse::Failed(reason) => PeerError::Failed { address, reason },
-            _ => PeerError::Nonsense { address, reason: "an answer of another kind".to_owned() },
+            _ => PeerError::InvalidResponse { address, reason: "an answer of another kind".to_owned() },
         }
     }
 

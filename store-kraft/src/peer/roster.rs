@@ -86,7 +86,7 @@ impl RosterState {
 pub(crate) struct PeerRoster {
     own: OwnIdentity,
     state: Mutex<RosterState>,
-    /// The file that stores which controllers were seen first.
+    /// The file that stores the directory id with which each controller was first seen.
     path: PathBuf,
     disk: FileSystem,
     /// Held while that file is written.

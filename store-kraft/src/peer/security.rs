@@ -46,7 +46,7 @@ impl TransportSecurity {
     }
 }
 
-/// What the client of an incoming connection has shown.
+/// The credential that the client of an incoming connection presented.
 pub(super) enum PeerCredential {
     NotRequired,
     #[cfg(feature = "tls")]
@@ -65,7 +65,7 @@ impl PeerCredential {
             #[cfg(feature = "tls")]
             Self::Certificate(certificate) => {
                 let address = address.ok_or(PeerRefusal::NoAddress(id))?;
-                super::tls::names_host(certificate, address).then_some(()).ok_or(PeerRefusal::Certificate(id))
+                super::tls::is_valid_for_address(certificate, address).then_some(()).ok_or(PeerRefusal::Certificate(id))
             }
         }
     }

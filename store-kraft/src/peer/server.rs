@@ -33,7 +33,7 @@ use crate::codec::{self, CodecError, ValueKind};
 use crate::quorum::types::{Raft, RaftVote};
 
 /// The maximum number of connections that have not identified themselves yet.
-const STRANGERS_MAX: usize = 32;
+const PENDING_HANDSHAKES_MAX: usize = 32;
 /// How long a connection may take to identify itself.
 const HELLO_WITHIN: Duration = Duration::from_secs(5);
 /// The maximum number of connections from one controller.
@@ -57,7 +57,7 @@ pub(crate) struct PeerServer {
 
 /// Accepts connections until it is dropped, which ends all of them.
 pub(crate) async fn serve(listener: TcpListener, answering: Arc<PeerServer>) {
-    let strangers = ConnectionSlots::new(STRANGERS_MAX, STRANGERS_MAX);
+    let strangers = ConnectionSlots::new(PENDING_HANDSHAKES_MAX, PENDING_HANDSHAKES_MAX);
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -180,15 +180,15 @@ impl PeerServer {
             PeerRequest::Append { vote, prev, committed, entries } => {
                 let request = append_request(vote, prev, committed, &entries)?;
                 drop(entries);
-                check.append(&request)?;
+                check.check_append_request(&request)?;
                 respond(self.raft.append_entries(request).await)
             }
             PeerRequest::Vote(request) => {
-                check.vote(&request.into())?;
+                check.check_vote_request(&request.into())?;
                 respond(self.raft.vote(request.into()).await)
             }
             PeerRequest::PreVote(request) => {
-                check.vote(&request.into())?;
+                check.check_vote_request(&request.into())?;
                 respond(self.raft.pre_vote(request.into()).await)
             }
             PeerRequest::Transfer { vote, to, last } => {

@@ -42,19 +42,19 @@ impl PeerIdentity {
 
     /// The server's certificate must contain the host in `address`.
     pub(super) async fn connect(&self, tcp: TcpStream, address: &str) -> io::Result<Box<dyn PeerStream>> {
-        Ok(Box::new(self.0.now().connector.connect(parse_host(address)?, tcp).await?))
+        Ok(Box::new(self.0.current().connector.connect(parse_host(address)?, tcp).await?))
     }
 
     /// Returns the stream, and the client's certificate, which one of the authorities has signed.
     pub(super) async fn accept(&self, tcp: TcpStream) -> io::Result<(Box<dyn PeerStream>, CertificateDer<'static>)> {
-        let stream = self.0.now().acceptor.accept(tcp).await?;
+        let stream = self.0.current().acceptor.accept(tcp).await?;
         let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
         Ok((Box::new(stream), certificate.ok_or(io::ErrorKind::PermissionDenied)?))
     }
 }
 
 /// Whether a server with this certificate would be accepted at `address`, `host:port`.
-pub(super) fn names_host(certificate: &CertificateDer<'_>, address: &str) -> bool {
+pub(super) fn is_valid_for_address(certificate: &CertificateDer<'_>, address: &str) -> bool {
     let parsed = ParsedCertificate::try_from(certificate);
     parsed.is_ok_and(|parsed| parse_host(address).is_ok_and(|host| verify_server_name(&parsed, &host).is_ok()))
 }
@@ -72,7 +72,9 @@ impl PeerTls {
     /// `Invalid`, with the file and the reason.
     pub fn check(&self, host: &str) -> Result<()> {
         let TlsConfigs { verifier, chain, .. } = TlsConfigs::read(self)?;
-        let Some((own, signers)) = chain.split_first().filter(|(own, _)| names_host(own, &format!("{host}:0"))) else {
+        let Some((own, signers)) =
+            chain.split_first().filter(|(own, _)| is_valid_for_address(own, &format!("{host}:0")))
+        else {
             return Err(unusable(&self.certificate, format!("its certificate does not name {host}")));
         };
         let verified = verifier.verify_client_cert(own, signers, UnixTime::now());

@@ -33,7 +33,10 @@ pub(super) struct RequestCheck {
 }
 
 impl RequestCheck {
-    pub(super) fn append(self, request: &AppendEntriesRequest<RaftTypes>) -> Result<(), ImplausibleMessage> {
+    pub(super) fn check_append_request(
+        self,
+        request: &AppendEntriesRequest<RaftTypes>,
+    ) -> Result<(), ImplausibleMessage> {
         self.check_vote(&request.vote, true)?;
         let mut previous = request.prev_log_id;
         for id in request.entries.iter().map(|entry| entry.log_id) {
@@ -46,7 +49,7 @@ impl RequestCheck {
         check_log_id(previous, &request.vote).and(check_log_id(request.leader_commit, &request.vote))
     }
 
-    pub(super) fn vote(self, request: &VoteRequest<RaftTypes>) -> Result<(), ImplausibleMessage> {
+    pub(super) fn check_vote_request(self, request: &VoteRequest<RaftTypes>) -> Result<(), ImplausibleMessage> {
         self.check_vote(&request.vote, false).and(check_log_id(request.last_log_id, &request.vote))
     }
 
@@ -62,7 +65,7 @@ impl RequestCheck {
     }
 }
 
-/// Checks an answer, because the controller that has asked adopts its term, and relies on what it says about the log.
+/// Checks an answer, because the requesting controller adopts its term, and relies on what it says about the log.
 pub(super) fn check_answer(request: &PeerRequest, answer: &PeerResponse) -> Result<(), ImplausibleMessage> {
     let (PeerRequest::Append { vote: own, .. }
     | PeerRequest::Vote(StoredVoteRequest { vote: own, .. })
@@ -126,8 +129,11 @@ mod tests {
             let leader = vote(term, 3001, true);
             let append =
                 AppendEntriesRequest { vote: leader, prev_log_id: None, leader_commit: None, entries: Vec::new() };
-            let mut results =
-                vec![CHECK.vote(&candidate), CHECK.append(&append), CHECK.check_leader((&leader).into(), None)];
+            let mut results = vec![
+                CHECK.check_vote_request(&candidate),
+                CHECK.check_append_request(&append),
+                CHECK.check_leader((&leader).into(), None),
+            ];
 
             let (asked, vote) =
                 (PeerRequest::Vote((&VoteRequest::new(vote(5, 3000, false), None)).into()), (&leader).into());
@@ -163,7 +169,7 @@ mod tests {
                     .map(|id| RaftEntry { log_id: log_id(*id), payload: EntryPayload::Blank })
                     .collect(),
             };
-            assert_eq!(CHECK.append(&request), expected, "{vote}, {previous:?}, {entries:?}");
+            assert_eq!(CHECK.check_append_request(&request), expected, "{vote}, {previous:?}, {entries:?}");
         }
     }
 }

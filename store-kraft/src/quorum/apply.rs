@@ -23,7 +23,7 @@ use metadata_core::record::{LeaderChangeMessage, LeaderChangeVoter, VersionedRec
 
 use super::proposal::{ApplyOutcome, BatchRefusal, ProposedBatch, ProposedTxn, RaftProposal};
 use super::types::{LogId, RaftEntry, RaftPayload, StoredMembership};
-use crate::batch::{BatchBuilder, BatchHeader, RecordBatch, place};
+use crate::batch::{BatchBuilder, BatchHeader, RecordBatch, set_offset_and_epoch};
 use crate::disk::DiskError;
 use crate::log::damage::LogError;
 use crate::log::snapshot::decode_records;
@@ -41,7 +41,7 @@ pub(crate) enum ApplyError {
     #[error(transparent)]
     Entry(#[from] EntryError),
     #[error(transparent)]
-    Sealed(#[from] crate::sealed_file::SealError),
+    Sealed(#[from] crate::sealed_file::ChecksummedFileError),
     #[error("the leader's first entry can't become a batch: {0}")]
     LeaderChange(#[from] crate::batch::BuildError),
     #[error("the leader's first entry is refused: {0}")]
@@ -257,16 +257,16 @@ impl StateMachine {
     fn apply_batch(
         &mut self,
         log_id: LogId,
-        decided: i32,
+        proposed_epoch: i32,
         number: usize,
         proposed: &ProposedBatch,
     ) -> Result<Result<Position, BatchRefusal>, ApplyError> {
         let term = log_id.leader_id.term;
-        if i64::from(decided) != i64::try_from(term).unwrap_or(i64::MAX) || !self.has_started(term) {
+        if i64::from(proposed_epoch) != i64::try_from(term).unwrap_or(i64::MAX) || !self.has_started(term) {
             let present = self.image().position().epoch.0;
-            return Ok(Err(BatchRefusal::Epoch { decided, present }));
+            return Ok(Err(BatchRefusal::Epoch { decided: proposed_epoch, present }));
         }
-        let records = match admissible(epoch_of(term), proposed) {
+        let records = match decode_and_validate(epoch_of(term), proposed) {
             Ok(records) => records,
             Err(refusal) => return Ok(Err(refusal)),
         };
@@ -276,10 +276,10 @@ impl StateMachine {
         }
         match proposed.txn {
             ProposedTxn::None => {
-                let bytes = self.placed(proposed, epoch_of(term));
+                let bytes = self.with_offset_and_epoch(proposed, epoch_of(term));
                 Ok(self.write(&bytes, &records)?.map(|header| end_of(&header)))
             }
-            ProposedTxn::Begin => Ok(self.begin(log_id, number)),
+            ProposedTxn::Begin => Ok(self.begin_transaction(log_id, number)),
             ProposedTxn::In => Ok(match &mut self.transaction {
                 Some(open) => {
                     open.staged.batches = open.staged.batches.saturating_add(1);
@@ -287,11 +287,11 @@ impl StateMachine {
                 }
                 None => Err(BatchRefusal::NoTransaction),
             }),
-            ProposedTxn::End { batches } => self.end(log_id, number, batches),
+            ProposedTxn::End { batches } => self.end_transaction(log_id, number, batches),
         }
     }
 
-    fn begin(&mut self, log_id: LogId, number: usize) -> Result<Position, BatchRefusal> {
+    fn begin_transaction(&mut self, log_id: LogId, number: usize) -> Result<Position, BatchRefusal> {
         if number != 0 {
             return Err(BatchRefusal::Invalid("a Begin must be the first batch of its entry".to_owned()));
         }
@@ -306,7 +306,12 @@ impl StateMachine {
         Ok(position)
     }
 
-    fn end(&mut self, log_id: LogId, number: usize, said: u32) -> Result<Result<Position, BatchRefusal>, ApplyError> {
+    fn end_transaction(
+        &mut self,
+        log_id: LogId,
+        number: usize,
+        said: u32,
+    ) -> Result<Result<Position, BatchRefusal>, ApplyError> {
         let Some(open) = self.transaction.take() else { return Ok(Err(BatchRefusal::NoTransaction)) };
         let staged = open.staged.batches.saturating_add(1);
         if staged != said {
@@ -329,7 +334,7 @@ impl StateMachine {
         begin: StoredLogId,
         end_index: u64,
         end_number: usize,
-        said: u32,
+        expected_batches: u32,
     ) -> Result<Result<Position, BatchRefusal>, ApplyError> {
         let discarded = |reason: String| Ok(Err(BatchRefusal::TransactionDiscarded(reason)));
         let mut written = 0u32;
@@ -351,24 +356,24 @@ impl StateMachine {
                 if !belongs {
                     continue;
                 }
-                let Ok(records) = admissible(epoch_of(begin.term), proposed) else { continue };
-                let bytes = self.placed(proposed, epoch_of(begin.term));
+                let Ok(records) = decode_and_validate(epoch_of(begin.term), proposed) else { continue };
+                let bytes = self.with_offset_and_epoch(proposed, epoch_of(begin.term));
                 if let Err(refusal) = self.write(&bytes, &records)? {
                     return discarded(refusal.to_string());
                 }
                 written += 1;
             }
         }
-        if written != said {
-            return discarded(format!("{written} batches were found of the {said} that were counted"));
+        if written != expected_batches {
+            return discarded(format!("{written} batches were found of the {expected_batches} that were counted"));
         }
         Ok(Ok(self.image().position()))
     }
 
     /// The batch's bytes, with base offset and epoch for the log's end.
-    fn placed(&self, proposed: &ProposedBatch, epoch: KRaftLeaderEpoch) -> BytesMut {
+    fn with_offset_and_epoch(&self, proposed: &ProposedBatch, epoch: KRaftLeaderEpoch) -> BytesMut {
         let mut bytes = BytesMut::from(&proposed.batch.0[..]);
-        place(&mut bytes, self.log.end(), epoch);
+        set_offset_and_epoch(&mut bytes, self.log.end(), epoch);
         bytes
     }
 
@@ -395,7 +400,10 @@ impl StateMachine {
 
 /// The records of a batch if it is allowed in the log: it must be valid, contain readable metadata records, and be an
 /// allowed append.
-fn admissible(epoch: KRaftLeaderEpoch, proposed: &ProposedBatch) -> Result<Vec<VersionedRecord>, BatchRefusal> {
+fn decode_and_validate(
+    epoch: KRaftLeaderEpoch,
+    proposed: &ProposedBatch,
+) -> Result<Vec<VersionedRecord>, BatchRefusal> {
     let batch = RecordBatch::parse(&proposed.batch.0).map_err(|flaw| BatchRefusal::Invalid(flaw.to_string()))?;
     if batch.header().control {
         return Err(BatchRefusal::Invalid("control records are Raft's own".to_owned()));

@@ -12,14 +12,14 @@ use openraft::async_runtime::WatchReceiver as _;
 use crate::quorum::types::Raft;
 
 /// The maximum factor by which voters wait longer.
-const LONGEST: u32 = 4;
+const BACKOFF_FACTOR_MAX: u32 = 4;
 
 /// The elections that a voter has seen since it last knew a leader.
 #[derive(Debug, Default)]
 struct ElectionHistory {
     term: u64,
     /// The number of terms that began without a leader.
-    lost: u32,
+    leaderless_terms: u32,
 }
 
 impl ElectionHistory {
@@ -28,19 +28,23 @@ impl ElectionHistory {
         let is_new = term > self.term;
         self.term = term;
         if has_leader {
-            self.lost = 0;
+            self.leaderless_terms = 0;
         } else if is_new {
-            self.lost += 1;
+            self.leaderless_terms += 1;
         }
         // The first election is still in progress.
-        let times = || 1_u32.checked_shl(self.lost - 1).map_or(LONGEST, |times| times.min(LONGEST));
-        (is_new && self.lost > 1).then(times)
+        let times = || {
+            1_u32
+                .checked_shl(self.leaderless_terms - 1)
+                .map_or(BACKOFF_FACTOR_MAX, |times| times.min(BACKOFF_FACTOR_MAX))
+        };
+        (is_new && self.leaderless_terms > 1).then(times)
     }
 }
 
-/// Delays this voter's next candidacy. `usually` is its normal election timeout. It differs between voters, and so do
+/// Delays this voter's next candidacy. `election_timeout` is its normal election timeout. It differs between voters, and so do
 /// its multiples.
-pub(crate) async fn back_off(raft: Raft, usually: Duration) {
+pub(crate) async fn back_off(raft: Raft, election_timeout: Duration) {
     let mut metrics = raft.metrics();
     let mut elections = ElectionHistory::default();
     loop {
@@ -53,7 +57,8 @@ pub(crate) async fn back_off(raft: Raft, usually: Duration) {
             Some(times) => {
                 raft.runtime_config().elect(false);
                 let news = metrics.wait_until(|now| now.current_term > term || now.current_leader.is_some());
-                let waited = tokio::time::timeout(usually * times, news).await.map_or(true, |news| news.is_ok());
+                let waited =
+                    tokio::time::timeout(election_timeout * times, news).await.map_or(true, |news| news.is_ok());
                 raft.runtime_config().elect(true);
                 waited
             }

@@ -40,26 +40,26 @@ pub(crate) type MembershipChange = ChangeMembers<RaftNodeId, MemberAddress>;
 #[derive(Clone)]
 pub(crate) struct MemberChanges {
     raft: Raft,
-    turn: Arc<Mutex<()>>,
+    change_lock: Arc<Mutex<()>>,
 }
 
 impl MemberChanges {
     pub(crate) fn new(raft: Raft) -> Self {
-        Self { raft, turn: Arc::default() }
+        Self { raft, change_lock: Arc::default() }
     }
 
     /// Whether a change is in progress.
     pub(crate) fn under_way(&self) -> bool {
-        self.turn.try_lock().is_err()
+        self.change_lock.try_lock().is_err()
     }
 
-    /// When it is its turn, makes the change that `plan` returns, if any. It has two steps, and the second must follow
+    /// Waits for earlier changes, then makes the change that `plan` returns, if any. It has two steps, and the second must follow
     /// the first even if the caller stops waiting.
-    pub(crate) fn make(
+    pub(crate) fn spawn_change(
         &self,
         plan: impl FnOnce(&RaftMembership) -> Option<MembershipChange> + Send + 'static,
     ) -> JoinHandle<Result<(), RaftWriteError>> {
-        let Self { raft, turn } = self.clone();
+        let Self { raft, change_lock: turn } = self.clone();
         tokio::spawn(async move {
             let _turn = turn.lock().await;
             wait_for_lease(&raft).await;
@@ -103,7 +103,7 @@ impl MembershipChanger<'_> {
         if self.members.borrow().voters.contains(&id) {
             return Err(Error::not_applied(ErrorKind::Conflict, format!("controller {id} is a voter already")));
         }
-        let directory_id = self.meet(dialer, id, address, &probe).await?;
+        let directory_id = self.probe_new_member(dialer, id, address, &probe).await?;
         let (own, own_address, address) = (self.own, self.own_address.clone(), address.to_owned());
         self.change(move |members| {
             // The address of a quorum of one was never needed until now.
@@ -123,7 +123,7 @@ impl MembershipChanger<'_> {
     }
 
     /// Learns the controller's directory before the quorum depends on it.
-    async fn meet(
+    async fn probe_new_member(
         &self,
         dialer: &PeerDialer,
         id: NodeId,
@@ -132,7 +132,7 @@ impl MembershipChanger<'_> {
     ) -> Result<Option<DirectoryId>> {
         dialer.roster().invite(id);
         dialer.forget(id);
-        let asked = timeout(REACH_WITHIN, dialer.meet(id, address, probe)).await;
+        let asked = timeout(REACH_WITHIN, dialer.probe_directory_id(id, address, probe)).await;
         dialer.roster().uninvite(id);
         let unreachable = |reason: String| {
             let message = format!("controller {id} was not added: {reason}; start it there, waiting to be added");
@@ -212,7 +212,7 @@ impl MembershipChanger<'_> {
         &self,
         plan: impl FnOnce(&QuorumMembers) -> Option<MembershipChange> + Send + 'static,
     ) -> Result<()> {
-        match timeout(DECIDED_WITHIN, self.changes.make(|membership| plan(&membership.into()))).await {
+        match timeout(DECIDED_WITHIN, self.changes.spawn_change(|membership| plan(&membership.into()))).await {
             Ok(Ok(Ok(()))) => Ok(()),
             // The task that failed knows the reason.
             Ok(Ok(Err(RaftError::Fatal(fatal)))) => match timeout(STOPPED_WITHIN, self.health.wait()).await {

@@ -17,7 +17,7 @@ const ELECTION_PARTS: u64 = 5;
 /// The configuration of the controller with these `options`; `voters` are those in its log.
 pub(crate) fn raft_config(options: &KraftLogOptions, voters: &BTreeSet<NodeId>) -> Result<Config> {
     let timeouts = options.peers.as_ref().map(|peers| peers.timeouts).unwrap_or_default();
-    let part = election_part(&timeouts, place(options.node_id, voters, options.peers.as_ref()));
+    let part = election_timeout_range(&timeouts, voter_rank(options.node_id, voters, options.peers.as_ref()));
     let config = Config {
         cluster_name: options.cluster_id.clone(),
         election_timeout_min: part.start,
@@ -29,7 +29,7 @@ pub(crate) fn raft_config(options: &KraftLogOptions, voters: &BTreeSet<NodeId>) 
         enable_pre_vote: Some(true),
         // Without a pre-vote, a leader that was restarted would disturb the election of its successor.
         enable_leader_restore: Some(false),
-        // The leader goes on if a follower's directory was put back from a copy.
+        // The leader keeps running if a follower's directory was restored from a backup.
         allow_log_reversion: Some(true),
         // Entries that snapshots cover are purged explicitly: see `LeadershipTracker`.
         max_in_snapshot_log_to_keep: u64::MAX,
@@ -38,9 +38,9 @@ pub(crate) fn raft_config(options: &KraftLogOptions, voters: &BTreeSet<NodeId>) 
     config.validate().map_err(unavailable)
 }
 
-/// The place of `own` among the voters of the log, or else among the configured ones, from 0. A controller that waits
+/// The rank of `own` among the voters of the log, or else among the configured ones, from 0. A controller that waits
 /// to be added to an unknown quorum uses its id until it is restarted.
-fn place(own: NodeId, voters: &BTreeSet<NodeId>, peers: Option<&PeerOptions>) -> u64 {
+fn voter_rank(own: NodeId, voters: &BTreeSet<NodeId>, peers: Option<&PeerOptions>) -> u64 {
     let configured: BTreeSet<NodeId> = peers.into_iter().flat_map(|peers| peers.voters.keys().copied()).collect();
     match [voters, &configured].into_iter().find(|voters| voters.contains(&own)) {
         Some(voters) => voters.range(..own).count() as u64,
@@ -50,7 +50,7 @@ fn place(own: NodeId, voters: &BTreeSet<NodeId>, peers: Option<&PeerOptions>) ->
 
 /// The milliseconds from which a voter chooses its election timeout. Each voter has its own part of the range, according to its place
 /// among the voters, so that two never split the votes, and the first needs only a short time to notice that the leader is gone.
-fn election_part(timeouts: &QuorumTimeouts, place: u64) -> Range<u64> {
+fn election_timeout_range(timeouts: &QuorumTimeouts, place: u64) -> Range<u64> {
     let (min, max) = (millis(timeouts.election_min), millis(timeouts.election_max));
     let length = ((max - min) / ELECTION_PARTS).max(1);
     let start = (min + length * (place % ELECTION_PARTS)).min(max - 1);
@@ -108,11 +108,11 @@ mod tests {
         let ids = |ids: &[i32]| ids.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
         let peers =
             PeerOptions::new("localhost:1", ids(&[1, 2, 3]).into_iter().map(|id| (id, String::new())).collect());
-        assert_eq!(place(NodeId(3), &ids(&[]), Some(&peers)), 2);
-        assert_eq!(place(NodeId(3), &ids(&[3, 7, 8]), Some(&peers)), 0);
+        assert_eq!(voter_rank(NodeId(3), &ids(&[]), Some(&peers)), 2);
+        assert_eq!(voter_rank(NodeId(3), &ids(&[3, 7, 8]), Some(&peers)), 0);
         let none = PeerOptions::new("localhost:1", BTreeMap::new());
-        assert_eq!(place(NodeId(8), &ids(&[3, 7, 8]), Some(&none)), 2);
-        assert_eq!(place(NodeId(3003), &ids(&[]), Some(&none)), 3003);
+        assert_eq!(voter_rank(NodeId(8), &ids(&[3, 7, 8]), Some(&none)), 2);
+        assert_eq!(voter_rank(NodeId(3003), &ids(&[]), Some(&none)), 3003);
     }
 
     /// A leader that is cleanly cut off from the majority stops before a successor can begin.

@@ -41,12 +41,12 @@ pub(crate) struct LeadershipTracker {
     pub(crate) configured: BTreeMap<NodeId, MemberAddress>,
     /// A leader that has not been confirmed by a majority for this long steps down.
     pub(crate) unconfirmed_max: Duration,
-    /// The term in which this member is to resign its leadership.
+    /// The term in which this member should resign as leader.
     pub(crate) resigning: watch::Receiver<Option<u64>>,
     /// The id that this controller gives to a log without one: that of its data directory.
     pub(crate) directory_id: DirectoryId,
     /// The log's id, once it is committed.
-    pub(crate) decided_name: Option<DirectoryId>,
+    pub(crate) committed_log_id: Option<DirectoryId>,
     pub(crate) changes: MemberChanges,
 }
 
@@ -93,7 +93,7 @@ impl LeadershipTracker {
                     return;
                 }
                 let membership = &now.membership_config;
-                let half_done = voters_of_after(membership.membership()).is_some()
+                let half_done = joint_target_voters(membership.membership()).is_some()
                     && (membership.log_id().is_none_or(|id| id.leader_id.term < now.current_term)
                         || !self.changes.under_way());
                 ObservedRaftState {
@@ -110,7 +110,7 @@ impl LeadershipTracker {
             };
             if seen.has_lease && proposed_in != Some(seen.term) {
                 proposed_in = Some(seen.term);
-                let (raft, term, start) = (self.raft.clone(), seen.term, self.start(&seen.members));
+                let (raft, term, start) = (self.raft.clone(), seen.term, self.leader_start_proposal(&seen.members));
                 starting.spawn(async move { (term, raft.client_write(start).await) });
             }
             let (started, snapshot_due) = {
@@ -140,12 +140,12 @@ impl LeadershipTracker {
                 _ = self.raft.trigger().transfer_leader(successor).await;
             }
             if seen.members_applied {
-                self.decided_name = seen.members.log_id();
+                self.committed_log_id = seen.members.log_id();
             }
-            self.tell_members(&seen.members);
+            self.publish_members(&seen.members);
             let begun = started == Some(StartedLeader { leader: self.own, epoch: epoch_of(seen.term) });
             if seen.leads && begun && changing.as_ref().is_none_or(JoinHandle::is_finished) {
-                changing = self.change_due(&seen);
+                changing = self.spawn_due_member_change(&seen);
             }
             self.publish(&seen, started, leads_since.map(|(_, since)| since), resigns);
             let goes_on = tokio::select! {
@@ -153,7 +153,7 @@ impl LeadershipTracker {
                 changed = self.view.changed() => changed.is_ok(),
                 changed = self.resigning.changed() => changed.is_ok(),
                 Some(started) = starting.join_next() => {
-                    // The lease ended on the way, so the entry was not written.
+                    // The lease expired before Raft took the proposal, so the entry was not written.
                     if let Ok((term, Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))))) = started {
                         proposed_in = proposed_in.filter(|proposed| *proposed != term);
                     }
@@ -185,7 +185,7 @@ impl LeadershipTracker {
     }
 
     /// The leader's first entry.
-    fn start(&self, members: &QuorumMembers) -> RaftProposal {
+    fn leader_start_proposal(&self, members: &QuorumMembers) -> RaftProposal {
         let voters = members.voters.iter().map(|id| id.0).collect();
         RaftProposal::LeaderStart { leader: self.own.0, time_ms: now().0, voters }
     }
@@ -202,21 +202,21 @@ impl LeadershipTracker {
 
     /// What a new leader has to change in the membership: a log without an id gets one, and an interrupted change of
     /// the voters is completed. If this fails, the next leader tries again.
-    fn change_due(&self, seen: &ObservedRaftState) -> Option<JoinHandle<Result<(), RaftWriteError>>> {
+    fn spawn_due_member_change(&self, seen: &ObservedRaftState) -> Option<JoinHandle<Result<(), RaftWriteError>>> {
         let known = MemberKnowledge { own: self.own, directory_id: self.directory_id, roster: self.roster.clone() };
-        let due = seen.half_done || known.names(&seen.members).is_some();
+        let due = seen.half_done || known.fill_in_missing_ids(&seen.members).is_some();
         due.then(|| {
-            self.changes.make(move |membership| match voters_of_after(membership) {
+            self.changes.spawn_change(move |membership| match joint_target_voters(membership) {
                 Some(voters) => Some(ChangeMembers::ReplaceAllVoters(voters)),
-                None => known.names(&membership.into()).map(ChangeMembers::SetNodes),
+                None => known.fill_in_missing_ids(&membership.into()).map(ChangeMembers::SetNodes),
             })
         })
     }
 
-    fn tell_members(&self, members: &QuorumMembers) {
+    fn publish_members(&self, members: &QuorumMembers) {
         if let Some(roster) = &self.roster {
             let none = members.all.is_empty();
-            roster.set_members(if none { &self.configured } else { &members.all }, self.decided_name);
+            roster.set_members(if none { &self.configured } else { &members.all }, self.committed_log_id);
         }
         self.members.send_if_modified(|present| {
             let news = present != members;
@@ -277,7 +277,7 @@ impl MemberKnowledge {
 
     /// The members with the log's id and the directories with which they were seen, if that changes anything, because
     /// all others must identify them by these.
-    fn names(&self, members: &QuorumMembers) -> Option<BTreeMap<RaftNodeId, MemberAddress>> {
+    fn fill_in_missing_ids(&self, members: &QuorumMembers) -> Option<BTreeMap<RaftNodeId, MemberAddress>> {
         let log_id = Some(members.log_id().unwrap_or(self.directory_id));
         let named = members.all.iter().map(|(id, member)| {
             let directory_id = member.directory_id.or_else(|| self.directory_of(*id));
@@ -289,7 +289,7 @@ impl MemberKnowledge {
 }
 
 /// The new voters, while the voters are being changed.
-fn voters_of_after(membership: &RaftMembership) -> Option<BTreeSet<RaftNodeId>> {
+fn joint_target_voters(membership: &RaftMembership) -> Option<BTreeSet<RaftNodeId>> {
     match membership.get_joint_config().as_slice() {
         [_, after] => Some(after.clone()),
         _ => None,

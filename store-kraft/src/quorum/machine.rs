@@ -296,7 +296,7 @@ impl MachineWorker {
             members_changed |= matches!(entry.payload, RaftPayload::Membership(_));
             let answer = self.state.apply(entry)?;
             if let ApplyOutcome::Started(_) = answer {
-                self.note_leader()?;
+                self.write_quorum_state()?;
             }
             answers.push(answer);
         }
@@ -309,7 +309,7 @@ impl MachineWorker {
     }
 
     /// Writes a new leader to Kafka's files.
-    fn note_leader(&self) -> Result<(), ApplyError> {
+    fn write_quorum_state(&self) -> Result<(), ApplyError> {
         let Some(started) = self.state.started() else { return Ok(()) };
         let voters: Vec<NodeId> = self.state.membership().membership().voter_ids().map(node_id).collect();
         let state = QuorumState::new(Some(started.leader), started.epoch, &voters);
@@ -336,7 +336,7 @@ impl MachineWorker {
         self.since_snapshot = 0;
         self.snapshot_after = bytes_until_snapshot(&self.layout, &self.limits)?;
         self.snapshots_finished += 1;
-        self.retain()?;
+        self.enforce_retention()?;
         self.publish();
         Ok(())
     }
@@ -374,7 +374,7 @@ impl MachineWorker {
 
     /// Removes old snapshots and the segments before the oldest one, while they exceed the limit
     /// (`KafkaMetadataLog.cleanSnapshots`). The newest snapshot is always kept.
-    fn retain(&mut self) -> Result<(), ApplyError> {
+    fn enforce_retention(&mut self) -> Result<(), ApplyError> {
         let dir = self.layout.partition();
         let mut snapshots = list_snapshots(&dir)?.into_iter().peekable();
         let size = |path: PathBuf| std::fs::metadata(path).map_or(0, |metadata| metadata.len());
@@ -412,8 +412,8 @@ impl MachineWorker {
         let image = self.state.image().clone();
         self.recent.keep(&image);
         let log = &self.state.log;
-        let (epochs, began) = (log.epochs().as_slice().to_vec(), log.began().clone());
-        let extent = LogExtent { epochs, end_offset: log.end(), began };
+        let (epochs, began) = (log.epochs().as_slice().to_vec(), log.epoch_start_times().clone());
+        let extent = LogExtent { epochs, end_offset: log.end(), epoch_start_times: began };
         // Before the view, which makes a new leader active, so that its first claim compares ZooKeeper with it.
         if let Some(committed) = self.state.watermark {
             self.watermark.send_if_modified(|known| committed.raise(known));

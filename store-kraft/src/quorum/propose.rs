@@ -177,7 +177,7 @@ impl AppendProposer {
                 changed = self.leadership.changed(), if followed => {
                     followed = changed.is_ok();
                     if !followed || !self.leadership.borrow().active {
-                        self.give_up(&mut queue);
+                        self.fail_in_flight(&mut queue);
                     }
                 }
                 Some(result) = wait_for_first_write(&mut queue.in_flight) => {
@@ -225,7 +225,7 @@ impl AppendProposer {
 
     /// Answers everything in progress with an unknown outcome: this member is no longer the leader, and can't see
     /// whether the entries will be committed.
-    fn give_up(&self, queue: &mut AppendQueue) {
+    fn fail_in_flight(&self, queue: &mut AppendQueue) {
         for entry in std::mem::take(&mut queue.in_flight) {
             let size = entry.answers.len();
             self.answer(entry.answers, Err(LostProposal));
@@ -280,8 +280,8 @@ async fn wait_for_first_write(
 }
 
 /// The epoch in which this member may append, if it is the leader.
-pub(crate) fn active_epoch(told: LeaderAndEpoch) -> Option<KRaftLeaderEpoch> {
-    told.active.then_some(told.epoch)
+pub(crate) fn active_epoch(leadership: LeaderAndEpoch) -> Option<KRaftLeaderEpoch> {
+    leadership.active.then_some(leadership.epoch)
 }
 
 /// The error for an append under an epoch in which this member is not the leader.

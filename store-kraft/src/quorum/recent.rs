@@ -10,7 +10,7 @@ use metadata_core::id::Offset;
 use metadata_core::image::MetadataImage;
 use parking_lot::{Mutex, MutexGuard};
 
-/// The maximum number of images. Beyond it, the image is dropped that leaves the smallest gap, which would have to be
+/// The maximum number of images. Beyond it, we drop the image whose removal leaves the smallest gap, which would have to be
 /// replayed.
 const KEPT_MAX: usize = 512;
 
@@ -54,7 +54,7 @@ impl RecentImages {
     }
 
     /// The newest image at or before `offset` (exclusive end).
-    pub(crate) fn at_most(&self, offset: Offset) -> Option<MetadataImage> {
+    pub(crate) fn newest_at_or_before(&self, offset: Offset) -> Option<MetadataImage> {
         self.images().iter().rev().find(|image| image.position().end_offset <= offset).cloned()
     }
 }
@@ -72,7 +72,7 @@ mod tests {
     }
 
     fn at_most(recent: &RecentImages, offset: i64) -> Option<i64> {
-        recent.at_most(Offset(offset)).map(|image| image.position().end_offset.0)
+        recent.newest_at_or_before(Offset(offset)).map(|image| image.position().end_offset.0)
     }
 
     #[test]

@@ -24,7 +24,7 @@ use crate::log::snapshot::{SnapshotReader, write_snapshot};
 use crate::sidecar::{SnapshotSource, StoredSnapshot};
 use crate::watermark::StoredWatermark;
 
-/// One of Kafka's `.checkpoint` files, with what that format has no place for.
+/// One of Kafka's `.checkpoint` files, plus the data that its format can't store.
 #[derive(Debug)]
 pub(crate) struct SnapshotFile {
     /// Where the Kafka log ends.
@@ -139,7 +139,7 @@ impl RaftStateMachine<RaftTypes> for MachineHandle {
         let (applied, membership) = (meta.last_log_id.map(Into::into), (&meta.last_membership).into());
         let snapshot = StoredSnapshot { base: SnapshotSource { applied, membership, position, watermark } };
         let (machine, received, id) = (self.clone(), file.into_std().await, snapshot.id());
-        let image = run_blocking(move || adopt(&machine, received, id)).await?;
+        let image = run_blocking(move || verify_and_store_snapshot(&machine, received, id)).await?;
         Ok(self.install(snapshot, image).await?)
     }
 
@@ -152,7 +152,7 @@ impl RaftStateMachine<RaftTypes> for MachineHandle {
 }
 
 /// Verifies a received snapshot completely and gives it its final name.
-fn adopt(machine: &MachineHandle, mut received: File, id: SnapshotId) -> io::Result<MetadataImage> {
+fn verify_and_store_snapshot(machine: &MachineHandle, mut received: File, id: SnapshotId) -> io::Result<MetadataImage> {
     use std::io::{Seek, SeekFrom};
     let target = machine.snapshot_path(id);
     if id.end_offset == Offset(0) {

@@ -141,7 +141,7 @@ async fn a_change_of_the_members_takes_nothing_back_that_came_before_it() {
     KraftLog::format(dir.path(), node, cluster, MetadataVersion::LATEST_PRODUCTION).unwrap();
     let log = KraftLog::open(KraftLogOptions::new(dir.path(), node, cluster)).await.unwrap();
     let set = |change: fn(&mut MemberAddress)| {
-        log.changes.make(move |membership| {
+        log.changes.spawn_change(move |membership| {
             let mut members: BTreeMap<_, _> = membership.nodes().map(|(id, member)| (*id, member.clone())).collect();
             members.values_mut().for_each(change);
             Some(ChangeMembers::SetNodes(members))
@@ -153,7 +153,7 @@ async fn a_change_of_the_members_takes_nothing_back_that_came_before_it() {
     for change in changes {
         change.await.unwrap().unwrap();
     }
-    let made = log.changes.make(|membership| {
+    let made = log.changes.spawn_change(|membership| {
         assert!(membership.nodes().all(|(_, member)| member.seal.is_some() && member.address == "there:1"));
         None
     });

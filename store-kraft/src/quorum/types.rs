@@ -32,7 +32,7 @@ pub(crate) fn node_id(raft: RaftNodeId) -> NodeId {
 pub(crate) struct MemberAddress {
     /// `host:port`, or empty.
     pub(crate) address: String,
-    /// Set for members that the leader had seen when it named the log, and for those that were added later.
+    /// Set for members that the leader had seen when it assigned the log's id, and for those that were added later.
     pub(crate) directory_id: Option<DirectoryId>,
     /// The log's own id. The first leader sets it for every member, so that it remains whichever member is removed.
     pub(crate) log_id: Option<DirectoryId>,

@@ -59,14 +59,14 @@ impl From<&RaftMembership> for StoredMembers {
 
 impl From<StoredMembers> for RaftMembership {
     fn from(stored: StoredMembers) -> Self {
-        // No leader writes a voter without an address. If one did, the voters would still count, and be out of reach.
+        // No leader writes a voter without an address. If one did, the voters would still count, but be unreachable.
         let ids: Vec<u64> = stored.members.keys().copied().collect();
         Self::new(stored.configs.clone(), stored.members)
             .unwrap_or_else(|_| Self::new_with_defaults(stored.configs, ids))
     }
 }
 
-/// The last membership and the entry that brought it, as stored.
+/// The last membership and the entry that introduced it, as stored.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(crate) struct StoredLastMembership {
     log_id: Option<StoredLogId>,

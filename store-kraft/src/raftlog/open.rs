@@ -64,10 +64,10 @@ impl OpenedRaftLog {
                 offset: None,
                 reason: reason.to_string(),
             })?;
-            let segment = RaftSegment { first: *first, file, places: scanned.places };
-            if let Some(FrameFlaw::Unreadable(reason)) = scanned.unsound {
+            let segment = RaftSegment { first: *first, file, frame_locations: scanned.places };
+            if let Some(FrameFlaw::Unreadable(reason)) = scanned.flaw {
                 return Err(FileDamage { file: path, position: scanned.end, offset: None, reason }.into());
-            } else if let Some(FrameFlaw::Torn(reason)) = scanned.unsound {
+            } else if let Some(FrameFlaw::Torn(reason)) = scanned.flaw {
                 let place = FileDamage { file: path.clone(), position: scanned.end, offset: None, reason };
                 // Every segment except the last was synced before the next was begun.
                 let synced = match mark {
@@ -86,11 +86,11 @@ impl OpenedRaftLog {
             segments.push_back(segment);
         }
         if let (Some(mark), None) = (mark, segments.back()) {
-            check_gone(dir, mark, purged)?;
+            check_all_purged(dir, mark, purged)?;
         }
         let state = TableState::new(segments, purged);
         let mut files = RaftLogFiles::new(disk.clone(), dir.to_owned(), segment_bytes, synced);
-        files.adopt(&state)?;
+        files.resume_last_segment(&state)?;
         Ok(Self { files, state, vote, torn })
     }
 
@@ -141,7 +141,7 @@ fn check_reaches_mark(
 }
 
 /// If there are no segments, everything that was ever synced must have been purged.
-fn check_gone(dir: &Path, mark: SyncedPosition, purged: Option<LogId>) -> Result<(), FileDamage> {
+fn check_all_purged(dir: &Path, mark: SyncedPosition, purged: Option<LogId>) -> Result<(), FileDamage> {
     if mark.position <= SEGMENT_MAGIC.len() as u64 || purged.is_some_and(|purged| purged.index >= mark.segment) {
         return Ok(());
     }
@@ -169,7 +169,7 @@ struct SegmentScan {
     /// The position after the last valid frame (exclusive).
     end: u64,
     /// Why there is no frame after it, unless the segment ends there.
-    unsound: Option<FrameFlaw>,
+    flaw: Option<FrameFlaw>,
 }
 
 /// Why there is no entry where one is expected.
@@ -182,25 +182,25 @@ enum FrameFlaw {
 
 /// Reads a segment's frames. An error means that the file is not a segment at all.
 fn scan(bytes: &[u8], first: u64) -> Result<SegmentScan, FormatError> {
-    let mut scanned = SegmentScan { places: Vec::new(), end: 0, unsound: None };
+    let mut scanned = SegmentScan { places: Vec::new(), end: 0, flaw: None };
     let Some(mut rest) = bytes.strip_prefix(&SEGMENT_MAGIC) else {
         // The file is created and then its first bytes are written, so either may be all that reached the disk.
         if SEGMENT_MAGIC.starts_with(bytes) || bytes.iter().all(|byte| *byte == 0) {
-            scanned.unsound = Some(FrameFlaw::Torn("the segment was not begun to its end".to_owned()));
+            scanned.flaw = Some(FrameFlaw::Torn("the segment was not begun to its end".to_owned()));
             return Ok(scanned);
         }
         return Err(FormatError::new("it is not a segment of Raft's log, or one of a version that is not known here"));
     };
     scanned.end = SEGMENT_MAGIC.len() as u64;
     while !rest.is_empty() {
-        match place(rest, scanned.end, first + scanned.places.len() as u64) {
+        match parse_frame_location(rest, scanned.end, first + scanned.places.len() as u64) {
             Ok((place, size)) => {
                 scanned.places.push(place);
                 scanned.end += size;
                 rest = usize::try_from(size).ok().and_then(|size| rest.get(size..)).unwrap_or_default();
             }
             Err(unsound) => {
-                scanned.unsound = Some(unsound);
+                scanned.flaw = Some(unsound);
                 break;
             }
         }
@@ -209,7 +209,7 @@ fn scan(bytes: &[u8], first: u64) -> Result<SegmentScan, FormatError> {
 }
 
 /// The place of the entry at the start of `bytes`, which must have the index `index`, and its frame's size.
-fn place(bytes: &[u8], position: u64, index: u64) -> Result<(FrameLocation, u64), FrameFlaw> {
+fn parse_frame_location(bytes: &[u8], position: u64, index: u64) -> Result<(FrameLocation, u64), FrameFlaw> {
     let frame = frame::parse(bytes).map_err(|error| FrameFlaw::Torn(error.to_string()))?;
     if frame.flush_start > position {
         let reason = format!("the frame says that its flush starts behind it, at byte {}", frame.flush_start);

@@ -26,7 +26,7 @@ const BYTES_AT_ONCE: u64 = 1 << 20;
 /// Raft's log. Clones use the same log; its thread ends when the last of them is dropped.
 #[derive(Debug, Clone)]
 pub(crate) struct RaftLogStore {
-    orders: mpsc::Sender<WriterCommand>,
+    commands: mpsc::Sender<WriterCommand>,
     table: Arc<RaftLogTable>,
     vote: Arc<Mutex<Option<RaftVote>>>,
     health: LogHealth,
@@ -55,12 +55,12 @@ impl RaftLogStore {
             drop(lock);
         };
         let thread = std::thread::Builder::new().name("raft-log".to_owned()).spawn(run)?;
-        Ok((Self { orders, table, vote: Arc::new(Mutex::new(vote)), health, durable: None }, thread))
+        Ok((Self { commands: orders, table, vote: Arc::new(Mutex::new(vote)), health, durable: None }, thread))
     }
 
     /// Purges no entry before the applied state that includes it is durable. openraft purges the log while a received
     /// snapshot is still being installed: a crash in between would lose both the entries and their result.
-    pub(crate) fn purging_behind(self, durable: watch::Receiver<Option<u64>>) -> Self {
+    pub(crate) fn with_purge_limit(self, durable: watch::Receiver<Option<u64>>) -> Self {
         Self { durable: Some(durable), ..self }
     }
 
@@ -74,9 +74,9 @@ impl RaftLogStore {
         Arc::clone(&self.table)
     }
 
-    async fn carry_out(&self, order: impl FnOnce(writer::WriterReply) -> WriterCommand) -> io::Result<()> {
+    async fn run_command(&self, order: impl FnOnce(writer::WriterReply) -> WriterCommand) -> io::Result<()> {
         let (answer, answered) = oneshot::channel();
-        self.orders.send(order(answer)).map_err(|_| stopped())?;
+        self.commands.send(order(answer)).map_err(|_| stopped())?;
         answered.await.map_err(|_| stopped())?.map_err(io::Error::other)
     }
 }
@@ -106,7 +106,7 @@ impl RaftLogReader<RaftTypes> for RaftLogStore {
         range: RB,
     ) -> io::Result<Vec<RaftEntry>> {
         let (start, end) = bounds(&range);
-        let present = self.table.present(start, end);
+        let present = self.table.existing_range(start, end);
         let recent: Option<Vec<RaftEntry>> = present.clone().map(|index| self.table.recent(index)).collect();
         if let Some(entries) = recent {
             return Ok(entries);
@@ -146,7 +146,7 @@ impl RaftLogStorage<RaftTypes> for RaftLogStore {
     }
 
     async fn save_vote(&mut self, vote: &RaftVote) -> io::Result<()> {
-        self.carry_out(|answer| WriterCommand::SaveVote(*vote, answer)).await?;
+        self.run_command(|answer| WriterCommand::SaveVote(*vote, answer)).await?;
         *self.vote.lock() = Some(*vote);
         Ok(())
     }
@@ -158,14 +158,14 @@ impl RaftLogStorage<RaftTypes> for RaftLogStore {
     {
         let entries = entries.into_iter().collect();
         // openraft may apply an entry as soon as this returns, and recovery relies on every applied entry being synced.
-        self.carry_out(|answer| WriterCommand::Append(entries, answer)).await?;
+        self.run_command(|answer| WriterCommand::Append(entries, answer)).await?;
         callback.io_completed(Ok(()));
         Ok(())
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        let first_removed = self.table.present(last.map_or(0, |last| last.index + 1), u64::MAX).start;
-        self.carry_out(|answer| WriterCommand::Truncate(first_removed, answer)).await
+        let first_removed = self.table.existing_range(last.map_or(0, |last| last.index + 1), u64::MAX).start;
+        self.run_command(|answer| WriterCommand::Truncate(first_removed, answer)).await
     }
 
     async fn purge(&mut self, log_id: LogId) -> io::Result<()> {
@@ -175,6 +175,6 @@ impl RaftLogStorage<RaftTypes> for RaftLogStore {
                 stopped = self.health.wait() => return Err(io::Error::other(stopped)),
             }
         }
-        self.carry_out(|answer| WriterCommand::Purge(log_id, answer)).await
+        self.run_command(|answer| WriterCommand::Purge(log_id, answer)).await
     }
 }

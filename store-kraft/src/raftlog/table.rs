@@ -28,13 +28,13 @@ pub(super) struct RaftSegment {
     /// The index of the first entry, even if the segment is still empty.
     pub(super) first: u64,
     pub(super) file: DiskFile,
-    pub(super) places: Vec<FrameLocation>,
+    pub(super) frame_locations: Vec<FrameLocation>,
 }
 
 impl RaftSegment {
     /// The index after the last entry (exclusive).
     pub(super) fn end(&self) -> u64 {
-        self.first + self.places.len() as u64
+        self.first + self.frame_locations.len() as u64
     }
 }
 
@@ -69,16 +69,16 @@ impl TableState {
         self.segments.get(after.checked_sub(1)?).filter(|segment| index < segment.end())
     }
 
-    pub(super) fn place(&self, index: u64) -> Option<(&RaftSegment, FrameLocation)> {
+    pub(super) fn locate(&self, index: u64) -> Option<(&RaftSegment, FrameLocation)> {
         let segment = self.segment_of(index)?;
-        let place = segment.places.get(usize::try_from(index - segment.first).ok()?)?;
+        let place = segment.frame_locations.get(usize::try_from(index - segment.first).ok()?)?;
         Some((segment, *place))
     }
 
     /// The last entry, or the last purged one if there is none.
     pub(super) fn last(&self) -> Option<LogId> {
-        let last = self.segments.iter().rev().find(|segment| !segment.places.is_empty()).and_then(|segment| {
-            let place = segment.places.last()?;
+        let last = self.segments.iter().rev().find(|segment| !segment.frame_locations.is_empty()).and_then(|segment| {
+            let place = segment.frame_locations.last()?;
             Some(log_id(place.term, segment.end() - 1))
         });
         last.filter(|last| self.purged.is_none_or(|purged| purged.index < last.index)).or(self.purged)
@@ -145,14 +145,14 @@ impl RaftLogTable {
     }
 
     /// The part of the range from `start` (inclusive) to `end` (exclusive) that exists.
-    pub(super) fn present(&self, start: u64, end: u64) -> std::ops::Range<u64> {
+    pub(super) fn existing_range(&self, start: u64, end: u64) -> std::ops::Range<u64> {
         self.with(|state| start.max(state.first())..end.min(state.end()))
     }
 
     /// The size in bytes of the existing entries from `start` (inclusive) to `end` (exclusive).
     pub(crate) fn bytes(&self, start: u64, end: u64) -> u64 {
-        let size = |state: &TableState, index| state.place(index).map_or(0, |(_, place)| u64::from(place.size));
-        self.present(start, end).map(|index| self.with(|state| size(state, index))).sum()
+        let size = |state: &TableState, index| state.locate(index).map_or(0, |(_, place)| u64::from(place.size));
+        self.existing_range(start, end).map(|index| self.with(|state| size(state, index))).sum()
     }
 
     /// The end (exclusive) of the entries from `start` (inclusive) on that together have at most `bytes` and are before
@@ -161,7 +161,7 @@ impl RaftLogTable {
         self.with(|state| {
             let mut total = 0;
             let fits = |index: &u64| {
-                total += state.place(*index).map_or(0, |(_, place)| u64::from(place.size));
+                total += state.locate(*index).map_or(0, |(_, place)| u64::from(place.size));
                 *index == start || total <= bytes
             };
             start + (start..end).take_while(fits).count() as u64
@@ -184,7 +184,7 @@ impl RaftLogTable {
         }
         let found = self.with(|state| match state.recent(index) {
             Some(entry) => Some(EntryPlace::Recent(entry.clone())),
-            None => state.place(index).map(|(segment, place)| EntryPlace::OnDisk(segment.file.clone(), place)),
+            None => state.locate(index).map(|(segment, place)| EntryPlace::OnDisk(segment.file.clone(), place)),
         });
         let (file, place) = match found.ok_or(EntryError::Missing(index))? {
             EntryPlace::Recent(entry) => return Ok(entry),

@@ -62,7 +62,7 @@ impl Direct {
     }
 
     fn indexes(&self) -> Vec<u64> {
-        let present = self.table.present(0, u64::MAX);
+        let present = self.table.existing_range(0, u64::MAX);
         present.map(|index| self.table.read(index).unwrap().log_id.index).collect()
     }
 }
@@ -434,7 +434,7 @@ fn nothing_is_purged_before_what_it_amounts_to_is_durable() {
     let dir = tempfile::tempdir().unwrap();
     runtime().block_on(async {
         let durable = tokio::sync::watch::Sender::new(Some(3));
-        let mut log = start(dir.path(), &FileSystem::default()).purging_behind(durable.subscribe());
+        let mut log = start(dir.path(), &FileSystem::default()).with_purge_limit(durable.subscribe());
         log.purge(log_id(1, 3)).await.unwrap();
         let mut reader = log.clone();
         let purging = tokio::spawn(async move { log.purge(log_id(1, 9)).await });
@@ -453,7 +453,7 @@ fn a_purge_does_not_outwait_a_log_that_has_stopped() {
     let dir = tempfile::tempdir().unwrap();
     runtime().block_on(async {
         let durable = tokio::sync::watch::Sender::new(None);
-        let mut log = start(dir.path(), &FileSystem::default()).purging_behind(durable.subscribe());
+        let mut log = start(dir.path(), &FileSystem::default()).with_purge_limit(durable.subscribe());
         log.stop_for_test();
         assert!(log.purge(log_id(1, 9)).await.is_err());
     });

@@ -17,7 +17,7 @@ use crate::disk::{DiskFile, DiskResult, FileSystem};
 use crate::health::LogHealth;
 use crate::log::damage::LogError;
 use crate::quorum::types::{LogId, RaftEntry, RaftVote};
-use crate::sealed_file::{self, SealError};
+use crate::sealed_file::{self, ChecksummedFileError};
 
 /// Why Raft's log could not be written. Nothing may be written after such an error: see [`DiskFile::sync`].
 #[derive(Debug, thiserror::Error)]
@@ -25,7 +25,7 @@ pub(crate) enum RaftLogWriteError {
     #[error(transparent)]
     Disk(#[from] crate::disk::DiskError),
     #[error(transparent)]
-    Sealed(#[from] SealError),
+    Sealed(#[from] ChecksummedFileError),
     #[error("entry {index} of Raft's log can't be encoded: {source}")]
     Encode { index: u64, source: crate::codec::CodecError },
     #[error("entry {found} of Raft's log was to be written, but entry {expected} was expected")]
@@ -98,7 +98,7 @@ impl RaftLogFiles {
     }
 
     /// Continues at the end of an opened log. Everything found there is synced now, because it may not have been.
-    pub(super) fn adopt(&mut self, state: &TableState) -> DiskResult<()> {
+    pub(super) fn resume_last_segment(&mut self, state: &TableState) -> DiskResult<()> {
         let Some(segment) = state.segments.back() else { return Ok(()) };
         let mut length = segment.file.len()?;
         if length < SEGMENT_MAGIC.len() as u64 {
@@ -148,7 +148,7 @@ impl RaftLogFiles {
         self.buffer.shrink_to(1 << 20);
         table.change(|state| {
             if let Some(last) = state.segments.back_mut() {
-                last.places.extend(places);
+                last.frame_locations.extend(places);
             }
             for (entry, size) in entries.iter().zip(sizes) {
                 state.remember(entry.clone(), size);
@@ -164,7 +164,7 @@ impl RaftLogFiles {
         file.sync()?;
         self.disk.sync_dir(&self.dir)?;
         table.change(|state| {
-            state.segments.push_back(RaftSegment { first, file: file.clone(), places: Vec::new() });
+            state.segments.push_back(RaftSegment { first, file: file.clone(), frame_locations: Vec::new() });
             state.forget_from(first);
         });
         self.last = Some((first, file, SEGMENT_MAGIC.len() as u64));
@@ -173,7 +173,7 @@ impl RaftLogFiles {
 
     /// Removes the entries from `index` on (inclusive), durably.
     pub(super) fn truncate(&mut self, table: &RaftLogTable, index: u64) -> Result<(), RaftLogWriteError> {
-        let cut = table.with(|state| state.place(index).map(|(segment, place)| (segment.first, place.position)));
+        let cut = table.with(|state| state.locate(index).map(|(segment, place)| (segment.first, place.position)));
         let Some((segment, position)) = cut else { return Ok(()) };
         self.synced.lower(SyncedPosition { segment, position })?;
         // Remove later segments first: after a crash the log may then be shorter than intended, but never has a gap.
@@ -187,7 +187,7 @@ impl RaftLogFiles {
         let file = table.change(|state| {
             state.forget_from(index);
             let last = state.segments.back_mut()?;
-            last.places.truncate(usize::try_from(index - last.first).unwrap_or(0));
+            last.frame_locations.truncate(usize::try_from(index - last.first).unwrap_or(0));
             Some(last.file.clone())
         });
         if let Some(file) = file {

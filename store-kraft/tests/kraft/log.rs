@@ -69,16 +69,16 @@ async fn an_epoch_began_when_its_leader_change_says_so_also_after_a_restart() {
     let extent = log.extent();
     let batches = log.read(Offset(0), usize::MAX).await.unwrap();
     // Even an epoch without any other records has a LeaderChange.
-    assert_eq!(extent.began.len(), extent.epochs.len());
+    assert_eq!(extent.epoch_start_times.len(), extent.epochs.len());
     for (epoch, start) in &extent.epochs {
         let first = batches.iter().find(|batch| batch.base_offset == *start).unwrap();
         assert!(first.records.is_empty(), "a control batch");
-        assert_eq!(extent.began.get(epoch), Some(&first.timestamp), "{epoch}");
+        assert_eq!(extent.epoch_start_times.get(epoch), Some(&first.timestamp), "{epoch}");
     }
-    let before = extent.began;
+    let before = extent.epoch_start_times;
     log.shutdown().await.unwrap();
     let log = open(dir.path()).await;
-    let mut after = log.extent().began;
+    let mut after = log.extent().epoch_start_times;
     assert!(after.remove(&epoch(&log).await).is_some());
     assert_eq!(after, before);
     log.shutdown().await.unwrap();

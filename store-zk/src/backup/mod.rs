@@ -16,7 +16,7 @@ use crate::client::ZkAcl;
 use crate::znode::Znode;
 
 pub use self::file::BackupFormatError;
-pub(crate) use self::read::with_list;
+pub(crate) use self::read::for_each_acl;
 pub use self::restore::{RestorePlan, SkipReason, SkippedZnode};
 
 /// The version of the file format.

@@ -14,7 +14,7 @@ use crate::znode::path::{ROOTS, ZnodeKind};
 /// How many access lists are requested at a time.
 const LISTS_IN_FLIGHT_MAX: usize = 500;
 
-/// How many times everything is read at most until nothing changes in between.
+/// The maximum number of full reads while waiting for two identical ones in a row.
 const READS_MAX: u32 = 3;
 
 impl ZkBackup {
@@ -73,8 +73,10 @@ async fn read(
         }
     }
     let znodes = match lists {
-        AccessListMode::Read => with_lists(session.as_ref(), nodes).await?,
-        AccessListMode::LeftOut => nodes.into_iter().map(|(path, node)| kept(path, node, ZkAcl::world_all())).collect(),
+        AccessListMode::Read => attach_acls(session.as_ref(), nodes).await?,
+        AccessListMode::LeftOut => {
+            nodes.into_iter().map(|(path, node)| to_backup_znode(path, node, ZkAcl::world_all())).collect()
+        }
     };
     drop(reader);
     if let Err(error) = session.close().await {
@@ -91,17 +93,17 @@ fn differing(before: &BTreeMap<String, NodeData>, after: &BTreeMap<String, NodeD
     paths
 }
 
-async fn with_lists(
+async fn attach_acls(
     session: &dyn ZkSession,
     nodes: BTreeMap<String, NodeData>,
 ) -> Result<BTreeMap<String, BackupZnode>> {
     let mut znodes = BTreeMap::new();
-    with_list(session, nodes, |path, node, acl| znodes.extend([kept(path, node, acl)])).await?;
+    for_each_acl(session, nodes, |path, node, acl| znodes.extend([to_backup_znode(path, node, acl)])).await?;
     Ok(znodes)
 }
 
 /// Requests the access list of each node. Nodes that no longer exist are left out.
-pub(crate) async fn with_list<N>(
+pub(crate) async fn for_each_acl<N>(
     session: &dyn ZkSession,
     nodes: BTreeMap<String, N>,
     mut take: impl FnMut(String, N, ZkAcl),
@@ -123,7 +125,7 @@ pub(crate) async fn with_list<N>(
     }
 }
 
-fn kept(path: String, NodeData { data, stat }: NodeData, acl: ZkAcl) -> (String, BackupZnode) {
+fn to_backup_znode(path: String, NodeData { data, stat }: NodeData, acl: ZkAcl) -> (String, BackupZnode) {
     let is_broker = matches!(ZnodeKind::of(&path), ZnodeKind::BrokerId(_));
     let znode = BackupZnode {
         data,

@@ -33,7 +33,7 @@ impl ZkBackup {
                 },
                 ZnodeKind::User(_) | ZnodeKind::UserClient(..) | ZnodeKind::Client(_) | ZnodeKind::Ip(_) => {
                     &|key, value| match key {
-                        key if scram::mechanism_code(key).is_some() => credential(&value),
+                        key if scram::mechanism_code(key).is_some() => redact_scram_credential(&value),
                         _ if quota::parse(&value).is_some() => value,
                         _ => REPLACED.to_owned(),
                     }
@@ -68,7 +68,7 @@ impl ZkBackup {
 }
 
 /// A replacement of the same length and with the same number of iterations.
-fn credential(text: &str) -> String {
+fn redact_scram_credential(text: &str) -> String {
     let Ok(known) = scram::decode(text) else { return REPLACED.to_owned() };
     let other = |bytes: &[u8]| vec![b'x'; bytes.len()];
     scram::encode(&ScramCredential {

@@ -58,14 +58,14 @@ pub struct SkippedZnode {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SkipReason {
     /// It exists. It is replaced only if it is named explicitly.
-    ItIsThere,
+    AlreadyExists,
     /// It exists, and an older one would do harm: a partition's state, the last block of producer ids, the controller's
     /// epoch.
-    ItMustNotGoBack,
+    MustNotRegress,
     /// It was only valid at the time: it belonged to a session, or was a notification or a request to the controller.
-    ItIsOver,
+    Transient,
     /// The existing topic doesn't have this partition, or has it on other brokers.
-    TheTopicIsAnother,
+    TopicMismatch,
 }
 
 /// What to do with one znode.
@@ -79,7 +79,7 @@ enum RestoreStep {
 impl ZkBackup {
     /// Plans how to restore every znode at or below one of these paths, and the parents that they need. `present` is
     /// ZooKeeper's current content.
-    pub fn restoration(&self, present: &Self, paths: &[String]) -> RestorePlan {
+    pub fn plan_restore(&self, present: &Self, paths: &[String]) -> RestorePlan {
         let below = |path: &str, root: &str| {
             root == "/" || path.strip_prefix(root).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         };
@@ -97,7 +97,7 @@ impl ZkBackup {
         }
         let mut wanted: Vec<&str> = wanted.into_iter().collect();
         wanted.sort_by(|one, other| walk_order(one, other));
-        let both = RestoreInputs { kept: self, present, named: paths };
+        let both = RestoreInputs { backup: self, present, named: paths };
         let (mut restoration, mut access, mut replaced) = (RestorePlan::default(), Vec::new(), Vec::new());
         for path in wanted {
             let Some(kept) = self.znodes.get(path) else { continue };
@@ -124,7 +124,7 @@ impl ZkBackup {
         if !access.is_empty() {
             restoration.warnings.push(format!(
                 "logins, rights or tokens from the backup are valid again, including any that were revoked since then: {}",
-                some(access)
+                abbreviate_list(access)
             ));
         }
         restoration
@@ -133,7 +133,7 @@ impl ZkBackup {
 
 /// The backup, the current content, and the requested paths.
 struct RestoreInputs<'a> {
-    kept: &'a ZkBackup,
+    backup: &'a ZkBackup,
     present: &'a ZkBackup,
     named: &'a [String],
 }
@@ -159,14 +159,14 @@ impl RestoreInputs<'_> {
             _ => kept.ephemeral || place == ZnodeKind::Controller,
         };
         if is_over {
-            return RestoreStep::Leave(SkipReason::ItIsOver);
+            return RestoreStep::Leave(SkipReason::Transient);
         }
         let Some(present) = present else {
             return match place {
                 ZnodeKind::Partition(topic, partition) | ZnodeKind::PartitionState(topic, partition)
                     if !self.has_partition(topic, partition) =>
                 {
-                    RestoreStep::Leave(SkipReason::TheTopicIsAnother)
+                    RestoreStep::Leave(SkipReason::TopicMismatch)
                 }
                 _ => RestoreStep::Write(ZkOp::Create {
                     path: path.to_owned(),
@@ -178,11 +178,11 @@ impl RestoreInputs<'_> {
         };
         let (is_set, why) = match place {
             ZnodeKind::ControllerEpoch => {
-                (decode_epoch(&present.data).ok() < decode_epoch(&kept.data).ok(), SkipReason::ItMustNotGoBack)
+                (decode_epoch(&present.data).ok() < decode_epoch(&kept.data).ok(), SkipReason::MustNotRegress)
             }
-            ZnodeKind::PartitionState(topic, _) => (self.becomes_another(topic), SkipReason::ItMustNotGoBack),
-            ZnodeKind::ProducerIds => (false, SkipReason::ItMustNotGoBack),
-            _ => (self.is_named(path), SkipReason::ItIsThere),
+            ZnodeKind::PartitionState(topic, _) => (self.replaces_topic_id(topic), SkipReason::MustNotRegress),
+            ZnodeKind::ProducerIds => (false, SkipReason::MustNotRegress),
+            _ => (self.is_named(path), SkipReason::AlreadyExists),
         };
         if is_set {
             RestoreStep::Write(ZkOp::set_data(path, kept.data.clone(), ZkVersion(present.version)))
@@ -198,16 +198,16 @@ impl RestoreInputs<'_> {
     /// A topic in the backup and in ZooKeeper, if the two differ and can be read.
     fn topics(&self, topic: &str) -> Option<(TopicZnode, TopicZnode)> {
         let path = path::topic(topic);
-        let (kept, present) = (self.kept.znodes.get(&path)?, self.present.znodes.get(&path)?);
+        let (kept, present) = (self.backup.znodes.get(&path)?, self.present.znodes.get(&path)?);
         let topic = |znode: &BackupZnode| TopicZnode::decode(&znode.data).ok();
         (kept.data != present.data).then(|| Some((topic(kept)?, topic(present)?))).flatten()
     }
 
     /// Whether an existing topic is replaced by one with another id. The states of its partitions are then replaced
     /// too.
-    fn becomes_another(&self, topic: &str) -> bool {
+    fn replaces_topic_id(&self, topic: &str) -> bool {
         self.is_named(&path::topic(topic))
-            && self.topics(topic).is_some_and(|(kept, present)| is_another(&kept, &present))
+            && self.topics(topic).is_some_and(|(kept, present)| has_different_id(&kept, &present))
     }
 
     /// Whether the restored topic can use the backup's state of this partition.
@@ -216,9 +216,9 @@ impl RestoreInputs<'_> {
             return true;
         }
         let Some((kept, present)) = self.topics(topic) else { return true };
-        let state = self.kept.znodes.get(&path::partition_state(topic, partition));
+        let state = self.backup.znodes.get(&path::partition_state(topic, partition));
         let in_sync = state.and_then(|state| PartitionState::decode(&state.data).ok()).map(|state| state.isr);
-        !is_another(&kept, &present)
+        !has_different_id(&kept, &present)
             && present.partitions.get(&partition).is_some_and(|assigned| {
                 in_sync.unwrap_or_default().iter().all(|broker| assigned.replicas.contains(broker))
             })
@@ -226,7 +226,7 @@ impl RestoreInputs<'_> {
 }
 
 /// Whether two topics of the same name are different ones. An old tool may have removed the id.
-fn is_another(kept: &TopicZnode, present: &TopicZnode) -> bool {
+fn has_different_id(kept: &TopicZnode, present: &TopicZnode) -> bool {
     kept.topic_id.zip(present.topic_id).is_some_and(|(kept, present)| kept != present)
 }
 
@@ -258,13 +258,13 @@ fn losses(name: &str, kept: &BackupZnode, present: &BackupZnode) -> Vec<String> 
     if !gone.is_empty() {
         losses.push(format!(
             "topic {name} loses the partitions that were added since the backup, with their messages: {}",
-            some(gone)
+            abbreviate_list(gone)
         ));
     }
     if !moved.is_empty() {
         losses.push(format!(
             "topic {name} moves back to former brokers, which may have none of its messages, for partitions: {}",
-            some(moved)
+            abbreviate_list(moved)
         ));
     }
     losses
@@ -281,7 +281,7 @@ fn gives_access(path: &str, kept: &BackupZnode) -> bool {
 }
 
 /// "a, b and 7 more".
-fn some(mut all: Vec<String>) -> String {
+fn abbreviate_list(mut all: Vec<String>) -> String {
     let more = all.len().saturating_sub(NAMED_MAX);
     all.truncate(NAMED_MAX);
     let named = all.join(", ");
@@ -333,7 +333,7 @@ mod tests {
     }
 
     fn restoration(kept: &[(&str, &str)], present: &[(&str, &str)], paths: &[&str]) -> RestorePlan {
-        backup(kept).restoration(&backup(present), &paths.iter().map(|path| (*path).to_owned()).collect::<Vec<_>>())
+        backup(kept).plan_restore(&backup(present), &paths.iter().map(|path| (*path).to_owned()).collect::<Vec<_>>())
     }
 
     const TOPIC: &str = "/brokers/topics/orders";
@@ -348,44 +348,50 @@ mod tests {
     /// What happens to one znode: `kept` is in the backup, `present` is in ZooKeeper.
     #[test]
     fn what_is_there_stays_unless_it_is_named_by_itself() {
-        use SkipReason::{ItIsOver, ItIsThere, ItMustNotGoBack, TheTopicIsAnother};
+        use SkipReason::{AlreadyExists, MustNotRegress, TopicMismatch, Transient};
         const MAKE: Result<&str, SkipReason> = Ok("make");
         const SET: Result<&str, SkipReason> = Ok("set");
         let same_topic = [(TOPIC, OLD)];
         let rows = [
             // Things that an operator may change.
-            (TOPIC, OLD, &[(TOPIC, GROWN)][..], "/", Err(ItIsThere)),
-            (TOPIC, OLD, &[(TOPIC, GROWN)], "/brokers", Err(ItIsThere)),
+            (TOPIC, OLD, &[(TOPIC, GROWN)][..], "/", Err(AlreadyExists)),
+            (TOPIC, OLD, &[(TOPIC, GROWN)], "/brokers", Err(AlreadyExists)),
             (TOPIC, OLD, &[(TOPIC, GROWN)], TOPIC, SET),
             (TOPIC, OLD, &[], "/", MAKE),
-            ("/config/topics/orders", "{}", &[("/config/topics/orders", "newer")], "/", Err(ItIsThere)),
-            ("/config/users/alice", "old password", &[("/config/users/alice", "new")], "/config/users", Err(ItIsThere)),
+            ("/config/topics/orders", "{}", &[("/config/topics/orders", "newer")], "/", Err(AlreadyExists)),
+            (
+                "/config/users/alice",
+                "old password",
+                &[("/config/users/alice", "new")],
+                "/config/users",
+                Err(AlreadyExists),
+            ),
             ("/config/users/alice", "old password", &[("/config/users/alice", "new")], "/config/users/alice", SET),
-            ("/kafka-acl/Topic/orders", "may", &[("/kafka-acl/Topic/orders", "may not")], "/", Err(ItIsThere)),
+            ("/kafka-acl/Topic/orders", "may", &[("/kafka-acl/Topic/orders", "may not")], "/", Err(AlreadyExists)),
             ("/kafka-acl/Topic/orders", "may", &[], "/", MAKE),
-            ("/feature", "1", &[("/feature", "2")], "/", Err(ItIsThere)),
-            ("/consumers/g/offsets/t/0", "1", &[("/consumers/g/offsets/t/0", "2")], "/", Err(ItIsThere)),
+            ("/feature", "1", &[("/feature", "2")], "/", Err(AlreadyExists)),
+            ("/consumers/g/offsets/t/0", "1", &[("/consumers/g/offsets/t/0", "2")], "/", Err(AlreadyExists)),
             // Things that an older version would break, even if they are named explicitly.
-            (STATE, LED_BY_1, &[(TOPIC, OLD), (STATE, "newer")], STATE, Err(ItMustNotGoBack)),
-            (PRODUCER_IDS, "1", &[(PRODUCER_IDS, "2")], PRODUCER_IDS, Err(ItMustNotGoBack)),
+            (STATE, LED_BY_1, &[(TOPIC, OLD), (STATE, "newer")], STATE, Err(MustNotRegress)),
+            (PRODUCER_IDS, "1", &[(PRODUCER_IDS, "2")], PRODUCER_IDS, Err(MustNotRegress)),
             (PRODUCER_IDS, "1", &[], "/", MAKE),
-            (CONTROLLER_EPOCH, "5", &[(CONTROLLER_EPOCH, "6")], CONTROLLER_EPOCH, Err(ItMustNotGoBack)),
+            (CONTROLLER_EPOCH, "5", &[(CONTROLLER_EPOCH, "6")], CONTROLLER_EPOCH, Err(MustNotRegress)),
             (CONTROLLER_EPOCH, "5", &[(CONTROLLER_EPOCH, "4")], "/", SET),
             // Things that were only valid at the time.
-            ("/migration", "1", &[], "/migration", Err(ItIsOver)),
-            ("/config/changes/config_change_0000000001", "1", &[], "/", Err(ItIsOver)),
-            ("/admin/reassign_partitions", "1", &[], "/", Err(ItIsOver)),
-            ("/admin/delete_topics/orders", "", &same_topic, "/", Err(ItIsOver)),
+            ("/migration", "1", &[], "/migration", Err(Transient)),
+            ("/config/changes/config_change_0000000001", "1", &[], "/", Err(Transient)),
+            ("/admin/reassign_partitions", "1", &[], "/", Err(Transient)),
+            ("/admin/delete_topics/orders", "", &same_topic, "/", Err(Transient)),
             ("/admin/delete_topics/orders", "", &[], "/", MAKE),
             // A lost state of an existing topic.
             (STATE, LED_BY_1, &same_topic, "/", MAKE),
             (STATE, LED_BY_1, &[(TOPIC, GROWN)], "/", MAKE),
             (STATE, LED_BY_1, &[(TOPIC, WITHOUT_ID)], "/", MAKE),
-            (STATE, LED_BY_1, &[(TOPIC, MOVED)], "/", Err(TheTopicIsAnother)),
-            (STATE, LED_BY_1, &[(TOPIC, ANEW)], "/", Err(TheTopicIsAnother)),
+            (STATE, LED_BY_1, &[(TOPIC, MOVED)], "/", Err(TopicMismatch)),
+            (STATE, LED_BY_1, &[(TOPIC, ANEW)], "/", Err(TopicMismatch)),
             (STATE, LED_BY_1, &[(TOPIC, ANEW)], TOPIC, MAKE),
             (STATE, LED_BY_1, &[(TOPIC, ANEW), (STATE, "its own")], TOPIC, SET),
-            (STATE, LED_BY_1, &[(TOPIC, GROWN), (STATE, "newer")], TOPIC, Err(ItMustNotGoBack)),
+            (STATE, LED_BY_1, &[(TOPIC, GROWN), (STATE, "newer")], TOPIC, Err(MustNotRegress)),
         ];
         for (path, kept, present, asked, expected) in rows {
             let kept = if path == STATE { vec![(TOPIC, OLD), (path, kept)] } else { vec![(path, kept)] };
@@ -474,15 +480,15 @@ mod on_the_fake {
         zookeeper.foreign(deletions.chain(others).collect()).unwrap();
 
         let session = zookeeper.connector().connect().await.unwrap();
-        let plan = kept.restoration(&present(&zookeeper).await, std::slice::from_ref(&state));
+        let plan = kept.plan_restore(&present(&zookeeper).await, std::slice::from_ref(&state));
         // The state, its three missing parents, and the epoch.
         assert_eq!((plan.ops.len(), plan.left.len()), (5, 0), "{plan:#?}");
         plan.carry_out(session.as_ref()).await.unwrap();
-        let plan = kept.restoration(&present(&zookeeper).await, &["/".to_owned()]);
+        let plan = kept.plan_restore(&present(&zookeeper).await, &["/".to_owned()]);
         let left = |plan: &RestorePlan| plan.left.iter().map(|left| left.path.clone()).collect::<Vec<_>>();
         assert_eq!(left(&plan), [config.as_str(), "/controller"]);
         plan.carry_out(session.as_ref()).await.unwrap();
-        let plan = kept.restoration(&present(&zookeeper).await, &[config]);
+        let plan = kept.plan_restore(&present(&zookeeper).await, &[config]);
         plan.carry_out(session.as_ref()).await.unwrap();
         let restored = present(&zookeeper).await;
         let data = |backup: &ZkBackup| -> Vec<_> {
@@ -494,7 +500,7 @@ mod on_the_fake {
         zookeeper
             .foreign(vec![ZkOp::set_data(state.as_str(), "newer", None), ZkOp::set_data(CONTROLLER_EPOCH, "99", None)])
             .unwrap();
-        let plan = kept.restoration(&present(&zookeeper).await, &[topic]);
+        let plan = kept.plan_restore(&present(&zookeeper).await, &[topic]);
         assert_eq!((plan.ops.len(), left(&plan)), (0, vec![state, CONTROLLER_EPOCH.to_owned()]));
     }
 
@@ -513,11 +519,11 @@ mod on_the_fake {
         kept.znodes.extend((0..3000).map(|number| (format!("/config/{number:04}"), znode.clone())));
         let zookeeper = FakeZooKeeper::new();
         let session = zookeeper.connector().connect().await.unwrap();
-        let plan = kept.restoration(&present(&zookeeper).await, &["/".to_owned()]);
+        let plan = kept.plan_restore(&present(&zookeeper).await, &["/".to_owned()]);
         zookeeper.foreign(vec![ZkOp::create("/config", "", crate::client::ZkAcl::world_all())]).unwrap();
         assert!(plan.carry_out(session.as_ref()).await.is_err(), "another client wrote first");
         let before = zookeeper.multi_count();
-        let plan = kept.restoration(&present(&zookeeper).await, &["/".to_owned()]);
+        let plan = kept.plan_restore(&present(&zookeeper).await, &["/".to_owned()]);
         plan.carry_out(session.as_ref()).await.unwrap();
         assert!(zookeeper.multi_count() - before > 5);
         assert_eq!(present(&zookeeper).await.znodes.len(), 3001);

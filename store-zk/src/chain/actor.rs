@@ -40,7 +40,7 @@ pub(crate) struct ActorOptions {
     /// Counts writes by other clients that conflicted with ours.
     pub(crate) foreign_writes: Arc<AtomicU64>,
     /// Publishes what is too large to be sent.
-    pub(crate) left_out: Arc<Mutex<Vec<UnrepresentableEntity>>>,
+    pub(crate) oversized_entities: Arc<Mutex<Vec<UnrepresentableEntity>>>,
     /// Publishes what brokers have written and the log can't hold.
     pub(crate) held_back: Arc<Mutex<Vec<ImportProblem>>>,
     /// Whether ZooKeeper was loaded since the claim that was made in order to copy it.
@@ -50,7 +50,7 @@ pub(crate) struct ActorOptions {
     pub(crate) accepts_loss: bool,
     pub(crate) restore: Arc<RestoreFlags>,
     /// Signals that brokers may have written settings, if ZooKeeper decides the settings.
-    pub(crate) shared: Option<Arc<Notify>>,
+    pub(crate) settings_changed: Option<Arc<Notify>>,
     /// Returns the current time.
     pub(crate) now: fn() -> TimestampMs,
 }
@@ -77,7 +77,7 @@ pub(super) struct ChainActor {
     pub(super) claimant: RoleClaimant,
     pub(super) options: ActorOptions,
     pub(super) zk: ZkClaim,
-    pub(super) next: ClaimFollowUp,
+    pub(super) follow_up: ClaimFollowUp,
     /// Whether the claim was made in order to copy ZooKeeper.
     pub(super) is_to_be_copied: bool,
     /// What our log is known to contain, for the next claim.
@@ -88,13 +88,13 @@ pub(super) struct ChainActor {
     pub(super) brokers: BrokerPresenceWatch,
     /// Entities with something too large to be sent, so that ZooKeeper has an older state of them or nothing. While
     /// there are any, the marker says that a sync is running, because a successor doesn't know about them.
-    pub(super) left_out: HashSet<ProjectedEntity>,
+    pub(super) oversized_entities: HashSet<ProjectedEntity>,
     /// The version of the producer id block that our next one replaces, if it is known.
-    pub(super) producer_ids: Option<ZkVersion>,
+    pub(super) producer_ids_version: Option<ZkVersion>,
     /// The settings that brokers write too, if they do.
-    pub(super) shared: Option<SharedSettingsState>,
+    pub(super) shared_settings: Option<SharedSettingsState>,
     /// How many connections were lost since a multi was last known to be applied.
-    pub(super) losses: u32,
+    pub(super) connection_losses: u32,
     /// Set when a batch is refused because of its position; cleared by the next barrier.
     pub(super) refusing: bool,
     /// The reason why the chain stopped, which is permanent.
@@ -132,23 +132,23 @@ pub(crate) fn start(
 ) -> mpsc::UnboundedSender<ChainCommand> {
     let (commands, received) = mpsc::unbounded_channel();
     let confirmed = ConfirmedState { marker: held.marker, version: held.marker_version };
-    let shared = options.shared.clone().map(|noticed| SharedSettingsState::watch(&session, noticed));
+    let shared = options.settings_changed.clone().map(|noticed| SharedSettingsState::watch(&session, noticed));
     let actor = ChainActor {
         connector,
         claimant,
         options,
         zk: held.zk,
-        next: held.next,
+        follow_up: held.next,
         is_to_be_copied: held.next == ClaimFollowUp::Copy,
         expected,
         brokers: BrokerPresenceWatch::watch(Arc::clone(&session)),
         window: MultiWindow::new(session, held.zk.epoch_zk_version, confirmed),
         queue: VecDeque::new(),
         cursor: OpCursor { batch: 0, op: 0 },
-        left_out: HashSet::new(),
-        producer_ids: None,
-        shared,
-        losses: 0,
+        oversized_entities: HashSet::new(),
+        producer_ids_version: None,
+        shared_settings: shared,
+        connection_losses: 0,
         refusing: false,
         stopped: None,
     };
@@ -213,7 +213,7 @@ impl ChainActor {
                 let result = self.remove_guard().await;
                 let _ = answer.send(result);
             }
-            ChainCommand::Lacking { image, everything, answer } => {
+            ChainCommand::ReadMissingRecords { image, everything, answer } => {
                 let result = self.read_missing_records(&image, everything).await;
                 let _ = answer.send(result);
             }
@@ -238,7 +238,7 @@ impl ChainActor {
     ) {
         match answer {
             Ok((tag, _)) => {
-                self.losses = 0;
+                self.connection_losses = 0;
                 self.note_applied(&tag);
             }
             Err(failure) => self.settle(failure).await,
@@ -269,7 +269,7 @@ impl ChainActor {
         let mut queued = QueuedBatch::new(batch, answer, permit);
         if let Some(stop) = &self.stopped {
             queued.fail(stop.error(WriteOutcome::NotApplied));
-        } else if self.next != ClaimFollowUp::Resume {
+        } else if self.follow_up != ClaimFollowUp::Resume {
             queued.fail(Error::not_applied(
                 ErrorKind::Conflict,
                 "ZooKeeper is not in sync yet; run a full sync before the first batch",
@@ -279,7 +279,7 @@ impl ChainActor {
                 ErrorKind::Conflict,
                 "an earlier batch was refused, so this one is refused too",
             ));
-        } else if queued.batch.expected() != at || !self.ends_as_begun(&queued.batch) {
+        } else if queued.batch.expected() != at || !self.matches_partial_batch(&queued.batch) {
             self.refusing = true;
             queued.fail(Error::not_applied(
                 ErrorKind::Conflict,
@@ -290,20 +290,20 @@ impl ChainActor {
                 ),
             ));
         } else {
-            self.learn(&queued.batch.after, queued.batch.expected());
-            queued.partial = self.queue.is_empty() && self.begun().is_some();
+            self.note_log_reaches(&queued.batch.after, queued.batch.expected());
+            queued.partial = self.queue.is_empty() && self.partial_batch_state().is_some();
             self.queue.push_back(queued);
         }
     }
 
     /// Whether the batch ends where one that a predecessor left half written would have ended. True if there is none.
-    fn ends_as_begun(&self, batch: &MetadataBatch) -> bool {
-        let begun = self.begun().and_then(|chain| chain.batch_end).filter(|_| self.queue.is_empty());
+    fn matches_partial_batch(&self, batch: &MetadataBatch) -> bool {
+        let begun = self.partial_batch_state().and_then(|chain| chain.batch_end).filter(|_| self.queue.is_empty());
         begun.is_none_or(|end| end == batch.end().end_offset)
     }
 
     /// The chain's state if a batch is half written.
-    pub(super) fn begun(&self) -> Option<&ChainState> {
+    pub(super) fn partial_batch_state(&self) -> Option<&ChainState> {
         self.chain().filter(|chain| chain.batch_end.is_some())
     }
 
@@ -312,7 +312,7 @@ impl ChainActor {
     }
 
     /// Records that our log reaches `after`, so that the chain recognises what it wrote when it claims again.
-    pub(super) fn learn(&mut self, after: &MetadataImage, from: Position) {
+    pub(super) fn note_log_reaches(&mut self, after: &MetadataImage, from: Position) {
         let end = after.position();
         let mut extent = match &self.expected {
             ExpectedContent::Log(extent) | ExpectedContent::LogOverruling(extent) => extent.clone(),
@@ -330,21 +330,21 @@ impl ChainActor {
         while self.stopped.is_none() && self.window.has_room() && self.cursor.batch < self.queue.len() {
             self.plan_at_cursor();
             let repaired = match self.repair_at_cursor().await {
-                RepairOutcome::Yes => self.look_at_producer_ids().await,
+                RepairOutcome::Ready => self.ensure_producer_ids_version().await,
                 not_yet => not_yet,
             };
             match repaired {
-                RepairOutcome::Yes => {}
-                RepairOutcome::AfterTheWindow => return,
+                RepairOutcome::Ready => {}
+                RepairOutcome::WaitForInFlight => return,
                 RepairOutcome::Failed => continue,
             }
             let Some(queued) = self.queue.get(self.cursor.batch) else { return };
             let Some(planned) = &queued.plan else { return };
             let (expected, end) = (queued.batch.expected(), queued.batch.end());
-            let room = self.room();
+            let room = self.op_bytes_per_multi();
             let chroot = self.window.session().chroot().len();
             let MultiSlice { mut ops, indices, next_op, last } =
-                planned.cut(self.cursor.op, room, chroot, &self.left_out);
+                planned.next_slice(self.cursor.op, room, chroot, &self.oversized_entities);
             let marker = if last {
                 self.marker(self.sync_state(), end, None, 0, false)
             } else {
@@ -364,7 +364,7 @@ impl ChainActor {
     /// Plans the batch at the cursor, unless it has a plan. Whether the plan contains notifications is decided now, or
     /// was decided by the controller that began the batch.
     fn plan_at_cursor(&mut self) {
-        let begun = self.begun().filter(|_| self.cursor.batch == 0);
+        let begun = self.partial_batch_state().filter(|_| self.cursor.batch == 0);
         let notify = begun.map_or_else(|| self.brokers.get(), |chain| chain.notify);
         let context = self.context(notify);
         let Some(queued) = self.queue.get_mut(self.cursor.batch).filter(|queued| queued.plan.is_none()) else { return };
@@ -372,7 +372,7 @@ impl ChainActor {
         for warning in &plan.warnings {
             tracing::warn!(warning, "dual write");
         }
-        report(&plan.unrepresentable);
+        warn_unrepresentable(&plan.unrepresentable);
         let withheld = plan.withheld_ops();
         queued.plan = Some(BatchPlan::new(plan.ops, notify, withheld));
         self.note_what_fits_again();
@@ -380,15 +380,15 @@ impl ChainActor {
     }
 
     /// The size of one of our multis without its ops, in bytes.
-    pub(super) fn frame(&self) -> usize {
+    pub(super) fn multi_overhead_bytes(&self) -> usize {
         let marker = self.marker(SyncState::Running, Position::START, Some(Position::START), u32::MAX, true);
         // Numbers in the marker may later be some digits longer than these.
         self.window.frame_size(&marker) + 64
     }
 
     /// How many bytes of ops fit into one multi.
-    pub(super) fn room(&self) -> usize {
-        MULTI_SIZE_MAX.min(self.options.request_size_max).saturating_sub(self.frame())
+    pub(super) fn op_bytes_per_multi(&self) -> usize {
+        MULTI_SIZE_MAX.min(self.options.request_size_max).saturating_sub(self.multi_overhead_bytes())
     }
 
     pub(super) fn context(&self, notify: bool) -> ProjectionContext {
@@ -403,7 +403,7 @@ impl ChainActor {
 
     /// The marker's sync state outside of a sync.
     pub(super) fn sync_state(&self) -> SyncState {
-        if self.left_out.is_empty() { SyncState::Done } else { SyncState::Running }
+        if self.oversized_entities.is_empty() { SyncState::Done } else { SyncState::Running }
     }
 
     /// The marker's sync state while a full sync is owed. A successor must know if that sync overrules another
@@ -440,12 +440,12 @@ impl ChainActor {
         }
     }
 
-    /// Moves the cursor behind what is confirmed.
+    /// Moves the cursor to the first op that is not yet confirmed.
     pub(super) fn rewind(&mut self) {
-        let next_op = self.begun().map_or(0, |chain| chain.next_op);
+        let next_op = self.partial_batch_state().map_or(0, |chain| chain.next_op);
         self.cursor = OpCursor { batch: 0, op: next_op };
         // Some of what was in flight may not have been applied.
-        self.producer_ids = None;
+        self.producer_ids_version = None;
     }
 
     /// Waits until everything submitted is in ZooKeeper or the chain has stopped.
@@ -471,7 +471,7 @@ impl ChainActor {
         self.window.issue(marker, ops, MultiContent { indices: Vec::new(), last: false });
         match self.window.wait_for_answer().await {
             Ok(_) => {
-                self.losses = 0;
+                self.connection_losses = 0;
                 return Ok(true);
             }
             Err(MultiFailure::ForeignWrite { .. }) => drop(self.window.drain().await),
@@ -488,7 +488,7 @@ impl ChainActor {
             }
             match self.window.confirm().await {
                 Ok(()) => {
-                    (self.refusing, self.losses) = (false, 0);
+                    (self.refusing, self.connection_losses) = (false, 0);
                     return Ok(self.window.confirmed().marker.position);
                 }
                 Err(failure) => self.settle(failure).await,
@@ -520,7 +520,7 @@ impl ChainActor {
         for queued in &mut self.queue {
             queued.in_doubt = false;
         }
-        let begun = self.begun().is_some();
+        let begun = self.partial_batch_state().is_some();
         if let Some(front) = self.queue.front_mut().filter(|_| begun) {
             front.partial = true;
         }
@@ -546,7 +546,7 @@ impl ChainActor {
         self.stopped.as_ref().unwrap_or(&gone).error(WriteOutcome::Unknown)
     }
 
-    /// Takes over a new claim of ours.
+    /// Continues under a new claim by this controller.
     pub(super) fn adopt(&mut self, session: Arc<dyn ZkSession>, held: HeldClaim) {
         self.zk = held.zk;
         self.watch(&session);
@@ -557,8 +557,8 @@ impl ChainActor {
     /// Watches for writes by other clients, over a new connection.
     pub(super) fn watch(&mut self, session: &Arc<dyn ZkSession>) {
         self.brokers = BrokerPresenceWatch::watch(Arc::clone(session));
-        if let Some(shared) = &mut self.shared {
-            shared.watch_anew(session);
+        if let Some(shared) = &mut self.shared_settings {
+            shared.restart_watches(session);
         }
     }
 
@@ -568,18 +568,18 @@ impl ChainActor {
 
     /// Records that ZooKeeper is in sync.
     pub(super) fn note_synced(&mut self) {
-        self.next = ClaimFollowUp::Resume;
+        self.follow_up = ClaimFollowUp::Resume;
         self.refusing = false;
         self.options.overrules = false;
         // A batch that a predecessor had begun no longer counts: the next batch starts at its first op.
-        let producer_ids = self.producer_ids;
+        let producer_ids = self.producer_ids_version;
         self.rewind();
         // Every block that the sync wrote is applied, so its version is still known.
-        self.producer_ids = producer_ids;
+        self.producer_ids_version = producer_ids;
     }
 }
 
-pub(super) fn report(unrepresentable: &[UnrepresentableEntity]) {
+pub(super) fn warn_unrepresentable(unrepresentable: &[UnrepresentableEntity]) {
     for lost in unrepresentable {
         tracing::warn!(entity = lost.entity, reason = lost.reason, "ZooKeeper can't hold it");
     }

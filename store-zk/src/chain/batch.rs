@@ -10,7 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use crate::client::ZkOp;
 use crate::project::{PlannedOp, ProjectedEntity, ReplacementOps, ZnodeLifetime, ZnodeOp};
 
-/// The most of our ops in one multi. The rate no longer grows beyond this.
+/// The maximum number of our ops in one multi. More does not improve throughput.
 pub(super) const OPS_PER_MULTI_MAX: usize = 100;
 
 /// The largest multi in bytes. An op that is larger is sent alone.
@@ -49,7 +49,7 @@ pub(super) struct MultiSlice {
     pub(super) ops: Vec<ZkOp>,
     /// The index in the plan of each op.
     pub(super) indices: Vec<u32>,
-    /// The first index behind the cut.
+    /// The first index after this slice.
     pub(super) next_op: u32,
     /// Whether the plan ends here.
     pub(super) last: bool,
@@ -77,7 +77,7 @@ impl QueuedBatch {
         if self.partial || self.in_doubt { WriteOutcome::Unknown } else { WriteOutcome::NotApplied }
     }
 
-    /// Refuses the batch with a copy of `error`.
+    /// Fails the batch with `error`.
     pub(super) fn fail(&mut self, error: Error) {
         self.answer(Err(error));
     }
@@ -110,7 +110,13 @@ impl BatchPlan {
     }
 
     /// Cuts the next multi from index `from` on. `room` is how many bytes of ops fit into it.
-    pub(super) fn cut(&self, from: u32, room: usize, chroot: usize, left_out: &HashSet<ProjectedEntity>) -> MultiSlice {
+    pub(super) fn next_slice(
+        &self,
+        from: u32,
+        room: usize,
+        chroot: usize,
+        left_out: &HashSet<ProjectedEntity>,
+    ) -> MultiSlice {
         let mut cut = MultiSlice { ops: Vec::new(), indices: Vec::new(), next_op: from, last: false };
         let mut bytes = 0;
         for (index, planned) in (0u32..).zip(&self.ops).skip(usize::try_from(from).unwrap_or(usize::MAX)) {
@@ -179,7 +185,7 @@ mod tests {
         let mut from = 0;
         let mut cuts = Vec::new();
         loop {
-            let cut = plan.cut(from, room, 0, left_out);
+            let cut = plan.next_slice(from, room, 0, left_out);
             from = cut.next_op;
             cuts.push((cut.indices, cut.next_op, cut.last));
             if cut.last {
@@ -213,7 +219,7 @@ mod tests {
         let mut plan = planned(&[10; 3]);
         plan.replanned.insert(0, ReplacementOps::Nothing);
         plan.replanned.insert(1, ReplacementOps::Instead(ZnodeOp::Delete { path: "/other".into() }));
-        let cut = plan.cut(0, 1000, 0, &HashSet::new());
+        let cut = plan.next_slice(0, 1000, 0, &HashSet::new());
         assert_eq!(cut.indices, [1, 2]);
         assert_eq!(cut.ops.first().map(|op| op.path()), Some("/other"));
     }

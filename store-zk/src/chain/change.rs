@@ -24,7 +24,7 @@ use super::batch::OPS_PER_MULTI_MAX;
 use super::difference::is_setting;
 use super::edit::{ZnodeEdit, ZnodeRewrite};
 use super::held_back::{self, ZnodesByPath};
-use super::shared_settings::{SharedSettingsState, expected};
+use super::shared_settings::{SharedSettingsState, expected_settings};
 use super::window::MultiFailure;
 use crate::client::{CreateMode, ZkOp};
 use crate::error::malformed;
@@ -43,7 +43,7 @@ const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(5);
 /// Where a change stands after a round.
 enum RoundOutcome {
     /// ZooKeeper has the change.
-    Made,
+    Applied,
     /// The change was sent, and must be checked.
     Sent,
     /// Nothing was sent, because the log lacks these records.
@@ -80,7 +80,7 @@ impl ChainActor {
         for _ in 0..ROUNDS_MAX {
             self.settle_at(before).await.map_err(|error| in_doubt(error, sent))?;
             match self.run_round(before, &edits, &mut sent).await {
-                Ok(RoundOutcome::Made) => return Ok(Vec::new()),
+                Ok(RoundOutcome::Applied) => return Ok(Vec::new()),
                 Ok(RoundOutcome::Lacking(records)) => return Ok(records),
                 Ok(RoundOutcome::Sent) => tokio::time::sleep(LOOK_AGAIN_AFTER).await,
                 Err(error) => match self.classify_read_failure(&error) {
@@ -109,12 +109,12 @@ impl ChainActor {
         let entities: BTreeSet<&ProjectedEntity> = settings.map(|planned| &planned.entity).collect();
         let mut edits = PlannedEdits::new();
         for entity in entities {
-            let (from, to) = (expected(&from, entity), expected(&to, entity));
+            let (from, to) = (expected_settings(&from, entity), expected_settings(&to, entity));
             for path in from.keys().chain(to.keys()).collect::<BTreeSet<_>>() {
                 let content = |znodes: &ZnodesByPath| znodes.get(path).and_then(|znode| znode.data.clone());
                 let (before, after) = (content(&from), content(&to));
-                let edit =
-                    ZnodeEdit::between(&ZnodeKind::of(path), before.as_deref(), after.as_deref()).map_err(at(path))?;
+                let edit = ZnodeEdit::between(&ZnodeKind::of(path), before.as_deref(), after.as_deref())
+                    .map_err(malformed_at(path))?;
                 edits.extend(edit.map(|edit| (path.clone(), PlannedEdit { edit, before, after })));
             }
         }
@@ -139,17 +139,17 @@ impl ChainActor {
         let found = self.reader().nodes(paths.clone()).await?;
         let found: CurrentZnodes = paths.into_iter().zip(found).collect();
         if !*sent && !self.is_restored() {
-            let lacking = self.lacking_there(before, edits, &found);
+            let lacking = self.records_missing_from_log(before, edits, &found);
             if !lacking.is_empty() {
                 return Ok(RoundOutcome::Lacking(lacking));
             }
         }
         let groups = self.rewrites(edits, &found, *sent)?;
         if groups.is_empty() {
-            return Ok(RoundOutcome::Made);
+            return Ok(RoundOutcome::Applied);
         }
         let mut controller = found.get(path::CONTROLLER).cloned().flatten();
-        for ops in self.packed(groups, controller.as_ref())? {
+        for ops in self.pack_into_multis(groups, controller.as_ref())? {
             let fence = controller.as_mut().map(|znode| {
                 let fence = ZkOp::set_data(path::CONTROLLER, znode.data.clone().unwrap_or_default(), znode.version);
                 znode.version = znode.version.next();
@@ -179,7 +179,7 @@ impl ChainActor {
     async fn take_answer_in_order(&mut self, sent: &mut bool) -> Result<bool> {
         let failure = match self.window.wait_for_answer().await {
             Ok(_) => {
-                self.losses = 0;
+                self.connection_losses = 0;
                 *sent = true;
                 return Ok(true);
             }
@@ -206,13 +206,14 @@ impl ChainActor {
     /// Whether a missing znode was lost rather than removed on purpose: brokers empty a znode of configs, and never
     /// delete it.
     fn is_lost(&self, path: &str) -> bool {
-        let is_missing =
-            |shared: &SharedSettingsState| ProjectedEntity::at(path).is_some_and(|entity| shared.is_missing(&entity));
-        ZnodeKind::of(path).has_properties() || self.shared.as_ref().is_some_and(is_missing)
+        let is_missing = |shared: &SharedSettingsState| {
+            ProjectedEntity::from_path(path).is_some_and(|entity| shared.is_missing(&entity))
+        };
+        ZnodeKind::of(path).has_properties() || self.shared_settings.as_ref().is_some_and(is_missing)
     }
 
     /// What the znodes of a change contain and the log lacks.
-    fn lacking_there(
+    fn records_missing_from_log(
         &self,
         before: &MetadataImage,
         edits: &PlannedEdits,
@@ -226,7 +227,7 @@ impl ChainActor {
             // The log keeps what ZooKeeper has lost.
             None => from.get(path).filter(|_| self.is_lost(path)).map(|says| (path.clone(), says.clone())),
         });
-        held_back::change(&from, &there.collect(), &from, before, &self.import_context(before)).records
+        held_back::diff_foreign_change(&from, &there.collect(), &from, before, &self.import_context(before)).records
     }
 
     /// The operations that make the change where it is missing, grouped by znode.
@@ -239,7 +240,7 @@ impl ChainActor {
                 (None, Some(_), Some(after)) if self.is_lost(path) => Some(ZnodeRewrite::To(after.clone())),
                 // A broker has removed it since this change was made, and the log will learn of that.
                 (None, Some(_), _) if sent => None,
-                _ => edit.on(there, self.options.secret.as_ref()).map_err(at(path))?,
+                _ => edit.plan_rewrite(there, self.options.secret.as_ref()).map_err(malformed_at(path))?,
             };
             let Some(rewrite) = rewrite else { continue };
             let missing =
@@ -248,9 +249,9 @@ impl ChainActor {
             let mut ops: Vec<ZkOp> = missing
                 .into_iter()
                 .map(|parent| {
-                    let is_empty_equivalent =
+                    let empty_data =
                         if is_setting(&parent) { ConfigZnode::default().encode() } else { Default::default() };
-                    ZkOp::create(parent.as_str(), is_empty_equivalent, acl(&parent))
+                    ZkOp::create(parent.as_str(), empty_data, acl(&parent))
                 })
                 .collect();
             ops.push(match (rewrite, there) {
@@ -262,14 +263,14 @@ impl ChainActor {
                 }
                 (ZnodeRewrite::Delete, there) => ZkOp::delete(path.as_str(), there.map(|there| there.version)),
             });
-            ops.extend(self.announcement(path));
+            ops.extend(self.notification_op(path));
             groups.push(ops);
         }
         Ok(groups)
     }
 
     /// The operation that notifies brokers of a change of the znode at `path`.
-    pub(super) fn announcement(&self, path: &str) -> Option<ZkOp> {
+    pub(super) fn notification_op(&self, path: &str) -> Option<ZkOp> {
         notification(path).map(|notification| ZkOp::Create {
             path: notification.prefix.to_owned(),
             data: notification.data,
@@ -279,13 +280,15 @@ impl ChainActor {
     }
 
     /// Packs as many groups into each multi as fit.
-    fn packed(&self, groups: Vec<Vec<ZkOp>>, controller: Option<&Znode>) -> Result<Vec<Vec<ZkOp>>> {
+    fn pack_into_multis(&self, groups: Vec<Vec<ZkOp>>, controller: Option<&Znode>) -> Result<Vec<Vec<ZkOp>>> {
         let chroot = self.window.session().chroot().len();
         let fence =
             controller.map(|znode| ZkOp::set_data(path::CONTROLLER, znode.data.clone().unwrap_or_default(), None));
         let fence = fence.map_or(0, |fence| fence.wire_size(chroot));
-        let (room, size_max) =
-            (self.room().saturating_sub(fence), self.options.request_size_max.saturating_sub(self.frame() + fence));
+        let (room, size_max) = (
+            self.op_bytes_per_multi().saturating_sub(fence),
+            self.options.request_size_max.saturating_sub(self.multi_overhead_bytes() + fence),
+        );
         let (mut multis, mut bytes): (Vec<Vec<ZkOp>>, usize) = (Vec::new(), 0);
         for group in groups {
             let size: usize = group.iter().map(|op| op.wire_size(chroot)).sum();
@@ -322,6 +325,6 @@ fn parents(path: &str) -> Vec<String> {
     }
 }
 
-fn at(path: &str) -> impl Fn(MalformedData) -> Error {
+fn malformed_at(path: &str) -> impl Fn(MalformedData) -> Error {
     move |reason| malformed(reason.at(path))
 }

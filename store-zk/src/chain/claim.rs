@@ -19,7 +19,7 @@ use super::registration::ControllerZnodeRegistration;
 use crate::client::{NodeData, OpResult, ReadOutcome, ZkCode, ZkError, ZkOp, ZkRead, ZkSession};
 use crate::error::{malformed, zk_error};
 use crate::project::SettingsAuthority;
-use crate::restore_detection::went_back;
+use crate::restore_detection::is_behind_watermark;
 use crate::znode::controller::{ControllerZnode, decode_epoch, encode_epoch};
 use crate::znode::marker::{ChainState, MigrationMarker};
 use crate::znode::{MalformedData, path};
@@ -98,8 +98,8 @@ pub(crate) async fn claim(
             plan.marker = MarkerStep::Set(version);
         }
         let present = facts.marker.as_ref().map(|(marker, _)| marker);
-        let restored =
-            facts.is_marked_restored() || went_back(confirmed, plan.controller_epoch.epoch, present, expected);
+        let restored = facts.is_marked_restored()
+            || is_behind_watermark(confirmed, plan.controller_epoch.epoch, present, expected);
         // Brokers refuse requests with a lower epoch than they have seen.
         plan.controller_epoch.epoch =
             plan.controller_epoch.epoch.max(confirmed.map_or_else(Default::default, |it| it.epoch));
@@ -153,15 +153,15 @@ pub(crate) struct ClaimZnodes {
 
 /// Reads the three znodes. One that can't be read is an error; it is never treated as missing.
 pub(crate) async fn observe(session: &Arc<dyn ZkSession>) -> Result<ClaimZnodes> {
-    ClaimZnodes::of(&read_decisive(session).await?)
+    ClaimZnodes::of(&read_claim_znodes(session).await?)
 }
 
-/// How often the three znodes are read if the controller changes each time.
+/// How many times the three znodes are read if the controller changes each time.
 const DECISIVE_READS_MAX: usize = 5;
 
 /// The raw content of the three znodes by path, as they were at one moment. An old server reads them one by one, so the two that
 /// seldom change are read again after the marker.
-pub(crate) async fn read_decisive(session: &Arc<dyn ZkSession>) -> Result<BTreeMap<&'static str, NodeData>> {
+pub(crate) async fn read_claim_znodes(session: &Arc<dyn ZkSession>) -> Result<BTreeMap<&'static str, NodeData>> {
     let paths = [path::CONTROLLER_EPOCH, path::CONTROLLER, path::MIGRATION];
     let reads = paths.iter().chain(paths[..2].iter().rev()).map(|&path| ZkRead::Data(path.to_owned()));
     let failed = |error| zk_error("read of the controller znodes", error);
@@ -180,7 +180,7 @@ pub(crate) async fn read_decisive(session: &Arc<dyn ZkSession>) -> Result<BTreeM
     Err(Error::not_applied(ErrorKind::Unavailable, "the controller in ZooKeeper has changed during each look at it"))
 }
 
-fn at(path: &'static str) -> impl Fn(MalformedData) -> Error {
+fn malformed_at(path: &'static str) -> impl Fn(MalformedData) -> Error {
     move |reason| malformed(reason.at(path))
 }
 
@@ -199,14 +199,14 @@ impl ClaimZnodes {
         let controller_epoch = nodes
             .get(path::CONTROLLER_EPOCH)
             .map(|node| {
-                let epoch = decode_epoch(&node.data).map_err(at(path::CONTROLLER_EPOCH))?;
+                let epoch = decode_epoch(&node.data).map_err(malformed_at(path::CONTROLLER_EPOCH))?;
                 Ok::<_, Error>(ObservedControllerEpoch { epoch, zk_version: node.stat.version })
             })
             .transpose()?;
         let controller = nodes
             .get(path::CONTROLLER)
             .map(|node| {
-                let registered = ControllerZnode::decode(&node.data).map_err(at(path::CONTROLLER))?;
+                let registered = ControllerZnode::decode(&node.data).map_err(malformed_at(path::CONTROLLER))?;
                 let kraft_epoch = registered.kraft_epoch.filter(|_| registered.is_kraft());
                 Ok::<_, Error>(ObservedController { id: registered.id, kraft_epoch, zk_version: node.stat.version })
             })
@@ -215,7 +215,7 @@ impl ClaimZnodes {
         let marker = migration
             .filter(|node| !node.data.is_empty())
             .map(|node| {
-                let marker = MigrationMarker::decode(Some(&node.data)).map_err(at(path::MIGRATION))?;
+                let marker = MigrationMarker::decode(Some(&node.data)).map_err(malformed_at(path::MIGRATION))?;
                 Ok::<_, Error>((marker, node.stat.version))
             })
             .transpose()?;
@@ -302,7 +302,7 @@ fn epoch_began(
     expected: &ExpectedContent,
 ) -> Option<TimestampMs> {
     let epoch = claimant.leadership.epoch;
-    let by_log = expected.extent().and_then(|extent| extent.began.get(&epoch).copied());
+    let by_log = expected.extent().and_then(|extent| extent.epoch_start_times.get(&epoch).copied());
     let own = present.filter(|marker| marker.controller_epoch == Some(epoch));
     by_log.or_else(|| own.and_then(|marker| marker.chain.as_ref()).and_then(|chain| chain.epoch_began))
 }
@@ -364,7 +364,7 @@ fn held(claimant: &RoleClaimant, plan: &ClaimPlan, marker: MigrationMarker, resu
 }
 
 /// ZooKeeper's position according to the marker; [`Position::START`] without a marker.
-pub(crate) async fn parse_position(session: &Arc<dyn ZkSession>) -> Result<Position> {
+pub(crate) async fn read_position(session: &Arc<dyn ZkSession>) -> Result<Position> {
     session.sync(path::MIGRATION).await.map_err(|error| zk_error("sync before reading /migration", error))?;
     let observed = observe(session).await?;
     if observed.controller_epoch.is_none() {
@@ -398,10 +398,10 @@ mod tests {
             }
         });
         while !claims.is_finished() {
-            let found = read_decisive(&reader).await.unwrap_or_default();
+            let found = read_claim_znodes(&reader).await.unwrap_or_default();
             assert!(found.values().all(|it| it.data == found[path::MIGRATION].data), "{found:?}");
         }
         claims.await.unwrap();
-        assert_eq!(read_decisive(&reader).await.unwrap().len(), 3);
+        assert_eq!(read_claim_znodes(&reader).await.unwrap().len(), 3);
     }
 }

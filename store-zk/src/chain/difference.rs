@@ -29,7 +29,7 @@ pub(super) fn difference<'z>(
     let mut before = by_subject(from, context)?;
     let mut records = Vec::new();
     for (subject, record) in by_subject(to, context)? {
-        if before.remove(&subject).as_ref() != Some(&record) && !is_in(image, &record.record) {
+        if before.remove(&subject).as_ref() != Some(&record) && !image_has_quota(image, &record.record) {
             records.push(with_unused_id(record, image));
         }
     }
@@ -55,7 +55,7 @@ pub(super) fn is_setting(path: &str) -> bool {
 }
 
 /// Whether the image already has it although it is never written to a znode: a copied quota that no broker supports.
-fn is_in(image: &MetadataImage, record: &MetadataRecord) -> bool {
+fn image_has_quota(image: &MetadataImage, record: &MetadataRecord) -> bool {
     let MetadataRecord::ClientQuota(set) = record else { return false };
     let quotas = image.quotas().get(&QuotaEntity::from(set));
     quotas.and_then(|quotas| quotas.get(&*set.key)) == Some(&QuotaValue(set.value))
@@ -82,7 +82,7 @@ fn removals(record: &MetadataRecord, image: &MetadataImage) -> Vec<VersionedReco
     let removals: Vec<MetadataRecord> = match record {
         MetadataRecord::AccessControlEntry(set) => {
             let entry = AccessControlEntry::from(set);
-            let the_same = image.acls().about(&entry.pattern).filter(|(_, other)| ***other == entry);
+            let the_same = image.acls().entries_for_pattern(&entry.pattern).filter(|(_, other)| ***other == entry);
             the_same.map(|(id, _)| RemoveAccessControlEntryRecord { id, ..Default::default() }.into()).collect()
         }
         record => removal(record).into_iter().collect(),

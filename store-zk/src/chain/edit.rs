@@ -63,7 +63,7 @@ impl ZnodeEdit {
         Ok((before != after).then(|| Self::Whole(after.map(Bytes::copy_from_slice))))
     }
 
-    /// What has to be written over `there`; `None` if it already contains the change.
+    /// What has to be written over `current`; `None` if it already contains the change.
     ///
     /// A znode that becomes empty is kept, unless it is a token's. Kafka deletes it and creates it again, which resets
     /// the version of an access list to 0: a broker that remembers that version from before would write its old entries
@@ -71,12 +71,12 @@ impl ZnodeEdit {
     ///
     /// # Errors
     /// The present content can't be read.
-    pub(super) fn on(
+    pub(super) fn plan_rewrite(
         &self,
-        there: Option<&Znode>,
+        current: Option<&Znode>,
         secret: Option<&PasswordSecret>,
     ) -> Result<Option<ZnodeRewrite>, MalformedData> {
-        let content = there.and_then(Znode::content);
+        let content = current.and_then(Znode::content);
         match self {
             Self::Properties(changes) => {
                 let mut properties = ConfigZnode::decode(content)?;
@@ -102,7 +102,7 @@ impl ZnodeEdit {
                 let wanted: BTreeSet<ResourceAclEntry> = present.difference(removed).chain(added).cloned().collect();
                 Ok((wanted != present).then(|| ZnodeRewrite::To(AclZnode::new(wanted).encode())))
             }
-            Self::Whole(None) => Ok(there.map(|_| ZnodeRewrite::Delete)),
+            Self::Whole(None) => Ok(current.map(|_| ZnodeRewrite::Delete)),
             Self::Whole(Some(data)) => Ok((content != Some(data)).then(|| ZnodeRewrite::To(data.clone()))),
         }
     }
@@ -136,7 +136,7 @@ mod tests {
             after.as_ref().map(String::as_bytes),
         );
         let Some(edit) = edit.unwrap() else { return "no change".to_owned() };
-        match edit.on(some(there).map(|data| Znode::new(data, 3.into())).as_ref(), None) {
+        match edit.plan_rewrite(some(there).map(|data| Znode::new(data, 3.into())).as_ref(), None) {
             Ok(None) => "holds it".to_owned(),
             Ok(Some(ZnodeRewrite::Delete)) => "delete".to_owned(),
             Ok(Some(ZnodeRewrite::To(data))) => String::from_utf8(data.into()).unwrap(),
@@ -182,6 +182,6 @@ mod tests {
         let edit = ZnodeEdit::between(&ZnodeKind::of("/config/brokers/1"), None, Some(set("here").as_bytes()))
             .unwrap()
             .unwrap();
-        assert_eq!(edit.on(Some(&Znode::new(set("there"), 0.into())), Some(&secret)).unwrap(), None);
+        assert_eq!(edit.plan_rewrite(Some(&Znode::new(set("there"), 0.into())), Some(&secret)).unwrap(), None);
     }
 }

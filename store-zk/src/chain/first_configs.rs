@@ -9,7 +9,7 @@ use metadata_core::image::MetadataImage;
 use metadata_core::store::EmptyConfigs;
 
 use super::actor::ChainActor;
-use super::shared_settings::expected;
+use super::shared_settings::expected_settings;
 use crate::client::ZkOp;
 use crate::compare::is_empty_equivalent;
 use crate::project::{ImageProjector, ProjectedEntity};
@@ -46,10 +46,11 @@ impl ChainActor {
         for EmptyConfigs { topic, version } in empty {
             self.settle_at(image).await?;
             let znode = path::topic_config(&topic);
-            let data = expected(&projector, &ProjectedEntity::Topic(topic)).remove(&znode).and_then(|it| it.data);
+            let data =
+                expected_settings(&projector, &ProjectedEntity::Topic(topic)).remove(&znode).and_then(|it| it.data);
             let (Some(data), Ok(version)) = (data, i32::try_from(version)) else { continue };
             let write = ZkOp::set_data(znode.as_str(), data, Some(ZkVersion(version)));
-            self.write_alone([write].into_iter().chain(self.announcement(&znode)).collect()).await?;
+            self.write_alone([write].into_iter().chain(self.notification_op(&znode)).collect()).await?;
         }
         Ok(())
     }

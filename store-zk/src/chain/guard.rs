@@ -4,7 +4,7 @@
 use metadata_core::error::{Error, ErrorKind, Result};
 
 use super::actor::{ChainActor, MultiContent};
-use super::window::failure;
+use super::window::classify_failure;
 use crate::client::ZkOp;
 use crate::znode::path;
 
@@ -22,7 +22,7 @@ pub(super) fn delete() -> ZkOp {
     ZkOp::delete(path::CONTROLLER_GUARD, None)
 }
 
-/// How often the removal is tried. Each attempt first looks whether the one before it was applied.
+/// How many times the removal is tried. Each attempt first checks whether the one before it was applied.
 const ATTEMPTS_MAX: u32 = 5;
 
 impl ChainActor {
@@ -37,7 +37,7 @@ impl ChainActor {
                     self.window.issue(marker, vec![delete()], MultiContent { indices: Vec::new(), last: false });
                     self.window.wait_for_answer().await.map(drop)
                 }
-                Err(error) => Err(failure(error)),
+                Err(error) => Err(classify_failure(error)),
             };
             match outcome {
                 Ok(()) => return Ok(()),

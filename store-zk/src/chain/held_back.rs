@@ -15,7 +15,7 @@ use metadata_core::image::MetadataImage;
 use metadata_core::record::VersionedRecord;
 
 use super::difference::difference;
-use super::shared_settings::{expected, only_settings};
+use super::shared_settings::{expected_settings, only_settings};
 use crate::import::{ImportContext, ImportProblem, ZnodeImporter};
 use crate::project::{ImageProjector, ProjectedEntity};
 use crate::znode::Znode;
@@ -49,19 +49,19 @@ pub(super) struct ForeignChange {
     pub(super) held_back: BTreeMap<String, HeldBackZnode>,
 }
 
-/// Returns what changed from one content of an entity's znodes to another, where the log's own content is `says`.
-pub(super) fn change(
+/// Returns what changed from one content of an entity's znodes to another, where the log's own content is `log_content`.
+pub(super) fn diff_foreign_change(
     from: &ZnodesByPath,
     to: &ZnodesByPath,
-    says: &ZnodesByPath,
+    log_content: &ZnodesByPath,
     image: &MetadataImage,
     context: &ImportContext,
 ) -> ForeignChange {
     if let Ok(records) = difference(pairs(from), pairs(to), image, context) {
         return ForeignChange { records, held_back: BTreeMap::new() };
     }
-    let (from, _) = split(from, says, context);
-    let (to, held_back) = split(to, says, context);
+    let (from, _) = split(from, log_content, context);
+    let (to, held_back) = split(to, log_content, context);
     let records = difference(pairs(&from), pairs(&to), image, context).unwrap_or_else(|error| {
         tracing::warn!(%error, "the log's own content can't be converted from its form in ZooKeeper");
         Vec::new()
@@ -82,7 +82,7 @@ pub(crate) fn without_held_back(
     image: &MetadataImage,
     context: &ImportContext,
 ) -> ZnodesByPath {
-    let says = expected(projector, entity);
+    let says = expected_settings(projector, entity);
     let settings = only_settings(&znodes);
     if settings != says {
         znodes.retain(|path, _| !settings.contains_key(path));
@@ -108,7 +108,7 @@ fn split(
         let rest = match HeldBackZnode::of(path, there, context) {
             None => Some(there.clone()),
             Some(held) => {
-                let rest = held.rest(there, says);
+                let rest = held.without_held_back_part(there, says);
                 held_back.insert(path.clone(), held);
                 rest
             }
@@ -154,7 +154,7 @@ impl HeldBackZnode {
     }
 
     /// The znode as it would be if other clients had not touched the part that is held back.
-    fn rest(&self, there: &Znode, says: Option<&Znode>) -> Option<Znode> {
+    fn without_held_back_part(&self, there: &Znode, says: Option<&Znode>) -> Option<Znode> {
         let HeldBackPart::Properties(held) = &self.part else { return says.cloned() };
         let (mut rest, says) = (properties(Some(there)), properties(says));
         for name in held.0.keys() {
@@ -212,7 +212,7 @@ mod tests {
             let to = znodes(CONFIG, Some(&there));
             // The result doesn't depend on the earlier content: the log's own, or something that was held back.
             for from in [&says, &znodes(CONFIG, Some(&configs(&[("a", "1"), (list, &long)])))] {
-                let change = change(from, &to, &says, &MetadataImage::empty(), &context);
+                let change = diff_foreign_change(from, &to, &says, &MetadataImage::empty(), &context);
                 let records = change.records.iter().map(|record| match &record.record {
                     metadata_core::record::MetadataRecord::Config(config) => (&*config.name, config.value.as_deref()),
                     other => panic!("{what}: {other:?}"),
@@ -234,7 +234,8 @@ mod tests {
         for (there, records, is_held_back) in
             [(acl(&[entry("b"), entry(&"x".repeat(33_000))]), 0, true), (acl(&[entry("a"), entry("b")]), 1, false)]
         {
-            let change = change(&says, &znodes(ACL, Some(&there)), &says, &MetadataImage::empty(), &context);
+            let change =
+                diff_foreign_change(&says, &znodes(ACL, Some(&there)), &says, &MetadataImage::empty(), &context);
             assert_eq!((change.records.len(), change.held_back.len()), (records, usize::from(is_held_back)));
         }
     }

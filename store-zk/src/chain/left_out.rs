@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use metadata_core::error::Error;
 use metadata_core::store::UnrepresentableEntity;
 
-use super::actor::{ChainActor, report};
+use super::actor::{ChainActor, warn_unrepresentable};
 use super::batch::zk_op;
 use super::sync::read_entities;
 use super::window::MultiFailure;
@@ -19,9 +19,9 @@ use crate::project::{ImageProjector, PlannedOp, ProjectedEntity, plan_sync};
 
 /// Whether the plan at the cursor can be issued as it is.
 pub(super) enum RepairOutcome {
-    Yes,
+    Ready,
     /// Not until everything in flight is answered.
-    AfterTheWindow,
+    WaitForInFlight,
     /// No; the failure was handled, so the cursor may have moved.
     Failed,
 }
@@ -36,7 +36,7 @@ enum RepairError {
 impl ChainActor {
     pub(super) fn is_oversize(&self, planned: &PlannedOp) -> bool {
         let size = zk_op(&planned.op).wire_size(self.window.session().chroot().len());
-        self.frame() + size > self.options.request_size_max
+        self.multi_overhead_bytes() + size > self.options.request_size_max
     }
 
     pub(super) fn too_large(&self, entity: &ProjectedEntity) -> UnrepresentableEntity {
@@ -62,17 +62,17 @@ impl ChainActor {
     }
 
     pub(super) fn leave_out(&mut self, entity: &ProjectedEntity) {
-        if self.left_out.insert(entity.clone()) {
-            report(&[self.too_large(entity)]);
-            self.tell_left_out();
+        if self.oversized_entities.insert(entity.clone()) {
+            warn_unrepresentable(&[self.too_large(entity)]);
+            self.publish_oversized_entities();
         }
     }
 
     /// Publishes in the store what is left out now.
-    pub(super) fn tell_left_out(&self) {
-        let mut left_out: Vec<_> = self.left_out.iter().map(|entity| self.too_large(entity)).collect();
+    pub(super) fn publish_oversized_entities(&self) {
+        let mut left_out: Vec<_> = self.oversized_entities.iter().map(|entity| self.too_large(entity)).collect();
         left_out.sort();
-        *self.options.left_out.lock() = left_out;
+        *self.options.oversized_entities.lock() = left_out;
     }
 
     /// Finds the entities in the plan at the cursor that were left out before and now fit.
@@ -81,7 +81,7 @@ impl ChainActor {
         let Some(plan) = queued.plan.as_ref() else { return };
         let mut touched: Vec<ProjectedEntity> = Vec::new();
         for planned in &plan.ops {
-            if self.left_out.contains(&planned.entity) && !touched.contains(&planned.entity) {
+            if self.oversized_entities.contains(&planned.entity) && !touched.contains(&planned.entity) {
                 touched.push(planned.entity.clone());
             }
         }
@@ -104,16 +104,16 @@ impl ChainActor {
     /// Replaces the ops of entities that fit again by ops that write them completely.
     pub(super) async fn repair_at_cursor(&mut self) -> RepairOutcome {
         let Some(plan) = self.queue.get(self.cursor.batch).and_then(|queued| queued.plan.as_ref()) else {
-            return RepairOutcome::Yes;
+            return RepairOutcome::Ready;
         };
         if plan.to_repair.is_empty() {
-            return RepairOutcome::Yes;
+            return RepairOutcome::Ready;
         }
         if !self.window.is_empty() {
-            return RepairOutcome::AfterTheWindow;
+            return RepairOutcome::WaitForInFlight;
         }
         match self.repair(plan.to_repair.clone(), plan.notify).await {
-            Ok(()) => RepairOutcome::Yes,
+            Ok(()) => RepairOutcome::Ready,
             Err(RepairError::Failure(failure)) => {
                 Box::pin(self.settle(failure)).await;
                 RepairOutcome::Failed
@@ -146,9 +146,9 @@ impl ChainActor {
             }
             tracing::info!(%entity, "it fits into a request again, or is gone: synchronizing it with ZooKeeper");
             ops.extend(sync.ops);
-            self.left_out.remove(entity);
+            self.oversized_entities.remove(entity);
         }
-        self.tell_left_out();
+        self.publish_oversized_entities();
         if let Some(plan) = self.queue.get_mut(self.cursor.batch).and_then(|queued| queued.plan.as_mut()) {
             plan.repair(&entities, ops);
         }

@@ -40,7 +40,7 @@ pub(super) enum ImportScope<'a> {
     },
 }
 
-/// What another controller has made of a topic.
+/// Another controller's changes to a topic.
 #[derive(Default)]
 pub(super) struct NewerPartitions {
     /// What the log lacks.
@@ -101,7 +101,9 @@ pub(super) fn compare_topic(
             true => winner_of_split(found, own, version),
             false => is_newer(&found, own, overrules).then_some(found),
         };
-        newer.records.extend(winner.map(|winner| VersionedRecord::new(above_both(winner, own, version), version)));
+        newer
+            .records
+            .extend(winner.map(|winner| VersionedRecord::new(with_epochs_above_both(winner, own, version), version)));
     }
     Ok(newer)
 }
@@ -131,7 +133,7 @@ fn is_disputed(
     let is_within = |some: &[NodeId], all: &[NodeId]| some.iter().all(|id| all.contains(id));
     let is_same =
         found.leader.known() == own.leader && is_within(&found.isr, &own.isr) && is_within(&own.isr, &found.isr);
-    // The other controller takes brokers in KRaft mode for dead, so none of them has led at its word.
+    // The other controller considers brokers in KRaft mode dead, so none of them has led on its orders.
     if has_dropped_out || is_same || is_in_kraft_mode(theirs, image) {
         return has_dropped_out;
     }
@@ -163,7 +165,7 @@ fn import(
     });
     let mut importer = ZnodeImporter::new(context.clone())
         .with_known_topic_ids(Arc::new([(name.to_owned(), id)].into()))
-        .with_topic_configs_spared();
+        .with_bad_topic_configs_skipped();
     let records = importer.import_topic(&TopicZnodes {
         name,
         topic: znodes.get(&path::topic(name)),
@@ -181,7 +183,7 @@ fn is_split(found: &PartitionRecord, own: &PartitionRegistration, image: &Metada
     own.leader.is_some() && own.isr.iter().all(|id| is_in_kraft_mode(*id, image)) && is_apart
 }
 
-/// The side that goes on, with ZooKeeper's epochs; `None` if that is the log, and its leader epoch is the higher one.
+/// The side that wins, with ZooKeeper's epochs; `None` if that is the log, and its leader epoch is the higher one.
 fn winner_of_split(found: PartitionRecord, own: &PartitionRegistration, version: i16) -> Option<PartitionRecord> {
     if found.leader.known().is_some() && found.isr.len() >= own.isr.len() {
         return Some(found);
@@ -201,7 +203,7 @@ fn is_newer(found: &PartitionRecord, own: &PartitionRegistration, overrules: boo
 }
 
 /// ZooKeeper's partition with epochs above both sides', and with the directories that only the log knows.
-fn above_both(found: PartitionRecord, own: &PartitionRegistration, version: i16) -> PartitionRecord {
+fn with_epochs_above_both(found: PartitionRecord, own: &PartitionRegistration, version: i16) -> PartitionRecord {
     let known: BTreeMap<NodeId, DirectoryId> =
         own.replicas.iter().copied().zip(own.directories_per_replica()).collect();
     let directory = |replica| known.get(replica).copied().unwrap_or(DirectoryId::MIGRATING);

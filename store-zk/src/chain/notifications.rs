@@ -27,7 +27,7 @@ impl ChainActor {
     pub(super) async fn sweep_notifications(&mut self) {
         for root in ROOTS {
             // Checked for each root, because a write that has failed may have ended in a new claim.
-            if self.stopped.is_some() || self.next != ClaimFollowUp::Resume || !self.queue.is_empty() {
+            if self.stopped.is_some() || self.follow_up != ClaimFollowUp::Resume || !self.queue.is_empty() {
                 return;
             }
             let expired = match self.list_expired_below(root).await {

@@ -11,14 +11,14 @@ use metadata_core::producer_ids::ReservedRange;
 
 use super::actor::{ChainActor, MultiContent};
 use super::left_out::RepairOutcome;
-use super::window::{MultiFailure, failure};
+use super::window::{MultiFailure, classify_failure};
 use crate::client::{NodeData, ZkCode, ZkError, ZkOp};
 use crate::error::malformed;
 use crate::project::{ProjectedEntity, SettingsAuthority};
 use crate::znode::path;
 use crate::znode::producer_ids::ProducerIdBlock;
 
-/// How often a reservation is tried. It fails if a broker takes a block at the same moment.
+/// How many times a reservation is tried. It fails if a broker takes a block at the same moment.
 const RESERVATIONS_MAX: u32 = 10;
 
 impl ChainActor {
@@ -34,14 +34,14 @@ impl ChainActor {
                 Ok(node) => Some(node),
                 Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => None,
                 Err(error) => {
-                    self.settle(failure(error)).await;
+                    self.settle(classify_failure(error)).await;
                     continue;
                 }
             };
             let (range, op) = plan_reservation(node.as_ref(), next, self.options.secure)?;
             let marker = self.window.confirmed().marker.clone();
             self.window.issue(marker, vec![op], MultiContent { indices: Vec::new(), last: false });
-            self.producer_ids = None;
+            self.producer_ids_version = None;
             match self.window.wait_for_answer().await {
                 Ok(_) => return Ok(Some(range)),
                 Err(MultiFailure::ForeignWrite { .. }) => drop(self.window.drain().await),
@@ -53,17 +53,17 @@ impl ChainActor {
     }
 
     /// Reads the present block before our first one is written, because its version is unknown until then.
-    pub(super) async fn look_at_producer_ids(&mut self) -> RepairOutcome {
-        let Some(queued) = self.queue.get(self.cursor.batch).filter(|_| self.producer_ids.is_none()) else {
-            return RepairOutcome::Yes;
+    pub(super) async fn ensure_producer_ids_version(&mut self) -> RepairOutcome {
+        let Some(queued) = self.queue.get(self.cursor.batch).filter(|_| self.producer_ids_version.is_none()) else {
+            return RepairOutcome::Ready;
         };
         let from = usize::try_from(self.cursor.op).unwrap_or(usize::MAX);
         let mut rest = queued.plan.iter().flat_map(|plan| plan.ops.iter().skip(from));
         if !rest.any(|planned| planned.entity == ProjectedEntity::ProducerIds) {
-            return RepairOutcome::Yes;
+            return RepairOutcome::Ready;
         }
         if !self.window.is_empty() {
-            return RepairOutcome::AfterTheWindow;
+            return RepairOutcome::WaitForInFlight;
         }
         let known = queued.batch.before.producer_id();
         match self.window.session().get_data(path::PRODUCER_IDS).await {
@@ -73,13 +73,13 @@ impl ChainActor {
                     self.stop_for_foreign_producer_ids().await;
                     return RepairOutcome::Failed;
                 }
-                self.producer_ids = Some(node.stat.version);
-                RepairOutcome::Yes
+                self.producer_ids_version = Some(node.stat.version);
+                RepairOutcome::Ready
             }
             // The write that follows creates the node.
-            Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => RepairOutcome::Yes,
+            Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => RepairOutcome::Ready,
             Err(error) => {
-                Box::pin(self.settle(failure(error))).await;
+                Box::pin(self.settle(classify_failure(error))).await;
                 RepairOutcome::Failed
             }
         }
@@ -89,11 +89,11 @@ impl ChainActor {
     /// block.
     pub(super) fn expect_producer_ids(&mut self, ops: &mut [ZkOp]) {
         for op in ops {
-            if let (ZkOp::SetData { path, version, .. }, Some(known)) = (op, self.producer_ids)
+            if let (ZkOp::SetData { path, version, .. }, Some(known)) = (op, self.producer_ids_version)
                 && path == path::PRODUCER_IDS
             {
                 *version = Some(known);
-                self.producer_ids = Some(known.next());
+                self.producer_ids_version = Some(known.next());
             }
         }
     }
@@ -119,7 +119,7 @@ fn plan_reservation(node: Option<&NodeData>, next: Option<ProducerId>, secure: b
     let counter = block.map_err(|reason| malformed(reason.at(path::PRODUCER_IDS)))?.map(|block| block.next());
     let exhausted = || Error::not_applied(ErrorKind::Invalid, format!("{} leaves no producer ids", path::PRODUCER_IDS));
     let range = ReservedRange::above(counter, next).ok_or_else(exhausted)?;
-    let data = ProducerIdBlock::before(range.end()).ok_or_else(exhausted)?.encode();
+    let data = ProducerIdBlock::ending_before(range.end()).ok_or_else(exhausted)?.encode();
     Ok(match node {
         Some(node) => (range, ZkOp::set_data(path::PRODUCER_IDS, data, node.stat.version)),
         None => (range, ZkOp::create(path::PRODUCER_IDS, data, super::acl_of(path::PRODUCER_IDS, secure))),

@@ -20,7 +20,9 @@ use metadata_core::leadership::ClaimFollowUp;
 
 use super::actor::{ChainActor, MultiContent};
 use super::claim::{HeldClaim, claim};
-use super::window::{ConfirmedState, DrainedWindow, MultiFailure, UnsettledMulti, VERSIONS_PER_MULTI, failure};
+use super::window::{
+    ConfirmedState, DrainedWindow, MultiFailure, UnsettledMulti, VERSIONS_PER_MULTI, classify_failure,
+};
 use crate::client::{NodeData, SessionState, UnknownCause, ZkCode, ZkError, ZkSession};
 use crate::error::{connect_error, zk_error};
 use crate::project::{PathState, ReplacementOps, ZnodeOp};
@@ -36,7 +38,7 @@ const RESUME_PAUSE: Duration = Duration::from_millis(100);
 const LOSSES_MAX: u32 = 5;
 
 impl ChainActor {
-    /// Handles the first failure of the window. Afterwards the window is empty and the cursor is behind what is
+    /// Handles the first failure of the window. Afterwards the window is empty and the cursor is just past what is
     /// certainly applied, or the chain has stopped.
     pub(super) async fn settle(&mut self, failure: MultiFailure) {
         let DrainedWindow { multis: unsettled, hole } = self.window.drain().await;
@@ -94,7 +96,8 @@ impl ChainActor {
             return self.repair_by_sync(false).await;
         };
         let op = &planned.op;
-        if self.shared.is_some() && matches!(ZnodeKind::of(op.path()), ZnodeKind::Topic(_) | ZnodeKind::TopicConfig(_))
+        if self.shared_settings.is_some()
+            && matches!(ZnodeKind::of(op.path()), ZnodeKind::Topic(_) | ZnodeKind::TopicConfig(_))
         {
             // Where brokers create topics this is expected, and not worth an operator's attention.
             tracing::debug!(znode = %op.path(), %code, twice, "a broker has written it first");
@@ -105,7 +108,7 @@ impl ChainActor {
         if **op.path() == *path::PRODUCER_IDS && code == ZkCode::BadVersion {
             return self.stop_for_foreign_producer_ids().await;
         }
-        if self.shared.is_some() && self.is_part_of_brokers_topic(op).await {
+        if self.shared_settings.is_some() && self.is_part_of_brokers_topic(op).await {
             if let Some(plan) = self.queue.front_mut().and_then(|queued| queued.plan.as_mut()) {
                 plan.replanned.insert(index, ReplacementOps::Nothing);
             }
@@ -115,7 +118,7 @@ impl ChainActor {
         if twice || matches!(ZnodeKind::of(op.path()), ZnodeKind::PartitionState(..)) {
             return self.repair_by_sync(false).await;
         }
-        self.plan_anew(index, op).await;
+        self.replan_op(index, op).await;
     }
 
     /// Whether both the configs for a new topic and the topic itself exist already. Then a broker has created the
@@ -131,9 +134,9 @@ impl ChainActor {
         there.is_some_and(|there| there.topic_id.is_none() || there.topic_id == id)
     }
 
-    /// Plans an op that was refused again, based on the present state.
-    pub(super) async fn plan_anew(&mut self, index: u32, op: &ZnodeOp) {
-        match self.look_at(op).await {
+    /// Replans an op that was refused, based on the present state.
+    pub(super) async fn replan_op(&mut self, index: u32, op: &ZnodeOp) {
+        match self.read_path_state(op).await {
             Ok(found) => match op.replan(found, access_for(op.path(), self.options.secure)) {
                 ReplacementOps::FullSync => self.repair_by_sync(false).await,
                 replanned => {
@@ -148,12 +151,12 @@ impl ChainActor {
     }
 
     /// Reads the present state at the op's path, behind a barrier.
-    async fn look_at(&mut self, op: &ZnodeOp) -> std::result::Result<PathState, MultiFailure> {
+    async fn read_path_state(&mut self, op: &ZnodeOp) -> std::result::Result<PathState, MultiFailure> {
         self.window.barrier().await?;
         let session = Arc::clone(self.window.session());
         let parent = op.path().rsplit_once('/').map_or("/", |(parent, _)| if parent.is_empty() { "/" } else { parent });
         let (node, parent) = (session.exists(op.path()), session.exists(parent));
-        let (node, parent) = (node.await.map_err(failure)?, parent.await.map_err(failure)?);
+        let (node, parent) = (node.await.map_err(classify_failure)?, parent.await.map_err(classify_failure)?);
         Ok(PathState {
             exists: node.is_some(),
             has_children: node.is_some_and(|stat| stat.num_children > 0),
@@ -204,22 +207,22 @@ impl ChainActor {
         }
     }
 
-    /// The connection is lost, but the session may still exist: continues behind what is applied.
+    /// The connection is lost, but the session may still exist: continues after what was applied.
     async fn resume(&mut self, unsettled: VecDeque<UnsettledMulti<MultiContent>>) {
         loop {
-            self.losses += 1;
+            self.connection_losses += 1;
             self.pause_after_losses().await;
-            match self.look_behind(&unsettled).await {
+            match self.reconnect_and_count_applied(&unsettled).await {
                 Ok(applied) => {
                     let bytes = unsettled.get(applied).map(|multi| multi.bytes);
-                    self.go_on_behind(unsettled, applied);
-                    if self.losses >= LOSSES_MAX {
+                    self.continue_after_applied(unsettled, applied);
+                    if self.connection_losses >= LOSSES_MAX {
                         self.stop(&self.too_many_losses(bytes));
                     }
                     return;
                 }
                 Err(MultiFailure::Unknown(error)) if error.cause() == Some(UnknownCause::ConnectionLost) => {
-                    if self.losses >= LOSSES_MAX {
+                    if self.connection_losses >= LOSSES_MAX {
                         return self.stop(&self.too_many_losses(unsettled.front().map(|multi| multi.bytes)));
                     }
                 }
@@ -231,13 +234,13 @@ impl ChainActor {
 
     /// Pauses from the second loss in a row on, longer each time, because reconnecting puts load on the server too.
     pub(super) async fn pause_after_losses(&mut self) {
-        if let Some(again) = self.losses.checked_sub(2) {
+        if let Some(again) = self.connection_losses.checked_sub(2) {
             tokio::time::sleep(RESUME_PAUSE * 2u32.pow(again.min(LOSSES_MAX))).await;
         }
     }
 
     pub(super) fn too_many_losses(&self, bytes: Option<usize>) -> Error {
-        let (losses, limit) = (self.losses, self.options.request_size_max);
+        let (losses, limit) = (self.connection_losses, self.options.request_size_max);
         let multi = bytes.map_or_else(String::new, |bytes| format!(" over a request of {bytes} bytes"));
         Error::unknown(
             ErrorKind::Unavailable,
@@ -249,7 +252,7 @@ impl ChainActor {
     }
 
     /// Opens another connection for the session, and returns how many of the unsettled multis are in ZooKeeper.
-    async fn look_behind(
+    async fn reconnect_and_count_applied(
         &mut self,
         unsettled: &VecDeque<UnsettledMulti<MultiContent>>,
     ) -> std::result::Result<usize, MultiFailure> {
@@ -262,7 +265,7 @@ impl ChainActor {
         match session.get_data(path::MIGRATION).await {
             Ok(node) => self.applied_of(unsettled, &node).ok_or(MultiFailure::MarkerMoved),
             Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => Err(MultiFailure::MarkerGone),
-            Err(error) => Err(failure(error)),
+            Err(error) => Err(classify_failure(error)),
         }
     }
 
@@ -280,13 +283,13 @@ impl ChainActor {
         (node.data == written.encode()).then_some(applied)
     }
 
-    /// Continues behind the first `applied` unsettled multis, which are in ZooKeeper. The rest will never be applied.
-    fn go_on_behind(&mut self, unsettled: VecDeque<UnsettledMulti<MultiContent>>, applied: usize) {
+    /// Continues after the first `applied` unsettled multis, which are in ZooKeeper. The rest will never be applied.
+    fn continue_after_applied(&mut self, unsettled: VecDeque<UnsettledMulti<MultiContent>>, applied: usize) {
         for UnsettledMulti { marker, tag, .. } in unsettled.into_iter().take(applied) {
             let version = self.confirmed_version().plus(VERSIONS_PER_MULTI);
             let session = Arc::clone(self.window.session());
             self.window.restart(session, self.zk.epoch_zk_version, ConfirmedState { marker, version });
-            self.losses = 0;
+            self.connection_losses = 0;
             self.note_applied(&tag);
         }
         self.clear_doubts();
@@ -336,7 +339,7 @@ impl ChainActor {
     async fn try_reclaim(&mut self) -> Result<()> {
         let session = self.connector.connect().await.map_err(connect_error)?;
         let held = claim(&session, &self.claimant, &self.expected, (self.options.now)()).await?;
-        if self.next == ClaimFollowUp::Copy && !self.nobody_between(&held) {
+        if self.follow_up == ClaimFollowUp::Copy && !self.is_consecutive_claim(&held) {
             // Our log doesn't contain what ZooKeeper held before, so the table could not detect this.
             return Err(Error::not_applied(
                 ErrorKind::Conflict,
@@ -345,8 +348,8 @@ impl ChainActor {
         }
         let (next, position) = (held.next, held.marker.position);
         self.adopt(session, held);
-        if next != ClaimFollowUp::Resume && self.next == ClaimFollowUp::Resume {
-            let reason = if self.left_out.is_empty() {
+        if next != ClaimFollowUp::Resume && self.follow_up == ClaimFollowUp::Resume {
+            let reason = if self.oversized_entities.is_empty() {
                 "/migration was replaced by another client"
             } else {
                 "something too large for a request was left out, so a new session must compare everything"
@@ -374,7 +377,7 @@ impl ChainActor {
     }
 
     /// Whether our new claim directly follows our last one, so that no other controller was active in between.
-    fn nobody_between(&self, held: &HeldClaim) -> bool {
+    fn is_consecutive_claim(&self, held: &HeldClaim) -> bool {
         held.controller_kept && held.zk.epoch_zk_version == self.zk.epoch_zk_version.next()
     }
 

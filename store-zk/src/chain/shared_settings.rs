@@ -1,5 +1,5 @@
 //! The settings that brokers in ZooKeeper mode write too: `docs/design/two-writers.md`. ZooKeeper decides the order of
-//! changes, so this module reads the present settings, and the log follows. [`change`](super::change) is the other
+//! changes, so this module reads the present settings, and the log follows. [`diff_foreign_change`](super::change) is the other
 //! direction.
 //!
 //! Before brokers acknowledge a change, they announce it to each other by a numbered znode, and a new topic by the
@@ -47,7 +47,7 @@ pub(super) struct SharedSettingsState {
     /// The watching tasks, which end when this is dropped.
     watching: JoinSet<()>,
     /// How many children were ever created, by parent, as of the last look; empty while everything must be compared.
-    seen: HashMap<&'static str, i32>,
+    created_child_counts: HashMap<&'static str, i32>,
     /// What brokers have written and the log can't hold, by entity and path.
     held_back: BTreeMap<ProjectedEntity, BTreeMap<String, HeldBackZnode>>,
     /// Entities whose settings the log has kept although ZooKeeper no longer has any.
@@ -56,19 +56,25 @@ pub(super) struct SharedSettingsState {
 
 /// How many children were ever created below a znode, which is the number that ZooKeeper gives to the next one. The
 /// stat only shows creations and deletions together (`DataNode.copyStat`).
-fn ever_made(parent: Option<Stat>) -> i32 {
+fn count_created_children(parent: Option<Stat>) -> i32 {
     parent.map_or(0, |stat| stat.cversion.wrapping_add(stat.num_children) / 2)
 }
 
 impl SharedSettingsState {
     pub(super) fn watch(session: &Arc<dyn ZkSession>, noticed: Arc<Notify>) -> Self {
         let (watching, seen) = (JoinSet::new(), HashMap::new());
-        let mut this = Self { noticed, watching, seen, held_back: BTreeMap::new(), missing: BTreeSet::new() };
-        this.watch_anew(session);
+        let mut this = Self {
+            noticed,
+            watching,
+            created_child_counts: seen,
+            held_back: BTreeMap::new(),
+            missing: BTreeSet::new(),
+        };
+        this.restart_watches(session);
         this
     }
 
-    pub(super) fn watch_anew(&mut self, session: &Arc<dyn ZkSession>) {
+    pub(super) fn restart_watches(&mut self, session: &Arc<dyn ZkSession>) {
         self.watching = JoinSet::new();
         for root in ANNOUNCEMENTS.into_iter().map(|(root, _)| root).chain([path::TOPICS]) {
             self.watching.spawn(follow(Arc::clone(session), root, Arc::clone(&self.noticed)));
@@ -103,8 +109,10 @@ impl SharedSettingsState {
         let asked = ANNOUNCEMENTS.map(|(root, prefix)| (root, prefix, session.exists(root)));
         let (mut unread, mut known) = (Vec::new(), true);
         for (root, prefix, stat) in asked {
-            let made = ever_made(stat.await.map_err(|error| zk_error("look at the change notifications", error))?);
-            match self.seen.insert(root, made).filter(|seen| *seen <= made) {
+            let made = count_created_children(
+                stat.await.map_err(|error| zk_error("look at the change notifications", error))?,
+            );
+            match self.created_child_counts.insert(root, made).filter(|seen| *seen <= made) {
                 Some(seen) => unread.extend((seen..made).map(|number| (root, format!("{prefix}{number:010}")))),
                 None => known = false,
             }
@@ -138,7 +146,7 @@ async fn read_recently_announced(reader: &BulkReader) -> Result<BTreeSet<Project
 fn entity_of(root: &str, notification: &Znode) -> Option<ProjectedEntity> {
     let data = notification.content().unwrap_or_default();
     match root {
-        path::CONFIG_CHANGES => ProjectedEntity::at(&format!("/config/{}", decode_config_change(data).ok()?)),
+        path::CONFIG_CHANGES => ProjectedEntity::from_path(&format!("/config/{}", decode_config_change(data).ok()?)),
         path::ACL_CHANGES => {
             let (resource, name) = decode_acl_change(data).ok()?;
             Some(ProjectedEntity::Acl(PatternType::Literal, resource, name.into()))
@@ -165,7 +173,7 @@ async fn follow(session: Arc<dyn ZkSession>, root: &'static str, noticed: Arc<No
 }
 
 /// An entity's settings according to the image.
-pub(super) fn expected(projector: &ImageProjector<'_>, entity: &ProjectedEntity) -> ZnodesByPath {
+pub(super) fn expected_settings(projector: &ImageProjector<'_>, entity: &ProjectedEntity) -> ZnodesByPath {
     let znodes = projector.settings(entity).into_iter();
     znodes.map(|znode| (znode.path.to_string(), Znode { data: znode.data, ..Znode::default() })).collect()
 }
@@ -176,7 +184,7 @@ pub(super) fn only_settings(znodes: &ZnodesByPath) -> ZnodesByPath {
 }
 
 /// Whether any of these znodes contains settings.
-fn says_something(znodes: &ZnodesByPath) -> bool {
+fn has_any_settings(znodes: &ZnodesByPath) -> bool {
     znodes.iter().any(|(path, znode)| !is_empty_equivalent(&ZnodeKind::of(path), znode.content()))
 }
 
@@ -189,16 +197,16 @@ impl ChainActor {
     ) -> Result<Vec<VersionedRecord>> {
         loop {
             self.settle_at(image).await?;
-            let Some(mut shared) = self.shared.take() else { return Ok(Vec::new()) };
+            let Some(mut shared) = self.shared_settings.take() else { return Ok(Vec::new()) };
             if everything {
-                shared.seen.clear();
+                shared.created_child_counts.clear();
             }
             let looked = self.compare_settings(&mut shared, image).await;
             if looked.is_err() {
-                shared.seen.clear();
+                shared.created_child_counts.clear();
             }
-            self.shared = Some(shared);
-            self.tell_held_back();
+            self.shared_settings = Some(shared);
+            self.publish_held_back();
             match looked.map_err(|error| (self.classify_read_failure(&error), error)) {
                 Ok(records) => return Ok(records),
                 Err((Some(failure), _)) => self.settle(failure).await,
@@ -214,7 +222,7 @@ impl ChainActor {
             return Err(self.stop_error());
         }
         let at = self.window.confirmed().marker.position;
-        if self.next != ClaimFollowUp::Resume || self.begun().is_some() || at != image.position() {
+        if self.follow_up != ClaimFollowUp::Resume || self.partial_batch_state().is_some() || at != image.position() {
             let message = format!("ZooKeeper is at {at}, but its settings were requested at {}", image.position());
             return Err(Error::not_applied(ErrorKind::Conflict, message));
         }
@@ -252,20 +260,20 @@ impl ChainActor {
         for chunk in looked_at.chunks(ENTITIES_PER_CHUNK) {
             let mut found = read_settings(&reader, chunk).await?;
             for entity in chunk {
-                let (from, to) = (expected(&projector, entity), found.remove(entity).unwrap_or_default());
+                let (from, to) = (expected_settings(&projector, entity), found.remove(entity).unwrap_or_default());
                 if to.is_empty() && matches!(entity, ProjectedEntity::Topic(_)) {
                     // Brokers never delete this znode while the topic exists, so it was never created, which means that
                     // there are no configs.
                     continue;
                 }
                 let ForeignChange { records: changes, held_back } =
-                    held_back::change(&from, &to, &from, image, &import);
+                    held_back::diff_foreign_change(&from, &to, &from, image, &import);
                 shared.set_held_back(entity, held_back);
-                settled += usize::from(says_something(&from));
+                settled += usize::from(has_any_settings(&from));
                 if changes.is_empty() {
                     continue;
                 }
-                if says_something(&from) && !says_something(&to) {
+                if has_any_settings(&from) && !has_any_settings(&to) {
                     // When brokers remove configs, they leave an empty znode.
                     let as_brokers_do =
                         !to.is_empty() || matches!(entity, ProjectedEntity::Acl(..) | ProjectedEntity::Token(_));
@@ -277,14 +285,14 @@ impl ChainActor {
             }
         }
         if everything {
-            if self.emptied(settled, gone.len()).is_some() {
-                // What a broker has removed it has also announced.
+            if self.hold_back_mass_deletion(settled, gone.len()).is_some() {
+                // A broker announces every removal that it makes.
                 let named = read_recently_announced(&reader).await?;
                 let is_announced =
                     |(entity, _, as_brokers_do): &(ProjectedEntity, _, bool)| *as_brokers_do && named.contains(entity);
                 (gone, missing) = gone.into_iter().partition(is_announced);
             }
-            let emptied = self.emptied(settled, missing.len());
+            let emptied = self.hold_back_mass_deletion(settled, missing.len());
             shared.set_held_back(
                 &ProjectedEntity::Containers,
                 emptied.iter().map(|held| ("/".to_owned(), held.clone())).collect(),
@@ -303,7 +311,7 @@ impl ChainActor {
 
     /// What is held back if too many of the entities with settings in the log have none in ZooKeeper. It is more likely
     /// that ZooKeeper was emptied, or restored from a backup, than that all of them were deleted.
-    fn emptied(&self, settled: usize, gone: usize) -> Option<HeldBackZnode> {
+    fn hold_back_mass_deletion(&self, settled: usize, gone: usize) -> Option<HeldBackZnode> {
         if gone <= DELETIONS_ALWAYS_ALLOWED || gone as f64 <= self.options.deletions_share_max * settled as f64 {
             return None;
         }
@@ -328,9 +336,9 @@ impl ChainActor {
         image: &MetadataImage,
     ) -> Result<Vec<VersionedRecord>> {
         let topics = session.exists(path::TOPICS).await.map_err(|error| zk_error("look at the topics", error))?;
-        let made = ever_made(topics);
+        let made = count_created_children(topics);
         let is_new = |entity: &ProjectedEntity| matches!(entity, ProjectedEntity::Topic(name) if image.topics().id(name).is_none());
-        let mut new: Vec<String> = if shared.seen.insert(path::TOPICS, made) == Some(made) {
+        let mut new: Vec<String> = if shared.created_child_counts.insert(path::TOPICS, made) == Some(made) {
             // Only topics that were held back, which may have been repaired.
             let held_back = shared.held_back.keys().filter(|entity| is_new(entity));
             held_back
@@ -358,7 +366,7 @@ impl ChainActor {
             // messages aside.
             let mut importer = ZnodeImporter::new(import.clone())
                 .with_known_topic_ids(Arc::new([(name.clone(), id)].into()))
-                .with_topic_configs_spared();
+                .with_bad_topic_configs_skipped();
             let mut made = Vec::new();
             load_named_topics(reader, std::slice::from_ref(&name), &mut importer, &mut made).await?;
             let held_back = match importer.finish() {
@@ -375,8 +383,8 @@ impl ChainActor {
     }
 
     /// Publishes in the store what is held back now.
-    fn tell_held_back(&self) {
-        let Some(shared) = &self.shared else { return };
+    fn publish_held_back(&self) {
+        let Some(shared) = &self.shared_settings else { return };
         let held_back = shared.held_back.values().flat_map(BTreeMap::values);
         *self.options.held_back.lock() = held_back.flat_map(|held| held.problems.iter().cloned()).collect();
     }
@@ -385,10 +393,10 @@ impl ChainActor {
 /// The settings of these entities in ZooKeeper. For topics this excludes the partitions, of which there are many.
 pub(crate) async fn read_settings(
     reader: &BulkReader,
-    of: &[ProjectedEntity],
+    entities: &[ProjectedEntity],
 ) -> Result<BTreeMap<ProjectedEntity, ZnodesByPath>> {
     let (topics, others): (Vec<_>, Vec<_>) =
-        of.iter().cloned().partition(|entity| matches!(entity, ProjectedEntity::Topic(_)));
+        entities.iter().cloned().partition(|entity| matches!(entity, ProjectedEntity::Topic(_)));
     let mut found = read_entities(reader, &others).await?;
     found.values_mut().for_each(|znodes| znodes.retain(|path, _| is_setting(path)));
     let configs: Vec<String> = topics

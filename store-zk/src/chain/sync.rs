@@ -20,7 +20,7 @@ use super::actor::{ChainActor, MultiContent};
 use super::batch::{OPS_PER_MULTI_MAX, zk_op};
 use super::held_back::{self, ForeignChange};
 use super::newer_states::{ImportScope, NewerPartitions, compare_topic};
-use super::shared_settings::{expected, only_settings};
+use super::shared_settings::{expected_settings, only_settings};
 use super::window::MultiFailure;
 use crate::client::{UnknownCause, ZkOp};
 use crate::import::derived_topic_id;
@@ -47,7 +47,7 @@ pub(super) const DELETIONS_ALWAYS_ALLOWED: usize = 10;
 /// Why an attempt failed.
 enum SyncFailure {
     /// Compare and write again.
-    Again(MultiFailure),
+    Retry(MultiFailure),
     /// Another attempt would not help.
     Stop(Error),
 }
@@ -90,7 +90,7 @@ impl ChainActor {
         if self.stopped.is_some() {
             return Err(self.stop_error());
         }
-        self.learn(image, self.window.confirmed().marker.position);
+        self.note_log_reaches(image, self.window.confirmed().marker.position);
         let mut sync = SyncProgress::default();
         match self.retry_sync(image, base, &mut sync).await {
             Ok(()) => {
@@ -118,7 +118,7 @@ impl ChainActor {
             match self.attempt(image, base, sync).await {
                 Ok(()) => return Ok(()),
                 Err(SyncFailure::Stop(error)) => return Err(error),
-                Err(SyncFailure::Again(failure)) => {
+                Err(SyncFailure::Retry(failure)) => {
                     tracing::info!(?failure, "the full sync begins again");
                     lost += u32::from(matches!(failure, MultiFailure::Unknown(_)));
                     self.settle_sync(failure).await;
@@ -169,10 +169,10 @@ impl ChainActor {
 
         // After overruling, topics that the log lacks are taken over instead.
         if !self.options.overrules {
-            self.check_deletions(&reader, image).await.map_err(|error| self.trouble(error))?;
+            self.check_deletions(&reader, image).await.map_err(|error| self.retry_or_stop(error))?;
         }
         // From here on the marker says that only another sync can follow.
-        self.next = ClaimFollowUp::FullSync;
+        self.follow_up = ClaimFollowUp::FullSync;
         let position = self.window.confirmed().marker.position;
         let was_copied = self.chain().is_some_and(|chain| chain.sync == SyncState::Copied)
             && (!self.is_to_be_copied || self.options.loaded.load(Ordering::Relaxed));
@@ -181,20 +181,20 @@ impl ChainActor {
         self.write_multi(running.clone(), Vec::new(), sync).await?;
         let mut pending = PendingOps::default();
         for kind in EntityKind::ALL.into_iter().filter(|kind| kind.is_written_under(context.settings)) {
-            let entities = list_entities(&reader, &projector, kind).await.map_err(|error| self.trouble(error))?;
+            let entities = list_entities(&reader, &projector, kind).await.map_err(|error| self.retry_or_stop(error))?;
             let mut chunks = ChunkPrefetcher::new(&reader, entities);
             while let Some((chunk, actual)) = chunks.read_chunk().await {
-                let mut actual = actual.map_err(|error| self.trouble(error))?;
+                let mut actual = actual.map_err(|error| self.retry_or_stop(error))?;
                 for entity in &chunk {
                     let actual = actual.remove(entity).unwrap_or_default();
                     if was_copied && context.settings == SettingsAuthority::FromTheLog {
-                        let (from, to) = (expected(&projector, entity), only_settings(&actual));
+                        let (from, to) = (expected_settings(&projector, entity), only_settings(&actual));
                         // A topic that the log lacks is being deleted, or was created by a broker that did not check
                         // which controller is active.
                         let is_gone = from.is_empty() && matches!(entity, ProjectedEntity::Topic(_));
                         let ForeignChange { records, held_back } = match is_gone {
                             true => ForeignChange::default(),
-                            false => held_back::change(&from, &to, &from, image, &import),
+                            false => held_back::diff_foreign_change(&from, &to, &from, image, &import),
                         };
                         let problems = held_back.values().flat_map(|held| &held.problems);
                         warnings.extend(problems.map(|problem| {
@@ -236,7 +236,7 @@ impl ChainActor {
                     if *entity == ProjectedEntity::ProducerIds {
                         // A missing block is created, and then has this version.
                         let compared = actual.get(path::PRODUCER_IDS).map_or(ZkVersion(0), |block| block.version);
-                        self.producer_ids = Some(compared);
+                        self.producer_ids_version = Some(compared);
                     }
                     if let Some(next_producer_id) = plan.next_producer_id {
                         tracing::warn!(%next_producer_id, "more producer ids were handed out through ZooKeeper than the log knew of: continuing from there");
@@ -252,8 +252,8 @@ impl ChainActor {
             }
         }
         self.write_pending(&running, &mut pending, sync).await?;
-        self.left_out = left_out;
-        self.tell_left_out();
+        self.oversized_entities = left_out;
+        self.publish_oversized_entities();
         if !disputed.is_empty() {
             self.flush().await?;
             return Err(SyncFailure::Stop(refuse_disputed(&disputed)));
@@ -263,8 +263,9 @@ impl ChainActor {
             if let Some(chain) = done.chain.as_mut() {
                 chain.restored &= !repairs;
             }
-            // Unless the log has a range of its own, it goes on behind the last block, so that must still be the last.
-            let last_block = self.producer_ids.filter(|_| ReservedRange::containing(image.producer_id()).is_none());
+            // Unless the log has a range of its own, it continues after the last block, so that must still be the last.
+            let last_block =
+                self.producer_ids_version.filter(|_| ReservedRange::containing(image.producer_id()).is_none());
             let unchanged = last_block.map(|version| ZkOp::check(path::PRODUCER_IDS, version));
             self.write_multi(done, unchanged.into_iter().collect(), sync).await?;
         }
@@ -306,8 +307,8 @@ impl ChainActor {
     }
 
     /// If a read failed together with its session, another attempt makes sense.
-    fn trouble(&self, error: Error) -> SyncFailure {
-        self.classify_read_failure(&error).map_or(SyncFailure::Stop(error), SyncFailure::Again)
+    fn retry_or_stop(&self, error: Error) -> SyncFailure {
+        self.classify_read_failure(&error).map_or(SyncFailure::Stop(error), SyncFailure::Retry)
     }
 
     /// Refuses a sync that would delete most of ZooKeeper, because that is more often a wrong data directory than
@@ -355,7 +356,7 @@ impl ChainActor {
         ops: Vec<PlannedOp>,
         sync: &mut SyncProgress,
     ) -> std::result::Result<(), SyncFailure> {
-        let room = self.room();
+        let room = self.op_bytes_per_multi();
         let chroot = self.window.session().chroot().len();
         for planned in ops {
             let mut op = zk_op(&planned.op);
@@ -395,8 +396,8 @@ impl ChainActor {
     }
 
     async fn wait_for_answer(&mut self) -> std::result::Result<(), SyncFailure> {
-        self.window.wait_for_answer().await.map_err(SyncFailure::Again)?;
-        self.losses = 0;
+        self.window.wait_for_answer().await.map_err(SyncFailure::Retry)?;
+        self.connection_losses = 0;
         Ok(())
     }
 
@@ -417,7 +418,7 @@ impl ChainActor {
             }
             MultiFailure::Unknown(error) if error.cause() == Some(UnknownCause::ConnectionLost) => {
                 drop(self.window.drain().await);
-                self.losses += 1;
+                self.connection_losses += 1;
                 self.pause_after_losses().await;
                 self.reclaim().await;
             }
@@ -467,7 +468,7 @@ pub(crate) async fn list_entities(
     let parents = kind.parents();
     for (parent, names) in parents.iter().zip(reader.children_of(parents.clone()).await?) {
         let names = names.unwrap_or_default();
-        all.extend(names.iter().filter_map(|name| ProjectedEntity::at(&format!("{parent}/{name}"))));
+        all.extend(names.iter().filter_map(|name| ProjectedEntity::from_path(&format!("{parent}/{name}"))));
     }
     Ok(all.into_iter().collect())
 }

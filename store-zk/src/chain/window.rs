@@ -18,7 +18,7 @@ use crate::client::{OpResult, ZkCode, ZkError, ZkFuture, ZkOp, ZkSession};
 use crate::znode::marker::MigrationMarker;
 use crate::znode::path;
 
-/// The most multis in flight. Beyond this only the latency grows.
+/// The maximum number of multis in flight. Beyond this only the latency grows.
 pub(crate) const MULTIS_IN_FLIGHT_MAX: usize = 8;
 
 /// How many times each multi sets the marker.
@@ -144,7 +144,7 @@ impl<T> MultiWindow<T> {
             Err(error) => {
                 // Its answer was taken, and `drain` must not wait for it again.
                 oldest.answer = Box::pin(std::future::ready(Err(error.clone())));
-                return Err(failure(error));
+                return Err(classify_failure(error));
             }
         };
         match self.in_flight.pop_front() {
@@ -178,7 +178,7 @@ impl<T> MultiWindow<T> {
     /// session is settled, and a later read sees the result.
     pub(crate) async fn barrier(&mut self) -> Result<(), MultiFailure> {
         let check = vec![ZkOp::check(path::CONTROLLER_EPOCH, self.epoch_zk_version)];
-        self.session.multi(check).await.map(drop).map_err(failure)
+        self.session.multi(check).await.map(drop).map_err(classify_failure)
     }
 
     /// The barrier of a chain that has nothing in flight. It also checks the marker, because a chain that has nothing
@@ -189,7 +189,7 @@ impl<T> MultiWindow<T> {
             ZkOp::check(path::CONTROLLER_EPOCH, self.epoch_zk_version),
             ZkOp::check(path::MIGRATION, self.confirmed.version),
         ];
-        self.session.multi(checks).await.map(drop).map_err(failure)
+        self.session.multi(checks).await.map(drop).map_err(classify_failure)
     }
 
     /// Continues over another connection of the same session, or over another session, from the confirmed state.
@@ -205,7 +205,7 @@ impl<T> MultiWindow<T> {
 }
 
 /// Classifies an error: only the server's own codes are definite.
-pub(crate) fn failure(error: ZkError) -> MultiFailure {
+pub(crate) fn classify_failure(error: ZkError) -> MultiFailure {
     match error {
         ZkError::Definite { op_index: Some(0), code: ZkCode::BadVersion | ZkCode::NoNode, .. } => MultiFailure::Deposed,
         ZkError::Definite { op_index: Some(1..OPS_BEFORE), code: ZkCode::NoNode, .. } => MultiFailure::MarkerGone,

@@ -33,7 +33,7 @@ pub(crate) enum ChainCommand {
     RemoveGuard {
         answer: oneshot::Sender<Result<()>>,
     },
-    Lacking {
+    ReadMissingRecords {
         image: Box<MetadataImage>,
         everything: bool,
         answer: oneshot::Sender<Result<Vec<VersionedRecord>>>,
@@ -139,7 +139,12 @@ impl SharedSettings for SharedSettingsHandle {
     }
 
     async fn read_missing_records(&mut self, image: &MetadataImage, everything: bool) -> Result<Vec<VersionedRecord>> {
-        ask(&self.commands, |answer| ChainCommand::Lacking { image: Box::new(image.clone()), everything, answer }).await
+        ask(&self.commands, |answer| ChainCommand::ReadMissingRecords {
+            image: Box::new(image.clone()),
+            everything,
+            answer,
+        })
+        .await
     }
 
     async fn change(&mut self, before: &MetadataImage, after: &MetadataImage) -> Result<Vec<VersionedRecord>> {

@@ -88,7 +88,7 @@ impl fmt::Display for UnknownCause {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ZkError {
     /// Refused by the server, or by the client before it sent anything: certainly not applied.
-    #[error("{code}{}", at(*op_index, path))]
+    #[error("{code}{}", format_location(*op_index, path))]
     Definite {
         /// The reason.
         code: ZkCode,
@@ -107,7 +107,7 @@ pub enum ZkError {
     },
 }
 
-fn at(op_index: Option<usize>, path: &str) -> String {
+fn format_location(op_index: Option<usize>, path: &str) -> String {
     match (op_index, path) {
         (None, "") => String::new(),
         (None, path) => format!(" ({path})"),

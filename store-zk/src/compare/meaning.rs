@@ -84,7 +84,7 @@ pub(crate) fn compare_by_meaning(
     context: &CompareContext,
 ) -> ZnodeComparison {
     let same_bytes = oracle.data.as_deref().unwrap_or_default() == candidate.data.as_deref().unwrap_or_default();
-    let same = if same_bytes { Ok(true) } else { says_the_same(place, oracle, candidate, context) };
+    let same = if same_bytes { Ok(true) } else { has_same_meaning(place, oracle, candidate, context) };
     match same {
         Ok(true) => match oracle.partition_epoch {
             Some(PartitionEpoch(epoch)) if candidate.version.0 < epoch => {
@@ -100,7 +100,7 @@ pub(crate) fn compare_by_meaning(
     }
 }
 
-fn says_the_same(
+fn has_same_meaning(
     place: &ZnodeKind<'_>,
     oracle: &ExpectedZnode,
     candidate: &Znode,

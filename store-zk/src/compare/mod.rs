@@ -152,11 +152,7 @@ impl ZnodeComparer {
             counts.divergent += 1;
             if self.comparison.differences.len() < self.differences_max {
                 let (expected, actual) = redact::sides(&kind, expected, actual, &self.context);
-                self.comparison.differences.push(EntityDifference {
-                    entity: path.to_owned(),
-                    oracle: expected,
-                    candidate: actual,
-                });
+                self.comparison.differences.push(EntityDifference { entity: path.to_owned(), expected, actual });
             }
         }
     }
@@ -309,8 +305,8 @@ mod tests {
         let (masked, divergent, comparison, _) = compare(STATE, state, Some((state, 4)));
         assert_eq!((masked, divergent), (0, 1));
         let difference = &comparison.differences[0];
-        assert_eq!(difference.oracle.as_deref(), Some("version 5"));
-        assert_eq!(difference.candidate.as_deref(), Some("version 4"));
+        assert_eq!(difference.expected.as_deref(), Some("version 5"));
+        assert_eq!(difference.actual.as_deref(), Some("version 4"));
         let (masked, divergent, _, warning) = compare(STATE, state, Some((state, 6)));
         assert_eq!((masked, divergent), (1, 0));
         assert!(warning.unwrap().contains("version 6, above its partition epoch 5: restart"));
@@ -326,7 +322,7 @@ mod tests {
     fn missing_and_surplus_znodes_differ() {
         let (_, divergent, comparison, _) = compare("/config/brokers/1", &config(""), None);
         assert_eq!(divergent, 1);
-        assert_eq!((comparison.differences[0].oracle.is_some(), &comparison.differences[0].candidate), (true, &None));
+        assert_eq!((comparison.differences[0].expected.is_some(), &comparison.differences[0].actual), (true, &None));
         let mut comparer = ZnodeComparer::new(context(), 10);
         comparer.compare_znode("/admin/delete_topics/t", None, Some(&Znode::container()));
         comparer.compare_znode("/cluster", None, Some(&Znode::container()));
@@ -347,14 +343,17 @@ mod tests {
         };
         let (_, _, comparison, _) = compare("/config/brokers/1", &text("x"), Some((&text("y"), 0)));
         let difference = &comparison.differences[0];
-        assert_eq!(difference.oracle.as_deref(), Some(config(r#""a":"x1","ssl.key.password":"[redacted]""#).as_str()));
+        assert_eq!(
+            difference.expected.as_deref(),
+            Some(config(r#""a":"x1","ssl.key.password":"[redacted]""#).as_str())
+        );
         let other = config(r#""a":"y1","ssl.key.password":"[redacted, another]""#);
-        assert_eq!(difference.candidate.as_deref(), Some(other.as_str()));
+        assert_eq!(difference.actual.as_deref(), Some(other.as_str()));
 
         // A config that Kafka doesn't know may be a secret of any plugin, and counts as one if its name sounds like it.
         let plugin = |text: &str| config(&format!(r#""a":"{text}","x.password":"{text}","my.Secret.token":"{text}""#));
         let (_, _, comparison, _) = compare("/config/brokers/1", &plugin("hunter2"), Some((&plugin("hunter3"), 0)));
-        let found = comparison.differences[0].candidate.as_deref().unwrap();
+        let found = comparison.differences[0].actual.as_deref().unwrap();
         assert_eq!(found.matches("hunter3").count(), 1, "{found}");
 
         let user = |keys: &str| config(&format!(r#""SCRAM-SHA-256":"{keys}","request_percentage":"1.0""#));
@@ -364,7 +363,7 @@ mod tests {
         // Malformed data is not shown either.
         let (_, divergent, comparison, _) = compare("/config/users/u", &user("x"), Some(("{\"config\":hunter2", 0)));
         assert_eq!(divergent, 1);
-        assert!(comparison.differences[0].candidate.as_deref().unwrap().starts_with("malformed: not JSON"));
+        assert!(comparison.differences[0].actual.as_deref().unwrap().starts_with("malformed: not JSON"));
         assert!(!format!("{comparison:?}").contains("hunter2"));
     }
 
@@ -422,7 +421,7 @@ mod tests {
         let (masked, divergent, comparison, _) =
             compare("/config/brokers/1", &text("encoder-secret"), Some((&text("another"), 0)));
         assert_eq!((masked, divergent), (0, 1));
-        let found = comparison.differences[0].candidate.as_deref().unwrap();
+        let found = comparison.differences[0].actual.as_deref().unwrap();
         assert!(found.starts_with("`ssl.key.password`: the password can't be decrypted"), "{found}");
     }
 

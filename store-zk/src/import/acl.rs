@@ -37,7 +37,7 @@ impl ZnodeImporter {
         znode: &Znode,
     ) -> StepResult {
         let node =
-            AclZnode::decode(znode.content()).map_err(|error| error.mended_by(ImportRemedy::Reset(NO_ENTRIES)))?;
+            AclZnode::decode(znode.content()).map_err(|error| error.with_remedy(ImportRemedy::Reset(NO_ENTRIES)))?;
         for word in &node.unknown_words {
             self.findings.warn(
                 znode_path,
@@ -57,7 +57,7 @@ impl ZnodeImporter {
                 permission_type: entry.permission_type,
             };
             let record = entry.to_record(acl_id(&entry)).into();
-            check_size(&record).map_err(|error| error.mended_by(ImportRemedy::Reset(NO_ENTRIES)))?;
+            check_size(&record).map_err(|error| error.with_remedy(ImportRemedy::Reset(NO_ENTRIES)))?;
             Ok(record)
         });
         records.collect()

@@ -14,7 +14,7 @@ use crate::znode::config::ConfigZnode;
 use crate::znode::name::DEFAULT;
 use crate::znode::{MalformedData, Znode, password};
 use kafka_config::is_password_key;
-use kafka_config::kraft_mode::in_metadata::mend_broker_list;
+use kafka_config::kraft_mode::in_metadata::clean_broker_list_value;
 
 /// The kind of entity that configs belong to.
 #[derive(Debug, Clone, Copy)]
@@ -34,7 +34,7 @@ impl ZnodeImporter {
         } else {
             let id = name.parse().ok().filter(|id: &i32| *id >= 0 && id.to_string() == name);
             let misnamed = || MalformedData::new(format!("the znode's name is neither a broker id nor {DEFAULT}"));
-            Some(NodeId(id.ok_or_else(|| misnamed().mended_by(ImportRemedy::Delete))?))
+            Some(NodeId(id.ok_or_else(|| misnamed().with_remedy(ImportRemedy::Delete))?))
         };
         self.import_configs(ConfigOwner::Broker(broker), znode_path, znode)
     }
@@ -47,7 +47,7 @@ impl ZnodeImporter {
     /// and so is each value that brokers refuse.
     fn import_configs(&mut self, resource: ConfigOwner<'_>, znode_path: &str, znode: &Znode) -> StepResult {
         let properties =
-            ConfigZnode::decode(znode.content()).map_err(|error| error.mended_by(ImportRemedy::Reset(NO_CONFIG)))?;
+            ConfigZnode::decode(znode.content()).map_err(|error| error.with_remedy(ImportRemedy::Reset(NO_CONFIG)))?;
         let (resource_type, resource_name) = match resource {
             ConfigOwner::Topic(name) => (ConfigResourceType::Topic, name.to_owned()),
             ConfigOwner::Broker(id) => (ConfigResourceType::Broker, id.map(|id| id.to_string()).unwrap_or_default()),
@@ -65,7 +65,8 @@ impl ZnodeImporter {
                 );
                 continue;
             }
-            if let Some(value) = mend_broker_list(&name, &text).filter(|_| resource_type == ConfigResourceType::Broker)
+            if let Some(value) =
+                clean_broker_list_value(&name, &text).filter(|_| resource_type == ConfigResourceType::Broker)
             {
                 let reason = format!("`{name}` has an empty or repeated entry, so Kafka 4 would ignore it");
                 self.findings
@@ -101,7 +102,7 @@ impl ZnodeImporter {
                 Err(reason) => {
                     let reason = format!("`{name}`: {reason}");
                     self.findings
-                        .add_problem(znode_path, ImportFault { reason, remedy: ImportRemedy::GiveSecret(name) });
+                        .add_problem(znode_path, ImportFault { reason, remedy: ImportRemedy::ProvideSecret(name) });
                 }
             }
         }

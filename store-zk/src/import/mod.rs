@@ -1,12 +1,12 @@
 //! Converts ZooKeeper's content to metadata records. The conversion is pure, total and deterministic: the same znodes
 //! always give the same records.
 //!
-//! An [`ZnodeImporter`] takes one topic, one config node or one credential at a time, in the order of Kafka's own migration
+//! A [`ZnodeImporter`] takes one topic, one config node or one credential at a time, in the order of Kafka's own migration
 //! (`ZkMigrationClient.readAllMetadata`), and returns its records, so memory is bounded by the largest topic.
 //! [`import_tree`] shows the order, and imports trees that are small enough to be held in memory.
 //!
-//! The import doesn't stop at the first error. Malformed data gives no records and is recorded as a [`ImportProblem`]; valid
-//! data that deserves an operator's attention is recorded as a [`ImportWarning`]. [`ZnodeImporter::finish`] refuses the whole
+//! The import doesn't stop at the first error. Malformed data gives no records and is recorded as an [`ImportProblem`]; valid
+//! data that deserves an operator's attention is recorded as an [`ImportWarning`]. [`ZnodeImporter::finish`] refuses the whole
 //! import if there was any problem. It lists all of them with their remedies, so that one dry run is enough to prepare
 //! a cluster.
 //!
@@ -57,7 +57,7 @@ pub use findings::{ImportConcern, ImportError, ImportFindings, ImportProblem, Im
 pub use remedy::ImportRemedy;
 pub use topic::{TopicZnodes, derived_topic_id};
 pub use tree::{ZnodeTree, import_tree};
-pub(crate) use tree::{is_prefixed, is_resource_type};
+pub(crate) use tree::{is_prefixed_acl_directory, is_resource_type};
 pub use vendor::VendorFeature;
 
 use findings::ImportFault;
@@ -196,7 +196,7 @@ impl ZnodeImporter {
     /// Imports topics without those of their configs that can't be imported, each of which becomes a warning instead of
     /// a problem.
     #[must_use]
-    pub(crate) fn with_topic_configs_spared(mut self) -> Self {
+    pub(crate) fn with_bad_topic_configs_skipped(mut self) -> Self {
         self.findings.spares_topic_configs = true;
         self
     }
@@ -251,7 +251,7 @@ impl ZnodeImporter {
 
     /// Records that a znode passed to [`Self::import_znode`] has children where Kafka creates none. They are not read, and a
     /// full sync keeps them.
-    pub(crate) fn has_children(&mut self, parent: &str) {
+    pub(crate) fn note_unexpected_children(&mut self, parent: &str) {
         if let ZnodeKind::Acl(..) = ZnodeKind::of(parent) {
             let reason = "access control entries stand below it, for names with a slash, which brokers forget when they are restarted";
             self.findings
@@ -263,7 +263,7 @@ impl ZnodeImporter {
 
     /// Returns which of the topics listed in `/admin/delete_topics` are left out: all or none. A warning is recorded
     /// for each topic that is kept.
-    pub(crate) fn select_leaving(&mut self, marked: impl IntoIterator<Item = String>) -> BTreeSet<String> {
+    pub(crate) fn select_pending_deletions(&mut self, marked: impl IntoIterator<Item = String>) -> BTreeSet<String> {
         if self.deletes_topics {
             return marked.into_iter().collect();
         }
@@ -324,8 +324,8 @@ fn check_size(record: &MetadataRecord) -> Result<(), MalformedData> {
 
 /// The next id follows the last block, because that block is already in use (KAFKA-15552).
 fn producer_ids(znode: &Znode) -> StepResult {
-    let block =
-        ProducerIdBlock::decode(znode.content()).map_err(|error| error.mended_by(ImportRemedy::RestoreProducerIds))?;
+    let block = ProducerIdBlock::decode(znode.content())
+        .map_err(|error| error.with_remedy(ImportRemedy::RestoreProducerIds))?;
     let record = block.map(|block| ProducerIdsRecord {
         broker_id: block.broker.unwrap_or(NodeId::NONE),
         broker_epoch: BrokerEpoch(-1),

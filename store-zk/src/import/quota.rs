@@ -97,9 +97,9 @@ impl ZnodeImporter {
                 self.findings.warn(znode_path, format!("{bad}; it is empty, and is not copied"));
                 Ok(None)
             }
-            Err(BadName::Malformed(reason)) => Err(reason.mended_by(ImportRemedy::Delete)),
-            Err(bad @ BadName::Misspelled(_)) => {
-                Err(MalformedData::new(bad.to_string()).mended_by(ImportRemedy::MoveTo(as_kafka_writes_it(znode_path))))
+            Err(BadName::Malformed(reason)) => Err(reason.with_remedy(ImportRemedy::Delete)),
+            Err(bad @ BadName::NotCanonical(_)) => {
+                Err(MalformedData::new(bad.to_string()).with_remedy(ImportRemedy::MoveTo(canonical_path(znode_path))))
             }
         }
     }
@@ -112,17 +112,17 @@ impl ZnodeImporter {
         text: &str,
     ) -> Result<MetadataRecord, ImportFault> {
         let take_out = || ImportRemedy::DeleteProperty(key.to_owned());
-        let nobody = || MalformedData::new("the default user can't have credentials").mended_by(take_out());
+        let nobody = || MalformedData::new("the default user can't have credentials").with_remedy(take_out());
         let user = user.ok_or_else(nobody)?;
         let version = self.context.metadata_version;
         if !version.supports_scram() {
             let reason = MalformedData::new(format!("metadata.version {version} can't hold SCRAM credentials"));
-            return Err(reason.mended_by(ImportRemedy::RaiseMetadataVersion(MetadataVersion::V3_5_IV2)));
+            return Err(reason.with_remedy(ImportRemedy::RaiseMetadataVersion(MetadataVersion::V3_5_IV2)));
         }
-        let credential = scram::decode(text).map_err(|reason| reason.mended_by(take_out()))?;
+        let credential = scram::decode(text).map_err(|reason| reason.with_remedy(take_out()))?;
         let key = metadata_core::image::ScramKey { user: user.into(), mechanism };
         let record = credential.to_record(&key).into();
-        check_size(&record).map_err(|reason| reason.mended_by(take_out()))?;
+        check_size(&record).map_err(|reason| reason.with_remedy(take_out()))?;
         Ok(record)
     }
 
@@ -162,7 +162,7 @@ impl ZnodeImporter {
             match check_size(&record) {
                 Ok(()) => records.push(record),
                 Err(reason) => {
-                    self.findings.add_problem(znode_path, reason.mended_by(ImportRemedy::DeleteProperty(key)))
+                    self.findings.add_problem(znode_path, reason.with_remedy(ImportRemedy::DeleteProperty(key)))
                 }
             }
         }
@@ -172,14 +172,14 @@ impl ZnodeImporter {
 
 fn properties(znode: &Znode) -> Result<BTreeMap<String, String>, ImportFault> {
     let config =
-        ConfigZnode::decode(znode.content()).map_err(|error| error.mended_by(ImportRemedy::Reset(NO_CONFIG)))?;
+        ConfigZnode::decode(znode.content()).map_err(|error| error.with_remedy(ImportRemedy::Reset(NO_CONFIG)))?;
     Ok(config.0)
 }
 
 /// The same path with each name encoded as in Kafka.
-fn as_kafka_writes_it(znode_path: &str) -> String {
+fn canonical_path(znode_path: &str) -> String {
     let names = znode_path.split('/').map(|name| match parse_entity(name) {
-        Err(BadName::Misspelled(right)) => right,
+        Err(BadName::NotCanonical(right)) => right,
         _ => name.to_owned(),
     });
     names.collect::<Vec<_>>().join("/")

@@ -9,8 +9,8 @@ use super::VendorFeature;
 use super::findings::ImportFault;
 use crate::znode::MalformedData;
 
-/// How to repair a [`ImportProblem`](super::ImportProblem). Every problem has a remedy, because a reason only becomes a problem
-/// through `MalformedData::mended_by`. A test follows each kind of remedy and imports again.
+/// How to repair an [`ImportProblem`](super::ImportProblem). Every problem has a remedy, because a reason only becomes a problem
+/// through `MalformedData::with_remedy`. A test follows each kind of remedy and imports again.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ImportRemedy {
     /// Set the znode to this empty content, and set its previous content again with Kafka's tools.
@@ -32,7 +32,7 @@ pub enum ImportRemedy {
     /// can't do it: it reads the configs first, and brokers can't return one that is so long.)
     ClearThrottles(String),
     /// Give the controller the brokers' secret. If it is lost, remove this property and set it again.
-    GiveSecret(String),
+    ProvideSecret(String),
     /// Use a metadata version that supports it: this one, or a later one.
     RaiseMetadataVersion(MetadataVersion),
     /// Move the znode's content to this path, if it doesn't exist, and delete the znode.
@@ -53,7 +53,7 @@ pub enum ImportRemedy {
     /// Write a new producer id block that is above every id that was handed out.
     RestoreProducerIds,
     /// Stop using a feature that Apache Kafka doesn't have.
-    DoWithout(VendorFeature),
+    StopUsingFeature(VendorFeature),
     /// Restore what is missing, or confirm that it was deleted on purpose.
     RestoreSettings,
     /// Nothing needs to be repaired: it changed while it was read.
@@ -81,7 +81,7 @@ impl fmt::Display for ImportRemedy {
                  --bootstrap-server BROKER:PORT --verify --reassignment-json-file FILE, where FILE names the topic and the present \
                  replicas of a partition: {{\"version\":1,\"partitions\":[{{\"topic\":\"{topic}\",\"partition\":0,\"replicas\":[N,..]}}]}}"
             ),
-            Self::GiveSecret(name) => write!(
+            Self::ProvideSecret(name) => write!(
                 f,
                 "give the controller the brokers' password.encoder.secret; if each broker has its own, first give all \
                  of them the same one, with the former one as password.encoder.old.secret, and restart them, because \
@@ -111,7 +111,7 @@ impl fmt::Display for ImportRemedy {
                 "write {\"version\":1,\"broker\":-1,\"block_start\":\"S\",\"block_end\":\"E\"}, where S is above every id that was \
                  handed out, and E is S and 999: the brokers' logs say \"Acquired new producerId block\"",
             ),
-            Self::DoWithout(feature) => f.write_str(feature.remedy()),
+            Self::StopUsingFeature(feature) => f.write_str(feature.remedy()),
             Self::ReadAgain => f.write_str("try again"),
         }
     }
@@ -119,7 +119,7 @@ impl fmt::Display for ImportRemedy {
 
 impl MalformedData {
     /// Makes this a problem of the import, with its remedy.
-    pub(super) fn mended_by(self, remedy: ImportRemedy) -> ImportFault {
+    pub(super) fn with_remedy(self, remedy: ImportRemedy) -> ImportFault {
         ImportFault { reason: self.to_string(), remedy }
     }
 }

@@ -14,12 +14,12 @@ impl ZnodeImporter {
         let version = self.context.metadata_version;
         if !version.supports_delegation_tokens() {
             let reason = MalformedData::new(format!("metadata.version {version} can't hold delegation tokens"));
-            return Err(reason.mended_by(ImportRemedy::RaiseMetadataVersion(MetadataVersion::V3_6_IV2)));
+            return Err(reason.with_remedy(ImportRemedy::RaiseMetadataVersion(MetadataVersion::V3_6_IV2)));
         }
-        let token = TokenZnode::decode(data).map_err(|error| error.mended_by(ImportRemedy::Delete))?;
+        let token = TokenZnode::decode(data).map_err(|error| error.with_remedy(ImportRemedy::Delete))?;
         if token.token_id != id {
             let reason = MalformedData::new(format!("`tokenId` {:?} is not the znode's name", token.token_id));
-            return Err(reason.mended_by(ImportRemedy::Delete));
+            return Err(reason.with_remedy(ImportRemedy::Delete));
         }
         let record = DelegationTokenRecord {
             owner: token.owner,
@@ -32,7 +32,7 @@ impl ZnodeImporter {
             ..Default::default()
         };
         let record = record.into();
-        check_size(&record).map_err(|error| error.mended_by(ImportRemedy::Delete))?;
+        check_size(&record).map_err(|error| error.with_remedy(ImportRemedy::Delete))?;
         Ok(vec![record])
     }
 }

@@ -86,7 +86,7 @@ impl ZnodeImporter {
             MetadataRecord::from(TopicRecord { name: znodes.name.to_owned(), topic_id, ..Default::default() })
         });
         if let Some(Err(reason)) = record.as_ref().map(check_size) {
-            self.findings.add_problem(&topic_path, reason.mended_by(ImportRemedy::RestoreTopic));
+            self.findings.add_problem(&topic_path, reason.with_remedy(ImportRemedy::RestoreTopic));
         }
         let all = record.into_iter().chain(configs).chain(partitions).collect();
         let step = if self.findings.problem_count() == problems { Ok(all) } else { Ok(Vec::new()) };
@@ -111,16 +111,16 @@ impl ZnodeImporter {
         topic_path: &str,
     ) -> Result<(TopicId, TopicZnode), ImportFault> {
         let topic = TopicZnode::decode(znode.data.as_deref().unwrap_or_default())
-            .map_err(|error| error.mended_by(ImportRemedy::RestoreTopic))?;
-        let another_id = |reason: String| MalformedData::new(reason).mended_by(ImportRemedy::RestoreTopicId);
+            .map_err(|error| error.with_remedy(ImportRemedy::RestoreTopic))?;
+        let another_id = |reason: String| MalformedData::new(reason).with_remedy(ImportRemedy::RestoreTopicId);
         let known = self.known_topic_ids.get(name).copied();
         let derived = || self.cluster_id.as_ref().map(|cluster_id| derived_topic_id(cluster_id, name));
-        let given = if topic.topic_id.is_none() { known.or_else(derived) } else { None };
-        if let Some(topic_id) = given {
+        let fallback_id = if topic.topic_id.is_none() { known.or_else(derived) } else { None };
+        if let Some(topic_id) = fallback_id {
             let whose = if known.is_some() { ", the one in its directories on the brokers" } else { "" };
             self.findings.warn(topic_path, format!("the topic has no id and gets {topic_id}{whose}"));
         }
-        let topic_id = topic.topic_id.or(given).ok_or_else(|| another_id("the topic has no id".to_owned()))?;
+        let topic_id = topic.topic_id.or(fallback_id).ok_or_else(|| another_id("the topic has no id".to_owned()))?;
         if topic_id.0.is_zero() {
             return Err(another_id("the topic's id is zero, which Kafka reserves".to_owned()));
         }
@@ -135,7 +135,7 @@ impl ZnodeImporter {
             self.findings.warn(topic_path, reason);
         }
         for (partition, assignment) in &topic.partitions {
-            if let Err(ImportFault { reason, remedy }) = check(assignment) {
+            if let Err(ImportFault { reason, remedy }) = check_assignment(assignment) {
                 let reason = format!("partition {partition}: {reason}");
                 self.findings.add_problem(topic_path, ImportFault { reason, remedy });
             }
@@ -163,18 +163,18 @@ impl ZnodeImporter {
                         &state_path,
                         "the partition has no state; it is copied with its first replica as leader and leader epoch 0",
                     );
-                    Ok((first_state(assignment), PartitionEpoch(0)))
+                    Ok((initial_state(assignment), PartitionEpoch(0)))
                 }
             };
             match state {
                 Ok((state, epoch)) => {
-                    for id in strangers(&state, assignment) {
+                    for id in find_non_replica_members(&state, assignment) {
                         let reason = format!("broker {id} is the leader or in sync, but is not a replica");
                         self.findings.warn(&state_path, reason);
                     }
                     records.push(partition_record(topic_id, *partition, assignment, &state, epoch));
                 }
-                Err(reason) => self.findings.add_problem(state_path, reason.mended_by(ImportRemedy::RestoreState)),
+                Err(reason) => self.findings.add_problem(state_path, reason.with_remedy(ImportRemedy::RestoreState)),
             }
         }
         records
@@ -193,14 +193,14 @@ pub fn derived_topic_id(cluster_id: &str, name: &str) -> TopicId {
 }
 
 /// Checks what Kafka assumes about an assignment, because one that was written by hand may violate it.
-fn check(assignment: &ReplicaAssignment) -> Result<(), ImportFault> {
+fn check_assignment(assignment: &ReplicaAssignment) -> Result<(), ImportFault> {
     let ReplicaAssignment { replicas, adding, removing } = assignment;
     let lists = [
         ("replicas", "partitions", replicas),
         ("adding replicas", "adding_replicas", adding),
         ("removing replicas", "removing_replicas", removing),
     ];
-    let no_replicas = || MalformedData::new("it has no replicas").mended_by(ImportRemedy::RestoreTopic);
+    let no_replicas = || MalformedData::new("it has no replicas").with_remedy(ImportRemedy::RestoreTopic);
     let brokers_of = |list: &[NodeId]| -> Vec<NodeId> {
         let mut seen = BTreeSet::new();
         list.iter().copied().filter(|id| id.0 >= 0 && seen.insert(*id)).collect()
@@ -208,7 +208,7 @@ fn check(assignment: &ReplicaAssignment) -> Result<(), ImportFault> {
     for (name, key, list) in lists {
         check_brokers(name, list).map_err(|reason| match brokers_of(list) {
             none if none.is_empty() && key == "partitions" => no_replicas(),
-            brokers => reason.mended_by(ImportRemedy::SetBrokers { key, brokers }),
+            brokers => reason.with_remedy(ImportRemedy::SetBrokers { key, brokers }),
         })?;
     }
     if replicas.is_empty() { Err(no_replicas()) } else { Ok(()) }
@@ -235,13 +235,13 @@ fn check_state(state: &PartitionState) -> Result<(), MalformedData> {
 }
 
 /// The leader and in-sync replicas that are not replicas, which is possible for a moment during a reassignment.
-fn strangers(state: &PartitionState, assignment: &ReplicaAssignment) -> BTreeSet<NodeId> {
+fn find_non_replica_members(state: &PartitionState, assignment: &ReplicaAssignment) -> BTreeSet<NodeId> {
     let known = state.isr.iter().copied().chain(state.leader);
     known.filter(|id| !assignment.replicas.contains(id)).collect()
 }
 
 /// The state that Kafka assumes for a partition without one.
-fn first_state(assignment: &ReplicaAssignment) -> PartitionState {
+fn initial_state(assignment: &ReplicaAssignment) -> PartitionState {
     PartitionState {
         leader: assignment.replicas.first().copied(),
         leader_epoch: LeaderEpoch(0),

@@ -44,7 +44,8 @@ pub fn import_tree(
 ) -> Result<(Vec<VersionedRecord>, ImportResult), ImportError> {
     let mut importer = ZnodeImporter::new(context);
     let mut records = Vec::new();
-    let pending = importer.select_leaving(tree.children(path::PENDING_DELETIONS).into_iter().map(str::to_owned));
+    let pending =
+        importer.select_pending_deletions(tree.children(path::PENDING_DELETIONS).into_iter().map(str::to_owned));
     for topic in tree.children(path::TOPICS) {
         if pending.contains(topic) {
             importer.note_pending_deletion(topic);
@@ -62,7 +63,7 @@ pub fn import_tree(
     for alone in [path::PRODUCER_IDS, path::REASSIGNMENTS] {
         records.extend(tree.get(alone).into_iter().flat_map(|znode| importer.import_znode(alone, znode)));
     }
-    importer.note_acl_directories(path::EXTENDED_ACLS, tree.children(path::EXTENDED_ACLS), is_prefixed);
+    importer.note_acl_directories(path::EXTENDED_ACLS, tree.children(path::EXTENDED_ACLS), is_prefixed_acl_directory);
     for pattern in PatternType::ALL {
         let root = path::acl_root(pattern);
         importer.note_acl_directories(root, tree.children(root), is_resource_type);
@@ -75,7 +76,7 @@ pub fn import_tree(
 }
 
 /// Whether Kafka uses this child of `/kafka-acl-extended`.
-pub(crate) fn is_prefixed(name: &str) -> bool {
+pub(crate) fn is_prefixed_acl_directory(name: &str) -> bool {
     path::acl_root(PatternType::Prefixed).rsplit_once('/').is_some_and(|(_, prefixed)| prefixed == name)
 }
 
@@ -111,7 +112,7 @@ fn import_children(
         let child = format!("{parent}/{child}");
         // Only users may have children.
         if parent != path::USERS && !tree.children(&child).is_empty() {
-            importer.has_children(&child);
+            importer.note_unexpected_children(&child);
         }
         if let Some(znode) = tree.get(&child) {
             records.extend(importer.import_znode(&child, znode));

@@ -34,7 +34,7 @@ pub enum VendorFeature {
 }
 
 impl VendorFeature {
-    fn what(self) -> &'static str {
+    fn description(self) -> &'static str {
         match self {
             Self::TieredStorage => {
                 "`confluent.tier.enable` is true, so older messages may be in an object store, where Apache Kafka's \
@@ -71,8 +71,8 @@ impl VendorFeature {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum VendorFinding {
     Feature(VendorFeature),
-    ConfigOfTopics(String),
-    ConfigOfBrokers(String),
+    UnknownTopicConfig(String),
+    UnknownBrokerConfig(String),
 }
 
 impl VendorFinding {
@@ -89,13 +89,13 @@ impl VendorFinding {
             }
             _ => {}
         }
-        if ConfigDefs::of(resource)?.meant_by(name).is_some() {
+        if ConfigDefs::of(resource)?.resolve_name(name).is_some() {
             return None;
         }
         match resource {
-            ConfigResourceType::Topic => Some(Self::ConfigOfTopics(name.to_owned())),
+            ConfigResourceType::Topic => Some(Self::UnknownTopicConfig(name.to_owned())),
             // Releases before 3.9 had more settings of brokers.
-            _ => advice(name, value).is_none().then(|| Self::ConfigOfBrokers(name.to_owned())),
+            _ => advice(name, value).is_none().then(|| Self::UnknownBrokerConfig(name.to_owned())),
         }
     }
 }
@@ -128,10 +128,10 @@ impl VendorFindings {
             };
             match unknown {
                 VendorFinding::Feature(feature) => {
-                    let reason = format!("{places}{}", feature.what());
-                    findings.add_problem(path, ImportFault { reason, remedy: ImportRemedy::DoWithout(feature) });
+                    let reason = format!("{places}{}", feature.description());
+                    findings.add_problem(path, ImportFault { reason, remedy: ImportRemedy::StopUsingFeature(feature) });
                 }
-                VendorFinding::ConfigOfTopics(name) => findings.warn_unsupported(
+                VendorFinding::UnknownTopicConfig(name) => findings.warn_unsupported(
                     path,
                     format!(
                         "{places}no release of Apache Kafka has the topic config `{name}`: it is copied, and brokers \
@@ -139,7 +139,7 @@ impl VendorFindings {
                          --delete-config has removed it"
                     ),
                 ),
-                VendorFinding::ConfigOfBrokers(name) => findings.warn_unsupported(
+                VendorFinding::UnknownBrokerConfig(name) => findings.warn_unsupported(
                     path,
                     format!(
                         "{places}no release of Apache Kafka has the broker config `{name}`: it is copied, and ignored \
@@ -159,8 +159,8 @@ mod tests {
     fn what_apache_kafka_lacks_is_told_from_what_it_has() {
         use ConfigResourceType::{Broker, Topic};
         let feature = |feature| Some(VendorFinding::Feature(feature));
-        let topics = |name: &str| Some(VendorFinding::ConfigOfTopics(name.to_owned()));
-        let brokers = |name: &str| Some(VendorFinding::ConfigOfBrokers(name.to_owned()));
+        let topics = |name: &str| Some(VendorFinding::UnknownTopicConfig(name.to_owned()));
+        let brokers = |name: &str| Some(VendorFinding::UnknownBrokerConfig(name.to_owned()));
         let constraints = r#"{"version":1,"replicas":[{"count":2,"constraints":{"rack":"east"}}]}"#;
         for (resource, name, value, expected) in [
             (Topic, "confluent.tier.enable", "true", feature(VendorFeature::TieredStorage)),

@@ -6,10 +6,10 @@ use imbl::ordmap::DiffItem;
 use metadata_core::image::{AccessControlEntry, MetadataImage, ResourcePattern};
 use metadata_core::store::UnrepresentableEntity;
 
-use super::planner::{OpPlanner, loss};
+use super::planner::{OpPlanner, unrepresentable_entity};
 use super::{ExpectedZnode, ProjectedEntity};
 use crate::znode::acl::{AclZnode, PatternType, ResourceAclEntry, ResourceType, operation_word, permission_word};
-use crate::znode::name::not_a_component;
+use crate::znode::name::path_component_error;
 use crate::znode::path;
 
 /// Where the entries for a pattern are stored.
@@ -32,26 +32,26 @@ impl AclPlace<'_> {
 
 /// Where a pattern is stored in ZooKeeper, or why it can't be. KRaft allows names with slashes, which would be nested
 /// znodes in ZooKeeper.
-pub(super) fn place_of(pattern: &ResourcePattern) -> Result<AclPlace<'_>, UnrepresentableEntity> {
+pub(super) fn locate_znode(pattern: &ResourcePattern) -> Result<AclPlace<'_>, UnrepresentableEntity> {
     let lost = |reason: String| {
         let ResourcePattern { resource_type, name, pattern_type } = pattern;
         let kind = ResourceType::from_code(*resource_type)
             .map_or_else(|| format!("resource type {resource_type}"), |resource| resource.directory().to_owned());
         let mark = if *pattern_type == PatternType::Prefixed.code() { "*" } else { "" };
-        loss(format!("acl of {kind} {name:?}{mark}"), reason)
+        unrepresentable_entity(format!("acl of {kind} {name:?}{mark}"), reason)
     };
     let resource = ResourceType::from_code(pattern.resource_type)
         .ok_or_else(|| lost("ZooKeeper has no such resource type".to_owned()))?;
     let kind = PatternType::from_code(pattern.pattern_type)
         .ok_or_else(|| lost(format!("ZooKeeper has no pattern type {}", pattern.pattern_type)))?;
-    match not_a_component(&pattern.name) {
+    match path_component_error(&pattern.name) {
         Some(reason) => Err(lost(format!("its name is not a znode: {reason}"))),
         None => Ok(AclPlace { pattern: kind, resource, name: &pattern.name }),
     }
 }
 
 /// Why one entry can't be stored in its resource's znode, if it can't.
-fn lost_entry(entry: &AccessControlEntry) -> Option<UnrepresentableEntity> {
+fn unrepresentable_entry(entry: &AccessControlEntry) -> Option<UnrepresentableEntity> {
     let reason = if operation_word(entry.operation).is_none() {
         format!("ZooKeeper has no word for operation {}", entry.operation)
     } else if permission_word(entry.permission_type).is_none() {
@@ -61,11 +61,12 @@ fn lost_entry(entry: &AccessControlEntry) -> Option<UnrepresentableEntity> {
     } else {
         return None;
     };
-    Some(loss(format!("acl of {:?} for {:?}", entry.pattern.name, entry.principal), reason))
+    Some(unrepresentable_entity(format!("acl of {:?} for {:?}", entry.pattern.name, entry.principal), reason))
 }
 
 fn entries(image: &MetadataImage, pattern: &ResourcePattern) -> BTreeSet<ResourceAclEntry> {
-    let representable = image.acls().about(pattern).filter(|(_, entry)| lost_entry(entry).is_none());
+    let representable =
+        image.acls().entries_for_pattern(pattern).filter(|(_, entry)| unrepresentable_entry(entry).is_none());
     representable
         .map(|(_, entry)| ResourceAclEntry {
             principal: entry.principal.to_string(),
@@ -77,13 +78,17 @@ fn entries(image: &MetadataImage, pattern: &ResourcePattern) -> BTreeSet<Resourc
 }
 
 /// The entries of one pattern that can't be stored.
-pub(super) fn losses<'a>(
+pub(super) fn unrepresentable_entries<'a>(
     image: &'a MetadataImage,
     pattern: &'a ResourcePattern,
 ) -> impl Iterator<Item = UnrepresentableEntity> + 'a {
-    let place = place_of(pattern).err();
+    let place = locate_znode(pattern).err();
     let placed = place.is_none();
-    let entries = image.acls().about(pattern).filter(move |_| placed).filter_map(|(_, entry)| lost_entry(entry));
+    let entries = image
+        .acls()
+        .entries_for_pattern(pattern)
+        .filter(move |_| placed)
+        .filter_map(|(_, entry)| unrepresentable_entry(entry));
     place.into_iter().chain(entries)
 }
 
@@ -95,7 +100,7 @@ pub(super) fn node(
     name: &str,
 ) -> Option<ExpectedZnode> {
     let pattern = ResourcePattern { resource_type: resource.code(), name: name.into(), pattern_type: pattern.code() };
-    let place = place_of(&pattern).ok()?;
+    let place = locate_znode(&pattern).ok()?;
     let entries = entries(image, &pattern);
     (!entries.is_empty()).then(|| ExpectedZnode::with_data(place.path(), AclZnode::new(entries).encode()))
 }
@@ -123,7 +128,7 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
         }
     }
     for pattern in touched {
-        if let Ok(place) = place_of(pattern) {
+        if let Ok(place) = locate_znode(pattern) {
             let present = |image| Some(entries(image, pattern)).filter(|entries| !entries.is_empty());
             planner.replace(
                 &place.entity(),
@@ -133,8 +138,8 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
                 |entries| AclZnode::new(entries.iter().cloned()).encode(),
             );
         }
-        if after.acls().about(pattern).next().is_some() {
-            planner.note_unrepresentable(losses(after, pattern));
+        if after.acls().entries_for_pattern(pattern).next().is_some() {
+            planner.note_unrepresentable(unrepresentable_entries(after, pattern));
         }
     }
 }

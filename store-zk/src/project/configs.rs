@@ -9,8 +9,8 @@ use imbl::ordmap::DiffItem;
 use metadata_core::image::{ConfigResource, ConfigResourceType, MetadataImage};
 use metadata_core::store::UnrepresentableEntity;
 
-use super::planner::{OpPlanner, loss};
-use super::topics::lost_topic;
+use super::planner::{OpPlanner, unrepresentable_entity};
+use super::topics::unrepresentable_topic;
 use super::{ExpectedZnode, ProjectedEntity, ProjectionContext};
 use crate::znode::name::DEFAULT;
 use crate::znode::password;
@@ -26,11 +26,14 @@ pub(super) enum ConfigPlace {
 }
 
 /// Where a resource's configs are stored in ZooKeeper, or why they can't be.
-pub(super) fn place_of(resource: &ConfigResource, image: &MetadataImage) -> Result<ConfigPlace, UnrepresentableEntity> {
+pub(super) fn locate_znode(
+    resource: &ConfigResource,
+    image: &MetadataImage,
+) -> Result<ConfigPlace, UnrepresentableEntity> {
     let name = &resource.name;
     match resource.resource_type {
-        ConfigResourceType::Topic if image.topics().id(name).is_none() => Err(lost_topic_config(name)),
-        ConfigResourceType::Topic => match lost_topic(name) {
+        ConfigResourceType::Topic if image.topics().id(name).is_none() => Err(orphaned_topic_config(name)),
+        ConfigResourceType::Topic => match unrepresentable_topic(name) {
             Some(lost) => Err(lost),
             None => Ok(ConfigPlace::Topic(Arc::clone(name))),
         },
@@ -39,7 +42,9 @@ pub(super) fn place_of(resource: &ConfigResource, image: &MetadataImage) -> Resu
             let id = name.parse::<i32>().ok().filter(|id| *id >= 0 && id.to_string() == **name);
             match id {
                 Some(_) => Ok(ConfigPlace::Broker(Arc::clone(name))),
-                None => Err(loss(format!("config of broker {name:?}"), "the name is not a broker id")),
+                None => {
+                    Err(unrepresentable_entity(format!("config of broker {name:?}"), "the name is not a broker id"))
+                }
             }
         }
         other => {
@@ -48,18 +53,18 @@ pub(super) fn place_of(resource: &ConfigResource, image: &MetadataImage) -> Resu
                 ConfigResourceType::Group => "group".to_owned(),
                 other => format!("resource type {}", other.code()),
             };
-            Err(loss(format!("config of {kind} {name:?}"), "ZooKeeper has no such configs"))
+            Err(unrepresentable_entity(format!("config of {kind} {name:?}"), "ZooKeeper has no such configs"))
         }
     }
 }
 
-pub(super) fn lost_topic_config(name: &str) -> UnrepresentableEntity {
-    loss(format!("config of topic {name:?}"), "the topic does not exist")
+pub(super) fn orphaned_topic_config(name: &str) -> UnrepresentableEntity {
+    unrepresentable_entity(format!("config of topic {name:?}"), "the topic does not exist")
 }
 
 /// Why an entity's znodes are withheld: its config contains passwords, and there is no secret to encrypt them with. A
 /// config without the passwords would erase those that brokers need at startup.
-pub(super) fn withheld(
+pub(super) fn withholding_reason(
     image: &MetadataImage,
     entity: &ProjectedEntity,
     context: &ProjectionContext,
@@ -73,7 +78,7 @@ pub(super) fn withheld(
             "it holds passwords ({}) and password.encoder.secret is not set: it stays as it is in ZooKeeper",
             passwords.into_keys().collect::<Vec<_>>().join(", ")
         );
-        loss(entity.to_string(), reason)
+        unrepresentable_entity(entity.to_string(), reason)
     })
 }
 
@@ -94,8 +99,8 @@ fn broker_resource(znode: &str) -> ConfigResource {
 }
 
 /// The data of a config node, with encrypted passwords. Without a secret the passwords are missing, so the data may
-/// only be used to compare the rest: see [`withheld`].
-fn data(znode_path: &str, entries: &BTreeMap<String, String>, context: &ProjectionContext) -> Bytes {
+/// only be used to compare the rest: see [`withholding_reason`].
+fn encode_config(znode_path: &str, entries: &BTreeMap<String, String>, context: &ProjectionContext) -> Bytes {
     let properties: Vec<(&str, Cow<'_, str>)> = entries
         .iter()
         .filter_map(|(key, value)| {
@@ -113,12 +118,12 @@ fn data(znode_path: &str, entries: &BTreeMap<String, String>, context: &Projecti
 fn topic_data(image: &MetadataImage, name: &str, context: &ProjectionContext) -> Bytes {
     let none = BTreeMap::new();
     let entries = image.config(&ConfigResource::topic(name)).unwrap_or(&none);
-    data(&path::topic_config(name), entries, context)
+    encode_config(&path::topic_config(name), entries, context)
 }
 
 /// The config node of an existing topic. Each topic has one, even if it is empty (KAFKA-16003).
 pub(super) fn topic_node(image: &MetadataImage, name: &str, context: &ProjectionContext) -> Option<ExpectedZnode> {
-    lost_topic(name)
+    unrepresentable_topic(name)
         .is_none()
         .then(|| ExpectedZnode::with_data(path::topic_config(name), topic_data(image, name, context)))
 }
@@ -128,9 +133,9 @@ pub(super) fn topic_node(image: &MetadataImage, name: &str, context: &Projection
 pub(super) fn broker_node(image: &MetadataImage, znode: &str, context: &ProjectionContext) -> Option<ExpectedZnode> {
     let resource = broker_resource(znode);
     let entries = image.config(&resource).filter(|entries| !entries.is_empty())?;
-    place_of(&resource, image).ok()?;
+    locate_znode(&resource, image).ok()?;
     let znode_path = path::broker_config(znode);
-    let data = data(&znode_path, entries, context);
+    let data = encode_config(&znode_path, entries, context);
     Some(ExpectedZnode::with_data(znode_path, data))
 }
 
@@ -156,7 +161,7 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
             DiffItem::Remove(resource, old) => (resource, Some(old), None),
             DiffItem::Update { old: (resource, old), new: (_, new) } => (resource, Some(old), Some(new)),
         };
-        match place_of(resource, after) {
+        match locate_znode(resource, after) {
             Ok(ConfigPlace::Topic(name)) => {
                 if before.topics().id(&name) == after.topics().id(&name) {
                     let entity = ProjectedEntity::Topic(Arc::clone(&name));
@@ -169,7 +174,8 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
                 let znode_path = path::broker_config(&znode);
                 let entity = ProjectedEntity::BrokerConfig(znode);
                 let context = planner.context;
-                planner.replace(&entity, &znode_path, old, new, |entries| data(&znode_path, &entries.0, context));
+                planner
+                    .replace(&entity, &znode_path, old, new, |entries| encode_config(&znode_path, &entries.0, context));
             }
             // What is being removed is not a loss.
             Err(lost) => planner.note_unrepresentable(new.map(|_| lost)),

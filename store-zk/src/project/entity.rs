@@ -72,7 +72,7 @@ impl EntityKind {
         settings == SettingsAuthority::FromTheLog || matches!(self, Self::Containers | Self::Topics | Self::ProducerIds)
     }
 
-    /// The parents of entities of this kind: [`ProjectedEntity::at`] returns the entity for each of their children. Empty for
+    /// The parents of entities of this kind: [`ProjectedEntity::from_path`] returns the entity for each of their children. Empty for
     /// the two kinds with a single entity.
     pub(crate) fn parents(self) -> Vec<String> {
         let fixed = |paths: &[&str]| paths.iter().map(|path| (*path).to_owned()).collect();
@@ -96,7 +96,7 @@ impl EntityKind {
 
 impl ProjectedEntity {
     /// The entity that the znode at `path` belongs to, if any.
-    pub fn at(path: &str) -> Option<Self> {
+    pub fn from_path(path: &str) -> Option<Self> {
         let entity = match ZnodeKind::of(path) {
             ZnodeKind::Container => Self::Containers,
             ZnodeKind::Topic(name)
@@ -189,13 +189,16 @@ mod tests {
         assert_eq!(entities.each_ref().map(ProjectedEntity::kind), EntityKind::ALL);
         for entity in entities {
             for root in entity.roots() {
-                assert_eq!(ProjectedEntity::at(&root).as_ref(), Some(&entity), "{root}");
+                assert_eq!(ProjectedEntity::from_path(&root).as_ref(), Some(&entity), "{root}");
             }
             for parent in entity.kind().parents() {
-                assert_eq!(ProjectedEntity::at(&format!("{parent}/x")).map(|child| child.kind()), Some(entity.kind()));
+                assert_eq!(
+                    ProjectedEntity::from_path(&format!("{parent}/x")).map(|child| child.kind()),
+                    Some(entity.kind())
+                );
             }
         }
-        assert_eq!(ProjectedEntity::at("/controller"), None);
-        assert_eq!(ProjectedEntity::at("/config/changes/config_change_0000000001"), None);
+        assert_eq!(ProjectedEntity::from_path("/controller"), None);
+        assert_eq!(ProjectedEntity::from_path("/config/changes/config_change_0000000001"), None);
     }
 }

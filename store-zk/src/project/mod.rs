@@ -109,7 +109,7 @@ impl SettingsAuthority {
     }
 }
 
-/// How many sets may be spent at most to raise the version of a partition's znode to its epoch; beyond that the plan
+/// The most `setData` operations that may be used to raise the version of a partition's znode to its epoch; beyond that the plan
 /// warns instead.
 pub const PADDING_MAX: u32 = 10_000;
 
@@ -207,8 +207,9 @@ pub fn project(before: &MetadataImage, after: &MetadataImage, context: &Projecti
     }
     let mut plan = planner.finish();
     let touched: BTreeSet<&ProjectedEntity> = plan.ops.iter().map(|op| &op.entity).collect();
-    let withheld =
-        touched.into_iter().filter_map(|entity| Some((entity.clone(), configs::withheld(after, entity, context)?)));
+    let withheld = touched
+        .into_iter()
+        .filter_map(|entity| Some((entity.clone(), configs::withholding_reason(after, entity, context)?)));
     let (withheld, unrepresentable): (BTreeSet<ProjectedEntity>, Vec<UnrepresentableEntity>) = withheld.unzip();
     plan.withheld = withheld;
     plan.unrepresentable.extend(unrepresentable);
@@ -227,6 +228,6 @@ fn producer_id_block(image: &MetadataImage) -> Option<Bytes> {
     ReservedRange::containing(next)
         .map(ReservedRange::end)
         .or(next)
-        .and_then(ProducerIdBlock::before)
+        .and_then(ProducerIdBlock::ending_before)
         .map(|block| block.encode())
 }

@@ -49,7 +49,7 @@ impl<'c> OpPlanner<'c> {
 
     /// Sets the same data repeatedly until the znode's version, which is now `version`, is `epoch`. Returns the final
     /// version.
-    pub(super) fn pad(
+    pub(super) fn pad_version_to_epoch(
         &mut self,
         entity: &ProjectedEntity,
         path: &Arc<str>,
@@ -128,6 +128,9 @@ pub(crate) fn notification(path: &str) -> Option<ChangeNotification> {
 }
 
 /// Reports something that ZooKeeper can't hold.
-pub(super) fn loss(entity: impl Into<String>, reason: impl std::fmt::Display) -> UnrepresentableEntity {
+pub(super) fn unrepresentable_entity(
+    entity: impl Into<String>,
+    reason: impl std::fmt::Display,
+) -> UnrepresentableEntity {
     UnrepresentableEntity { entity: entity.into(), reason: reason.to_string() }
 }

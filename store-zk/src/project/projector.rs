@@ -32,10 +32,10 @@ impl<'a> ImageProjector<'a> {
     }
 
     /// The names of brokers' config nodes, in order.
-    fn brokers(&self) -> Vec<Arc<str>> {
+    fn broker_config_names(&self) -> Vec<Arc<str>> {
         let resources = self.image.configs().keys();
         let resources = resources.filter(|resource| resource.resource_type == ConfigResourceType::Broker);
-        let names = resources.filter_map(|resource| match configs::place_of(resource, self.image) {
+        let names = resources.filter_map(|resource| match configs::locate_znode(resource, self.image) {
             Ok(configs::ConfigPlace::Broker(znode)) => Some(znode),
             _ => None,
         });
@@ -55,9 +55,16 @@ impl<'a> ImageProjector<'a> {
             EntityKind::Containers => Box::new(std::iter::once(ProjectedEntity::Containers)),
             EntityKind::Topics => {
                 let names = self.image.topics().iter_by_name().map(|(name, _)| name);
-                Box::new(names.filter(|name| topics::lost_topic(name).is_none()).cloned().map(ProjectedEntity::Topic))
+                Box::new(
+                    names
+                        .filter(|name| topics::unrepresentable_topic(name).is_none())
+                        .cloned()
+                        .map(ProjectedEntity::Topic),
+                )
             }
-            EntityKind::BrokerConfigs => Box::new(self.brokers().into_iter().map(ProjectedEntity::BrokerConfig)),
+            EntityKind::BrokerConfigs => {
+                Box::new(self.broker_config_names().into_iter().map(ProjectedEntity::BrokerConfig))
+            }
             EntityKind::Users => Box::new(self.quotas().users.iter().cloned().map(ProjectedEntity::User)),
             EntityKind::Clients => Box::new(self.quotas().clients.iter().cloned().map(ProjectedEntity::Client)),
             EntityKind::Ips => Box::new(self.quotas().ips.iter().cloned().map(ProjectedEntity::Ip)),
@@ -74,7 +81,7 @@ impl<'a> ImageProjector<'a> {
                 self.image
                     .tokens()
                     .iter()
-                    .filter(|(id, token)| tokens::lost(id, token).is_none())
+                    .filter(|(id, token)| tokens::unrepresentable_token(id, token).is_none())
                     .map(|(id, _)| ProjectedEntity::Token(Arc::clone(id))),
             ),
         }
@@ -167,8 +174,8 @@ impl<'a> ImageProjector<'a> {
     }
 
     /// Why nothing may be written to an entity's znodes, although the image contains it.
-    pub(crate) fn withheld(&self, entity: &ProjectedEntity) -> Option<UnrepresentableEntity> {
-        configs::withheld(self.image, entity, self.context)
+    pub(crate) fn withholding_reason(&self, entity: &ProjectedEntity) -> Option<UnrepresentableEntity> {
+        configs::withholding_reason(self.image, entity, self.context)
     }
 
     /// The passwords in an entity's configs.
@@ -178,22 +185,24 @@ impl<'a> ImageProjector<'a> {
 
     /// Everything in the image that ZooKeeper can't hold.
     pub fn unrepresentable(&self) -> Vec<UnrepresentableEntity> {
-        MetadataFamily::ALL.iter().flat_map(|family| self.lost(*family)).collect()
+        MetadataFamily::ALL.iter().flat_map(|family| self.unrepresentable_in_family(*family)).collect()
     }
 
-    fn lost(&self, family: MetadataFamily) -> Vec<UnrepresentableEntity> {
+    fn unrepresentable_in_family(&self, family: MetadataFamily) -> Vec<UnrepresentableEntity> {
         match family {
             // These only exist in the log: after a rollback brokers register in ZooKeeper, and there are no feature
             // levels.
             MetadataFamily::Features | MetadataFamily::Registrations => Vec::new(),
             MetadataFamily::Topics => {
-                self.image.topics().iter_by_name().filter_map(|(name, _)| topics::lost_topic(name)).collect()
+                self.image.topics().iter_by_name().filter_map(|(name, _)| topics::unrepresentable_topic(name)).collect()
             }
             MetadataFamily::Configs => {
                 let resources = self.image.configs().keys();
-                let lost = resources.filter_map(|resource| match configs::place_of(resource, self.image) {
-                    Ok(configs::ConfigPlace::Topic(name)) => self.withheld(&ProjectedEntity::Topic(name)),
-                    Ok(configs::ConfigPlace::Broker(znode)) => self.withheld(&ProjectedEntity::BrokerConfig(znode)),
+                let lost = resources.filter_map(|resource| match configs::locate_znode(resource, self.image) {
+                    Ok(configs::ConfigPlace::Topic(name)) => self.withholding_reason(&ProjectedEntity::Topic(name)),
+                    Ok(configs::ConfigPlace::Broker(znode)) => {
+                        self.withholding_reason(&ProjectedEntity::BrokerConfig(znode))
+                    }
                     Err(lost) => Some(lost),
                 });
                 lost.collect()
@@ -201,11 +210,14 @@ impl<'a> ImageProjector<'a> {
             // Credentials are found together with the quotas, because a user's znode contains both.
             MetadataFamily::Quotas => self.quotas().losses.clone(),
             MetadataFamily::Credentials | MetadataFamily::ProducerIds => Vec::new(),
-            MetadataFamily::Acls => {
-                self.image.acls().patterns().flat_map(|pattern| acls::losses(self.image, pattern)).collect()
-            }
+            MetadataFamily::Acls => self
+                .image
+                .acls()
+                .patterns()
+                .flat_map(|pattern| acls::unrepresentable_entries(self.image, pattern))
+                .collect(),
             MetadataFamily::Tokens => {
-                self.image.tokens().iter().filter_map(|(id, token)| tokens::lost(id, token)).collect()
+                self.image.tokens().iter().filter_map(|(id, token)| tokens::unrepresentable_token(id, token)).collect()
             }
         }
     }

@@ -12,9 +12,9 @@ use imbl::ordmap::DiffItem;
 use metadata_core::image::{MetadataImage, QuotaEntity, QuotaEntries, ScramKey};
 use metadata_core::store::UnrepresentableEntity;
 
-use super::planner::{OpPlanner, loss};
+use super::planner::{OpPlanner, unrepresentable_entity};
 use super::{ExpectedZnode, ProjectedEntity};
-use crate::znode::name::{self, not_a_component};
+use crate::znode::name::{self, path_component_error};
 use crate::znode::quota::{self, CLIENT_ID, IP, QuotaType, USER};
 use crate::znode::{MalformedData, config, path, scram};
 
@@ -32,13 +32,13 @@ enum QuotaPlace {
 
 fn znode_name(name: Option<&str>) -> Result<Arc<str>, MalformedData> {
     let znode = name::entity(name);
-    match not_a_component(&znode) {
+    match path_component_error(&znode) {
         Some(reason) => Err(MalformedData::new(format!("its name is not a znode: {reason}"))),
         None => Ok(znode.into()),
     }
 }
 
-fn place_of(entity: &QuotaEntity) -> Result<QuotaPlace, MalformedData> {
+fn locate_znode(entity: &QuotaEntity) -> Result<QuotaPlace, MalformedData> {
     let name = |kind: &str| entity.0.get(kind).map(|name| znode_name(name.as_deref())).transpose();
     let place = match (name(USER)?, name(CLIENT_ID)?, name(IP)?) {
         (Some(user), None, None) => QuotaPlace::User(user),
@@ -54,7 +54,7 @@ fn place_of(entity: &QuotaEntity) -> Result<QuotaPlace, MalformedData> {
     }
 }
 
-/// An entity in words: `user "alice", client-id default`.
+/// Describes an entity: `user "alice", client-id default`.
 fn describe(entity: &QuotaEntity) -> String {
     let parts = entity.0.iter().rev().map(|(kind, name)| match name {
         Some(name) => format!("{kind} {name:?}"),
@@ -65,9 +65,14 @@ fn describe(entity: &QuotaEntity) -> String {
 
 /// The quotas of an entity as texts, and what ZooKeeper can't hold.
 fn quota_properties(entity: &QuotaEntity, entries: &QuotaEntries) -> (NodeProperties, Vec<UnrepresentableEntity>) {
-    let place = match place_of(entity) {
+    let place = match locate_znode(entity) {
         Ok(place) => place,
-        Err(reason) => return (NodeProperties::new(), vec![loss(format!("quotas of {}", describe(entity)), reason)]),
+        Err(reason) => {
+            return (
+                NodeProperties::new(),
+                vec![unrepresentable_entity(format!("quotas of {}", describe(entity)), reason)],
+            );
+        }
     };
     let known: fn(&str) -> Option<QuotaType> = match place {
         QuotaPlace::Ip(_) => quota::ip_quota,
@@ -77,14 +82,14 @@ fn quota_properties(entity: &QuotaEntity, entries: &QuotaEntries) -> (NodeProper
     let mut losses = Vec::new();
     for (key, value) in entries {
         let text = match known(key) {
-            Some(quota) => quota::text(quota, value.0),
+            Some(quota) => quota::format_value(quota, value.0),
             None => Err("ZooKeeper has no such quota"),
         };
         match text {
             Ok(text) => {
                 properties.insert(key.to_string(), text);
             }
-            Err(reason) => losses.push(loss(format!("{key} of {}", describe(entity)), reason)),
+            Err(reason) => losses.push(unrepresentable_entity(format!("{key} of {}", describe(entity)), reason)),
         }
     }
     (properties, losses)
@@ -108,12 +113,15 @@ fn user_properties(image: &MetadataImage, user: Option<&Arc<str>>) -> (NodePrope
             (_, Err(reason)) => reason,
             (None, _) => MalformedData::new("ZooKeeper has no such mechanism"),
         };
-        losses.push(loss(format!("SCRAM credential of mechanism {} of user {user:?}", key.mechanism), reason));
+        losses.push(unrepresentable_entity(
+            format!("SCRAM credential of mechanism {} of user {user:?}", key.mechanism),
+            reason,
+        ));
     }
     (properties, losses)
 }
 
-fn data(properties: &NodeProperties) -> Bytes {
+fn encode_properties(properties: &NodeProperties) -> Bytes {
     config::encode(properties.iter().map(|(key, text)| (key.as_str(), text.as_str())))
 }
 
@@ -133,7 +141,7 @@ impl QuotaNames {
         let mut users: BTreeSet<Option<Arc<str>>> =
             image.scram().keys().map(|key| Some(Arc::clone(&key.user))).collect();
         for (entity, entries) in image.quotas() {
-            let place = place_of(entity);
+            let place = locate_znode(entity);
             if let Ok(QuotaPlace::User(_)) = place {
                 users.extend(entity.0.values().cloned());
                 continue;
@@ -167,18 +175,20 @@ pub(super) fn user_nodes(image: &MetadataImage, znode: &str) -> Vec<ExpectedZnod
     if own.is_empty() && clients.is_empty() {
         return Vec::new();
     }
-    let mut nodes = vec![ExpectedZnode::with_data(path::user(znode), data(&own))];
+    let mut nodes = vec![ExpectedZnode::with_data(path::user(znode), encode_properties(&own))];
     if !clients.is_empty() {
         nodes.push(ExpectedZnode::container(path::user_clients(znode)));
     }
     let clients = clients.iter();
-    nodes.extend(clients.map(|(client, own)| ExpectedZnode::with_data(path::user_client(znode, client), data(own))));
+    nodes.extend(
+        clients.map(|(client, own)| ExpectedZnode::with_data(path::user_client(znode, client), encode_properties(own))),
+    );
     nodes
 }
 
 /// The quotas of a user combined with client ids, by the names of their znodes.
 fn clients_of(image: &MetadataImage, user: Option<&str>) -> BTreeMap<Arc<str>, NodeProperties> {
-    let placed = image.quotas_of_user(user).filter_map(|(entity, entries)| match place_of(entity) {
+    let placed = image.quotas_of_user(user).filter_map(|(entity, entries)| match locate_znode(entity) {
         Ok(QuotaPlace::UserClient(_, client)) => Some((client, quota_properties(entity, entries).0)),
         _ => None,
     });
@@ -190,7 +200,7 @@ pub(super) fn node(image: &MetadataImage, kind: &str, znode: &str) -> Option<Exp
     let name = name::parse_entity(znode).ok()?;
     let properties = quotas_of(image, &QuotaEntity::of([(kind, name.as_deref())])).0;
     let znode_path = if kind == IP { path::ip(znode) } else { path::client(znode) };
-    (!properties.is_empty()).then(|| ExpectedZnode::with_data(znode_path, data(&properties)))
+    (!properties.is_empty()).then(|| ExpectedZnode::with_data(znode_path, encode_properties(&properties)))
 }
 
 /// The properties before and after a change.
@@ -213,7 +223,7 @@ impl PropertiesChange {
         let present = |properties: &'_ NodeProperties| !properties.is_empty();
         let before = Some(&self.before).filter(|properties| present(properties));
         let after = Some(&self.after).filter(|properties| present(properties));
-        planner.replace(entity, znode_path, before, after, data);
+        planner.replace(entity, znode_path, before, after, encode_properties);
     }
 }
 
@@ -226,7 +236,7 @@ struct UserChange {
 
 impl UserChange {
     /// Whether a node is created or deleted, so that it matters whether the user has other client ids.
-    fn moves_nodes(&self) -> bool {
+    fn creates_or_deletes_znodes(&self) -> bool {
         let mut changes = self.clients.values().chain([&self.own]);
         changes.any(|change| change.created() || change.deleted())
     }
@@ -246,7 +256,7 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
             }
         };
         let user = entity.0.get(USER).cloned();
-        let place = place_of(entity);
+        let place = locate_znode(entity);
         if let (Some(user), Ok(QuotaPlace::User(_))) = (&user, &place) {
             touched.insert(user.clone(), true);
             continue;
@@ -299,7 +309,7 @@ fn project_users(
     planner: &mut OpPlanner<'_>,
 ) {
     let moving: BTreeSet<&Arc<str>> =
-        users.iter().filter(|(_, change)| change.moves_nodes()).map(|(znode, _)| znode).collect();
+        users.iter().filter(|(_, change)| change.creates_or_deletes_znodes()).map(|(znode, _)| znode).collect();
     let (had_clients, has_clients) = (users_with_clients(before, &moving), users_with_clients(after, &moving));
     for (znode, change) in users {
         let clients = (had_clients.contains(znode), has_clients.contains(znode));
@@ -329,8 +339,10 @@ fn project_user(znode: &Arc<str>, change: &UserChange, clients: (bool, bool), pl
     let znode_path = path::user(znode);
     let (existed, exists) = (had_clients || !own.before.is_empty(), has_clients || !own.after.is_empty());
     match (existed, exists) {
-        (false, true) => planner.create(&entity, znode_path.as_str(), Some(data(&own.after))),
-        (true, true) if own.before != own.after => planner.set(&entity, znode_path.as_str(), Some(data(&own.after))),
+        (false, true) => planner.create(&entity, znode_path.as_str(), Some(encode_properties(&own.after))),
+        (true, true) if own.before != own.after => {
+            planner.set(&entity, znode_path.as_str(), Some(encode_properties(&own.after)))
+        }
         (true, false) => planner.delete(&entity, znode_path.as_str()),
         _ => {}
     }

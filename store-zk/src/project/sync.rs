@@ -8,7 +8,7 @@ use bytes::Bytes;
 use metadata_core::id::{PartitionEpoch, ProducerId};
 use metadata_core::store::UnrepresentableEntity;
 
-use super::planner::{OpPlanner, loss};
+use super::planner::{OpPlanner, unrepresentable_entity};
 use super::{ExpectedZnode, ImageProjector, PlannedOp, ProjectedEntity, SettingsAuthority};
 use crate::compare::{CompareContext, ZnodeComparison, compare_by_meaning, is_empty_equivalent};
 use crate::znode::Znode;
@@ -40,7 +40,7 @@ pub struct SyncPlan {
 /// Plans the operations that make an entity's znodes equal to the image. `actual` contains every znode at and below the
 /// entity's [roots](ProjectedEntity::roots), by path; for [`ProjectedEntity::Containers`] only the roots that exist.
 ///
-/// Only znodes with another meaning are written, so a second plan on the result is empty. If a topic has another id, it
+/// Only znodes whose meaning differs are written, so a second plan on the result is empty. If a topic has another id, it
 /// is deleted completely and created again. A partition's state is written only if its meaning differs, and then as
 /// often as it takes to raise its version to the partition's epoch; a version above the epoch can't be repaired and is
 /// reported. Znodes that Kafka doesn't know are kept, and their parents are emptied instead of deleted; but a topic is
@@ -55,12 +55,12 @@ pub fn plan_sync(
     entity: &ProjectedEntity,
     actual: &BTreeMap<String, Znode>,
 ) -> SyncPlan {
-    if projector.withheld(entity).is_some() {
+    if projector.withholding_reason(entity).is_some() {
         return SyncPlan { compared: actual.len() as u64, ..SyncPlan::default() };
     }
     let mut expected = projector.expected(entity);
     let mut actual = Cow::Borrowed(actual);
-    if leaves_configs(projector, entity, &expected, &actual) {
+    if must_skip_topic_config(projector, entity, &expected, &actual) {
         expected.retain(|node| !is_topic_config(&node.path));
         actual.to_mut().retain(|path, _| !is_topic_config(path));
     }
@@ -94,7 +94,7 @@ fn request_to_delete(
     actual: &BTreeMap<String, Znode>,
 ) -> Option<String> {
     let ProjectedEntity::Topic(name) = entity else { return None };
-    let is_another = || expected.iter().any(|node| is_another_topic(node, actual.get(&*node.path)));
+    let is_another = || expected.iter().any(|node| has_other_topic_id(node, actual.get(&*node.path)));
     Some(path::pending_deletion(name)).filter(|path| actual.contains_key(path) && !expected.is_empty() && !is_another())
 }
 
@@ -105,7 +105,7 @@ fn is_topic_config(path: &str) -> bool {
 /// Whether the configs of a topic must be left alone: this is so if ZooKeeper decides settings and has some for the
 /// topic. If the topic is neither in the log nor in ZooKeeper, a broker may be about to create it, and its configs come
 /// first.
-fn leaves_configs(
+fn must_skip_topic_config(
     projector: &ImageProjector<'_>,
     entity: &ProjectedEntity,
     expected: &[ExpectedZnode],
@@ -113,7 +113,7 @@ fn leaves_configs(
 ) -> bool {
     let ProjectedEntity::Topic(name) = entity else { return false };
     let is_there = |path: String| actual.contains_key(&path);
-    let is_another = expected.iter().any(|node| is_another_topic(node, actual.get(&*node.path)));
+    let is_another = expected.iter().any(|node| has_other_topic_id(node, actual.get(&*node.path)));
     let is_decided = match (is_there(path::topic(name)), expected.is_empty()) {
         (true, false) => is_there(path::topic_config(name)) && !is_another,
         (there, gone) => !there && gone,
@@ -137,27 +137,28 @@ impl EntitySync<'_> {
         actual: &'a BTreeMap<String, Znode>,
     ) -> BTreeSet<&'a str> {
         let expected_paths: BTreeSet<&str> = expected.iter().map(|node| &*node.path).collect();
-        let another_topic = expected.iter().any(|node| is_another_topic(node, actual.get(&*node.path)));
+        let another_topic = expected.iter().any(|node| has_other_topic_id(node, actual.get(&*node.path)));
         let mut surplus: BTreeSet<&str> = BTreeSet::new();
         let mut sorted: Vec<&str> = actual.keys().map(String::as_str).collect();
         sorted.sort_by(|one, other| walk_order(one, other));
         // Parents come before children, so one pass finds everything that must be deleted with its parent.
         for path in sorted {
             let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
-            let known = ProjectedEntity::at(path).as_ref() == Some(self.entity);
+            let known = ProjectedEntity::from_path(path).as_ref() == Some(self.entity);
             if surplus.contains(parent) || another_topic || (known && !expected_paths.contains(path)) {
                 surplus.insert(path);
             }
         }
         if !matches!(self.entity, ProjectedEntity::Topic(_)) {
-            self.spare_unknown(&mut surplus, actual);
+            self.keep_unknown_znodes(&mut surplus, actual);
         }
         surplus
     }
 
     /// Keeps znodes that Kafka doesn't know. Their parents are kept too, and emptied.
-    fn spare_unknown(&mut self, surplus: &mut BTreeSet<&str>, actual: &BTreeMap<String, Znode>) {
-        let unknown: Vec<&str> = surplus.iter().copied().filter(|path| ProjectedEntity::at(path).is_none()).collect();
+    fn keep_unknown_znodes(&mut self, surplus: &mut BTreeSet<&str>, actual: &BTreeMap<String, Znode>) {
+        let unknown: Vec<&str> =
+            surplus.iter().copied().filter(|path| ProjectedEntity::from_path(path).is_none()).collect();
         for path in unknown {
             surplus.remove(path);
             self.planner.warn(format!("{path} is not one of Kafka's znodes, so it is kept"));
@@ -197,7 +198,7 @@ impl EntitySync<'_> {
         self.planner.create(self.entity, Arc::clone(&node.path), node.data.clone());
         self.plan.written += 1;
         if let (Some(PartitionEpoch(epoch)), Some(data)) = (node.partition_epoch, &node.data) {
-            self.planner.pad(self.entity, &node.path, data, 0, epoch);
+            self.planner.pad_version_to_epoch(self.entity, &node.path, data, 0, epoch);
         }
         if !is_empty_equivalent(&ZnodeKind::of(&node.path), node.data.as_deref()) {
             self.planner.notify(self.entity, &node.path);
@@ -211,14 +212,14 @@ impl EntitySync<'_> {
             ZnodeComparison::VersionBehind { version, epoch } => {
                 if let Some(data) = &node.data {
                     let before = self.planner.len();
-                    self.planner.pad(self.entity, &node.path, data, version, epoch);
+                    self.planner.pad_version_to_epoch(self.entity, &node.path, data, version, epoch);
                     // If the gap is too wide, nothing is written.
                     self.plan.written += u64::from(self.planner.len() > before);
                 }
             }
             ZnodeComparison::Undecryptable(reason) => {
                 let reason = format!("{}: {reason}; it stays as it is in ZooKeeper", node.path);
-                self.planner.note_unrepresentable([loss(self.entity.to_string(), reason)]);
+                self.planner.note_unrepresentable([unrepresentable_entity(self.entity.to_string(), reason)]);
             }
             // The block stays, and the log has to continue from there.
             ZnodeComparison::ProducerIdsAhead { found, .. } => self.plan.next_producer_id = Some(found),
@@ -245,7 +246,7 @@ impl EntitySync<'_> {
         if version > epoch {
             self.warn_ahead(node, version, epoch);
         } else {
-            self.planner.pad(self.entity, &node.path, data, version, epoch);
+            self.planner.pad_version_to_epoch(self.entity, &node.path, data, version, epoch);
         }
     }
 
@@ -264,7 +265,7 @@ fn has_higher_leader_epoch(node: &ExpectedZnode, found: &Znode) -> bool {
 }
 
 /// Whether a topic with another id exists where one is expected. A malformed one is repaired in place.
-fn is_another_topic(node: &ExpectedZnode, found: Option<&Znode>) -> bool {
+fn has_other_topic_id(node: &ExpectedZnode, found: Option<&Znode>) -> bool {
     let id = |data: Option<&[u8]>| TopicZnode::decode(data?).ok()?.topic_id;
     let Some(found) = found.filter(|_| matches!(ZnodeKind::of(&node.path), ZnodeKind::Topic(_))) else { return false };
     match (id(node.data.as_deref()), id(found.content())) {

@@ -7,23 +7,23 @@ use imbl::ordmap::DiffItem;
 use metadata_core::image::{DelegationToken, MetadataImage};
 use metadata_core::store::UnrepresentableEntity;
 
-use super::planner::{OpPlanner, loss};
+use super::planner::{OpPlanner, unrepresentable_entity};
 use super::{ExpectedZnode, ProjectedEntity};
-use crate::znode::name::not_a_component;
+use crate::znode::name::path_component_error;
 use crate::znode::path;
 use crate::znode::token::TokenZnode;
 
 /// Why a token can't be stored in ZooKeeper, if it can't.
-pub(super) fn lost(id: &str, token: &DelegationToken) -> Option<UnrepresentableEntity> {
+pub(super) fn unrepresentable_token(id: &str, token: &DelegationToken) -> Option<UnrepresentableEntity> {
     let mut principals = [&token.owner, &token.requester].into_iter().chain(&token.renewers);
-    let reason = if let Some(reason) = not_a_component(id) {
+    let reason = if let Some(reason) = path_component_error(id) {
         format!("its id is not a znode: {reason}")
     } else if !principals.all(|principal| principal.contains(':')) {
         "a principal is not of the form type:name".to_owned()
     } else {
         return None;
     };
-    Some(loss(format!("delegation token {id:?}"), reason))
+    Some(unrepresentable_entity(format!("delegation token {id:?}"), reason))
 }
 
 fn data(id: &str, token: &DelegationToken) -> Bytes {
@@ -40,7 +40,7 @@ fn data(id: &str, token: &DelegationToken) -> Bytes {
 }
 
 pub(super) fn node(image: &MetadataImage, id: &str) -> Option<ExpectedZnode> {
-    let token = image.tokens().get(id).filter(|token| lost(id, token).is_none())?;
+    let token = image.tokens().get(id).filter(|token| unrepresentable_token(id, token).is_none())?;
     Some(ExpectedZnode::with_data(path::token(id), data(id, token)))
 }
 
@@ -51,9 +51,9 @@ pub(super) fn project(before: &MetadataImage, after: &MetadataImage, planner: &m
             DiffItem::Remove(id, old) => (id, Some(old), None),
             DiffItem::Update { old: (id, old), new: (_, new) } => (id, Some(old), Some(new)),
         };
-        let placed = |token: &&Arc<DelegationToken>| lost(id, token).is_none();
+        let placed = |token: &&Arc<DelegationToken>| unrepresentable_token(id, token).is_none();
         let entity = ProjectedEntity::Token(Arc::clone(id));
         planner.replace(&entity, &path::token(id), old.filter(placed), new.filter(placed), |token| data(id, token));
-        planner.note_unrepresentable(new.and_then(|token| lost(id, token)));
+        planner.note_unrepresentable(new.and_then(|token| unrepresentable_token(id, token)));
     }
 }

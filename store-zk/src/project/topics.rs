@@ -9,16 +9,17 @@ use metadata_core::id::{PartitionId, TopicId, ZkControllerEpoch};
 use metadata_core::image::{ConfigResource, MetadataImage, PartitionRegistration};
 use metadata_core::store::UnrepresentableEntity;
 
-use super::planner::{OpPlanner, loss};
+use super::planner::{OpPlanner, unrepresentable_entity};
 use super::{ExpectedZnode, ProjectedEntity, ProjectionContext, configs};
-use crate::znode::name::not_a_component;
+use crate::znode::name::path_component_error;
 use crate::znode::partition::PartitionState;
 use crate::znode::path;
 use crate::znode::topic::{self, AssignmentRef};
 
-/// The loss if the topic's name can't be part of a path. Kafka doesn't allow such names.
-pub(super) fn lost_topic(name: &str) -> Option<UnrepresentableEntity> {
-    not_a_component(name).map(|reason| loss(format!("topic {name:?}"), format!("its name is not a znode: {reason}")))
+/// Why a topic can't be stored, if its name can't be part of a path. Kafka doesn't allow such names.
+pub(super) fn unrepresentable_topic(name: &str) -> Option<UnrepresentableEntity> {
+    path_component_error(name)
+        .map(|reason| unrepresentable_entity(format!("topic {name:?}"), format!("its name is not a znode: {reason}")))
 }
 
 fn topic_data(image: &MetadataImage, id: TopicId) -> Bytes {
@@ -62,7 +63,7 @@ fn same_assignment(one: &PartitionRegistration, other: &PartitionRegistration) -
 
 /// The znodes of a topic under `/brokers/topics`, in the order of a walk.
 pub(super) fn nodes(image: &MetadataImage, name: &str, id: TopicId, context: &ProjectionContext) -> Vec<ExpectedZnode> {
-    if lost_topic(name).is_some() {
+    if unrepresentable_topic(name).is_some() {
         return Vec::new();
     }
     let mut nodes = vec![
@@ -151,7 +152,7 @@ fn delete_topic(
     name: &Arc<str>,
     planner: &mut OpPlanner<'_>,
 ) {
-    if lost_topic(name).is_none() {
+    if unrepresentable_topic(name).is_none() {
         let entity = ProjectedEntity::Topic(Arc::clone(name));
         for (partition, _) in before.topics().partitions(id) {
             delete_partition(&entity, name, partition, planner);
@@ -161,7 +162,7 @@ fn delete_topic(
         planner.delete(&entity, path::topic(name));
     }
     if after.topics().id(name).is_none() && after.config(&ConfigResource::topic(Arc::clone(name))).is_some() {
-        planner.note_unrepresentable([configs::lost_topic_config(name)]);
+        planner.note_unrepresentable([configs::orphaned_topic_config(name)]);
     }
 }
 
@@ -173,7 +174,7 @@ fn delete_partition(entity: &ProjectedEntity, name: &str, partition: PartitionId
 /// Creates the config before the topic, as Kafka does. So no log is ever created with the wrong config, and clients
 /// can't change the configs of a topic that doesn't exist yet.
 fn create_topic(after: &MetadataImage, id: TopicId, name: &str, planner: &mut OpPlanner<'_>) {
-    if let Some(lost) = lost_topic(name) {
+    if let Some(lost) = unrepresentable_topic(name) {
         planner.note_unrepresentable([lost]);
         return;
     }
@@ -208,11 +209,11 @@ fn create_state(
     let state_path: Arc<str> = path::partition_state(name, partition).into();
     let data = state_data(registration, planner.context.zk_epoch);
     planner.create(entity, Arc::clone(&state_path), Some(data.clone()));
-    planner.pad(entity, &state_path, &data, 0, registration.partition_epoch.0);
+    planner.pad_version_to_epoch(entity, &state_path, &data, 0, registration.partition_epoch.0);
 }
 
 fn change_topic(after: &MetadataImage, id: TopicId, changes: &PartitionChanges<'_>, planner: &mut OpPlanner<'_>) {
-    let Some(name) = after.topics().name(id).filter(|name| lost_topic(name).is_none()) else { return };
+    let Some(name) = after.topics().name(id).filter(|name| unrepresentable_topic(name).is_none()) else { return };
     let entity = ProjectedEntity::Topic(Arc::clone(name));
     let reassigned = changes.iter().any(|(_, change)| match change {
         PartitionDelta::Added(_) | PartitionDelta::Removed => true,
@@ -247,7 +248,7 @@ fn change_partition(
     let (from, to) = (before.partition_epoch.0, after.partition_epoch.0);
     if to > from {
         let data = state_data(after, planner.context.zk_epoch);
-        let reached = planner.pad(entity, &state_path, &data, from, to);
+        let reached = planner.pad_version_to_epoch(entity, &state_path, &data, from, to);
         if reached != to {
             planner.set(entity, state_path, Some(data));
         }

@@ -8,7 +8,7 @@ use metadata_core::id::{NodeId, PartitionId, TopicId};
 use metadata_core::store::RecordSink;
 
 use super::{BulkReader, READS_PER_REQUEST, ZnodesFuture};
-use crate::import::{ImportResult, TopicZnodes, ZnodeImporter, is_prefixed, is_resource_type};
+use crate::import::{ImportResult, TopicZnodes, ZnodeImporter, is_prefixed_acl_directory, is_resource_type};
 use crate::znode::acl::{PatternType, ResourceType};
 use crate::znode::topic::TopicZnode;
 use crate::znode::{Znode, path};
@@ -41,7 +41,7 @@ pub(crate) async fn load(
     load_children(reader, path::IPS, &mut importer, sink).await?;
     let alone = [path::PRODUCER_IDS, path::REASSIGNMENTS].map(str::to_owned).into();
     load_nodes(reader, alone, &mut importer, sink).await?;
-    load_acl_directories(reader, path::EXTENDED_ACLS, is_prefixed, &mut importer).await?;
+    load_acl_directories(reader, path::EXTENDED_ACLS, is_prefixed_acl_directory, &mut importer).await?;
     for pattern in PatternType::ALL {
         load_acl_directories(reader, path::acl_root(pattern), is_resource_type, &mut importer).await?;
         for resource in ResourceType::ALL {
@@ -74,7 +74,7 @@ async fn load_topics(
     importer: &mut ZnodeImporter,
     sink: &mut (dyn RecordSink + Send),
 ) -> Result<()> {
-    let pending = importer.select_leaving(reader.children(path::PENDING_DELETIONS).await?);
+    let pending = importer.select_pending_deletions(reader.children(path::PENDING_DELETIONS).await?);
     let (leaving, names): (Vec<_>, Vec<_>) =
         reader.children(path::TOPICS).await?.into_iter().partition(|name| pending.contains(name));
     for name in leaving {
@@ -106,7 +106,7 @@ pub(crate) async fn load_named_topics(
                 let Some((names, nodes)) = reading.pop_front() else { break };
                 read.extend(topics_read(names, nodes.await?));
             }
-            chunks.push_back(with_states(reader, &mut read));
+            chunks.push_back(request_partition_states(reader, &mut read));
         }
         let Some(chunk) = chunks.pop_front() else { return Ok(()) };
         import_chunk(reader, chunk, importer, sink).await?;
@@ -130,7 +130,7 @@ fn decode(znode: &Znode) -> Option<TopicZnode> {
 }
 
 /// Requests the states of the partitions of as many topics as fit into a chunk.
-fn with_states(reader: &BulkReader, read: &mut VecDeque<TopicRead>) -> TopicChunk {
+fn request_partition_states(reader: &BulkReader, read: &mut VecDeque<TopicRead>) -> TopicChunk {
     let mut paths = Vec::new();
     let mut topics = Vec::new();
     while let Some(topic) =
@@ -143,15 +143,15 @@ fn with_states(reader: &BulkReader, read: &mut VecDeque<TopicRead>) -> TopicChun
 }
 
 /// What happened to a topic with partitions that have no state.
-enum TopicFate {
+enum TopicRecheck {
     /// It exists: the states that were created meanwhile, and its partitions that exist without one.
-    Alive { made: BTreeMap<PartitionId, Znode>, stateless: BTreeSet<PartitionId> },
+    Alive { new_states: BTreeMap<PartitionId, Znode>, stateless: BTreeSet<PartitionId> },
     /// It is being deleted.
     BeingDeleted,
     /// It was deleted.
     Deleted,
     /// It was deleted and created again.
-    MadeAnew,
+    Recreated,
 }
 
 async fn import_chunk(
@@ -169,20 +169,22 @@ async fn import_chunk(
             .filter_map(|(partition, state)| Some((*partition, state?)))
             .collect();
         let stateless = match recheck_topic(reader, &topic, &states).await? {
-            TopicFate::Alive { made, stateless } => {
+            TopicRecheck::Alive { new_states: made, stateless } => {
                 states.extend(made);
                 stateless
             }
-            TopicFate::BeingDeleted if importer.select_leaving([topic.name.clone()]).is_empty() => BTreeSet::new(),
-            TopicFate::BeingDeleted => {
+            TopicRecheck::BeingDeleted if importer.select_pending_deletions([topic.name.clone()]).is_empty() => {
+                BTreeSet::new()
+            }
+            TopicRecheck::BeingDeleted => {
                 importer.note_pending_deletion(&topic.name);
                 continue;
             }
-            TopicFate::Deleted => {
+            TopicRecheck::Deleted => {
                 importer.note_deleted_meanwhile(&topic.name);
                 continue;
             }
-            TopicFate::MadeAnew => {
+            TopicRecheck::Recreated => {
                 importer.note_recreated_meanwhile(&topic.name);
                 continue;
             }
@@ -203,11 +205,11 @@ async fn recheck_topic(
     reader: &BulkReader,
     topic: &TopicRead,
     states: &BTreeMap<PartitionId, Znode>,
-) -> Result<TopicFate> {
+) -> Result<TopicRecheck> {
     let without: Vec<PartitionId> =
         topic.partitions.iter().copied().filter(|partition| !states.contains_key(partition)).collect();
     if without.is_empty() {
-        return Ok(TopicFate::Alive { made: BTreeMap::new(), stateless: BTreeSet::new() });
+        return Ok(TopicRecheck::Alive { new_states: BTreeMap::new(), stateless: BTreeSet::new() });
     }
     let name = &topic.name;
     let paths = without.iter().flat_map(|id| [path::partition(name, *id), path::partition_state(name, *id)]);
@@ -223,10 +225,10 @@ async fn recheck_topic(
     }
     let (pending, again) = (found.next().flatten(), found.next().flatten());
     Ok(match again {
-        None => TopicFate::Deleted,
-        Some(_) if pending.is_some() => TopicFate::BeingDeleted,
-        Some(again) if decode(&again).is_some_and(|again| again.topic_id != topic.topic_id) => TopicFate::MadeAnew,
-        Some(_) => TopicFate::Alive { made, stateless },
+        None => TopicRecheck::Deleted,
+        Some(_) if pending.is_some() => TopicRecheck::BeingDeleted,
+        Some(again) if decode(&again).is_some_and(|again| again.topic_id != topic.topic_id) => TopicRecheck::Recreated,
+        Some(_) => TopicRecheck::Alive { new_states: made, stateless },
     })
 }
 
@@ -245,7 +247,7 @@ async fn load_users(
             if has_children {
                 with_clients.push(path::user_clients(name));
             }
-            accept(&path::user(name), &znode, importer, sink).await?;
+            import_into_sink(&path::user(name), &znode, importer, sink).await?;
         }
     }
     Ok(with_clients)
@@ -307,14 +309,14 @@ async fn load_nodes(
     for (path, node) in paths.iter().zip(reader.nodes_with_children(paths.clone()).await?) {
         let Some((znode, has_children)) = node else { continue };
         if has_children {
-            importer.has_children(path);
+            importer.note_unexpected_children(path);
         }
-        accept(path, &znode, importer, sink).await?;
+        import_into_sink(path, &znode, importer, sink).await?;
     }
     Ok(())
 }
 
-async fn accept(
+async fn import_into_sink(
     path: &str,
     znode: &Znode,
     importer: &mut ZnodeImporter,

@@ -65,12 +65,12 @@ pub(crate) type ZnodesFuture = ManyFuture<Znode>;
 pub(crate) struct BulkReader {
     session: Arc<dyn ZkSession>,
     counters: Arc<ReadCounters>,
-    room: Arc<Semaphore>,
+    request_permits: Arc<Semaphore>,
 }
 
 impl BulkReader {
     pub(crate) fn new(session: Arc<dyn ZkSession>, counters: Arc<ReadCounters>) -> Self {
-        Self { session, counters, room: Arc::new(Semaphore::new(REQUESTS_IN_FLIGHT_MAX)) }
+        Self { session, counters, request_permits: Arc::new(Semaphore::new(REQUESTS_IN_FLIGHT_MAX)) }
     }
 
     /// The names of a node's children, sorted; none if the node doesn't exist.
@@ -94,13 +94,13 @@ impl BulkReader {
     /// Data and versions of many nodes, in their order; `None` for a node that doesn't exist. As many requests as there
     /// is room for are issued before this returns, so the caller can start the next ones while it waits.
     pub(crate) fn nodes(&self, paths: Vec<String>) -> ZnodesFuture {
-        self.read(paths, ZkRead::Data, |counters, outcome| data(counters, outcome).map(Znode::from))
+        self.read(paths, ZkRead::Data, |counters, outcome| count_and_take_data(counters, outcome).map(Znode::from))
     }
 
     /// The same, and whether each node has children.
     pub(crate) fn nodes_with_children(&self, paths: Vec<String>) -> ManyFuture<(Znode, bool)> {
         self.read(paths, ZkRead::Data, |counters, outcome| {
-            data(counters, outcome).map(|node| {
+            count_and_take_data(counters, outcome).map(|node| {
                 let has_children = node.stat.num_children > 0;
                 (node.into(), has_children)
             })
@@ -109,7 +109,7 @@ impl BulkReader {
 
     /// The same with each node's whole stat.
     pub(crate) fn nodes_with_stats(&self, paths: Vec<String>) -> ManyFuture<NodeData> {
-        self.read(paths, ZkRead::Data, data)
+        self.read(paths, ZkRead::Data, count_and_take_data)
     }
 
     fn read<T: Send + 'static>(
@@ -161,7 +161,7 @@ impl ReadRequests {
     /// Issues as many requests as there is room for.
     fn issue(&mut self) {
         while self.unissued.len() > 0
-            && let Ok(room) = Arc::clone(&self.reader.room).try_acquire_owned()
+            && let Ok(room) = Arc::clone(&self.reader.request_permits).try_acquire_owned()
         {
             self.issue_one(Some(room));
         }
@@ -185,7 +185,7 @@ impl ReadRequests {
     }
 }
 
-fn data(counters: &ReadCounters, outcome: ReadOutcome) -> Option<NodeData> {
+fn count_and_take_data(counters: &ReadCounters, outcome: ReadOutcome) -> Option<NodeData> {
     match outcome {
         ReadOutcome::Data(node) => {
             counters.znodes.fetch_add(1, Ordering::Relaxed);

@@ -1,14 +1,14 @@
-//! Repairs topics that brokers have spread over a controller of ours which has given the role back.
+//! Repairs topics whose replicas brokers have assigned to one of our controllers after it gave the role back.
 //!
 //! Brokers without migration settings take the controller for another broker until their own controller sends them metadata,
-//! and they create topics by themselves. Dual-write places such a topic anew, but it ends before that moment.
+//! and they create topics by themselves. Dual-write reassigns such a topic, but it has ended by then.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use metadata_core::error::{ErrorKind, Result};
 use metadata_core::id::{NodeId, PartitionId, ZkVersion};
 use metadata_core::image::MetadataImage;
-use metadata_core::placement::{ReplicaPlacer, start};
+use metadata_core::placement::{ReplicaPlacer, start_index};
 use serde_json::json;
 
 use super::restarts::read_registrations;
@@ -76,10 +76,15 @@ impl ZkStore {
         controllers.retain(|id| !served_by.contains(id));
         topics.retain(|topic| has_replica_on(&topic.znode, &controllers));
 
-        let is_a_brokers = observed.controller.is_some_and(|it| it.kraft_epoch.is_none() && brokers.contains(&it.id));
-        let repair =
-            plan_repair(&topics, &controllers, &ReplicaPlacer::over_live(image, &brokers), self.options().secure);
-        if let Some(epoch) = observed.controller_epoch.filter(|_| is_a_brokers && !repair.is_empty()) {
+        let is_broker_controller =
+            observed.controller.is_some_and(|it| it.kraft_epoch.is_none() && brokers.contains(&it.id));
+        let repair = plan_repair(
+            &topics,
+            &controllers,
+            &ReplicaPlacer::from_live_brokers(image, &brokers),
+            self.options().secure,
+        );
+        if let Some(epoch) = observed.controller_epoch.filter(|_| is_broker_controller && !repair.is_empty()) {
             let guard = vec![ZkOp::check(path::CONTROLLER_EPOCH, epoch.zk_version)];
             let ops = [guard, require_unregistered(&controllers, self.options().secure), repair].concat();
             match session.multi(ops).await.map_err(|error| zk_error("the multi that repairs new topics", error)) {
@@ -161,14 +166,14 @@ fn plan_repair(
 ) -> Vec<ZkOp> {
     let (mut overwritten, mut moves, mut size) = (Vec::new(), Vec::new(), 0);
     for (number, MisplacedTopic { name, znode, zk_version, isrs }) in topics.iter().enumerate() {
-        let first = znode.topic_id.map_or(number, start);
+        let first = znode.topic_id.map_or(number, start_index);
         let mut repaired = znode.clone();
         for (partition, it) in &mut repaired.partitions {
             let misplaced = it.replicas.iter().filter(|id| controllers.contains(id)).count();
             if misplaced == 0 || !it.removing.is_empty() {
                 continue;
             }
-            match placer.place_anyhow(*partition, first, it.replicas.len()) {
+            match placer.place_best_effort(*partition, first, it.replicas.len()) {
                 target if target.is_empty() => {}
                 target if misplaced == it.replicas.len() => it.replicas = target,
                 _ if !isrs.contains_key(partition) => {}

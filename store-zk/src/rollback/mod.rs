@@ -22,9 +22,9 @@ use metadata_core::rollback::{
     ActiveZkController, ControllerRole, OwnLogState, PartitionSurvey, RollbackPlan, RollbackStage, ZnodeBackup,
 };
 
-use self::partitions::look_at_partitions;
+use self::partitions::survey_partitions;
 use self::restarts::{list_registered_controllers, read_registrations};
-use crate::chain::claim::{ClaimZnodes, observe, read_decisive};
+use crate::chain::claim::{ClaimZnodes, observe, read_claim_znodes};
 use crate::client::{NodeData, ZkCode, ZkError, ZkOp, ZkSession};
 use crate::error::zk_error;
 use crate::restore_detection::RestoredZooKeeper;
@@ -33,7 +33,7 @@ use crate::znode::controller::encode_epoch;
 use crate::znode::path;
 
 /// How many times the znodes are read again because something changed meanwhile.
-const LOOKS_MAX: u32 = 5;
+const READ_ATTEMPTS_MAX: u32 = 5;
 
 /// The three znodes at one moment, decoded and raw.
 struct ObservedZnodes {
@@ -41,10 +41,10 @@ struct ObservedZnodes {
     raw: BTreeMap<&'static str, NodeData>,
 }
 
-/// Reads them behind a barrier: a multi that ZooKeeper commits if there is an epoch to check, otherwise only `sync`.
-async fn find(session: &Arc<dyn ZkSession>) -> Result<ObservedZnodes> {
+/// Reads those znodes behind a barrier: a multi that ZooKeeper commits if there is an epoch to check, otherwise only `sync`.
+async fn read_behind_barrier(session: &Arc<dyn ZkSession>) -> Result<ObservedZnodes> {
     session.sync(path::CONTROLLER_EPOCH).await.map_err(|error| zk_error("sync before the rollback", error))?;
-    for _ in 0..LOOKS_MAX {
+    for _ in 0..READ_ATTEMPTS_MAX {
         if let Some(epoch) = observe(session).await?.controller_epoch {
             match session.multi(vec![ZkOp::check(path::CONTROLLER_EPOCH, epoch.zk_version)]).await {
                 Ok(_) => {}
@@ -52,7 +52,7 @@ async fn find(session: &Arc<dyn ZkSession>) -> Result<ObservedZnodes> {
                 Err(error) => return Err(zk_error("barrier before the rollback", error)),
             }
         }
-        let mut raw = read_decisive(session).await?;
+        let mut raw = read_claim_znodes(session).await?;
         if raw.get(path::CONTROLLER).is_some_and(|controller| controller.stat.num_children > 0) {
             match session.get_data(path::CONTROLLER_GUARD).await {
                 Ok(guard) => drop(raw.insert(path::CONTROLLER_GUARD, guard)),
@@ -64,12 +64,12 @@ async fn find(session: &Arc<dyn ZkSession>) -> Result<ObservedZnodes> {
     }
     Err(Error::not_applied(
         ErrorKind::Unavailable,
-        format!("/controller_epoch kept changing during {LOOKS_MAX} looks at it; try again"),
+        format!("/controller_epoch kept changing during {READ_ATTEMPTS_MAX} looks at it; try again"),
     ))
 }
 
 impl ObservedZnodes {
-    fn kept(&self, path: &str) -> Option<ZnodeBackup> {
+    fn znode_backup(&self, path: &str) -> Option<ZnodeBackup> {
         let NodeData { data, stat } = self.raw.get(path)?;
         Some(ZnodeBackup {
             path: path.to_owned(),
@@ -84,7 +84,7 @@ impl ObservedZnodes {
     }
 
     /// The transaction that created the marker; `None` unless that was the first claim.
-    fn first_claim(&self) -> Option<i64> {
+    fn first_claim_zxid(&self) -> Option<i64> {
         let (marker, _) = self.observed.marker.as_ref()?;
         let is_recreated = marker.chain.as_ref().is_some_and(|chain| chain.recreated);
         self.raw.get(path::MIGRATION).filter(|_| !is_recreated).map(|znode| znode.stat.czxid)
@@ -92,15 +92,15 @@ impl ObservedZnodes {
 
     fn plan(&self, decision: RollbackDecision, partitions: PartitionSurvey) -> RollbackPlan {
         let RollbackDecision { stage, raise, delete_controller, delete_marker, unfinished } = decision;
-        let marker = delete_marker.and_then(|_| self.kept(path::MIGRATION));
-        let guard = delete_controller.and_then(|_| self.kept(path::CONTROLLER_GUARD));
-        let controller = delete_controller.and_then(|_| self.kept(path::CONTROLLER));
+        let marker = delete_marker.and_then(|_| self.znode_backup(path::MIGRATION));
+        let guard = delete_controller.and_then(|_| self.znode_backup(path::CONTROLLER_GUARD));
+        let controller = delete_controller.and_then(|_| self.znode_backup(path::CONTROLLER));
         RollbackPlan {
             stage,
             raise,
             epoch_zk_version: self.observed.controller_epoch.map(|it| it.zk_version),
             deleted: marker.into_iter().chain(guard).chain(controller).collect(),
-            epoch_znode: self.kept(path::CONTROLLER_EPOCH),
+            epoch_znode: self.znode_backup(path::CONTROLLER_EPOCH),
             unfinished,
             position: self.observed.marker.as_ref().map(|(marker, _)| marker.position),
             partitions,
@@ -128,7 +128,7 @@ impl ZkStore {
     /// # Errors
     /// `Unavailable`, `Unauthorized`; `Invalid` if a znode can't be parsed.
     pub async fn has_trace_of_quorum(&self) -> Result<bool> {
-        let ClaimZnodes { marker, controller, .. } = find(&self.ensure_session().await?).await?.observed;
+        let ClaimZnodes { marker, controller, .. } = read_behind_barrier(&self.ensure_session().await?).await?.observed;
         Ok(match marker {
             Some((marker, _)) => marker.chain.is_some_and(|chain| chain.quorum == self.options().quorum.identity()),
             None => controller.is_some_and(|controller| controller.kraft_epoch.is_some()),
@@ -143,9 +143,9 @@ impl ControllerRole for ZkStore {
         // The states come first: while we hold the role only we write them, so the plan describes what will be stored.
         session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before the rollback", error))?;
         let reader = self.open_reader().await?;
-        let (partitions, isrs) = look_at_partitions(&reader, image).await?;
+        let (partitions, isrs) = survey_partitions(&reader, image).await?;
         let marked_for_deletion = reader.children(path::PENDING_DELETIONS).await?;
-        let found = find(&session).await?;
+        let found = read_behind_barrier(&session).await?;
         let (quorum, voters) = (self.options().quorum.identity(), self.options().quorum.voters());
         let facts = found.observed.to_facts();
         let decision = decide_rollback(&facts, partitions.epoch_max, own, &quorum, &voters)?;
@@ -155,7 +155,7 @@ impl ControllerRole for ZkStore {
         }
         let restarts = match decision.delete_controller {
             // The brokers come last, because one may return while the states are read.
-            Some(_) => isrs.restarts(&read_registrations(&reader).await?, found.first_claim()),
+            Some(_) => isrs.restarts(&read_registrations(&reader).await?, found.first_claim_zxid()),
             // Nothing keeps the brokers from electing a controller, so a refusal would protect nothing.
             None => Vec::new(),
         };
@@ -169,7 +169,7 @@ impl ControllerRole for ZkStore {
                 format!("ZooKeeper is not at a whole batch: {reason}"),
             ));
         }
-        if !plan.writes() {
+        if !plan.has_writes() {
             return Ok(());
         }
         let session = self.ensure_session().await?;
@@ -199,7 +199,7 @@ impl ControllerRole for ZkStore {
     async fn read_partition_epoch_max(&self) -> Result<Option<ZkControllerEpoch>> {
         let session = self.ensure_session().await?;
         session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before the look at partitions", error))?;
-        let (partitions, _) = look_at_partitions(&self.open_reader().await?, &MetadataImage::empty()).await?;
+        let (partitions, _) = survey_partitions(&self.open_reader().await?, &MetadataImage::empty()).await?;
         Ok(partitions.epoch_max)
     }
 }

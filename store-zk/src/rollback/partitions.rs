@@ -21,7 +21,7 @@ const NAMED_MAX: usize = 20;
 
 /// Reads every partition state in ZooKeeper, including those of topics that are being deleted, because the next
 /// controller reads them too. A partition without a state has no epoch yet.
-pub(super) async fn look_at_partitions(
+pub(super) async fn survey_partitions(
     reader: &BulkReader,
     image: &MetadataImage,
 ) -> Result<(PartitionSurvey, SharedIsrs)> {
@@ -41,7 +41,7 @@ pub(super) async fn look_at_partitions(
             let paths = chunk.iter().map(|(topic, partition)| path::partition_state(topic, *partition)).collect();
             for ((topic, partition), znode) in chunk.iter().zip(reader.nodes_with_stats(paths).await?) {
                 if let Some(znode) = znode {
-                    inspect_partitions(&mut seen, &mut isrs, image, topic, *partition, &znode)?;
+                    add_partition_to_survey(&mut seen, &mut isrs, image, topic, *partition, &znode)?;
                 }
             }
         }
@@ -49,8 +49,8 @@ pub(super) async fn look_at_partitions(
     Ok((seen, isrs))
 }
 
-fn inspect_partitions(
-    seen: &mut PartitionSurvey,
+fn add_partition_to_survey(
+    survey: &mut PartitionSurvey,
     isrs: &mut SharedIsrs,
     image: &MetadataImage,
     topic: &str,
@@ -59,32 +59,32 @@ fn inspect_partitions(
 ) -> Result<()> {
     let state = PartitionState::decode(&znode.data)
         .map_err(|reason| malformed(reason.at(path::partition_state(topic, partition))))?;
-    seen.states += 1;
-    seen.epoch_max = seen.epoch_max.max(Some(state.controller_epoch));
+    survey.states += 1;
+    survey.epoch_max = survey.epoch_max.max(Some(state.controller_epoch));
     isrs.add(&state.isr, znode.stat.mzxid);
     let topics = image.topics();
     let Some(known) = topics.id(topic).and_then(|id| topics.partition(id, partition)) else { return Ok(()) };
     let (version, epoch) = (znode.stat.version.0, known.partition_epoch.0);
     let brokers = known.replicas.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    let said = match version.cmp(&epoch) {
+    let warning = match version.cmp(&epoch) {
         std::cmp::Ordering::Equal => return Ok(()),
         std::cmp::Ordering::Greater => {
-            seen.version_above += 1;
+            survey.version_above += 1;
             format!(
                 "{topic}-{partition}: its znode has version {version}, above its partition epoch {epoch}: restart brokers \
                  {brokers}"
             )
         }
         std::cmp::Ordering::Less => {
-            seen.version_below += 1;
+            survey.version_below += 1;
             format!(
                 "{topic}-{partition}: its znode has version {version}, below its partition epoch {epoch}: brokers {brokers} \
                  ignore the next controller until they are restarted"
             )
         }
     };
-    if seen.named.len() < NAMED_MAX {
-        seen.named.push(said);
+    if survey.mismatch_examples.len() < NAMED_MAX {
+        survey.mismatch_examples.push(warning);
     }
     Ok(())
 }

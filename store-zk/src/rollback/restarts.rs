@@ -46,13 +46,13 @@ async fn read_entries(reader: &BulkReader) -> Result<impl Iterator<Item = (NodeI
     Ok(ids.into_iter().zip(znodes).filter_map(|(id, znode)| Some((id, znode?))))
 }
 
-/// The brokers there, each with the transaction in which it registered.
+/// The brokers in `/brokers/ids`, each with the transaction in which it registered.
 pub(super) async fn read_registrations(reader: &BulkReader) -> Result<BTreeMap<NodeId, i64>> {
     let brokers = read_entries(reader).await?.filter(|(_, znode)| !is_controller(&znode.data));
     Ok(brokers.map(|(id, znode)| (id, znode.stat.czxid)).collect())
 }
 
-/// The controllers there.
+/// The controllers in `/brokers/ids`.
 pub(super) async fn list_registered_controllers(reader: &BulkReader) -> Result<Vec<NodeId>> {
     Ok(read_entries(reader).await?.filter(|(_, znode)| is_controller(&znode.data)).map(|(id, _)| id).collect())
 }

@@ -269,7 +269,7 @@ impl ZkServer {
             if self.read_mode().await.is_some() {
                 return Ok(());
             }
-            if let Some(status) = self.process.as_ref().and_then(ChildProcess::ended) {
+            if let Some(status) = self.process.as_ref().and_then(ChildProcess::poll_exit_status) {
                 return Err(ServerError(format!("ZooKeeper ended at once ({status}):\n{}", self.log_tail())));
             }
             if Instant::now() >= deadline {

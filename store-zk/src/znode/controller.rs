@@ -8,7 +8,7 @@ use super::MalformedData;
 use super::json::{JsonObject, ObjectWriter};
 
 /// The key for the epoch if brokers must not see it. Kafka ignores keys that it doesn't know.
-const UNTOLD_EPOCH: &str = "kraftEpoch";
+const HIDDEN_EPOCH_KEY: &str = "kraftEpoch";
 
 /// The content of `/controller`. Kafka only creates and deletes this node and never sets its data, so its version has
 /// no meaning. Our controllers set it to the same content, to keep brokers from writing back what they had read before
@@ -40,14 +40,14 @@ impl ControllerZnode {
     /// The data is not a JSON object, has no `brokerid`, or has a value of the wrong type.
     pub fn decode(data: &[u8]) -> Result<Self, MalformedData> {
         let json = JsonObject::parse(data)?;
-        let told = json.opt_int("kraftControllerEpoch")?.filter(|epoch| *epoch >= 0);
-        let untold = if told.is_none() { json.opt_int(UNTOLD_EPOCH)? } else { None };
+        let visible_epoch = json.opt_int("kraftControllerEpoch")?.filter(|epoch| *epoch >= 0);
+        let hidden_epoch = if visible_epoch.is_none() { json.opt_int(HIDDEN_EPOCH_KEY)? } else { None };
         Ok(Self {
             id: NodeId(json.int("brokerid")?),
             // Kafka doesn't parse it, so an invalid one must not prevent us from finding the controller.
             timestamp: json.opt_string("timestamp").ok().flatten().and_then(|ms| ms.parse().ok()).map(TimestampMs),
-            kraft_epoch: told.or(untold).map(KRaftLeaderEpoch),
-            passes_for_broker: untold.is_some(),
+            kraft_epoch: visible_epoch.or(hidden_epoch).map(KRaftLeaderEpoch),
+            passes_for_broker: hidden_epoch.is_some(),
         })
     }
 
@@ -59,7 +59,7 @@ impl ControllerZnode {
             .int("brokerid", self.id.0)
             .string("timestamp", &self.timestamp.unwrap_or_default().to_string())
             .int("kraftControllerEpoch", if self.passes_for_broker { -1 } else { epoch });
-        if self.passes_for_broker { json.int(UNTOLD_EPOCH, epoch) } else { json }.finish()
+        if self.passes_for_broker { json.int(HIDDEN_EPOCH_KEY, epoch) } else { json }.finish()
     }
 }
 

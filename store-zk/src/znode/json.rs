@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 use super::MalformedData;
 
-/// A JSON object, with the name that errors use for it.
+/// A parsed JSON object.
 pub(super) struct JsonObject {
     keys: Map<String, Value>,
 }
@@ -25,20 +25,23 @@ fn kind(value: &Value) -> &'static str {
     }
 }
 
-fn wrong(key: &str, expected: &str, found: &Value) -> MalformedData {
+fn type_mismatch(key: &str, expected: &str, found: &Value) -> MalformedData {
     MalformedData::new(format!("`{key}` should be {expected} and is {}", kind(found)))
 }
 
 fn int(key: &str, value: &Value) -> Result<i32, MalformedData> {
-    value.as_i64().and_then(|long| i32::try_from(long).ok()).ok_or_else(|| wrong(key, "an integer of 32 bits", value))
+    value
+        .as_i64()
+        .and_then(|long| i32::try_from(long).ok())
+        .ok_or_else(|| type_mismatch(key, "an integer of 32 bits", value))
 }
 
 fn string<'v>(key: &str, value: &'v Value) -> Result<&'v str, MalformedData> {
-    value.as_str().ok_or_else(|| wrong(key, "a string", value))
+    value.as_str().ok_or_else(|| type_mismatch(key, "a string", value))
 }
 
 fn array<'v>(key: &str, value: &'v Value) -> Result<&'v [Value], MalformedData> {
-    value.as_array().map(Vec::as_slice).ok_or_else(|| wrong(key, "an array", value))
+    value.as_array().map(Vec::as_slice).ok_or_else(|| type_mismatch(key, "an array", value))
 }
 
 fn has_content(value: &Value) -> bool {
@@ -92,7 +95,7 @@ impl JsonObject {
 
     pub(super) fn long(&self, key: &str) -> Result<i64, MalformedData> {
         let value = self.require(key)?;
-        value.as_i64().ok_or_else(|| wrong(key, "an integer of 64 bits", value))
+        value.as_i64().ok_or_else(|| type_mismatch(key, "an integer of 64 bits", value))
     }
 
     pub(super) fn opt_long(&self, key: &str) -> Result<Option<i64>, MalformedData> {
@@ -101,7 +104,7 @@ impl JsonObject {
 
     pub(super) fn bool(&self, key: &str) -> Result<bool, MalformedData> {
         let value = self.require(key)?;
-        value.as_bool().ok_or_else(|| wrong(key, "true or false", value))
+        value.as_bool().ok_or_else(|| type_mismatch(key, "true or false", value))
     }
 
     pub(super) fn string(&self, key: &str) -> Result<&str, MalformedData> {
@@ -126,7 +129,7 @@ impl JsonObject {
     }
 
     fn of(key: &str, value: &Value) -> Result<Self, MalformedData> {
-        let keys = value.as_object().ok_or_else(|| wrong(key, "an object", value))?;
+        let keys = value.as_object().ok_or_else(|| type_mismatch(key, "an object", value))?;
         Ok(Self { keys: keys.clone() })
     }
 

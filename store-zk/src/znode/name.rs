@@ -79,7 +79,7 @@ pub enum BadName {
     /// Kafka encodes the decoded name as given here. Kafka would not find such a znode under the entity's real name,
     /// and there could be two znodes for one entity.
     #[error("Kafka writes this name as {0:?}")]
-    Misspelled(String),
+    NotCanonical(String),
 }
 
 /// The entity for a znode's name, the reverse of [`entity`].
@@ -92,14 +92,14 @@ pub fn parse_entity(znode: &str) -> Result<Option<String>, BadName> {
     }
     let name = desanitise(znode)?;
     let canonical = sanitise(&name);
-    if canonical == znode { Ok(Some(name)) } else { Err(BadName::Misspelled(canonical)) }
+    if canonical == znode { Ok(Some(name)) } else { Err(BadName::NotCanonical(canonical)) }
 }
 
 /// Why a text can't be one component of a ZooKeeper path, or `None` if it can.
 ///
 /// The rules are ZooKeeper's (`PathUtils.java`) with inclusive ranges: no `/`, no `.` or `..`, no control characters,
 /// and no characters that Java stores as a surrogate pair.
-pub(crate) fn not_a_component(name: &str) -> Option<&'static str> {
+pub(crate) fn path_component_error(name: &str) -> Option<&'static str> {
     match name {
         "" => return Some("it is empty"),
         "." | ".." => return Some("ZooKeeper has no relative paths"),
@@ -167,10 +167,10 @@ mod tests {
     #[test]
     fn path_components_follow_zookeepers_rules() {
         for good in ["a", "a.b", "...", "jörg", "a b", "%2F", "<default>", "日本"] {
-            assert_eq!(not_a_component(good), None, "{good}");
+            assert_eq!(path_component_error(good), None, "{good}");
         }
         for bad in ["", ".", "..", "a/b", "a\0b", "a\u{1f}", "\u{7f}", "\u{e001}", "\u{ffff}", "😀"] {
-            assert!(not_a_component(bad).is_some(), "{bad:?}");
+            assert!(path_component_error(bad).is_some(), "{bad:?}");
         }
     }
 }

@@ -71,10 +71,10 @@ const VECTOR: &str = "initializationVector";
 const TAG_LENGTH: &str = "authenticationTagLength";
 
 const SALT_BYTES: usize = 256;
-const VECTOR_BYTES: usize = 16;
+const IV_BYTES: usize = 16;
 
 /// The only length of the initialization vector that Kafka uses with GCM, and the length of its tag in bits.
-const GCM_VECTOR_BYTES: usize = 12;
+const GCM_IV_BYTES: usize = 12;
 const GCM_TAG_BITS: &str = "128";
 
 /// The most iterations that are accepted, so that a damaged number can't keep a controller busy for minutes.
@@ -143,9 +143,9 @@ impl PasswordEncoding {
 /// Encrypts a password. `path` and `key` are where it will be stored; they only make the salt differ between places.
 pub fn encode(password: &str, path: &str, key: &str, secret: &PasswordSecret) -> String {
     let PasswordEncoding { key_factory, mode, key_length, iterations } = secret.encoding;
-    let derived = derive(password, path, key, secret);
+    let derived = derive_salt_and_iv(password, path, key, secret);
     let (salt, rest) = derived.split_at(SALT_BYTES);
-    let mut block: CipherBlock = [0; VECTOR_BYTES];
+    let mut block: CipherBlock = [0; IV_BYTES];
     block.iter_mut().zip(rest).for_each(|(target, byte)| *target = *byte);
     let job = EncryptionScheme { key_factory, mode, salt, iterations, secret: secret.secret.as_bytes(), block };
     let encrypted = match key_length {
@@ -193,13 +193,13 @@ impl EncryptionScheme<'_> {
 
 /// The salt and the initialization vector: HMAC-SHA512 with the secret as its key, over the place and the password.
 /// PBKDF2 with one iteration is that HMAC with a block counter.
-fn derive(password: &str, path: &str, key: &str, secret: &PasswordSecret) -> [u8; SALT_BYTES + VECTOR_BYTES] {
+fn derive_salt_and_iv(password: &str, path: &str, key: &str, secret: &PasswordSecret) -> [u8; SALT_BYTES + IV_BYTES] {
     let mut content = Vec::new();
     for part in ["store-zk password salt", path, key, password] {
         content.extend((part.len() as u64).to_be_bytes());
         content.extend(part.as_bytes());
     }
-    let mut derived = [0; SALT_BYTES + VECTOR_BYTES];
+    let mut derived = [0; SALT_BYTES + IV_BYTES];
     pbkdf2_hmac::<Sha512>(secret.secret.as_bytes(), &content, 1, &mut derived);
     derived
 }
@@ -421,7 +421,7 @@ enum CipherMode {
     Gcm,
 }
 
-type CipherBlock = [u8; VECTOR_BYTES];
+type CipherBlock = [u8; IV_BYTES];
 
 impl CipherMode {
     const ALL: [Self; 6] = [
@@ -452,7 +452,7 @@ impl CipherMode {
 
     /// The part of a block that the mode uses as its initialization vector.
     fn vector(self, block: &CipherBlock) -> &[u8] {
-        let (nonce, _) = block.split_at(GCM_VECTOR_BYTES);
+        let (nonce, _) = block.split_at(GCM_IV_BYTES);
         if self == Self::Gcm { nonce } else { block }
     }
 
@@ -462,7 +462,7 @@ impl CipherMode {
     {
         match self {
             Self::Gcm => {
-                let mut nonce = [0; GCM_VECTOR_BYTES];
+                let mut nonce = [0; GCM_IV_BYTES];
                 nonce.iter_mut().zip(block).for_each(|(target, byte)| *target = *byte);
                 // Encryption only fails for a text of more than 64 GiB.
                 AesGcm::<C, U12>::from(cipher).encrypt(&nonce.into(), plain).unwrap_or_default()
@@ -504,7 +504,7 @@ impl CipherMode {
     {
         let mut register = vector;
         let mut result = Vec::with_capacity(text.len());
-        for chunk in text.chunks(VECTOR_BYTES) {
+        for chunk in text.chunks(IV_BYTES) {
             let mut block = register.into();
             cipher.encrypt_block(&mut block);
             let stream: CipherBlock = block.into();
@@ -532,7 +532,7 @@ enum CipherDirection {
 
 /// Adds PKCS#5 padding to a text: one to sixteen bytes, each of which contains their number.
 fn pad(plain: &[u8]) -> Vec<u8> {
-    let padding = VECTOR_BYTES - plain.len() % VECTOR_BYTES;
+    let padding = IV_BYTES - plain.len() % IV_BYTES;
     let byte = u8::try_from(padding).unwrap_or_default();
     plain.iter().copied().chain(std::iter::repeat_n(byte, padding)).collect()
 }

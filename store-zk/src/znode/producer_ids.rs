@@ -24,7 +24,7 @@ impl ProducerIdBlock {
     /// The block that makes `next` the first id that is not handed out yet: it ends right before `next`. So no ids are
     /// skipped after a rollback, and reading the block gives `next` again. (Kafka writes the block that *starts* at
     /// `next` and so skips up to 1000 ids.) `None` if no id was handed out.
-    pub fn before(next: ProducerId) -> Option<Self> {
+    pub fn ending_before(next: ProducerId) -> Option<Self> {
         (next.0 > 0).then(|| Self { broker: None, first: (next.0 - BLOCK_SIZE).max(0), last: next.0 - 1 })
     }
 
@@ -101,15 +101,15 @@ mod tests {
 
     #[test]
     fn nothing_handed_out_is_no_block() {
-        assert_eq!(ProducerIdBlock::before(ProducerId(0)), None);
-        assert_eq!(ProducerIdBlock::before(ProducerId(-1)), None);
-        assert_eq!(ProducerIdBlock::before(ProducerId(1)).map(|block| (block.first, block.last)), Some((0, 0)));
+        assert_eq!(ProducerIdBlock::ending_before(ProducerId(0)), None);
+        assert_eq!(ProducerIdBlock::ending_before(ProducerId(-1)), None);
+        assert_eq!(ProducerIdBlock::ending_before(ProducerId(1)).map(|block| (block.first, block.last)), Some((0, 0)));
     }
 
     proptest! {
         #[test]
         fn the_next_id_survives_the_round_trip(next in 1..i64::MAX) {
-            let block = ProducerIdBlock::before(ProducerId(next)).unwrap();
+            let block = ProducerIdBlock::ending_before(ProducerId(next)).unwrap();
             let read = ProducerIdBlock::decode(Some(&block.encode())).unwrap().unwrap();
             prop_assert_eq!(read.next(), ProducerId(next));
             prop_assert!(block.first >= 0 && block.last - block.first < BLOCK_SIZE);

@@ -43,7 +43,7 @@ const INTEGER_TOLERANCE: f64 = 1e-6;
 /// # Errors
 /// Why ZooKeeper-mode brokers could not read it: it is not a number, or it is a fraction or too large although they
 /// require an integer.
-pub fn text(quota: QuotaType, value: f64) -> Result<String, &'static str> {
+pub fn format_value(quota: QuotaType, value: f64) -> Result<String, &'static str> {
     if value.is_nan() {
         return Err("the value is not a number");
     }
@@ -193,11 +193,11 @@ mod tests {
 
     #[test]
     fn integers_are_written_without_a_fraction() {
-        assert_eq!(text(QuotaType::Long, 1000.0).as_deref(), Ok("1000"));
-        assert_eq!(text(QuotaType::Long, 999.999_999_9).as_deref(), Ok("1000"));
-        assert_eq!(text(QuotaType::Long, i64::MAX as f64).as_deref(), Ok("9223372036854775807"));
-        assert_eq!(text(QuotaType::Int, 2_147_483_647.0).as_deref(), Ok("2147483647"));
-        assert_eq!(text(QuotaType::Double, 10.0).as_deref(), Ok("10.0"));
+        assert_eq!(format_value(QuotaType::Long, 1000.0).as_deref(), Ok("1000"));
+        assert_eq!(format_value(QuotaType::Long, 999.999_999_9).as_deref(), Ok("1000"));
+        assert_eq!(format_value(QuotaType::Long, i64::MAX as f64).as_deref(), Ok("9223372036854775807"));
+        assert_eq!(format_value(QuotaType::Int, 2_147_483_647.0).as_deref(), Ok("2147483647"));
+        assert_eq!(format_value(QuotaType::Double, 10.0).as_deref(), Ok("10.0"));
     }
 
     #[test]
@@ -212,7 +212,7 @@ mod tests {
             (QuotaType::Long, f64::NAN),
         ];
         for (quota, value) in cases {
-            assert!(text(quota, value).is_err(), "{value}");
+            assert!(format_value(quota, value).is_err(), "{value}");
         }
     }
 

@@ -61,7 +61,7 @@ impl TokenZnode {
         })
     }
 
-    /// Encodes it as version 1, the only one that Kafka before 3.3 reads; as version 3 if another user than its owner has requested it.
+    /// Encodes it as version 1, the only one that Kafka before 3.3 reads; as version 3 if a user other than its owner requested it.
     pub fn encode(&self) -> Bytes {
         let renewers: Vec<String> = self.renewers.iter().map(|renewer| name::sanitise(renewer)).collect();
         let begin =

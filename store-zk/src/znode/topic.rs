@@ -100,7 +100,7 @@ impl TopicZnode {
 /// its value is empty.
 pub(crate) fn has_observers(data: &[u8]) -> bool {
     const KEY: &str = "observers";
-    // Most clusters have none, and millions of partitions.
+    // Avoid parsing: most clusters have no observers, and there may be millions of partitions.
     let is_named = data.windows(KEY.len()).any(|part| part == KEY.as_bytes());
     is_named && JsonObject::parse(data).is_ok_and(|json| json.has_content_at(|key| key.ends_with(KEY)))
 }

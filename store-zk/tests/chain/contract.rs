@@ -44,7 +44,8 @@ impl StoreHarness for Harness {
         let store = ZkStore::new(Arc::clone(&self.connector), options());
         let first = self.elect_next_leader().await;
         let claimed = store.claim(&first, &ExpectedContent::Nothing).await.expect("a claim");
-        let metadata = metadata.at(Position { epoch: first.epoch, end_offset: Offset(1) }, metadata.timestamp());
+        let metadata =
+            metadata.with_position(Position { epoch: first.epoch, end_offset: Offset(1) }, metadata.timestamp());
         store.open_writer(claimed).await.expect("a writer").full_sync(&metadata).await.expect("the content");
         // Without the traces of that claim, the znodes are those of a cluster that was never migrated.
         let session = self.connector.connect().await.expect("a session");

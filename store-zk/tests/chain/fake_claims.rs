@@ -121,7 +121,7 @@ async fn of_two_copies_of_a_log_that_both_went_on_only_the_one_that_wrote_zookee
         let epochs = [extent.epochs, vec![(KRaftLeaderEpoch(2), extent.end_offset)]].concat();
         let end_offset = extent.end_offset.plus(1);
         let began = [(KRaftLeaderEpoch(1), TimestampMs(10)), (KRaftLeaderEpoch(2), TimestampMs(began))].into();
-        ExpectedContent::Log(LogExtent { epochs, end_offset, began })
+        ExpectedContent::Log(LogExtent { epochs, end_offset, epoch_start_times: began })
     };
     let (first, second) = (of_copy(200), of_copy(201));
     let (zookeeper, store) = cluster().await;

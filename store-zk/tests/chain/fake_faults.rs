@@ -304,7 +304,8 @@ async fn a_sync_that_would_delete_most_topics_is_refused_before_it_writes() {
     let claimed = careful.claim(&leader(3), &ExpectedContent::Log(extent)).await.expect("a claim");
     let mut writer = careful.open_writer(claimed).await.expect("a writer");
     let before = zookeeper.dump();
-    let nearly_empty = story.base.at(Position { end_offset: Offset(600), ..story.base.position() }, TimestampMs(0));
+    let nearly_empty =
+        story.base.with_position(Position { end_offset: Offset(600), ..story.base.position() }, TimestampMs(0));
     let error = writer.full_sync(&nearly_empty).await.expect_err("30 topics would go");
     assert_eq!((error.kind(), error.outcome()), (ErrorKind::Invalid, WriteOutcome::NotApplied), "{error}");
     assert!(error.to_string().contains("kept-"), "the topics are named: {error}");

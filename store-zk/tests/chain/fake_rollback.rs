@@ -99,7 +99,7 @@ async fn dual_writing_is_given_back_in_one_multi_and_late_writes_bounce() {
     let late = store.claim(&leader(8), &story.log()).await.expect_err("no claim follows");
     assert_eq!(late.kind(), ErrorKind::GovernedElsewhere, "{late}");
     let again = plan(&store, &story, 8, false).await;
-    assert_eq!((again.stage, again.writes()), (RollbackStage::RolledBack, false));
+    assert_eq!((again.stage, again.has_writes()), (RollbackStage::RolledBack, false));
     store.roll_back(&again).await.expect("nothing to do");
 }
 
@@ -214,7 +214,7 @@ async fn partitions_whose_znode_version_is_not_their_epoch_are_counted_and_named
     let planned = plan(&store, &story, 1, true).await;
     assert_eq!((planned.partitions.version_above, planned.partitions.version_below), (1, 0));
     let topic = path.split('/').nth(3).expect("a topic");
-    assert!(planned.partitions.named[0].contains(topic), "{:?}", planned.partitions.named);
+    assert!(planned.partitions.mismatch_examples[0].contains(topic), "{:?}", planned.partitions.mismatch_examples);
     // An epoch written by another client doesn't lock out the next controller.
     assert_eq!(planned.raise.expect("raised").raised, ZkControllerEpoch(41));
     store.roll_back(&planned).await.expect("given back");

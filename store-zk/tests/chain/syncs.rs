@@ -19,7 +19,7 @@ use crate::story::{Story, leader, make_cluster, options_with, store};
 /// The same image at a later position of the log.
 fn later(image: &MetadataImage, by: i64) -> MetadataImage {
     let position = image.position();
-    image.at(Position { end_offset: position.end_offset.plus(by), ..position }, TimestampMs(0))
+    image.with_position(Position { end_offset: position.end_offset.plus(by), ..position }, TimestampMs(0))
 }
 
 /// A log that contains all images of a test.
@@ -110,7 +110,7 @@ async fn a_sync_that_would_delete_every_topic_is_refused_however_few_they_are() 
         let (zookeeper, _) = cluster().await;
         let options = options_with(|it| it.deletions_share_max = 0.2);
         let store = ZkStore::new(Arc::new(zookeeper.connector()), options);
-        let empty = MetadataImage::empty().at(Story::new(83, 0).base.position(), TimestampMs(0));
+        let empty = MetadataImage::empty().with_position(Story::new(83, 0).base.position(), TimestampMs(0));
         let topics = (0..count).flat_map(|number| topic(number, &format!("kept-{number}"), 1)).collect();
         let full = batch(&empty, topics).after;
         let claimed = store.claim(&leader(1), &ExpectedContent::Nothing).await.expect("a claim");
@@ -175,12 +175,12 @@ async fn a_topic_that_grew_too_large_is_deleted_as_it_stands() {
     writer.submit(small).await.expect("a topic that fits");
     writer.submit(grown).await.expect("partitions that don't");
     assert!(zookeeper.dump().contains_key("/brokers/topics/growing/partitions/1/state"), "it stays as it is there");
-    let named = store.left_out().into_iter().map(|lost| lost.entity).collect::<Vec<_>>();
+    let named = store.oversized_entities().into_iter().map(|lost| lost.entity).collect::<Vec<_>>();
     assert_eq!(named, ["topic growing"], "and the store reports it");
     writer.submit(gone.clone()).await.expect("the deletion");
     let compared = store.compare(&gone.after, 10).await.expect("a comparison");
     assert_eq!(compared.differences, []);
-    assert_eq!(store.left_out(), []);
+    assert_eq!(store.oversized_entities(), []);
     assert_eq!(store.foreign_writes(), 0, "nothing had to be guessed");
     assert_eq!(next_of_a_successor(&zookeeper, &story, 2).await, ClaimFollowUp::Resume);
 }

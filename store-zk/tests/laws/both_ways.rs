@@ -81,8 +81,11 @@ fn kafka_tree(image: &MetadataImage, seed: u64) -> BTreeMap<String, Znode> {
 fn all_entities(projector: &ImageProjector<'_>, tree: &Tree) -> Vec<ProjectedEntity> {
     let mut all = Vec::new();
     for kind in EntityKind::ALL {
-        let there =
-            tree.znodes.keys().filter_map(|path| ProjectedEntity::at(path)).filter(|entity| entity.kind() == kind);
+        let there = tree
+            .znodes
+            .keys()
+            .filter_map(|path| ProjectedEntity::from_path(path))
+            .filter(|entity| entity.kind() == kind);
         let entities: BTreeSet<ProjectedEntity> = projector.entities(kind).chain(there).collect();
         all.extend(entities);
     }
@@ -270,7 +273,7 @@ proptest! {
         let mut expected = Tree::of(&after, &context());
         for entity in &plan.withheld {
             prop_assert!(with_passwords(&after).contains(entity), "{}", entity);
-            expected.znodes.retain(|path, _| ProjectedEntity::at(path).as_ref() != Some(entity));
+            expected.znodes.retain(|path, _| ProjectedEntity::from_path(path).as_ref() != Some(entity));
             expected.znodes.extend(there.below(&entity.roots(), true));
         }
         prop_assert_eq!(tree.content(), expected.content());
@@ -361,7 +364,7 @@ proptest! {
                 let nodes = projector.expected(&entity);
                 prop_assert!(!nodes.is_empty(), "{entity} has no znodes");
                 for node in &nodes {
-                    prop_assert_eq!(ProjectedEntity::at(&node.path), Some(entity.clone()));
+                    prop_assert_eq!(ProjectedEntity::from_path(&node.path), Some(entity.clone()));
                 }
                 parts.extend(nodes);
             }

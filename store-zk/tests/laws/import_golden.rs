@@ -148,7 +148,7 @@ fn quotas_of_client_ids_and_addresses_are_read() {
         let config = ConfigZnode::decode(Some(json.as_bytes())).unwrap();
         let known = if place.starts_with(path::IPS) { quota::ip_quota(key) } else { quota::user_or_client_quota(key) };
         let parsed = quota::parse(&config.0[key]).unwrap();
-        assert_eq!(quota::text(known.unwrap(), parsed).as_deref(), Ok(value), "{place}");
+        assert_eq!(quota::format_value(known.unwrap(), parsed).as_deref(), Ok(value), "{place}");
         assert_eq!(self::json(&config.encode()), self::json(json.as_bytes()), "{place}");
     }
 }

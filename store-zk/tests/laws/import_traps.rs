@@ -324,7 +324,7 @@ fn passwords_without_a_secret_are_named_one_by_one() {
     let error = import_tree(&tree(&[("/config/brokers/1", &data)]), context).unwrap_err();
     assert_eq!(error.problem_count, 2);
     assert!(error.problems[0].reason.contains("`ssl.key.password`"));
-    assert_eq!(error.problems[0].remedy, ImportRemedy::GiveSecret("ssl.key.password".to_owned()));
+    assert_eq!(error.problems[0].remedy, ImportRemedy::ProvideSecret("ssl.key.password".to_owned()));
     // Set again through a broker with another secret, it would be encrypted with that one.
     assert!(
         error.problems[0]

@@ -271,7 +271,7 @@ impl KafkaTree<'_> {
         const TYPES: [&str; 8] = ["", "", "Topic", "Group", "Cluster", "TransactionalId", "DelegationToken", "User"];
         for pattern in image.acls().patterns() {
             let mut entries = Vec::new();
-            for (_, entry) in image.acls().about(pattern) {
+            for (_, entry) in image.acls().entries_for_pattern(pattern) {
                 let operation = OPERATIONS[entry.operation as usize];
                 let operation = if self.choices.yes() { operation.to_owned() } else { operation.to_lowercase() };
                 let keys = [

@@ -34,13 +34,13 @@ fn follow(problem: &ImportProblem, znodes: &mut Znodes, context: &mut ImportCont
     match &problem.remedy {
         ImportRemedy::Reset(data) => write(znodes, path, data),
         ImportRemedy::Delete | ImportRemedy::DeleteNestedAcls | ImportRemedy::RestoreTopic => delete_all(znodes, path),
-        ImportRemedy::GiveSecret(_) if context.secret.is_none() => {
+        ImportRemedy::ProvideSecret(_) if context.secret.is_none() => {
             context.secret = Some(PasswordSecret::new("known to brokers"))
         }
         ImportRemedy::SetProperty { name, value } => {
             edit(znodes, path, |data| data["config"][name] = value.as_str().into())
         }
-        ImportRemedy::DeleteProperty(name) | ImportRemedy::GiveSecret(name) => edit(znodes, path, |data| {
+        ImportRemedy::DeleteProperty(name) | ImportRemedy::ProvideSecret(name) => edit(znodes, path, |data| {
             if let Some(config) = data["config"].as_object_mut() {
                 config.remove(name);
             }
@@ -51,7 +51,7 @@ fn follow(problem: &ImportProblem, znodes: &mut Znodes, context: &mut ImportCont
             }
         }),
         // `import_tree` does not look for it.
-        ImportRemedy::DoWithout(_) => delete_all(znodes, path),
+        ImportRemedy::StopUsingFeature(_) => delete_all(znodes, path),
         ImportRemedy::RaiseMetadataVersion(version) => context.metadata_version = *version,
         ImportRemedy::MoveTo(to) => {
             if let Some(znode) = znodes.remove(path) {

@@ -117,7 +117,7 @@ fn what_means_the_same_is_not_written() {
         t(),
         ProjectedEntity::User("u".into()),
         ProjectedEntity::BrokerConfig("1".into()),
-        ProjectedEntity::at("/kafka-acl/Topic/x").unwrap(),
+        ProjectedEntity::from_path("/kafka-acl/Topic/x").unwrap(),
     ] {
         let plan = sync(&image, &tree, &entity);
         assert_eq!(short(&plan), [] as [&str; 0], "{entity}");
@@ -393,7 +393,7 @@ fn access_control_entries_below_others_stay() {
         &MetadataImage::empty(),
         &[("/kafka-acl/Group/team", Some("")), ("/kafka-acl/Group/team/app", Some(entry))],
     );
-    let entity = ProjectedEntity::at("/kafka-acl/Group/team").unwrap();
+    let entity = ProjectedEntity::from_path("/kafka-acl/Group/team").unwrap();
     let plan = sync(&MetadataImage::empty(), &tree, &entity);
     assert_eq!((plan.ops.len(), plan.deleted, plan.warnings.len()), (0, 0, 1));
     assert!(plan.warnings[0].starts_with("/kafka-acl/Group/team/app "), "{}", plan.warnings[0]);

@@ -103,7 +103,7 @@ pub(crate) async fn run(args: ReadsArgs, interrupt: &InterruptSignal, shell: &Sh
     for release in RELEASES {
         let options = ServerOptions { release, heap: HEAP.to_owned(), tick: TICK, ..ServerOptions::default() };
         let server = start_zookeeper(options, shell).await?;
-        let zookeeper = for_large_work(ZooKeeperArgs::at(server.address().parse()?).open(shell)?)?;
+        let zookeeper = for_large_work(ZooKeeperArgs::from_connect_string(server.address().parse()?).open(shell)?)?;
         let cluster_id = write_seed(&blueprint, &zookeeper, interrupt, shell).await?.cluster_id;
         let mut options =
             ZkStoreOptions::new(QuorumIdentity { cluster_id, log_id: String::new() }, [NodeId(3000)].into());

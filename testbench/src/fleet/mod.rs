@@ -172,7 +172,7 @@ async fn migrate_one(
 async fn start_fleet_zookeeper(shell: &Shell) -> Result<(ZooKeeperTarget, ZkServer), Failure> {
     let options = ServerOptions { heap: HEAP.to_owned(), tick: TICK, ..ServerOptions::default() };
     let server = start_zookeeper(options, shell).await?;
-    let args = ZooKeeperArgs::at(server.address().parse()?);
+    let args = ZooKeeperArgs::from_connect_string(server.address().parse()?);
     Ok((for_large_work(args.open(shell)?)?, server))
 }
 

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use controller::failure::Failure;
-use kafka_config::kraft_mode::PASSWORD;
+use kafka_config::kraft_mode::PASSWORD_PLACEHOLDER;
 use kafka_protocol::messages::UnregisterBrokerRequest;
 use serde_json::Value;
 use store_kraft::log::BACKUP;
@@ -93,7 +93,7 @@ impl<'a> ClusterContainers<'a> {
         let mut new = old.clone();
         new.retain(|name, _| !changes["remove"].as_array().is_some_and(|all| all.iter().any(|it| it == name)));
         for (name, value) in changes["set"].as_object().into_iter().flatten() {
-            let value = value.as_str().unwrap_or_default().replace(PASSWORD, "nodes-secret");
+            let value = value.as_str().unwrap_or_default().replace(PASSWORD_PLACEHOLDER, "nodes-secret");
             let former = value.strip_prefix("(the value of ").and_then(|it| old.get(it.trim_end_matches(')')));
             new.insert(name.clone(), former.cloned().unwrap_or(value));
         }

@@ -207,7 +207,7 @@ impl KafkaServer {
 
     fn ended(&self) -> Option<String> {
         match &self.process {
-            Some(process) => process.ended().map(|status| status.to_string()),
+            Some(process) => process.poll_exit_status().map(|status| status.to_string()),
             None => Some("it was stopped".to_owned()),
         }
     }
@@ -219,12 +219,12 @@ impl KafkaServer {
     pub async fn stop(&mut self) -> Result<(), String> {
         let (process, recording) = (self.process.take(), self.recording.take());
         let Some(process) = process else { return Ok(()) };
-        if process.ended().is_some() {
+        if process.poll_exit_status().is_some() {
             return Ok(());
         }
         process.signal("TERM").map_err(|error| format!("{}: {error}", self.spec.name))?;
         let deadline = Instant::now() + STOP_MAX;
-        while process.ended().is_none() {
+        while process.poll_exit_status().is_none() {
             if Instant::now() > deadline {
                 let limit = STOP_MAX.as_secs();
                 return Err(format!("{} did not stop within {limit} s and was killed", self.spec.name));

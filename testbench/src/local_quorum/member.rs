@@ -44,6 +44,6 @@ impl MemberProcess {
 
     /// How it ended, if it ended by itself.
     pub fn ended(&self) -> Option<ExitStatus> {
-        self.process.ended()
+        self.process.poll_exit_status()
     }
 }

@@ -12,7 +12,7 @@ use kafka_config::{Properties, QuorumVoters};
 use local_process::free_port;
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep, timeout};
-use zk2kraft::fleet::{FleetView, MemberView, data_dir, look_at};
+use zk2kraft::fleet::{FleetView, MemberView, data_dir, query_member};
 
 pub use self::member::MemberProcess;
 
@@ -147,7 +147,7 @@ impl LocalQuorum {
             let dir = self.data_dir(*id);
             let view = match self.members.get(id).map(MemberProcess::ended) {
                 None | Some(Some(_)) => MemberView::Absent,
-                Some(None) => look_at(&dir).await,
+                Some(None) => query_member(&dir).await,
             };
             members.insert(*id, view);
         }

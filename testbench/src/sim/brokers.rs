@@ -192,7 +192,7 @@ impl SimWorld {
                         want_shutdown: false,
                     };
                     // A controller that does not lead, or has not yet learned that it does, gets the request again.
-                    _ = handle.broker_heartbeats(broker, beat);
+                    _ = handle.handle_broker_heartbeat(broker, beat);
                 }
                 _ if handle.register_broker(asked.clone()).is_ok() => {
                     self.brokers.asked.insert((*id, broker), asked);

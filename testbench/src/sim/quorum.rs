@@ -436,7 +436,7 @@ impl MetadataLog for SimLog {
             // Current content with an old position.
             let position = image_at_most(&state.log, end_offset).position();
             let now = state.members.get(&self.id).map(|member| member.image.clone()).unwrap_or_default();
-            return Ok(Some(now.at(position, TimestampMs(0))));
+            return Ok(Some(now.with_position(position, TimestampMs(0))));
         }
         let gone = state.images_gone;
         let start = state.members.get(&self.id).map(|member| member.start).unwrap_or_default();

@@ -227,7 +227,7 @@ impl SimWorld {
                 && (ZnodeKind::of(&it.entity).is_setting() || writers::is_brokers_topic(&it.entity));
             // Ids that were given out during the copy are only picked up by the sync.
             let given_meanwhile = by == ComparisonCause::Copy && it.entity == path::PRODUCER_IDS;
-            is_undecided || given_meanwhile || (it.oracle.is_none() && self.foreign.contains(&it.entity))
+            is_undecided || given_meanwhile || (it.expected.is_none() && self.foreign.contains(&it.entity))
         };
         let differences: Vec<EntityDifference> =
             comparison.differences.iter().filter(|it| !strange(it)).cloned().collect();
@@ -250,7 +250,7 @@ impl SimWorld {
         for batch in batches {
             // During a transaction, the image is still the one before it.
             let image = log.read_image_at_most(batch.end_offset).await.map_err(|error| format!("the log: {error}"))?;
-            let image = image.unwrap_or_default().at(batch.end(), batch.timestamp);
+            let image = image.unwrap_or_default().with_position(batch.end(), batch.timestamp);
             let after = LogTruth { extent: log.extent(), image };
             let before = std::mem::replace(&mut self.log, after.clone());
             {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use controller::failure::Failure;
-use controller::{Controller, ControllerOptions, DataDir, look_first};
+use controller::{Controller, ControllerOptions, DataDir, inspect_cluster};
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
@@ -184,7 +184,7 @@ async fn migrate_and_check(
     shell: &Shell,
 ) -> VerbResult {
     let folder = DemoFolder::new(args.keep)?;
-    let seen = interrupt.run_unless_requested(look_first(zookeeper.connector.as_ref())).await?;
+    let seen = interrupt.run_unless_requested(inspect_cluster(zookeeper.connector.as_ref())).await?;
     let version = MetadataVersion::LATEST_PRODUCTION;
     let data_dir = DataDir::prepare_async(folder.data_dir(), NODE_ID, seen.cluster_id, version).await?;
     shell.print_line(

@@ -57,7 +57,7 @@ async fn every_controller_has_all_of_the_log_when_it_is_handed_over_and_can_take
     all_end(&trio, &IDS).await;
     let mut trio = trio.stopped().await;
     for id in IDS {
-        let given = HandOverRecord::give(&trio.data_dir(id)).unwrap();
+        let given = HandOverRecord::hand_over(&trio.data_dir(id)).unwrap();
         assert!(given.end_offset >= done.end_offset, "{id}: {given:?}");
         let refused = trio.refused(id).await;
         assert!(refused.to_string().contains("no zk2kraft controller may start"), "{refused}");
@@ -115,7 +115,7 @@ async fn a_controller_out_of_reach_is_left_behind_and_is_one_of_them_again_once_
     trio.repair(away, From::Peers);
     let mut trio = trio.stopped().await;
     for id in &there {
-        HandOverRecord::give(&trio.data_dir(*id)).unwrap();
+        HandOverRecord::hand_over(&trio.data_dir(*id)).unwrap();
     }
     for id in IDS {
         assert_eq!(HandOverRecord::take_back(&trio.data_dir(id)).unwrap(), id != away);

@@ -9,7 +9,9 @@ use std::time::Duration;
 use controller::change::MetadataChange;
 use controller::control::ProgressReporter;
 use controller::failure::Failure;
-use controller::{ComparisonDetail, Controller, ControllerOptions, DataDir, StatusReport, VerifyReport, look_first};
+use controller::{
+    ComparisonDetail, Controller, ControllerOptions, DataDir, StatusReport, VerifyReport, inspect_cluster,
+};
 use kafka_config::Properties;
 use local_process::free_port;
 use metadata_core::id::NodeId;
@@ -109,7 +111,7 @@ impl Trio {
                 ways.insert((from, to), Route::to(ports[&to]).await);
             }
         }
-        let cluster_id = look_first(settings.client.connector().unwrap().as_ref()).await.unwrap().cluster_id;
+        let cluster_id = inspect_cluster(settings.client.connector().unwrap().as_ref()).await.unwrap().cluster_id;
         Self {
             folder: tempfile::tempdir().unwrap(),
             settings,

@@ -1,8 +1,8 @@
 //! Text in columns.
 
-/// The rows of a table as lines. Columns from `numbers` on (counted from 0) are aligned to the right; no line ends with
+/// The rows of a table as lines. Columns from `first_numeric_column` on (counted from 0) are aligned to the right; no line ends with
 /// spaces.
-pub fn columns<const N: usize>(rows: &[[String; N]], numbers: usize) -> Vec<String> {
+pub fn columns<const N: usize>(rows: &[[String; N]], first_numeric_column: usize) -> Vec<String> {
     let mut widths = [0; N];
     for row in rows {
         for (width, cell) in widths.iter_mut().zip(row) {
@@ -11,7 +11,7 @@ pub fn columns<const N: usize>(rows: &[[String; N]], numbers: usize) -> Vec<Stri
     }
     let line = |row: &[String; N]| {
         let cells = row.iter().zip(widths).enumerate().map(|(column, (cell, width))| {
-            if column >= numbers { format!("{cell:>width$}") } else { format!("{cell:<width$}") }
+            if column >= first_numeric_column { format!("{cell:>width$}") } else { format!("{cell:<width$}") }
         });
         cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
     };

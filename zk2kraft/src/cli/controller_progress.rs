@@ -22,7 +22,7 @@ impl<'a> ShownProgress<'a> {
         Self { shell, label, unit, bar: None, done: 0 }
     }
 
-    /// Takes a report. One that comes late or twice does not move the bar back.
+    /// Applies a report. A late or duplicate one does not move the bar back.
     pub fn update(&mut self, progress: &RequestProgress) {
         let Self { shell, label, unit, .. } = *self;
         let total = progress.total.unwrap_or_default();

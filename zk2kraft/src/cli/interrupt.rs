@@ -8,11 +8,11 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// Exit code of a process that a second Ctrl-C ended: 128 plus the number of SIGINT, as in shells.
-const IMPATIENT: i32 = 130;
+const FORCED_EXIT_CODE: i32 = 130;
 
 /// Signals this soon after the first count as the same one, because `timeout` sends its signal to the process and to
 /// its group.
-const SAME_WISH: Duration = Duration::from_millis(500);
+const SIGNAL_DEBOUNCE: Duration = Duration::from_millis(500);
 
 /// Whether the program was asked to stop: by Ctrl-C, by SIGTERM, or because the terminal was closed. Cheap to clone.
 ///
@@ -42,8 +42,8 @@ impl InterruptSignal {
                     _ = hangup.recv() => {}
                 }
                 ask.send_replace(true);
-                if first.get_or_insert_with(Instant::now).elapsed() >= SAME_WISH {
-                    std::process::exit(IMPATIENT);
+                if first.get_or_insert_with(Instant::now).elapsed() >= SIGNAL_DEBOUNCE {
+                    std::process::exit(FORCED_EXIT_CODE);
                 }
             }
         });

@@ -27,7 +27,7 @@ pub(crate) enum LogFormat {
 }
 
 /// The target of messages to people, if they are log events: they are logged whatever the filter is.
-const REMARKS: &str = "zk2kraft::remark";
+const USER_MESSAGE_TARGET: &str = "zk2kraft::remark";
 
 /// Whether messages to people are log events.
 static REMARKS_ARE_EVENTS: AtomicBool = AtomicBool::new(false);
@@ -36,7 +36,8 @@ static REMARKS_ARE_EVENTS: AtomicBool = AtomicBool::new(false);
 pub(crate) fn start(verbose: bool, format: LogFormat) {
     let wanted = std::env::var("RUST_LOG").ok().filter(|wanted| !wanted.is_empty());
     let (filter, misread) = filter(wanted.as_deref(), verbose);
-    let filter = if format == LogFormat::Json { filter.with_target(REMARKS, LevelFilter::INFO) } else { filter };
+    let filter =
+        if format == LogFormat::Json { filter.with_target(USER_MESSAGE_TARGET, LevelFilter::INFO) } else { filter };
     let lines = fmt::layer().with_writer(ProgressAwareWriter).with_ansi(io::IsTerminal::is_terminal(&io::stderr()));
     let lines = match format {
         LogFormat::Json => lines.with_ansi(false).json().flatten_event(true).boxed(),
@@ -71,9 +72,9 @@ pub(super) fn is_json() -> bool {
 }
 
 /// Prints a message to people, on stderr.
-pub(super) fn print_remark(line: &dyn Display) {
+pub(super) fn print_user_message(line: &dyn Display) {
     if is_json() {
-        tracing::info!(target: REMARKS, "{line}");
+        tracing::info!(target: USER_MESSAGE_TARGET, "{line}");
     } else {
         shell::print(&mut io::stderr(), line);
     }
@@ -82,7 +83,7 @@ pub(super) fn print_remark(line: &dyn Display) {
 /// The same for a failure.
 pub(super) fn print_failure(line: &dyn Display) {
     if is_json() {
-        tracing::error!(target: REMARKS, "{line}");
+        tracing::error!(target: USER_MESSAGE_TARGET, "{line}");
     } else {
         shell::print(&mut io::stderr(), line);
     }
@@ -125,7 +126,7 @@ struct LogLine;
 
 impl Write for LogLine {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        shell::beside_the_bars(|| io::stderr().write(bytes))
+        shell::with_progress_bars_hidden(|| io::stderr().write(bytes))
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -1,4 +1,4 @@
-//! The process's limit of open files. A shell's usual 1,024 are fewer than a single listener's connections.
+//! The process's limit of open files. The usual limit of 1,024 is too low for even one listener's connections.
 
 use nix::sys::resource::{Resource, getrlimit, rlim_t, setrlimit};
 

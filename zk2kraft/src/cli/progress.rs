@@ -52,7 +52,7 @@ impl ProgressDisplay {
             DisplayKind::Lines(lines) => {
                 let line = lines.lock().advance(count, Instant::now());
                 if let Some(line) = line {
-                    log::print_remark(&line);
+                    log::print_user_message(&line);
                 }
             }
         }
@@ -99,19 +99,19 @@ impl LineReporter {
 /// A total that was exceeded was unknown or a bad estimate, so it is left out, and so is the time left.
 fn line(label: &str, unit: &str, done: u64, total: u64, elapsed: Duration) -> String {
     let left = total.checked_sub(done);
-    let of = left.map(|_| format!(" of {}", grouped(total))).unwrap_or_default();
-    let mut parts = vec![format!("{label}: {}{of} {unit}", grouped(done))];
+    let of = left.map(|_| format!(" of {}", group_digits(total))).unwrap_or_default();
+    let mut parts = vec![format!("{label}: {}{of} {unit}", group_digits(done))];
     let seconds = elapsed.as_secs_f64();
     if seconds > 0.0 && done > 0 {
         let rate = done as f64 / seconds;
-        parts.push(format!("{}/s", grouped(rate as u64)));
-        parts.extend(left.map(|left| format!("{} s left", grouped((left as f64 / rate).ceil() as u64))));
+        parts.push(format!("{}/s", group_digits(rate as u64)));
+        parts.extend(left.map(|left| format!("{} s left", group_digits((left as f64 / rate).ceil() as u64))));
     }
     parts.join(", ")
 }
 
 /// Digits in groups of three.
-fn grouped(number: u64) -> String {
+fn group_digits(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);
     for (i, digit) in digits.chars().enumerate() {

@@ -17,7 +17,7 @@ use crate::wording::FailureText as _;
 static BARS: LazyLock<MultiProgress> = LazyLock::new(MultiProgress::new);
 
 /// Runs `write` while the progress bars are hidden.
-pub(super) fn beside_the_bars<T>(write: impl FnOnce() -> T) -> T {
+pub(super) fn with_progress_bars_hidden<T>(write: impl FnOnce() -> T) -> T {
     BARS.suspend(write)
 }
 
@@ -55,9 +55,9 @@ impl Shell {
         self.print_line(format_args!("{}  {line}", chrono::Local::now().format("%H:%M:%S")));
     }
 
-    /// A message on the way: on stderr.
+    /// Prints a progress message on stderr.
     pub fn note(&self, line: impl Display) {
-        log::print_remark(&line);
+        log::print_user_message(&line);
     }
 
     /// The object of `--json`, on stdout: `ok` and the fields, and `verb` and `seconds`, which every object has. Without
@@ -103,7 +103,7 @@ impl Shell {
 /// could deadlock. So the caller must not have locked `stream`.
 pub(super) fn print(stream: &mut impl Write, line: impl Display) {
     let line = format!("{}\n", PrintableText(line));
-    let written = beside_the_bars(|| stream.write_all(line.as_bytes()).and_then(|()| stream.flush()));
+    let written = with_progress_bars_hidden(|| stream.write_all(line.as_bytes()).and_then(|()| stream.flush()));
     drop(written);
 }
 
@@ -129,7 +129,7 @@ mod tests {
         let (done, is_done) = channel();
         // If they deadlock, the threads are left behind.
         std::thread::spawn(move || {
-            beside_the_bars(|| {
+            with_progress_bars_hidden(|| {
                 let (_begun, never) = channel::<()>();
                 std::thread::spawn(|| Shell::new("test", false).note("a remark"));
                 // Long enough for the other thread to reach the lock.

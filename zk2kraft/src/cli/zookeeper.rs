@@ -58,7 +58,7 @@ impl ZooKeeperArgs {
     }
 
     /// Only a ZooKeeper, without a file.
-    pub fn at(zookeeper: ConnectString) -> Self {
+    pub fn from_connect_string(zookeeper: ConnectString) -> Self {
         Self { zookeeper: Some(zookeeper), ..Self::default() }
     }
 
@@ -140,16 +140,16 @@ impl ZooKeeperArgs {
     /// # Errors
     /// As [`Self::resolve`]; wrong usage if no flag names one.
     pub fn open(&self, shell: &Shell) -> Result<ZooKeeperTarget, Failure> {
-        self.resolve(shell)?.ok_or_else(unnamed)
+        self.resolve(shell)?.ok_or_else(missing_zookeeper_failure)
     }
 
     /// The same without notes.
     pub(crate) fn open_quietly(&self) -> Result<ZooKeeperTarget, Failure> {
-        ZooKeeperTarget::new(self.read_settings()?.ok_or_else(unnamed)?)
+        ZooKeeperTarget::new(self.read_settings()?.ok_or_else(missing_zookeeper_failure)?)
     }
 }
 
-fn unnamed() -> Failure {
+fn missing_zookeeper_failure() -> Failure {
     Failure::usage("no ZooKeeper is named")
         .next("add --zookeeper HOST:PORT[,..][/chroot] or --zookeeper-config FILE, or run this in the folder with zk2kraft.toml")
 }

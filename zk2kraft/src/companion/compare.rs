@@ -28,8 +28,8 @@ pub async fn compare(
     showing: ComparisonDetail,
     reporter: &ProgressReporter,
 ) -> Result<VerifyReport, Failure> {
-    let whole = dir.read(None).await?;
-    let store = store(dir, &whole.image, zookeeper);
+    let full_log = dir.read(None).await?;
+    let store = store(dir, &full_log.image, zookeeper);
     let mut last = None;
     for _ in 0..ATTEMPTS_MAX {
         let position = store.read_position().await.map_err(Failure::from)?;

@@ -26,7 +26,7 @@ const READS_MAX: u32 = 5;
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// How long to wait for a connection to a controller.
-const CONNECTED_WITHIN: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A directory in which one of Kafka's own controllers has run.
 #[derive(Debug, Clone)]
@@ -49,7 +49,7 @@ impl KafkaDir {
     /// It is one, but can't be read.
     pub fn open(path: &Path) -> Result<Option<Self>, Failure> {
         let state = path.join(QUORUM_STATE);
-        if path.join(RAFT).exists() || HandOverRecord::is_given(path) || !state.exists() {
+        if path.join(RAFT).exists() || HandOverRecord::is_handed_over(path) || !state.exists() {
             return Ok(None);
         }
         let unreadable = |error| Failure::from(error).while_doing(format!("can't read {}", path.display()));
@@ -66,22 +66,22 @@ impl KafkaDir {
         Ok(Some(Self { path: path.to_owned(), node_id, cluster_id: properties.cluster_id, quorum }))
     }
 
-    /// Reads the log, which may grow meanwhile. With `at`, the image is that at this offset (exclusive).
+    /// Reads the log, which may grow meanwhile. With `end_offset`, the image is that at this offset (exclusive).
     ///
     /// # Errors
     /// As [`LogOnDisk::read`].
-    pub async fn read(&self, at: Option<Offset>) -> Result<LogOnDisk, Failure> {
+    pub async fn read(&self, end_offset: Option<Offset>) -> Result<LogOnDisk, Failure> {
         for _ in 1..READS_MAX {
-            if let Ok(log) = LogOnDisk::read_async(&self.path, at).await {
+            if let Ok(log) = LogOnDisk::read_async(&self.path, end_offset).await {
                 return Ok(log);
             }
             sleep(PAUSE).await;
         }
-        LogOnDisk::read_async(&self.path, at).await
+        LogOnDisk::read_async(&self.path, end_offset).await
     }
 
     /// Whether a process holds the directory.
-    pub fn is_held(&self) -> bool {
+    pub fn is_locked(&self) -> bool {
         matches!(DirectoryLock::held_by(&self.path), Ok(Some(_)))
     }
 
@@ -93,18 +93,18 @@ impl KafkaDir {
 
     /// The quorum, for reading ZooKeeper. Kafka's controllers leave no name there.
     pub(super) fn identity(&self, image: &MetadataImage) -> Arc<dyn QuorumMembership> {
-        Arc::new(FixedQuorum::new(QuorumIdentity::of_kafkas(&self.cluster_id), self.voters(image)))
+        Arc::new(FixedQuorum::new(QuorumIdentity::for_apache_kafka(&self.cluster_id), self.voters(image)))
     }
 
     /// The controllers that seem to run: this one if its directory is held, and those whose listeners accept a
     /// connection.
     pub(crate) async fn find_running(&self, image: &MetadataImage) -> Vec<String> {
-        let here = self.is_held().then(|| format!("controller {} runs, in {}", self.node_id, self.path.display()));
+        let here = self.is_locked().then(|| format!("controller {} runs, in {}", self.node_id, self.path.display()));
         let others = image.cluster().controllers().filter(|(id, _)| *id != self.node_id);
         let others =
             others.flat_map(|(id, it)| it.endpoints.values().map(move |at| (id, format!("{}:{}", at.host, at.port))));
         let asked = others.map(|(id, address)| async move {
-            let answered = timeout(CONNECTED_WITHIN, TcpStream::connect(&address)).await;
+            let answered = timeout(CONNECT_TIMEOUT, TcpStream::connect(&address)).await;
             matches!(answered, Ok(Ok(_))).then(|| format!("controller {id} runs, at {address}"))
         });
         here.into_iter().chain(futures::future::join_all(asked).await.into_iter().flatten()).collect()

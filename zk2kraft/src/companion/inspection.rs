@@ -34,7 +34,7 @@ pub async fn inspect_zookeeper(
     let read = async {
         let governance = store.read_active_controller().await?;
         Ok::<_, Error>(ZooKeeperSide {
-            place: zookeeper.connector.describe(),
+            connect_string: zookeeper.connector.describe(),
             controller: governance.controller,
             marker: governance.marker,
             position: store.read_position().await?,

@@ -65,7 +65,7 @@ impl CompanionReport {
             cluster_id: dir.cluster_id.clone(),
             node_id: dir.node_id.0,
             data_dir: dir.path.display().to_string(),
-            running: dir.is_held(),
+            running: dir.is_locked(),
             leader: dir.quorum.leader.map(|id| id.0),
             metadata_version: log.image.features().metadata_version().map(|version| version.to_string()),
             log_end_offset: log.end.end_offset.0,
@@ -73,7 +73,7 @@ impl CompanionReport {
             partitions: log.image.topics().partition_count() as u64,
             governed_by,
             zookeeper_offset: side.as_ref().map(|side| side.position.end_offset.0),
-            zookeeper: side.map(|side| side.place),
+            zookeeper: side.map(|side| side.connect_string),
         })
     }
 

@@ -39,7 +39,7 @@ pub async fn roll_back(
                 .why("as long as one of Kafka's controllers runs, it takes the role again")
                 .next("stop all of them, then run the same command again at once, because no leaders are elected meanwhile"));
         }
-        check_nothing_is_lacking(dir, &log, zookeeper, reporter).await?;
+        check_zookeeper_caught_up(dir, &log, zookeeper, reporter).await?;
     }
     let store = Arc::new(store(dir, &log.image, zookeeper));
     let ports = RollbackPorts {
@@ -51,7 +51,7 @@ pub async fn roll_back(
 }
 
 /// Refuses if ZooKeeper lacks changes that Kafka's controllers have acknowledged, because these would be lost.
-async fn check_nothing_is_lacking(
+async fn check_zookeeper_caught_up(
     dir: &KafkaDir,
     log: &LogOnDisk,
     zookeeper: &ZooKeeperTarget,

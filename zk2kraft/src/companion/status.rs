@@ -64,7 +64,7 @@ impl Serialize for CompanionStage {
 #[derive(Debug, Clone, Default)]
 pub struct ZooKeeperSide {
     /// The connect string.
-    pub place: String,
+    pub connect_string: String,
     /// The controller in `/controller`, with an epoch if it is a KRaft controller.
     pub controller: Option<(NodeId, Option<KRaftLeaderEpoch>)>,
     /// Whether `/migration` exists.
@@ -133,15 +133,16 @@ pub fn assess(image: &MetadataImage, zookeeper: Option<&ZooKeeperSide>) -> Compa
         (ZkMigrationState::Migration, _) => CompanionStage::DualWrite,
         (ZkMigrationState::PostMigration, _) => CompanionStage::Finalized,
     };
-    let of = |mode: RegistrationPlace| brokers.iter().filter(move |it| it.mode == mode).map(|it| it.id);
+    let broker_ids_in = |mode: RegistrationPlace| brokers.iter().filter(move |it| it.mode == mode).map(|it| it.id);
     let mut waits_for = Vec::new();
     if matches!(stage, CompanionStage::WaitingForBrokers | CompanionStage::DualWrite) {
         waits_for.extend(
-            of(RegistrationPlace::Unregistered)
+            broker_ids_in(RegistrationPlace::Unregistered)
                 .map(|id| format!("broker {id} is alive, but has not registered with the controllers")),
         );
-        waits_for
-            .extend(of(RegistrationPlace::Absent).map(|id| format!("broker {id} has replicas, but is not running")));
+        waits_for.extend(
+            broker_ids_in(RegistrationPlace::Absent).map(|id| format!("broker {id} has replicas, but is not running")),
+        );
     }
     if stage == CompanionStage::WaitingForBrokers {
         let unready = image.cluster().controllers().filter(|(_, it)| !it.zk_migration_ready).map(|(id, _)| id);

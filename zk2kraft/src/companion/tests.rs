@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use controller::control::ProgressReporter;
 use controller::failure::ExitStatus;
-use controller::{ComparisonDetail, Controller, ControllerOptions, DataDir, RollbackOrder, look_first};
+use controller::{ComparisonDetail, Controller, ControllerOptions, DataDir, RollbackOrder, inspect_cluster};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use store_zk::backup::ZkBackup;
@@ -70,7 +70,7 @@ mod on_files {
         let connector: Arc<dyn ZkConnector> = Arc::new(server.connector().as_superuser());
         let settings = load_in_memory(&file, &ZooKeeperArgs::default()).unwrap().settings;
         let zookeeper = ZooKeeperTarget { settings: settings.clone(), connector: Arc::clone(&connector) };
-        let seen = look_first(connector.as_ref()).await.unwrap();
+        let seen = inspect_cluster(connector.as_ref()).await.unwrap();
         let _candidate =
             ControllerCandidate::start_candidacy(*seen.alive_ids().first().unwrap(), connector.as_ref()).await.unwrap();
 

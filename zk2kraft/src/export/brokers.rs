@@ -64,7 +64,7 @@ pub struct CheckedBrokers {
     /// Every directory, with its conversion.
     pub conversions: Vec<DirectoryConversion>,
     /// The directory of each replica.
-    pub places: BTreeMap<(TopicId, PartitionId, NodeId), DirectoryId>,
+    pub replica_directories: BTreeMap<(TopicId, PartitionId, NodeId), DirectoryId>,
 }
 
 /// Compares log directories with the metadata.
@@ -115,10 +115,11 @@ impl CheckedBrokers {
                 "{path} holds a metadata log (__cluster_metadata-0), which an earlier migration left: move it away, unless you have a topic of that name"
             ));
         }
-        let made = MetaProperties { node_id: broker, cluster_id: cluster_id.to_owned(), directory_id: None };
+        let default_properties =
+            MetaProperties { node_id: broker, cluster_id: cluster_id.to_owned(), directory_id: None };
         let (version, properties) = match &dir.properties {
             Some((version, properties)) => (*version, properties),
-            None if dir.is_unused() => (MetaPropertiesVersion::V0, &made),
+            None if dir.is_unused() => (MetaPropertiesVersion::V0, &default_properties),
             None => {
                 self.problems.push(format!(
                     "{path} has no meta.properties, so its broker is unknown: if it is broker {broker}, write the file with the lines \
@@ -185,7 +186,7 @@ impl CheckedBrokers {
                 let dir = dir.path.clone();
                 self.without_topic_id.push(TopicIdToWrite { dir, replica: name.clone(), topic_id });
             }
-            if let Some(other) = self.places.insert((topic_id, replica.partition, broker), directory_id)
+            if let Some(other) = self.replica_directories.insert((topic_id, replica.partition, broker), directory_id)
                 && other != directory_id
             {
                 self.problems.push(format!(
@@ -220,7 +221,7 @@ impl CheckedBrokers {
             return;
         }
         // The log exists, under the wrong id.
-        self.places.insert((in_metadata, replica.partition, logs.id), DirectoryId::UNASSIGNED);
+        self.replica_directories.insert((in_metadata, replica.partition, logs.id), DirectoryId::UNASSIGNED);
         let problem = format!(
             "{} has id {in_metadata}, but the brokers keep its messages under id {in_log}: set \"topic_id\" in that znode to \
              \"{in_log}\"",
@@ -235,7 +236,7 @@ impl CheckedBrokers {
     fn check_missing_logs(&mut self, broker: &BrokerLogs, image: &MetadataImage) {
         for (key, partition) in image.topics().all_partitions() {
             if partition.isr.contains(&broker.id)
-                && !self.places.contains_key(&(key.topic_id, key.partition, broker.id))
+                && !self.replica_directories.contains_key(&(key.topic_id, key.partition, broker.id))
             {
                 let topic = image.topics().name(key.topic_id).map_or("", |name| name);
                 self.problems.push(format!(
@@ -250,11 +251,11 @@ impl CheckedBrokers {
 
 /// The new id of a log directory that has none.
 fn derived_id(cluster_id: &str, broker: NodeId, path: &str) -> DirectoryId {
-    derived(&["broker's log directory", cluster_id, &broker.to_string(), path])
+    derive_directory_id(&["broker's log directory", cluster_id, &broker.to_string(), path])
 }
 
 /// An id that depends on all of `parts` and nothing else: not reserved, and without a leading `-`.
-pub(crate) fn derived(parts: &[&str]) -> DirectoryId {
+pub(crate) fn derive_directory_id(parts: &[&str]) -> DirectoryId {
     let mut hash = Sha256::new();
     for part in ["zk2kraft export"].iter().chain(parts) {
         hash.update((part.len() as u64).to_be_bytes());
@@ -320,15 +321,15 @@ mod tests {
         assert_eq!((judged.problems.as_slice(), judged.strays.as_slice()), (&[][..], &[][..]));
         let [conversion] = judged.conversions.as_slice() else { panic!("{judged:?}") };
         assert!(!conversion.is_done && !conversion.directory_id.is_reserved());
-        assert_eq!(judged.places.len(), 2);
-        assert!(judged.places.values().all(|id| *id == conversion.directory_id));
+        assert_eq!(judged.replica_directories.len(), 2);
+        assert!(judged.replica_directories.values().all(|id| *id == conversion.directory_id));
         assert!(judged.notes[0].ends_with(": 2"), "{:?}", judged.notes);
         assert_eq!(judge(vec![sound("/a")]), judged, "the same directories give the same ids");
     }
 
     #[test]
     fn a_directory_that_was_converted_keeps_its_id() {
-        let own = derived(&["x"]);
+        let own = derive_directory_id(&["x"]);
         let mut converted = sound("/a");
         let (_, properties) = converted.properties.take().unwrap();
         converted.properties =
@@ -394,7 +395,7 @@ mod tests {
     fn a_replica_out_of_sync_may_be_missing() {
         let judged = judge(vec![dir("/a", vec![replica("t", 0, Some(TOPIC))])]);
         assert_eq!(judged.problems, Vec::<String>::new());
-        assert_eq!(judged.places.len(), 1);
+        assert_eq!(judged.replica_directories.len(), 1);
     }
 
     #[test]
@@ -424,7 +425,7 @@ mod tests {
         .into();
         assert_eq!(ids.len(), 4);
         for number in 0..200 {
-            assert!(!derived(&[&number.to_string()]).0.to_string().starts_with('-'));
+            assert!(!derive_directory_id(&[&number.to_string()]).0.to_string().starts_with('-'));
         }
     }
 }

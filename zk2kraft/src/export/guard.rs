@@ -2,7 +2,7 @@
 
 use checks::{CheckStage, ClusterFacts, ControllerRoleHolder, MarkerState, MigrationTraces, check};
 use controller::failure::Failure;
-use controller::{ClusterSummary, look_first};
+use controller::{ClusterSummary, inspect_cluster};
 use metadata_core::id::{NodeId, Offset, TimestampMs};
 use store_zk::client::{NodeData, ReadOutcome, ZkCode, ZkConnector, ZkError, ZkRead, ZkSession};
 use store_zk::znode::controller::ControllerZnode;
@@ -12,8 +12,8 @@ use store_zk::znode::path;
 /// A cluster as its ZooKeeper shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoppedCluster {
-    /// The first look: the cluster's id, its ZooKeeper's address, and so on.
-    pub seen: ClusterSummary,
+    /// The cluster's id, its ZooKeeper's address, and so on.
+    pub summary: ClusterSummary,
     /// When a broker last became the controller. It is used as the time of the exported records, because it doesn't
     /// change while the cluster is stopped, so that two exports are identical.
     pub time: TimestampMs,
@@ -26,16 +26,16 @@ pub struct StoppedCluster {
 /// Checks whether the cluster of a ZooKeeper is stopped. Writes nothing.
 ///
 /// # Errors
-/// As [`look_first`], and when ZooKeeper refuses a read.
+/// As [`inspect_cluster`], and when ZooKeeper refuses a read.
 pub async fn check_stopped(connector: &dyn ZkConnector) -> Result<StoppedCluster, Failure> {
-    let seen = look_first(connector).await?;
+    let seen = inspect_cluster(connector).await?;
     let nodes = read_activity_znodes(connector).await?;
     let (mut reasons, notes) = assess(&seen.alive, &nodes);
     let mut facts = ClusterFacts::default();
     facts.zookeeper.ownerless.clone_from(&seen.ownerless);
     reasons.extend(check(CheckStage::Launch, &facts).iter().map(|it| format!("{} {}", it.subject, it.sentence())));
     let time = nodes.epoch.map_or(TimestampMs(0), |epoch| TimestampMs(epoch.stat.mtime_ms));
-    Ok(StoppedCluster { seen, time, reasons, notes })
+    Ok(StoppedCluster { summary: seen, time, reasons, notes })
 }
 
 fn read_traces(nodes: &ActivityZnodes) -> MigrationTraces {

@@ -11,10 +11,12 @@ mod guard;
 mod prepare;
 mod volumes;
 
-pub(crate) use self::brokers::derived;
+pub(crate) use self::brokers::derive_directory_id;
 pub use self::brokers::{
     BrokerLogs, CheckedBrokers, DirectoryConversion, TopicIdToWrite, check_brokers, known_topic_ids,
 };
 pub use self::guard::{StoppedCluster, check_no_migration, check_stopped};
-pub use self::prepare::{EPOCH, ExportMetadata, LOWEST, place, prepare, supported_version};
+pub use self::prepare::{
+    EPOCH, ExportMetadata, LOWEST_METADATA_VERSION, assign_directories, prepare, supported_version,
+};
 pub(crate) use self::volumes::{VolumeStep, find_metadata_dirs, list_conversion_steps, list_undo_steps};

@@ -14,7 +14,7 @@ use metadata_core::record::{FeatureLevelRecord, MetadataRecord, PartitionRecord,
 pub const EPOCH: KRaftLeaderEpoch = KRaftLeaderEpoch(1);
 
 /// The lowest metadata version that both Kafka 3.9 and Kafka 4.x start from.
-pub const LOWEST: MetadataVersion = MetadataVersion::V3_3_IV3;
+pub const LOWEST_METADATA_VERSION: MetadataVersion = MetadataVersion::V3_3_IV3;
 
 /// The metadata to export.
 #[derive(Debug, Clone)]
@@ -30,8 +30,8 @@ pub struct ExportMetadata {
 /// # Errors
 /// The reason why it can't.
 pub fn supported_version(version: MetadataVersion) -> Result<MetadataVersion, ConfigError> {
-    if version < LOWEST {
-        return Err(ConfigError::new(format!("Kafka 4.x needs metadata version {LOWEST} or newer")));
+    if version < LOWEST_METADATA_VERSION {
+        return Err(ConfigError::new(format!("Kafka 4.x needs metadata version {LOWEST_METADATA_VERSION} or newer")));
     }
     if !version.is_production() {
         return Err(ConfigError::new(format!(
@@ -96,7 +96,7 @@ pub fn prepare(
             other => delta.replay(&other)?,
         }
     }
-    Ok(ExportMetadata { image: positioned(delta, time), config_changes })
+    Ok(ExportMetadata { image: apply_at_log_end(delta, time), config_changes })
 }
 
 /// The in-sync replicas as they are exported.
@@ -112,7 +112,7 @@ fn in_sync(partition: &PartitionRecord, absent: &BTreeSet<NodeId>) -> Vec<NodeId
 ///
 /// # Errors
 /// As [`prepare`].
-pub fn place(
+pub fn assign_directories(
     image: &MetadataImage,
     directory: impl Fn(TopicId, PartitionId, NodeId) -> Option<DirectoryId>,
 ) -> Result<MetadataImage, ReplayError> {
@@ -127,12 +127,12 @@ pub fn place(
         let record = partition.to_record(key.topic_id, key.partition, version.partition_record_version());
         delta.replay(&PartitionRecord { directories, ..record }.into())?;
     }
-    Ok(positioned(delta, image.timestamp()))
+    Ok(apply_at_log_end(delta, image.timestamp()))
 }
 
 /// Places the image at the end of a log that has the first leader's own record, and then these. Records that can't be
 /// written are ignored here, because writing them fails later.
-fn positioned(delta: MetadataDelta, time: TimestampMs) -> MetadataImage {
+fn apply_at_log_end(delta: MetadataDelta, time: TimestampMs) -> MetadataImage {
     let records = delta.image().to_records().map_or(0, Iterator::count);
     let end_offset = Offset(i64::try_from(records).unwrap_or(i64::MAX - 1) + 1);
     delta.apply(Position { epoch: EPOCH, end_offset }, time)
@@ -225,11 +225,11 @@ mod tests {
     fn replicas_are_placed_where_they_are_known_to_lie() {
         let image = prepared(MetadataVersion::V3_9_IV0).image;
         let known = DirectoryId(Uuid::from_u64_pair(1 << 40, 3));
-        let placed = place(&image, |_, _, broker| (broker == NodeId(2)).then_some(known)).unwrap();
+        let placed = assign_directories(&image, |_, _, broker| (broker == NodeId(2)).then_some(known)).unwrap();
         let (_, partition) = placed.topics().all_partitions().next().unwrap();
         assert_eq!(partition.directories_per_replica(), [DirectoryId::MIGRATING, known]);
         assert_eq!(placed.position(), image.position());
         let older = prepared(MetadataVersion::V3_6_IV2).image;
-        assert!(place(&older, |_, _, _| Some(known)).unwrap().same_metadata(&older));
+        assert!(assign_directories(&older, |_, _, _| Some(known)).unwrap().same_metadata(&older));
     }
 }

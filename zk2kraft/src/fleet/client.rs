@@ -16,18 +16,18 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, join};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-use super::{ANSWER_WITHIN, find_leader_dir};
-use crate::machine::is_plain;
+use super::{STATUS_TIMEOUT, find_leader_dir};
+use crate::machine::is_shell_safe;
 use crate::setup::MigrationFile;
 use crate::wording::FailureText as _;
 
 /// How long a machine may take to answer: a login with ssh can be slow.
-const REACHED_WITHIN: Duration = Duration::from_secs(30);
+const REMOTE_STATUS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How other machines are reached by default.
 const REACH: &str = "ssh {host}";
 
-/// No directory has this name, which stands for those in `zk2kraft.toml`.
+/// A placeholder for `--data-dir` that stands for the directories in `zk2kraft.toml`.
 const UNNAMED: &str = "zk2kraft.toml:";
 
 /// Where the controllers are, for verbs that ask a running one.
@@ -49,9 +49,9 @@ pub struct ControllersArgs {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ControllerTarget {
     /// The controller of a data directory on this machine.
-    Here(PathBuf),
+    Local(PathBuf),
     /// One on another machine.
-    There {
+    Remote {
         /// The machine's name.
         host: String,
         /// The command that runs `zk2kraft tool connect` there.
@@ -61,13 +61,13 @@ pub enum ControllerTarget {
 
 impl ControllersArgs {
     /// The controllers of a data directory on this machine, or of the folder of several.
-    pub fn here(data_dir: &Path) -> Self {
+    pub fn from_local_dir(data_dir: &Path) -> Self {
         Self { data_dir: data_dir.to_owned(), reach: String::new(), from_file: None }
     }
 
     /// The controllers of `zk2kraft.toml`.
     pub(crate) fn of_file(file: &MigrationFile) -> Self {
-        Self { from_file: Some(Box::new(file.clone())), ..Self::here(Path::new(UNNAMED)) }
+        Self { from_file: Some(Box::new(file.clone())), ..Self::from_local_dir(Path::new(UNNAMED)) }
     }
 
     /// Whether the operator has named no controllers.
@@ -89,7 +89,7 @@ impl ControllersArgs {
     /// The places of the controllers on other machines; `None` if they are on this one.
     ///
     /// # Errors
-    /// The directory's name would not arrive there as it is.
+    /// A host or directory name is not safe to pass through a remote shell.
     fn list_remote(&self) -> Result<Option<Vec<ControllerTarget>>, Failure> {
         if let Some(file) = &self.from_file {
             return Ok(Some(
@@ -97,12 +97,12 @@ impl ControllersArgs {
             ));
         }
         let Some((hosts, dir)) = self.machines() else { return Ok(None) };
-        if let Some(odd) = hosts.split(',').chain([dir]).find(|text| !is_plain(text, "/._-@:+=~[]")) {
+        if let Some(odd) = hosts.split(',').chain([dir]).find(|text| !is_shell_safe(text, "/._-@:+=~[]")) {
             return Err(Failure::usage(format!("--data-dir can't be used on other machines: {odd:?}"))
                 .why("names of machines and directories may have letters, digits and /._-@:+=~[] there")
                 .next("write it as one,two,three:/var/lib/zk2kraft"));
         }
-        Ok(Some(hosts.split(',').map(|host| ControllerTarget::there(&self.reach, host, "zk2kraft", dir)).collect()))
+        Ok(Some(hosts.split(',').map(|host| ControllerTarget::remote(&self.reach, host, "zk2kraft", dir)).collect()))
     }
 
     /// The controller that leads. On this machine it may also be one that does not run.
@@ -111,7 +111,7 @@ impl ControllersArgs {
     /// None of those that answer leads.
     pub(crate) async fn find_leader(&self) -> Result<ControllerTarget, Failure> {
         let Some(places) = self.list_remote()? else {
-            return Ok(ControllerTarget::Here(find_leader_dir(&self.data_dir).await?));
+            return Ok(ControllerTarget::Local(find_leader_dir(&self.data_dir).await?));
         };
         let looks =
             places.into_iter().map(async |place| (place.ask::<StatusReport>(&ControlRequest::Status).await, place));
@@ -121,7 +121,7 @@ impl ControllersArgs {
         while let Some((status, place)) = looks.next().await {
             match status {
                 Ok(status) if let Some(file) = self.from_file.as_ref().filter(|it| it.cluster != status.cluster_id) => {
-                    return Err(file.refuse_cluster(&status.cluster_id, &format!("the controller at {place}")));
+                    return Err(file.wrong_cluster_failure(&status.cluster_id, &format!("the controller at {place}")));
                 }
                 Ok(status) if status.quorum.as_ref().is_none_or(|quorum| quorum.leader == Some(status.node_id)) => {
                     return Ok(place);
@@ -152,13 +152,13 @@ impl ControllersArgs {
 /// The controllers, with the one that led last, so that not every request has to look for it.
 pub struct ControllerClient<'a> {
     args: &'a ControllersArgs,
-    led: Mutex<Option<ControllerTarget>>,
+    cached_leader: Mutex<Option<ControllerTarget>>,
 }
 
 impl<'a> ControllerClient<'a> {
-    /// None of them was asked yet.
+    /// Creates a client that does not know the leader yet.
     pub fn new(args: &'a ControllersArgs) -> Self {
-        Self { args, led: Mutex::default() }
+        Self { args, cached_leader: Mutex::default() }
     }
 
     /// Asks the one that leads.
@@ -166,7 +166,7 @@ impl<'a> ControllerClient<'a> {
     /// # Errors
     /// No controller leads, or as [`ControllerTarget::ask`]. The next request looks for the leader again.
     pub async fn ask<T: DeserializeOwned>(&self, request: &ControlRequest) -> Result<T, Failure> {
-        let led = || self.led.lock();
+        let led = || self.cached_leader.lock();
         let known = led().clone();
         let leader = match known {
             Some(leader) => leader,
@@ -181,8 +181,8 @@ impl<'a> ControllerClient<'a> {
 impl std::fmt::Display for ControllerTarget {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Here(data_dir) => write!(f, "{}", data_dir.display()),
-            Self::There { host, .. } => f.write_str(host),
+            Self::Local(data_dir) => write!(f, "{}", data_dir.display()),
+            Self::Remote { host, .. } => f.write_str(host),
         }
     }
 }
@@ -198,11 +198,11 @@ pub enum RequestOutcome<'a, T> {
 impl ControllerTarget {
     /// A controller of `zk2kraft.toml`.
     pub(crate) fn of_member(file: &MigrationFile, id: NodeId, host: &str) -> Self {
-        Self::there(&file.reach, host, &file.controllers.program, &file.controllers.data_dir(id))
+        Self::remote(&file.reach, host, &file.controllers.program, &file.controllers.data_dir(id))
     }
 
-    fn there(reach: &str, host: &str, program: &str, dir: &str) -> Self {
-        Self::There {
+    fn remote(reach: &str, host: &str, program: &str, dir: &str) -> Self {
+        Self::Remote {
             host: host.to_owned(),
             command: format!("{} {program} tool connect --data-dir {dir}", reach.replace("{host}", host)),
         }
@@ -241,14 +241,14 @@ impl ControllerTarget {
         progress: impl FnMut(RequestProgress),
     ) -> Result<RequestOutcome<'_, T>, Failure> {
         match self {
-            Self::Here(data_dir) => Ok(ask(data_dir, request, progress)
+            Self::Local(data_dir) => Ok(ask(data_dir, request, progress)
                 .await?
                 .map_or(RequestOutcome::NotRunning(data_dir), RequestOutcome::Answer)),
-            Self::There { host, command } => {
+            Self::Remote { host, command } => {
                 let (stream, mut child) =
                     start(command).map_err(|error| Failure::failed(format!("can't run {command}")).because(&error))?;
                 let answer = match request {
-                    ControlRequest::Status => timeout(REACHED_WITHIN, ask_over(stream, request, progress)).await,
+                    ControlRequest::Status => timeout(REMOTE_STATUS_TIMEOUT, ask_over(stream, request, progress)).await,
                     _ => Ok(ask_over(stream, request, progress).await),
                 };
                 match answer {
@@ -257,10 +257,10 @@ impl ControllerTarget {
                     Ok(Err(NoAnswer::Lost(reason))) => {
                         let failure = not_reached(host, command, &reason, read_stderr(&mut child).await);
                         let unknown = "it may have done what you asked all the same: `zk2kraft status` shows it";
-                        Err(if request.goes_on() { failure.why(unknown) } else { failure })
+                        Err(if request.survives_disconnect() { failure.why(unknown) } else { failure })
                     }
                     Err(_) => {
-                        let reason = format!("there was no answer within {} s", REACHED_WITHIN.as_secs());
+                        let reason = format!("there was no answer within {} s", REMOTE_STATUS_TIMEOUT.as_secs());
                         Err(not_reached(host, command, &reason, String::new()))
                     }
                 }
@@ -269,9 +269,9 @@ impl ControllerTarget {
     }
 }
 
-fn not_reached(host: &str, command: &str, reason: &str, said: String) -> Failure {
+fn not_reached(host: &str, command: &str, reason: &str, stderr: String) -> Failure {
     let failure = Failure::failed(format!("the controller at {host} did not answer")).why(reason);
-    let failure = if said.is_empty() { failure } else { failure.whys(said.lines().map(str::to_owned)) };
+    let failure = if stderr.is_empty() { failure } else { failure.whys(stderr.lines().map(str::to_owned)) };
     failure.next(format!("try this command, which must wait in silence until you press Ctrl-C: {command}"))
 }
 
@@ -280,7 +280,7 @@ async fn read_stderr(child: &mut Child) -> String {
     let mut said = Vec::new();
     if let Some(stderr) = child.stderr.take() {
         // It may hold the stream open after it has failed.
-        _ = timeout(ANSWER_WITHIN, stderr.take(4096).read_to_end(&mut said)).await;
+        _ = timeout(STATUS_TIMEOUT, stderr.take(4096).read_to_end(&mut said)).await;
     }
     String::from_utf8_lossy(&said).trim().to_owned()
 }

@@ -9,7 +9,7 @@ use metadata_core::id::NodeId;
 use tokio::time::timeout;
 
 use super::view::{FleetView, MemberView};
-use super::{ANSWER_WITHIN, look_at};
+use super::{STATUS_TIMEOUT, query_member};
 
 /// The prefix of each data directory's name.
 const PREFIX: &str = "controller-";
@@ -47,11 +47,11 @@ pub fn members_in(folder: &Path) -> Vec<FleetMember> {
 }
 
 /// Asks all controllers whose data directories lie in `folder`.
-pub async fn look_in(folder: &Path) -> FleetView {
+pub async fn query_fleet(folder: &Path) -> FleetView {
     let mut members = std::collections::BTreeMap::new();
     for FleetMember { id, data_dir } in members_in(folder) {
         let running = describe_holder(&data_dir).is_some();
-        let view = match look_at(&data_dir).await {
+        let view = match query_member(&data_dir).await {
             MemberView::Silent(_) if !running => MemberView::Absent,
             view => view,
         };
@@ -69,11 +69,11 @@ pub async fn find_leader_dir(path: &Path) -> Result<PathBuf, Failure> {
     if members.is_empty() {
         return Ok(path.to_owned());
     }
-    let (mut said, mut running) = (Vec::new(), false);
+    let (mut reasons, mut running) = (Vec::new(), false);
     for member in &members {
         // A whole status would cost the leader a walk over all topics and configs.
         let health =
-            timeout(ANSWER_WITHIN, ask::<HealthReport>(&member.data_dir, &ControlRequest::Health, |_| {})).await;
+            timeout(STATUS_TIMEOUT, ask::<HealthReport>(&member.data_dir, &ControlRequest::Health, |_| {})).await;
         let why = match &health {
             Ok(Ok(Some(health))) if health.leader == Some(member.id.0) => return Ok(member.data_dir.clone()),
             Ok(Ok(Some(_))) => "does not lead".to_owned(),
@@ -81,13 +81,13 @@ pub async fn find_leader_dir(path: &Path) -> Result<PathBuf, Failure> {
             Ok(Ok(None)) | Err(_) => "does not answer".to_owned(),
         };
         running |= matches!(health, Ok(Ok(Some(_)))) || describe_holder(&member.data_dir).is_some();
-        said.push(format!("controller {} {why}", member.id));
+        reasons.push(format!("controller {} {why}", member.id));
     }
     if !running {
         return Ok(longest_log(members));
     }
     Err(Failure::blocked(format!("no controller in {} leads", path.display()))
-        .whys(said)
+        .whys(reasons)
         .next("start the missing controllers, or wait for an election; to ask only one of them, use its directory as --data-dir"))
 }
 

@@ -16,20 +16,20 @@ use controller::control::{ControlRequest, ask};
 use tokio::time::timeout;
 
 pub use self::client::{ControllerClient, ControllerTarget, ControllersArgs, RequestOutcome};
-pub use self::directories::{FleetMember, data_dir, find_leader_dir, look_in, members_in};
+pub use self::directories::{FleetMember, data_dir, find_leader_dir, members_in, query_fleet};
 pub use self::log_comparison::{LogAgreement, compare_logs};
 pub(crate) use self::takeover::describe_warnings;
 pub use self::view::{FleetView, MemberView};
 
 /// How long to wait for a controller's status.
-const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Asks the controller of a data directory for its status.
-pub async fn look_at(data_dir: &Path) -> MemberView {
-    match timeout(ANSWER_WITHIN, ask(data_dir, &ControlRequest::Status, |_| {})).await {
+pub async fn query_member(data_dir: &Path) -> MemberView {
+    match timeout(STATUS_TIMEOUT, ask(data_dir, &ControlRequest::Status, |_| {})).await {
         Ok(Ok(Some(status))) => MemberView::Answers(Box::new(status)),
         Ok(Ok(None)) => MemberView::Silent("it is starting or stopping".to_owned()),
         Ok(Err(failure)) => MemberView::Silent(failure.to_string()),
-        Err(_) => MemberView::Silent(format!("no answer within {} s", ANSWER_WITHIN.as_secs())),
+        Err(_) => MemberView::Silent(format!("no answer within {} s", STATUS_TIMEOUT.as_secs())),
     }
 }

@@ -17,7 +17,7 @@ impl ControllersArgs {
     ///
     /// # Errors
     /// No controller leads, or the leader's own failure.
-    pub(crate) async fn go(&self, request: &ControlRequest) -> Result<GoReport, Failure> {
+    pub(crate) async fn send_takeover_request(&self, request: &ControlRequest) -> Result<GoReport, Failure> {
         let mut leader = match self.find_leader().await {
             // An election may be under way.
             Err(none) if none.exit() == ExitStatus::Blocked => wait_for_next_leader(self, None).await.ok_or(none)?,

@@ -20,7 +20,7 @@ pub enum MemberView {
 
 impl MemberView {
     /// The state in words.
-    pub fn word(&self) -> String {
+    pub fn describe(&self) -> String {
         match self {
             Self::Answers(status) => {
                 let reason = status.reason.as_ref().map(|reason| format!(" ({})", reason.replace('\n', " ")));
@@ -69,7 +69,7 @@ impl FleetView {
     }
 
     /// The same, without the controller that is shown in full.
-    pub(crate) fn lines_without(&self, told: Option<NodeId>) -> Vec<String> {
+    pub(crate) fn lines_without(&self, excluded_id: Option<NodeId>) -> Vec<String> {
         let leader = self.leader().map(|(id, _)| id);
         let line = |(id, view): (&NodeId, &MemberView)| match view {
             MemberView::Answers(status) => {
@@ -87,14 +87,14 @@ impl FleetView {
                     _ => String::new(),
                 };
                 let word = if leader == Some(*id) || status.reason.is_some() {
-                    format!(", {}", view.word())
+                    format!(", {}", view.describe())
                 } else {
                     String::new()
                 };
                 format!("controller {id} {role}{word}, epoch {epoch}, log ends at {end}{lag}")
             }
-            other => format!("controller {id}: {}", other.word()),
+            other => format!("controller {id}: {}", other.describe()),
         };
-        self.members.iter().filter(|(id, _)| told != Some(**id)).map(line).collect()
+        self.members.iter().filter(|(id, _)| excluded_id != Some(**id)).map(line).collect()
     }
 }

@@ -18,11 +18,11 @@ use store_kraft::log::BrokerDir;
 
 use super::broker_service::{DROP_IN, find_obstacle, find_overridden_keys, find_start_script, make_drop_in};
 use super::counters::{BrokerCounters, read_metrics};
-use super::inspection::{add_report, ask_kafka, describe_failure, load_classes, try_ports};
+use super::inspection::{add_report, describe_failure, load_classes, try_ports, validate_config_command};
 use super::log_listing::read_log_directory;
 use super::old_release::build_agent;
 use crate::agent::JAR;
-use crate::machine::{RemoteMachine, ScriptOutput, ShellScript, encode, is_plain};
+use crate::machine::{RemoteMachine, ScriptOutput, ShellScript, encode, is_shell_safe};
 use crate::restart::disks::{BrokerDisks, describe_leftover_log, has_migration_settings};
 use crate::setup::{BrokerMachine, CommandPlaceholders, FILE_NAME, MigrationFile};
 
@@ -47,11 +47,11 @@ pub(crate) struct BrokerHost<'a> {
     /// Whether its command line or its service allows the addresses of an OAuth provider.
     has_allowed_urls: bool,
     /// The file that it had in ZooKeeper mode, from the beginning of its restart until it is returned.
-    pub(crate) kept: Option<BrokerConfig>,
+    pub(crate) saved_zk_config: Option<BrokerConfig>,
 }
 
 impl<'a> BrokerHost<'a> {
-    /// Reads the machine that the file names for this broker. Its registration is not asked, because the machine gets passwords.
+    /// Reads the machine that the file names for this broker. The host in its registration is not trusted, because the machine receives passwords.
     ///
     /// # Errors
     /// The file names no machine, that can't be reached, the file there is another broker's, or it is not known how to restart the broker.
@@ -80,11 +80,11 @@ impl<'a> BrokerHost<'a> {
             is_upgrade_begun: false,
             obstacle: None,
             has_allowed_urls: false,
-            kept: None,
+            saved_zk_config: None,
         };
         let output = broker.found.machine.run(&broker.script().then(shell_command!("read_service"))).await?;
         let kept = output.bytes("kept").map(Properties::from_latin1).transpose()?;
-        broker.kept = kept.map(|written| BrokerConfig::with_files(written, &broker.found.referenced));
+        broker.saved_zk_config = kept.map(|written| BrokerConfig::with_files(written, &broker.found.referenced));
         broker.is_upgrade_begun = output.has("upgrade-begun");
         let command_line = broker.found.process.as_ref().map_or("", |it| &it.command_line);
         broker.has_allowed_urls =
@@ -101,7 +101,7 @@ impl<'a> BrokerHost<'a> {
         Self { needs_agent, ..self }
     }
 
-    /// What has its service start the new release; empty without systemd. The agent's folder has a start script too.
+    /// The systemd drop-in that makes its service start the new release; empty without systemd. The agent's folder has a start script too.
     pub(super) fn derive_drop_in(&self, with_agent: bool) -> String {
         let agent = self.file.brokers.agent_of(self.id).filter(|_| with_agent);
         make_drop_in(&self.unit, agent.as_ref().unwrap_or(&self.file.brokers.release)).unwrap_or_default()
@@ -130,7 +130,7 @@ impl<'a> BrokerHost<'a> {
     }
 
     /// The machine and the path of its file.
-    pub(crate) fn place(&self) -> String {
+    pub(crate) fn config_location(&self) -> String {
         format!("{}:{}", self.host(), self.found.config_path)
     }
 
@@ -185,12 +185,12 @@ impl<'a> BrokerHost<'a> {
         let agent = self.file.brokers.agent_of(self.id).filter(|_| self.needs_agent);
         let option = agent.map(|folder| format!("-javaagent:{folder}/{JAR}")).unwrap_or_default();
         self.script()
-            .with("stop", stop.map_or_else(|| format!("systemctl stop {service}"), |it| values.insert(it)))
+            .with("stop", stop.map_or_else(|| format!("systemctl stop {service}"), |it| values.substitute(it)))
             .with(
                 "start",
                 start.map_or_else(
                     || format!("systemctl reset-failed {service}; systemctl start {service}"),
-                    |it| values.insert(it).replace("{agent}", &option),
+                    |it| values.substitute(it).replace("{agent}", &option),
                 ),
             )
     }
@@ -224,11 +224,13 @@ impl<'a> BrokerHost<'a> {
         };
         let variables = new.map(list_variables).unwrap_or_default();
         // Other names can't be exported by a shell.
-        let (variables, odd): (Vec<_>, Vec<_>) = variables.into_iter().partition(|name| is_plain(name, "_"));
+        let (variables, odd): (Vec<_>, Vec<_>) = variables.into_iter().partition(|name| is_shell_safe(name, "_"));
         if let Some(new) = new {
             script =
                 variables.iter().fold(script, |script, name| script.then(shell_command!("pass_variable {}", name)));
-            script = script.then(ask_kafka(&self.config().without_new_secrets(new))).then(load_classes(&classes));
+            script = script
+                .then(validate_config_command(&self.config().without_new_secrets(new)))
+                .then(load_classes(&classes));
         }
         if self.needs_agent {
             script = script.then(build_agent());
@@ -274,7 +276,7 @@ impl<'a> BrokerHost<'a> {
             logs.iter().enumerate().filter(|(number, _)| !is_converted && is_leftover(format!("records-{number}")));
         let troubles = leftover
             .map(|(_, log)| describe_leftover_log(log, is_migrating))
-            .chain(BrokerDisks::of(&listed).to_prepare());
+            .chain(BrokerDisks::of(&listed).list_unformatted_dirs());
         facts.faults.extend(troubles.map(|(cause, remedy)| MachineFault::LogDirectory { cause, remedy }));
         facts.faults.extend(self.find_other_owner(&listed));
         (facts, listed)
@@ -309,7 +311,7 @@ impl<'a> BrokerHost<'a> {
         BrokerCounters::of(&self.found.machine.run(&script).await.map_err(MissingFact::new)?)
     }
 
-    /// The command line stays as it is.
+    /// Finds conflicts between the new file and the unchanged command line.
     fn check_command_line(&self, new: &Properties, is_4: bool) -> Vec<MachineFault> {
         let Some(process) = &self.found.process else { return Vec::new() };
         let overridden = process.overrides.iter().filter(|(key, value)| new.get(key) != Some(value.as_str()));
@@ -322,7 +324,7 @@ impl<'a> BrokerHost<'a> {
         keys.map(|key| MachineFault::Overridden(key.to_owned())).chain(option).collect()
     }
 
-    /// A file without an id shows nothing of whose it is.
+    /// Checks who owns the log directories, because the config file may have no broker id.
     fn find_other_owner(&self, dirs: &[BrokerDir]) -> Option<MachineFault> {
         let owners: Vec<_> = dirs.iter().filter_map(|dir| Some(&dir.properties.as_ref()?.1)).collect();
         let is_own =
@@ -374,7 +376,7 @@ impl<'a> BrokerHost<'a> {
                     .why(output.text("journal"))
                     .next(format!(
                         "fix that, in {} if it is about a setting, then run the same command again",
-                        self.place()
+                        self.config_location()
                     ))
                     .next("or go back with `zk2kraft rollback`"))
             }
@@ -455,7 +457,7 @@ mod on_files {
             .with("release", folder.path())
             .with("pid", broker.id().unwrap().to_string())
             .then(shell_command!("service= user=$(id -un); find_java; pass_variable RACK; pass_variable OTHER"))
-            .then(ask_kafka(&Properties::new()));
+            .then(validate_config_command(&Properties::new()));
         let output = RemoteMachine::new("env", "b1").unwrap().run(&script).await.unwrap();
         assert_eq!(output.text("kafka"), format!("{}|/plugins/*", variables[0].1));
         assert!(output.has("unset-OTHER") && !output.has("unset-RACK"));

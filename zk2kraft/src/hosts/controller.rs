@@ -19,7 +19,7 @@ use sha2::{Digest as _, Sha256};
 use store_kraft::log::FoundQuorumState;
 use tokio::time::timeout;
 
-use super::inspection::{add_report, ask_kafka, describe_failure, load_classes, try_ports};
+use super::inspection::{add_report, describe_failure, load_classes, try_ports, validate_config_command};
 use super::plugin_trial::{PluginTrial, find_broken_plugin};
 use super::units::{controller_unit, kafka_service, kafka_unit};
 use crate::fleet::ControllerTarget;
@@ -38,7 +38,7 @@ fn checksum(bytes: &[u8]) -> String {
     Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// The file of the program that runs.
+/// The executable of this process.
 pub(crate) struct OwnProgram {
     path: PathBuf,
     checksum: String,
@@ -70,7 +70,7 @@ pub(crate) enum DataDirState {
     /// Kafka's was started on it, and has not known a leader since.
     KafkaStarted,
     /// Kafka's controllers have taken over.
-    Kafkas,
+    KafkaInCharge,
 }
 
 impl DataDirState {
@@ -91,14 +91,14 @@ impl DataDirState {
             (false, true, false) => Self::HandedOver,
             (false, _, true) if !output.has("kafka-runs") => Self::KafkaStopped,
             (false, true, true) if has_led() != Some(true) => Self::KafkaStarted,
-            (false, _, true) => Self::Kafkas,
+            (false, _, true) => Self::KafkaInCharge,
             (false, false, false) => Self::Absent,
         }
     }
 
     /// Whether our controller has left it to Kafka's.
-    pub(crate) fn is_given(self) -> bool {
-        matches!(self, Self::HandedOver | Self::KafkaStopped | Self::KafkaStarted | Self::Kafkas)
+    pub(crate) fn is_handed_over(self) -> bool {
+        matches!(self, Self::HandedOver | Self::KafkaStopped | Self::KafkaStarted | Self::KafkaInCharge)
     }
 }
 
@@ -109,7 +109,7 @@ pub(crate) struct ControllerState {
     pub(crate) has_program: bool,
     /// Whether the files of our controller are still set aside in the data directory.
     pub(crate) has_files_set_aside: bool,
-    /// Whether systemd has given up on our controller, or starts it in vain.
+    /// Whether systemd has given up on our controller, or keeps restarting it without success.
     pub(crate) has_failed: bool,
     /// The answer of our controller, if it runs.
     pub(crate) status: Option<Box<StatusReport>>,
@@ -145,7 +145,7 @@ impl<'a> ControllerHost<'a> {
         let (service, kafka_service) = (controller_unit(file, *id).0, kafka_service(*id));
         let (own_file, kafka_file) = (file.controllers.own_file(*id), file.controllers.kafka_file(*id));
         let command = |own: &Option<String>, config, usual: String| {
-            own.as_ref().map_or(usual, |it| CommandPlaceholders { file, id: *id, config }.insert(it))
+            own.as_ref().map_or(usual, |it| CommandPlaceholders { file, id: *id, config }.substitute(it))
         };
         let start = |service| format!("systemctl daemon-reload && systemctl enable --now {service}");
         let stop = format!("[ ! -f {UNITS}/{service} ] || systemctl disable --now {service}");
@@ -176,7 +176,7 @@ impl<'a> ControllerHost<'a> {
         if let Some(meta) = output.bytes("meta").map(Properties::from_latin1).transpose()? {
             let cluster = meta.get("cluster.id").unwrap_or_default();
             if cluster != self.file.cluster {
-                return Err(self.file.refuse_cluster(cluster, &data_dir));
+                return Err(self.file.wrong_cluster_failure(cluster, &data_dir));
             }
             if meta.get("node.id") != Some(self.id.to_string().as_str()) {
                 return Err(Failure::failed(format!(
@@ -224,8 +224,8 @@ impl<'a> ControllerHost<'a> {
             .collect())
     }
 
-    /// Copies the program beside its place, and returns that path. It is checked by the command that is returned too.
-    async fn bring_program(&self, program: &OwnProgram) -> Result<(String, ShellCommand), Failure> {
+    /// Uploads the program to a temporary path. Returns that path, and a command that verifies the copy.
+    async fn upload_program(&self, program: &OwnProgram) -> Result<(String, ShellCommand), Failure> {
         let copy = format!("{}.{}.part", self.file.controllers.program, self.id);
         self.call(shell_command!("make_folder \"$(dirname \"$program\")\"")).await?;
         self.machine.upload(&program.path, &copy).await?;
@@ -245,7 +245,7 @@ impl<'a> ControllerHost<'a> {
     ) -> Result<(), Failure> {
         let mut script = self.script().then(shell_command!("prepare_machine"));
         if outdated.contains(&self.file.controllers.program) {
-            let (copy, check) = self.bring_program(program).await?;
+            let (copy, check) = self.upload_program(program).await?;
             script = script.then(check).then(shell_command!("sync {0} && mv {0} \"$program\"", copy));
         }
         for (path, bytes) in self.with_unit(files).into_iter().filter(|(path, _)| outdated.contains(path)) {
@@ -277,7 +277,7 @@ impl<'a> ControllerHost<'a> {
     /// The program does not run there, or can't have a port.
     pub(crate) async fn listen(&self, program: &OwnProgram) -> Result<(), Failure> {
         let addresses = self.file.list_listeners().map(|(name, _)| self.file.bound_address(name, self.id));
-        let (copy, check) = self.bring_program(program).await?;
+        let (copy, check) = self.upload_program(program).await?;
         let script = self.script().then(check).then(shell_command!("listen {}{}", copy, as_arguments(addresses)));
         let output = self.machine.run(&script).await?;
         match output.has("listening") {
@@ -292,15 +292,17 @@ impl<'a> ControllerHost<'a> {
         self.call(shell_command!("stop_all_listeners")).await.map(drop)
     }
 
-    /// Looks for whatever would keep the two controllers from running, or from reaching these addresses. `kafkas` is the file of Kafka's.
-    pub(crate) async fn inspect(&self, kafkas: Option<&Properties>, addresses: &[String]) -> MachineFacts {
+    /// Looks for whatever would keep the two controllers from running, or from reaching these addresses. `kafka_properties` is the file of Kafka's controller.
+    pub(crate) async fn inspect(&self, kafka_properties: Option<&Properties>, addresses: &[String]) -> MachineFacts {
         let mut facts = MachineFacts::new(self.host(), None);
         let script = self
             .script()
             .then(shell_command!("inspect_services; inspect_machine \"$data\""))
             .then(try_ports(addresses));
-        let classes = kafkas.map(list_plugins).unwrap_or_default();
-        let script = kafkas.iter().fold(script, |script, it| script.then(ask_kafka(it)).then(load_classes(&classes)));
+        let classes = kafka_properties.map(list_plugins).unwrap_or_default();
+        let script = kafka_properties
+            .iter()
+            .fold(script, |script, it| script.then(validate_config_command(it)).then(load_classes(&classes)));
         let began = SystemTime::now();
         match self.machine.run(&script).await {
             Ok(output) => {
@@ -308,7 +310,7 @@ impl<'a> ControllerHost<'a> {
                 facts.faults.extend(output.has("no-systemd").then_some(MachineFault::NoSystemd));
                 let is_missing =
                     |it: &MachineFault| matches!(it, MachineFault::MissingClass(..) | MachineFault::NoRelease);
-                if let Some(kafkas) = kafkas.filter(|_| !facts.faults.iter().any(is_missing)) {
+                if let Some(kafkas) = kafka_properties.filter(|_| !facts.faults.iter().any(is_missing)) {
                     facts.faults.extend(self.try_plugins(kafkas).await);
                 }
                 facts
@@ -318,8 +320,8 @@ impl<'a> ControllerHost<'a> {
     }
 
     /// Runs Kafka's controller alone for a moment, if its file has an authorizer or a principal builder that is not Kafka's own.
-    async fn try_plugins(&self, kafkas: &Properties) -> Option<MachineFault> {
-        let trial = PluginTrial::of(kafkas)?;
+    async fn try_plugins(&self, kafka_properties: &Properties) -> Option<MachineFault> {
+        let trial = PluginTrial::of(kafka_properties)?;
         let fault = self.run_trial(&trial).await.map_or_else(Some, |output| trial.assess_trial(&output));
         let Some(strangers) = trial.without_super_users().filter(|_| fault.is_none()) else { return fault };
         // This time the authorizer may refuse.
@@ -505,7 +507,7 @@ mod on_files {
 
     #[tokio::test]
     async fn a_directory_is_kafkas_only_on_evidence_and_is_then_never_removed() {
-        use DataDirState::{Absent, HandedOver, KafkaStarted, KafkaStopped, Kafkas, Ours, RolledBack};
+        use DataDirState::{Absent, HandedOver, KafkaInCharge, KafkaStarted, KafkaStopped, Ours, RolledBack};
         let (raft, aside, kafkas) =
             (("3000/raft/x", ""), ("3000/before-hand-over/raft/x", ""), ("etc/controller-3000.properties", ""));
         let led = ("3000/__cluster_metadata-0/quorum-state", LED);
@@ -522,8 +524,8 @@ mod on_files {
             (&[raft, ("3000/rollback.json", seal)], RolledBack),
             (&[aside, led], HandedOver),
             (&[aside, kafkas, led, given_in(since)], KafkaStarted),
-            (&[aside, kafkas, led, given_in(before)], Kafkas),
-            (&[kafkas, led], Kafkas),
+            (&[aside, kafkas, led, given_in(before)], KafkaInCharge),
+            (&[kafkas, led], KafkaInCharge),
             (&[kafkas, led], KafkaStopped),
             (&[aside, kafkas, led, given_in(before)], KafkaStopped),
         ] {
@@ -539,8 +541,8 @@ mod on_files {
             process.args(["-c", "read line", program, &config]);
             let _process = process.stdin(std::process::Stdio::piped()).kill_on_drop(true).spawn().unwrap();
             assert_eq!(host.read_state().await.unwrap().data_dir, expected, "{files:?}");
-            assert_eq!(host.remove_everything(&[]).await.is_err(), expected.is_given(), "{files:?}");
-            assert_eq!(root.path().join("3000").exists(), expected.is_given(), "{files:?}");
+            assert_eq!(host.remove_everything(&[]).await.is_err(), expected.is_handed_over(), "{files:?}");
+            assert_eq!(root.path().join("3000").exists(), expected.is_handed_over(), "{files:?}");
         }
     }
 

@@ -14,12 +14,12 @@ use crate::machine::{ScriptOutput, encode, read_release};
 use crate::restart::parse_storage_tool_output;
 use crate::wording::FailureText as _;
 
-/// Has the release read a configuration, as `$user`.
-pub(super) fn ask_kafka(config: &Properties) -> ShellCommand {
+/// The command that makes the Kafka release validate a configuration, as `$user`.
+pub(super) fn validate_config_command(config: &Properties) -> ShellCommand {
     shell_command!("run_kafka_tool \"$user\" kafka-storage.sh {} 'info --config'", encode(config.text()))
 }
 
-/// Has it load each of these classes, likewise.
+/// The command that makes Java load each of these classes, as `$user`.
 pub(super) fn load_classes(classes: &BTreeSet<PluginClass>) -> ShellCommand {
     let load = |(number, it): (usize, &PluginClass)| {
         shell_command!("; load_class class-{} \"$user\" {} {}", number, it.class_path, it.name)
@@ -28,9 +28,10 @@ pub(super) fn load_classes(classes: &BTreeSet<PluginClass>) -> ShellCommand {
 }
 
 /// Why Java could not load a class, by its output. A plug-in has no `main`, which Java notices only once it has loaded it.
-fn find_load_error(said: &str) -> Option<String> {
-    let last = said.lines().rfind(|it| !it.starts_with("Picked up")).unwrap_or("Java did not answer within a minute");
-    (last != "loaded" && !said.contains("Main method"))
+fn find_load_error(java_output: &str) -> Option<String> {
+    let last =
+        java_output.lines().rfind(|it| !it.starts_with("Picked up")).unwrap_or("Java did not answer within a minute");
+    (last != "loaded" && !java_output.contains("Main method"))
         .then(|| last.trim().trim_start_matches("Caused by: ").to_owned())
 }
 
@@ -46,7 +47,7 @@ fn find_skew(clock: u64, began: SystemTime, ended: SystemTime) -> u64 {
     began.saturating_sub(clock).max(clock.saturating_sub(ended))
 }
 
-/// Adds what a script has reported that began at this time, and had these classes loaded.
+/// Adds the output of a script that started at `began` and tried to load `classes`.
 pub(super) fn add_report(
     facts: &mut MachineFacts,
     output: &ScriptOutput,

@@ -9,7 +9,7 @@ pub(crate) fn controller_unit(file: &MigrationFile, id: NodeId) -> (String, Stri
     let values = CommandPlaceholders { file, id, config: &file.controllers.own_file(id) };
     (
         format!("zk2kraft-{id}.service"),
-        values.insert(include_str!("zk2kraft.service")).replace("{data}", &file.controllers.data_dir(id)),
+        values.substitute(include_str!("zk2kraft.service")).replace("{data}", &file.controllers.data_dir(id)),
     )
 }
 
@@ -22,6 +22,6 @@ pub(super) fn kafka_service(id: NodeId) -> String {
 pub(super) fn kafka_unit(file: &MigrationFile, id: NodeId, partitions: u64) -> String {
     let values = CommandPlaceholders { file, id, config: &file.controllers.kafka_file(id) };
     values
-        .insert(include_str!("kafka-controller.service"))
+        .substitute(include_str!("kafka-controller.service"))
         .replace("{heap}", &(1024 + partitions * 12 / 1024).to_string())
 }

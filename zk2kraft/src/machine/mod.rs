@@ -16,13 +16,13 @@ use tokio::time::timeout;
 pub(crate) use self::script::{ScriptOutput, ShellScript, encode, read_release};
 
 /// A login with ssh can be slow, and so can the start of Java.
-const DONE_WITHIN: Duration = Duration::from_secs(120);
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How many machines are asked at the same time.
-pub(crate) const AT_ONCE: usize = 8;
+pub(crate) const PARALLEL_MACHINES_MAX: usize = 8;
 
-/// Whether a name arrives as it is behind `ssh`, which has a second shell split the command, and can't be taken for an option.
-pub(crate) fn is_plain(text: &str, allowed: &str) -> bool {
+/// Whether a name passes unchanged through `ssh`, which has a second shell split the command, and can't be taken for an option.
+pub(crate) fn is_shell_safe(text: &str, allowed: &str) -> bool {
     !text.is_empty()
         && !text.starts_with('-')
         && text.chars().all(|it| it.is_ascii_alphanumeric() || allowed.contains(it))
@@ -48,7 +48,7 @@ impl RemoteMachine {
     /// # Errors
     /// A shell would not take `host` as one word.
     pub(crate) fn new(reach: &str, host: &str) -> Result<Self, Failure> {
-        if !is_plain(host, "._-@:") {
+        if !is_shell_safe(host, "._-@:") {
             return Err(Failure::usage(format!("{host:?} is not the name of a machine")).next("correct it"));
         }
         Ok(Self { host: host.to_owned(), reach: reach.replace("{host}", host) })
@@ -59,8 +59,8 @@ impl RemoteMachine {
     /// # Errors
     /// The machine can't be reached, or the script fails or takes longer than two minutes.
     pub(crate) async fn run(&self, script: &ShellScript) -> Result<ScriptOutput, Failure> {
-        let late = |_| self.unreachable(format!("it did not finish within {} s", DONE_WITHIN.as_secs()));
-        timeout(DONE_WITHIN, self.feed(script, true)).await.map_err(late)?
+        let late = |_| self.unreachable(format!("it did not finish within {} s", SCRIPT_TIMEOUT.as_secs()));
+        timeout(SCRIPT_TIMEOUT, self.pipe_to_shell(script, true)).await.map_err(late)?
     }
 
     /// Runs a script that goes on even if this process ends, because half of it would leave a server down.
@@ -68,10 +68,10 @@ impl RemoteMachine {
     /// # Errors
     /// The machine can't be reached, or the script fails.
     pub(crate) async fn run_to_end(&self, script: &ShellScript) -> Result<ScriptOutput, Failure> {
-        self.feed(script, false).await
+        self.pipe_to_shell(script, false).await
     }
 
-    async fn feed(&self, script: &ShellScript, may_be_stopped: bool) -> Result<ScriptOutput, Failure> {
+    async fn pipe_to_shell(&self, script: &ShellScript, may_be_stopped: bool) -> Result<ScriptOutput, Failure> {
         let running = async {
             let mut shell = detached_shell(&format!("{} sh", self.reach));
             shell.kill_on_drop(may_be_stopped).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -87,7 +87,7 @@ impl RemoteMachine {
             Some(parsed) if output.status.success() => Ok(parsed),
             Some(parsed) => {
                 let failure =
-                    Failure::failed(format!("a command on {} has failed", self.host)).whys(complaints(&output));
+                    Failure::failed(format!("a command on {} has failed", self.host)).whys(error_lines(&output));
                 Err(match parsed.text("user").as_str() {
                     "root" => failure,
                     user => failure.next(format!(
@@ -95,7 +95,7 @@ impl RemoteMachine {
                     )),
                 })
             }
-            None => Err(self.unreachable(complaints(&output).join(" "))),
+            None => Err(self.unreachable(error_lines(&output).join(" "))),
         }
     }
 
@@ -112,7 +112,7 @@ impl RemoteMachine {
             Ok(())
         } else {
             Err(failed()
-                .whys(complaints(&output))
+                .whys(error_lines(&output))
                 .next("check the free space there, and that `reach` runs commands as root"))
         }
     }
@@ -126,7 +126,7 @@ impl RemoteMachine {
 }
 
 /// What a command has written to stderr, or else how it has ended.
-fn complaints(output: &Output) -> Vec<String> {
+fn error_lines(output: &Output) -> Vec<String> {
     let said = String::from_utf8_lossy(&output.stderr);
     match said.trim() {
         "" => vec![format!("it ended with {}", output.status)],

@@ -25,7 +25,7 @@ impl ClusterMigration<'_> {
         Ok(())
     }
 
-    /// Restarts the brokers that are meant. Returns whether none remains. Unless the operator has named brokers, or said yes to
+    /// Restarts the selected brokers. Returns whether none remains. Unless the operator has named brokers, or said yes to
     /// everything, the first one is a canary: this run ends after it, and the next one asks before it goes on.
     pub(super) async fn restart_brokers(&self, mut order: RollOrder) -> Result<bool, Failure> {
         let is_limited = !order.question.among.is_empty();
@@ -33,11 +33,11 @@ impl ClusterMigration<'_> {
             let report = self.interrupt.run_unless_requested(self.roll(order.clone()).read_progress()).await?;
             let canary = inspect_canary(&self.setup.file, &report).await;
             if report.in_kraft_mode.is_empty() {
-                (order.is_only_one, order.question.at_once) = (true, 1);
+                (order.stops_after_first_broker, order.question.at_once) = (true, 1);
             } else if !canary.is_empty() {
                 let question = format!("Type yes to restart {}:", counted(report.remaining.len(), "more broker"));
                 self.interrupt
-                    .run_unless_requested(self.ask(&canary, &question, "no other broker was restarted"))
+                    .run_unless_requested(self.show_and_confirm(&canary, &question, "no other broker was restarted"))
                     .await?;
             }
         }
@@ -52,7 +52,7 @@ impl ClusterMigration<'_> {
 
     /// What the first broker in KRaft mode shows of its clients; nothing at any other time.
     pub(crate) async fn describe_canary(&self, survey: &MachineSurvey) -> Vec<String> {
-        match self.ask_for_roll(survey).await {
+        match self.fetch_roll_report(survey).await {
             Some(report) => inspect_canary(&self.setup.file, &report).await,
             None => Vec::new(),
         }

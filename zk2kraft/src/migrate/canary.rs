@@ -32,7 +32,7 @@ fn describe((id, own): (i32, &CountersResult), (other_id, other): (i32, &Counter
             )];
         }
     };
-    let beside = |count: &dyn Fn(&BrokerCounters) -> Option<u64>| {
+    let compare_with_old_broker = |count: &dyn Fn(&BrokerCounters) -> Option<u64>| {
         let known = other.as_ref().ok().and_then(|it| Some((count(it)?, format_duration(it.requests.uptime))));
         known.map(|(count, time)| format!(" (broker {other_id}, on ZooKeeper: {count} in {time})")).unwrap_or_default()
     };
@@ -46,13 +46,13 @@ fn describe((id, own): (i32, &CountersResult), (other_id, other): (i32, &Counter
     if own.led_partitions == 0 {
         lines.push("  few clients use it until it gets its partitions back, by default within five minutes".to_owned());
     }
-    // Errors that the old broker does not have say most.
+    // Errors that the old broker does not have come first, because they matter most.
     let mut errors: Vec<_> = own.errors.iter().collect();
     errors.sort_by_key(|(kind, count)| {
         (other.as_ref().is_ok_and(|it| it.errors.contains_key(*kind)), u64::MAX - **count)
     });
     for (kind @ (request, error), count) in errors.iter().take(ERRORS_MAX) {
-        let there = beside(&|it| Some(it.errors.get(*kind).copied().unwrap_or(0)));
+        let there = compare_with_old_broker(&|it| Some(it.errors.get(*kind).copied().unwrap_or(0)));
         lines.push(format!("  {request} has failed with {error}: {count}{there}"));
     }
     match errors.len() {
@@ -63,7 +63,7 @@ fn describe((id, own): (i32, &CountersResult), (other_id, other): (i32, &Counter
     lines.push(match own.failed_logins {
         Some(count) => format!(
             "  failed logins: {count}{}; our own probes of its listeners may be among them",
-            beside(&|it| it.failed_logins)
+            compare_with_old_broker(&|it| it.failed_logins)
         ),
         None => "  failed logins are not known, because it has no JmxReporter".to_owned(),
     });

@@ -8,7 +8,7 @@ use futures::future::{join_all, try_join_all};
 use tokio::time::{Instant, sleep};
 
 use super::survey::{MachineSurvey, MigrationStage, SurveyedMachine};
-use super::{ClusterMigration, LOOK_EVERY};
+use super::{ClusterMigration, POLL_INTERVAL};
 use crate::export::check_no_migration;
 use crate::hosts::{ControllerHost, DataDirState, OwnProgram};
 use crate::roll::WaitTracker;
@@ -55,7 +55,7 @@ impl ClusterMigration<'_> {
                 .iter()
                 .map(|((host, _), paths)| format!("{} has another {}", host.host(), paths.join(", ")))
                 .collect();
-            self.ask(
+            self.show_and_confirm(
                 &lines,
                 "Type yes to replace these files, and to restart the controllers one by one:",
                 "no file was replaced",
@@ -88,16 +88,18 @@ impl ClusterMigration<'_> {
             let has_log = |machine: &SurveyedMachine| machine.data_dir() == Some(DataDirState::Ours);
             let do_all_run =
                 |survey: &MachineSurvey| survey.machines.iter().all(|it| !has_log(it) || it.status().is_some());
-            return self.start_until(has_log, |it| do_all_run(it) && it.leader().is_some() || it.is_any_given()).await;
+            return self
+                .start_until(has_log, |it| do_all_run(it) && it.leader().is_some() || it.is_any_handed_over())
+                .await;
         }
         let can_start = |machine: &SurveyedMachine| machine.data_dir().is_some();
-        self.start_until(can_start, |survey| survey.is_quorum_complete() || survey.is_any_given()).await
+        self.start_until(can_start, |survey| survey.is_quorum_complete() || survey.is_any_handed_over()).await
     }
 
-    /// Starts the controllers that are meant and don't run, again and again, because one that learns of a rollback stops.
+    /// Repeatedly starts the selected controllers that are not running, because one that learns of a rollback stops.
     pub(super) async fn start_until(
         &self,
-        is_meant: impl Fn(&SurveyedMachine) -> bool,
+        should_start: impl Fn(&SurveyedMachine) -> bool,
         is_enough: impl Fn(&MachineSurvey) -> bool,
     ) -> Result<MachineSurvey, Failure> {
         let (deadline, mut has_tried) = (Instant::now() + STARTED_WITHIN, false);
@@ -108,7 +110,7 @@ impl ClusterMigration<'_> {
                 return Ok(survey);
             }
             let stopped =
-                || self.hosts.iter().zip(&survey.machines).filter(|(_, it)| is_meant(it) && it.status().is_none());
+                || self.hosts.iter().zip(&survey.machines).filter(|(_, it)| should_start(it) && it.status().is_none());
             let have_all_failed =
                 stopped().count() > 0 && stopped().all(|(_, it)| it.state.as_ref().is_ok_and(|it| it.has_failed));
             if has_tried && have_all_failed || Instant::now() > deadline {
@@ -118,11 +120,14 @@ impl ClusterMigration<'_> {
             try_join_all(due.map(|(host, _)| host.start())).await?;
             has_tried = true;
             let quorum = survey.newest_status().and_then(|it| it.quorum.as_ref());
-            let silent = quorum.map_or_else(|| vec!["no controller answers yet".to_owned()], |it| it.out_of_step());
-            if let Some(told) = waits.go_on(&silent, Duration::MAX, Instant::now())?.filter(|it| !it.is_empty()) {
+            let silent =
+                quorum.map_or_else(|| vec!["no controller answers yet".to_owned()], |it| it.describe_silent_members());
+            if let Some(told) =
+                waits.report_or_time_out(&silent, Duration::MAX, Instant::now())?.filter(|it| !it.is_empty())
+            {
                 self.shell.print_with_time(format_args!("waiting: {told}"));
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }
@@ -134,7 +139,8 @@ async fn explain_standstill<'a>(
     let explain = async |host: &ControllerHost<'_>| {
         format!("controller {} on {} does not run\n{}", host.id, host.host(), host.read_journal().await)
     };
-    let silent = survey.newest_status().and_then(|it| it.quorum.as_ref()).map(|quorum| quorum.out_of_step());
+    let silent =
+        survey.newest_status().and_then(|it| it.quorum.as_ref()).map(|quorum| quorum.describe_silent_members());
     let stopped = join_all(stopped.map(explain)).await;
     let failure = Failure::failed("the controllers are not ready")
         .whys(silent.filter(|_| stopped.is_empty()).unwrap_or_default())

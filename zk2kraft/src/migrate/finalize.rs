@@ -21,7 +21,7 @@ pub(crate) fn describe_finalization(checked: &FinalizeChecks) -> Vec<String> {
 }
 
 impl ClusterMigration<'_> {
-    /// The way back must not be given up while the way forward is closed, so Kafka reads its file on each machine first.
+    /// Rollback must stay possible until the hand-over is known to work, so Kafka reads its file on each machine first.
     pub(super) async fn check_finalization(&self) -> Result<Vec<String>, Failure> {
         self.find_release().await?;
         try_join_all(self.hosts.iter().map(ControllerHost::check_kafka)).await?;
@@ -38,7 +38,7 @@ impl ClusterMigration<'_> {
 
     pub(super) async fn finalize(&self) -> Result<(), Failure> {
         let lines = self.check_finalization().await?;
-        self.ask(
+        self.show_and_confirm(
             &lines,
             "Type yes to finalize it; any other answer leaves the cluster as it is:",
             "nothing was finalized",

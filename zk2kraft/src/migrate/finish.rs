@@ -12,14 +12,14 @@ use metadata_core::shell_command;
 use tokio::time::{Instant, sleep};
 
 use super::survey::{MachineSurvey, MigrationStage};
-use super::{ClusterMigration, LOOK_EVERY};
+use super::{ClusterMigration, POLL_INTERVAL};
 use crate::hosts::{BrokerHost, ControllerHost};
-use crate::machine::AT_ONCE;
+use crate::machine::PARALLEL_MACHINES_MAX;
 use crate::setup::FILE_NAME;
 use crate::wording::counted;
 
 /// Kafka's controllers tell their leader which versions they support some seconds after their start, and it refuses until then.
-const VOTERS_KNOWN_WITHIN: Duration = Duration::from_secs(45);
+const FEATURE_UPGRADE_TIMEOUT: Duration = Duration::from_secs(45);
 
 const REPORT: &str = "report.html";
 
@@ -92,7 +92,7 @@ impl ClusterMigration<'_> {
             })
         };
         let cleanups: Vec<_> =
-            stream::iter(file.brokers.hosts.keys().map(tidy_up)).buffered(AT_ONCE).try_collect().await?;
+            stream::iter(file.brokers.hosts.keys().map(tidy_up)).buffered(PARALLEL_MACHINES_MAX).try_collect().await?;
         let agents = cleanups.iter().filter(|it| it.removed_agent).count();
         if agents > 0 {
             let brokers = counted(agents, "broker");
@@ -119,7 +119,7 @@ impl ClusterMigration<'_> {
             .map_err(|error| failed(error.to_string()))?;
         let client = client.with("security.protocol", protocol);
         let flag = if release.is_4() { "--release-version" } else { "--metadata" };
-        let (deadline, mut refusal) = (Instant::now() + VOTERS_KNOWN_WITHIN, None);
+        let (deadline, mut refusal) = (Instant::now() + FEATURE_UPGRADE_TIMEOUT, None);
         loop {
             let (_, described) = host.run_features_tool(&client, shell_command!("describe")).await?;
             if find_metadata_version(&described).is_some_and(|it| it.starts_with(&format!("{release}-"))) {
@@ -132,7 +132,7 @@ impl ClusterMigration<'_> {
                 host.run_features_tool(&client, shell_command!("upgrade {} {}", flag, release.to_string())).await?;
             refusal = Some(said);
             if !is_raised {
-                sleep(LOOK_EVERY).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
     }

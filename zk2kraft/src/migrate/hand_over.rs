@@ -13,17 +13,17 @@ use metadata_core::shell_command;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::survey::MachineSurvey;
-use super::{ClusterMigration, LOOK_EVERY};
+use super::{ClusterMigration, POLL_INTERVAL};
 use crate::hosts::{ControllerHost, ControllerState, DataDirState, OwnProgram};
 
 /// The controllers may wait 70 s for Prometheus before they hand over.
-const LEFT_WITHIN: Duration = Duration::from_secs(150);
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// How long a controller that was left behind has to learn of the hand-over from the others.
-const FOLLOWED_WITHIN: Duration = Duration::from_secs(20);
+const STRAGGLER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How long Kafka's controllers may take to read the log, and to elect a leader.
-const LED_WITHIN_SECONDS: &str = "300";
+const KAFKA_LEADER_TIMEOUT_SECONDS: &str = "300";
 
 fn is_ours(state: &ControllerState) -> bool {
     state.data_dir == DataDirState::Ours
@@ -55,7 +55,7 @@ impl ClusterMigration<'_> {
     /// The hand-over is refused, a machine can't be reached, or Kafka's controllers don't lead in time.
     pub(crate) async fn hand_over(&self) -> Result<(), Failure> {
         let mut survey = self.survey().await;
-        if !survey.is_any_given() {
+        if !survey.is_any_handed_over() {
             survey.require_all_machines()?;
             self.hand_log_over(&survey).await?;
             survey = self.survey().await;
@@ -75,7 +75,7 @@ impl ClusterMigration<'_> {
             let flags = shell_command!(
                 "--to {} --wait {} --broker-client-config {}",
                 release.to_string(),
-                LED_WITHIN_SECONDS,
+                KAFKA_LEADER_TIMEOUT_SECONDS,
                 host.own_file()
             );
             host.run_verb(shell_command!("step hand-over {}", flags))
@@ -101,7 +101,7 @@ impl ClusterMigration<'_> {
             self.hosts_where(&survey, |it| matches!(it.data_dir, DataDirState::Absent | DataDirState::RolledBack))
         {
             let lack = format!("{} has no log in {}", host.host(), self.setup.file.controllers.data_dir(host.id));
-            if survey.count(|it| it == DataDirState::Kafkas) * 2 <= self.hosts.len() {
+            if survey.count_data_dirs(|it| it == DataDirState::KafkaInCharge) * 2 <= self.hosts.len() {
                 return Err(Failure::blocked(lack)
                     .why("no majority of Kafka's controllers has a leader from which it could get one")
                     .next("if a disk is not mounted, mount it; then run the same command again"));
@@ -134,17 +134,17 @@ impl ClusterMigration<'_> {
         self.shell.print_with_time(format_args!(
             "handing over to Kafka {release}; new topics and elections wait until its controllers run"
         ));
-        let mut starts = pin!(join_all(hosts.iter().map(|host| host.start_kafka(LEFT_WITHIN))));
+        let mut starts = pin!(join_all(hosts.iter().map(|host| host.start_kafka(HAND_OVER_TIMEOUT))));
         let request = ControlRequest::HandOver { release, dry_run: false, despite_brokers: self.despite_brokers };
         let asking = async { self.controllers.find_leader().await?.ask::<HandOverReport>(&request).await };
         let silent = |_| Failure::failed("the active controller does not answer").next("run the same command again");
-        let mut asking = pin!(async { timeout(LEFT_WITHIN, asking).await.map_err(silent)? });
+        let mut asking = pin!(async { timeout(HAND_OVER_TIMEOUT, asking).await.map_err(silent)? });
         tokio::select! {
             biased;
             _ = &mut starts => asking.await.map(drop),
             answer = &mut asking => {
                 // Those that were left behind need not be waited for. A failure shows again when the next step starts them.
-                if timeout(FOLLOWED_WITHIN, starts).await.is_err() {
+                if timeout(STRAGGLER_TIMEOUT, starts).await.is_err() {
                     self.shell.print_with_time("not every machine has started Kafka's controller: looking at them again");
                 }
                 answer.map(drop)
@@ -154,14 +154,14 @@ impl ClusterMigration<'_> {
 
     /// The directories that were handed over come first, because one that was left behind may lack the end of the log.
     async fn start_kafka_everywhere(&self, survey: &MachineSurvey) -> Result<(), Failure> {
-        let given = self.hosts_where(survey, |it| it.data_dir.is_given());
+        let given = self.hosts_where(survey, |it| it.data_dir.is_handed_over());
         let started = join_all(given.into_iter().map(|host| host.start_kafka(Duration::ZERO))).await;
         let is_majority = 2 * started.len() > self.hosts.len();
         let follow = async |host: &ControllerHost<'_>| {
             if !is_majority {
                 // Together they finish the hand-over.
                 host.start().await?;
-                if host.start_kafka(LEFT_WITHIN).await? {
+                if host.start_kafka(HAND_OVER_TIMEOUT).await? {
                     return Ok(());
                 }
                 return Err(Failure::failed(format!("controller {} has not left its directory to Kafka", host.id))
@@ -169,13 +169,13 @@ impl ClusterMigration<'_> {
                     .next("fix that, then run the same command again: the cluster may have no controller until then"));
             }
             host.stop().await?;
-            let deadline = Instant::now() + LEFT_WITHIN;
+            let deadline = Instant::now() + HAND_OVER_TIMEOUT;
             // It is refused until Kafka's controllers, which may just have been launched, have a leader.
             while let Err(failure) = host.run_verb(shell_command!("step hand-over --left-behind")).await {
                 if failure.exit() != ExitStatus::Blocked || Instant::now() > deadline {
                     return Err(failure);
                 }
-                sleep(LOOK_EVERY).await;
+                sleep(POLL_INTERVAL).await;
             }
             host.start_kafka(Duration::ZERO).await.map(drop)
         };

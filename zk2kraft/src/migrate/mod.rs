@@ -2,7 +2,7 @@
 //!
 //! - `survey` is what the controllers' machines show, and the [`MigrationStage`] that follows from it; `screen` shows that;
 //! - `controllers`, `takeover`, `brokers`, `finalize`, `hand_over` and `finish` are the stages; `canary` is the look at the first
-//!   broker; `upgrade` is one more restart for old releases, in place of the agent; `way_back` is the rollback.
+//!   broker; `upgrade` is one more restart for old releases, in place of the agent; `rollback` undoes the migration.
 
 mod brokers;
 mod canary;
@@ -34,7 +34,7 @@ use crate::roll::RollOrder;
 use crate::setup::MigrationSetup;
 
 /// The pause between two looks at the machines.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How far to go.
 pub(crate) struct MigrateOrder {
@@ -59,7 +59,7 @@ pub(crate) struct ClusterMigration<'a> {
     despite_brokers: bool,
     /// The controllers whose log the operator has declared lost.
     lost_logs: Vec<NodeId>,
-    /// Whether the cluster is too large for a backup on the way; `None` until this run has checked it.
+    /// Whether the cluster is too large for an automatic backup before the takeover; `None` until this run has checked it.
     is_large: Cell<Option<bool>>,
     /// Whether this run has seen that the partitions have their leaders under Kafka's controllers.
     are_partitions_checked: Cell<bool>,
@@ -115,18 +115,18 @@ impl<'a> ClusterMigration<'a> {
 
     /// The screen of `status`.
     pub(crate) async fn describe(&self, survey: &MachineSurvey) -> Vec<String> {
-        screen::lines(&self.setup.file, survey, self.ask_for_roll(survey).await.as_ref())
+        screen::render_status_screen(&self.setup.file, survey, self.fetch_roll_report(survey).await.as_ref())
     }
 
     /// How far the restarts are, while that matters and a controller can say it.
-    async fn ask_for_roll(&self, survey: &MachineSurvey) -> Option<RollReport> {
+    async fn fetch_roll_report(&self, survey: &MachineSurvey) -> Option<RollReport> {
         survey
             .leader()
             .filter(|_| matches!(survey.stage(), Some(MigrationStage::Brokers | MigrationStage::Finalize)))?;
         self.controllers.find_leader().await.ok()?.ask(&ControlRequest::Roll(RollQuestion::default())).await.ok()
     }
 
-    /// Shows the screen, and returns what it is made of.
+    /// Prints the status screen, and returns the survey behind it.
     pub(crate) async fn show(&self) -> MachineSurvey {
         let survey = self.survey().await;
         self.shell.print_line("");
@@ -136,7 +136,7 @@ impl<'a> ClusterMigration<'a> {
     }
 
     /// Shows these lines, and asks.
-    async fn ask(&self, lines: &[String], question: &str, not_done: &'static str) -> Result<(), Failure> {
+    async fn show_and_confirm(&self, lines: &[String], question: &str, not_done: &'static str) -> Result<(), Failure> {
         lines.iter().for_each(|line| self.shell.print_line(line));
         if self.is_confirmed { Ok(()) } else { confirm(question, not_done, self.shell).await }
     }
@@ -152,13 +152,13 @@ impl<'a> ClusterMigration<'a> {
                 .next("leave out --trial"));
         }
         // Without this machine the others may still be a majority, and the cluster has no controller until they are started.
-        if survey.stage() != Some(MigrationStage::HandOver) || !survey.is_any_given() {
+        if survey.stage() != Some(MigrationStage::HandOver) || !survey.is_any_handed_over() {
             survey.require_all_machines()?;
         }
         if order.dry_run {
             return self.interrupt.run_unless_requested(self.check_next_stage(&survey, order)).await;
         }
-        if !survey.is_any_given() {
+        if !survey.is_any_handed_over() {
             survey = self.interrupt.run_unless_requested(self.bring_up(survey)).await?;
         }
         let Some(first) = survey.stage() else { return Ok(()) };
@@ -188,7 +188,7 @@ impl<'a> ClusterMigration<'a> {
         Ok(())
     }
 
-    /// Has the controllers run with their present files. Nothing is brought to a machine before the cluster has passed the checks.
+    /// Deploys and starts the controllers. Nothing is copied to a machine before the cluster has passed the checks.
     async fn bring_up(&self, mut survey: MachineSurvey) -> Result<MachineSurvey, Failure> {
         if !survey.has_log_of_ours() {
             self.check().await?;
@@ -200,7 +200,7 @@ impl<'a> ClusterMigration<'a> {
                 break;
             }
             self.shell.print_with_time("waiting for the end of a takeover or a trial that is under way");
-            tokio::time::sleep(10 * LOOK_EVERY).await;
+            tokio::time::sleep(10 * POLL_INTERVAL).await;
         }
         // The controllers stop if a takeover fails.
         self.start_controllers().await
@@ -217,7 +217,9 @@ impl<'a> ClusterMigration<'a> {
             Some(MigrationStage::Finalize) => {
                 self.check_finalization().await.map(|lines| lines.iter().for_each(|line| self.shell.print_line(line)))
             }
-            Some(MigrationStage::HandOver) if !survey.is_any_given() => self.check_hand_over(survey).await.map(drop),
+            Some(MigrationStage::HandOver) if !survey.is_any_handed_over() => {
+                self.check_hand_over(survey).await.map(drop)
+            }
             Some(MigrationStage::HandOver | MigrationStage::Finish) | None => Ok(()),
         }
     }

@@ -14,10 +14,10 @@ use metadata_core::shell_command;
 use tokio::time::{Instant, sleep};
 
 use super::survey::{MachineSurvey, MigrationStage, SurveyedMachine};
-use super::{ClusterMigration, LOOK_EVERY};
+use super::{ClusterMigration, POLL_INTERVAL};
 use crate::fleet::ControllerClient;
 use crate::hosts::{BrokerHost, DataDirState};
-use crate::machine::AT_ONCE;
+use crate::machine::PARALLEL_MACHINES_MAX;
 use crate::roll::WaitTracker;
 use crate::wording::{counted, describe_rollback};
 
@@ -47,7 +47,7 @@ enum BrokerRollback {
 }
 
 /// `None` if the broker is as it was.
-fn decide_return(
+fn decide_broker_rollback(
     id: i32,
     status: &StatusReport,
     has_old_file: bool,
@@ -72,7 +72,7 @@ fn find_obstacles(roll: &RollReport, returned: &BTreeSet<i32>, despite_partition
     let is_back = |id: &&i32| roll.remaining.contains(id) && !roll.away.contains(id);
     let awaited =
         returned.iter().filter(|id| !is_back(id)).map(|id| format!("broker {id} has not registered in ZooKeeper mode"));
-    // What only KRaft mode or the new release can't start with may be the very reason for going back.
+    // Whatever blocks a start only in KRaft mode or with the new release may be the very reason for going back.
     let unsettled = roll.waiting_for.iter().filter(|it| !despite_partitions && !roll.start_blockers.contains(it));
     awaited.chain(unsettled.cloned()).collect()
 }
@@ -82,17 +82,17 @@ impl ClusterMigration<'_> {
     ///
     /// # Errors
     /// The migration is finalized, no controller leads, a broker does not come back, or the controllers refuse to give the role back.
-    pub(crate) async fn go_back(&self, order: &RollbackRequest) -> Result<Vec<i32>, Failure> {
+    pub(crate) async fn roll_back(&self, order: &RollbackRequest) -> Result<Vec<i32>, Failure> {
         let mut survey = self.show().await;
-        if 2 * survey.count(|_| true) < self.hosts.len() {
+        if 2 * survey.count_data_dirs(|_| true) < self.hosts.len() {
             survey.require_all_machines()?;
         }
-        let is_rolled_back = |survey: &MachineSurvey| survey.count(|it| it == DataDirState::RolledBack) > 0;
+        let is_rolled_back = |survey: &MachineSurvey| survey.count_data_dirs(|it| it == DataDirState::RolledBack) > 0;
         // Until they run, it is not known what their logs have. ZooKeeper may have been restored from a backup.
         let is_unknown = |survey: &MachineSurvey| {
             survey.can_be_undone().is_none()
                 && !is_rolled_back(survey)
-                && 2 * survey.count(|it| it == DataDirState::Absent) < self.hosts.len()
+                && 2 * survey.count_data_dirs(|it| it == DataDirState::Absent) < self.hosts.len()
         };
         if is_unknown(&survey) && !order.dry_run {
             self.shell.print_with_time("starting the controllers");
@@ -108,7 +108,7 @@ impl ClusterMigration<'_> {
         let mut returned = Vec::new();
         match survey.leader() {
             Some(status) if !is_over => {
-                returned = self.return_brokers(status, survey.stage(), order).await?;
+                returned = self.roll_back_brokers(status, survey.stage(), order).await?;
                 if !order.dry_run {
                     self.give_role_back(order).await?;
                 }
@@ -126,7 +126,7 @@ impl ClusterMigration<'_> {
         Ok(returned)
     }
 
-    async fn return_brokers(
+    async fn roll_back_brokers(
         &self,
         status: &StatusReport,
         stage: Option<MigrationStage>,
@@ -141,12 +141,12 @@ impl ClusterMigration<'_> {
             .filter(|_| stage > Some(MigrationStage::Takeover));
         let read = async |id: &i32| (*id, BrokerHost::read(&self.setup.file, NodeId(*id)).await);
         let mut brokers = Vec::new();
-        for (id, read) in stream::iter(known.map(read)).buffered(AT_ONCE).collect::<Vec<_>>().await {
+        for (id, read) in stream::iter(known.map(read)).buffered(PARALLEL_MACHINES_MAX).collect::<Vec<_>>().await {
             match read {
                 Ok(it) => {
                     let has_new_file = it.config().get("process.roles").is_some();
                     brokers.extend(
-                        decide_return(id, status, it.kept.is_some(), has_new_file, it.is_running())
+                        decide_broker_rollback(id, status, it.saved_zk_config.is_some(), has_new_file, it.is_running())
                             .map(|need| (need, it)),
                     );
                 }
@@ -168,14 +168,17 @@ impl ClusterMigration<'_> {
             brokers.last().filter(|(need, _)| *need == BrokerRollback::Impossible && !order.despite_brokers)
         {
             return Err(Failure::blocked(format!("broker {} can't be returned", broker.id))
-                .why(format!("{} is for KRaft mode, and has no copy from before", broker.place()))
+                .why(format!("{} is for KRaft mode, and has no copy from before", broker.config_location()))
                 .next(format!(
                     "put its old file at {}.zookeeper, or return it by hand as in docs/guides/going-back.md",
-                    broker.place()
+                    broker.config_location()
                 )));
         }
-        let of = |need| brokers.iter().filter(move |(it, _)| *it == need).map(|(_, broker)| broker);
-        let ids: Vec<i32> = of(BrokerRollback::Start).chain(of(BrokerRollback::Restart)).map(|it| it.id.0).collect();
+        let brokers_needing = |need| brokers.iter().filter(move |(it, _)| *it == need).map(|(_, broker)| broker);
+        let ids: Vec<i32> = brokers_needing(BrokerRollback::Start)
+            .chain(brokers_needing(BrokerRollback::Restart))
+            .map(|it| it.id.0)
+            .collect();
         let plan = [format!(
             "{} will be restarted with the file and the release of the takeover, one at a time. Then a broker is the controller again, and zk2kraft is removed.",
             counted(ids.len(), "broker")
@@ -184,8 +187,8 @@ impl ClusterMigration<'_> {
             self.shell.print_line(&plan[0]);
             return Ok(Vec::new());
         }
-        self.ask(&plan, "Type yes to go back:", "nothing was rolled back").await?;
-        try_join_all(of(BrokerRollback::Forget).map(BrokerHost::forget_restart)).await?;
+        self.show_and_confirm(&plan, "Type yes to go back:", "nothing was rolled back").await?;
+        try_join_all(brokers_needing(BrokerRollback::Forget).map(BrokerHost::forget_restart)).await?;
         // Those that an interrupted run has returned are waited for too.
         let is_returning = |id: &i32| {
             !order.despite_brokers && brokers.iter().all(|(need, it)| it.id.0 != *id || *need == BrokerRollback::Forget)
@@ -223,13 +226,13 @@ impl ClusterMigration<'_> {
             if reasons.is_empty() {
                 return Ok(());
             }
-            let told = waits.go_on(&reasons, order.within, Instant::now());
+            let told = waits.report_or_time_out(&reasons, order.within, Instant::now());
             if let Some(told) = told
                 .map_err(|failure| failure.next("or go on without all replicas in sync, with --despite-partitions"))?
             {
                 self.shell.print_with_time(format_args!("waiting: {told}"));
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -310,7 +313,7 @@ mod tests {
         ] {
             let mut status = StatusReport::default();
             status.modes.fenced.extend(is_fenced.then_some(1));
-            assert_eq!(decide_return(1, &status, has_old_file, has_new_file, is_running), expected);
+            assert_eq!(decide_broker_rollback(1, &status, has_old_file, has_new_file, is_running), expected);
         }
     }
 

@@ -14,7 +14,11 @@ const BAR_WIDTH: usize = 20;
 const INDENT: &str = "        ";
 
 /// `roll` is what the leader says of the restarts.
-pub(super) fn lines(file: &MigrationFile, survey: &MachineSurvey, roll: Option<&RollReport>) -> Vec<String> {
+pub(super) fn render_status_screen(
+    file: &MigrationFile,
+    survey: &MachineSurvey,
+    roll: Option<&RollReport>,
+) -> Vec<String> {
     let (now, status) = (survey.stage(), survey.newest_status());
     let way_back = match (now, survey.can_be_undone()) {
         (None, _) => "done",
@@ -32,7 +36,7 @@ pub(super) fn lines(file: &MigrationFile, survey: &MachineSurvey, roll: Option<&
             _ => "done",
         };
         let detail = match stage {
-            MigrationStage::Controllers if survey.is_any_given() => String::new(),
+            MigrationStage::Controllers if survey.is_any_handed_over() => String::new(),
             MigrationStage::Controllers => describe_machines(survey),
             MigrationStage::Takeover if status.is_some_and(|it| it.taking_over) => "under way".to_owned(),
             MigrationStage::Takeover if mark != "done" && file.brokers.interim_release.is_some() => {
@@ -43,7 +47,7 @@ pub(super) fn lines(file: &MigrationFile, survey: &MachineSurvey, roll: Option<&
                 status.filter(|_| now >= Some(MigrationStage::Brokers)).map(draw_bar).unwrap_or_default()
             }
             MigrationStage::Finalize if mark != "done" => "asks first; can't be undone".to_owned(),
-            MigrationStage::HandOver if survey.is_any_given() => describe_machines(survey),
+            MigrationStage::HandOver if survey.is_any_handed_over() => describe_machines(survey),
             MigrationStage::HandOver => "Kafka's own controllers take the place of ours".to_owned(),
             MigrationStage::Finish if mark != "done" => "raises metadata.version, and removes zk2kraft".to_owned(),
             MigrationStage::Takeover | MigrationStage::Finalize | MigrationStage::Finish => String::new(),
@@ -76,14 +80,14 @@ fn describe_machines(survey: &MachineSurvey) -> String {
             None => " (unknown)",
             Some(_) if machine.leads() => " (leads)",
             Some(_) if machine.status().is_some() => "",
-            Some(DataDirState::Absent) if survey.is_in_charge() || survey.is_any_given() => " (NO LOG)",
+            Some(DataDirState::Absent) if survey.is_in_charge() || survey.is_any_handed_over() => " (NO LOG)",
             Some(DataDirState::Absent) => " (not installed)",
             Some(DataDirState::Ours) => " (DOWN)",
             Some(DataDirState::RolledBack) => " (rolled back)",
             Some(DataDirState::HandedOver) => " (Kafka is NOT STARTED)",
             Some(DataDirState::KafkaStopped) => " (Kafka is DOWN)",
             Some(DataDirState::KafkaStarted) => " (Kafka knows no leader)",
-            Some(DataDirState::Kafkas) => "",
+            Some(DataDirState::KafkaInCharge) => "",
         };
         format!("{}{state}", machine.host)
     };
@@ -135,7 +139,7 @@ mod tests {
         });
         let roll = RollReport { waiting_for: vec!["broker 2 is not back yet".to_owned()], ..RollReport::default() };
         assert_eq!(
-            lines(&example_file(), &survey, Some(&roll)),
+            render_status_screen(&example_file(), &survey, Some(&roll)),
             [
                 "cluster id: ZooKeeper -> kafka_2.13-4.4.0    can be undone",
                 "done  controllers  c1 (leads), c2, c3 (DOWN)",

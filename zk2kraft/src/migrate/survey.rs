@@ -55,7 +55,7 @@ impl SurveyedMachine {
         self.state.as_ref().ok()?.status.as_deref()
     }
 
-    /// Whether its controller takes itself for the leader.
+    /// Whether its controller believes that it is the leader.
     pub(crate) fn leads(&self) -> bool {
         self.status().and_then(|it| it.quorum.as_ref()).is_some_and(|quorum| quorum.leader == Some(self.id.0))
     }
@@ -98,16 +98,16 @@ impl MachineSurvey {
         self.leader().or_else(|| self.statuses().max_by_key(|it| it.log_end_offset))
     }
 
-    pub(crate) fn count(&self, is_meant: impl Fn(DataDirState) -> bool) -> usize {
+    pub(crate) fn count_data_dirs(&self, is_meant: impl Fn(DataDirState) -> bool) -> usize {
         self.machines.iter().filter_map(SurveyedMachine::data_dir).filter(|it| is_meant(*it)).count()
     }
 
-    pub(crate) fn is_any_given(&self) -> bool {
-        self.count(DataDirState::is_given) > 0
+    pub(crate) fn is_any_handed_over(&self) -> bool {
+        self.count_data_dirs(DataDirState::is_handed_over) > 0
     }
 
     pub(crate) fn has_log_of_ours(&self) -> bool {
-        self.count(|it| it == DataDirState::Ours) > 0
+        self.count_data_dirs(|it| it == DataDirState::Ours) > 0
     }
 
     /// Whether a controller that answers shows that brokers depend on ours.
@@ -117,30 +117,35 @@ impl MachineSurvey {
 
     /// Whether every controller runs, and follows one leader.
     pub(crate) fn is_quorum_complete(&self) -> bool {
-        let is_in_step =
-            self.leader().and_then(|it| it.quorum.as_ref()).is_some_and(|quorum| quorum.out_of_step().is_empty());
+        let is_in_step = self
+            .leader()
+            .and_then(|it| it.quorum.as_ref())
+            .is_some_and(|quorum| quorum.describe_silent_members().is_empty());
         is_in_step
             && self.machines.iter().all(|it| it.status().is_some() && it.data_dir() != Some(DataDirState::RolledBack))
     }
 
     /// Whether there is still a way back; `None` if that is not known, because no controller leads that may have a log.
     pub(crate) fn can_be_undone(&self) -> Option<bool> {
-        if self.is_any_given() || self.statuses().any(|it| it.zookeeper_may_go) {
+        if self.is_any_handed_over() || self.statuses().any(|it| it.zookeeper_may_go) {
             return Some(false);
         }
-        let is_untouched = self.count(|it| it != DataDirState::Ours) == self.machines.len();
+        let is_untouched = self.count_data_dirs(|it| it != DataDirState::Ours) == self.machines.len();
         (is_untouched || self.leader().is_some()).then_some(true)
     }
 
     /// The first stage that is not known to be done; `None` if all are.
     pub(crate) fn stage(&self) -> Option<MigrationStage> {
-        use DataDirState::{KafkaStarted, Kafkas};
-        if self.is_any_given() {
+        use DataDirState::{KafkaInCharge, KafkaStarted};
+        if self.is_any_handed_over() {
             let is_clean = |it: &SurveyedMachine| {
-                it.state.as_ref().is_ok_and(|it| it.data_dir == Kafkas && !it.has_program && !it.has_files_set_aside)
+                it.state
+                    .as_ref()
+                    .is_ok_and(|it| it.data_dir == KafkaInCharge && !it.has_program && !it.has_files_set_aside)
             };
-            let are_all_started = self.count(|it| matches!(it, KafkaStarted | Kafkas)) == self.machines.len();
-            return match are_all_started && self.count(|it| it == Kafkas) > 0 {
+            let are_all_started =
+                self.count_data_dirs(|it| matches!(it, KafkaStarted | KafkaInCharge)) == self.machines.len();
+            return match are_all_started && self.count_data_dirs(|it| it == KafkaInCharge) > 0 {
                 true if self.machines.iter().all(is_clean) => None,
                 true => Some(MigrationStage::Finish),
                 false => Some(MigrationStage::HandOver),
@@ -177,7 +182,7 @@ pub(super) mod tests {
 
     /// A machine for each letter. In upper case its controller runs, and `L` leads; with it `change` is applied to their status.
     pub(in crate::migrate) fn survey(letters: &str, change: impl Fn(&mut StatusReport)) -> MachineSurvey {
-        use DataDirState::{Absent, HandedOver, KafkaStarted, KafkaStopped, Kafkas, Ours, RolledBack};
+        use DataDirState::{Absent, HandedOver, KafkaInCharge, KafkaStarted, KafkaStopped, Ours, RolledBack};
         let leader = letters.find('L').map(|at| 3000 + i32::try_from(at).unwrap());
         let machine = |(id, letter): (i32, char)| {
             let data_dir = match letter {
@@ -186,7 +191,7 @@ pub(super) mod tests {
                 'h' => HandedOver,
                 'd' => KafkaStopped,
                 's' => KafkaStarted,
-                'k' | '.' => Kafkas,
+                'k' | '.' => KafkaInCharge,
                 _ => Ours,
             };
             let quorum =

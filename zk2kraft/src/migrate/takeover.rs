@@ -20,7 +20,7 @@ impl ClusterMigration<'_> {
     /// Blocked, if there is a blocker.
     pub(super) async fn check(&self) -> Result<(), Failure> {
         self.shell.print_with_time("checking the cluster and its machines");
-        let examined = CheckArgs::check_setup(self.setup.clone()).await?.examine(self.shell).await?;
+        let examined = CheckArgs::from_setup(self.setup.clone()).await?.examine(self.shell).await?;
         let verdict = CheckSummary::of(&examined);
         if self.is_large.replace(Some(examined.is_large())).is_none() || verdict.blockers > 0 {
             verdict.lines_without_notes.iter().for_each(|line| self.shell.print_line(line));
@@ -38,7 +38,8 @@ impl ClusterMigration<'_> {
     /// Checks everything that can be known, and returns what the operator has to know.
     pub(super) async fn check_takeover(&self) -> Result<Vec<String>, Failure> {
         self.check_once().await?;
-        let mut report = self.controllers.go(&ControlRequest::CheckGo { without: BTreeSet::new() }).await?;
+        let mut report =
+            self.controllers.send_takeover_request(&ControlRequest::CheckGo { without: BTreeSet::new() }).await?;
         // Such brokers are upgraded before any takeover that is not a trial.
         report.old_release = report.old_release.filter(|_| self.setup.file.brokers.interim_release.is_none());
         let ready = format!(
@@ -61,17 +62,19 @@ impl ClusterMigration<'_> {
         let lines = self.check_takeover().await?;
         let question = trial_seconds
             .map_or_else(|| "Type yes to take over:".to_owned(), |it| format!("Type yes to take over for {it} s:"));
-        self.ask(&lines, &question, "the brokers were not taken over").await?;
+        self.show_and_confirm(&lines, &question, "the brokers were not taken over").await?;
 
         if self.is_large.get() != Some(true) {
             let name = format!("zookeeper-{}.backup", Utc::now().format("%Y%m%d-%H%M%S"));
-            let (saved, _) = backup::read_at_rest(&self.setup.open_zookeeper().await?).await?;
+            let (saved, _) = backup::read_until_stable(&self.setup.open_zookeeper().await?).await?;
             self.setup.folder.write_secret(&name, &saved.to_text())?;
             self.shell.print_with_time(format_args!("saved ZooKeeper's metadata in secrets/{name}"));
         }
         self.shell.print_with_time("taking over");
-        let taken =
-            self.controllers.go(&ControlRequest::Go { order: GoOrder { trial_seconds, ..GoOrder::default() } }).await;
+        let taken = self
+            .controllers
+            .send_takeover_request(&ControlRequest::Go { order: GoOrder { trial_seconds, ..GoOrder::default() } })
+            .await;
         if taken.is_err() || trial_seconds.is_some() {
             if let Ok(report) = &taken {
                 self.shell.print_with_time(format_args!(

@@ -1,31 +1,31 @@
 //! The way without the agent: before the takeover, brokers of Kafka 2.8 to 3.4 are restarted into Kafka 3.9, one at a time. They stay on
 //! ZooKeeper under their own controller, and keep their protocol.
 
-use checks::{CheckStage, ClusterFacts, Code, check, grouped};
+use checks::{CheckStage, ClusterFacts, Code, check, group_findings};
 use controller::failure::Failure;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
 use tokio::time::{Instant, sleep};
 
-use super::{ClusterMigration, LOOK_EVERY};
+use super::{ClusterMigration, POLL_INTERVAL};
 use crate::hosts::BrokerHost;
-use crate::machine::AT_ONCE;
+use crate::machine::PARALLEL_MACHINES_MAX;
 use crate::preflight::CheckArgs;
 use crate::roll::{RollOrder, WaitTracker, too_few_replicas};
 use crate::wording::{counted, format_duration};
 
 /// While one of these is found, a restart could take a partition offline.
-const UNSETTLED: [Code; 4] =
+const UNSAFE_TO_RESTART_CODES: [Code; 4] =
     [Code::BrokerAbsent, Code::PartitionOffline, Code::PartitionUnderReplicated, Code::ReassignmentUnderWay];
 
 /// A broker that was killed stays in the ISRs until the controller has reacted to the end of its session.
-const CALM_LOOKS: u32 = 3;
+const HEALTHY_POLLS_REQUIRED: u32 = 3;
 
 fn describe_findings(facts: &ClusterFacts, codes: &[Code]) -> Vec<String> {
     let mut found = check(CheckStage::Report, facts);
     found.retain(|it| codes.contains(&it.code));
-    grouped(&found).iter().map(|it| format!("{}: {}", it.whom(), it.cause)).collect()
+    group_findings(&found).iter().map(|it| format!("{}: {}", it.describe_subjects(), it.cause)).collect()
 }
 
 fn list_old_brokers(facts: &ClusterFacts) -> Vec<NodeId> {
@@ -43,7 +43,7 @@ fn find_obstacles(facts: &ClusterFacts, restarted: &[NodeId]) -> Vec<String> {
     reasons.extend(
         facts.image.is_none().then(|| "the metadata in ZooKeeper can't be read: run `zk2kraft check`".to_owned()),
     );
-    reasons.extend(describe_findings(facts, &UNSETTLED));
+    reasons.extend(describe_findings(facts, &UNSAFE_TO_RESTART_CODES));
     reasons
 }
 
@@ -52,9 +52,9 @@ impl ClusterMigration<'_> {
     pub(super) async fn upgrade_old_brokers(&self, order: &RollOrder) -> Result<(), Failure> {
         let file = &self.setup.file;
         let Some(release) = &file.brokers.interim_release else { return Ok(()) };
-        let cluster = CheckArgs::check_setup(self.setup.clone()).await?;
+        let cluster = CheckArgs::from_setup(self.setup.clone()).await?;
         let reading = stream::iter(file.brokers.hosts.keys().map(|id| BrokerHost::read(file, NodeId(*id))));
-        let hosts: Vec<_> = reading.buffered(AT_ONCE).try_collect().await?;
+        let hosts: Vec<_> = reading.buffered(PARALLEL_MACHINES_MAX).try_collect().await?;
         let mut restarted = Vec::new();
         // An earlier run may have ended between the stop and the start.
         for host in hosts.iter().filter(|it| it.is_upgrade_begun && !it.is_running()) {
@@ -66,7 +66,7 @@ impl ClusterMigration<'_> {
         if !hosts.iter().any(|it| it.is_upgrade_begun) {
             self.check_once().await?;
         }
-        let mut facts = self.wait_until_calm(&cluster, &hosts, &restarted, order).await?;
+        let mut facts = self.wait_until_healthy(&cluster, &hosts, &restarted, order).await?;
         let old = list_old_brokers(&facts);
         if old.is_empty() {
             return Ok(());
@@ -80,14 +80,14 @@ impl ClusterMigration<'_> {
             "{} will be restarted with the release in {release}, one at a time, still on ZooKeeper. `rollback` does not undo this.",
             counted(old.len(), "broker")
         );
-        self.ask(&[plan], "Type yes to begin:", "no broker was restarted").await?;
+        self.show_and_confirm(&[plan], "Type yes to begin:", "no broker was restarted").await?;
         while let Some(id) = list_old_brokers(&facts).first().copied() {
             let (host, began) = (BrokerHost::read(file, id).await?, Instant::now());
             let (old, protocol) = (facts.brokers.releases[&id], facts.brokers.protocols[&id]);
             self.shell.print_with_time(format_args!("broker {id} is being restarted with Kafka 3.9"));
             host.restart_with_interim_release(release, &host.config().list_lines_for_upgrade(old, protocol)).await?;
             restarted.push(id);
-            facts = self.wait_until_calm(&cluster, &hosts, &restarted, order).await?;
+            facts = self.wait_until_healthy(&cluster, &hosts, &restarted, order).await?;
             let (time, left) = (format_duration(began.elapsed()), list_old_brokers(&facts).len());
             self.shell.print_with_time(format_args!("broker {id} is back after {time}; {left} to go"));
         }
@@ -96,7 +96,7 @@ impl ClusterMigration<'_> {
     }
 
     /// Returns the facts once every broker answers, and every replica is in sync.
-    async fn wait_until_calm(
+    async fn wait_until_healthy(
         &self,
         cluster: &CheckArgs,
         hosts: &[BrokerHost<'_>],
@@ -108,16 +108,18 @@ impl ClusterMigration<'_> {
             let facts = cluster.gather(self.shell).await?.1.facts;
             let reasons = find_obstacles(&facts, restarted);
             calm_looks = if reasons.is_empty() { calm_looks + 1 } else { 0 };
-            if calm_looks == CALM_LOOKS {
+            if calm_looks == HEALTHY_POLLS_REQUIRED {
                 return Ok(facts);
             }
             if let Some(host) = hosts.iter().find(|it| !reasons.is_empty() && restarted.last() == Some(&it.id)) {
                 host.check_still_runs().await?;
             }
-            if let Some(told) = waits.go_on(&reasons, order.within, Instant::now())?.filter(|it| !it.is_empty()) {
+            if let Some(told) =
+                waits.report_or_time_out(&reasons, order.restart_timeout, Instant::now())?.filter(|it| !it.is_empty())
+            {
                 self.shell.print_with_time(format_args!("waiting: {told}"));
             }
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

@@ -31,7 +31,7 @@ pub struct RunbookFacts {
     /// The brokers' listeners, by name.
     pub listeners: BTreeMap<String, SecurityProtocol>,
     /// Those at which clients authenticate with mTLS alone.
-    pub with_mtls: BTreeSet<String>,
+    pub mtls_listeners: BTreeSet<String>,
     /// The brokers' `control.plane.listener.name`, in upper case.
     pub control_plane_listener: Option<String>,
     /// The listener between brokers; `None` if they have several, and did not say which one it is.
@@ -47,7 +47,7 @@ pub struct RunbookFacts {
     /// The oldest `inter.broker.protocol.version`.
     pub protocol: Option<ProtocolVersion>,
     /// Brokers that have replicas, and are down.
-    pub away: Vec<i32>,
+    pub down_brokers: Vec<i32>,
 }
 
 impl RunbookFacts {
@@ -59,11 +59,11 @@ impl RunbookFacts {
         (known.old_release, known.protocol) =
             (facts.brokers.old_release(), facts.brokers.protocols.values().min().copied());
         let has_mtls = |name: &&String| settings().any(|broker| broker.has_mtls_at(name));
-        known.with_mtls = known.listeners.keys().filter(has_mtls).cloned().collect();
+        known.mtls_listeners = known.listeners.keys().filter(has_mtls).cloned().collect();
         known.control_plane_listener = settings().find_map(|broker| broker.listeners_for_controller().nth(1));
         let only = known.listeners.keys().next().filter(|_| known.listeners.len() == 1).cloned();
-        let told = settings().next().map(|broker| broker.inter_broker_listener());
-        known.inter_broker_listener = facts.controllers.inter_broker_listener.clone().or(told).or(only);
+        let reported_listener = settings().next().map(|broker| broker.inter_broker_listener());
+        known.inter_broker_listener = facts.controllers.inter_broker_listener.clone().or(reported_listener).or(only);
         for (id, broker) in &facts.zookeeper.registrations {
             let between = known.inter_broker_listener.as_ref().and_then(|name| broker.endpoints.get(name));
             known.addresses.extend(between.or(broker.endpoints.values().next()).map(|at| (id.0, at.to_string())));
@@ -81,7 +81,7 @@ impl RunbookFacts {
         };
         known.partitions = image.topics().partition_count();
         known.schedule = schedule(image, &known.racks, &question);
-        known.away =
+        known.down_brokers =
             image.topics().tally().brokers().map(|id| id.0).filter(|id| !known.racks.contains_key(id)).collect();
         known
     }

@@ -1,7 +1,7 @@
-//! The migration of one cluster, step by step. A [`Runbook`] is a pure function of what is [`RunbookFacts`] of the cluster, and
+//! The migration of one cluster, step by step. A [`Runbook`] is a pure function of the cluster's [`RunbookFacts`], and
 //! [`crate::report`] puts it on a page.
 //!
-//! - `known`: the facts;
+//! - `facts`: what is known of the cluster;
 //! - `steps`: what follows from them; `ports`: what firewalls must allow.
 
 mod facts;
@@ -14,7 +14,7 @@ use metadata_core::foreign_text::ShellCommand;
 use serde::{Serialize, Serializer};
 
 pub use self::facts::{OperatorChoices, RunbookFacts};
-pub(crate) use self::steps::{ADMIN_CLIENTS, HALF_WAY, RETURN_BROKERS, ROLLBACK, WORST_CASE, in_hours};
+pub(crate) use self::steps::{ADMIN_CLIENTS, PAUSE_NOTE, RETURN_BROKERS, ROLLBACK, WORST_CASE, format_minutes};
 
 /// Everything that is done in a migration. Its texts have code between backticks.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
@@ -48,7 +48,7 @@ pub struct RunbookStep {
     pub clients: &'static str,
     /// How to go back from there, and how long that takes.
     pub back: String,
-    /// How long it is expected to take; 0 if it is not a part of the night.
+    /// How long it is expected to take; 0 if it is outside the maintenance window.
     pub minutes: u64,
 }
 

@@ -4,15 +4,15 @@ use super::RunbookFacts;
 use crate::setup::{ControllerPort, FIRST_PORT};
 
 impl RunbookFacts {
-    /// The other listeners than that between brokers at which the controllers stand in. They can't pass a client's certificate on.
-    fn further_listeners(&self) -> Vec<&String> {
+    /// The listeners that the controllers relay, apart from the inter-broker listener. They can't pass a client's certificate on.
+    fn extra_relay_listeners(&self) -> Vec<&String> {
         let between = self.inter_broker_listener.as_ref().filter(|_| !self.choices.migration_mode);
         let served: Vec<_> = match &self.choices.file {
             Some(file) => file.brokers.listeners.keys().collect(),
             None => self
                 .listeners
                 .keys()
-                .filter(|name| !self.with_mtls.contains(*name) || self.is_control_plane(name))
+                .filter(|name| !self.mtls_listeners.contains(*name) || self.is_control_plane(name))
                 .collect(),
         };
         served.into_iter().filter(|name| between.is_some_and(|between| between != *name)).collect()
@@ -23,7 +23,7 @@ impl RunbookFacts {
     }
 
     /// What firewalls must allow.
-    pub(super) fn ports(&self) -> String {
+    pub(super) fn describe_ports(&self) -> String {
         let first = self.choices.file.as_ref().map_or(FIRST_PORT, |file| file.controllers.first_port);
         let port = |port: ControllerPort| first.saturating_add(port as u16);
         let between = self.inter_broker_listener.as_deref().unwrap_or("the inter-broker listener");
@@ -34,12 +34,14 @@ impl RunbookFacts {
         if !self.choices.migration_mode {
             ports.push(format!("{} for brokers and for clients of {between}", port(ControllerPort::InterBroker)));
         }
-        ports.extend(self.further_listeners().into_iter().zip(port(ControllerPort::Clients)..).map(|(name, port)| {
-            format!(
-                "{port} for {} of {name}",
-                if self.is_control_plane(name) { "brokers, in place" } else { "clients" }
-            )
-        }));
+        ports.extend(self.extra_relay_listeners().into_iter().zip(port(ControllerPort::Clients)..).map(
+            |(name, port)| {
+                format!(
+                    "{port} for {} of {name}",
+                    if self.is_control_plane(name) { "brokers, in place" } else { "clients" }
+                )
+            },
+        ));
         let has_exceptions = self.choices.file.as_ref().is_some_and(|file| !file.controllers.addresses.is_empty());
         format!(
             "on the controllers {}, {} for Prometheus{}. They connect to ZooKeeper, and to every listener of the brokers",

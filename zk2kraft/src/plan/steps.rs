@@ -6,7 +6,7 @@ use metadata_core::shell_command;
 
 use super::{RestartGroup, Runbook, RunbookFacts, RunbookPrerequisite, RunbookStep};
 
-pub(crate) const HALF_WAY: &str = "You can stop after any broker and go on days later, as long as ZooKeeper and the \
+pub(crate) const PAUSE_NOTE: &str = "You can stop after any broker and go on days later, as long as ZooKeeper and the \
                                    controllers keep running.";
 /// The figures are from docs/guides/kafka-4.md.
 pub(crate) const ADMIN_CLIENTS: &str = "Until the last broker is restarted, librdkafka and sarama may fail with NOT_CONTROLLER to create or delete topics, \
@@ -16,13 +16,15 @@ pub(crate) const WORST_CASE: &str = "If most of the controllers fail, brokers ke
 pub(crate) const ROLLBACK: &str = "`zk2kraft rollback`, and a broker is the controller again within seconds";
 pub(crate) const RETURN_BROKERS: &str = "`zk2kraft rollback` restarts each broker as it was before";
 
-const OF_A_RESTART: &str = "the same as in any restart of a broker; in our tests no partition paused for more than 5 s";
-const OF_THE_NEW_RELEASE: &str = "a restart of each broker; in our tests no partition paused for more than 5 s. Kafka 4 refuses old \
+const RESTART_CLIENT_IMPACT: &str =
+    "the same as in any restart of a broker; in our tests no partition paused for more than 5 s";
+const NEW_RELEASE_CLIENT_IMPACT: &str = "a restart of each broker; in our tests no partition paused for more than 5 s. Kafka 4 refuses old \
                                   clients, which `check` looks for on the brokers' machines";
-const OF_A_TAKEOVER: &str = "messages keep flowing; new topics and leader elections wait while the metadata is copied";
+const TAKEOVER_CLIENT_IMPACT: &str =
+    "messages keep flowing; new topics and leader elections wait while the metadata is copied";
 
 /// Minutes in words, for example `5 h 20 min`.
-pub(crate) fn in_hours(minutes: u64) -> String {
+pub(crate) fn format_minutes(minutes: u64) -> String {
     match (minutes / 60, minutes % 60) {
         (0, minutes) => format!("{minutes} min"),
         (hours, 0) => format!("{hours} h"),
@@ -38,10 +40,10 @@ impl Runbook {
             known.upgrades(),
             known.preparation(),
             Vec::from_iter(known.interim_restart()),
-            vec![known.takeover(), known.rolling(&restarts), RunbookStep::ending()],
+            vec![known.takeover(), known.plan_rolling_restart(&restarts), RunbookStep::ending()],
         ]
         .concat();
-        Self { needs: known.needs(), steps, restarts }
+        Self { needs: known.list_prerequisites(), steps, restarts }
     }
 }
 
@@ -60,7 +62,7 @@ impl RunbookStep {
 }
 
 impl RunbookFacts {
-    fn needs(&self) -> Vec<RunbookPrerequisite> {
+    fn list_prerequisites(&self) -> Vec<RunbookPrerequisite> {
         let hosts =
             self.choices.file.as_ref().map_or_else(|| "three".to_owned(), |file| file.controllers.hosts.join(", "));
         // Apache Kafka's controllers took 3.1 GiB for 200,000 partitions, nine times as much as ours.
@@ -74,7 +76,7 @@ impl RunbookFacts {
             accounts
                 .push("a certificate for each controller, which brokers and clients trust: `init` writes the requests");
         }
-        let needs = [("Machines", machines), ("Ports", self.ports()), ("Accounts", accounts.join("; "))];
+        let needs = [("Machines", machines), ("Ports", self.describe_ports()), ("Accounts", accounts.join("; "))];
         needs.map(|(thing, what)| RunbookPrerequisite { thing, what }).into()
     }
 
@@ -85,12 +87,12 @@ impl RunbookFacts {
     /// The rolling restarts on ZooKeeper that the operator does first, because the cluster can't be taken over as it is.
     fn upgrades(&self) -> Vec<RunbookStep> {
         let roll = |what: &str, back: &str| RunbookStep {
-            clients: OF_A_RESTART,
+            clients: RESTART_CLIENT_IMPACT,
             back: back.to_owned(),
             ..RunbookStep::new(
                 &format!(
                     "Weeks before, in {}: restart each broker {what}. After each, wait until this finds nothing under-replicated",
-                    in_hours(self.minutes_for_each_broker())
+                    format_minutes(self.minutes_for_each_broker())
                 ),
                 shell_command!("zk2kraft check"),
             )
@@ -119,13 +121,13 @@ impl RunbookFacts {
     }
 
     fn needs_agent_or_interim_release(&self) -> bool {
-        self.old_release.is_some_and(BrokerRelease::crosses_with_agent)
+        self.old_release.is_some_and(BrokerRelease::is_migratable_with_agent)
     }
 
     fn interim_restart(&self) -> Option<RunbookStep> {
         let what = "Restart each broker with Kafka 3.9, on ZooKeeper, so that none needs the agent. Answer the next question with no to pause here";
         (self.needs_agent_or_interim_release() && self.has_interim_release()).then(|| RunbookStep {
-            clients: OF_A_RESTART,
+            clients: RESTART_CLIENT_IMPACT,
             back: "restart each broker with its old release, as in docs/guides/old-releases.md".to_owned(),
             minutes: self.minutes_for_each_broker(),
             ..RunbookStep::new(what, shell_command!("zk2kraft migrate --until takeover"))
@@ -156,7 +158,7 @@ impl RunbookFacts {
                 )
             },
             false => RunbookStep {
-                clients: OF_A_TAKEOVER,
+                clients: TAKEOVER_CLIENT_IMPACT,
                 back: format!("it goes back by itself; {back}"),
                 ..RunbookStep::new(
                     "Days before, in working hours: start the controllers, and try the takeover for a minute",
@@ -172,7 +174,7 @@ impl RunbookFacts {
         if self.choices.migration_mode {
             let what = "The night: restart each broker with migration settings (docs/guides/migration-mode.md). After the last one the controllers take over";
             return RunbookStep {
-                clients: OF_A_RESTART,
+                clients: RESTART_CLIENT_IMPACT,
                 back: "`zk2kraft rollback`, then restart the brokers without these settings, which takes as long again"
                     .to_owned(),
                 minutes: copy_minutes + self.minutes_for_each_broker(),
@@ -181,7 +183,7 @@ impl RunbookFacts {
         }
         let what = "The night: take over. The metadata is copied, and from then on every change goes to ZooKeeper and to the log";
         RunbookStep {
-            clients: OF_A_TAKEOVER,
+            clients: TAKEOVER_CLIENT_IMPACT,
             back: ROLLBACK.to_owned(),
             minutes: copy_minutes,
             ..RunbookStep::new(what, shell_command!("zk2kraft migrate --until takeover"))
@@ -192,7 +194,7 @@ impl RunbookFacts {
     fn restarts(&self) -> Vec<RestartGroup> {
         let restart =
             |brokers: &[i32], remark: &str| RestartGroup { brokers: brokers.to_vec(), remark: remark.to_owned() };
-        let mut restarts = vec![restart(&self.away, "down, and therefore first")];
+        let mut restarts = vec![restart(&self.down_brokers, "down, and therefore first")];
         for group in &self.schedule.groups {
             let rack = group.iter().find_map(|id| self.racks.get(id)?.as_ref()).map(|rack| format!("rack {rack}"));
             let places: Vec<_> =
@@ -204,9 +206,10 @@ impl RunbookFacts {
         restarts
     }
 
-    fn rolling(&self, restarts: &[RestartGroup]) -> RunbookStep {
+    fn plan_rolling_restart(&self, restarts: &[RestartGroup]) -> RunbookStep {
         let all: usize = restarts.iter().map(|restart| restart.brokers.len()).sum();
-        let rounds = usize::from(!self.away.is_empty()) + self.schedule.groups.len() + self.schedule.held_back.len();
+        let rounds =
+            usize::from(!self.down_brokers.is_empty()) + self.schedule.groups.len() + self.schedule.held_back.len();
         let minutes = |restarts: usize| self.choices.restart_minutes * restarts as u64;
         let mut command = shell_command!("zk2kraft migrate --until brokers");
         if self.choices.at_once > 1 {
@@ -215,8 +218,8 @@ impl RunbookFacts {
         let has_agent = self.needs_agent_or_interim_release() && !self.has_interim_release();
         let agent = if has_agent { " and the agent of docs/guides/old-releases.md" } else { "" };
         RunbookStep {
-            clients: OF_THE_NEW_RELEASE,
-            back: format!("{RETURN_BROKERS}: {} after the last broker", in_hours(minutes(all))),
+            clients: NEW_RELEASE_CLIENT_IMPACT,
+            back: format!("{RETURN_BROKERS}: {} after the last broker", format_minutes(minutes(all))),
             minutes: minutes(rounds),
             ..RunbookStep::new(
                 &format!(

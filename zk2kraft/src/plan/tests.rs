@@ -2,7 +2,7 @@ use controller::roll::RestartSchedule;
 use kafka_config::SecurityProtocol;
 
 use super::*;
-use crate::documents::assert_can_be_typed;
+use crate::documents::assert_command_line_parses;
 
 /// Brokers 1 and 2 may be restarted together, and 3 after them.
 fn known() -> RunbookFacts {
@@ -25,7 +25,7 @@ fn in_migration_mode() -> RunbookFacts {
 #[test]
 fn the_night_is_as_long_as_its_restarts() {
     for (known, time) in [(known(), "51 min"), (in_migration_mode(), "2 h 6 min")] {
-        assert_eq!(in_hours(Runbook::of(&known).steps.iter().map(|step| step.minutes).sum()), time);
+        assert_eq!(format_minutes(Runbook::of(&known).steps.iter().map(|step| step.minutes).sum()), time);
     }
 }
 
@@ -52,18 +52,23 @@ fn an_old_cluster_has_a_step_for_each_of_its_restarts() {
 
 #[test]
 fn every_command_can_be_typed_and_the_ports_are_those_of_this_clusters_listeners() {
-    let with_mtls = RunbookFacts { with_mtls: ["CLIENTS".to_owned()].into(), ..known() };
+    let with_mtls = RunbookFacts { mtls_listeners: ["CLIENTS".to_owned()].into(), ..known() };
     for (known, has_clients) in [(known(), true), (with_mtls, false), (in_migration_mode(), false)] {
         let commands = Runbook::of(&known).steps.into_iter().map(|step| step.command);
-        commands.for_each(|command| assert_can_be_typed(&command));
-        assert_eq!(known.ports().contains("9094 for clients of CLIENTS"), has_clients, "{}", known.ports());
+        commands.for_each(|command| assert_command_line_parses(&command));
+        assert_eq!(
+            known.describe_ports().contains("9094 for clients of CLIENTS"),
+            has_clients,
+            "{}",
+            known.describe_ports()
+        );
     }
     let control = RunbookFacts {
-        with_mtls: ["CLIENTS".to_owned()].into(),
+        mtls_listeners: ["CLIENTS".to_owned()].into(),
         control_plane_listener: Some("CLIENTS".into()),
         ..known()
     };
-    assert!(control.ports().contains("9094 for brokers, in place of CLIENTS"), "{}", control.ports());
+    assert!(control.describe_ports().contains("9094 for brokers, in place of CLIENTS"), "{}", control.describe_ports());
 }
 
 #[test]

@@ -11,7 +11,7 @@ use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use store_zk::access_lists::PARTITIONS_READ_MAX;
 
-use super::gather::list_beside_chroot;
+use super::gather::list_znodes_outside_chroot;
 use super::machines::add_machines;
 use super::{ZooKeeperCluster, gather};
 use crate::backup;
@@ -101,7 +101,7 @@ impl CheckArgs {
     ///
     /// # Errors
     /// Its ZooKeeper can't be reached, or has another cluster.
-    pub(crate) async fn check_setup(setup: MigrationSetup) -> Result<Self, Failure> {
+    pub(crate) async fn from_setup(setup: MigrationSetup) -> Result<Self, Failure> {
         let (zookeeper, metadata_version) = (setup.zookeeper_args().await?, MetadataVersion::LATEST_PRODUCTION);
         Ok(Self {
             zookeeper,
@@ -124,7 +124,7 @@ impl CheckArgs {
     pub(crate) async fn examine(&self, shell: &Shell) -> Result<CheckResults, Failure> {
         let (zookeeper, mut cluster) = self.gather(shell).await?;
         if self.from.is_none() {
-            cluster.facts.zookeeper.beside_chroot = list_beside_chroot(&zookeeper).await?;
+            cluster.facts.zookeeper.beside_chroot = list_znodes_outside_chroot(&zookeeper).await?;
         }
         if let Some(setup) = &self.zookeeper.setup {
             add_machines(setup, &self.way.read_security(&self.zookeeper)?, &mut cluster.facts).await?;

@@ -10,7 +10,7 @@ use broker_service::channel::{
 };
 use checks::{BrokerFile, ClusterFacts, ControllerFacts, MarkerState};
 use controller::failure::{CHECK_CREDENTIALS, Failure};
-use controller::{ClusterSummary, check_topic_config, gather_start_facts, look_first};
+use controller::{ClusterSummary, check_topic_config, gather_start_facts, inspect_cluster};
 use fencing::QuorumIdentity;
 use futures::future::join_all;
 use kafka_config::kraft_mode::{PROTOCOL_MAP, needed_at_start};
@@ -44,9 +44,9 @@ pub struct ZooKeeperCluster {
 }
 
 /// How long to wait for a connection to a listener.
-const CONNECTED_WITHIN: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-fn refused(error: Error) -> Failure {
+fn explain_read_error(error: Error) -> Failure {
     let step = match error.kind() {
         ErrorKind::Unauthorized => CHECK_CREDENTIALS,
         _ => "check the log of the ZooKeeper server, then run the same command again",
@@ -95,10 +95,10 @@ pub async fn gather_without_metadata(
 }
 
 async fn read_access_lists(zookeeper: &ZooKeeperTarget) -> Result<AccessLists, Failure> {
-    AccessLists::read(zookeeper.connector.as_ref(), &zookeeper.settings.client).await.map_err(refused)
+    AccessLists::read(zookeeper.connector.as_ref(), &zookeeper.settings.client).await.map_err(explain_read_error)
 }
 
-/// The part of that which does not grow with the number of partitions.
+/// Gathers only the facts whose cost does not grow with the number of partitions.
 ///
 /// # Errors
 /// As [`gather`].
@@ -107,7 +107,7 @@ pub async fn gather_from_brokers(
     controllers: &ControllerFacts,
     security: &ChannelSecurity,
 ) -> Result<ZooKeeperCluster, Failure> {
-    let summary = look_first(zookeeper.connector.as_ref()).await?;
+    let summary = inspect_cluster(zookeeper.connector.as_ref()).await?;
     // The file may be a broker's, which has the flag off until its restart.
     let settings = ZkSettings { migration_enable: None, ..zookeeper.settings.clone() };
     let mut facts = gather_start_facts(&MetadataImage::empty(), &zookeeper.connector, &settings, controllers).await?;
@@ -135,7 +135,7 @@ pub async fn read_dynamic_configs(zookeeper: &ZooKeeperTarget) -> Result<Vec<(St
         Failure::failed("the brokers' dynamic configs can't be read").why(format!("{error}")).next(CHECK_CREDENTIALS)
     };
     // It explains a wrong address, chroot or login.
-    look_first(zookeeper.connector.as_ref()).await?;
+    inspect_cluster(zookeeper.connector.as_ref()).await?;
     let (session, mut all) = (zookeeper.connector.connect().await?, Vec::new());
     for name in session.get_children(path::BROKER_CONFIGS).await.map_err(unread)?.names {
         let path = path::broker_config(&name);
@@ -151,7 +151,7 @@ pub async fn read_dynamic_configs(zookeeper: &ZooKeeperTarget) -> Result<Vec<(St
     Ok(all)
 }
 
-/// Asks where the controllers will. Until that is chosen it tries each listener, because at some of them they may be anonymous.
+/// Asks at the listener that the controllers will use. If none is chosen yet it tries each, because some may treat them as anonymous.
 async fn ask_for_settings(
     id: NodeId,
     broker: &BrokerPresence,
@@ -167,7 +167,7 @@ async fn ask_for_settings(
             Err(reason) => reasons.push(format!("{name}: {reason}")),
         }
     }
-    denied.map(Err).ok_or_else(|| ChannelError::passing(reasons.join(", ")))
+    denied.map(Err).ok_or_else(|| ChannelError::transient(reasons.join(", ")))
 }
 
 /// Reads the metadata as the copy would.
@@ -200,7 +200,7 @@ async fn import_metadata(
         }
         Err(error) => match error.source().and_then(|source| source.downcast_ref::<ImportError>()) {
             Some(unreadable) => (None, unreadable.problems.clone()),
-            None => return Err(refused(error)),
+            None => return Err(explain_read_error(error)),
         },
     };
     facts.zookeeper.warnings = store.last_import().map(|imported| imported.warnings).unwrap_or_default();
@@ -231,7 +231,7 @@ async fn list_children<const N: usize>(
 }
 
 /// The names of the znodes at ZooKeeper's root, if the cluster has a chroot. Tools keep their own znodes there.
-pub(super) async fn list_beside_chroot(zookeeper: &ZooKeeperTarget) -> Result<Vec<String>, Failure> {
+pub(super) async fn list_znodes_outside_chroot(zookeeper: &ZooKeeperTarget) -> Result<Vec<String>, Failure> {
     let (mut client, own) = (zookeeper.settings.client.clone(), zookeeper.settings.client.connect.chroot());
     if own.is_empty() {
         return Ok(Vec::new());
@@ -264,10 +264,10 @@ async fn find_unreachable(brokers: &BTreeMap<NodeId, BrokerPresence>) -> Vec<(No
     for (id, listener) in brokers.iter().flat_map(|(id, broker)| broker.endpoints.values().map(move |it| (*id, it))) {
         let address = listener.to_string();
         trying.spawn(async move {
-            let why = match timeout(CONNECTED_WITHIN, TcpStream::connect(&address)).await {
+            let why = match timeout(CONNECT_TIMEOUT, TcpStream::connect(&address)).await {
                 Ok(Ok(_)) => return None,
                 Ok(Err(error)) => error.to_string(),
-                Err(_) => format!("no answer within {} s", CONNECTED_WITHIN.as_secs()),
+                Err(_) => format!("no answer within {} s", CONNECT_TIMEOUT.as_secs()),
             };
             Some((id, address, why))
         });

@@ -16,7 +16,7 @@ pub(super) fn compare_log_directories(
     let disks = files.iter().filter_map(|file| BrokerDisks::inspect(&file.config.log_dirs()).ok());
     LogDirectoryFacts {
         unreadable,
-        unprepared: disks.flat_map(|disks| disks.to_prepare()).collect(),
+        unprepared: disks.flat_map(|disks| disks.list_unformatted_dirs()).collect(),
         ..check_log_directories(&logs, image, cluster_id)
     }
 }

@@ -15,7 +15,7 @@ use metadata_core::image::ListenerEndpoint;
 use super::log_directories::check_log_directories;
 use crate::export::BrokerLogs;
 use crate::hosts::{BrokerHost, ControllerHost, OwnProgram, describe_failure};
-use crate::machine::AT_ONCE;
+use crate::machine::PARALLEL_MACHINES_MAX;
 use crate::setup::{FILE_NAME, MigrationSetup, QUORUM};
 
 /// Adds the facts of every machine, with the brokers' files and log directories. `security` is for the connections to brokers.
@@ -58,13 +58,15 @@ pub(super) async fn add_machines(
     // While a certificate is missing there is no such file, and that has its own finding.
     let kafkas_file = |id| setup.derive_kafka_file(id).ok();
     let inspect = async |(host, listener): (&ControllerHost<'_>, &Result<_, Failure>)| match listener {
-        Ok(_) => keep_if_all_closed(host.inspect(kafkas_file(host.id).as_ref(), &for_controllers).await, &servers),
+        Ok(_) => {
+            ignore_partial_zk_outage(host.inspect(kafkas_file(host.id).as_ref(), &for_controllers).await, &servers)
+        }
         Err(failure) => MachineFacts::new(host.host(), None).with(describe_failure(failure)),
     };
     let controller = hosts.first().and_then(|host| kafkas_file(host.id));
     let context = BrokerInspection { setup, facts, security, controller: controller.as_ref(), addresses: &for_brokers };
     let brokers = stream::iter(facts.zookeeper.registrations.iter().map(|(id, broker)| context.inspect(*id, broker)))
-        .buffered(AT_ONCE);
+        .buffered(PARALLEL_MACHINES_MAX);
     let (mut machines, brokers) =
         tokio::join!(join_all(hosts.iter().zip(&listeners).map(inspect)), brokers.collect::<Vec<_>>());
     join_all(listening().map(ControllerHost::stop_listening)).await.into_iter().collect::<Result<(), _>>()?;
@@ -85,8 +87,8 @@ pub(super) async fn add_machines(
     Ok(())
 }
 
-/// One of ZooKeeper's servers may be down.
-fn keep_if_all_closed(mut machine: MachineFacts, servers: &[String]) -> MachineFacts {
+/// Keeps ZooKeeper's closed ports only if all are closed: a server may be down.
+fn ignore_partial_zk_outage(mut machine: MachineFacts, servers: &[String]) -> MachineFacts {
     let closed: Vec<_> = servers.iter().cloned().map(MachineFault::ClosedPort).collect();
     if !closed.iter().all(|it| machine.faults.contains(it)) {
         machine.faults.retain(|it| !closed.contains(it));
@@ -115,7 +117,7 @@ impl BrokerInspection<'_> {
                 return (MachineFacts::new(host, Some(id)).with(describe_failure(&failure)), None);
             }
         };
-        let old_release = self.facts.brokers.old_release().filter(|it| it.crosses_with_agent());
+        let old_release = self.facts.brokers.old_release().filter(|it| it.is_migratable_with_agent());
         let interim = self.setup.file.brokers.interim_release.as_ref().filter(|_| old_release.is_some());
         let host = host.with_agent(old_release.is_some() && interim.is_none());
         let dynamic = self.facts.image.as_ref().map(|image| needed_at_start(image, id)).unwrap_or_default();
@@ -131,7 +133,7 @@ impl BrokerInspection<'_> {
             machine.faults.extend(host.inspect_interim_release(release).await);
         }
         if !host.is_running() {
-            let cause = format!("no broker there was started with {}", host.place());
+            let cause = format!("no broker there was started with {}", host.config_location());
             machine.faults.push(MachineFault::Unusable {
                 cause,
                 remedy: format!("write the path in brokers.config of {FILE_NAME} as `ps` shows it there"),
@@ -153,6 +155,6 @@ impl BrokerInspection<'_> {
         dirs.iter_mut().for_each(|dir| dir.has_metadata_log = false);
         // ZooKeeper may have generated the id.
         let config = host.config().clone().with_settings(&[("broker.id".to_owned(), id.to_string())].into());
-        (machine, Some((BrokerFile { name: host.place(), config }, BrokerLogs { id, dirs })))
+        (machine, Some((BrokerFile { name: host.config_location(), config }, BrokerLogs { id, dirs })))
     }
 }

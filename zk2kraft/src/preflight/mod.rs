@@ -1,6 +1,6 @@
 //! Gathers everything that can be known before a migration, for the rules in [`checks`]. It writes nothing.
 //!
-//! [`gather`] reads a live ZooKeeper and asks the brokers, and `machines` looks at those of `zk2kraft.toml`; [`rest`] is for a migration that has begun.
+//! [`gather`] reads a live ZooKeeper and asks the brokers, and `machines` looks at those of `zk2kraft.toml`; [`check_remaining_steps`] is for a migration that has begun.
 
 mod args;
 mod gather;
@@ -13,5 +13,5 @@ mod verdict;
 
 pub(crate) use self::args::{CheckArgs, CheckResults, WayArgs};
 pub use self::gather::{ZooKeeperCluster, gather, gather_from_brokers, gather_without_metadata, read_dynamic_configs};
-pub use self::remaining_steps::rest;
-pub(crate) use self::verdict::{CheckSummary, by_severity, mention_unasked_brokers};
+pub use self::remaining_steps::check_remaining_steps;
+pub(crate) use self::verdict::{CheckSummary, mention_unasked_brokers, summarize_by_severity};

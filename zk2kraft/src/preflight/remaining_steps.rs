@@ -8,12 +8,13 @@ use metadata_core::record::ZkMigrationState;
 
 use super::log_directories::compare_log_directories;
 
-/// What still matters once the migration is finalized: it is no business of the migration any more, but of its result.
-const AFTERWARDS: [Code; 3] = [Code::PartitionOffline, Code::PartitionUnderReplicated, Code::SecretReadable];
+/// What still matters once the migration is finalized: these concern the resulting cluster, not the migration.
+const CODES_AFTER_FINALIZATION: [Code; 3] =
+    [Code::PartitionOffline, Code::PartitionUnderReplicated, Code::SecretReadable];
 
 /// The findings for what remains, in order. The files of brokers that run in KRaft
 /// mode are left out.
-pub fn rest(image: &MetadataImage, cluster_id: &str, files: &[BrokerFile]) -> Vec<Finding> {
+pub fn check_remaining_steps(image: &MetadataImage, cluster_id: &str, files: &[BrokerFile]) -> Vec<Finding> {
     let mut facts = ClusterFacts { image: Some(image.clone()), ..ClusterFacts::default() };
     facts.controllers.metadata_version = image.metadata_version_or_lowest();
     facts.brokers.running = image.cluster().brokers().filter(|(_, broker)| !broker.fenced).map(|(id, _)| id).collect();
@@ -27,7 +28,7 @@ pub fn rest(image: &MetadataImage, cluster_id: &str, files: &[BrokerFile]) -> Ve
         facts.log_directories = compare_log_directories(image, cluster_id, &facts.brokers.files);
     }
     let mut found = check(CheckStage::Report, &facts);
-    found.retain(|finding| !is_finalized || AFTERWARDS.contains(&finding.code));
+    found.retain(|finding| !is_finalized || CODES_AFTER_FINALIZATION.contains(&finding.code));
     found
 }
 
@@ -81,7 +82,7 @@ mod tests {
             BrokerFile { name: id.to_owned(), config: kafka_config::BrokerConfig::parse(&file).unwrap() }
         });
         let told = |state| {
-            let found = rest(&image(state), "c", &files);
+            let found = check_remaining_steps(&image(state), "c", &files);
             let all =
                 found.iter().filter(|it| it.code != Code::SettingGone || it.cause.starts_with("zookeeper.connect"));
             all.map(|it| (it.code, it.subject.to_string())).collect::<Vec<_>>()

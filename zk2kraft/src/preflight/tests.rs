@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use broker_service::channel::{BrokerSettings, ChannelSecurity};
 use checks::{
-    BrokerFile, ClusterFacts, Code, ControllerFacts, Finding, MigrationProcedure, Severity, check_all, grouped,
+    BrokerFile, ClusterFacts, Code, ControllerFacts, Finding, MigrationProcedure, Severity, check_all, group_findings,
 };
 use kafka_config::controller_config::QuorumConfig;
 use kafka_config::{BrokerConfig, Properties};
@@ -295,8 +295,8 @@ async fn a_broker_that_go_refuses_is_a_blocker_by_its_file_and_by_its_own_word()
         let settings = BrokerSettings::of(facts.brokers.files[0].config.all());
         facts.brokers.settings = [(NodeId(0), settings.clone()), (NodeId(1), settings)].into();
         let live = check_all(&facts);
-        let found: Vec<_> = grouped(&live).into_iter().filter(|it| it.code == code).collect();
-        assert!(matches!(&found[..], [it] if it.whom() == "broker 0, broker 1"), "told once: {found:#?}");
+        let found: Vec<_> = group_findings(&live).into_iter().filter(|it| it.code == code).collect();
+        assert!(matches!(&found[..], [it] if it.describe_subjects() == "broker 0, broker 1"), "told once: {found:#?}");
         facts.controllers.procedure = MigrationProcedure::MigrationMode;
         let matters = matches!(code, Code::SettingDiffers | Code::ZnodesOpen | Code::VendorFeature);
         assert_eq!(codes(&check_all(&facts)).contains(&code), matters, "{code:?} with migration settings");

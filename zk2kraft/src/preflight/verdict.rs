@@ -1,6 +1,6 @@
 //! The findings in words.
 
-use checks::{BrokerFacts, FindingGroup, Severity, grouped};
+use checks::{BrokerFacts, FindingGroup, Severity, group_findings};
 use controller::failure::Failure;
 
 use super::CheckResults;
@@ -22,26 +22,26 @@ pub(crate) struct CheckSummary {
 
 impl CheckSummary {
     pub(crate) fn of(CheckResults { cluster, findings, .. }: &CheckResults) -> Self {
-        let (mut groups, seen, facts) = (grouped(findings), &cluster.summary, &cluster.facts);
+        let (mut groups, seen, facts) = (group_findings(findings), &cluster.summary, &cluster.facts);
         let blockers = findings.iter().filter(|finding| finding.severity == Severity::Blocker).count();
         let partitions =
             facts.image.as_ref().map(|image| format!(", {}", counted(image.topics().partition_count(), "partition")));
         let summary = format!(
             "cluster {} at {}, {}, {}{}; {}",
             seen.cluster_id,
-            seen.place,
+            seen.connect_string,
             counted(facts.brokers.running.len(), "broker"),
             counted(seen.topics, "topic"),
             partitions.unwrap_or_default(),
             match mention_unasked_brokers(&facts.brokers) {
                 Some(unasked) if blockers == 0 => format!("not finished: {unasked}"),
-                Some(unasked) => format!("{}; {unasked}", by_severity(&groups)),
-                None => by_severity(&groups),
+                Some(unasked) => format!("{}; {unasked}", summarize_by_severity(&groups)),
+                None => summarize_by_severity(&groups),
             }
         );
-        let lines = shown(&groups);
+        let lines = format_finding_groups(&groups);
         groups.retain(|group| group.code.severity() != Severity::Note);
-        Self { lines, lines_without_notes: shown(&groups), summary, blockers }
+        Self { lines, lines_without_notes: format_finding_groups(&groups), summary, blockers }
     }
 
     /// # Errors
@@ -57,13 +57,15 @@ impl CheckSummary {
 }
 
 /// What a verdict has to add if it does not hold for all brokers.
-pub(crate) fn mention_unasked_brokers(BrokerFacts { not_asked, running, .. }: &BrokerFacts) -> Option<String> {
+pub(crate) fn mention_unasked_brokers(
+    BrokerFacts { query_failures: not_asked, running, .. }: &BrokerFacts,
+) -> Option<String> {
     let (unasked, all) = (not_asked.len(), counted(running.len(), "broker"));
     (unasked > 0).then(|| format!("{unasked} of {all} could not be asked for their settings, which may hold blockers"))
 }
 
 /// How many causes there are of each severity, for example "1 blocker, 2 warnings, 0 notes".
-pub(crate) fn by_severity(groups: &[FindingGroup<'_>]) -> String {
+pub(crate) fn summarize_by_severity(groups: &[FindingGroup<'_>]) -> String {
     let counted = [Severity::Blocker, Severity::Warning, Severity::Note].map(|severity| {
         let count = groups.iter().filter(|group| group.code.severity() == severity).count();
         counted(count, severity.name())
@@ -72,7 +74,7 @@ pub(crate) fn by_severity(groups: &[FindingGroup<'_>]) -> String {
 }
 
 /// The text of each group, but for at most [`SHOWN_MAX`] of each code.
-fn shown(groups: &[FindingGroup<'_>]) -> Vec<String> {
+fn format_finding_groups(groups: &[FindingGroup<'_>]) -> Vec<String> {
     let of_code = groups.chunk_by(|one, next| one.code == next.code);
     let lines_of = |group: &FindingGroup<'_>| group.text().lines().map(str::to_owned).collect::<Vec<_>>();
     let lines = of_code.flat_map(|groups| {

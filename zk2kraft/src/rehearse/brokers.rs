@@ -17,12 +17,12 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// A broker in ZooKeeper mode that wants to be the controller, until this is dropped.
 #[derive(Debug)]
 pub(crate) struct ControllerCandidate {
-    standing: JoinHandle<()>,
+    election_task: JoinHandle<()>,
 }
 
 impl Drop for ControllerCandidate {
     fn drop(&mut self) {
-        self.standing.abort();
+        self.election_task.abort();
     }
 }
 
@@ -38,7 +38,7 @@ impl ControllerCandidate {
                 }
             }
         });
-        Ok(Self { standing })
+        Ok(Self { election_task: standing })
     }
 }
 

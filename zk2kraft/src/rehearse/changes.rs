@@ -45,7 +45,7 @@ impl RehearsalChanges {
         ConfigTarget::Topic(self.topic.clone())
     }
 
-    fn reader() -> QuotaOwner {
+    fn quota_owner() -> QuotaOwner {
         QuotaOwner { user: Some(Some(NAME.to_owned())), client_id: Some(None), ip: None }
     }
 
@@ -62,13 +62,13 @@ impl RehearsalChanges {
     }
 
     /// The changes that create something. Topics need a broker that is alive.
-    pub(super) fn made(&self) -> Vec<MetadataChange> {
+    pub(super) fn list_creations(&self) -> Vec<MetadataChange> {
         let one = |key: &str, value: &str| BTreeMap::from([(key.to_owned(), Secret::new(value))]);
         let name = self.topic.clone();
         let replicas = self.alive.len().min(REPLICAS_MAX);
         let mut changes = vec![
             MetadataChange::SetQuotas {
-                owner: Self::reader(),
+                owner: Self::quota_owner(),
                 values: [("consumer_byte_rate".to_owned(), 1_048_576.0)].into(),
             },
             MetadataChange::AddAcl(self.acl()),
@@ -99,7 +99,7 @@ impl RehearsalChanges {
     }
 
     /// Gives a partition of the new topic another leader, if it has another replica.
-    pub(super) fn moved(&self, image: &MetadataImage) -> Vec<MetadataChange> {
+    pub(super) fn list_leader_moves(&self, image: &MetadataImage) -> Vec<MetadataChange> {
         let id = image.topics().id(&self.topic);
         let partition = id.and_then(|id| image.topics().partition(id, PartitionId(0)));
         let mut replicas: Vec<i32> =
@@ -116,9 +116,9 @@ impl RehearsalChanges {
     }
 
     /// The changes that undo all of it.
-    pub(super) fn undone(&self) -> Vec<MetadataChange> {
+    pub(super) fn list_undo_changes(&self) -> Vec<MetadataChange> {
         let mut changes = vec![
-            MetadataChange::DeleteQuotas { owner: Self::reader(), keys: ["consumer_byte_rate".to_owned()].into() },
+            MetadataChange::DeleteQuotas { owner: Self::quota_owner(), keys: ["consumer_byte_rate".to_owned()].into() },
             MetadataChange::RemoveAcl(self.acl()),
             MetadataChange::DeleteScram { user: NAME.to_owned(), mechanism: CredentialMechanism::Sha256 },
         ];
@@ -170,7 +170,7 @@ mod tests {
         let image = MetadataImage::empty();
         let kinds = |alive: &[i32]| {
             let plan = RehearsalChanges::new(&image, &alive.iter().copied().map(NodeId).collect());
-            (plan.made().len(), plan.moved(&image).len(), plan.undone().len())
+            (plan.list_creations().len(), plan.list_leader_moves(&image).len(), plan.list_undo_changes().len())
         };
         assert_eq!(kinds(&[]), (3, 0, 3));
         assert_eq!(kinds(&[1]), (8, 0, 5));

@@ -10,7 +10,7 @@ use controller::control::ProgressReporter;
 use controller::failure::Failure;
 use controller::{
     ClusterSummary, ComparisonDetail, ComparisonTarget, Controller, ControllerOptions, DataDir, RollbackOrder,
-    VerifyReport, compare, explain_stop, look_first, peak_resident_bytes, zk_store,
+    VerifyReport, compare, explain_stop, inspect_cluster, peak_resident_bytes, zk_store,
 };
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
@@ -29,7 +29,7 @@ use super::report::{ActReport, RehearsalReport};
 use crate::cli::Shell;
 use crate::digest::FamilyDigest;
 
-/// The controllers' id, unless a broker has one that is as high.
+/// The controllers' id, unless a broker's id is at least as high.
 const NODE_ID: i32 = 3000;
 
 /// How long a migration may wait for the same reason. In a rehearsal nothing would end the wait.
@@ -38,7 +38,7 @@ const WAITING_MAX: Duration = Duration::from_secs(20);
 /// How long the simulated brokers may take to elect a controller.
 const ELECTION_MAX: Duration = Duration::from_secs(10);
 
-const SHOWING: ComparisonDetail = ComparisonDetail { differences_max: 100, secrets: false };
+const COMPARISON_DETAIL: ComparisonDetail = ComparisonDetail { differences_max: 100, secrets: false };
 
 /// What a rehearsal needs besides the backup.
 pub struct RehearsalContext<'a> {
@@ -59,7 +59,7 @@ pub struct RehearsalContext<'a> {
 pub async fn rehearse(backup: &ZkBackup, stage: RehearsalContext<'_>) -> Result<RehearsalReport, Failure> {
     let zookeeper = FakeZooKeeper::holding(backup);
     let connector: Arc<dyn ZkConnector> = Arc::new(zookeeper.connector().as_superuser());
-    let seen = look_first(connector.as_ref()).await?;
+    let seen = inspect_cluster(connector.as_ref()).await?;
     let alive = seen.alive_ids();
     let candidate = match alive.first() {
         Some(broker) => Some(ControllerCandidate::start_candidacy(*broker, connector.as_ref()).await?),
@@ -72,7 +72,15 @@ pub async fn rehearse(backup: &ZkBackup, stage: RehearsalContext<'_>) -> Result<
         znodes: backup.znodes.len() as u64,
         ..RehearsalReport::default()
     };
-    let mut play = RehearsalRun { stage, zookeeper, connector, seen, alive, report, begun: Instant::now() };
+    let mut play = RehearsalRun {
+        context: stage,
+        zookeeper,
+        connector,
+        cluster_summary: seen,
+        alive,
+        report,
+        begun: Instant::now(),
+    };
     let played = play.run_all().await;
     drop(candidate);
     played?;
@@ -81,10 +89,10 @@ pub async fn rehearse(backup: &ZkBackup, stage: RehearsalContext<'_>) -> Result<
 }
 
 struct RehearsalRun<'a> {
-    stage: RehearsalContext<'a>,
+    context: RehearsalContext<'a>,
     zookeeper: FakeZooKeeper,
     connector: Arc<dyn ZkConnector>,
-    seen: ClusterSummary,
+    cluster_summary: ClusterSummary,
     alive: BTreeSet<NodeId>,
     report: RehearsalReport,
     /// When the current act began.
@@ -119,14 +127,14 @@ impl RehearsalRun<'_> {
         .await?;
 
         let plan = RehearsalChanges::new(&before, &self.alive);
-        let mut made = self.change(&controller, plan.made()).await?;
-        made += self.change(&controller, plan.moved(&controller.image())).await?;
+        let mut made = self.apply_changes(&controller, plan.list_creations()).await?;
+        made += self.apply_changes(&controller, plan.list_leader_moves(&controller.image())).await?;
         self.compare_and_end_act("dual write", format!("{made} changes, each written to both sides"), &controller)
             .await?;
 
-        self.spoil()?;
+        self.corrupt_znode()?;
         let (reporter, _reports) = ProgressReporter::new();
-        let found = controller.verify(SHOWING, &reporter).await?.total.divergent;
+        let found = controller.verify(COMPARISON_DETAIL, &reporter).await?.total.divergent;
         let mended = controller.mend().await?;
         if found == 0 || mended.written == 0 {
             return Err(Failure::damaged("a znode that was changed behind the controller's back was not found")
@@ -141,7 +149,7 @@ impl RehearsalRun<'_> {
 
         controller.stop().await?;
         let controller = self.start("first").await?;
-        let undone = self.change(&controller, plan.undone()).await?;
+        let undone = self.apply_changes(&controller, plan.list_undo_changes()).await?;
         self.compare_and_end_act(
             "failover",
             format!("another leader took over, and undid the changes with {undone} more"),
@@ -174,7 +182,9 @@ impl RehearsalRun<'_> {
 
         controller.finalize(true).await?;
         let writes = self.zookeeper.multi_count();
-        let made = self.change(&controller, RehearsalChanges::new(&controller.image(), &self.alive).made()).await?;
+        let made = self
+            .apply_changes(&controller, RehearsalChanges::new(&controller.image(), &self.alive).list_creations())
+            .await?;
         controller.stop().await?;
         let late = self.zookeeper.multi_count() - writes;
         if late > 0 {
@@ -188,17 +198,17 @@ impl RehearsalRun<'_> {
     }
 
     /// Empties a znode of the rehearsal's own user, behind the controller's back.
-    fn spoil(&self) -> Result<(), Failure> {
+    fn corrupt_znode(&self) -> Result<(), Failure> {
         self.zookeeper.foreign(vec![ZkOp::set_data(path::user(changes::NAME), "{}", None)])?;
         Ok(())
     }
 
     /// Starts a controller in the directory of this name, and returns once it dual-writes.
     async fn start(&self, directory: &str) -> Result<Controller, Failure> {
-        let RehearsalContext { settings, metadata_version, folder, .. } = &self.stage;
+        let RehearsalContext { settings, metadata_version, folder, .. } = &self.context;
         let highest = self.alive.last().map_or(0, |id| id.0);
         let node_id = NodeId(NODE_ID.max(highest.saturating_add(1)));
-        let (data_dir, cluster_id) = (folder.join(directory), self.seen.cluster_id.clone());
+        let (data_dir, cluster_id) = (folder.join(directory), self.cluster_summary.cluster_id.clone());
         let data_dir = DataDir::prepare_async(data_dir, node_id, cluster_id, *metadata_version).await?;
         // The brokers' configuration may not enable the migration yet.
         let settings = ZkSettings { migration_enable: Some(true), ..settings.clone() };
@@ -218,7 +228,7 @@ impl RehearsalRun<'_> {
     }
 
     /// Makes the changes, and returns once ZooKeeper has them too. After the migration it doesn't wait for that.
-    async fn change(&mut self, controller: &Controller, changes: Vec<MetadataChange>) -> Result<usize, Failure> {
+    async fn apply_changes(&mut self, controller: &Controller, changes: Vec<MetadataChange>) -> Result<usize, Failure> {
         let count = changes.len();
         for change in changes {
             let made = controller.change(&change).await?;
@@ -238,20 +248,20 @@ impl RehearsalRun<'_> {
         controller: &Controller,
     ) -> Result<(), Failure> {
         let (reporter, _reports) = ProgressReporter::new();
-        let verified = controller.verify(SHOWING, &reporter).await?;
+        let verified = controller.verify(COMPARISON_DETAIL, &reporter).await?;
         self.end_act(act, told, verified);
         Ok(())
     }
 
     /// Compares ZooKeeper with what it held before.
     async fn compare_with(&self, before: &MetadataImage) -> Result<VerifyReport, Failure> {
-        let settings = &self.stage.settings;
-        let placeholder = DataDir::placeholder(&self.seen.cluster_id);
-        let version = self.stage.metadata_version;
+        let settings = &self.context.settings;
+        let placeholder = DataDir::placeholder(&self.cluster_summary.cluster_id);
+        let version = self.context.metadata_version;
         let store = zk_store(Arc::clone(&self.connector), settings, placeholder.quorum(), version, None);
         let (reporter, _reports) = ProgressReporter::new();
         let compared = ComparisonTarget { store: &store, connector: self.connector.as_ref(), settings };
-        compare(compared, before, before.position().end_offset.0, SHOWING, &reporter).await
+        compare(compared, before, before.position().end_offset.0, COMPARISON_DETAIL, &reporter).await
     }
 
     /// Ends an act, with the result of the comparison after it.
@@ -261,12 +271,12 @@ impl RehearsalRun<'_> {
         let (mut compared, mut divergent) = (0, 0);
         if let Some(verified) = verified.into() {
             (compared, divergent) = (verified.total.compared, verified.total.divergent);
-            let room = SHOWING.differences_max.saturating_sub(self.report.differences.len());
+            let room = COMPARISON_DETAIL.differences_max.saturating_sub(self.report.differences.len());
             self.report.differences.extend(verified.differences.into_iter().take(room));
         }
         self.report.divergent += divergent;
         let act = ActReport { act, told, seconds, compared, divergent };
-        self.stage.shell.print_line(act.line());
+        self.context.shell.print_line(act.line());
         self.report.acts.push(act);
     }
 }

@@ -74,7 +74,7 @@ impl MigrationAccount {
         let now = LogOnDisk::read(data_dir, None)?;
         let seal = RollbackSeal::read(data_dir)?;
         let timeline = TimelineBuilder::read(data_dir)?;
-        let copied_at = timeline.copied();
+        let copied_at = timeline.copy_end_offset();
         let copied = copied_at.and_then(|at| LogOnDisk::read(data_dir, Some(at)).ok()).map(|log| log.image);
         let families = |copied: MetadataImage| FamilyDigest::of(&copied, &now.image);
         let mut events = timeline.into_events();
@@ -97,7 +97,7 @@ impl MigrationAccount {
             events,
             in_kraft_mode,
             remaining,
-            is_kafkas: is_kafkas || HandOverRecord::is_given(data_dir),
+            is_kafkas: is_kafkas || HandOverRecord::is_handed_over(data_dir),
             log_end_offset: now.end.end_offset.0,
             families: copied.map(families).unwrap_or_default(),
         };
@@ -105,7 +105,7 @@ impl MigrationAccount {
     }
 
     /// When something happened last, in milliseconds since 1970, if the log still has it.
-    pub fn last(&self, is_meant: impl Fn(TimelineEventKind) -> bool) -> Option<i64> {
+    pub fn find_last_event_ms(&self, is_meant: impl Fn(TimelineEventKind) -> bool) -> Option<i64> {
         self.events.iter().rfind(|event| is_meant(event.what)).map(|event| event.at_ms)
     }
 }

@@ -6,9 +6,9 @@ use controller::audit::AuditEntry;
 use maud::{Markup, html};
 
 use super::MigrationReport;
-use super::page::{SECONDS, table, utc};
+use super::page::{SECONDS, format_utc, table};
 
-pub(super) fn by_whom(report: &MigrationReport) -> Markup {
+pub(super) fn render_audit_log(report: &MigrationReport) -> Markup {
     html! {
         h2 { "By whom" }
         @if report.audit_logs.is_empty() { p { "No audit log was found." } } @else {
@@ -32,7 +32,7 @@ fn rows(entries: &[AuditEntry]) -> Vec<[String; 4]> {
             (count, _) => format!(" of broker{} {}", if count == 1 { "" } else { "s" }, brokers.join(", ")),
         };
         let result = result.as_deref().unwrap_or("unknown: this controller has not seen the end");
-        Some([utc(*at_ms, SECONDS), operator.clone(), format!("`{command}`{more}"), result.to_owned()])
+        Some([format_utc(*at_ms, SECONDS), operator.clone(), format!("`{command}`{more}"), result.to_owned()])
     };
     alike.filter_map(row).collect()
 }

@@ -1,12 +1,12 @@
 //! The report as a page that needs nothing else: it runs no script, and fetches nothing. Marks have a shape and a word
 //! besides their colour. For a cluster of any size it fits on two sheets of paper, because each thing is said once.
 
-use checks::{Finding, FindingGroup, FindingSubject, Severity, grouped, named};
+use checks::{Finding, FindingGroup, FindingSubject, Severity, group_findings, summarize_subjects};
 use chrono::DateTime;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use metadata_core::id::NodeId;
 
-use super::operators::by_whom;
+use super::operators::render_audit_log;
 use super::runbook::steps;
 use super::timeline::{TimelineEventKind, spans};
 use super::{MigrationAccount, MigrationReport, ReportedStage};
@@ -37,24 +37,24 @@ pub fn page(report: &MigrationReport) -> String {
         (verdict(report, begun))
         @if let Some(migration) = begun {
             (account(migration))
-            (by_whom(report))
-            (remains(migration, findings))
+            (render_audit_log(report))
+            (render_remaining_work(migration, findings))
             h2 { "The way back" }
-            p { (words(&way_back(migration))) }
+            p { (render_inline_code(&way_back(migration))) }
         } @else {
             h2 { "Findings" }
-            (found(findings))
+            (render_findings(findings))
             @if let Some(runbook) = &report.plan { (steps(runbook)) }
-            @if let Some(rehearsal) = rehearsal { (rehearsed(rehearsal)) }
+            @if let Some(rehearsal) = rehearsal { (render_rehearsal(rehearsal)) }
         }
         footer { "Made by zk2kraft " (version) ". This file also has the report as JSON, in the element " code { "report" } "." }
         script type="application/json" id="report" { (PreEscaped(json)) }
     };
-    framed(&title, &body)
+    wrap_in_document(&title, &body)
 }
 
 /// A whole page around its body.
-fn framed(title: &str, body: &Markup) -> String {
+fn wrap_in_document(title: &str, body: &Markup) -> String {
     let markup = html! {
         (DOCTYPE)
         html lang="en" {
@@ -75,7 +75,7 @@ fn framed(title: &str, body: &Markup) -> String {
 
 /// What a reader must know if this is all that is read.
 fn verdict(report: &MigrationReport, begun: Option<&MigrationAccount>) -> Markup {
-    let groups = grouped(&report.findings);
+    let groups = group_findings(&report.findings);
     let count = |severity| groups.iter().filter(|group| group.code.severity() == severity).count();
     let (blockers, warnings) = (count(Severity::Blocker), count(Severity::Warning));
     let differs = report.rehearsal.as_ref().is_some_and(|rehearsal| rehearsal.divergent > 0);
@@ -97,11 +97,11 @@ fn verdict(report: &MigrationReport, begun: Option<&MigrationAccount>) -> Markup
 /// How far a migration is, in a sentence.
 fn progress(migration: &MigrationAccount) -> String {
     let at = |what: fn(TimelineEventKind) -> bool| {
-        migration.last(what).map(|at| format!(" {}", utc(at, MINUTES))).unwrap_or_default()
+        migration.find_last_event_ms(what).map(|at| format!(" {}", format_utc(at, MINUTES))).unwrap_or_default()
     };
     let brokers = |ids: &[i32]| {
         let brokers: Vec<FindingSubject> = ids.iter().map(|id| NodeId(*id).into()).collect();
-        named(&brokers.iter().collect())
+        summarize_subjects(&brokers.iter().collect())
     };
     let done = match migration.in_kraft_mode.as_slice() {
         [] => "No broker runs in KRaft mode yet".to_owned(),
@@ -148,12 +148,12 @@ fn way_back(migration: &MigrationAccount) -> String {
 const MINUTES: &str = "%Y-%m-%d %H:%M UTC";
 pub(super) const SECONDS: &str = "%Y-%m-%d %H:%M:%S UTC";
 
-pub(super) fn utc(ms: i64, format: &str) -> String {
+pub(super) fn format_utc(ms: i64, format: &str) -> String {
     DateTime::from_timestamp_millis(ms).unwrap_or_default().format(format).to_string()
 }
 
 /// Text with the parts between backticks as code.
-pub(super) fn words(text: &str) -> Markup {
+pub(super) fn render_inline_code(text: &str) -> Markup {
     html! { @for (number, part) in text.split('`').enumerate() { @if number % 2 == 1 { code { (part) } } @else { (part) } } }
 }
 
@@ -161,12 +161,12 @@ pub(super) fn table<const N: usize>(head: &[&str; N], rows: &[[String; N]]) -> M
     html! {
         div.wide { table.stacks {
             thead { tr { @for cell in head { th { (cell) } } } }
-            tbody { @for row in rows { tr { @for (cell, name) in row.iter().zip(head) { td data-name=(name) { (words(cell)) } } } } }
+            tbody { @for row in rows { tr { @for (cell, name) in row.iter().zip(head) { td data-name=(name) { (render_inline_code(cell)) } } } } }
         } }
     }
 }
 
-fn remains(migration: &MigrationAccount, findings: &[Finding]) -> Markup {
+fn render_remaining_work(migration: &MigrationAccount, findings: &[Finding]) -> Markup {
     let is_to_hand_over = migration.stage == ReportedStage::Finished && !migration.is_kafkas;
     html! {
         @if matches!(migration.stage, ReportedStage::UnderWay | ReportedStage::Finished) {
@@ -174,18 +174,18 @@ fn remains(migration: &MigrationAccount, findings: &[Finding]) -> Markup {
             @if is_to_hand_over {
                 p { "Hand the cluster over to Apache Kafka's own controllers, with " code { "hand-over" } "." }
             }
-            @if !is_to_hand_over || !findings.is_empty() { (found(findings)) }
+            @if !is_to_hand_over || !findings.is_empty() { (render_findings(findings)) }
         }
     }
 }
 
-fn found(findings: &[Finding]) -> Markup {
+fn render_findings(findings: &[Finding]) -> Markup {
     let mark = |severity| match severity {
         Severity::Blocker => "✖ blocker",
         Severity::Warning => "▲ warning",
         Severity::Note => "● note",
     };
-    let groups = grouped(findings);
+    let groups = group_findings(findings);
     let shown = groups.iter().take(GROUPS_MAX);
     html! {
         @if findings.is_empty() { p { "Nothing." } } @else {
@@ -193,8 +193,8 @@ fn found(findings: &[Finding]) -> Markup {
                 thead { tr { th { "" } th { "What" } th { "What to do" } } }
                 tbody { @for group @ FindingGroup { code, cause, remedy, .. } in shown { tr {
                     td.mark { (mark(code.severity())) " " code { (code.name()) } }
-                    td { strong { (group.whom()) } ": " (words(cause)) }
-                    td { (words(remedy)) }
+                    td { strong { (group.describe_subjects()) } ": " (render_inline_code(cause)) }
+                    td { (render_inline_code(remedy)) }
                 } } }
             } }
             @if groups.len() > GROUPS_MAX { p.soft { "and " (groups.len() - GROUPS_MAX) " more, in the JSON." } }
@@ -202,7 +202,7 @@ fn found(findings: &[Finding]) -> Markup {
     }
 }
 
-fn rehearsed(rehearsal: &RehearsalReport) -> Markup {
+fn render_rehearsal(rehearsal: &RehearsalReport) -> Markup {
     let seconds: f64 = rehearsal.acts.iter().map(|act| act.seconds).sum();
     let row = |act: &ActReport| {
         let compared = match (act.compared, act.divergent) {
@@ -228,8 +228,8 @@ fn account(migration: &MigrationAccount) -> Markup {
         div.wide { table.events {
             tbody { @for span in spans(&migration.events) { tr {
                 td.mark {
-                    (utc(span.from_ms, SECONDS))
-                    @if span.to_ms != span.from_ms { br; "to " (utc(span.to_ms, SECONDS)) }
+                    (format_utc(span.from_ms, SECONDS))
+                    @if span.to_ms != span.from_ms { br; "to " (format_utc(span.to_ms, SECONDS)) }
                 }
                 td { (span.what) }
             } } }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
 
-use checks::{FindingSubject, named};
+use checks::{FindingSubject, summarize_subjects};
 use controller::PARTITION_DIR;
 use controller::failure::Failure;
 use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, TimestampMs};
@@ -27,14 +27,14 @@ pub struct TimelineEvent {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimelineEventKind {
     /// The first controller was elected.
-    Led,
+    FirstLeaderElected,
     /// Another controller was elected, in this epoch.
-    LedByAnother(KRaftLeaderEpoch),
+    NewLeaderElected(KRaftLeaderEpoch),
     /// A broker registered in ZooKeeper mode.
     InZooKeeperMode(NodeId),
     /// A broker registered in KRaft mode.
     InKraftMode(NodeId),
-    /// So many records were copied.
+    /// The copy finished, with this many records.
     Copied(u64),
     /// The migration is over.
     Finalized,
@@ -58,8 +58,8 @@ impl TimelineEventKind {
 impl fmt::Display for TimelineEventKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Led => f.write_str("the first controller was elected"),
-            Self::LedByAnother(epoch) => write!(f, "another controller was elected, in epoch {epoch}"),
+            Self::FirstLeaderElected => f.write_str("the first controller was elected"),
+            Self::NewLeaderElected(epoch) => write!(f, "another controller was elected, in epoch {epoch}"),
             Self::InZooKeeperMode(id) | Self::InKraftMode(id) => {
                 write!(f, "broker {id} {}", self.registered().map_or("", |(_, mode)| mode))
             }
@@ -79,7 +79,7 @@ impl Serialize for TimelineEventKind {
     }
 }
 
-/// Several events that are told as one.
+/// Several events that are shown as one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct EventSpan {
     /// When it began, in milliseconds since 1970.
@@ -90,7 +90,7 @@ pub(super) struct EventSpan {
     pub what: String,
 }
 
-/// The events, with one line for brokers that did the same one after the other.
+/// The events, with one line for consecutive broker registrations in the same mode.
 pub(super) fn spans(events: &[TimelineEvent]) -> Vec<EventSpan> {
     let mode = |event: &TimelineEvent| event.what.registered().map(|(_, mode)| mode);
     let alike = events.chunk_by(|one, next| mode(one).is_some() && mode(one) == mode(next));
@@ -99,7 +99,7 @@ pub(super) fn spans(events: &[TimelineEvent]) -> Vec<EventSpan> {
         let brokers: Vec<FindingSubject> =
             events.iter().filter_map(|it| Some(it.what.registered()?.0.into())).collect();
         let what = match mode(first) {
-            Some(mode) => format!("{} {mode}", named(&brokers.iter().collect())),
+            Some(mode) => format!("{} {mode}", summarize_subjects(&brokers.iter().collect())),
             None => first.what.to_string(),
         };
         Some(EventSpan { from_ms: first.at_ms, to_ms: last.at_ms, what })
@@ -116,12 +116,12 @@ pub(super) struct TimelineBuilder {
     /// Brokers, and whether each was in ZooKeeper mode.
     brokers: BTreeMap<NodeId, bool>,
     /// How many records the open transaction has.
-    copying: Option<u64>,
+    open_transaction_records: Option<u64>,
     /// Whether that transaction is the copy, which its last record shows.
     is_copy: bool,
     /// Where the copy was complete (exclusive).
-    copied: Option<Offset>,
-    /// Whether the migration is over. What comes after it is the life of any cluster.
+    copy_end_offset: Option<Offset>,
+    /// Whether the migration is over. Later records are ordinary cluster activity.
     is_over: bool,
 }
 
@@ -154,8 +154,8 @@ impl TimelineBuilder {
     }
 
     /// Where the copy was complete (exclusive), if the log still has it.
-    pub(super) fn copied(&self) -> Option<Offset> {
-        self.copied
+    pub(super) fn copy_end_offset(&self) -> Option<Offset> {
+        self.copy_end_offset
     }
 
     fn add_event(&mut self, at: TimestampMs, offset: Offset, what: TimelineEventKind) {
@@ -168,22 +168,26 @@ impl TimelineBuilder {
         }
         self.epoch = Some(epoch);
         self.leaders += 1;
-        let what = if self.leaders == 1 { TimelineEventKind::Led } else { TimelineEventKind::LedByAnother(epoch) };
+        let what = if self.leaders == 1 {
+            TimelineEventKind::FirstLeaderElected
+        } else {
+            TimelineEventKind::NewLeaderElected(epoch)
+        };
         self.add_event(at, offset, what);
     }
 
     fn add_record(&mut self, record: &MetadataRecord, at: TimestampMs, offset: Offset) {
         match record {
-            MetadataRecord::BeginTransaction(_) => (self.copying, self.is_copy) = (Some(0), false),
+            MetadataRecord::BeginTransaction(_) => (self.open_transaction_records, self.is_copy) = (Some(0), false),
             MetadataRecord::EndTransaction(_) => {
-                let copied = self.copying.take().unwrap_or_default();
+                let copied = self.open_transaction_records.take().unwrap_or_default();
                 if std::mem::take(&mut self.is_copy) {
-                    self.copied = Some(offset.plus(1));
+                    self.copy_end_offset = Some(offset.plus(1));
                     self.add_event(at, offset, TimelineEventKind::Copied(copied));
                 }
             }
-            MetadataRecord::AbortTransaction(_) => (self.copying, self.is_copy) = (None, false),
-            _ => self.copying = self.copying.map(|copied| copied + 1),
+            MetadataRecord::AbortTransaction(_) => (self.open_transaction_records, self.is_copy) = (None, false),
+            _ => self.open_transaction_records = self.open_transaction_records.map(|copied| copied + 1),
         }
         match record {
             MetadataRecord::ZkMigrationState(state) => match ZkMigrationState::from_code(state.zk_migration_state) {
@@ -254,14 +258,14 @@ mod tests {
             (8, "finalized: ZooKeeper is no longer written to"),
         ];
         assert_eq!(told, expected.map(|(offset, what)| (offset, what.to_owned())));
-        assert_eq!(timeline.copied(), Some(Offset(6)));
+        assert_eq!(timeline.copy_end_offset(), Some(Offset(6)));
     }
 
     #[test]
     fn brokers_that_do_the_same_one_after_the_other_are_one_line() {
         let old = |id| TimelineEventKind::InZooKeeperMode(NodeId(id));
         let new = |id| TimelineEventKind::InKraftMode(NodeId(id));
-        let another = TimelineEventKind::LedByAnother(KRaftLeaderEpoch(2));
+        let another = TimelineEventKind::NewLeaderElected(KRaftLeaderEpoch(2));
         let all = [
             old(1),
             old(2),

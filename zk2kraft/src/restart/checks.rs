@@ -13,7 +13,7 @@ use store_kraft::log::{BrokerDir, ReplicaDir};
 
 use crate::wording::counted;
 
-pub(crate) fn not_started(id: NodeId, refusals: Vec<String>) -> Failure {
+pub(crate) fn config_rejected_failure(id: NodeId, refusals: Vec<String>) -> Failure {
     Failure::failed(format!("broker {id} would not start: Kafka refuses its new configuration"))
         .whys(refusals)
         .next("change that in the broker's current file, then run this again with --despite-differences")

@@ -39,7 +39,7 @@ impl BrokerDisks {
         Ok(Self::of(&dirs.iter().map(look).collect::<Result<Vec<_>, Error>>()?))
     }
 
-    /// The same for directories that were looked at already.
+    /// Like [`Self::inspect`], for directories that were already read.
     pub fn of(dirs: &[BrokerDir]) -> Self {
         let used = dirs.iter().find_map(|dir| Some((dir.path.clone(), dir.properties.as_ref()?.1.node_id)));
         let (used, broker) = used.unzip();
@@ -52,14 +52,14 @@ impl BrokerDisks {
 
     /// Directories that would keep the broker from starting: a reason and a command for each. Empty if the directories
     /// are on another machine, because then this machine has none of them.
-    pub(crate) fn to_prepare(&self) -> Vec<(String, String)> {
+    pub(crate) fn list_unformatted_dirs(&self) -> Vec<(String, String)> {
         let Some(used) = &self.used else { return Vec::new() };
         let prepared = |dir: &PathBuf| {
             let reason = format!(
                 "{} has no {META_PROPERTIES}, and a broker in KRaft mode does not start without it",
                 dir.display()
             );
-            (reason, command(used, dir))
+            (reason, build_format_dir_command(used, dir))
         };
         self.unused.iter().map(prepared).collect()
     }
@@ -98,7 +98,7 @@ fn has_records(log: &Path) -> bool {
 }
 
 /// The command that makes a new directory one of the broker's. Each directory has its own id, which the broker creates.
-fn command(used: &Path, new: &Path) -> String {
+fn build_format_dir_command(used: &Path, new: &Path) -> String {
     let (used, new) = (used.join(META_PROPERTIES).quoted(), new);
     format!(
         "as the broker's user: mkdir -p {} && grep -v directory.id {used} > {}",
@@ -126,11 +126,11 @@ mod tests {
         let dirs = [old, new.clone()];
         let disks = BrokerDisks::inspect(&dirs).unwrap();
         assert_eq!((disks.broker, disks.unused.as_slice()), (Some(NodeId(7)), &[new.clone()][..]));
-        let (reason, step) = disks.to_prepare().remove(0);
+        let (reason, step) = disks.list_unformatted_dirs().remove(0);
         assert!(reason.contains("new disk's"), "{reason}");
         let line = step.split_once(": ").unwrap().1;
         assert!(Command::new("sh").args(["-c", line]).status().unwrap().success(), "{line}");
-        assert_eq!(BrokerDisks::inspect(&dirs).unwrap().to_prepare(), []);
+        assert_eq!(BrokerDisks::inspect(&dirs).unwrap().list_unformatted_dirs(), []);
         assert!(!fs::read_to_string(new.join(META_PROPERTIES)).unwrap().contains("directory.id"));
     }
 
@@ -158,6 +158,6 @@ mod tests {
     #[test]
     fn directories_of_another_machine_say_nothing() {
         let disks = BrokerDisks::inspect(&["/nowhere/at/all".into()]).unwrap();
-        assert_eq!((disks.broker, disks.to_prepare()), (None, Vec::new()));
+        assert_eq!((disks.broker, disks.list_unformatted_dirs()), (None, Vec::new()));
     }
 }

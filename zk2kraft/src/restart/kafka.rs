@@ -32,7 +32,7 @@ pub(crate) fn find_libs(release: &Path) -> Result<PathBuf, Failure> {
 ///
 /// # Errors
 /// There is no Kafka in the folder, or no Java.
-pub async fn ask_kafka(release: &Path, config: &Properties) -> Result<Option<String>, Failure> {
+pub async fn validate_config_with_kafka(release: &Path, config: &Properties) -> Result<Option<String>, Failure> {
     let unasked = |why: String| {
         Failure::failed("Kafka can't check the new configuration").why(why).next(
             "name the folder of the Kafka release that the broker will run, with its `libs`; Kafka 4 needs Java 17, in JAVA_HOME or as `java`",

@@ -2,9 +2,9 @@
 //!
 //! - [`disks`]: log directories with which a broker in KRaft mode does not start;
 //! - `checks`: the refusals, each with its next step;
-//! - `back`: whether it is back;
+//! - `readiness`: whether the broker is back;
 //! - `prepare`: its new configuration, if nothing would keep it from starting;
-//! - [`ask_kafka`]: the answer of Kafka's own classes to the new configuration.
+//! - [`validate_config_with_kafka`]: the answer of Kafka's own classes to the new configuration.
 
 pub(crate) mod checks;
 pub mod disks;
@@ -12,5 +12,5 @@ mod kafka;
 pub(crate) mod prepare;
 pub(crate) mod readiness;
 
-pub use self::kafka::ask_kafka;
+pub use self::kafka::validate_config_with_kafka;
 pub(crate) use self::kafka::{find_libs, parse_storage_tool_output};

@@ -11,11 +11,11 @@ use kafka_config::{BrokerConfig, BrokerRelease, Properties};
 use metadata_core::id::NodeId;
 use store_kraft::log::BrokerDir;
 
-use super::ask_kafka;
 use super::checks::{
-    check_disks_ready, check_restart, check_started_with_file, check_topic_ids, not_started, refuse_start,
+    check_disks_ready, check_restart, check_started_with_file, check_topic_ids, config_rejected_failure, refuse_start,
 };
 use super::disks::{BrokerDisks, leftover_metadata_logs};
+use super::validate_config_with_kafka;
 
 /// How a new configuration is checked.
 #[derive(Debug, Clone, Copy, Default)]
@@ -39,7 +39,7 @@ pub(crate) enum LogDirAccess {
     Remote,
 }
 
-/// What an operator has to know who starts brokers in KRaft mode without `migrate`.
+/// A note for an operator who starts brokers in KRaft mode without `migrate`.
 pub(crate) fn describe_need_of_agent(release: BrokerRelease) -> String {
     format!(
         "beside {release} a broker in KRaft mode is turned away unless it has the Java agent, which `zk2kraft tool agent` builds"
@@ -53,9 +53,9 @@ pub(crate) fn check_disks_can_be_watched(
     old: &BrokerConfig,
     before: &RestartBaseline,
     access: LogDirAccess,
-    are_here: bool,
+    are_dirs_local: bool,
 ) -> Result<(), Failure> {
-    let are_watched = access == LogDirAccess::Remote || access == LogDirAccess::Local && are_here;
+    let are_watched = access == LogDirAccess::Remote || access == LogDirAccess::Local && are_dirs_local;
     if are_watched || before.replicas_to_check.is_empty() || old.log_dirs().len() < 2 {
         return Ok(());
     }
@@ -99,7 +99,7 @@ pub(crate) async fn prepare(
         })?,
     };
     if disks.broker == Some(id) {
-        check_disks_ready(id, disks.to_prepare())?;
+        check_disks_ready(id, disks.list_unformatted_dirs())?;
         refuse_start(id, leftover_metadata_logs(old)).map_or(Ok(()), Err)?;
         if !before.replicas_to_check.is_empty() {
             let dirs: Result<Vec<_>, _> = old.log_dirs().iter().map(|dir| BrokerDir::inspect(dir)).collect();
@@ -134,11 +134,11 @@ pub(crate) async fn prepare(
     }
     let refusals = find_refusals(&new);
     if !refusals.is_empty() {
-        return Err(not_started(id, refusals));
+        return Err(config_rejected_failure(id, refusals));
     }
     if let Some(release) = checks.kafka {
-        if let Some(refusal) = ask_kafka(release, &new).await? {
-            return Err(not_started(id, vec![refusal]));
+        if let Some(refusal) = validate_config_with_kafka(release, &new).await? {
+            return Err(config_rejected_failure(id, vec![refusal]));
         }
         remarks.push(format!("the Kafka release in {} accepts the new configuration", release.display()));
     }

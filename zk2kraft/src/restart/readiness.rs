@@ -18,9 +18,9 @@ pub(crate) fn no_such_broker(id: i32, roll: &RollReport) -> Failure {
 ///
 /// # Errors
 /// There is no such broker, or a restarted one has lost messages, or may have.
-pub(crate) fn list_missing(roll: &RollReport, broker: i32) -> Result<Vec<String>, Failure> {
+pub(crate) fn list_unmet_conditions(roll: &RollReport, broker: i32) -> Result<Vec<String>, Failure> {
     roll.check_nothing_lost()?;
-    let of_itself = match roll.standing(broker) {
+    let of_itself = match roll.stage_of(broker) {
         RollStage::Unknown => return Err(no_such_broker(broker, roll)),
         RollStage::InKraftMode => None,
         RollStage::Away => Some("has not registered in KRaft mode"),
@@ -53,12 +53,12 @@ mod tests {
             (5, Ok("broker 5 is alive in /brokers/ids, but not registered in the metadata log")),
             (77, Err(ExitStatus::Failed)),
         ] {
-            let told = list_missing(&roll, broker).map(|reasons| reasons.join("; "));
+            let told = list_unmet_conditions(&roll, broker).map(|reasons| reasons.join("; "));
             assert_eq!(told.as_deref().map_err(Failure::exit), expected, "{broker}");
         }
         let emptied = RollReport { lost: vec!["broker 0 has lost messages".to_owned()], ..roll.clone() };
-        assert_eq!(list_missing(&emptied, 0).unwrap_err().exit(), ExitStatus::Blocked);
+        assert_eq!(list_unmet_conditions(&emptied, 0).unwrap_err().exit(), ExitStatus::Blocked);
         let lags = RollReport { waiting_for: vec!["t-0 lags".to_owned()], ..roll };
-        assert_eq!(list_missing(&lags, 0).unwrap(), ["t-0 lags"]);
+        assert_eq!(list_unmet_conditions(&lags, 0).unwrap(), ["t-0 lags"]);
     }
 }

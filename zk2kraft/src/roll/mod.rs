@@ -3,7 +3,7 @@
 //! - `step`: what to do next, decided from what the active controller reports. Nothing is remembered between two runs,
 //!   so a roll can be stopped at any point and started again, on any machine.
 //! - `command`: the operator's commands.
-//! - `waits`, `pace`: what is told meanwhile, and how long the rest will take.
+//! - `waits`, `pace`: what is reported while waiting, and how long the rest will take.
 
 mod command;
 mod pace;
@@ -36,24 +36,24 @@ pub(crate) use self::waits::WaitTracker;
 use crate::cli::{InterruptSignal, Shell};
 use crate::fleet::{ControllerClient, ControllersArgs};
 use crate::hosts::BrokerHost;
-use crate::machine::AT_ONCE;
-use crate::restart::checks::{check_topic_ids, not_started};
+use crate::machine::PARALLEL_MACHINES_MAX;
+use crate::restart::checks::{check_topic_ids, config_rejected_failure};
 use crate::restart::disks::BrokerDisks;
 use crate::restart::prepare::{
     ConfigChecks, LogDirAccess, PreparedConfig, check_disks_can_be_watched, describe_need_of_agent, prepare,
 };
-use crate::restart::readiness::{list_missing, no_such_broker};
+use crate::restart::readiness::{list_unmet_conditions, no_such_broker};
 use crate::setup::MigrationFile;
 use crate::wording::{FailureText as _, counted, format_duration};
 
-/// The pause between two looks is at least `PAUSE`, and `PAUSE_TIMES` times as long as the last look, because the
+/// The pause between two looks is at least `PAUSE`, and `PAUSE_FACTOR` times as long as the last look, because the
 /// controller may have to go through many partitions for each.
 const PAUSE: Duration = Duration::from_millis(500);
-const PAUSE_TIMES: u32 = 10;
+const PAUSE_FACTOR: u32 = 10;
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 
 /// How often a permit to restart brokers is renewed.
-const RENEWED_EVERY: Duration = Duration::from_secs(10);
+const PERMIT_RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// After this time a broker in `/brokers/ids` is not the one that was stopped. ZooKeeper ends a session after at most 40 s, by default.
 const SESSION_ENDS_WITHIN: Duration = Duration::from_secs(90);
@@ -65,7 +65,7 @@ const SHORT_PERMIT: Duration = Duration::from_secs(40);
 const REPORTED_EVERY: Duration = Duration::from_secs(60);
 
 /// How long something may fail that should work at once, such as reading a configuration over a bad connection.
-const RETRIED_FOR: Duration = Duration::from_secs(120);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How brokers are read and restarted.
 pub(crate) enum BrokerAccess<'a> {
@@ -86,13 +86,13 @@ pub(crate) struct RollOrder {
     /// Which brokers, how many at the same time, and what to accept.
     pub(crate) question: RollQuestion,
     /// How long a broker may take until it is back and everything is in sync.
-    pub(crate) within: Duration,
+    pub(crate) restart_timeout: Duration,
     /// The folder of the Kafka release that the brokers will run, to check the new configurations with.
     pub(crate) kafka: Option<PathBuf>,
     /// Whether to go on if brokers were started with other settings than their files have.
     pub(crate) despite_differences: bool,
     /// Whether to end as soon as one broker is back.
-    pub(crate) is_only_one: bool,
+    pub(crate) stops_after_first_broker: bool,
 }
 
 /// How far a roll has come.
@@ -113,8 +113,8 @@ pub(crate) struct BrokerRoll<'a> {
     order: RollOrder,
     interrupt: &'a InterruptSignal,
     shell: &'a Shell,
-    /// Who restarts them. It has the process, because an earlier one may still be restarting a broker.
-    by: String,
+    /// Who restarts them. It includes the process id, because an earlier run may still be restarting a broker.
+    permit_holder: String,
     has_told_of_interrupt: Cell<bool>,
     /// Whether a restart command was left running.
     command_runs: Cell<bool>,
@@ -136,7 +136,7 @@ impl<'a> BrokerRoll<'a> {
             order,
             interrupt,
             shell,
-            by,
+            permit_holder: by,
             has_told_of_interrupt: Cell::new(false),
             command_runs: Cell::new(false),
         }
@@ -164,7 +164,7 @@ impl<'a> BrokerRoll<'a> {
         }
         self.shell.note(format_args!("reading the configurations of {}", counted(remaining.len(), "broker")));
         let looks = remaining.iter().map(|id| async { (*id, self.prepare(NodeId(*id)).await) });
-        let looks: Vec<_> = stream::iter(looks).buffered(AT_ONCE).collect().await;
+        let looks: Vec<_> = stream::iter(looks).buffered(PARALLEL_MACHINES_MAX).collect().await;
         let (mut remarks, mut reasons, mut steps) = (BTreeMap::<String, Vec<i32>>::new(), Vec::new(), BTreeSet::new());
         for (id, looked) in looks {
             match looked {
@@ -185,7 +185,7 @@ impl<'a> BrokerRoll<'a> {
             return Err(steps.into_iter().fold(failure, Failure::next));
         }
         for (remark, ids) in remarks {
-            self.shell.note(format_args!("{remark} ({})", named(&ids)));
+            self.shell.note(format_args!("{remark} ({})", format_broker_ids(&ids)));
         }
         // Now the files have shown how many replicas must be in sync.
         let roll = self.read_progress().await?;
@@ -208,7 +208,8 @@ impl<'a> BrokerRoll<'a> {
         let rolled = self.restart_all().await;
         // Otherwise the next run, which is another process, would wait until this one's permits expire.
         if rolled.is_err() && !self.command_runs.get() {
-            let returned = self.controllers.ask::<()>(&ControlRequest::ReturnPermits { by: self.by.clone() }).await;
+            let returned =
+                self.controllers.ask::<()>(&ControlRequest::ReturnPermits { by: self.permit_holder.clone() }).await;
             tracing::debug!("the permits were returned: {returned:?}");
         }
         rolled
@@ -223,7 +224,7 @@ impl<'a> BrokerRoll<'a> {
             let looked = Instant::now();
             let (reasons, within) = match self.read_progress().await {
                 Err(failure) if failure.exit() == ExitStatus::Usage => return Err(failure),
-                Err(failure) => (vec![failure.to_string()], self.order.within),
+                Err(failure) => (vec![failure.to_string()], self.order.restart_timeout),
                 Ok(roll) => {
                     rolled.in_kraft_mode.clone_from(&roll.in_kraft_mode);
                     rolled.remaining = [&roll.remaining[..], &roll.not_registered].concat();
@@ -237,7 +238,7 @@ impl<'a> BrokerRoll<'a> {
                         let time = format_duration(began.elapsed());
                         self.shell.print_with_time(format_args!(
                             "{} back after {time}. {}",
-                            are(&ids),
+                            format_brokers_with_verb(&ids),
                             progress(&roll, pace)
                         ));
                         if ids.iter().any(|id| !roll.as_before.contains_key(id)) {
@@ -253,7 +254,7 @@ impl<'a> BrokerRoll<'a> {
                         refuse_zookeeper_mode(&roll, &restarted)?;
                     }
                     let mut meant = self.order.question.clone();
-                    if self.order.is_only_one {
+                    if self.order.stops_after_first_broker {
                         meant.among.extend(restarted.iter().chain(&rolled.restarted));
                     }
                     match decide_next_step(&roll, &meant, &restarted, self.interrupt.is_requested())? {
@@ -262,7 +263,7 @@ impl<'a> BrokerRoll<'a> {
                         RollStep::Stuck(reasons) => {
                             return Err(too_few_replicas("none of the brokers that remain can be spared", reasons));
                         }
-                        RollStep::Wait(reasons) => (reasons, self.order.within),
+                        RollStep::Wait(reasons) => (reasons, self.order.restart_timeout),
                         RollStep::Restart(ids) => match self.prepare_all(&ids).await {
                             Ok(ready) if self.interrupt.is_requested() => {
                                 drop(ready);
@@ -279,22 +280,22 @@ impl<'a> BrokerRoll<'a> {
                                 continue;
                             }
                             Err(failure) if failure.exit() == ExitStatus::Blocked => {
-                                (reasons_of(&failure), self.order.within)
+                                (reasons_of(&failure), self.order.restart_timeout)
                             }
-                            Err(failure) => (reasons_of(&failure), self.order.within.min(RETRIED_FOR)),
+                            Err(failure) => (reasons_of(&failure), self.order.restart_timeout.min(RETRY_TIMEOUT)),
                         },
                     }
                 }
             };
-            if let Some(told) = waits.go_on(&reasons, within, Instant::now())? {
+            if let Some(told) = waits.report_or_time_out(&reasons, within, Instant::now())? {
                 self.shell.print_with_time(format_args!("waiting: {told}"));
             }
-            if !restarted.is_empty() && renewed.elapsed() >= RENEWED_EVERY {
+            if !restarted.is_empty() && renewed.elapsed() >= PERMIT_RENEWAL_INTERVAL {
                 renewed = Instant::now();
                 self.renew(&restarted).await;
                 try_join_all(started.iter().map(PreparedBroker::check_still_runs)).await?;
             }
-            self.pause((looked.elapsed() * PAUSE_TIMES).clamp(PAUSE, PAUSE_MAX)).await;
+            self.pause((looked.elapsed() * PAUSE_FACTOR).clamp(PAUSE, PAUSE_MAX)).await;
         }
     }
 
@@ -308,7 +309,7 @@ impl<'a> BrokerRoll<'a> {
     fn permit(&self, ids: &BTreeSet<i32>) -> ControlRequest {
         let question = RollQuestion { among: ids.clone(), ..self.order.question.clone() };
         let valid_for = matches!(self.access, BrokerAccess::Machines(_)).then_some(SHORT_PERMIT);
-        ControlRequest::AllowRestart { question, by: self.by.clone(), valid_for }
+        ControlRequest::AllowRestart { question, by: self.permit_holder.clone(), valid_for }
     }
 
     /// Keeps the permit. It only keeps other operators from a restart, so the roll goes on if that fails.
@@ -321,7 +322,7 @@ impl<'a> BrokerRoll<'a> {
     /// Restarts these brokers at the same time, and waits until the commands have ended.
     async fn restart(&self, ready: &[PreparedBroker<'_>]) -> Result<(), Failure> {
         let ids: BTreeSet<i32> = ready.iter().map(|ready| ready.id.0).collect();
-        let names = are(&ids.iter().copied().collect::<Vec<_>>());
+        let names = format_brokers_with_verb(&ids.iter().copied().collect::<Vec<_>>());
         self.shell.print_with_time(format_args!("{names} being restarted into KRaft mode"));
         let restarts = ready.iter().map(PreparedBroker::restart);
         let mut restarts = pin!(join_all(restarts));
@@ -332,7 +333,7 @@ impl<'a> BrokerRoll<'a> {
                 ended = &mut restarts => break ended,
                 () = self.pause(PAUSE) => {}
             }
-            if began.elapsed() >= self.order.within {
+            if began.elapsed() >= self.order.restart_timeout {
                 self.command_runs.set(true);
                 return Err(Failure::blocked(format!(
                     "{names} still being restarted after {}",
@@ -341,7 +342,7 @@ impl<'a> BrokerRoll<'a> {
                 .why("the command has not ended, and goes on")
                 .next("find out what it waits for; once it has ended, run the same command again to go on"));
             }
-            if renewed.elapsed() >= RENEWED_EVERY {
+            if renewed.elapsed() >= PERMIT_RENEWAL_INTERVAL {
                 renewed = Instant::now();
                 self.renew(&ids).await;
             }
@@ -427,7 +428,7 @@ impl<'a> BrokerRoll<'a> {
         check_disks_can_be_watched(id, old, before, log_dirs, false)?;
         let refusals = find_refusals(old.written());
         if !refusals.is_empty() {
-            return Err(not_started(id, refusals));
+            return Err(config_rejected_failure(id, refusals));
         }
         Ok(PreparedConfig {
             new: old.written().clone(),
@@ -493,7 +494,7 @@ impl PreparedBroker<'_> {
 
 /// Refuses to wait for a broker that has come back as it was, because it would stay so.
 fn refuse_zookeeper_mode(roll: &RollReport, restarted: &BTreeSet<i32>) -> Result<(), Failure> {
-    match restarted.iter().find(|id| roll.standing(**id) == RollStage::InZooKeeperMode) {
+    match restarted.iter().find(|id| roll.stage_of(**id) == RollStage::InZooKeeperMode) {
         None => Ok(()),
         Some(id) => Err(Failure::failed(format!("broker {id} runs in ZooKeeper mode after its restart"))
             .why("it was not stopped, or was started with its old file")
@@ -503,7 +504,7 @@ fn refuse_zookeeper_mode(roll: &RollReport, restarted: &BTreeSet<i32>) -> Result
 
 fn are_back(roll: &RollReport, restarted: &BTreeSet<i32>) -> Result<bool, Failure> {
     for id in restarted {
-        if !list_missing(roll, *id)?.is_empty() {
+        if !list_unmet_conditions(roll, *id)?.is_empty() {
             return Ok(false);
         }
     }
@@ -529,13 +530,13 @@ fn interrupted(roll: &RollReport) -> Failure {
     match roll.away.is_empty() {
         true => failure.next("run the same command again to go on; the cluster can stay like this for days"),
         false => failure
-            .why(format!("{} missing", are(&roll.away)))
+            .why(format!("{} missing", format_brokers_with_verb(&roll.away)))
             .next("run the same command again: it first starts the brokers that are down"),
     }
 }
 
 /// "broker 1", or "brokers 1, 2".
-fn named(ids: &[i32]) -> String {
+fn format_broker_ids(ids: &[i32]) -> String {
     match ids {
         [id] => format!("broker {id}"),
         _ => format!("brokers {}", ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")),
@@ -543,14 +544,14 @@ fn named(ids: &[i32]) -> String {
 }
 
 /// The subject of a sentence: "broker 1 is", or "brokers 1, 2 are".
-fn are(ids: &[i32]) -> String {
-    format!("{} {}", named(ids), if ids.len() == 1 { "is" } else { "are" })
+fn format_brokers_with_verb(ids: &[i32]) -> String {
+    format!("{} {}", format_broker_ids(ids), if ids.len() == 1 { "is" } else { "are" })
 }
 
 fn progress(roll: &RollReport, pace: RestartPace) -> String {
     let (done, remaining) = (roll.in_kraft_mode.len(), roll.remaining.len());
     let so_far = format!("{done} of {} brokers are in KRaft mode", done + remaining);
-    match pace.left(remaining) {
+    match pace.estimate_time_left(remaining) {
         Some(left) => {
             let until = Local::now() + left;
             format!("{so_far}; at this pace the rest takes {}, until {}", format_duration(left), until.format("%H:%M"))

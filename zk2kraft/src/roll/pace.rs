@@ -17,7 +17,7 @@ impl RestartPace {
     }
 
     /// How long the rest will take if it goes on like this; `None` if none is left, or none was restarted yet.
-    pub(crate) fn left(&self, remaining: usize) -> Option<Duration> {
+    pub(crate) fn estimate_time_left(&self, remaining: usize) -> Option<Duration> {
         let remaining = u32::try_from(remaining).ok().filter(|remaining| *remaining > 0)?;
         Some(self.took.checked_div(self.restarted)? * remaining)
     }
@@ -30,9 +30,9 @@ mod tests {
     #[test]
     fn the_rest_takes_as_long_as_what_is_done() {
         let mut pace = RestartPace::default();
-        assert_eq!(pace.left(40), None);
+        assert_eq!(pace.estimate_time_left(40), None);
         pace.add(1, Duration::from_secs(480));
         pace.add(3, Duration::from_secs(480));
-        assert_eq!((pace.left(36), pace.left(0)), (Some(Duration::from_secs(8640)), None));
+        assert_eq!((pace.estimate_time_left(36), pace.estimate_time_left(0)), (Some(Duration::from_secs(8640)), None));
     }
 }

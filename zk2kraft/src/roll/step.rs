@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use controller::failure::Failure;
 use controller::roll::{RollQuestion, RollReport};
 
-use crate::restart::readiness::{NOT_REGISTERED, list_missing};
+use crate::restart::readiness::{NOT_REGISTERED, list_unmet_conditions};
 
 /// The next step of a roll.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,28 +29,28 @@ pub(crate) enum RollStep {
 /// One of them is unknown, a restart has lost messages, or several brokers have vanished.
 pub(crate) fn decide_next_step(
     roll: &RollReport,
-    meant: &RollQuestion,
+    question: &RollQuestion,
     restarted: &BTreeSet<i32>,
     is_interrupted: bool,
 ) -> Result<RollStep, Failure> {
-    let among = |ids: &[i32]| -> BTreeSet<i32> { ids.iter().copied().filter(|id| meant.is_about(*id)).collect() };
+    let among = |ids: &[i32]| -> BTreeSet<i32> { ids.iter().copied().filter(|id| question.is_about(*id)).collect() };
     let away = &among(&roll.away) - restarted;
     if is_interrupted && (restarted.is_empty() || !away.is_empty()) {
         return Ok(RollStep::Stop);
     }
     roll.check_nothing_lost()?;
-    roll.check_none_vanished(restarted, meant.at_once)?;
+    roll.check_none_vanished(restarted, question.at_once)?;
     // A broker that is down can be started while partitions lack replicas, because that takes none offline. One may be
     // down because an earlier roll was interrupted.
     let room =
-        meant.at_once.max(1).saturating_sub(restarted.iter().filter(|id| !roll.in_kraft_mode.contains(id)).count());
+        question.at_once.max(1).saturating_sub(restarted.iter().filter(|id| !roll.in_kraft_mode.contains(id)).count());
     let down: BTreeSet<i32> = away.iter().copied().filter(|id| roll.check_start(*id).is_ok()).take(room).collect();
     if !down.is_empty() {
         return Ok(RollStep::Restart(down));
     }
     let mut reasons = BTreeSet::new();
     for id in restarted {
-        reasons.extend(list_missing(roll, *id)?);
+        reasons.extend(list_unmet_conditions(roll, *id)?);
     }
     reasons.extend(roll.waiting_for.iter().cloned());
     reasons.extend(away.iter().filter_map(|id| Some(roll.check_start(*id).err()?.what().to_owned())));

@@ -1,4 +1,4 @@
-//! How long a roll has waited, and what it has told of it.
+//! How long a roll has waited, and which reasons it has reported.
 
 use std::time::Duration;
 
@@ -8,27 +8,27 @@ use tokio::time::Instant;
 use crate::wording::format_duration;
 
 /// A short wait is not worth a line.
-const TELL_AFTER: Duration = Duration::from_secs(15);
-/// How often other reasons are told at most.
-const TELL_EVERY: Duration = Duration::from_secs(60);
+const FIRST_REPORT_DELAY: Duration = Duration::from_secs(15);
+/// The minimum time between two reports of changed reasons.
+const MIN_REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A wait that began with the first reason.
 #[derive(Debug)]
 pub(crate) struct WaitTracker {
     since: Instant,
-    told: Option<(Instant, Vec<String>)>,
+    last_report: Option<(Instant, Vec<String>)>,
 }
 
 impl WaitTracker {
     pub(crate) fn begin(now: Instant) -> Self {
-        Self { since: now, told: None }
+        Self { since: now, last_report: None }
     }
 
-    /// Goes on waiting. Returns the reasons if they should be told now.
+    /// Goes on waiting. Returns the reasons if they should be printed now.
     ///
     /// # Errors
     /// It has waited for longer than `within`.
-    pub(crate) fn go_on(
+    pub(crate) fn report_or_time_out(
         &mut self,
         reasons: &[String],
         within: Duration,
@@ -42,12 +42,12 @@ impl WaitTracker {
                     "fix that, for example by what the broker's log says, then run the same command again to go on",
                 ));
         }
-        let is_due = match &self.told {
-            None => waited >= TELL_AFTER,
-            Some((at, told)) => now - *at >= TELL_EVERY && told != reasons,
+        let is_due = match &self.last_report {
+            None => waited >= FIRST_REPORT_DELAY,
+            Some((at, told)) => now - *at >= MIN_REPORT_INTERVAL && told != reasons,
         };
         Ok(is_due.then(|| {
-            self.told = Some((now, reasons.to_vec()));
+            self.last_report = Some((now, reasons.to_vec()));
             reasons.join("; ")
         }))
     }
@@ -64,7 +64,7 @@ mod tests {
         let mut told = |seconds, reason: &str| {
             let now = began + Duration::from_secs(seconds);
             waits
-                .go_on(&[reason.to_owned()], Duration::from_secs(600), now)
+                .report_or_time_out(&[reason.to_owned()], Duration::from_secs(600), now)
                 .map_err(|failure| failure.what().to_owned())
         };
         for (seconds, reason, expected) in [

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use kafka_config::{ConfigError, address_of, split_address};
+use kafka_config::{ConfigError, parse_host_port, split_address};
 use metadata_core::id::NodeId;
 use serde::Deserialize;
 
 use super::migration_file::{ControllerPort, MigrationFile};
-use crate::machine::is_plain;
+use crate::machine::is_shell_safe;
 
-/// The names of the two ports that are no listeners of Kafka's. Those are in upper case.
+/// The names of the two ports that are not Kafka listeners. Listener names are in upper case.
 pub(crate) const QUORUM: &str = "quorum";
 pub(crate) const METRICS: &str = "metrics";
 
@@ -84,7 +84,7 @@ impl MigrationFile {
 
     pub(super) fn validate_addresses(&self) -> Result<(), ConfigError> {
         let controllers = &self.controllers;
-        if controllers.listen_host.as_ref().is_some_and(|host| !is_plain(host, "._-")) {
+        if controllers.listen_host.as_ref().is_some_and(|host| !is_shell_safe(host, "._-")) {
             return Err(ConfigError::new(
                 "controllers.listen_host: write a host name or an IPv4 address, such as 0.0.0.0",
             ));
@@ -105,7 +105,7 @@ impl MigrationFile {
             let advertised = self.advertised_addresses(name);
             let bound = controllers.members().map(|(id, _)| self.bound_address(name, id));
             if let Some(odd) =
-                bound.chain(advertised.clone()).find(|it| !is_plain(it, "._-:") || address_of(it).is_err())
+                bound.chain(advertised.clone()).find(|it| !is_shell_safe(it, "._-:") || parse_host_port(it).is_err())
             {
                 return wrong(&format!("{odd:?} is not HOST:PORT"));
             }

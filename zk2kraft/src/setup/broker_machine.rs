@@ -10,7 +10,7 @@ use metadata_core::foreign_text::ShellCommand;
 use metadata_core::shell_command;
 
 use super::draft::CertificateStore;
-use crate::machine::{RemoteMachine, ScriptOutput, ShellScript, encode, is_plain, read_release};
+use crate::machine::{RemoteMachine, ScriptOutput, ShellScript, encode, is_shell_safe, read_release};
 
 const MAIN_CLASS: &str = "kafka.Kafka";
 const JAAS_OPTION: &str = "-Djava.security.auth.login.config=";
@@ -20,7 +20,7 @@ pub(crate) struct BrokerMachine {
     pub(crate) machine: RemoteMachine,
     /// Its process, if it runs.
     pub(crate) process: Option<RunningBroker>,
-    /// What its relative paths begin at.
+    /// The base directory of its relative paths.
     working_directory: Option<String>,
     /// The absolute path of its file.
     pub(crate) config_path: String,
@@ -73,7 +73,7 @@ fn parse_command_line(text: &str) -> Option<BrokerOptions<'_>> {
         let setting = if argument == "--override" { arguments.next() } else { argument.strip_prefix("--override=") }?;
         overrides.push(setting.split_once('=').unwrap_or((setting, "")));
     }
-    // With a second sign Java reads only that file. It reads the last such option.
+    // With `==` Java reads only that file. The last such option wins.
     let jaas = java.iter().rev().find_map(|word| word.strip_prefix(JAAS_OPTION));
     Some(BrokerOptions { jaas: jaas.map(|it| it.trim_start_matches('=').trim_start_matches("file:")), overrides })
 }
@@ -123,7 +123,7 @@ impl BrokerMachine {
             command_line = Some(output.text("words"));
             machine.working_directory = Some(output.text("directory")).filter(|it| !it.is_empty());
         }
-        machine.config_path = machine.locate(path)?;
+        machine.config_path = machine.resolve_and_validate_path(path)?;
         let file = machine.read_properties(path).await?;
         let options = command_line
             .as_deref()
@@ -142,7 +142,7 @@ impl BrokerMachine {
 
     /// Reads as the broker's user, or else as the owner of its file, so that a reference shows nothing that its author could not read.
     async fn read_referenced(&self, config: &Properties, pid: Option<u32>) -> Result<ReferencedFiles, Failure> {
-        let locate = |path: PathBuf| Some((self.locate(path.to_str()?).ok()?, path));
+        let locate = |path: PathBuf| Some((self.resolve_and_validate_path(path.to_str()?).ok()?, path));
         let paths: Vec<_> = list_files(config).into_iter().filter_map(locate).collect();
         if paths.is_empty() {
             return Ok(ReferencedFiles::default());
@@ -181,7 +181,7 @@ impl BrokerMachine {
     pub(crate) async fn read_service(&self) -> Option<(String, String)> {
         let groups = self.read_file(&format!("/proc/{}/cgroup", self.process.as_ref()?.pid)).await.ok()?;
         let groups = String::from_utf8_lossy(&groups);
-        let name = groups.split(['/', '\n']).rfind(|it| it.ends_with(".service") && is_plain(it, "._-@"))?;
+        let name = groups.split(['/', '\n']).rfind(|it| it.ends_with(".service") && is_shell_safe(it, "._-@"))?;
         let unit = self.run(shell_command!("systemctl cat {} | emit unit", name)).await.ok()?.text("unit");
         Some((name.trim_end_matches(".service").to_owned(), unit))
     }
@@ -198,12 +198,12 @@ impl BrokerMachine {
     }
 
     /// The absolute path for one that the broker was given.
-    fn locate(&self, path: &str) -> Result<String, Failure> {
+    fn resolve_and_validate_path(&self, path: &str) -> Result<String, Failure> {
         let absolute = match &self.working_directory {
             Some(directory) if !path.starts_with('/') => format!("{}/{path}", directory.trim_end_matches('/')),
             _ => path.to_owned(),
         };
-        let is_usable = absolute.starts_with('/') && is_plain(&absolute, "/._-+@");
+        let is_usable = absolute.starts_with('/') && is_shell_safe(&absolute, "/._-+@");
         is_usable
             .then_some(absolute)
             .ok_or_else(|| self.unusable(path, "it is not an absolute path of letters, digits and /._-+@"))
@@ -211,7 +211,7 @@ impl BrokerMachine {
 
     async fn read_file(&self, path: &str) -> Result<Vec<u8>, Failure> {
         Ok(self
-            .run(shell_command!("emit file <{}", self.locate(path)?))
+            .run(shell_command!("emit file <{}", self.resolve_and_validate_path(path)?))
             .await?
             .bytes("file")
             .unwrap_or_default()
@@ -238,7 +238,7 @@ impl BrokerMachine {
                 let listing = shell_command!(
                     "all=$(decode {} | keytool -list -rfc -keystore {}); echo \"$all\" | emit list",
                     password,
-                    self.locate(path)?
+                    self.resolve_and_validate_path(path)?
                 );
                 (path.as_str(), self.run(listing).await?.text("list").into_bytes())
             }

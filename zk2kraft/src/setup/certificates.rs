@@ -32,14 +32,14 @@ mod with_rcgen {
     const VALID_YEARS: i32 = 10;
 
     pub(in crate::setup) fn generate_key() -> Result<String, CertificateError> {
-        explained(KeyPair::generate().map(|key| key.serialize_pem()))
+        map_rcgen_error(KeyPair::generate().map(|key| key.serialize_pem()))
     }
 
-    fn explained(result: Result<String, Error>) -> Result<String, CertificateError> {
+    fn map_rcgen_error(result: Result<String, Error>) -> Result<String, CertificateError> {
         result.map_err(CertificateError::new)
     }
 
-    fn named(name: &str, hosts: &[&str]) -> Result<CertificateParams, Error> {
+    fn build_params(name: &str, hosts: &[&str]) -> Result<CertificateParams, Error> {
         let mut params = CertificateParams::new(hosts.iter().map(|&host| host.to_owned()).collect::<Vec<_>>())?;
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, name);
@@ -47,30 +47,31 @@ mod with_rcgen {
         Ok(params)
     }
 
-    fn of_authority() -> Result<CertificateParams, Error> {
-        let mut params = named("zk2kraft quorum", &[])?;
+    fn build_authority_params() -> Result<CertificateParams, Error> {
+        let mut params = build_params("zk2kraft quorum", &[])?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
         Ok(params)
     }
 
     /// A controller is both server and client.
-    fn of_host(host: &str, names: &[&str]) -> Result<CertificateParams, Error> {
-        let mut params = named(host, names)?;
+    fn build_host_params(host: &str, names: &[&str]) -> Result<CertificateParams, Error> {
+        let mut params = build_params(host, names)?;
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         Ok(params)
     }
 
     /// The certificate of the authority with this key.
     pub(in crate::setup) fn certify_authority(key: &str) -> Result<String, CertificateError> {
-        explained((|| Ok(of_authority()?.self_signed(&KeyPair::from_pem(key)?)?.pem()))())
+        map_rcgen_error((|| Ok(build_authority_params()?.self_signed(&KeyPair::from_pem(key)?)?.pem()))())
     }
 
     /// A new key for the controller on `host`, followed by its certificate.
     pub(in crate::setup) fn certify_controller(host: &str, authority_key: &str) -> Result<String, CertificateError> {
-        explained((|| {
-            let (key, issuer) = (KeyPair::generate()?, Issuer::new(of_authority()?, KeyPair::from_pem(authority_key)?));
-            Ok(key.serialize_pem() + &of_host(host, &[host])?.signed_by(&key, &issuer)?.pem())
+        map_rcgen_error((|| {
+            let (key, issuer) =
+                (KeyPair::generate()?, Issuer::new(build_authority_params()?, KeyPair::from_pem(authority_key)?));
+            Ok(key.serialize_pem() + &build_host_params(host, &[host])?.signed_by(&key, &issuer)?.pem())
         })())
     }
 
@@ -90,7 +91,7 @@ mod with_rcgen {
         names: &[&str],
         key: &str,
     ) -> Result<String, CertificateError> {
-        explained((|| of_host(host, names)?.serialize_request(&KeyPair::from_pem(key)?)?.pem())())
+        map_rcgen_error((|| build_host_params(host, names)?.serialize_request(&KeyPair::from_pem(key)?)?.pem())())
     }
 }
 

@@ -28,7 +28,7 @@ pub(super) fn quorum_keystore(host: &str) -> String {
 pub(super) struct ControllerFile {
     pub(super) properties: Properties,
     /// The files in the folder of secrets that it needs.
-    pub(super) needs: BTreeSet<String>,
+    pub(super) required_secret_files: BTreeSet<String>,
 }
 
 impl MigrationFile {
@@ -71,7 +71,7 @@ impl MigrationFile {
         }
         let quorum =
             [(keys::PEER_KEYSTORE, quorum_keystore(host)), (keys::PEER_TRUSTSTORE, QUORUM_AUTHORITY.to_owned())];
-        let mut file = ControllerFile { properties: placed, needs: BTreeSet::new() };
+        let mut file = ControllerFile { properties: placed, required_secret_files: BTreeSet::new() };
         for (key, value) in
             quorum.into_iter().map(|(key, name)| (key, format!("{SECRETS}{name}"))).chain(self.settings())
         {
@@ -80,7 +80,7 @@ impl MigrationFile {
                 .split(SECRETS)
                 .skip(1)
                 .filter_map(|rest| rest.split(|it: char| !it.is_ascii_alphanumeric() && !"._-".contains(it)).next());
-            file.needs.extend(names.map(str::to_owned));
+            file.required_secret_files.extend(names.map(str::to_owned));
             file.properties.set(key, value.replace(SECRETS, &format!("{directory}/")));
         }
         // A password may contain anything, so nothing is replaced in these.
@@ -117,7 +117,8 @@ mod tests {
         file.settings
             .insert("some.jaas.config".into(), "keyTab=\"{secrets}/{host}.keytab\" principal=\"kafka/{host}\";".into());
         let secrets = Properties::new().with("password.encoder.secret", "{host}{secrets}/x");
-        let ControllerFile { properties, needs } = file.controller_file((NodeId(3001), "b"), &secrets, "/etc");
+        let ControllerFile { properties, required_secret_files: needs } =
+            file.controller_file((NodeId(3001), "b"), &secrets, "/etc");
         assert_eq!(needs, ["b-quorum.pem", "b.keytab", "quorum-ca.pem"].map(str::to_owned).into());
         assert_eq!(properties.get("some.jaas.config"), Some("keyTab=\"/etc/b.keytab\" principal=\"kafka/b\";"));
         assert_eq!(properties.get("password.encoder.secret"), secrets.get("password.encoder.secret"));

@@ -41,7 +41,7 @@ pub(crate) enum CertificateStore {
 pub(crate) struct ControllerDraft<'a> {
     broker: &'a BrokerConfig,
     jaas: &'a JaasSections,
-    known: BrokerSettings,
+    broker_settings: BrokerSettings,
     /// The lines for `zk2kraft.toml`.
     pub(crate) settings: Properties,
     /// The lines with secrets.
@@ -61,12 +61,12 @@ fn secret_file(name: &str) -> String {
 }
 
 impl<'a> ControllerDraft<'a> {
-    /// What it takes to reach ZooKeeper and the brokers, and to stand among them.
+    /// Derives the settings for connecting to ZooKeeper and the brokers, and for serving their listeners.
     pub(crate) fn of(broker: &'a BrokerConfig, jaas: &'a JaasSections) -> Self {
         let mut draft = Self {
             broker,
             jaas,
-            known: BrokerSettings::of(broker.all()),
+            broker_settings: BrokerSettings::of(broker.all()),
             settings: Properties::new(),
             secrets: Properties::new(),
             files: BTreeMap::new(),
@@ -84,18 +84,21 @@ impl<'a> ControllerDraft<'a> {
     }
 
     pub(crate) fn inter_broker_listener(&self) -> String {
-        self.known.inter_broker_listener()
+        self.broker_settings.inter_broker_listener()
     }
 
     fn protocol_of(&self, listener: &str) -> SecurityProtocol {
-        self.known.protocol_of(listener).unwrap_or(SecurityProtocol::PLAINTEXT)
+        self.broker_settings.protocol_of(listener).unwrap_or(SecurityProtocol::PLAINTEXT)
     }
 
     /// The controllers' own listener is as secure as the one between brokers. It has a login if anything depends on who calls.
     pub(crate) fn own_protocol(&self) -> SecurityProtocol {
         let between = self.inter_broker_listener();
         let tls = self.protocol_of(&between).tls;
-        SecurityProtocol { tls, sasl: self.known.has_login_at(&between) || self.broker.get(AUTHORIZER).is_some() }
+        SecurityProtocol {
+            tls,
+            sasl: self.broker_settings.has_login_at(&between) || self.broker.get(AUTHORIZER).is_some(),
+        }
     }
 
     /// The key of a setting for the controllers' own listener.
@@ -103,13 +106,13 @@ impl<'a> ControllerDraft<'a> {
         key_at(self.broker.controllers_listener(), setting)
     }
 
-    fn at(&self, listener: &str, key: &str) -> Option<&'a str> {
+    fn get_for_listener(&self, listener: &str, key: &str) -> Option<&'a str> {
         self.broker.get(&key_at(listener, key)).or_else(|| self.broker.get(key))
     }
 
     /// A reference that only the broker can follow is left to the operator.
     fn set(&mut self, key: &str, value: &str) {
-        if Properties::new().with(key, value).known(key).is_err() {
+        if Properties::new().with(key, value).get_resolved(key).is_err() {
             self.notes.push(format!("the broker takes the value for {key} from a config provider: add that line to secrets/controllers.properties"));
         } else if is_secret(key) {
             self.secrets.set(key, value);
@@ -133,7 +136,7 @@ impl<'a> ControllerDraft<'a> {
         self.settings.set(keys::BROKER_SESSION, self.broker.kraft_session().as_millis());
         let login = self.jaas.get("Client").and_then(|modules| modules.first());
         if login.is_some()
-            || (self.known.secures_znodes() && self.broker.get("zookeeper.ssl.keystore.location").is_none())
+            || (self.broker_settings.secures_znodes() && self.broker.get("zookeeper.ssl.keystore.location").is_none())
         {
             // The operator supplies the file if the brokers have a keytab in place of a password, or their JAAS file is not known.
             self.settings.set("zookeeper.auth.sasl.file", secret_file("zookeeper-login"));
@@ -147,7 +150,7 @@ impl<'a> ControllerDraft<'a> {
         }
         if self.broker.get("zookeeper.ssl.client.enable").is_some_and(|it| it.eq_ignore_ascii_case("true")) {
             let store = find_store("truststore", |key| self.broker.get(&format!("zookeeper.{key}")));
-            self.trust("zookeeper.", "zookeeper-ca.pem", store);
+            self.add_truststore("zookeeper.", "zookeeper-ca.pem", store);
             if self.broker.get("zookeeper.ssl.keystore.location").is_some() {
                 self.set_store("zookeeper.", "keystore", "zookeeper.pem");
             }
@@ -159,7 +162,7 @@ impl<'a> ControllerDraft<'a> {
         self.settings.set(&format!("{prefix}ssl.{store}.location"), secret_file(name));
     }
 
-    fn trust(&mut self, prefix: &str, name: &str, stores: impl IntoIterator<Item = CertificateStore>) {
+    fn add_truststore(&mut self, prefix: &str, name: &str, stores: impl IntoIterator<Item = CertificateStore>) {
         self.set_store(prefix, "truststore", name);
         let known = self.authorities.entry(name.to_owned()).or_default();
         for store in stores {
@@ -171,24 +174,24 @@ impl<'a> ControllerDraft<'a> {
 
     fn add_listeners(&mut self) {
         let (between, for_brokers): (_, Vec<_>) =
-            (self.inter_broker_listener(), self.known.listeners_for_controller().collect());
+            (self.inter_broker_listener(), self.broker_settings.listeners_for_controller().collect());
         let names: Vec<_> =
             self.broker.listeners().iter().filter_map(|it| Some(it.split_once("://")?.0.to_uppercase())).collect();
-        let has_any_login = names.iter().any(|name| self.known.has_login_at(name));
+        let has_any_login = names.iter().any(|name| self.broker_settings.has_login_at(name));
         self.listeners = for_brokers.iter().map(|name| (name.clone(), self.protocol_of(name))).collect();
         for name in names.into_iter().filter(|name| !for_brokers.contains(name)) {
             let protocol = self.protocol_of(&name);
-            let why = if self.known.has_mtls_at(&name) {
+            let why = if self.broker_settings.has_mtls_at(&name) {
                 "they authenticate with certificates, which a controller can't pass on".to_owned()
-            } else if self.known.is_on_loopback(&name) && !self.known.is_on_loopback(&between) {
+            } else if self.broker_settings.is_on_loopback(&name) && !self.broker_settings.is_on_loopback(&between) {
                 "it is only for the broker's own machine".to_owned()
-            } else if has_any_login && !self.known.has_login_at(&name) {
+            } else if has_any_login && !self.broker_settings.has_login_at(&name) {
                 format!(
                     "it has no login, so the network must be what protects it. If that protects the controllers too, add \"{name}\" = \"{protocol}\" \
                      to brokers.listeners"
                 )
             } else {
-                self.notes.extend(self.known.translated_address(&name).map(|address| {
+                self.notes.extend(self.broker_settings.translated_address(&name).map(|address| {
                     format!(
                         "clients of {name} reach this broker at {address}. Unless they can reach the controllers' hosts too, add {name} to \
                          [controllers.addresses], as in docs/reference/cli/init.md"
@@ -199,7 +202,7 @@ impl<'a> ControllerDraft<'a> {
             };
             self.notes.push(format!("clients at {name} can't create or delete topics from the takeover until the first broker is restarted, and may fail to until the last one is: {why}"));
         }
-        if self.known.has_mtls_at(&between) && self.broker.get(AUTHORIZER).is_some() {
+        if self.broker_settings.has_mtls_at(&between) && self.broker.get(AUTHORIZER).is_some() {
             self.notes.push(
                 "the brokers will know each controller by its certificate: allow those users ClusterAction, Describe, DescribeConfigs and IdempotentWrite on the cluster"
                     .to_owned(),
@@ -215,28 +218,28 @@ impl<'a> ControllerDraft<'a> {
         let mut keystores = Vec::new();
         for (number, (name, has_sasl)) in (1..).zip(with_tls) {
             let [keystore, truststore] =
-                ["keystore", "truststore"].map(|store| find_store(store, |key| self.at(&name, key)));
+                ["keystore", "truststore"].map(|store| find_store(store, |key| self.get_for_listener(&name, key)));
             let auth = match has_sasl {
-                true => self.known.certificates_beside_sasl(&name),
-                false => self.known.certificates(&name).map_or_else(|| "none".to_owned(), |(auth, _)| auth),
+                true => self.broker_settings.client_auth_with_sasl(&name),
+                false => self.broker_settings.mtls_settings(&name).map_or_else(|| "none".to_owned(), |(auth, _)| auth),
             };
             if !keystores.contains(&keystore) {
                 keystores.push(keystore.clone());
             }
-            // Whom the brokers trust has usually signed their own certificates. Otherwise their chain shows who has.
+            // The brokers' truststore usually has the CA of their own certificates. Without one, their chain shows the CA.
             let signers = truststore.clone().or_else(|| keystore.clone());
             if number == 1 {
                 self.set_store("", "keystore", "{host}.pem");
-                self.trust(keys::CLIENT_PREFIX, "brokers-ca.pem", signers.clone());
+                self.add_truststore(keys::CLIENT_PREFIX, "brokers-ca.pem", signers.clone());
             }
             if name == between {
                 // Kafka's controllers will connect to each other with it.
-                self.trust(&self.own_key(""), "controllers-ca.pem", signers);
+                self.add_truststore(&self.own_key(""), "controllers-ca.pem", signers);
             }
             // Its clients may trust another authority. One that vouches for them must not vouch for a broker.
             if let Some(index @ 1..) = keystores.iter().position(|it| *it == keystore) {
                 self.set_store(&key_at(&name, ""), "keystore", &format!("{{host}}{FURTHER_KEYSTORE}{}.pem", index + 1));
-                self.trust(
+                self.add_truststore(
                     keys::CLIENT_PREFIX,
                     "brokers-ca.pem",
                     keystore.into_iter().chain(truststore.clone().filter(|_| auth == "none")),
@@ -244,16 +247,17 @@ impl<'a> ControllerDraft<'a> {
             }
             if auth != "none" {
                 // No more authorities than the broker has here may vouch for a client.
-                self.trust(&key_at(&name, ""), &format!("clients-ca-{number}.pem"), truststore);
+                self.add_truststore(&key_at(&name, ""), &format!("clients-ca-{number}.pem"), truststore);
                 self.settings.set(&key_at(&name, CLIENT_AUTH), auth);
-                self.at(&name, PRINCIPAL_RULES)
+                self.get_for_listener(&name, PRINCIPAL_RULES)
                     .into_iter()
                     .for_each(|rules| self.set(&key_at(&name, PRINCIPAL_RULES), rules));
                 self.set_store(keys::CLIENT_PREFIX, "keystore", "{host}.pem");
             }
         }
         // Unlike for other keys, an empty value differs from a missing one.
-        if let Some(value) = self.broker.written().at_listener(&between, VERIFY_HOST).filter(|_| !keystores.is_empty())
+        if let Some(value) =
+            self.broker.written().get_for_listener(&between, VERIFY_HOST).filter(|_| !keystores.is_empty())
         {
             self.settings.set(&format!("{}{VERIFY_HOST}", keys::CLIENT_PREFIX), value.trim());
             if self.protocol_of(&between).tls {
@@ -271,7 +275,7 @@ impl<'a> ControllerDraft<'a> {
 
     /// The broker's login module for a mechanism at a listener, from the places in which Kafka looks (`JaasContext.loadServerContext`).
     fn login_module(&self, listener: &str, mechanism: &str) -> Option<LoginModule> {
-        if let Some(text) = self.at(listener, &format!("{}.sasl.jaas.config", mechanism.to_lowercase())) {
+        if let Some(text) = self.get_for_listener(listener, &format!("{}.sasl.jaas.config", mechanism.to_lowercase())) {
             return jaas::parse(text).ok();
         }
         let class = match mechanism {
@@ -292,7 +296,8 @@ impl<'a> ControllerDraft<'a> {
     fn keytab_login(&self, listener: &str) -> (String, String) {
         let options = self.login_module(listener, GSSAPI).map(|module| module.options).unwrap_or_default();
         let principal = options.get("principal").map_or("", String::as_str);
-        let service = self.at(listener, KERBEROS_SERVICE).or(options.get("serviceName").map(String::as_str));
+        let service =
+            self.get_for_listener(listener, KERBEROS_SERVICE).or(options.get("serviceName").map(String::as_str));
         let service = service.or(principal.split_once('/').map(|(service, _)| service)).unwrap_or("kafka");
         let realm = principal.rsplit_once('@').map(|(_, realm)| format!("@{realm}")).unwrap_or_default();
         let (keytab, principal) = (secret_file("{host}.keytab"), format!("{service}/{{host}}{realm}"));
@@ -301,8 +306,9 @@ impl<'a> ControllerDraft<'a> {
     }
 
     fn add_keytabs(&mut self) {
-        let has_kerberos =
-            |name: &String| self.at(name, MECHANISMS).unwrap_or(GSSAPI).split(',').any(|it| it.trim() == GSSAPI);
+        let has_kerberos = |name: &String| {
+            self.get_for_listener(name, MECHANISMS).unwrap_or(GSSAPI).split(',').any(|it| it.trim() == GSSAPI)
+        };
         let names: Vec<_> = self
             .listeners
             .iter()
@@ -311,7 +317,7 @@ impl<'a> ControllerDraft<'a> {
             .collect();
         for name in names {
             self.settings.set(&key_at(&name, "gssapi.sasl.jaas.config"), self.keytab_login(&name).1);
-            self.at(&name, KERBEROS_RULES)
+            self.get_for_listener(&name, KERBEROS_RULES)
                 .into_iter()
                 .for_each(|rules| self.set(&key_at(&name, KERBEROS_RULES), rules));
         }
@@ -334,8 +340,8 @@ impl<'a> ControllerDraft<'a> {
         }
         const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
         if let Some(url) = self
-            .at(&between, &format!("oauthbearer.{TOKEN_URL}"))
-            .or(self.at(&between, TOKEN_URL))
+            .get_for_listener(&between, &format!("oauthbearer.{TOKEN_URL}"))
+            .or(self.get_for_listener(&between, TOKEN_URL))
             .filter(|_| mechanism == OAUTHBEARER)
         {
             self.set(&key(TOKEN_URL), url);
@@ -343,7 +349,7 @@ impl<'a> ControllerDraft<'a> {
         match self.login_module(&between, mechanism) {
             Some(mut module) => {
                 // The passwords of all other users stay with the brokers.
-                module.options.retain(|name, _| !name.starts_with(jaas::USER));
+                module.options.retain(|name, _| !name.starts_with(jaas::USER_OPTION_PREFIX));
                 self.set(&key("sasl.jaas.config"), &module.text());
             }
             None => self.notes.push(format!(
@@ -356,8 +362,8 @@ impl<'a> ControllerDraft<'a> {
     /// The controllers can't run an authorizer or a principal builder, but must know of it, and hand it over with its settings.
     fn add_plugins(&mut self) {
         let with_builder: Vec<_> =
-            self.listeners.keys().filter(|it| self.known.foreign_builder_at(it).is_some()).cloned().collect();
-        if self.known.foreign_authorizer().is_none() && with_builder.is_empty() {
+            self.listeners.keys().filter(|it| self.broker_settings.foreign_builder_at(it).is_some()).cloned().collect();
+        if self.broker_settings.foreign_authorizer().is_none() && with_builder.is_empty() {
             return;
         }
         self.copy(AUTHORIZER);
@@ -369,7 +375,7 @@ impl<'a> ControllerDraft<'a> {
             let kind = if with_builder.contains(&name) { LOGIN } else { "User" };
             Some(format!("{kind}:{}", self.find_brokers_login(&name)?))
         };
-        let users: Option<BTreeSet<_>> = self.known.listeners_for_controller().map(user_at).collect();
+        let users: Option<BTreeSet<_>> = self.broker_settings.listeners_for_controller().map(user_at).collect();
         self.settings.set(keys::BROKER_USERS, Vec::from_iter(users.unwrap_or_default()).join(";"));
         self.settings.set(keys::ADMIN_USERS, "");
         self.notes.push(format!(
@@ -391,7 +397,7 @@ impl<'a> ControllerDraft<'a> {
     fn find_brokers_login(&self, listener: &str) -> Option<String> {
         match self.broker.get(MECHANISM).unwrap_or(GSSAPI) {
             _ if !self.protocol_of(listener).sasl => None,
-            GSSAPI => self.at(listener, KERBEROS_RULES).is_none().then(|| self.keytab_login(listener).0),
+            GSSAPI => self.get_for_listener(listener, KERBEROS_RULES).is_none().then(|| self.keytab_login(listener).0),
             mechanism => self.login_module(listener, mechanism)?.options.remove("username"),
         }
     }
@@ -401,7 +407,7 @@ impl<'a> ControllerDraft<'a> {
         let in_file = ClusterSettings::of_file(self.broker.all());
         let mut all: Vec<_> = brokers.settings.values().cloned().collect();
         if all.is_empty() {
-            all.push(self.known.clone());
+            all.push(self.broker_settings.clone());
         }
         let revealed: Vec<_> = all.iter().map(|it| it.cluster.clone().revealed_by(&in_file)).collect();
         let revealed: Vec<_> = revealed.iter().map(|settings| ((), settings)).collect();
@@ -437,7 +443,8 @@ impl<'a> ControllerDraft<'a> {
         for broker in all.iter().filter(|_| !migration_mode) {
             let in_effect = (!broker.protects_requests_of_brokers()).then(|| broker.address_limits());
             for theirs in [&broker.static_address_limits].into_iter().chain(&in_effect) {
-                let lines = AddressLimits::read(BROKERS_PREFIX, |key| self.settings.get(key)).lines_to_follow(theirs);
+                let lines =
+                    AddressLimits::read(BROKERS_PREFIX, |key| self.settings.get(key)).lines_to_match_broker(theirs);
                 Properties::parse(&lines.join("\n"))
                     .unwrap_or_default()
                     .iter()
@@ -452,14 +459,14 @@ impl<'a> ControllerDraft<'a> {
     }
 
     /// Adds the users at the controllers' own listener, one for controllers and one for brokers, and makes them super users. Those in
-    /// `earlier` secrets are kept, because controllers may run with them. `fresh` returns random hexadecimal digits.
+    /// `earlier` secrets are kept, because controllers may run with them. `generate_hex` returns random hexadecimal digits.
     ///
     /// # Errors
-    /// Those of `fresh`.
+    /// Those of `generate_hex`.
     pub(crate) fn add_own_users<E>(
         &mut self,
         earlier: &Properties,
-        mut fresh: impl FnMut(usize) -> Result<String, E>,
+        mut generate_hex: impl FnMut(usize) -> Result<String, E>,
     ) -> Result<(), E> {
         if !self.own_protocol().sasl {
             return Ok(());
@@ -469,9 +476,10 @@ impl<'a> ControllerDraft<'a> {
             Some(module) => module,
             None => {
                 // A client of the brokers with the same name would be a super user at the controllers.
-                let (suffix, passwords) = (fresh(8)?, [fresh(48)?, fresh(48)?]);
+                let (suffix, passwords) = (generate_hex(8)?, [generate_hex(48)?, generate_hex(48)?]);
                 let [controller, broker] = ["controller", "broker"].map(|role| format!("{role}-{suffix}"));
-                let [as_controller, as_broker] = [&controller, &broker].map(|name| format!("{}{name}", jaas::USER));
+                let [as_controller, as_broker] =
+                    [&controller, &broker].map(|name| format!("{}{name}", jaas::USER_OPTION_PREFIX));
                 let options = [
                     ("username", &controller),
                     ("password", &passwords[0]),
@@ -492,7 +500,7 @@ impl<'a> ControllerDraft<'a> {
             let own = module
                 .options
                 .keys()
-                .filter_map(|option| option.strip_prefix(jaas::USER))
+                .filter_map(|option| option.strip_prefix(jaas::USER_OPTION_PREFIX))
                 .map(|name| format!("User:{name}"));
             let users: Vec<_> = self.settings.get(SUPER_USERS).map(str::to_owned).into_iter().chain(own).collect();
             self.settings.set(SUPER_USERS, users.join(";"));

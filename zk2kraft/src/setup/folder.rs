@@ -145,7 +145,7 @@ impl MigrationFolder {
             {
                 missing.insert(quorum_keystore(host), format!("delete it, and a new one is made, because {why}"));
             }
-            for name in file.controller_file(member, &Properties::new(), "").needs {
+            for name in file.controller_file(member, &Properties::new(), "").required_secret_files {
                 if let Some(stem) = keystore_stem(&name, host) {
                     self.assemble_keystore(stem, host, &file.advertised_hosts(id))?;
                 }
@@ -216,7 +216,7 @@ impl MigrationFolder {
         let directory = &file.controllers.directory;
         let own = file.controller_file(member, &self.read_secret_lines()?, directory);
         let mut files = BTreeMap::from([(file.controllers.own_file(member.0), own.properties.text().into_bytes())]);
-        for name in &own.needs {
+        for name in &own.required_secret_files {
             let path = self.secret(name);
             files.insert(format!("{directory}/{name}"), fs::read(&path).map_err(|error| unreadable(&path, &error))?);
         }

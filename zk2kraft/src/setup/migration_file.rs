@@ -12,9 +12,9 @@ use serde::Deserialize;
 use toml::Value;
 
 use super::addresses::ListenerAddresses;
-use crate::machine::is_plain;
+use crate::machine::is_shell_safe;
 
-/// The usual first of a controller's ports.
+/// The default start of a controller's port range.
 pub(crate) const FIRST_PORT: u16 = 9090;
 
 /// The content of `zk2kraft.toml`.
@@ -125,7 +125,7 @@ impl BrokersSection {
 
 impl ControllersSection {
     /// The usual places, and ids from `first_id` on.
-    pub(crate) fn on(
+    pub(crate) fn with_defaults(
         hosts: Vec<String>,
         first_id: u16,
         first_port: u16,
@@ -182,7 +182,7 @@ pub(crate) struct CommandPlaceholders<'a> {
 
 impl CommandPlaceholders<'_> {
     /// Every value is plain, so none is quoted.
-    pub(crate) fn insert(&self, text: &str) -> String {
+    pub(crate) fn substitute(&self, text: &str) -> String {
         let Self { file: MigrationFile { controllers, brokers, .. }, id, config } = self;
         let values = [
             ("{config}", *config),
@@ -213,7 +213,7 @@ impl MigrationFile {
     /// Refuses values that can't work, by their key.
     pub(crate) fn validate(&self) -> Result<(), ConfigError> {
         let (Self { controllers, brokers, .. }, hosts) = (self, &self.controllers.hosts);
-        if let Some(odd) = hosts.iter().find(|host| !is_plain(host, "._-")) {
+        if let Some(odd) = hosts.iter().find(|host| !is_shell_safe(host, "._-")) {
             return Err(ConfigError::new(format!("controllers.hosts: {odd:?} is not a host name or an IPv4 address")));
         }
         if hosts.len() % 2 == 0 || hosts.iter().collect::<BTreeSet<_>>().len() < hosts.len() {
@@ -229,14 +229,14 @@ impl MigrationFile {
         let optional = [("brokers.agent", &brokers.agent), ("brokers.interim_release", &brokers.interim_release)];
         let mut paths =
             paths.into_iter().chain(optional.into_iter().filter_map(|(key, path)| Some((key, path.as_ref()?))));
-        if let Some((key, _)) = paths.find(|(_, path)| !path.starts_with('/') || !is_plain(path, "/._-+@")) {
+        if let Some((key, _)) = paths.find(|(_, path)| !path.starts_with('/') || !is_shell_safe(path, "/._-+@")) {
             return Err(ConfigError::new(format!("{key}: write an absolute path of letters, digits and /._-+@")));
         }
         let service = brokers.service.as_ref().map(|it| ("brokers.service", it.replace("{id}", "0")));
         if let Some((key, _)) = service
             .into_iter()
             .chain([("controllers.user", controllers.user.clone())])
-            .find(|(_, name)| !is_plain(name, "._-@"))
+            .find(|(_, name)| !is_shell_safe(name, "._-@"))
         {
             return Err(ConfigError::new(format!("{key}: write a name of letters, digits and ._-@")));
         }
@@ -315,7 +315,7 @@ impl MigrationFile {
         Code::ACCEPTABLE.into_iter().filter(|code| self.accept.iter().any(|it| it == code.name())).collect()
     }
 
-    /// The release that the controllers' file names. They refuse a value that is none.
+    /// The release that the controllers' file names. They refuse an invalid value.
     pub(crate) fn target_release(&self) -> TargetRelease {
         let named = self.settings().find(|(key, _)| *key == keys::TARGET_RELEASE);
         named.and_then(|(_, value)| value.parse().ok()).unwrap_or_default()
@@ -328,7 +328,7 @@ impl MigrationFile {
     }
 
     /// The failure if `who` belongs to the cluster `other`.
-    pub(crate) fn refuse_cluster(&self, other: &str, who: &str) -> Failure {
+    pub(crate) fn wrong_cluster_failure(&self, other: &str, who: &str) -> Failure {
         Failure::failed(format!("zk2kraft.toml is for cluster {}, but {who} belongs to cluster {other}", self.cluster))
             .next("check the addresses in it, or change into the folder of that cluster")
     }
@@ -438,7 +438,7 @@ pub(crate) mod tests {
             zookeeper: "zk:2181/kafka".into(),
             reach: "ssh {host} sudo".into(),
             accept: Vec::new(),
-            controllers: ControllersSection::on(
+            controllers: ControllersSection::with_defaults(
                 ["a", "b", "c"].map(str::to_owned).into(),
                 3000,
                 9090,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use controller::failure::Failure;
 use controller::hand_over::SuccessorConfig;
-use controller::look_first;
+use controller::inspect_cluster;
 use kafka_config::Properties;
 use kafka_config::controller_config::ControllerConfig;
 use metadata_core::id::NodeId;
@@ -46,9 +46,11 @@ impl MigrationSetup {
     /// That ZooKeeper can't be reached, or has another cluster.
     pub(crate) async fn zookeeper_args(&self) -> Result<ZooKeeperArgs, Failure> {
         let args = ZooKeeperArgs::in_file(self.folder.write_local_file(&self.file, &self.missing)?);
-        let found = look_first(args.open_quietly()?.connector.as_ref()).await?;
+        let found = inspect_cluster(args.open_quietly()?.connector.as_ref()).await?;
         if found.cluster_id != self.file.cluster {
-            return Err(self.file.refuse_cluster(&found.cluster_id, &format!("ZooKeeper at {}", found.place)));
+            return Err(self
+                .file
+                .wrong_cluster_failure(&found.cluster_id, &format!("ZooKeeper at {}", found.connect_string)));
         }
         Ok(ZooKeeperArgs { setup: Some(Box::new(self.clone())), ..args })
     }
@@ -79,7 +81,7 @@ impl MigrationSetup {
     /// Only their paths.
     pub(crate) fn paths_for(&self, id: NodeId) -> Vec<String> {
         let directory = &self.file.controllers.directory;
-        let needs = self.file.controller_file(self.member(id), &Properties::new(), directory).needs;
+        let needs = self.file.controller_file(self.member(id), &Properties::new(), directory).required_secret_files;
         needs.iter().map(|name| format!("{directory}/{name}")).chain([self.file.controllers.own_file(id)]).collect()
     }
 

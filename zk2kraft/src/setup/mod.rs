@@ -2,7 +2,7 @@
 //!
 //! - `migration_file` is that file, and `controller_file` derives each controller's own from it;
 //! - `broker_machine` reads how a broker is configured, and `draft` concludes what the controllers need. `certificates` makes theirs;
-//! - `folder` keeps all this on disk, and `whole` is the [`MigrationSetup`] that other verbs work with.
+//! - `folder` keeps all this on disk, and `migration_setup` has the [`MigrationSetup`] that other verbs work with.
 
 mod addresses;
 mod broker_machine;

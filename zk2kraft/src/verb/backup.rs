@@ -22,7 +22,7 @@ pub struct BackupArgs {
 pub(crate) async fn run(args: BackupArgs, shell: &Shell) -> VerbResult {
     let output = OutputTarget::begin_new(&args.to, shell)?;
     let zookeeper = args.zookeeper.open(shell)?;
-    let (backup, moved) = backup::read_at_rest(&zookeeper).await?;
+    let (backup, moved) = backup::read_until_stable(&zookeeper).await?;
     let mut outcome = VerbOutcome::done();
     if !moved.is_empty() {
         outcome = outcome.add_line(format!(

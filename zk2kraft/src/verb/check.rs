@@ -6,7 +6,7 @@ use checks::Code;
 use controller::failure::Failure;
 
 use super::output::OutputTarget;
-use super::report::{NightArgs, foresee};
+use super::report::{NightArgs, build_pre_migration_report};
 use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult};
 use crate::preflight::{CheckArgs, CheckSummary};
 use crate::report::page;
@@ -65,11 +65,11 @@ async fn check(args: &CheckVerbArgs, shell: &Shell) -> VerbResult {
         .field("cluster_id", &cluster.summary.cluster_id)
         .field("partitions", cluster.facts.image.as_ref().map(|image| image.topics().partition_count()))
         .field("blockers", verdict.blockers)
-        .field("unasked_brokers", cluster.facts.brokers.not_asked.len())
+        .field("unasked_brokers", cluster.facts.brokers.query_failures.len())
         .field("findings", &examined.findings);
     if let Some(output) = output {
         let rehearses = args.rehearse.unwrap_or(!examined.is_large()) && verdict.blockers == 0;
-        let report = foresee(&args.checks, &args.night, &examined, rehearses, shell).await?;
+        let report = build_pre_migration_report(&args.checks, &args.night, &examined, rehearses, shell).await?;
         let written = format!("the plan is {output}");
         output.write(&page(&report), VerbOutcome::done(), shell)?;
         match &report.rehearsal {

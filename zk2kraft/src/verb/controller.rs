@@ -12,7 +12,7 @@ use controller::failure::{Failure, refuse, run_blocking};
 use controller::hand_over::{HandOverRecord, KAFKA_PROPERTIES};
 use controller::{
     Controller, ControllerOptions, DataDir, LogOnDisk, MonitoringServer, PortInterceptor, RollbackSeal, StatusReport,
-    describe_controller, look_if_reachable, peak_resident_bytes, set_aside,
+    describe_controller, inspect_cluster_if_reachable, peak_resident_bytes, set_aside,
 };
 use kafka_config::controller_config::{ControllerConfig, keys};
 use metadata_core::metadata_version::MetadataVersion;
@@ -26,7 +26,7 @@ use crate::wording::{counted, describe_completeness, name_state};
 
 /// How long a controller that can run without ZooKeeper waits for it at startup. Kept short, because the other
 /// controllers may need this one.
-const FIRST_LOOK_MAX: Duration = Duration::from_secs(5);
+const ZOOKEEPER_STARTUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The states of a log in which a controller starts without ZooKeeper.
 const WITHOUT_ZOOKEEPER: [ZkMigrationState; 2] = [ZkMigrationState::Migration, ZkMigrationState::PostMigration];
@@ -109,7 +109,7 @@ pub(crate) async fn run(
     loop {
         let (config, followed, last) = run_one_attempt(&args, interceptor.clone(), &interrupt, shell).await?;
         if followed != FollowEnd::RolledBack || !last.on_trial || args.until.is_some() {
-            return end(&args, &config, followed, &last);
+            return build_final_outcome(&args, &config, followed, &last);
         }
         shell.print_line("the trial is over, and the brokers have their own controller again; waiting with a new log");
     }
@@ -195,7 +195,7 @@ async fn run_one_attempt(
     }
     let started = async {
         let server = ControlServer::start(&config.data_dir, Arc::<Controller>::clone(&controller))?;
-        Ok::<_, Failure>((server, answer_monitoring(config, &controller, shell).await?))
+        Ok::<_, Failure>((server, start_monitoring_server(config, &controller, shell).await?))
     };
     let result = match started.await {
         Ok((server, _monitoring)) => {
@@ -213,7 +213,7 @@ async fn run_one_attempt(
     Ok((read, followed, last))
 }
 
-/// What the first look found.
+/// The cluster as found at startup, in ZooKeeper or in the log.
 struct ClusterIdentity {
     cluster_id: String,
     place: String,
@@ -228,11 +228,11 @@ async fn inspect_zookeeper(
     shell: &Shell,
 ) -> Result<ClusterIdentity, Failure> {
     let data_dir = &config.data_dir;
-    let mut look = pin!(look_if_reachable(options.connector.as_ref()));
-    let looked = match timeout(FIRST_LOOK_MAX, &mut look).await {
+    let mut look = pin!(inspect_cluster_if_reachable(options.connector.as_ref()));
+    let looked = match timeout(ZOOKEEPER_STARTUP_TIMEOUT, &mut look).await {
         Ok(looked) => looked?,
         Err(_) => {
-            let (place, seconds) = (options.connector.describe(), FIRST_LOOK_MAX.as_secs());
+            let (place, seconds) = (options.connector.describe(), ZOOKEEPER_STARTUP_TIMEOUT.as_secs());
             let late = Failure::failed(format!("no ZooKeeper session with {place} within {seconds} s"));
             match start_without_zookeeper(data_dir, &WITHOUT_ZOOKEEPER, late, shell).await {
                 Ok(identity) => return Ok(identity),
@@ -249,7 +249,7 @@ async fn inspect_zookeeper(
     (facts.zookeeper.alive, facts.zookeeper.ownerless) = (seen.alive, seen.ownerless);
     refuse(&check(CheckStage::Launch, &facts), &format!("the migration of cluster {} can't start", seen.cluster_id))
         .map_err(|failure| failure.field("cluster_id", &seen.cluster_id))?;
-    Ok(ClusterIdentity { cluster_id: seen.cluster_id, place: seen.place, topics: seen.topics })
+    Ok(ClusterIdentity { cluster_id: seen.cluster_id, place: seen.connect_string, topics: seen.topics })
 }
 
 /// Whether the log of a directory has reached dual-write. From then on zookeeper.metadata.migration.enable may be
@@ -290,7 +290,7 @@ async fn start_without_zookeeper(
     Ok(ClusterIdentity { cluster_id, place: place.to_owned(), topics })
 }
 
-async fn answer_monitoring(
+async fn start_monitoring_server(
     config: &ControllerConfig,
     controller: &Arc<Controller>,
     shell: &Shell,
@@ -335,7 +335,12 @@ async fn run_until_stopped(
     follow(controller, FollowGoal::Stopped, topics, interrupt, shell).await
 }
 
-fn end(args: &ControllerArgs, config: &ControllerConfig, followed: FollowEnd, last: &StatusReport) -> VerbResult {
+fn build_final_outcome(
+    args: &ControllerArgs,
+    config: &ControllerConfig,
+    followed: FollowEnd,
+    last: &StatusReport,
+) -> VerbResult {
     if followed == FollowEnd::RolledBack {
         return rolled_back(args, config, last);
     }
@@ -383,7 +388,7 @@ fn rolled_back(args: &ControllerArgs, config: &ControllerConfig, last: &StatusRe
 
 /// Leaves the directory to Apache Kafka's controller.
 fn handed_over(config: &ControllerConfig, last: &StatusReport) -> VerbResult {
-    HandOverRecord::give(&config.data_dir)?;
+    HandOverRecord::hand_over(&config.data_dir)?;
     let outcome = VerbOutcome::done()
         .add_line("handed over: this controller is done")
         .add_line(format!(

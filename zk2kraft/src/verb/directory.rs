@@ -41,6 +41,6 @@ pub(super) fn check_same_cluster(data_dir: &DataDir, seen: &ClusterSummary) -> R
     }
     Err(Failure::failed("the data directory and ZooKeeper belong to different clusters")
         .why(format!("{} belongs to cluster {}", data_dir.path.display(), data_dir.cluster_id))
-        .why(format!("ZooKeeper at {} belongs to cluster {}", seen.place, seen.cluster_id))
+        .why(format!("ZooKeeper at {} belongs to cluster {}", seen.connect_string, seen.cluster_id))
         .next("check --data-dir and --zookeeper"))
 }

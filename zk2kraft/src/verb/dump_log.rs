@@ -105,7 +105,7 @@ fn conclude(args: &DumpLogArgs, counts: &DumpCounts, damage: &[FileDamage], shel
         let outcome = VerbOutcome::done().field("batches", batches).field("records", records);
         return Ok(outcome.field("damage", json!([])).field("unknown", json!([])));
     }
-    if *batches == 0 && damaged && !has_a_logs_name(&args.path) {
+    if *batches == 0 && damaged && !could_be_log_path(&args.path) {
         let reasons = damage.iter().map(ToString::to_string);
         return Err(Failure::failed(format!("{} is not a metadata log", args.path.display()))
             .whys(reasons)
@@ -139,7 +139,7 @@ fn conclude(args: &DumpLogArgs, counts: &DumpCounts, damage: &[FileDamage], shel
 
 /// Whether a damaged file without any batch can be a log: in a directory only logs are read, and other files need one
 /// of these extensions.
-fn has_a_logs_name(path: &Path) -> bool {
+fn could_be_log_path(path: &Path) -> bool {
     let is_logs = |extension: &std::ffi::OsStr| extension == "log" || extension == "checkpoint";
     path.is_dir() || path.extension().is_some_and(is_logs)
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use controller::audit::{AuditLog, operator};
 use controller::control::ControlRequest;
 use controller::failure::Failure;
-use controller::{Controller, ControllerOptions, DataDir, FinalizeReport, LogOnDisk, look_first};
+use controller::{Controller, ControllerOptions, DataDir, FinalizeReport, LogOnDisk, inspect_cluster};
 use metadata_core::record::ZkMigrationState;
 
 use super::directory;
@@ -132,7 +132,7 @@ async fn finalize_standalone(
     shell: &Shell,
 ) -> Result<FinalizeReport, Failure> {
     let zookeeper = directory::require_zookeeper(&args.zookeeper, &data_dir.path, shell).await?;
-    let seen = interrupt.run_unless_requested(look_first(zookeeper.connector.as_ref())).await?;
+    let seen = interrupt.run_unless_requested(inspect_cluster(zookeeper.connector.as_ref())).await?;
     directory::check_same_cluster(&data_dir, &seen)?;
     let options = ControllerOptions::new(Arc::clone(&zookeeper.connector), zookeeper.settings.clone());
     let controller = Controller::start(options, data_dir).await?;
@@ -179,7 +179,7 @@ mod tests {
         let data_dir = outer.path().join("d");
         DataDir::prepare(&data_dir, NodeId(3000), "cluster", MetadataVersion::V3_9_IV0).unwrap();
         let args = FinalizeArgs {
-            controllers: ControllersArgs::here(&data_dir),
+            controllers: ControllersArgs::from_local_dir(&data_dir),
             zookeeper: ZooKeeperArgs::default(),
             despite_brokers: true,
             dry_run: false,

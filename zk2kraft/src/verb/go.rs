@@ -31,12 +31,12 @@ pub(crate) async fn run(args: GoArgs, _shell: &Shell) -> VerbResult {
     let order = GoOrder { within_seconds: within, trial_seconds: trial, without: without_broker.into_iter().collect() };
     let request =
         if dry_run { ControlRequest::CheckGo { without: order.without } } else { ControlRequest::Go { order } };
-    let report = controllers.go(&request).await?;
-    let outcome = if dry_run { foretold(&report, within) } else { describe_report(&report, trial) };
+    let report = controllers.send_takeover_request(&request).await?;
+    let outcome = if dry_run { describe_dry_run(&report, within) } else { describe_report(&report, trial) };
     Ok(outcome.fields(crate::cli::fields_of(&report)).field("dry_run", dry_run))
 }
 
-fn foretold(report: &GoReport, within: u64) -> VerbOutcome {
+fn describe_dry_run(report: &GoReport, within: u64) -> VerbOutcome {
     let ready = match report.brokers.len() {
         0 => "no broker was checked".to_owned(),
         count => format!("{} passed the checks", counted(count, "broker")),
@@ -52,7 +52,7 @@ fn foretold(report: &GoReport, within: u64) -> VerbOutcome {
 }
 
 /// A warning for each broker that has proved nothing.
-fn left_out(report: &GoReport) -> impl Iterator<Item = String> {
+fn describe_skipped_brokers(report: &GoReport) -> impl Iterator<Item = String> {
     report
         .left_out
         .iter()
@@ -60,7 +60,7 @@ fn left_out(report: &GoReport) -> impl Iterator<Item = String> {
 }
 
 /// The brokers that have shown that they work with the new controllers, as the subject of a sentence.
-fn proved(report: &GoReport) -> String {
+fn describe_proven_brokers(report: &GoReport) -> String {
     match report.brokers.len() {
         0 => "no broker".to_owned(),
         count if count > 1 && report.left_out.is_empty() => format!("all {count} brokers"),
@@ -69,8 +69,8 @@ fn proved(report: &GoReport) -> String {
 }
 
 fn describe_report(report: &GoReport, trial: Option<u64>) -> VerbOutcome {
-    let proved = proved(report);
-    let warnings = left_out(report).map(|why| format!("WARNING: {why}"));
+    let proved = describe_proven_brokers(report);
+    let warnings = describe_skipped_brokers(report).map(|why| format!("WARNING: {why}"));
     if let Some(seconds) = trial {
         let controller =
             report.rolled_back_to.map_or_else(String::new, |id| format!(": broker {id} is the controller"));

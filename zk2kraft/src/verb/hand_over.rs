@@ -7,8 +7,8 @@ use broker_service::channel::ChannelSecurity;
 use controller::control::{ControlRequest, RequestProgress, ask};
 use controller::failure::Failure;
 use controller::hand_over::{
-    APART, HandOverOutcome, HandOverRecord, HandedOverDirectories, KAFKA_PROPERTIES, KafkaRelease, confirm_hand_over,
-    may_follow,
+    HandOverOutcome, HandOverRecord, HandedOverDirectories, KAFKA_PROPERTIES, KafkaRelease, SET_ASIDE_DIR,
+    check_left_behind, confirm_hand_over,
 };
 use controller::{HandOverReport, describe_holder};
 
@@ -52,7 +52,7 @@ pub struct HandOverArgs {
 }
 
 pub(crate) async fn run(args: HandOverArgs, shell: &Shell) -> VerbResult {
-    let Some(data_dir) = args.controllers.local() else { return from_afar(&args, shell).await };
+    let Some(data_dir) = args.controllers.local() else { return hand_over_remotely(&args, shell).await };
     if args.undo {
         return undo(data_dir).await;
     }
@@ -64,24 +64,27 @@ pub(crate) async fn run(args: HandOverArgs, shell: &Shell) -> VerbResult {
     }
     let release =
         args.to.ok_or_else(|| Failure::usage("the release that takes over is missing").next("add --to RELEASE"))?;
-    let before = HandedOverDirectories::of(&local(data_dir));
+    let before = HandedOverDirectories::of(&list_local_data_dirs(data_dir));
     if before.is_majority() {
         // The remaining controllers no longer have a majority, so they can't answer.
         before.check()?;
-        return report_start(VerbOutcome::done().add_line("already handed over"), waiting, &before.kafkas, shell).await;
+        return report_start(VerbOutcome::done().add_line("already handed over"), waiting, &before.handed_over, shell)
+            .await;
     }
     let leader = find_leader_dir(data_dir).await?;
     directory::open(&leader)?;
-    if HandOverRecord::is_given(&leader) {
+    if HandOverRecord::is_handed_over(&leader) {
         before.check()?;
     }
     let request = ControlRequest::HandOver { release, dry_run: args.dry_run, despite_brokers: args.despite_brokers };
-    let report = ask::<HandOverReport>(&leader, &request, awaiting_scrapes(shell)).await?.ok_or_else(|| {
-        Failure::failed("no controller answers")
-            .why("only running controllers can make sure that all of them have the whole log")
-            .next("start them as before, wait until `status` shows a leader, then run the same command again")
-    })?;
-    let local: Vec<PathBuf> = local(data_dir).into_iter().filter(|dir| is_complete(dir, &report)).collect();
+    let report =
+        ask::<HandOverReport>(&leader, &request, make_scrape_wait_notifier(shell)).await?.ok_or_else(|| {
+            Failure::failed("no controller answers")
+                .why("only running controllers can make sure that all of them have the whole log")
+                .next("start them as before, wait until `status` shows a leader, then run the same command again")
+        })?;
+    let local: Vec<PathBuf> =
+        list_local_data_dirs(data_dir).into_iter().filter(|dir| is_complete(dir, &report)).collect();
     let outcome = conclude(&report);
     if args.dry_run {
         return Ok(outcome);
@@ -92,7 +95,7 @@ pub(crate) async fn run(args: HandOverArgs, shell: &Shell) -> VerbResult {
 }
 
 /// Says once what the controller waits for. It reports no other progress in a hand-over.
-fn awaiting_scrapes(shell: &Shell) -> impl FnMut(RequestProgress) {
+fn make_scrape_wait_notifier(shell: &Shell) -> impl FnMut(RequestProgress) {
     let mut note = Some(format!(
         "waiting until Prometheus has seen the finalization, so that it raises no alert: {} s at most",
         controller::monitoring::SCRAPE_EXPECTED_WITHIN.as_secs()
@@ -101,14 +104,15 @@ fn awaiting_scrapes(shell: &Shell) -> impl FnMut(RequestProgress) {
 }
 
 /// Has the controllers on other machines hand over.
-async fn from_afar(args: &HandOverArgs, shell: &Shell) -> VerbResult {
+async fn hand_over_remotely(args: &HandOverArgs, shell: &Shell) -> VerbResult {
     let (Some(release), None) = (args.to, args.wait) else {
         return Err(Failure::usage("--wait, --undo and --left-behind work on a controller's files")
             .next("run this on the machine of a controller, with its directory as --data-dir"));
     };
     let request = ControlRequest::HandOver { release, dry_run: args.dry_run, despite_brokers: args.despite_brokers };
-    let outcome =
-        conclude(&args.controllers.find_leader().await?.ask_with_progress(&request, awaiting_scrapes(shell)).await?);
+    let outcome = conclude(
+        &args.controllers.find_leader().await?.ask_with_progress(&request, make_scrape_wait_notifier(shell)).await?,
+    );
     if args.dry_run {
         return Ok(outcome);
     }
@@ -131,9 +135,9 @@ async fn report_start(
     shell: &Shell,
 ) -> VerbResult {
     let (Some(SuccessorWait { within, security }), Some(directory)) = (waiting, local.first()) else {
-        return Ok(start(outcome, local));
+        return Ok(add_start_instructions(outcome, local));
     };
-    let files = files(local);
+    let files = list_kafka_config_files(local);
     shell.note("waiting for Kafka's controllers: start those that don't run yet");
     for file in &files {
         shell.note(format_args!("  bin/kafka-server-start.sh {file}"));
@@ -143,13 +147,13 @@ async fn report_start(
     let outcome = outcome
         .add_line(format!("Kafka's controller {leader} leads in epoch {epoch}, after {led_after_seconds:.1} s"))
         .add_line(format!("{partitions_online} of {partitions} partitions have a leader, as before, and the metadata is the same as at the hand-over"))
-        .add_line(format!("you can delete {APART} in each controller's directory now"))
+        .add_line(format!("you can delete {SET_ASIDE_DIR} in each controller's directory now"))
         .field("start", files);
     Ok(outcome.fields(crate::cli::fields_of(&found)))
 }
 
 /// The data directories at `path`: itself, or those of several controllers below it.
-fn local(path: &Path) -> Vec<PathBuf> {
+fn list_local_data_dirs(path: &Path) -> Vec<PathBuf> {
     let members = members_in(path);
     if members.is_empty() { vec![path.to_owned()] } else { members.into_iter().map(|member| member.data_dir).collect() }
 }
@@ -184,13 +188,13 @@ fn conclude(report: &HandOverReport) -> VerbOutcome {
 }
 
 /// The configuration files of Kafka's controllers on this machine.
-fn files(directories: &[PathBuf]) -> Vec<String> {
+fn list_kafka_config_files(directories: &[PathBuf]) -> Vec<String> {
     directories.iter().map(|dir| dir.join(KAFKA_PROPERTIES).display().to_string()).collect()
 }
 
 /// Lists what to start now.
-fn start(outcome: VerbOutcome, directories: &[PathBuf]) -> VerbOutcome {
-    let files = files(directories);
+fn add_start_instructions(outcome: VerbOutcome, directories: &[PathBuf]) -> VerbOutcome {
+    let files = list_kafka_config_files(directories);
     let mut outcome =
         outcome.add_line("start all of Kafka's controllers now: the cluster has no controller until a majority runs");
     for file in &files {
@@ -199,14 +203,14 @@ fn start(outcome: VerbOutcome, directories: &[PathBuf]) -> VerbOutcome {
     outcome
         .add_line(format!("on other machines use the same file, {KAFKA_PROPERTIES}, in the controller's directory there"))
         .add_line(format!(
-            "once they have taken over, you can delete {APART} in each directory; until one of them has started, --undo takes it back"
+            "once they have taken over, you can delete {SET_ASIDE_DIR} in each directory; until one of them has started, --undo takes it back"
         ))
         .field("start", files)
 }
 
 /// Calls off a hand-over that is under way, or takes the directories back.
 async fn undo(path: &Path) -> VerbResult {
-    let directories = local(path);
+    let directories = list_local_data_dirs(path);
     if directories.iter().any(|dir| describe_holder(dir).is_some()) {
         let leader = find_leader_dir(path).await?;
         return match ask::<()>(&leader, &ControlRequest::CallOffHandOver, |_| {}).await? {
@@ -223,7 +227,7 @@ async fn undo(path: &Path) -> VerbResult {
     let mut handed_over = false;
     for dir in &directories {
         directory::open(dir)?;
-        HandOverRecord::may_be_taken_back(dir)?;
+        HandOverRecord::check_take_back(dir)?;
         handed_over |= HandOverRecord::read(dir)?.is_some();
     }
     if !handed_over {
@@ -247,9 +251,9 @@ async fn undo(path: &Path) -> VerbResult {
 }
 
 async fn hand_over_left_behind(path: &Path) -> VerbResult {
-    may_follow(&directory::open(path)?).await?;
-    HandOverRecord::give(path)?;
-    let files = files(&[path.to_owned()]);
+    check_left_behind(&directory::open(path)?).await?;
+    HandOverRecord::hand_over(path)?;
+    let files = list_kafka_config_files(&[path.to_owned()]);
     Ok(VerbOutcome::done()
         .add_line(
             "the directory is Kafka's now: start Kafka's controller there, and it copies what it lacks from the others",

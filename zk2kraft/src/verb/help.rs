@@ -2,7 +2,7 @@
 
 use clap::Command;
 
-use crate::program::HOMES;
+use crate::program::VERB_GROUPS;
 
 const EXAMPLES: [&str; 28] = [
     "init --broker b1 --controllers c1,c2,c3 --kafka /opt/kafka_2.13-4.4.0",
@@ -41,7 +41,7 @@ pub(super) const DOCUMENTS: &str = "Pages such as docs/tutorial.md are in /usr/s
 /// The words that name each verb, and its example, in order.
 pub(super) fn examples() -> impl Iterator<Item = (Vec<&'static str>, String)> {
     let with_words = |example: &'static str| {
-        let count = if HOMES.iter().any(|home| example.starts_with(home)) { 2 } else { 1 };
+        let count = if VERB_GROUPS.iter().any(|home| example.starts_with(home)) { 2 } else { 1 };
         (example.split(' ').take(count).collect(), format!("zk2kraft {example}"))
     };
     EXAMPLES.into_iter().map(with_words)
@@ -66,7 +66,7 @@ pub(super) fn with_examples(command: Command) -> Command {
 mod tests {
     use super::*;
     use crate::ProgramVerb;
-    use crate::documents::assert_can_be_typed;
+    use crate::documents::assert_command_line_parses;
     use crate::program::{all_verbs, command_line};
 
     #[test]
@@ -75,6 +75,6 @@ mod tests {
         assert_eq!(command.get_subcommands().count(), 9);
         let verbs: Vec<_> = all_verbs(&command).map(|(words, _)| words).collect();
         assert_eq!(examples().map(|(words, _)| words).collect::<Vec<_>>(), verbs);
-        examples().for_each(|(_, example)| assert_can_be_typed(&example));
+        examples().for_each(|(_, example)| assert_command_line_parses(&example));
     }
 }

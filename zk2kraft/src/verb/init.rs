@@ -98,7 +98,7 @@ async fn describe_cluster(args: InitArgs, folder: &MigrationFolder, shell: &Shel
         zookeeper: args.zookeeper.unwrap_or_else(|| zookeeper.to_owned()),
         reach: args.reach,
         accept: Vec::new(),
-        controllers: ControllersSection::on(
+        controllers: ControllersSection::with_defaults(
             args.controllers,
             FIRST_ID,
             FIRST_PORT,
@@ -148,7 +148,7 @@ async fn describe_cluster(args: InitArgs, folder: &MigrationFolder, shell: &Shel
     let ZooKeeperCluster { summary, facts } = ask_brokers(&zookeeper, &file, folder).await?;
     draft.add_shared_settings(&facts.brokers, args.migration_mode);
     draft.add_own_users(&folder.read_secret_lines()?, generate_digits)?;
-    if let Some(release) = facts.brokers.old_release().filter(|it| it.crosses_with_agent()) {
+    if let Some(release) = facts.brokers.old_release().filter(|it| it.is_migratable_with_agent()) {
         file.brokers.agent = Some(AGENT_FOLDER.to_owned());
         draft.notes.push(format!(
             "beside {release}, new brokers will run with a small Java agent until the end of the migration. docs/guides/old-releases.md has what it \

@@ -73,7 +73,7 @@ pub(super) async fn run_stage(stage: SingleStage, shell: &Shell) -> VerbResult {
     let migration = ClusterMigration::new(&setup, true, &interrupt, shell)?;
     match stage {
         SingleStage::Controllers => match migration.survey().await {
-            survey if survey.is_any_given() => {
+            survey if survey.is_any_handed_over() => {
                 return Err(
                     Failure::blocked("the log was handed over to Kafka's controllers").next("run `zk2kraft migrate`")
                 );

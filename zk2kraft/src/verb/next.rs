@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use controller::audit::operator;
 use controller::control::ControlRequest;
 use controller::failure::Failure;
-use controller::roll::{RestartBaseline, RollQuestion, RollReport, RollStage, another_restart};
+use controller::roll::{RestartBaseline, RollQuestion, RollReport, RollStage, refuse_concurrent_restart};
 use kafka_config::BrokerConfig;
 use metadata_core::id::NodeId;
 
@@ -62,7 +62,7 @@ pub(crate) async fn run(args: NextArgs, shell: &Shell) -> VerbResult {
     if matches!(choice, NextChoice::Restart(_)) {
         check_no_other_restarts(&roll, &operator())?;
     }
-    let (broker, words) = match choice {
+    let (broker, message) = match choice {
         NextChoice::Restart(id) => (Some(id), format!("broker {id} can be restarted into KRaft mode now")),
         NextChoice::Start(id) => (Some(id), format!("broker {id} is down, and can be started in KRaft mode now")),
         NextChoice::InKraftMode(id) => (None, format!("broker {id} is already in KRaft mode: nothing was written")),
@@ -72,13 +72,13 @@ pub(crate) async fn run(args: NextArgs, shell: &Shell) -> VerbResult {
         ),
     };
     let outcome = VerbOutcome::done().fields(fields_of(&roll)).field("broker", broker.map(|id| id.0));
-    let Some(id) = broker else { return Ok(outcome.add_line(words)) };
+    let Some(id) = broker else { return Ok(outcome.add_line(message)) };
     let before: RestartBaseline = leader.ask(&ControlRequest::BeforeRestart { broker: id.0 }).await?;
     let (Some((_, old)), Some(write)) = (&asked_for, &args.write) else {
         let unchecked = "if it has several log directories, run this with --broker-config on its machine first, because Kafka 2.8 may have left a replica without its topic's id";
         let remarks = before.silent.iter().cloned().chain(before.old_release.map(describe_need_of_agent));
         let remarks = remarks.chain((!before.replicas_to_check.is_empty()).then(|| unchecked.to_owned()));
-        return Ok(remarks.fold(outcome, VerbOutcome::add_line).add_line(words));
+        return Ok(remarks.fold(outcome, VerbOutcome::add_line).add_line(message));
     };
     let output = OutputTarget::begin(write, shell)?;
     let checks = ConfigChecks {
@@ -93,8 +93,8 @@ pub(crate) async fn run(args: NextArgs, shell: &Shell) -> VerbResult {
         .into_iter()
         .chain(before.old_release.map(describe_need_of_agent))
         .fold(outcome, VerbOutcome::add_line);
-    let words = format!("{words}; its new configuration is {output}");
-    output.write(&prepared.new.text(), outcome.add_line(words).field("written", write.display().to_string()), shell)
+    let message = format!("{message}; its new configuration is {output}");
+    output.write(&prepared.new.text(), outcome.add_line(message).field("written", write.display().to_string()), shell)
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -119,7 +119,7 @@ fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<NextChoice, Fa
     };
     roll.check_nothing_lost()?;
     roll.check_none_vanished(&BTreeSet::new(), 1)?;
-    match asked_for.map(|id| (id, roll.standing(id.0))) {
+    match asked_for.map(|id| (id, roll.stage_of(id.0))) {
         Some((id, RollStage::Unknown)) => return Err(no_such_broker(id.0, roll)),
         Some((id, RollStage::NotRegistered)) => return Err(not_registered(&[id.0])),
         Some((id, RollStage::InKraftMode)) => return Ok(NextChoice::InKraftMode(id)),
@@ -159,7 +159,7 @@ fn choose(roll: &RollReport, asked_for: Option<NodeId>) -> Result<NextChoice, Fa
 fn check_no_other_restarts(roll: &RollReport, own: &str) -> Result<(), Failure> {
     let others = roll.permitted.iter().filter(|(_, holder)| *holder != own);
     let reasons: Vec<_> = others.map(|(id, holder)| format!("{holder} restarts broker {id}")).collect();
-    if reasons.is_empty() { Ok(()) } else { Err(another_restart(reasons)) }
+    if reasons.is_empty() { Ok(()) } else { Err(refuse_concurrent_restart(reasons)) }
 }
 
 /// A broker's id and configuration. If ZooKeeper has generated the id, it is only in the log directories.

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use checks::grouped;
+use checks::group_findings;
 use chrono::Utc;
 use controller::audit;
 use controller::failure::{Failure, run_blocking};
@@ -16,7 +16,7 @@ use crate::companion::KafkaDir;
 use crate::fleet::{find_leader_dir, members_in};
 use crate::migrate::ClusterMigration;
 use crate::plan::{OperatorChoices, Runbook, RunbookFacts};
-use crate::preflight::{CheckArgs, CheckResults, by_severity, rest};
+use crate::preflight::{CheckArgs, CheckResults, check_remaining_steps, summarize_by_severity};
 use crate::rehearse::{RehearsalContext as RehearsalStage, rehearse};
 use crate::report::{MigrationAccount, MigrationReport, ReportedStage, page};
 use crate::setup::MigrationSetup;
@@ -42,7 +42,7 @@ pub struct ReportArgs {
     to: PathBuf,
 }
 
-/// What only the operator knows about the night.
+/// What only the operator knows about the maintenance window.
 #[derive(clap::Args)]
 pub(super) struct NightArgs {
     /// What you call the cluster, for the heading of the page
@@ -64,7 +64,7 @@ pub(crate) async fn run(mut args: ReportArgs, shell: &Shell) -> VerbResult {
         if is_unnamed && let Some(setup) = MigrationSetup::find()? {
             let migration = ClusterMigration::new(&setup, false, &interrupt, shell)?;
             let survey = migration.survey().await;
-            if survey.is_in_charge() || survey.is_any_given() {
+            if survey.is_in_charge() || survey.is_any_handed_over() {
                 let output = OutputTarget::begin(&args.to, shell)?;
                 let page =
                     migration.make_report(&survey, args.night.name.as_ref().unwrap_or(&setup.file.cluster)).await?;
@@ -73,7 +73,7 @@ pub(crate) async fn run(mut args: ReportArgs, shell: &Shell) -> VerbResult {
             }
             args.examined.zookeeper = setup.zookeeper_args().await?;
         }
-        make(args, shell).await
+        write_report(args, shell).await
     };
     interrupt.run_unless_requested(making).await
 }
@@ -88,7 +88,7 @@ fn begin_report(checks: &CheckArgs, night: &NightArgs) -> MigrationReport {
     }
 }
 
-async fn make(args: ReportArgs, shell: &Shell) -> VerbResult {
+async fn write_report(args: ReportArgs, shell: &Shell) -> VerbResult {
     let output = OutputTarget::begin(&args.to, shell)?;
     let mut report = begin_report(&args.examined, &args.night);
     let log = match &args.data_dir {
@@ -98,7 +98,7 @@ async fn make(args: ReportArgs, shell: &Shell) -> VerbResult {
     match log {
         Some(DirectoryContent { account, image, cluster_id }) if account.stage != ReportedStage::Prepared => {
             if matches!(account.stage, ReportedStage::UnderWay | ReportedStage::Finished) {
-                report.findings = rest(&image, &cluster_id, &args.examined.read_broker_configs()?);
+                report.findings = check_remaining_steps(&image, &cluster_id, &args.examined.read_broker_configs()?);
             }
             report.zookeeper = args.examined.open_zookeeper(shell)?.map(|zookeeper| zookeeper.connector.describe());
             report.cluster_id = cluster_id;
@@ -109,25 +109,26 @@ async fn make(args: ReportArgs, shell: &Shell) -> VerbResult {
         }
         prepared => {
             let examined = args.examined.examine(shell).await?;
-            report = foresee(&args.examined, &args.night, &examined, args.data_dir.is_none(), shell).await?;
+            report = build_pre_migration_report(&args.examined, &args.night, &examined, args.data_dir.is_none(), shell)
+                .await?;
             report.migration = prepared.map(|it| it.account);
         }
     }
     let fields = crate::cli::fields_of(&report);
-    let outcome =
-        VerbOutcome::done().add_line(format!("{}; the report is {output}", by_severity(&grouped(&report.findings))));
+    let outcome = VerbOutcome::done()
+        .add_line(format!("{}; the report is {output}", summarize_by_severity(&group_findings(&report.findings))));
     output.write(&page(&report), outcome.fields(fields), shell)
 }
 
 /// The audit logs of the controllers on this machine, and those that were copied here.
 fn audit_logs(args: &ReportArgs) -> Vec<PathBuf> {
     let members = args.data_dir.iter().flat_map(|folder| members_in(folder)).map(|member| member.data_dir);
-    let here = members.chain(args.data_dir.clone()).map(|dir| audit::file_in(&dir)).filter(|file| file.exists());
+    let here = members.chain(args.data_dir.clone()).map(|dir| audit::audit_log_path(&dir)).filter(|file| file.exists());
     here.chain(args.audit_log.iter().cloned()).collect()
 }
 
 /// What to expect of a migration that has not begun.
-pub(super) async fn foresee(
+pub(super) async fn build_pre_migration_report(
     checks: &CheckArgs,
     night: &NightArgs,
     examined: &CheckResults,

@@ -48,7 +48,7 @@ pub(crate) async fn run(args: RestoreArgs, shell: &Shell) -> VerbResult {
         return Err(Failure::failed(format!("{} has no {unknown}", args.from.display()))
             .next("look for the path in that file, which has one znode per line"));
     }
-    let plan = kept.restoration(&present, &paths);
+    let plan = kept.plan_restore(&present, &paths);
     let outcome = conclude(&plan, args.dry_run);
     if !args.dry_run {
         let session = zookeeper.connector.connect().await?;
@@ -70,11 +70,11 @@ fn conclude(plan: &RestorePlan, dry_run: bool) -> VerbOutcome {
     let written: Vec<_> = ops.iter().map(described).collect();
     let outcome = written.iter().fold(VerbOutcome::done(), |outcome, line| outcome.add_line(format!("  {line}")));
     let outcome = left.iter().fold(outcome, |outcome, SkippedZnode { path, why }| {
-        outcome.add_line(format!("  left as it is: {path}, {}", left_because(*why)))
+        outcome.add_line(format!("  left as it is: {path}, {}", explain_skip_reason(*why)))
     });
     // At the end, where they are seen after hundreds of lines.
     let mut outcome = warnings.iter().fold(outcome, |outcome, warning| outcome.add_line(format!("warning: {warning}")));
-    let there = left.iter().filter(|left| left.why == SkipReason::ItIsThere);
+    let there = left.iter().filter(|left| left.why == SkipReason::AlreadyExists);
     let replaceable: Vec<_> = there.map(|left| left.path.clone()).collect();
     if let Some(first) = replaceable.first() {
         outcome = outcome.add_line(format!(
@@ -92,12 +92,12 @@ fn conclude(plan: &RestorePlan, dry_run: bool) -> VerbOutcome {
         .field("replaced_if_named", replaceable)
 }
 
-fn left_because(why: SkipReason) -> &'static str {
+fn explain_skip_reason(why: SkipReason) -> &'static str {
     match why {
-        SkipReason::ItIsThere => "because it exists",
-        SkipReason::ItMustNotGoBack => "because it exists, and must not go back to an older value",
-        SkipReason::ItIsOver => "which was only valid at that time",
-        SkipReason::TheTopicIsAnother => "because the topic was created again, or has other partitions or brokers now",
+        SkipReason::AlreadyExists => "because it exists",
+        SkipReason::MustNotRegress => "because it exists, and must not go back to an older value",
+        SkipReason::Transient => "which was only valid at that time",
+        SkipReason::TopicMismatch => "because the topic was created again, or has other partitions or brokers now",
     }
 }
 
@@ -184,7 +184,7 @@ mod tests {
         let text = std::str::from_utf8(&znode.data).unwrap().replace(r#""2":[2]"#, r#""2":[2],"3":[0]"#);
         znode.data = text.into();
         let said = |path: &str| {
-            let outcome = conclude(&kept.restoration(&grown, &[path.to_owned()]), true);
+            let outcome = conclude(&kept.plan_restore(&grown, &[path.to_owned()]), true);
             (outcome.text().join("\n"), outcome.into_fields().unwrap())
         };
         let (text, fields) = said("/");

@@ -74,10 +74,10 @@ impl RestartArgs {
         };
         RollOrder {
             question,
-            within: Duration::from_secs(within),
+            restart_timeout: Duration::from_secs(within),
             kafka: None,
             despite_differences,
-            is_only_one: false,
+            stops_after_first_broker: false,
         }
     }
 }

@@ -8,8 +8,8 @@ use controller::audit::{AuditLog, operator};
 use controller::control::{ControlRequest, ProgressReporter};
 use controller::failure::Failure;
 use controller::{
-    ControllerOptions, DataDir, PortInterceptor, RollbackOrder, RollbackReport, check_nothing_to_roll_back, look_first,
-    roll_back_on_disk,
+    ControllerOptions, DataDir, PortInterceptor, RollbackOrder, RollbackReport, check_nothing_to_roll_back,
+    inspect_cluster, roll_back_on_disk,
 };
 use metadata_core::rollback::RollbackStage;
 use metadata_core::shell_command;
@@ -26,8 +26,8 @@ use crate::wording::describe_rollback;
 const ELECTION_SECONDS: u64 = 30;
 
 /// How to migrate again after a rollback.
-const OURS_ANEW: &str = "for a new migration use new data directories, unless the brokers have no migration settings";
-const KAFKAS_ANEW: &str = "never start those controllers again, because they would migrate again from their old log: delete their metadata \
+const RETRY_HINT: &str = "for a new migration use new data directories, unless the brokers have no migration settings";
+const KAFKA_RETRY_HINT: &str = "never start those controllers again, because they would migrate again from their old log: delete their metadata \
                            directories, and format them again for a new migration; on brokers before Kafka 3.7.1 delete __cluster_metadata-0, too, while they are stopped";
 
 #[derive(clap::Args)]
@@ -62,7 +62,7 @@ pub struct RollbackArgs {
 }
 
 /// Takes the cluster of `zk2kraft.toml` back, with its brokers.
-async fn go_whole_way(args: &RollbackArgs, shell: &Shell) -> VerbResult {
+async fn roll_back_cluster(args: &RollbackArgs, shell: &Shell) -> VerbResult {
     let RollbackArgs { dry_run, election_seconds, despite_brokers, despite_partitions, .. } = *args;
     let (setup, interrupt) = (MigrationSetup::require()?, InterruptSignal::listen()?);
     let order = RollbackRequest {
@@ -73,7 +73,7 @@ async fn go_whole_way(args: &RollbackArgs, shell: &Shell) -> VerbResult {
         within: Duration::from_secs(args.within),
     };
     let returned = interrupt
-        .run_unless_requested(ClusterMigration::new(&setup, args.yes, &interrupt, shell)?.go_back(&order))
+        .run_unless_requested(ClusterMigration::new(&setup, args.yes, &interrupt, shell)?.roll_back(&order))
         .await?;
     let outcome =
         VerbOutcome::done().field("dry_run", dry_run).field("rolled_back", !dry_run).field("returned", returned);
@@ -90,7 +90,7 @@ pub(crate) async fn run(
     shell: &Shell,
 ) -> VerbResult {
     if args.controllers.from_file.is_some() {
-        return go_whole_way(&args, shell).await;
+        return roll_back_cluster(&args, shell).await;
     }
     let RollbackArgs { dry_run, election_seconds, despite_brokers, .. } = args;
     if let Some(dir) = directory::open_kafka_directory(&args.controllers)? {
@@ -98,7 +98,12 @@ pub(crate) async fn run(
         let order = RollbackOrder { dry_run, election_max: Duration::from_secs(election_seconds), despite_brokers };
         let (reporter, _reports) = ProgressReporter::new();
         let report = companion::roll_back(&dir, &zookeeper, order, &reporter).await?;
-        return conclude(&report, KAFKAS_ANEW, &look_again(&args.controllers.data_dir, &args, &report), shell);
+        return conclude(
+            &report,
+            KAFKA_RETRY_HINT,
+            &format_recheck_command(&args.controllers.data_dir, &args, &report),
+            shell,
+        );
     }
     let leader = args.controllers.find_leader().await?;
     let request = ControlRequest::Rollback { dry_run, election_seconds, despite_brokers };
@@ -107,18 +112,18 @@ pub(crate) async fn run(
         RequestOutcome::NotRunning(path) => roll_back_standalone(path, &request, &args, interceptor, shell).await?,
     };
     let look_again = match &leader {
-        ControllerTarget::Here(path) => look_again(path, &args, &report),
-        ControllerTarget::There { host, .. } => {
+        ControllerTarget::Local(path) => format_recheck_command(path, &args, &report),
+        ControllerTarget::Remote { host, .. } => {
             let path = Path::new(report.data_dir.as_deref().unwrap_or("DIR"));
-            format!("on {host}, {}", look_again(path, &args, &report))
+            format!("on {host}, {}", format_recheck_command(path, &args, &report))
         }
     };
-    conclude(&report, OURS_ANEW, &look_again, shell)
+    conclude(&report, RETRY_HINT, &look_again, shell)
 }
 
 /// The command that checks the result of a rollback. It names the ZooKeeper, because no controller runs any longer that
 /// knows it.
-fn look_again(path: &Path, args: &RollbackArgs, report: &RollbackReport) -> String {
+fn format_recheck_command(path: &Path, args: &RollbackArgs, report: &RollbackReport) -> String {
     let command = shell_command!("zk2kraft rollback --data-dir {} --zookeeper {}", path, report.zookeeper);
     match &args.zookeeper.zookeeper_config {
         Some(file) => format!("`{}`", shell_command!("{} --zookeeper-config {}", command, file)),
@@ -139,7 +144,7 @@ async fn roll_back_standalone(
     shell: &Shell,
 ) -> Result<RollbackReport, Failure> {
     let zookeeper = directory::require_zookeeper(&args.zookeeper, path, shell).await?;
-    let seen = look_first(zookeeper.connector.as_ref()).await?;
+    let seen = inspect_cluster(zookeeper.connector.as_ref()).await?;
     let mut options = ControllerOptions::new(Arc::clone(&zookeeper.connector), zookeeper.settings.clone());
     options.interceptor = interceptor;
     let Some(data_dir) = DataDir::read(path)? else {
@@ -152,13 +157,13 @@ async fn roll_back_standalone(
 }
 
 /// The outcome, or a failure if the cluster is not healthy.
-fn conclude(report: &RollbackReport, anew: &str, look_again: &str, shell: &Shell) -> VerbResult {
+fn conclude(report: &RollbackReport, retry_hint: &str, look_again: &str, shell: &Shell) -> VerbResult {
     let fields = crate::cli::fields_of(report);
     if report.troubles.is_empty() {
         let outcome = describe_rollback(report)
             .into_iter()
             .fold(VerbOutcome::done(), VerbOutcome::add_line)
-            .add_line(verdict(report, anew));
+            .add_line(verdict(report, retry_hint));
         return Ok(outcome.fields(fields));
     }
     for line in describe_rollback(report) {
@@ -176,18 +181,18 @@ fn conclude(report: &RollbackReport, anew: &str, look_again: &str, shell: &Shell
     Err(failure.fields(fields))
 }
 
-fn verdict(report: &RollbackReport, fresh: &str) -> String {
+fn verdict(report: &RollbackReport, retry_hint: &str) -> String {
     match (report.dry_run, report.rolled_back, report.wrote) {
         (true, true, _) => "already rolled back: nothing is left to do".to_owned(),
         (true, false, _) => "this is the plan; nothing was written to ZooKeeper".to_owned(),
-        (false, true, true) => format!("rolled back; {fresh}"),
+        (false, true, true) => format!("rolled back; {retry_hint}"),
         (false, true, false) if report.stage == RollbackStage::NothingTaken && report.data_dir.is_none() => {
-            format!("there was nothing to roll back; {fresh}")
+            format!("there was nothing to roll back; {retry_hint}")
         }
         (false, true, false) if report.stage == RollbackStage::NothingTaken => {
-            format!("there was nothing to roll back, and the data directory is sealed; {fresh}")
+            format!("there was nothing to roll back, and the data directory is sealed; {retry_hint}")
         }
-        (false, true, false) => format!("already rolled back; {fresh}"),
+        (false, true, false) => format!("already rolled back; {retry_hint}"),
         (false, false, _) => "there is nothing to roll back: ZooKeeper holds no trace of a migration".to_owned(),
     }
 }
@@ -209,7 +214,7 @@ mod tests {
             ..RollbackReport::default()
         };
         let args = RollbackArgs {
-            controllers: ControllersArgs::here(Path::new("/my dir")),
+            controllers: ControllersArgs::from_local_dir(Path::new("/my dir")),
             zookeeper: ZooKeeperArgs::default(),
             dry_run: false,
             election_seconds: 30,
@@ -218,8 +223,8 @@ mod tests {
             within: 1,
             yes: false,
         };
-        let again = look_again(&args.controllers.data_dir, &args, &report);
-        let failure = conclude(&report, OURS_ANEW, &again, &Shell::new("rollback", true)).unwrap_err();
+        let again = format_recheck_command(&args.controllers.data_dir, &args, &report);
+        let failure = conclude(&report, RETRY_HINT, &again, &Shell::new("rollback", true)).unwrap_err();
         assert_eq!(failure.exit(), ExitStatus::Failed);
         assert!(failure.lines().join("\n").contains("within 30.0 s"));
         // The controller that knew the ZooKeeper has ended.

@@ -6,7 +6,9 @@ use std::time::{Duration, SystemTime};
 use controller::control::ControlRequest;
 use controller::failure::{Failure, run_blocking};
 use controller::hand_over::HandOverRecord;
-use controller::{BrokerModes, DataDir, LogOnDisk, NOT_RUNNING, StatusReport, describe_holder, is_torn_end, sealed};
+use controller::{
+    BrokerModes, DataDir, LogOnDisk, NOT_RUNNING, StatusReport, describe_holder, describe_rollback_seal, is_torn_end,
+};
 use metadata_core::id::TimestampMs;
 use metadata_core::record::ZkMigrationState;
 use migration::DriverState;
@@ -14,7 +16,7 @@ use migration::DriverState;
 use super::{directory, watch};
 use crate::cli::{InterruptSignal, Shell, VerbOutcome, VerbResult, ZooKeeperArgs, fields_of};
 use crate::companion::CompanionReport;
-use crate::fleet::{ControllerTarget, ControllersArgs, MemberView, RequestOutcome, look_in, members_in};
+use crate::fleet::{ControllerTarget, ControllersArgs, MemberView, RequestOutcome, members_in, query_fleet};
 use crate::migrate::ClusterMigration;
 use crate::setup::MigrationSetup;
 use crate::wording::describe_status;
@@ -54,7 +56,7 @@ async fn show_stages(follows: bool, shell: &Shell) -> VerbResult {
             let outcome = outcome.field("stage", survey.stage()).field("can_be_undone", survey.can_be_undone());
             if !follows || survey.stage().is_none() {
                 lines.iter().chain(&migration.describe_canary(&survey).await).for_each(|line| shell.print_line(line));
-                return if survey.count(|_| true) == 0 {
+                return if survey.count_data_dirs(|_| true) == 0 {
                     survey.require_all_machines().map(|()| outcome)
                 } else {
                     Ok(outcome)
@@ -118,7 +120,7 @@ pub(super) async fn report_one(controller: &ControllerTarget) -> Result<Controll
 
 /// The status of several controllers on this machine: a line for each, and the leader's in full.
 async fn report_all(folder: &Path) -> VerbResult {
-    let view = look_in(folder).await;
+    let view = query_fleet(folder).await;
     let leader = view.leader();
     let others = view.lines_without(leader.map(|(id, _)| id));
     let mut outcome = others.into_iter().fold(VerbOutcome::done(), VerbOutcome::add_line);
@@ -140,7 +142,7 @@ fn member_fields(id: i32, member: &MemberView) -> serde_json::Value {
         _ => (None, None),
     };
     serde_json::json!({
-        "id": id, "driver_state": driver_state.map_or(NOT_RUNNING, DriverState::name), "log_end_offset": log_end_offset, "word": member.word(),
+        "id": id, "driver_state": driver_state.map_or(NOT_RUNNING, DriverState::name), "log_end_offset": log_end_offset, "word": member.describe(),
     })
 }
 
@@ -155,8 +157,8 @@ async fn read_from_disk(data_dir: &Path) -> Result<ControllerStatus, Failure> {
     let report = StatusReport {
         driver_state: None,
         migration_state: image.zk_migration_state(),
-        reason: Some(match (describe_holder(&path), sealed(&path)) {
-            (_, None) if HandOverRecord::is_given(&path) => {
+        reason: Some(match (describe_holder(&path), describe_rollback_seal(&path)) {
+            (_, None) if HandOverRecord::is_handed_over(&path) => {
                 "handed over: Apache Kafka's controller continues with this log".to_owned()
             }
             (None, Some(sealed)) => sealed,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use controller::control::{ControlRequest, ProgressReporter};
 use controller::failure::{Failure, FailureFields};
 use controller::{
-    ComparisonDetail, ComparisonTarget, DirectoryHold, LogOnDisk, SyncedReport, VerifyReport, compare, look_first,
+    ComparisonDetail, ComparisonTarget, DirectoryHold, LogOnDisk, SyncedReport, VerifyReport, compare, inspect_cluster,
     zk_store,
 };
 use metadata_core::id::Position;
@@ -19,8 +19,8 @@ use crate::fleet::{ControllerTarget, ControllersArgs, RequestOutcome};
 use crate::wording::describe_comparison;
 
 /// How to make ZooKeeper equal to the log again.
-const OF_OURS: &str = "to make ZooKeeper equal to the log again, run `step verify --mend` while a controller runs";
-const OF_KAFKAS: &str = "to make ZooKeeper equal to the log again, restart the active one of Kafka's controllers: the next one does it when it takes over";
+const MEND_HINT: &str = "to make ZooKeeper equal to the log again, run `step verify --mend` while a controller runs";
+const KAFKA_MEND_HINT: &str = "to make ZooKeeper equal to the log again, restart the active one of Kafka's controllers: the next one does it when it takes over";
 
 #[derive(clap::Args)]
 pub struct VerifyArgs {
@@ -47,14 +47,14 @@ pub struct VerifyArgs {
 pub(crate) async fn run(args: VerifyArgs, shell: &Shell) -> VerbResult {
     if let Some(dir) = directory::open_kafka_directory(&args.controllers)? {
         if args.mend {
-            return Err(only_by_a_controller());
+            return Err(mend_needs_controller_failure());
         }
         let zookeeper = args.zookeeper.open(shell)?;
         let showing = ComparisonDetail { differences_max: args.differences, secrets: args.show_secrets };
         let (reporter, reports) = ProgressReporter::new();
         let comparing = companion::compare(&dir, &zookeeper, showing, &reporter);
         let report = shown_while(comparing, reports, ShownProgress::new(shell, "verify", "znodes")).await?;
-        return conclude(&report, OF_KAFKAS, shell);
+        return conclude(&report, KAFKA_MEND_HINT, shell);
     }
     let leader = args.controllers.find_leader().await?;
     let report = match verify_by_controller(&leader, &args, shell).await? {
@@ -62,10 +62,10 @@ pub(crate) async fn run(args: VerifyArgs, shell: &Shell) -> VerbResult {
             mend_differences(&leader, &args, &report, shell).await?
         }
         RequestOutcome::Answer(report) => report,
-        RequestOutcome::NotRunning(_) if args.mend => return Err(only_by_a_controller()),
+        RequestOutcome::NotRunning(_) if args.mend => return Err(mend_needs_controller_failure()),
         RequestOutcome::NotRunning(path) => verify_standalone(path, &args, shell).await?,
     };
-    conclude(&report, OF_OURS, shell)
+    conclude(&report, MEND_HINT, shell)
 }
 
 async fn verify_by_controller<'a>(
@@ -78,7 +78,7 @@ async fn verify_by_controller<'a>(
     leader.ask_if_running(&request, |progress| told.update(&progress)).await
 }
 
-fn only_by_a_controller() -> Failure {
+fn mend_needs_controller_failure() -> Failure {
     Failure::failed("nothing was mended")
         .why("none of zk2kraft's controllers runs here, and only they may write")
         .next("start the controller, then run the same command again")
@@ -96,7 +96,7 @@ async fn mend_differences(
     shell.print_line(format_args!("mended: {} written, {} deleted", synced.written, synced.deleted));
     match verify_by_controller(leader, args, shell).await? {
         RequestOutcome::Answer(report) => Ok(report),
-        RequestOutcome::NotRunning(_) => Err(only_by_a_controller()),
+        RequestOutcome::NotRunning(_) => Err(mend_needs_controller_failure()),
     }
 }
 
@@ -106,10 +106,10 @@ async fn verify_standalone(path: &Path, args: &VerifyArgs, shell: &Shell) -> Res
     // Held until the end, because a controller that starts meanwhile would write to both sides.
     let _hold = DirectoryHold::take(path)?;
     let zookeeper = directory::require_zookeeper(&args.zookeeper, path, shell).await?;
-    let seen = look_first(zookeeper.connector.as_ref()).await?;
+    let seen = inspect_cluster(zookeeper.connector.as_ref()).await?;
     directory::check_same_cluster(&data_dir, &seen)?;
-    let whole = LogOnDisk::read_async(path, None).await?;
-    let version = whole.image.metadata_version_or_lowest();
+    let full_log = LogOnDisk::read_async(path, None).await?;
+    let version = full_log.image.metadata_version_or_lowest();
     let store = zk_store(Arc::clone(&zookeeper.connector), &zookeeper.settings, data_dir.quorum(), version, None);
     let position = store.read_position().await.map_err(Failure::from)?;
     if position.last().is_none() {
@@ -117,12 +117,13 @@ async fn verify_standalone(path: &Path, args: &VerifyArgs, shell: &Shell) -> Res
             .why("ZooKeeper was never written from this log, according to /migration")
             .next("start the controller"));
     }
-    if let Some(failure) = status::damage_of(&whole, path).filter(|_| position.end_offset > whole.end.end_offset) {
+    if let Some(failure) = status::damage_of(&full_log, path).filter(|_| position.end_offset > full_log.end.end_offset)
+    {
         return Err(failure);
     }
-    if position.end_offset > whole.end.end_offset {
+    if position.end_offset > full_log.end.end_offset {
         return Err(Failure::damaged("ZooKeeper is ahead of the log")
-            .why(format!("ZooKeeper is at {position}, the log on disk ends at {}", whole.end))
+            .why(format!("ZooKeeper is at {position}, the log on disk ends at {}", full_log.end))
             .next(
                 "if the machine lost power, start the controller once; otherwise find the newest copy of the data directory",
             ));
@@ -137,7 +138,7 @@ async fn verify_standalone(path: &Path, args: &VerifyArgs, shell: &Shell) -> Res
     let compared =
         ComparisonTarget { store: &store, connector: zookeeper.connector.as_ref(), settings: &zookeeper.settings };
     let showing = ComparisonDetail { differences_max: args.differences, secrets: args.show_secrets };
-    let comparing = compare(compared, &log.image, whole.end.end_offset.0, showing, &reporter);
+    let comparing = compare(compared, &log.image, full_log.end.end_offset.0, showing, &reporter);
     let report = shown_while(comparing, reports, ShownProgress::new(shell, "verify", "znodes")).await?;
     check_unchanged(position, store.read_position().await.map_err(Failure::from)?)?;
     Ok(report)
@@ -202,7 +203,7 @@ mod tests {
     #[test]
     fn the_verdict_comes_with_all_counts() {
         let shell = Shell::new("verify", false);
-        let outcome = conclude(&report(0), OF_OURS, &shell).unwrap();
+        let outcome = conclude(&report(0), MEND_HINT, &shell).unwrap();
         assert_eq!(outcome.text().last().unwrap(), "ZooKeeper and the log agree");
         assert_eq!(
             outcome.text()[outcome.text().len() - 2],
@@ -228,7 +229,7 @@ mod tests {
 
     #[test]
     fn a_divergence_ends_with_its_own_code_and_the_znodes() {
-        let failure = conclude(&report(1), OF_OURS, &Shell::new("verify", true)).unwrap_err();
+        let failure = conclude(&report(1), MEND_HINT, &Shell::new("verify", true)).unwrap_err();
         assert_eq!(failure.exit(), ExitStatus::Divergent);
         let fields = failure.to_object();
         assert_eq!((&fields["divergent"], &fields["differences"][0]["path"]), (&1.into(), &"/a".into()));

@@ -6,7 +6,7 @@ use clap::Subcommand;
 use controller::control::{ControlRequest, ask};
 use controller::failure::Failure;
 use controller::{MemberReport, QuorumReport, not_running};
-use kafka_config::{ConfigError, QuorumVoters, address_of};
+use kafka_config::{ConfigError, QuorumVoters, parse_host_port};
 use metadata_core::id::NodeId;
 
 use crate::cli::{VerbOutcome, VerbResult};
@@ -28,7 +28,7 @@ enum VoterCommand {
     /// Add a running controller that waits to be added: it copies the log first, then votes
     Add {
         /// The controller's id and address
-        #[arg(value_name = "ID@HOST:PORT", value_parser = one)]
+        #[arg(value_name = "ID@HOST:PORT", value_parser = parse_single_voter)]
         voter: (NodeId, String),
     },
     /// Remove a controller; it must not be started again on its data directory
@@ -39,11 +39,11 @@ enum VoterCommand {
     },
 }
 
-fn one(text: &str) -> Result<(NodeId, String), ConfigError> {
+fn parse_single_voter(text: &str) -> Result<(NodeId, String), ConfigError> {
     let voters: QuorumVoters = text.parse()?;
     let mut voters = voters.0.into_iter();
     match (voters.next(), voters.next()) {
-        (Some((id, address)), None) => Ok((id, address_of(&address)?)),
+        (Some((id, address)), None) => Ok((id, parse_host_port(&address)?)),
         _ => Err(ConfigError::new("name one controller at a time")),
     }
 }
@@ -89,9 +89,9 @@ mod tests {
 
     #[test]
     fn one_voter_is_named_at_a_time() {
-        assert_eq!(one("3003@h:1").unwrap(), (NodeId(3003), "h:1".to_owned()));
+        assert_eq!(parse_single_voter("3003@h:1").unwrap(), (NodeId(3003), "h:1".to_owned()));
         for wrong in ["3003", "3003@h", "3003@h:1,3004@h:2", ""] {
-            assert!(one(wrong).is_err(), "{wrong:?}");
+            assert!(parse_single_voter(wrong).is_err(), "{wrong:?}");
         }
     }
 }

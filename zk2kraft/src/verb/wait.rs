@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::cli::{Shell, VerbOutcome, VerbResult};
 use crate::fleet::ControllersArgs;
-use crate::restart::readiness::list_missing;
+use crate::restart::readiness::list_unmet_conditions;
 
 /// The pause between two looks is at least `PAUSE`, and `PAUSE_TIMES` times as long as the last look, because the
 /// controller goes through all under-replicated partitions for each.
@@ -42,7 +42,7 @@ pub(crate) async fn run(args: WaitArgs, shell: &Shell) -> VerbResult {
         let over = Instant::now() >= deadline;
         match seen {
             Ok(roll) => {
-                let reasons = list_missing(&roll, broker)?;
+                let reasons = list_unmet_conditions(&roll, broker)?;
                 if reasons.is_empty() {
                     let back = format!("broker {broker} is back in KRaft mode, and everything is in sync");
                     let back = match roll.as_before.get(&broker).map(|listeners| listeners.join(", ")) {

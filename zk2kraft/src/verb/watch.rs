@@ -21,7 +21,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// How long `--until` waits while no controller answers. After a rollback none ever does, and the seals of controllers on
 /// other machines can't be seen.
-const UNKNOWN_MAX: Duration = Duration::from_secs(300);
+const NO_ANSWER_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// What can be waited for, in the order in which it comes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -48,7 +48,7 @@ impl WatchGoal {
 }
 
 /// Why no later stage can be reached from this one, if that is so.
-fn why_in_vain(stage: CompanionStage) -> Option<&'static str> {
+fn explain_dead_end(stage: CompanionStage) -> Option<&'static str> {
     match stage {
         CompanionStage::RolledBack => Some("the migration was rolled back"),
         CompanionStage::NotMigrating => Some("this log can't be used for a migration"),
@@ -81,10 +81,13 @@ pub(super) async fn run(args: StatusArgs, shell: &Shell) -> VerbResult {
         // The first look must succeed. Later ones may fail, for example while a controller restarts.
         let view = match view {
             Err(failure) if last.is_empty() => return Err(failure),
-            Err(failure) if args.until.is_some() && answered.elapsed() >= UNKNOWN_MAX => {
-                return Err(Failure::blocked(format!("no controller has answered for {} s", UNKNOWN_MAX.as_secs()))
-                    .why(failure.to_string())
-                    .next("run `status` on a controller's machine: it shows whether the migration was rolled back"));
+            Err(failure) if args.until.is_some() && answered.elapsed() >= NO_ANSWER_TIMEOUT => {
+                return Err(Failure::blocked(format!(
+                    "no controller has answered for {} s",
+                    NO_ANSWER_TIMEOUT.as_secs()
+                ))
+                .why(failure.to_string())
+                .next("run `status` on a controller's machine: it shows whether the migration was rolled back"));
             }
             Err(failure) => WatchView { stage: None, lines: vec![format!("the state is unknown: {failure}")] },
             Ok(view) => {
@@ -103,7 +106,7 @@ pub(super) async fn run(args: StatusArgs, shell: &Shell) -> VerbResult {
             if until.is_reached(stage) {
                 return Ok(VerbOutcome::done().field("stage", stage.name()));
             }
-            if let Some(why) = why_in_vain(stage) {
+            if let Some(why) = explain_dead_end(stage) {
                 return Err(Failure::blocked("this stage can no longer be reached")
                     .why(why)
                     .next("for a new migration use a fresh --data-dir, and watch that one")
@@ -203,7 +206,7 @@ mod on_files {
                 Finalized,
             ] {
                 assert_eq!(until.is_reached(stage), reached.contains(&stage), "{until:?} {stage:?}");
-                let in_vain = why_in_vain(stage).is_some();
+                let in_vain = explain_dead_end(stage).is_some();
                 assert_eq!(in_vain, matches!(stage, NotMigrating | RolledBack), "{stage:?}");
             }
         }
@@ -215,7 +218,7 @@ mod on_files {
         let data_dir = outer.path().join("d");
         DataDir::prepare(&data_dir, NodeId(3000), "c", MetadataVersion::LATEST_PRODUCTION).unwrap();
         let args = StatusArgs {
-            controllers: ControllersArgs::here(&data_dir),
+            controllers: ControllersArgs::from_local_dir(&data_dir),
             zookeeper: ZooKeeperArgs::default(),
             until: Some(WatchGoal::DualWrite),
             follow: true,
@@ -226,7 +229,7 @@ mod on_files {
             std::fs::remove_dir_all(&data_dir).unwrap();
         };
         let shell = Shell::new("status", true);
-        let (watched, ()) = tokio::join!(tokio::time::timeout(UNKNOWN_MAX * 2, run(args, &shell)), vanishes);
+        let (watched, ()) = tokio::join!(tokio::time::timeout(NO_ANSWER_TIMEOUT * 2, run(args, &shell)), vanishes);
         let failure = watched.unwrap().unwrap_err();
         assert_eq!((failure.exit(), failure.what()), (ExitStatus::Blocked, "no controller has answered for 300 s"));
     }
@@ -242,10 +245,10 @@ mod on_files {
         let seal =
             r#"{"version":1,"begun_ms":1,"done_ms":2,"stage":"MIGRATING","raised_to":8,"voters":[3000],"kept":[]}"#;
         std::fs::write(sealed.join(ROLLBACK_FILE), seal).unwrap();
-        assert!(!is_rolled_back(&ControllersArgs::here(&down)).unwrap());
+        assert!(!is_rolled_back(&ControllersArgs::from_local_dir(&down)).unwrap());
         for data_dir in [sealed, outer.path().to_owned()] {
             let args = StatusArgs {
-                controllers: ControllersArgs::here(&data_dir),
+                controllers: ControllersArgs::from_local_dir(&data_dir),
                 zookeeper: ZooKeeperArgs::default(),
                 until: Some(WatchGoal::DualWrite),
                 follow: true,

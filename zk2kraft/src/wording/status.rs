@@ -387,7 +387,7 @@ mod tests {
             just_heard,
         ];
         assert_eq!(
-            report.out_of_step(),
+            report.describe_silent_members(),
             [
                 "controller 1 at h:1 has sent nothing for 11 s: check its log, and start it",
                 "controller 2 at h:2 has never sent anything: check its log, and start it",

@@ -116,9 +116,9 @@ pub(super) async fn authenticate(
         SaslLogin::Kerberos(initiator) => (talk.log_in_with_kerberos(initiator, host).await, GSSAPI.to_owned()),
         SaslLogin::OAuth(tokens) => (talk.log_in_with_oauth(tokens).await, OAUTHBEARER.to_owned()),
     };
-    let lifetime = lifetime.map_err(|trouble| trouble.during(&format!("SASL {how}")))?;
+    let lifetime = lifetime.map_err(|trouble| trouble.with_context(&format!("SASL {how}")))?;
     // A little earlier, as in Kafka's clients, so that requests in flight are still answered.
-    link.good_until = lifetime.map(|lifetime| Instant::now() + lifetime * 17 / 20);
+    link.session_expires_at = lifetime.map(|lifetime| Instant::now() + lifetime * 17 / 20);
     Ok(())
 }
 

@@ -111,17 +111,17 @@ impl ProviderClient {
             return Ok(last.token.clone());
         }
         let granted = match tokio::time::timeout(ANSWERED_WITHIN, self.ask()).await {
-            Ok(Ok((status, body))) => granted(status, &body, now),
+            Ok(Ok((status, body))) => parse_token_response(status, &body, now),
             Ok(Err(error)) => Err(error.to_string().into()),
             Err(_) => Err(format!("it does not answer within {} s", ANSWERED_WITHIN.as_secs()).into()),
         };
         match granted {
             Ok(granted) => Ok(last.insert(granted).token.clone()),
             // Brokers accept the last token while its provider is down.
-            Err(ChannelError::Passing(_)) if let Some(last) = last.as_ref().filter(|last| now < last.expires_at) => {
+            Err(ChannelError::Transient(_)) if let Some(last) = last.as_ref().filter(|last| now < last.expires_at) => {
                 Ok(last.token.clone())
             }
-            Err(trouble) => Err(trouble.during(&format!("no token from {}", self.endpoint.host))),
+            Err(trouble) => Err(trouble.with_context(&format!("no token from {}", self.endpoint.host))),
         }
     }
 
@@ -129,7 +129,7 @@ impl ProviderClient {
         *self.last.lock().await = None;
     }
 
-    /// Redirects are not followed, because the secret would go along.
+    /// Redirects are not followed, because they would receive the client secret.
     async fn ask(&self) -> Result<(StatusCode, Bytes), Box<dyn std::error::Error + Send + Sync>> {
         let TokenProvider { client_id, client_secret, scope, .. } = &self.provider;
         let form = form_urlencoded::Serializer::new(String::new())
@@ -155,10 +155,10 @@ impl ProviderClient {
 
 /// The token in a provider's answer, and when to replace it: after four fifths of its lifetime
 /// (`sasl.login.refresh.window.factor`), or at once if that is unknown.
-fn granted(status: StatusCode, body: &[u8], now: SystemTime) -> Result<GrantedToken, ChannelError> {
+fn parse_token_response(status: StatusCode, body: &[u8], now: SystemTime) -> Result<GrantedToken, ChannelError> {
     let answer: Value = serde_json::from_slice(body).unwrap_or_default();
     if status.is_server_error() {
-        return Err(ChannelError::Passing(format!("it answers {status}")));
+        return Err(ChannelError::Transient(format!("it answers {status}")));
     }
     if !status.is_success() {
         // Only the code is shown, because a description may quote the request.
@@ -198,7 +198,8 @@ mod tests {
             (401, r#"{"error":"invalid_client","error_description":"hunter2"}"#, "invalid_client"),
             (503, "[]", "Passing"),
         ] {
-            let outcome = match granted(StatusCode::from_u16(status).unwrap(), body.as_bytes(), UNIX_EPOCH) {
+            let outcome = match parse_token_response(StatusCode::from_u16(status).unwrap(), body.as_bytes(), UNIX_EPOCH)
+            {
                 Ok(it) => format!("for {} s", it.replaced_at.duration_since(UNIX_EPOCH).unwrap().as_secs()),
                 Err(trouble) => format!("{trouble:?}"),
             };

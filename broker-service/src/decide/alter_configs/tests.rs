@@ -10,7 +10,7 @@ fn set(value: &str) -> ConfigOp {
 
 fn alteration(resource: ConfigResource, ops: &[(&str, ConfigOp)]) -> ConfigAlteration {
     let ops = ops.iter().map(|(key, op)| ((*key).to_owned(), op.clone())).collect();
-    ConfigAlteration { resource, ops, is_whole: false }
+    ConfigAlteration { resource, ops, replaces_all: false }
 }
 
 fn topic(ops: &[(&str, ConfigOp)]) -> ConfigAlteration {
@@ -87,7 +87,7 @@ fn what_brokers_in_zookeeper_mode_cannot_start_with_is_refused_until_the_finaliz
 
 #[test]
 fn what_is_given_as_a_whole_replaces_what_was_there() {
-    let whole = ConfigAlteration { is_whole: true, ..topic(&[("segment.ms", set("9"))]) };
+    let whole = ConfigAlteration { replaces_all: true, ..topic(&[("segment.ms", set("9"))]) };
     let expected = BTreeMap::from([("segment.ms".to_owned(), "9".to_owned())]);
     assert_eq!(altered(&cluster(), whole), Ok((3, expected)));
 }

@@ -94,7 +94,7 @@ fn hosts_are_compared_as_kafka_writes_them() {
         ("::1", "0:0:0:0:0:0:0:1"),
     ];
     for (address, written) in table {
-        assert_eq!(as_java_writes(address.parse().unwrap()), written);
+        assert_eq!(format_java_host_address(address.parse().unwrap()), written);
     }
 }
 

@@ -4,7 +4,7 @@ use metadata_core::record::{FeatureLevelRecord, RegisterBrokerRecord, ZkMigratio
 use metadata_core::uuid::Uuid;
 
 use super::*;
-use crate::decide::mutation_quota::free;
+use crate::decide::mutation_quota::charge_nothing;
 use crate::decide::testkit::{broker, ids, image, then};
 
 fn cluster() -> MetadataImage {
@@ -37,7 +37,7 @@ fn assigned(assignments: &[(i32, &[i32])]) -> NewTopic {
 }
 
 fn create(image: &MetadataImage, wanted: &[NewTopic]) -> ControllerResult<TopicCreationResults> {
-    charged(image, wanted, &free)
+    charged(image, wanted, &charge_nothing)
 }
 
 fn charged(

@@ -49,7 +49,8 @@ fn cluster(state: ZkMigrationState) -> MetadataImage {
 fn settled(image: &MetadataImage, in_zookeeper: Option<&BTreeSet<NodeId>>) -> MetadataImage {
     let fitness = ClusterFitness { image, in_zookeeper };
     let due = elections(&fitness, false, usize::MAX);
-    let one_by_one = image.topics().all_partitions().filter_map(|(place, now)| election(&fitness, false, place, now));
+    let one_by_one =
+        image.topics().all_partitions().filter_map(|(place, now)| decide_election(&fitness, false, place, now));
     assert_eq!(due, one_by_one.map(MetadataRecord::from).collect::<Vec<_>>());
     let settled = then(image, &due);
     let again = elections(&ClusterFitness { image: &settled, in_zookeeper }, false, usize::MAX);
@@ -253,7 +254,8 @@ fn what_was_seen_before_makes_no_difference_to_the_elections() {
     let (mut remembering, mut found) = (ElectionScanner::default(), 0);
     for image in images.iter().flat_map(|before| images.iter().flat_map(move |after| [before, after])) {
         let fitness = ClusterFitness { image, in_zookeeper: None };
-        let each = image.topics().all_partitions().filter_map(|(place, now)| election(&fitness, false, place, now));
+        let each =
+            image.topics().all_partitions().filter_map(|(place, now)| decide_election(&fitness, false, place, now));
         let expected: Vec<MetadataRecord> = each.map(Into::into).collect();
         found += expected.len();
         assert_eq!(remembering.find_due(&fitness, false, 9), expected);

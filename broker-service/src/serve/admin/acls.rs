@@ -17,7 +17,7 @@ impl AdminService {
         &self,
         request: &CreateAclsRequest,
     ) -> Result<CreateAclsResponse, KafkaError> {
-        self.has_authorizer()?;
+        self.require_authorizer()?;
         let mut entries = Vec::with_capacity(request.creations.len());
         for it in &request.creations {
             let entry = AccessControlEntry {
@@ -46,7 +46,7 @@ impl AdminService {
         &self,
         request: &DeleteAclsRequest,
     ) -> Result<DeleteAclsResponse, KafkaError> {
-        self.has_authorizer()?;
+        self.require_authorizer()?;
         let filters = request.filters.iter().map(|it| AclFilter {
             resource_type: it.resource_type_filter,
             resource_name: it.resource_name_filter.as_ref().map(|name| name.to_string()),
@@ -70,8 +70,8 @@ impl AdminService {
         Ok(DeleteAclsResponse::default().with_filter_results(results.collect()))
     }
 
-    /// Without one of Kafka's authorizers, entries in the log would have no effect: a right would seem revoked, and stay.
-    pub(super) fn has_authorizer(&self) -> Result<(), KafkaError> {
+    /// Without one of Kafka's authorizers, entries in the log would have no effect: a permission would seem revoked, but remain.
+    pub(super) fn require_authorizer(&self) -> Result<(), KafkaError> {
         let are_applied = self.options.authorizer.is_some() && !self.options.named_users.has_foreign_authorizer;
         if are_applied { Ok(()) } else { Err(KafkaError::SecurityDisabled) }
     }

@@ -24,7 +24,7 @@ impl AdminService {
             let resource = resource(it.resource_type, &it.resource_name);
             let ops =
                 it.configs.iter().map(|config| Ok((config.name.to_string(), op(config)?))).collect::<Result<_, _>>();
-            ops.map(|ops| ConfigAlteration { resource, ops, is_whole: false })
+            ops.map(|ops| ConfigAlteration { resource, ops, replaces_all: false })
         });
         let outcomes = self.alter_resources(caller, request.validate_only, wanted.collect()).await?;
         let responses = request.resources.iter().zip(outcomes).map(|(it, outcome)| {
@@ -49,7 +49,7 @@ impl AdminService {
                 .configs
                 .iter()
                 .map(|config| Ok((config.name.to_string(), set(&config.name, config.value.as_ref())?)));
-            Ok(ConfigAlteration { resource, ops: ops.collect::<Result<_, ApiError>>()?, is_whole: true })
+            Ok(ConfigAlteration { resource, ops: ops.collect::<Result<_, ApiError>>()?, replaces_all: true })
         });
         let outcomes = self.alter_resources(caller, request.validate_only, wanted.collect()).await?;
         let responses = request.resources.iter().zip(outcomes).map(|(it, outcome)| {

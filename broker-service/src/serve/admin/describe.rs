@@ -35,7 +35,7 @@ impl AdminService {
         &self,
         request: &DescribeAclsRequest,
     ) -> Result<DescribeAclsResponse, KafkaError> {
-        self.has_authorizer()?;
+        self.require_authorizer()?;
         let filter = AclFilter {
             resource_type: request.resource_type_filter,
             resource_name: request.resource_name_filter.as_ref().map(ToString::to_string),
@@ -82,7 +82,7 @@ impl AdminService {
     ) -> DescribeConfigsResponse {
         let image = self.log.image();
         let results = request.resources.iter().map(|it| {
-            let described = self.described(caller, &image, it, own);
+            let described = self.describe_resource(caller, &image, it, own);
             let (code, message) = code_and_message(&described);
             let resource_type = ConfigResourceType::from_code(it.resource_type);
             let wanted = it.configuration_keys.as_ref().filter(|keys| !keys.is_empty());
@@ -103,7 +103,7 @@ impl AdminService {
         DescribeConfigsResponse::default().with_results(results.collect())
     }
 
-    fn described(
+    fn describe_resource(
         &self,
         caller: &RequestCaller,
         image: &MetadataImage,
@@ -130,7 +130,7 @@ impl AdminService {
                     return Err(ApiError::new(KafkaError::ClusterAuthorizationFailed, why));
                 }
                 match name.parse() {
-                    _ if name.is_empty() => Ok(set(image, None, ConfigSource::AllBrokers)),
+                    _ if name.is_empty() => Ok(dynamic_broker_configs(image, None, ConfigSource::AllBrokers)),
                     Ok(id) if NodeId(id) == own => Ok(of_controller(image, own, &self.options.topics.configs)),
                     Ok(id) => invalid(format!("this is node {own}: ask node {id} for its configs")),
                     Err(_) => invalid(format!("{name:?} is not the id of a node")),
@@ -154,7 +154,7 @@ fn of_topic(image: &MetadataImage, name: &str, own: NodeId, file: &BTreeMap<Stri
 }
 
 /// The configs that are set for a node, or for all of them.
-fn set(image: &MetadataImage, id: Option<NodeId>, source: ConfigSource) -> Vec<DescribedConfig> {
+fn dynamic_broker_configs(image: &MetadataImage, id: Option<NodeId>, source: ConfigSource) -> Vec<DescribedConfig> {
     let configs = image.config(&ConfigResource::broker(id)).into_iter().flatten();
     configs.map(|(name, value)| DescribedConfig { name: name.clone(), value: Some(value.clone()), source }).collect()
 }
@@ -166,8 +166,8 @@ fn of_controller(image: &MetadataImage, own: NodeId, file: &BTreeMap<String, Str
         value: Some(value.clone()),
         source: ConfigSource::File,
     });
-    let mut all = set(image, Some(own), ConfigSource::Controller);
-    all.extend(set(image, None, ConfigSource::AllBrokers));
+    let mut all = dynamic_broker_configs(image, Some(own), ConfigSource::Controller);
+    all.extend(dynamic_broker_configs(image, None, ConfigSource::AllBrokers));
     all.extend(file);
     let mut seen = std::collections::BTreeSet::new();
     all.retain(|config| seen.insert(config.name.clone()));
@@ -184,7 +184,7 @@ fn entry(
     let value = value.as_deref().filter(|_| !is_sensitive).map(text);
     let synonym =
         DescribeConfigsSynonym::default().with_name(text(name)).with_value(value.clone()).with_source(*source as i8);
-    let def = ConfigDefs::of(resource_type).and_then(|defs| defs.meant_by(name));
+    let def = ConfigDefs::of(resource_type).and_then(|defs| defs.resolve_name(name));
     DescribeConfigsResourceResult::default()
         .with_name(text(name))
         .with_value(value)
@@ -226,6 +226,6 @@ mod tests {
         assert_eq!(entries.iter().map(brief).collect::<Vec<_>>(), expected);
         assert!(entries[1].is_sensitive && !format!("{entries:?}").contains("hush"));
         assert_eq!(entries[0].config_type, 3, "INT");
-        assert_eq!(set(&image, None, ConfigSource::AllBrokers).len(), 2);
+        assert_eq!(dynamic_broker_configs(&image, None, ConfigSource::AllBrokers).len(), 2);
     }
 }

@@ -30,7 +30,7 @@ use migration::gate::WriteClass;
 
 use self::mutations::MutationBuckets;
 use super::now;
-use super::partitions::{UncleanElections, alive};
+use super::partitions::{UncleanElections, live_zk_mode_brokers};
 use crate::channel::DeliveryMonitor;
 use crate::convert::text;
 use crate::decide::authorize::{AclAction, AclAuthorizer, Operation};
@@ -198,7 +198,7 @@ impl AdminService {
         decide: impl Fn(&ClusterFitness<'_>) -> Result<ControllerResult<A>, KafkaError>,
     ) -> Result<CommittedWrite<A>, KafkaError> {
         let decide = |image: &MetadataImage| {
-            let in_zookeeper = alive(&self.migration, image);
+            let in_zookeeper = live_zk_mode_brokers(&self.migration, image);
             let decided = decide(&ClusterFitness { image, in_zookeeper: Some(&in_zookeeper) })?;
             let records = if validate_only { Vec::new() } else { decided.records };
             Ok(ControllerResult { records, answer: decided.answer })
@@ -252,7 +252,7 @@ impl AdminService {
     }
 
     /// Deletes expired delegation tokens while this controller leads. Runs until it is dropped.
-    pub(super) async fn watch(&self) {
+    pub(super) async fn sweep_expired_tokens(&self) {
         // Tokens may exist even if this controller can't create any.
         let every = self.options.tokens.as_ref().map_or(EXPIRY_CHECK_DEFAULT, |tokens| tokens.check_expiry_every);
         loop {

@@ -34,7 +34,7 @@ impl MutationBuckets {
     }
 
     fn locked(&self) -> MutexGuard<'_, BTreeMap<QuotaSharers, (f64, MutationBucket)>> {
-        // A slightly wrong number does less harm than no response.
+        // This lock is not poisoned by a panic: a slightly wrong quota is better than no response.
         self.buckets.lock()
     }
 }
@@ -56,7 +56,7 @@ pub(super) struct RequestQuota<'a> {
 
 impl RequestQuota<'_> {
     /// Refunds what was charged, because the decision was not final.
-    pub(super) fn begin(&self) {
+    pub(super) fn refund(&self) {
         let taken = std::mem::take(&mut *self.taken());
         if let Some((sharers, _)) = &self.quota
             && let Some((_, bucket)) = self.buckets.locked().get_mut(sharers)
@@ -163,7 +163,7 @@ mod tests {
         let (image, buckets) = limited();
         let ann = buckets.request(&image, &caller("ann"), true);
         for _ in 0..5 {
-            ann.begin();
+            ann.refund();
             ann.charge(9).unwrap();
         }
         buckets.request(&image, &caller("ann"), true).charge(1).unwrap();

@@ -26,7 +26,7 @@ impl AdminService {
         request: &CreateDelegationTokenRequest,
         version: i16,
     ) -> Result<CreateDelegationTokenResponse, KafkaError> {
-        may_ask(caller)?;
+        check_token_request_allowed(caller)?;
         let requester = caller.principal.clone();
         let named = |kind: &str, name: &str| KafkaPrincipal { kind: kind.to_owned(), name: name.to_owned() };
         let owner = match (&request.owner_principal_type, &request.owner_principal_name) {
@@ -78,7 +78,7 @@ impl AdminService {
         caller: &RequestCaller,
         request: &RenewDelegationTokenRequest,
     ) -> Result<RenewDelegationTokenResponse, KafkaError> {
-        may_ask(caller)?;
+        check_token_request_allowed(caller)?;
         let period = millis(request.renew_period_ms).filter(|it| !it.is_zero());
         let decide = |fitness: &ClusterFitness<'_>| {
             let settings = self.options.tokens.as_ref();
@@ -93,7 +93,7 @@ impl AdminService {
         caller: &RequestCaller,
         request: &ExpireDelegationTokenRequest,
     ) -> Result<ExpireDelegationTokenResponse, KafkaError> {
-        may_ask(caller)?;
+        check_token_request_allowed(caller)?;
         let period = millis(request.expiry_time_period_ms);
         let decide = |fitness: &ClusterFitness<'_>| {
             let settings = self.options.tokens.as_ref();
@@ -105,7 +105,7 @@ impl AdminService {
 }
 
 /// A client that authenticated with a token, or not at all, can't create tokens (`allowTokenRequests`).
-fn may_ask(caller: &RequestCaller) -> Result<(), KafkaError> {
+fn check_token_request_allowed(caller: &RequestCaller) -> Result<(), KafkaError> {
     let may = !caller.token_authenticated && caller.principal != KafkaPrincipal::anonymous();
     if may { Ok(()) } else { Err(KafkaError::DelegationTokenRequestNotAllowed) }
 }

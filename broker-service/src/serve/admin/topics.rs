@@ -168,11 +168,11 @@ impl AdminService {
         decide: impl Fn(&ClusterFitness<'_>, MutationCharge<'_>) -> ControllerResult<A>,
     ) -> Result<A, KafkaError> {
         let decide = |fitness: &ClusterFitness<'_>| {
-            quota.begin();
+            quota.refund();
             Ok(decide(fitness, &|partitions| quota.charge(partitions)))
         };
         let written = self.write_within(timeout_ms, validate_only, decide).await;
-        written.inspect_err(|_| quota.begin())
+        written.inspect_err(|_| quota.refund())
     }
 }
 

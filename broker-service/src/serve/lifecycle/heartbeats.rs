@@ -1,4 +1,4 @@
-//! When each broker was last heard, and so whose session has expired.
+//! Tracks each broker's last heartbeat, to find the sessions that have expired.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -51,24 +51,24 @@ fn a_broker_is_told_how_it_stands() {
 
 #[test]
 fn a_heartbeat_is_answered_when_what_it_asks_for_is_done() {
-    use ShutdownProgress::{HandsOver, LeadsNothing, MayGo};
+    use ShutdownProgress::{LeadsNothing, MayStop, MovingLeaders};
     // Offset, progress of the shutdown; fenced, shutting down, leads; expected: whether the change was made.
     let table = [
         (9, None, (true, false, false), false),
         (9, None, (false, false, false), true),
         (6, None, (true, false, false), true),
-        (9, Some(HandsOver), (false, false, true), false),
-        (9, Some(HandsOver), (false, true, true), false),
-        (9, Some(HandsOver), (false, true, false), true),
-        (9, Some(HandsOver), (true, false, true), true),
+        (9, Some(MovingLeaders), (false, false, true), false),
+        (9, Some(MovingLeaders), (false, true, true), false),
+        (9, Some(MovingLeaders), (false, true, false), true),
+        (9, Some(MovingLeaders), (true, false, true), true),
         (9, Some(LeadsNothing(Offset(3))), (false, true, false), true),
-        (9, Some(MayGo), (false, true, false), false),
-        (9, Some(MayGo), (true, true, false), true),
+        (9, Some(MayStop), (false, true, false), false),
+        (9, Some(MayStop), (true, true, false), true),
     ];
     for (offset, departure, (fenced, shuts_down, leads), done) in table {
         let (image, registered) = stands(fenced, shuts_down, leads);
         let heartbeat = heartbeat(offset, departure.is_some());
-        let got = is_done(&heartbeat, departure, &registered, &image, NodeId(7));
+        let got = is_heartbeat_settled(&heartbeat, departure, &registered, &image, NodeId(7));
         assert_eq!(got, done, "{departure:?} {fenced} {shuts_down} {leads}");
     }
 }
@@ -81,10 +81,10 @@ fn a_listener_or_a_feature_that_is_named_twice_is_no_registration() {
         .with_broker_id(kafka_protocol::messages::BrokerId(3))
         .with_listeners(vec![listener("A"), listener("B")])
         .with_features(vec![feature("metadata.version")]);
-    let asked_for = asked(&request).unwrap();
+    let asked_for = convert_registration(&request).unwrap();
     assert_eq!((asked_for.id, asked_for.listeners.len()), (NodeId(3), 2));
     let twice = request.clone().with_listeners(vec![listener("A"), listener("A")]);
-    assert_eq!(asked(&twice).unwrap_err(), KafkaError::InvalidRegistration);
+    assert_eq!(convert_registration(&twice).unwrap_err(), KafkaError::InvalidRegistration);
     let twice = request.with_features(vec![feature("f"), feature("f")]);
-    assert_eq!(asked(&twice).unwrap_err(), KafkaError::InvalidRegistration);
+    assert_eq!(convert_registration(&twice).unwrap_err(), KafkaError::InvalidRegistration);
 }

@@ -5,7 +5,7 @@ use bytes::{BufMut as _, BytesMut};
 use super::*;
 use crate::error::KafkaError;
 use crate::golden::golden;
-use crate::serve::failed;
+use crate::serve::error_response;
 
 /// The golden bodies of the requests that are served. The others are sent.
 fn served(suffix: &str) -> impl Iterator<Item = (&'static ServedApi, i16, Vec<u8>)> {
@@ -35,7 +35,7 @@ fn what_kafka_sends_is_read_in_every_version_that_is_served() {
     for (api, version, body) in served("RequestData") {
         if !(api.min..=api.max).contains(&version) {
             let error = Request::read(framed(api, version, &body)).unwrap_err();
-            assert!(matches!(error, NoRequest::Version { .. }), "{error}");
+            assert!(matches!(error, RequestDecodeError::Version { .. }), "{error}");
             continue;
         }
         let (heading, request) = Request::read(framed(api, version, &body)).unwrap();
@@ -51,7 +51,7 @@ fn what_kafka_sends_is_read_in_every_version_that_is_served() {
 fn every_refusal_can_be_sent_in_the_version_of_its_request() {
     for (api, version, body) in served("RequestData") {
         let Ok((heading, request)) = Request::read(framed(api, version, &body)) else { continue };
-        let refusal = failed(&request, KafkaError::ClusterAuthorizationFailed, version);
+        let refusal = error_response(&request, KafkaError::ClusterAuthorizationFailed, version);
         assert_eq!(refusal.frame(&heading).err(), None, "{} {version}", api.name);
     }
 }
@@ -135,16 +135,16 @@ fn unknown_requests_and_versions_are_told_apart() {
         frame.put_i32(9);
         Request::read(frame.freeze()).unwrap_err()
     };
-    assert_eq!(read(0, 3), NoRequest::Unknown { key: 0 });
-    assert_eq!(read(-1, 0), NoRequest::Unknown { key: -1 });
-    assert_eq!(read(18, 5), NoRequest::ApiVersions { version: 5, correlation_id: 9 });
-    assert_eq!(read(1, 11), NoRequest::Version { name: "Fetch", version: 11, min: 12, max: 17 });
+    assert_eq!(read(0, 3), RequestDecodeError::Unknown { key: 0 });
+    assert_eq!(read(-1, 0), RequestDecodeError::Unknown { key: -1 });
+    assert_eq!(read(18, 5), RequestDecodeError::ApiVersions { version: 5, correlation_id: 9 });
+    assert_eq!(read(1, 11), RequestDecodeError::Version { name: "Fetch", version: 11, min: 12, max: 17 });
 }
 
 #[test]
 fn the_table_is_in_the_order_of_the_numbers_and_within_what_kafka_has() {
     assert!(APIS.is_sorted_by_key(|api| api.key));
-    for told in advertised() {
+    for told in advertised_api_versions() {
         assert!(told.min_version >= 0 && told.min_version <= told.max_version);
     }
 }

@@ -9,16 +9,16 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Message};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::{RelayTargets, assumed_versions, is_ours, leave_to_brokers, with_ours};
+use super::{RelayTargets, assumed_versions, is_controller_api, leave_to_brokers, merge_api_versions};
 use crate::convert::text;
 use crate::wire::connection::RequestExchange;
 use crate::wire::{ConnectionError, Request, RequestCaller, Response};
 
-/// Answers what is a controller's business. Any other request ends the connection, and the client asks a broker. In
+/// Answers the requests that are meant for a controller. Any other request ends the connection, and the client asks a broker. In
 /// particular, no client can read the metadata log here. The supported requests are those of a broker all the same,
 /// because Kafka's clients give up for good if the first server that they reach does not have what they need.
 /// `versions` has them if a broker was asked before the login.
-pub(in crate::wire) async fn answer_alone<S: AsyncRead + AsyncWrite + Unpin>(
+pub(in crate::wire) async fn serve_without_relaying<S: AsyncRead + AsyncWrite + Unpin>(
     mut exchange: RequestExchange<'_, S>,
     mut caller: RequestCaller,
     versions: Option<ApiVersionsResponse>,
@@ -26,7 +26,7 @@ pub(in crate::wire) async fn answer_alone<S: AsyncRead + AsyncWrite + Unpin>(
 ) -> Result<(), ConnectionError> {
     while let Some(frame) = exchange.read_frame(Some(&caller)).await? {
         if let Some(response) = answer_without_broker(&frame.bytes, neighbours).await {
-            exchange.hand(&response).await?;
+            exchange.send_raw_response(&response).await?;
             continue;
         }
         let Some(pending) = exchange.decode(frame).await? else { continue };
@@ -37,9 +37,9 @@ pub(in crate::wire) async fn answer_alone<S: AsyncRead + AsyncWrite + Unpin>(
                     // The last live broker may be asking while it shuts down.
                     None => neighbours.fetch_api_versions().await.unwrap_or_else(|_| assumed_versions()),
                 };
-                exchange.answer(&pending.heading, &Response::ApiVersions(with_ours(theirs))).await?;
+                exchange.answer(&pending.response_context, &Response::ApiVersions(merge_api_versions(theirs))).await?;
             }
-            request if is_ours(request.key()) => {
+            request if is_controller_api(request.key()) => {
                 leave_to_brokers(request, &caller.principal, neighbours)?;
                 exchange.serve(&mut caller, pending).await?;
             }

@@ -49,11 +49,11 @@ pub(super) enum LoginProgress {
     #[default]
     NotYet,
     /// The broker has agreed to this mechanism.
-    Agreed(String),
+    MechanismAgreed(String),
     /// The client is authenticated after this many more responses without an error.
-    Trying(ClientIdentity, u8),
+    Authenticating(ClientIdentity, u8),
     /// It is authenticated.
-    As(ClientIdentity, SessionEnd),
+    Authenticated(ClientIdentity, SessionEnd),
     /// At most the broker knows the user. This is final: after a step that failed or could not be followed, the broker
     /// may be at another step than it seems here, and its next response could be mistaken for its consent.
     Unknown,
@@ -74,44 +74,45 @@ impl LoginProgress {
         let (message, answer) = match request {
             // The error code follows the correlation id.
             Request::SaslHandshake(it)
-                if matches!(self, Self::NotYet | Self::As(..)) && answer.get(4..6) == Some(&[0, 0]) =>
+                if matches!(self, Self::NotYet | Self::Authenticated(..)) && answer.get(4..6) == Some(&[0, 0]) =>
             {
-                return Ok(Self::Agreed(it.mechanism.to_string()));
+                return Ok(Self::MechanismAgreed(it.mechanism.to_string()));
             }
-            Request::SaslAuthenticate(it) if let Some(answer) = without_error(answer, version) => {
+            Request::SaslAuthenticate(it) if let Some(answer) = decode_successful_response(answer, version) => {
                 (&it.auth_bytes, answer)
             }
             _ => return Ok(Self::Unknown),
         };
-        let is_bearer = matches!(&self, Self::Agreed(mechanism) if mechanism == OAUTHBEARER);
+        let is_bearer = matches!(&self, Self::MechanismAgreed(mechanism) if mechanism == OAUTHBEARER);
         let trying = match self {
             // A broker refuses a token with a response that has no error code, but is not empty (RFC 7628, 3.2.2).
-            Self::Agreed(_) if is_bearer && answer.auth_bytes.is_empty() => {
+            Self::MechanismAgreed(_) if is_bearer && answer.auth_bytes.is_empty() => {
                 let owner = ask_token_owner(neighbours.connect().await?.stream, message).await;
                 owner
                     .map_err(|why| ConnectionError::new(format!("no broker says whose token it has: {why}")))?
                     .map(|user| (ClientIdentity::User(user), 1))
             }
-            Self::Agreed(mechanism) => claimed_identity(&mechanism, message),
-            Self::Trying(identity, answers) => Some((identity, answers)),
+            Self::MechanismAgreed(mechanism) => claimed_identity(&mechanism, message),
+            Self::Authenticating(identity, answers) => Some((identity, answers)),
             _ => None,
         };
         Ok(match trying {
             Some((identity, 0 | 1)) => {
                 let has_expiry = is_bearer || matches!(identity, ClientIdentity::Token(..));
-                Self::As(identity, SessionEnd::of(&answer, version, has_expiry))
+                Self::Authenticated(identity, SessionEnd::of(&answer, version, has_expiry))
             }
-            Some((identity, answers)) => Self::Trying(identity, answers - 1),
+            Some((identity, answers)) => Self::Authenticating(identity, answers - 1),
             None => Self::Unknown,
         })
     }
 
     /// The mechanism, if `answer` refuses the client's credentials. The broker logs that too, but with this controller's address.
     pub(super) fn refused_mechanism(&self, request: &Request, version: i16, answer: &Bytes) -> Option<&str> {
-        let is_refusal = matches!(request, Request::SaslAuthenticate(_)) && without_error(answer, version).is_none();
+        let is_refusal =
+            matches!(request, Request::SaslAuthenticate(_)) && decode_successful_response(answer, version).is_none();
         is_refusal.then_some(match self {
-            Self::Agreed(mechanism) => mechanism,
-            Self::Trying(..) => "SCRAM",
+            Self::MechanismAgreed(mechanism) => mechanism,
+            Self::Authenticating(..) => "SCRAM",
             _ => "SASL",
         })
     }
@@ -122,8 +123,8 @@ impl LoginProgress {
     /// Once found, the owner stays, because a broker too keeps a session to its end when the token is removed.
     pub(super) fn identify(&mut self, caller: &mut RequestCaller, neighbours: &dyn RelayTargets) -> bool {
         (caller.principal, caller.token_authenticated) = match self {
-            Self::As(ClientIdentity::User(name), _) => (KafkaPrincipal::user(&*name), false),
-            Self::As(ClientIdentity::Token(id, owner), _) => {
+            Self::Authenticated(ClientIdentity::User(name), _) => (KafkaPrincipal::user(&*name), false),
+            Self::Authenticated(ClientIdentity::Token(id, owner), _) => {
                 *owner = owner.take().or_else(|| neighbours.delegation_token_owner(id));
                 let Some(owner) = owner else { return false };
                 (owner.clone(), true)
@@ -138,18 +139,18 @@ impl LoginProgress {
         let is_sasl = [SaslHandshakeRequest::KEY, SaslAuthenticateRequest::KEY]
             .iter()
             .any(|key| frame.starts_with(&key.to_be_bytes()));
-        if is_sasl || matches!(self, Self::Agreed(_) | Self::Trying(..)) {
+        if is_sasl || matches!(self, Self::MechanismAgreed(_) | Self::Authenticating(..)) {
             *self = Self::Unknown;
         }
     }
 
     /// When the client's session ends. A client that has not logged in has none that could end.
     pub(super) fn session_end(&self) -> SessionEnd {
-        if let Self::As(_, end) = self { *end } else { SessionEnd::Never }
+        if let Self::Authenticated(_, end) = self { *end } else { SessionEnd::Never }
     }
 }
 
-fn without_error(answer: &Bytes, version: i16) -> Option<SaslAuthenticateResponse> {
+fn decode_successful_response(answer: &Bytes, version: i16) -> Option<SaslAuthenticateResponse> {
     // It begins with a correlation id, followed by tags if the version is flexible.
     let body = answer.slice(answer.len().min(if version >= 2 { 5 } else { 4 })..);
     decode_response::<SaslAuthenticateRequest>(body, version).ok().filter(|answer| answer.error_code == 0)

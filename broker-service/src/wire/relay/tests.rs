@@ -67,7 +67,7 @@ impl RelayTargets for One {
         Err(ConnectionError::new("it is only asked where certificates count"))
     }
 
-    fn has_better(&self, _: NodeId) -> bool {
+    fn has_better_broker(&self, _: NodeId) -> bool {
         false
     }
 
@@ -185,7 +185,8 @@ async fn a_client_is_not_told_that_the_controller_which_it_has_asked_does_not_ex
 
     // More than the relay looks at.
     let topic = MetadataResponseTopic::default().with_name(Some(text(&"t".repeat(200)).into()));
-    let theirs = MetadataResponse::default().with_controller_id(1.into()).with_topics(vec![topic; LOOKED_AT_MAX / 100]);
+    let theirs =
+        MetadataResponse::default().with_controller_id(1.into()).with_topics(vec![topic; INSPECTED_BYTES_MAX / 100]);
     let mut bytes = BytesMut::new();
     theirs.encode(&mut bytes, 4).unwrap();
     let neighbours = One::at(broker(move |_| Some(bytes.to_vec())).await);

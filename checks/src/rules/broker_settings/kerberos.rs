@@ -11,11 +11,11 @@ use crate::ControllerFacts;
 const FILE: &str = "the controllers' configuration file";
 
 /// Cause and remedy of the first difference.
-pub(super) fn differs(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
+pub(super) fn find_mismatch(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let mut with_sasl = controllers.relays.keys().filter(|it| has_sasl(broker, it));
     with_sasl
         .find_map(|listener| differs_at(listener, broker, controllers))
-        .or_else(|| own_differs(broker, controllers))
+        .or_else(|| find_own_listener_mismatch(broker, controllers))
 }
 
 fn has_sasl(broker: &BrokerSettings, listener: &str) -> bool {
@@ -23,7 +23,7 @@ fn has_sasl(broker: &BrokerSettings, listener: &str) -> bool {
 }
 
 fn has_kerberos(broker: &BrokerSettings, listener: &str) -> bool {
-    let mechanisms = broker.at(listener, MECHANISMS).or(broker.get(MECHANISM)).unwrap_or(GSSAPI);
+    let mechanisms = broker.get_for_listener(listener, MECHANISMS).or(broker.get(MECHANISM)).unwrap_or(GSSAPI);
     mechanisms.split(',').any(|it| it.trim() == GSSAPI)
 }
 
@@ -40,17 +40,23 @@ fn differs_at(listener: &str, broker: &BrokerSettings, controllers: &ControllerF
             format!("listener {listener} accepts Kerberos (GSSAPI), but the controllers have no keytab for it"),
             format!("write {module} into {FILE}, as in docs/guides/kerberos.md"),
         ),
-        (true, Some(ours)) if let Some(theirs) = broker.at(listener, KERBEROS_SERVICE).filter(|it| *it != ours) => (
-            format!("{KERBEROS_SERVICE} is {theirs}, but the controllers' principal at {listener} begins with {ours}"),
-            format!("give each controller the principal {theirs}/HOST in {module}"),
-        ),
+        (true, Some(ours))
+            if let Some(theirs) = broker.get_for_listener(listener, KERBEROS_SERVICE).filter(|it| *it != ours) =>
+        {
+            (
+                format!(
+                    "{KERBEROS_SERVICE} is {theirs}, but the controllers' principal at {listener} begins with {ours}"
+                ),
+                format!("give each controller the principal {theirs}/HOST in {module}"),
+            )
+        }
         (true, Some(_)) => return rules_differ(broker, listener, controllers, listener),
     })
 }
 
 /// The controllers' own listener, which Kafka's controllers inherit, must name users as the one between brokers does. With
 /// the rule `DEFAULT`, for example, `kafka/HOST` of every host in the realm would be the super user `kafka`.
-fn own_differs(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
+fn find_own_listener_mismatch(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let (between, own) = (broker.inter_broker_listener(), &controllers.own_listener);
     let both = controllers.kerberos.contains_key(own) && has_sasl(broker, &between) && has_kerberos(broker, &between);
     both.then(|| rules_differ(broker, &between, controllers, own)).flatten()
@@ -64,7 +70,7 @@ fn rules_differ(
     ours: &str,
 ) -> Option<SettingFault> {
     let rules = |settings: &BrokerSettings, listener| {
-        let rules = settings.at(listener, KERBEROS_RULES).unwrap_or("DEFAULT");
+        let rules = settings.get_for_listener(listener, KERBEROS_RULES).unwrap_or("DEFAULT");
         rules.split(',').map(str::trim).collect::<Vec<_>>().join(",")
     };
     let wanted = rules(broker, theirs);
@@ -79,7 +85,7 @@ fn rules_differ(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use broker_service::channel::keys::{BETWEEN_BROKERS, PROTOCOL_MAP};
+    use broker_service::channel::keys::{INTER_BROKER_LISTENER, PROTOCOL_MAP};
     use broker_service::kerberos::{KerberosService, KeytabLogin};
 
     fn at(listener: &str, name: &str) -> (String, KerberosService) {
@@ -119,14 +125,15 @@ mod tests {
             ("IN:SASL_SSL", "OTHER", &of_in, false),
             ("IN:SSL", "OWN", &of_in, false),
         ] {
-            let broker = BrokerSettings::of([(BETWEEN_BROKERS, "IN"), (PROTOCOL_MAP, map), (KERBEROS_RULES, RULE)]);
+            let broker =
+                BrokerSettings::of([(INTER_BROKER_LISTENER, "IN"), (PROTOCOL_MAP, map), (KERBEROS_RULES, RULE)]);
             let controllers = ControllerFacts {
                 own_listener: "OWN".to_owned(),
                 kerberos: [at(with_keytab, "kafka")].into(),
                 file: BrokerSettings::of([(written, RULE)]),
                 ..ControllerFacts::default()
             };
-            let remedy = differs(&broker, &controllers).map(|(_, remedy)| remedy);
+            let remedy = find_mismatch(&broker, &controllers).map(|(_, remedy)| remedy);
             let expected = is_refused.then(|| format!("write {of_own}={RULE} into {FILE}"));
             assert_eq!(remedy, expected, "{map}, {with_keytab}, {written}");
         }

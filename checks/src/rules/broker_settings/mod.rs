@@ -72,18 +72,18 @@ const TABLE: [(Code, RuleScope, SettingRule); 14] = {
         (Code::BrokerProtocol, WithoutMigrationSettings, protocol_too_old),
         (Code::MessageFormat, WithoutMigrationSettings, message_format_too_old),
         (Code::ControlPlaneListener, WithoutMigrationSettings, control_plane_listener),
-        (Code::ListenerMismatch, WithoutMigrationSettings, other_listener),
+        (Code::ListenerMismatch, WithoutMigrationSettings, inter_broker_listener_differs),
         (Code::ListenerMismatch, WithoutMigrationSettings, other_protocol),
-        (Code::BrokerLogin, WithoutMigrationSettings, certificates_alone),
+        (Code::BrokerLogin, WithoutMigrationSettings, mtls_only_mismatch),
         (Code::BrokerLogin, WithoutMigrationSettings, certificates_beside_sasl),
         (Code::BrokerLogin, WithoutMigrationSettings, |broker, ours| {
             mechanism_unknown(broker).or_else(|| builder_unknown(broker, ours))
         }),
-        (Code::BrokerLogin, WithoutMigrationSettings, kerberos::differs),
+        (Code::BrokerLogin, WithoutMigrationSettings, kerberos::find_mismatch),
         (Code::AuthorizerUnknown, OnZooKeeper, authorizer_unknown),
         (Code::ZnodesOpen, OnZooKeeper, znodes_open),
         (Code::ConnectionLimits, WhileRelaying, bans_not_shared),
-        (Code::ConnectionLimits, WhileRelaying, few_connections),
+        (Code::ConnectionLimits, WhileRelaying, connection_limit_too_low),
         (Code::VendorFeature, OnZooKeeper, tiered_storage),
     ]
 };
@@ -150,7 +150,7 @@ fn control_plane_listener(broker: &BrokerSettings, controllers: &ControllerFacts
     Some((cause, remedy))
 }
 
-fn other_listener(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
+fn inter_broker_listener_differs(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let (theirs, ours) = (broker.inter_broker_listener(), controllers.inter_broker_listener.as_ref()?);
     (theirs != *ours).then(|| {
         let cause = format!("the listener between brokers is {theirs}, but the controllers are at {ours}");
@@ -183,7 +183,7 @@ pub(super) fn other_protocol_at(
 }
 
 /// Where brokers look for it, a controller can check certificates itself, if it does so as the brokers do.
-fn certificates_alone(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
+fn mtls_only_mismatch(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let for_brokers: Vec<_> = broker.listeners_for_controller().collect();
     let for_clients = || {
         let listener = controllers.relays.keys().find(|it| !for_brokers.contains(it) && broker.has_mtls_at(it))?;
@@ -201,7 +201,7 @@ fn other_certificates_at(
     controllers: &ControllerFacts,
 ) -> Option<SettingFault> {
     let [auth_key, rules_key] = [CLIENT_AUTH, PRINCIPAL_RULES].map(|setting| key_at(listener, setting));
-    match (broker.certificates(listener), controllers.file.certificates(listener)) {
+    match (broker.mtls_settings(listener), controllers.file.mtls_settings(listener)) {
         (Some((auth, rules)), ours) if ours != Some((auth.clone(), rules)) => Some((
             format!(
                 "listener {listener} authenticates brokers with mTLS only, but the controllers would not do so in the same way"
@@ -223,7 +223,7 @@ fn other_certificates_at(
 fn certificates_beside_sasl(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let has_both = |it: &&String| broker.protocol_of(it) == Some(SecurityProtocol { tls: true, sasl: true });
     controllers.relays.keys().filter(has_both).find_map(|listener| {
-        let [theirs, ours] = [broker, &controllers.file].map(|it| it.certificates_beside_sasl(listener));
+        let [theirs, ours] = [broker, &controllers.file].map(|it| it.client_auth_with_sasl(listener));
         (theirs != ours).then(|| {
             let cause =
                 format!("listener {listener} has {CLIENT_AUTH}={theirs} beside SASL, but the controllers have {ours}");
@@ -247,7 +247,7 @@ fn mechanism_unknown(broker: &BrokerSettings) -> Option<SettingFault> {
 /// A controller would take a client for the user with the name of its login, who may be another one, with other rights.
 fn builder_unknown(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     controllers.relays.keys().find_map(|listener| {
-        let class = broker.foreign_builder_at(listener).filter(|it| controllers.file.at(listener, PRINCIPAL_BUILDER) != Some(it))?;
+        let class = broker.foreign_builder_at(listener).filter(|it| controllers.file.get_for_listener(listener, PRINCIPAL_BUILDER) != Some(it))?;
         let cause = format!("{PRINCIPAL_BUILDER} is {class} at listener {listener}, but not at the controllers");
         Some((cause, format!("write {PRINCIPAL_BUILDER}={class} into the controllers' configuration file, with the listener's prefix if the brokers have one")))
     })
@@ -277,8 +277,8 @@ fn bans_not_shared(broker: &BrokerSettings, controllers: &ControllerFacts) -> Op
     let is_protected = broker.protects_requests_of_brokers();
     let in_effect = (!is_protected).then(|| broker.address_limits());
     let mut lists = [&broker.static_address_limits].into_iter().chain(&in_effect);
-    lists.find(|theirs| !ours.lines_to_follow(theirs).is_empty()).map(|theirs| {
-        let lines = ours.lines_to_follow(theirs);
+    lists.find(|theirs| !ours.lines_to_match_broker(theirs).is_empty()).map(|theirs| {
+        let lines = ours.lines_to_match_broker(theirs);
         let cause =
             format!("a limit of 0 in {PER_IP} or its overrides keeps hosts out, but the controllers would serve them");
         let mut remedy = format!("set {} in the controllers' configuration file", lines.join(" and "));
@@ -290,7 +290,7 @@ fn bans_not_shared(broker: &BrokerSettings, controllers: &ControllerFacts) -> Op
 }
 
 /// While the controllers' hosts are not known, any host with a high limit is taken for one of them.
-fn few_connections(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
+fn connection_limit_too_low(broker: &BrokerSettings, controllers: &ControllerFacts) -> Option<SettingFault> {
     let limits = broker.address_limits();
     let mut hosts: BTreeMap<_, _> =
         controllers.hosts.iter().map(|(name, addresses)| (name.as_str(), limits.limit_of(name, addresses))).collect();

@@ -1,5 +1,5 @@
 use broker_service::channel::KNOWN_AUTHORIZERS;
-use broker_service::channel::keys::{BETWEEN_BROKERS, MECHANISMS};
+use broker_service::channel::keys::{INTER_BROKER_LISTENER, MECHANISMS};
 use metadata_core::id::NodeId;
 
 use super::*;
@@ -47,7 +47,7 @@ fn a_fault_is_shown_for_as_long_as_it_matters_in_the_brokers_mode() {
 /// A broker with these settings, whose listener IN uses `protocol`.
 fn broker(protocol: &str, settings: &[(&str, &str)]) -> BrokerSettings {
     let map = format!("in:{protocol},OUT:SSL");
-    let all = [(BETWEEN_BROKERS, "in"), (PROTOCOL_MAP, map.as_str())];
+    let all = [(INTER_BROKER_LISTENER, "in"), (PROTOCOL_MAP, map.as_str())];
     BrokerSettings::of(all.into_iter().chain(settings.iter().copied()))
 }
 
@@ -96,7 +96,7 @@ fn each_setting_that_stands_in_the_way_is_named_and_no_other() {
         ("PLAINTEXT", &[(AUTHORIZER, "a.Other")], &with_classes, &[(Code::AuthorizerUnknown, "a.Other")]),
         (
             "PLAINTEXT",
-            &[(BETWEEN_BROKERS, "out")],
+            &[(INTER_BROKER_LISTENER, "out")],
             &plain,
             &[(Code::ListenerMismatch, "inter.broker.listener.name=OUT")],
         ),
@@ -209,7 +209,7 @@ fn the_limit_counts_that_applies_to_a_controllers_own_address() {
     let controllers = ControllerFacts { hosts: hosts.into(), ..ControllerFacts::default() };
     let advice = |per_ip, overrides: &str| {
         let broker = BrokerSettings::of([(PER_IP, per_ip), (PER_IP_OVERRIDES, overrides)]);
-        let (_, remedy) = few_connections(&broker, &controllers)?;
+        let (_, remedy) = connection_limit_too_low(&broker, &controllers)?;
         Some(remedy.split(['[', ']']).nth(1).unwrap().to_owned())
     };
     for (per_ip, overrides, expected) in [
@@ -244,7 +244,7 @@ fn every_row_of_the_table_can_be_found() {
         (PROTOCOL_VERSION, "2.7"),
         (MESSAGE_FORMAT, "0.10.0"),
         (CONTROL_PLANE, "CTL"),
-        (BETWEEN_BROKERS, "other"),
+        (INTER_BROKER_LISTENER, "other"),
         (PROTOCOL_MAP, "OTHER:SASL_SSL,IN:SASL_SSL,OUT:SSL"),
         (CLIENT_AUTH, "required"),
         ("listener.name.in.ssl.client.auth", "required"),

@@ -1,7 +1,7 @@
 use std::path::Path;
 
 use broker_service::KafkaError;
-use broker_service::wire::advertised;
+use broker_service::wire::advertised_api_versions;
 use bytes::{Buf as _, Bytes, BytesMut};
 use kafka_config::Properties;
 use kafka_protocol::messages::api_versions_response::ApiVersion;
@@ -26,31 +26,43 @@ fn ids(ids: &[i32]) -> BTreeSet<NodeId> {
 #[test]
 fn a_directory_follows_once_kafkas_controllers_lead_and_have_what_is_in_it() {
     use ZkMigrationState::{Migration, PostMigration};
-    let silent = || ControllerProbe::None("connection refused".to_owned());
-    let leads = |log| ControllerProbe::Leads(ids(&[1, 2, 3]), log);
+    let silent = || ControllerProbe::NoAnswer("connection refused".to_owned());
+    let leads = |log| ControllerProbe::KafkaLeader(ids(&[1, 2, 3]), log);
     let rows = [
         (PostMigration, vec![], Ok(())),
         (Migration, vec![], Err("nothing was handed over")),
         // It may have been unreachable since before the end, so what Kafka's log has counts.
-        (PostMigration, vec![leads(KafkasLog::GoesOn), ControllerProbe::Kafkas], Ok(())),
-        (Migration, vec![ControllerProbe::Kafkas, leads(KafkasLog::GoesOn)], Ok(())),
-        (Migration, vec![leads(KafkasLog::GoesOn), silent()], Ok(())),
-        (PostMigration, vec![leads(KafkasLog::GoesOn), ControllerProbe::Ours], Ok(())),
-        (PostMigration, vec![leads(KafkasLog::LacksTheEnd), ControllerProbe::Kafkas], Err("lacks what is here")),
-        (Migration, vec![leads(KafkasLog::LacksTheEnd), ControllerProbe::Kafkas], Err("lacks what is here")),
+        (PostMigration, vec![leads(KafkasLog::ExtendsOurs), ControllerProbe::KafkaNonLeader], Ok(())),
+        (Migration, vec![ControllerProbe::KafkaNonLeader, leads(KafkasLog::ExtendsOurs)], Ok(())),
+        (Migration, vec![leads(KafkasLog::ExtendsOurs), silent()], Ok(())),
+        (PostMigration, vec![leads(KafkasLog::ExtendsOurs), ControllerProbe::Ours], Ok(())),
         (
             PostMigration,
-            vec![leads(KafkasLog::OfAnotherCluster), ControllerProbe::Kafkas],
+            vec![leads(KafkasLog::LacksTheEnd), ControllerProbe::KafkaNonLeader],
+            Err("lacks what is here"),
+        ),
+        (Migration, vec![leads(KafkasLog::LacksTheEnd), ControllerProbe::KafkaNonLeader], Err("lacks what is here")),
+        (
+            PostMigration,
+            vec![leads(KafkasLog::OfAnotherCluster), ControllerProbe::KafkaNonLeader],
             Err("leads another cluster"),
         ),
-        (PostMigration, vec![ControllerProbe::Leads(ids(&[2]), KafkasLog::GoesOn), silent()], Err("by other voters")),
+        (
+            PostMigration,
+            vec![ControllerProbe::KafkaLeader(ids(&[2]), KafkasLog::ExtendsOurs), silent()],
+            Err("by other voters"),
+        ),
         // In the middle of dual-write, and of a hand-over.
         (Migration, vec![ControllerProbe::Ours, ControllerProbe::Ours], Err("none of Kafka's controllers leads")),
         (PostMigration, vec![ControllerProbe::Ours, ControllerProbe::Ours], Err("none of Kafka's controllers leads")),
-        (Migration, vec![ControllerProbe::Kafkas, ControllerProbe::Ours], Err("none of Kafka's controllers leads")),
+        (
+            Migration,
+            vec![ControllerProbe::KafkaNonLeader, ControllerProbe::Ours],
+            Err("none of Kafka's controllers leads"),
+        ),
         (
             PostMigration,
-            vec![ControllerProbe::Kafkas, ControllerProbe::Kafkas],
+            vec![ControllerProbe::KafkaNonLeader, ControllerProbe::KafkaNonLeader],
             Err("none of Kafka's controllers leads"),
         ),
         (PostMigration, vec![silent(), silent()], Err("none of Kafka's controllers leads")),
@@ -135,7 +147,7 @@ fn framed<R: Encodable + HeaderVersion>(id: i32, version: i16, answer: &R) -> By
 fn api_versions(stand_in: StandIn) -> ApiVersionsResponse {
     let vote = ApiVersion::default().with_api_key(ApiKey::Vote as i16);
     let kafkas = (stand_in != StandIn::Ours).then_some(vote);
-    ApiVersionsResponse::default().with_api_keys(advertised().chain(kafkas).collect())
+    ApiVersionsResponse::default().with_api_keys(advertised_api_versions().chain(kafkas).collect())
 }
 
 fn described(stand_in: StandIn) -> DescribeQuorumResponse {
@@ -187,7 +199,7 @@ async fn what_listens_at_the_others_addresses_must_be_kafkas_controllers_and_lea
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("d");
     let dir = in_dual_write(&path).await;
-    let unwritten = may_follow(&dir).await.unwrap_err();
+    let unwritten = check_left_behind(&dir).await.unwrap_err();
     assert!(unwritten.to_string().contains("does not say how the other controllers are reached"), "{unwritten}");
 
     for (second, third, expected) in [
@@ -198,7 +210,7 @@ async fn what_listens_at_the_others_addresses_must_be_kafkas_controllers_and_lea
     ] {
         let (second, third) = (started(second).await, started(third).await);
         kafkas_file(&path, &format!("1@127.0.0.1:1,2@{second},3@{third}"));
-        let judged = may_follow(&dir).await;
+        let judged = check_left_behind(&dir).await;
         match (&judged, expected) {
             (Ok(()), None) => {}
             (Err(refused), Some(part)) => assert!(refused.to_string().contains(part), "{refused}"),
@@ -207,10 +219,10 @@ async fn what_listens_at_the_others_addresses_must_be_kafkas_controllers_and_lea
     }
 
     kafkas_file(&path, "1@127.0.0.1:1,2@127.0.0.1:1,3@127.0.0.1:1");
-    let refused = may_follow(&dir).await.unwrap_err();
+    let refused = check_left_behind(&dir).await.unwrap_err();
     assert!(refused.to_string().contains("controller 3: 127.0.0.1:1: "), "{refused}");
 
     // After a hand-over nothing is asked any more.
-    HandOverRecord::give(&path).unwrap();
-    may_follow(&dir).await.unwrap();
+    HandOverRecord::hand_over(&path).unwrap();
+    check_left_behind(&dir).await.unwrap();
 }

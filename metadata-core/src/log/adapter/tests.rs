@@ -73,7 +73,7 @@ async fn claimed<L: MetadataLog + 'static>(log: Arc<L>, epoch: i32) -> Box<dyn S
 fn batch(log: &impl MetadataLog) -> MetadataBatch {
     let before = log.image();
     let end = Position { end_offset: before.position().end_offset.plus(1), ..before.position() };
-    let after = before.at(end, TimestampMs(0));
+    let after = before.with_position(end, TimestampMs(0));
     let record = VersionedRecord::new(NoOpRecord::default(), 0);
     MetadataBatch { txn: TransactionPart::None, records: [record].into(), before, after }
 }

@@ -56,7 +56,7 @@ impl BrokerChannel for RecordedChannel {
         BTreeMap::new()
     }
 
-    fn troubles(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
+    fn watch_broker_errors(&self) -> watch::Receiver<BTreeMap<NodeId, String>> {
         watch::channel(BTreeMap::new()).1
     }
 
@@ -131,7 +131,7 @@ async fn led() -> MemLog {
 }
 
 fn telling(log: &MemLog, channel: &Arc<RecordedChannel>) -> PropagationHandle {
-    telling_with(log, channel, DeletedTopics::fed())
+    telling_with(log, channel, DeletedTopics::expecting_images())
 }
 
 /// What the active controller has last announced to the others.
@@ -145,7 +145,7 @@ impl PeerAnnouncer for SharedProgress {
         *self.0.lock() = Some(taken);
     }
 
-    fn taken_before(&self) -> Option<PropagationProgress> {
+    fn previous_leader_progress(&self) -> Option<PropagationProgress> {
         self.0.lock().clone()
     }
 }
@@ -274,7 +274,7 @@ async fn a_controller_that_has_started_since_a_deletion_sends_it_and_keeps_the_n
     let (log, channel) = (led_without_migration_settings().await, Arc::<RecordedChannel>::default());
     create_topic(&log).await;
     append(&log, RemoveTopicRecord::default(), 0).await;
-    let deleted_topics = DeletedTopics::fed();
+    let deleted_topics = DeletedTopics::expecting_images();
     let telling = telling_with(&log, &channel, deleted_topics.clone());
     deleted_topics.wait_for_history(log.image().position().epoch).await;
     assert_eq!(deleted_topics.check_name("t", &log.image()), Err(TopicCreationError::BeingDeleted));
@@ -286,7 +286,7 @@ async fn a_controller_that_has_started_since_a_deletion_sends_it_and_keeps_the_n
 async fn a_topic_that_came_and_went_under_another_leader_is_found() {
     for stays_standby in [false, true] {
         let log = led_without_migration_settings().await;
-        let (mut departures, deleted_topics) = (ReplicaDepartures::default(), DeletedTopics::fed());
+        let (mut departures, deleted_topics) = (ReplicaDepartures::default(), DeletedTopics::expecting_images());
         follow_history(&log, &log.image(), &mut departures, &deleted_topics).await;
         if !stays_standby {
             log.elect(NodeId(OWN.0 + 1));
@@ -309,7 +309,7 @@ async fn a_topic_that_came_and_went_under_another_leader_is_found() {
 async fn an_answer_to_a_leader_that_missed_a_deletion_does_not_free_the_name_on_a_standby() {
     for (has_replica, expected) in [(true, Err(TopicCreationError::BeingDeleted)), (false, Ok(()))] {
         let (log, channel) = (led_without_migration_settings().await, Arc::<RecordedChannel>::default());
-        let (progress, of_standby) = (Arc::<SharedProgress>::default(), DeletedTopics::fed());
+        let (progress, of_standby) = (Arc::<SharedProgress>::default(), DeletedTopics::expecting_images());
         create_topic(&log).await;
         let standby = start_propagation(&log, &channel, of_standby.clone(), Some(progress.clone()));
         tokio::time::sleep(PAUSE).await;
@@ -318,9 +318,9 @@ async fn an_answer_to_a_leader_that_missed_a_deletion_does_not_free_the_name_on_
         log.purge();
 
         channel.topics.lock().extend(has_replica.then(|| "t".to_owned()));
-        let all = QueueProgress { end: log.image().position().end_offset, is_all: true, has_refused: false };
+        let all = QueueProgress { end: log.image().position().end_offset, is_fully_answered: true, has_refused: false };
         channel.answers.lock().insert(NodeId(1), all);
-        let leader = start_propagation(&log, &channel, DeletedTopics::fed(), Some(progress));
+        let leader = start_propagation(&log, &channel, DeletedTopics::expecting_images(), Some(progress));
         leader.clone().send_full_update(claimed(&log, 5).await).await;
         tokio::time::sleep(2 * ANNOUNCED_EVERY).await;
         leader.stop();
@@ -347,14 +347,14 @@ async fn a_broker_is_asked_for_its_topics_if_the_log_does_not_tell_of_a_deletion
         } else {
             log.purge()
         }
-        let deleted_topics = DeletedTopics::fed();
+        let deleted_topics = DeletedTopics::expecting_images();
         let telling = telling_with(&log, &channel, deleted_topics.clone());
         telling.clone().send_full_update(claimed(&log, 5).await).await;
         let image = log.image();
         let check = |name| deleted_topics.check_name(name, &image);
         assert!(matches!(check("u"), Err(TopicCreationError::TopicsUnknown { .. })), "{:?}", check("u"));
 
-        let all = QueueProgress { end: image.position().end_offset, is_all: true, has_refused: false };
+        let all = QueueProgress { end: image.position().end_offset, is_fully_answered: true, has_refused: false };
         channel.answers.lock().insert(NodeId(1), all);
         tokio::time::sleep(PAUSE).await;
         assert_eq!((check("t"), check("u")), (Err(TopicCreationError::StrayReplica(NodeId(1))), Ok(())));

@@ -170,15 +170,15 @@ struct SettingsReader<'a>(&'a Properties);
 impl<'a> SettingsReader<'a> {
     /// The value, trimmed; `None` if it is absent or empty.
     fn text(&self, key: &str) -> Result<Option<&'a str>, ConfigError> {
-        self.0.known(key)
+        self.0.get_resolved(key)
     }
 
     fn required(&self, key: &str, what: &str) -> Result<&'a str, ConfigError> {
-        self.spelt_right(key)?.ok_or_else(|| ConfigError::new(format!("{key} is missing: set it to {what}")))
+        self.text_or_typo_error(key)?.ok_or_else(|| ConfigError::new(format!("{key} is missing: set it to {what}")))
     }
 
-    /// As [`Self::text`], for a key whose absence causes errors that would not point to a typing error.
-    fn spelt_right(&self, key: &str) -> Result<Option<&'a str>, ConfigError> {
+    /// As [`Self::text`], but fails if the key is missing and a similar, probably misspelt one exists.
+    fn text_or_typo_error(&self, key: &str) -> Result<Option<&'a str>, ConfigError> {
         let is_similar = |other: &&str| matches!(strsim::damerau_levenshtein(key, other), 1 | 2);
         match (self.text(key)?, self.0.keys().find(is_similar)) {
             (None, Some(similar)) => {
@@ -308,7 +308,7 @@ fn pem_store(keys: &SettingsReader<'_>, store: &str, export: &str) -> Result<Opt
 }
 
 fn password_encoder(keys: &SettingsReader<'_>) -> Result<Option<PasswordEncoderSettings>, ConfigError> {
-    let secret = |key| Ok::<_, ConfigError>(keys.spelt_right(key)?.map(Secret::new));
+    let secret = |key| Ok::<_, ConfigError>(keys.text_or_typo_error(key)?.map(Secret::new));
     let Some(current) = secret(ENCODER_SECRET)? else { return Ok(None) };
     let encoding = PasswordEncoding::new(
         keys.text("password.encoder.keyfactory.algorithm")?,

@@ -15,7 +15,7 @@ const PROBES_MAX: usize = 5;
 
 /// One line per server: refuses connections, silent, not serving, or serving after all. Blocks for at most a few
 /// seconds.
-pub(super) fn what_servers_say(config: &ZkClientConfig) -> String {
+pub(super) fn probe_servers(config: &ZkClientConfig) -> String {
     let servers = config.connect.servers().iter().take(PROBES_MAX);
     let findings: Vec<_> = servers.map(|server| format!("{server} {}", probe(server, config.tls.is_some()))).collect();
     findings.join("; ")

@@ -1,4 +1,4 @@
-//! Which requests a server knows. ZooKeeper has no request that tells, and its four-letter commands may be disabled, so the
+//! Which requests a server supports. ZooKeeper has no request to ask this, and its four-letter commands may be disabled, so the
 //! client tries one. A server answers an unknown request with `Unimplemented`, and closes the connection.
 
 use std::sync::atomic::{AtomicU8, Ordering};

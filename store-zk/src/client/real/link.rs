@@ -251,7 +251,7 @@ fn run(
         Ok((runtime, client, generation)) => (runtime, Arc::new(client), generation),
         Err(error) => {
             // The caller may be gone.
-            _ = opened.send(Err(explained(error, config)));
+            _ = opened.send(Err(to_open_error(error, config)));
             return;
         }
     };
@@ -406,14 +406,14 @@ async fn connect_once(
     connected.map_err(AttemptError::Zk)
 }
 
-fn explained(error: EstablishError, config: &ZkClientConfig) -> OpenError {
+fn to_open_error(error: EstablishError, config: &ZkClientConfig) -> OpenError {
     let servers = config.connect.to_string();
     OpenError::Connect(match error {
         EstablishError::Expired => return OpenError::Expired,
         EstablishError::Timeout => ConnectError::Unreachable {
             servers,
             tried: config.connection_timeout,
-            reason: diagnose::what_servers_say(config),
+            reason: diagnose::probe_servers(config),
         },
         EstablishError::AuthFailed(reason) => ConnectError::AuthFailed { servers, reason },
         EstablishError::NoChroot => ConnectError::NoChroot { servers, chroot: config.connect.chroot().to_owned() },

@@ -73,7 +73,7 @@ struct SessionCore {
     /// The id and password that are needed to resume the session.
     session: zk::SessionInfo,
     /// Set once the session can't be resumed any more.
-    over: Mutex<Option<UnknownCause>>,
+    end_cause: Mutex<Option<UnknownCause>>,
     /// The newest connection; locked while a newer one is opened.
     newest: AsyncMutex<NewestConnection>,
 }
@@ -84,13 +84,13 @@ struct NewestConnection {
 }
 
 impl SessionCore {
-    fn over(&self) -> Option<UnknownCause> {
-        *self.over.lock()
+    fn end_cause(&self) -> Option<UnknownCause> {
+        *self.end_cause.lock()
     }
 
     /// Records why the session is over. The first reason is kept.
-    fn set_over(&self, cause: UnknownCause) {
-        self.over.lock().get_or_insert(cause);
+    fn set_end_cause(&self, cause: UnknownCause) {
+        self.end_cause.lock().get_or_insert(cause);
     }
 }
 
@@ -108,7 +108,7 @@ impl RealSession {
             config: Arc::clone(&connector.config),
             oldest: Arc::clone(&connector.oldest),
             session: opened.session.clone(),
-            over: Mutex::new(None),
+            end_cause: Mutex::new(None),
             newest: AsyncMutex::new(NewestConnection { session: Weak::new(), link: Arc::clone(&opened.link) }),
         });
         let session = Self::new(Arc::clone(&core), opened);
@@ -377,8 +377,8 @@ impl ZkSession for RealSession {
             if let Some(living) = living {
                 return Ok(living as Arc<dyn ZkSession>);
             }
-            if core.over().is_some() || newest.link.state() != SessionState::Lost {
-                return Err(core.over().map_or_else(
+            if core.end_cause().is_some() || newest.link.state() != SessionState::Lost {
+                return Err(core.end_cause().map_or_else(
                     || newest.link.refusal(),
                     |cause| ZkError::unknown(cause, "this session can't be resumed"),
                 ));
@@ -393,7 +393,7 @@ impl ZkSession for RealSession {
             {
                 Ok(opened) => opened,
                 Err(OpenError::Expired) => {
-                    core.set_over(UnknownCause::SessionExpired);
+                    core.set_end_cause(UnknownCause::SessionExpired);
                     let detail = format!("{} no longer knows session {}", core.config.connect, core.session.id());
                     return Err(ZkError::unknown(UnknownCause::SessionExpired, detail));
                 }
@@ -403,7 +403,7 @@ impl ZkSession for RealSession {
                         _ => UnknownCause::ConnectionLost,
                     };
                     if cause == UnknownCause::AuthFailed {
-                        core.set_over(cause);
+                        core.set_end_cause(cause);
                     }
                     return Err(ZkError::unknown(cause, error.to_string()));
                 }
@@ -419,7 +419,7 @@ impl ZkSession for RealSession {
     fn close(&self) -> ZkFuture<()> {
         let link = Arc::clone(&self.link);
         link.close();
-        self.core.set_over(UnknownCause::Closed);
+        self.core.set_end_cause(UnknownCause::Closed);
         Box::pin(async move {
             match link.wait_until_finished().await {
                 SessionState::Closed => Ok(()),
@@ -435,7 +435,7 @@ impl ZkSession for RealSession {
 impl Drop for RealSession {
     fn drop(&mut self) {
         if self.link.state() == SessionState::Connected {
-            self.core.set_over(UnknownCause::Closed);
+            self.core.set_end_cause(UnknownCause::Closed);
             self.link.close();
         }
     }

@@ -46,7 +46,7 @@ async fn pass_on(mut client: TcpStream, ServerAddress { host, port }: ServerAddr
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
     let ((from_client, mut to_client), (mut from_server, mut to_server)) = (client.split(), server.split());
-    // Each direction is closed by itself, because a reset would cost responses that are on their way.
+    // Each direction is closed separately, because a reset would lose responses that are in transit.
     let requests = async {
         let mut from_client = BufReader::new(from_client);
         _ = pass_requests_on(&mut from_client, &mut to_server).await;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use controller::failure::Failure;
-use controller::look_first;
+use controller::inspect_cluster;
 use metadata_core::metadata_version::MetadataVersion;
 use store_zk::testkit::server::ZkServer;
 
@@ -58,7 +58,7 @@ pub(super) async fn start(
 ) -> Result<KafkaAttempt, Failure> {
     let server = content.thaw(lab, "kafkas").await?;
     let connector = client(&server)?.connector()?;
-    let cluster_id = look_first(connector.as_ref()).await?.cluster_id;
+    let cluster_id = inspect_cluster(connector.as_ref()).await?.cluster_id;
     let folder = lab.create_folder(&format!("{}-kafkas", content.name))?;
     let data_dir = folder.join("controller");
     let port = reserve_port()?;

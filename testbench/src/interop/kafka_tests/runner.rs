@@ -215,7 +215,7 @@ impl KafkaTestRunner {
             fs::rename(&log, &kept).map(|()| kept)
         };
         let deadline = Instant::now() + CLASS_MAX;
-        while process.ended().is_none() {
+        while process.poll_exit_status().is_none() {
             if Instant::now() > deadline {
                 let kept = keep_output().map_err(|error| not_run(error.to_string()))?;
                 return Err(not_run(format!(

@@ -7,7 +7,7 @@ use std::time::Duration;
 use controller::control::ProgressReporter;
 use controller::failure::{ExitStatus, Failure};
 use controller::hand_over::KAFKA_PROPERTIES;
-use controller::{ComparisonDetail, RollbackOrder, look_first};
+use controller::{ComparisonDetail, RollbackOrder, inspect_cluster};
 use kafka_config::Properties as ZkProperties;
 use store_zk::client::config::ZkSettings;
 use zk2kraft::cli::ZooKeeperTarget;
@@ -41,7 +41,7 @@ impl KafkaControllers {
         std::fs::create_dir_all(&folder)
             .map_err(|error| Failure::failed(format!("can't make {}", folder.display())).because(&error))?;
         let session = cluster.zookeeper_client()?.connector()?;
-        let cluster_id = look_first(session.as_ref()).await?.cluster_id;
+        let cluster_id = inspect_cluster(session.as_ref()).await?.cluster_id;
         let kafka = cluster.brokers.first().map_or(cluster.brokers_of(), |broker| &broker.spec().kafka);
         lab.note(format_args!("starting three of Kafka's own controllers, of {}", kafka.release()));
         let mut servers = BTreeMap::new();

@@ -167,7 +167,7 @@ impl OwnControllers {
         let deadline = Instant::now() + RESTARTED_WITHIN;
         while let Err(failure) = run_to_success("hand-over", command()?).await {
             let (given, left): (Vec<_>, Vec<_>) =
-                directories.iter().cloned().partition(|(_, directory)| HandOverRecord::is_given(directory));
+                directories.iter().cloned().partition(|(_, directory)| HandOverRecord::is_handed_over(directory));
             if let [(id, directory)] = &left[..] {
                 kafkas.take_over(kafka, &self.folder, &given).await?;
                 self.fleet.stop_member(NodeId(*id)).await?;

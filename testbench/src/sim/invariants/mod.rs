@@ -115,7 +115,7 @@ fn equal(step: &WholeStep<'_>) -> InvariantResult {
         .iter()
         .map(|it| {
             let of = |text: &Option<String>| text.clone().unwrap_or_else(|| "absent".to_owned());
-            format!("{} is {}, but {} in the image", it.entity, of(&it.candidate), of(&it.oracle))
+            format!("{} is {}, but {} in the image", it.entity, of(&it.actual), of(&it.expected))
         })
         .collect();
     Err(format!("{} znodes differ: {}", step.divergent, shown.join("; ")))

@@ -135,7 +135,7 @@ impl SimControllers {
             has_foreign_builder: false,
             endpoint: ListenerEndpoint { host: host_of(id.0), port: PORT, security_protocol: 0 },
             security: ListenerSecurity::default(),
-            by_certificate: false,
+            uses_mtls: false,
         };
         let brokers = BrokerServiceOptions {
             listen: format!("{}:{QUORUM_PORT}", host_of(id.0)),

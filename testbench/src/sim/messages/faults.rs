@@ -339,7 +339,7 @@ fn follow_overruling(cluster: &mut SimCluster, controllers: &mut SimControllers)
 /// Whether the brokers are taken over for good, and ZooKeeper has the whole log.
 fn is_in_step(cluster: &mut SimCluster, controllers: &SimControllers) -> bool {
     let leader = controllers.leader().and_then(|(_, node)| node.controller());
-    let health = leader.filter(|it| !it.sees_a_takeover_through() && !it.is_rolling_back()).map(|it| it.health());
+    let health = leader.filter(|it| !it.is_taking_over() && !it.is_rolling_back()).map(|it| it.health());
     let is_written = health.is_some_and(|it| it.unfit.is_none() && it.lag_records == Some(0));
     let state = controllers.quorum.log().image().zk_migration_state();
     is_written && state == ZkMigrationState::Migration && cluster.read_znodes().holder == RoleHolder::Quorum

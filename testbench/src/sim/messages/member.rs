@@ -134,8 +134,12 @@ impl ObservedLog for SimMember {
     }
 
     fn voters(&self) -> Vec<VoterState> {
-        let state =
-            |it: QuorumMember| VoterState { id: it.id, directory_id: None, end_offset: None, silent: it.silent };
+        let state = |it: QuorumMember| VoterState {
+            id: it.id,
+            directory_id: None,
+            end_offset: None,
+            since_last_message: it.silent,
+        };
         self.quorum().members.into_iter().map(state).collect()
     }
 }
@@ -260,7 +264,7 @@ impl PeerAnnouncer for OwnAnnouncer {
         }
     }
 
-    fn taken_before(&self) -> Option<PropagationProgress> {
+    fn previous_leader_progress(&self) -> Option<PropagationProgress> {
         self.gossip.taken.lock().clone()
     }
 }

@@ -156,10 +156,10 @@ impl SimOperator {
     async fn accept_excused_loss(&mut self) -> RollQuestion {
         let despite_loss = self.cluster.lock().judge.has_excused;
         let question = RollQuestion { despite_partitions: true, despite_loss, ..RollQuestion::default() };
-        let unmeasured = self.ask("next", async |it| it.roll(&question).await).await.map(|it| it.unmeasured);
+        let unmeasured = self.ask("next", async |it| it.assess_roll(&question).await).await.map(|it| it.unmeasured);
         let question = RollQuestion { despite_loss: unmeasured.is_some_and(|it| !it.is_empty()), ..question };
         if question.despite_loss {
-            self.ask("next", async |it| it.roll(&question).await).await;
+            self.ask("next", async |it| it.assess_roll(&question).await).await;
         }
         question
     }

@@ -8,7 +8,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use controller::failure::{Failure, in_words};
+use controller::failure::{Failure, describe_error_chain};
 use serde_json::json;
 use store_zk::testkit::server::{ServerOptions, ZkEnsemble, ZkServer};
 use tokio::net::TcpStream;
@@ -182,5 +182,5 @@ fn lock(folder: &Path) -> Result<File, Failure> {
 
 fn port_taken(port: u16, error: &io::Error) -> Failure {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    Failure::failed(format!("can't listen on {address}")).whys(in_words(error)).next("name another --port")
+    Failure::failed(format!("can't listen on {address}")).whys(describe_error_chain(error)).next("name another --port")
 }

@@ -7,7 +7,7 @@ use controller::failure::Failure;
 use controller::{LogOnDisk, PARTITION_DIR};
 use kafka_config::QuorumVoters;
 use kafka_config::container::{ContainerImage, EnvironmentChanges};
-use kafka_config::kraft_mode::{needed_at_start, propose_voters, shown};
+use kafka_config::kraft_mode::{format_redacted_lines, needed_at_start, propose_voters};
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use serde_json::json;
@@ -165,8 +165,8 @@ pub(super) fn describe_nodes(
         let new = config.as_combined_node(*id, &quorum.voters);
         let Some((image, environment)) = args.env.zip(plan.brokers.environments.get(id)) else {
             lines.push(format!("configuration of node {id}:"));
-            lines.extend(shown(&new).iter().map(|line| format!("  {line}")));
-            proposed.insert(format!("node {id}"), shown(&new));
+            lines.extend(format_redacted_lines(&new).iter().map(|line| format!("  {line}")));
+            proposed.insert(format!("node {id}"), format_redacted_lines(&new));
             continue;
         };
         let EnvironmentChanges { remove, set, unspellable } = environment.list_changes(&new, image, &plan.cluster_id);

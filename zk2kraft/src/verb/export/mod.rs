@@ -12,10 +12,10 @@ use std::path::{Path, PathBuf};
 use controller::create_private_dir;
 use controller::failure::{Failure, run_blocking};
 use kafka_config::container::ContainerImage;
-use kafka_config::{ConfigError, QuorumVoters, address_of};
+use kafka_config::{ConfigError, QuorumVoters, parse_host_port};
 use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
-use store_kraft::log::{BACKUP, convert, write_topic_id, write_whole};
+use store_kraft::log::{BACKUP, convert, write_full_directory, write_topic_id};
 
 use self::plan::{ExportPlan, plan};
 use self::report::{print_records, report};
@@ -81,7 +81,7 @@ pub struct ExportArgs {
     make_topic_ids: bool,
 
     /// Where the controller will listen, for the proposed configuration files
-    #[arg(long, default_value = "localhost:9093", value_name = "HOST:PORT", value_parser = address_of)]
+    #[arg(long, default_value = "localhost:9093", value_name = "HOST:PORT", value_parser = parse_host_port)]
     controller: String,
 
     /// Like --controller, for several controllers: all of them, --node-id included. With --combined: the brokers that become controllers [default: all]
@@ -147,7 +147,8 @@ pub(crate) async fn run(args: ExportArgs, shell: &Shell) -> VerbResult {
 /// Writes everything. The controller's directory comes last, so that everything is complete if it is.
 fn write(args: &ExportArgs, plan: &ExportPlan, shell: &Shell) -> Result<(), Failure> {
     if let Some(quorum) = &plan.quorum {
-        let steps = list_conversion_steps(&plan.judged, &quorum.metadata_dirs, &plan.prepared.image, &plan.cluster_id);
+        let steps =
+            list_conversion_steps(&plan.checked_brokers, &quorum.metadata_dirs, &plan.prepared.image, &plan.cluster_id);
         return combined::run_steps(steps);
     }
     if args.convert_brokers {
@@ -155,7 +156,7 @@ fn write(args: &ExportArgs, plan: &ExportPlan, shell: &Shell) -> Result<(), Fail
     }
     let Some(dir) = &args.data_dir else { return Ok(()) };
     create_private_dir(dir)?;
-    write_whole(dir, &plan.properties, &plan.prepared.image).map_err(|error| {
+    write_full_directory(dir, &plan.properties, &plan.prepared.image).map_err(|error| {
         Failure::from(error)
             .while_doing(format!("can't write {}", dir.display()))
             .next("the directory is incomplete, and no controller starts on it; run the same command again")
@@ -169,11 +170,11 @@ fn convert_brokers(plan: &ExportPlan, shell: &Shell) -> Result<(), Failure> {
              meta.properties in those that were new"
         ))
     };
-    for missing in &plan.judged.without_topic_id {
+    for missing in &plan.checked_brokers.without_topic_id {
         write_topic_id(&missing.dir, &missing.replica, missing.topic_id)
             .map_err(|error| failed(&missing.dir.join(&missing.replica), error))?;
     }
-    for conversion in plan.judged.conversions.iter().filter(|conversion| !conversion.is_done) {
+    for conversion in plan.checked_brokers.conversions.iter().filter(|conversion| !conversion.is_done) {
         shell.note(format_args!("converting {}", conversion.dir.display()));
         convert(&conversion.dir, conversion.broker, &plan.cluster_id, conversion.directory_id)
             .map_err(|error| failed(&conversion.dir, error))?;

@@ -60,7 +60,7 @@ impl NamedBrokers {
         let is_elsewhere = |id: &NodeId| args.combined && args.broker_dir.iter().any(|(it, _)| it == id);
         let configured = configs.iter().filter(|(id, _)| !is_elsewhere(id));
         let configured = configured.flat_map(|(id, config)| config.log_dirs().into_iter().map(|dir| (*id, dir)));
-        let logs = look_at(args.broker_dir.iter().cloned().chain(configured))?;
+        let logs = inspect_log_dirs(args.broker_dir.iter().cloned().chain(configured))?;
         // Only the settings show whether a directory was left out.
         if let Some(BrokerLogs { id, .. }) =
             logs.iter().find(|it| args.combined && !configs.iter().any(|(id, _)| *id == it.id))
@@ -96,7 +96,7 @@ impl NamedBrokers {
     }
 }
 
-fn look_at(named: impl Iterator<Item = (NodeId, PathBuf)>) -> Result<Vec<BrokerLogs>, Failure> {
+fn inspect_log_dirs(named: impl Iterator<Item = (NodeId, PathBuf)>) -> Result<Vec<BrokerLogs>, Failure> {
     let mut brokers: BTreeMap<NodeId, Vec<BrokerDir>> = BTreeMap::new();
     for (id, path) in named {
         // Two paths may lead to the same directory.

@@ -23,8 +23,8 @@ use super::combined::{CombinedQuorum, plan_quorum, refuse_used_logs};
 use super::named_brokers::NamedBrokers;
 use crate::cli::ZooKeeperTarget;
 use crate::export::{
-    CheckedBrokers, DirectoryConversion, ExportMetadata, StoppedCluster, check_brokers, check_stopped, derived,
-    known_topic_ids, place, prepare,
+    CheckedBrokers, DirectoryConversion, ExportMetadata, StoppedCluster, assign_directories, check_brokers,
+    check_stopped, derive_directory_id, known_topic_ids, prepare,
 };
 
 /// How many warnings of the import are reported.
@@ -35,7 +35,7 @@ pub(super) struct ExportPlan {
     pub(super) cluster_id: String,
     pub(super) properties: MetaProperties,
     pub(super) prepared: ExportMetadata,
-    pub(super) judged: CheckedBrokers,
+    pub(super) checked_brokers: CheckedBrokers,
     pub(super) warnings: Vec<String>,
     pub(super) warning_count: u64,
     pub(super) pending_deletions: u64,
@@ -58,7 +58,7 @@ pub(super) async fn plan(args: &ExportArgs, zookeeper: &ZooKeeperTarget) -> Resu
     if let Some(dir) = &args.data_dir {
         reasons.extend(check_target(dir)?);
     }
-    let cluster_id = stopped.seen.cluster_id.clone();
+    let cluster_id = stopped.summary.cluster_id.clone();
     let read = load(args, zookeeper, &cluster_id, known_topic_ids(&brokers.logs)).await;
     let (records, store) = match read {
         Ok(read) => read,
@@ -109,7 +109,7 @@ pub(super) async fn plan(args: &ExportArgs, zookeeper: &ZooKeeperTarget) -> Resu
         reasons.push(unwritable.to_string());
     }
     reasons.append(&mut judged.problems);
-    judged.notes.extend(waiting_for(&prepared.image, &absent));
+    judged.notes.extend(describe_leaderless_partitions(&prepared.image, &absent));
     if !reasons.is_empty() {
         return Err(refused(args, &stopped, reasons));
     }
@@ -117,18 +117,18 @@ pub(super) async fn plan(args: &ExportArgs, zookeeper: &ZooKeeperTarget) -> Resu
     // before that, with an id of Kafka's choice, so it reports the directories of its replicas itself.
     let known = |conversion: &&DirectoryConversion| !args.combined && (args.convert_brokers || conversion.is_done);
     let ids: Vec<_> = judged.conversions.iter().filter(known).map(|conversion| conversion.directory_id).collect();
-    let image = place(&prepared.image, |topic_id, partition, broker| {
-        judged.places.get(&(topic_id, partition, broker)).filter(|id| ids.contains(id)).copied()
+    let image = assign_directories(&prepared.image, |topic_id, partition, broker| {
+        judged.replica_directories.get(&(topic_id, partition, broker)).filter(|id| ids.contains(id)).copied()
     });
     let prepared = ExportMetadata { image: image.map_err(contradiction)?, ..prepared };
     let imported = store.last_import().unwrap_or_default();
     let warnings = stopped.notes.iter().cloned().chain(imported.warnings.iter().map(ToString::to_string));
-    let directory_id = Some(derived(&["controller's directory", &cluster_id, &node_id.to_string()]));
+    let directory_id = Some(derive_directory_id(&["controller's directory", &cluster_id, &node_id.to_string()]));
     Ok(ExportPlan {
         properties: MetaProperties { node_id, cluster_id: cluster_id.clone(), directory_id },
         cluster_id,
         prepared,
-        judged,
+        checked_brokers: judged,
         warnings: warnings.take(WARNINGS_MAX).collect(),
         warning_count: imported.warning_count + stopped.notes.len() as u64,
         pending_deletions: imported.manifest.pending_deletions,
@@ -137,7 +137,7 @@ pub(super) async fn plan(args: &ExportArgs, zookeeper: &ZooKeeperTarget) -> Resu
     })
 }
 
-/// The reasons against a controller of its own.
+/// Why the dedicated controller's id can't be used, if it can't.
 fn check_controller(args: &ExportArgs, brokers: &NamedBrokers, image: &MetadataImage) -> Vec<String> {
     let (node_id, mut reasons) = (NodeId(args.node_id), Vec::new());
     if let Some(voters) = args.quorum_voters.as_ref().filter(|voters| !voters.0.contains_key(&node_id)) {
@@ -168,7 +168,7 @@ fn warn_of_missing_topic_ids(brokers: &NamedBrokers, image: &MetadataImage, clus
 }
 
 /// A note on partitions that have no leader until an absent broker is back, if there are any.
-fn waiting_for(image: &MetadataImage, absent: &BTreeSet<NodeId>) -> Option<String> {
+fn describe_leaderless_partitions(image: &MetadataImage, absent: &BTreeSet<NodeId>) -> Option<String> {
     let waits = |isr: &[NodeId]| !isr.is_empty() && isr.iter().all(|id| absent.contains(id));
     let mut waiting = image
         .topics()
@@ -184,10 +184,10 @@ fn waiting_for(image: &MetadataImage, absent: &BTreeSet<NodeId>) -> Option<Strin
 
 fn refused(args: &ExportArgs, stopped: &StoppedCluster, reasons: Vec<String>) -> Failure {
     let into = args.data_dir.as_ref().map(|dir| format!(" into {}", dir.display())).unwrap_or_default();
-    Failure::blocked(format!("cluster {} must not be exported{into}", stopped.seen.cluster_id))
+    Failure::blocked(format!("cluster {} must not be exported{into}", stopped.summary.cluster_id))
         .whys(reasons)
         .next("fix each of these, then run the same command again; nothing was written")
-        .field("cluster_id", &stopped.seen.cluster_id)
+        .field("cluster_id", &stopped.summary.cluster_id)
 }
 
 fn contradiction(error: metadata_core::image::ReplayError) -> Failure {

@@ -7,12 +7,12 @@ use checks::HOW_TO_RESTORE;
 use controller::failure::Failure;
 use kafka_config::QuorumVoters;
 use kafka_config::kraft_mode::removed::{SettingAdvice, advice_of_all};
-use kafka_config::kraft_mode::{PASSWORD, QuorumAddresses, needed_at_start, shown};
+use kafka_config::kraft_mode::{PASSWORD_PLACEHOLDER, QuorumAddresses, format_redacted_lines, needed_at_start};
 use metadata_core::foreign_text::PrintableText;
 use metadata_core::id::{NodeId, Offset};
 use serde::Serialize;
 use serde_json::json;
-use store_kraft::log::{BACKUP, DumpedRecord, RecordContent, files_of_whole};
+use store_kraft::log::{BACKUP, DumpedRecord, RecordContent, list_full_directory_files};
 
 use super::super::dump_log::record_line;
 use super::combined::describe_nodes;
@@ -58,8 +58,8 @@ pub(super) fn print_records(plan: &ExportPlan) -> Result<(), Failure> {
 
 /// The verb's outcome.
 pub(super) fn report(args: &ExportArgs, plan: &ExportPlan) -> VerbOutcome {
-    let (image, judged) = (&plan.prepared.image, &plan.judged);
-    let (counts, files) = (by_type(plan), files(args, plan));
+    let (image, judged) = (&plan.prepared.image, &plan.checked_brokers);
+    let (counts, files) = (count_records_by_type(plan), files(args, plan));
     let total: u64 = counts.values().sum();
     let verb = if args.dry_run { "would write" } else { "wrote" };
     let mut lines = Vec::new();
@@ -76,45 +76,45 @@ pub(super) fn report(args: &ExportArgs, plan: &ExportPlan) -> VerbOutcome {
         lines.extend(counts.iter().filter(|_| !dirs.is_empty()).map(|(name, count)| format!("  {name}: {count}")));
         lines.extend(files.iter().map(|file| format!("{verb} {file}")));
     }
-    let told = |heading: &str, what: &mut dyn Iterator<Item = String>| {
+    let format_section = |heading: &str, what: &mut dyn Iterator<Item = String>| {
         let what: Vec<_> = what.map(|line| format!("  {line}")).collect();
         if what.is_empty() { Vec::new() } else { std::iter::once(format!("{heading}:")).chain(what).collect() }
     };
     let changes = plan.prepared.config_changes.iter();
-    lines.extend(told(
+    lines.extend(format_section(
         "configs that Kafka 4.x no longer accepts",
         &mut changes.clone().map(|it| format!("{} of {}: {}", it.name, it.resource, it.describe())),
     ));
-    lines.extend(told(
+    lines.extend(format_section(
         "directories that are not in the metadata: Kafka sets them aside when it starts",
         &mut judged.strays.iter().cloned(),
     ));
-    lines.extend(told(
+    lines.extend(format_section(
         "topics of which brokers have messages, and ZooKeeper has nothing",
         &mut judged.lost_topics.iter().map(|topic| format!("{topic}: {HOW_TO_RESTORE}")),
     ));
     let pending = judged.without_topic_id.iter().map(|it| format!("{}/{}", it.dir.display(), it.replica));
     if !args.converts() {
-        lines.extend(told(
+        lines.extend(format_section(
             "replicas without partition.metadata, which Kafka would set aside (--convert-brokers writes it)",
             &mut pending.clone(),
         ));
     }
-    lines.extend(told("worth knowing", &mut judged.notes.iter().chain(&plan.warnings).cloned()));
+    lines.extend(format_section("worth knowing", &mut judged.notes.iter().chain(&plan.warnings).cloned()));
     let advice = advice_of_all(plan.brokers.configs.iter().map(|(_, config)| config));
-    lines.extend(told(
+    lines.extend(format_section(
         "settings that are no longer accepted",
         &mut advice.iter().filter(|_| args.env.is_none()).map(SettingAdvice::to_string),
     ));
     if plan.brokers.configs.iter().any(|(_, config)| config.adds_login()) {
-        lines.extend(told("before you use the configurations", &mut std::iter::once(format!(
+        lines.extend(format_section("before you use the configurations", &mut std::iter::once(format!(
             "there is an authorizer, so brokers and controllers authenticate to the controllers, as user `controller`: put the same \
-             password in place of {PASSWORD} on all nodes; on a shared network, use SASL_SSL"
+             password in place of {PASSWORD_PLACEHOLDER} on all nodes; on a shared network, use SASL_SSL"
         ))));
     }
     let proposals = if args.combined { BTreeMap::new() } else { proposals(args, plan) };
     for (name, config) in &proposals {
-        lines.extend(told(&format!("configuration of {name}"), &mut config.iter().cloned()));
+        lines.extend(format_section(&format!("configuration of {name}"), &mut config.iter().cloned()));
     }
     let directories: Vec<_> = judged.conversions.iter().map(|it| directory(args, it)).collect();
     let settings: Vec<_> = advice
@@ -163,22 +163,22 @@ fn list_log_dirs<'a>(args: &'a ExportArgs, plan: &'a ExportPlan) -> &'a [PathBuf
 fn files(args: &ExportArgs, plan: &ExportPlan) -> Vec<String> {
     let mut files: Vec<String> = Vec::new();
     if args.converts() {
-        let topic_ids = plan.judged.without_topic_id.iter();
+        let topic_ids = plan.checked_brokers.without_topic_id.iter();
         files.extend(topic_ids.map(|it| it.dir.join(&it.replica).join("partition.metadata").display().to_string()));
-        for conversion in plan.judged.conversions.iter().filter(|conversion| !conversion.is_done) {
+        for conversion in plan.checked_brokers.conversions.iter().filter(|conversion| !conversion.is_done) {
             let names = if conversion.is_new { &["meta.properties"][..] } else { &[BACKUP, "meta.properties"] };
             files.extend(names.iter().map(|name| conversion.dir.join(name).display().to_string()));
         }
     }
     for dir in list_log_dirs(args, plan) {
-        let written = files_of_whole(plan.prepared.image.position());
+        let written = list_full_directory_files(plan.prepared.image.position());
         let written = written.iter().map(|file| dir.join(file).display().to_string());
         files.extend(written.filter(|file| !files.contains(file)).collect::<Vec<_>>());
     }
     files
 }
 
-fn by_type(plan: &ExportPlan) -> BTreeMap<&'static str, u64> {
+fn count_records_by_type(plan: &ExportPlan) -> BTreeMap<&'static str, u64> {
     let mut counts = BTreeMap::new();
     for record in plan.prepared.image.to_records().into_iter().flatten() {
         *counts.entry(record.record.name()).or_default() += 1;
@@ -199,11 +199,12 @@ fn proposals(args: &ExportArgs, plan: &ExportPlan) -> BTreeMap<String, Vec<Strin
         .iter()
         .map(|(id, config)| {
             let config = config.clone().with_settings(&needed_at_start(&plan.prepared.image, *id));
-            (format!("broker {id}"), shown(&config.as_broker(*id, &quorum)))
+            (format!("broker {id}"), format_redacted_lines(&config.as_broker(*id, &quorum)))
         })
         .collect();
     if let Some((_, config)) = plan.brokers.configs.first() {
-        proposals.insert(format!("controller {}", quorum.node_id), shown(&config.as_controller(&quorum)));
+        proposals
+            .insert(format!("controller {}", quorum.node_id), format_redacted_lines(&config.as_controller(&quorum)));
     }
     proposals
 }

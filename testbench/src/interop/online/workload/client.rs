@@ -93,7 +93,7 @@ impl WorkloadClient {
 
     /// The exit status, if it ended by itself.
     pub(super) fn ended(&self) -> Option<ExitStatus> {
-        self.process.as_ref().and_then(ChildProcess::ended)
+        self.process.as_ref().and_then(ChildProcess::poll_exit_status)
     }
 
     /// The end of its output.

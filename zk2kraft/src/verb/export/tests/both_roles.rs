@@ -32,7 +32,7 @@ fn arguments(flags: &[String]) -> ExportArgs {
 
 fn steps(plan: &ExportPlan) -> Vec<VolumeStep<'_>> {
     list_conversion_steps(
-        &plan.judged,
+        &plan.checked_brokers,
         &plan.quorum.as_ref().unwrap().metadata_dirs,
         &plan.prepared.image,
         &plan.cluster_id,
