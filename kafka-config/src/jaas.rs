@@ -41,11 +41,14 @@ impl LoginModule {
 
     /// The value of `sasl.jaas.config` for it, which [`parse`] reads back.
     pub fn text(&self) -> String {
-        let quoted =
-            |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r");
-        let options = self.options.iter().map(|(name, value)| format!(" {name}=\"{}\"", quoted(value)));
+        let options = self.options.iter().map(|(name, value)| format!(" {name}=\"{}\"", escape(value)));
         format!("{} required{};", self.class, options.collect::<String>())
     }
+}
+
+/// The text as it must stand between quotation marks.
+pub(crate) fn escape(text: &str) -> String {
+    text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r")
 }
 
 enum JaasToken {

@@ -107,7 +107,7 @@ impl fmt::Display for FinalizationBlocker {
             ),
             Self::NothingCompared => f.write_str(
                 "the comparison with the metadata log looked at nothing, so it proves nothing: the store's \
-                 `Projection` is faulty",
+                 `StoreProjection` is faulty",
             ),
             Self::IgnoredRequests(paths) => {
                 write!(f, "a tool has left requests in ZooKeeper that were not carried out: {}", paths.join(", "))

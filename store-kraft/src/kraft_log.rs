@@ -147,7 +147,7 @@ impl KraftLog {
     /// The content of a data directory's `meta.properties`, or `None` if it is not formatted.
     ///
     /// # Errors
-    /// `Invalid`: the `meta.properties` is malformed. `Unavailable`: it can't be read.
+    /// `Corrupt`: the `meta.properties` is malformed. `Unavailable`: it can't be read.
     pub fn properties(data_dir: impl AsRef<Path>) -> Result<Option<MetaProperties>> {
         MetaProperties::read(&DirectoryLayout::new(data_dir.as_ref()).meta_properties())
     }

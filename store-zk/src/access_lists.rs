@@ -153,8 +153,9 @@ impl AccessLists {
         if !is_written(path) {
             return;
         }
-        if !may_write(acl, known) {
-            let writers = writers(acl).map(name).collect::<Vec<_>>().join(", ");
+        let needed = find_needed_permissions(path);
+        if !is_permitted(acl, needed, known) {
+            let writers = list_holders(acl, needed).map(name).collect::<Vec<_>>().join(", ");
             self.locked.entry(writers).or_insert_with(ZnodeGroup::none).add(path);
         }
         if is_secure_acl(acl) {
@@ -232,8 +233,19 @@ fn is_written(path: &str) -> bool {
     }
 }
 
-fn writers(acl: &ZkAcl) -> impl Iterator<Item = &ZkAclEntry> {
-    acl.entries().iter().filter(|entry| entry.permissions.contains(ZkPermissions::WRITE))
+/// What controllers need of a znode that they write. Creating or deleting one needs a permission of its parent.
+fn find_needed_permissions(path: &str) -> ZkPermissions {
+    use ZnodeKind::{Container, Partition, Partitions, Topic, User, UserClients};
+    match ZnodeKind::of(path) {
+        Container | Topic(_) | Partitions(_) | Partition(..) | User(_) | UserClients(_) => {
+            ZkPermissions::WRITE | ZkPermissions::CREATE | ZkPermissions::DELETE
+        }
+        _ => ZkPermissions::WRITE,
+    }
+}
+
+fn list_holders(acl: &ZkAcl, permissions: ZkPermissions) -> impl Iterator<Item = &ZkAclEntry> {
+    acl.entries().iter().filter(move |entry| entry.permissions.contains(permissions))
 }
 
 /// The user of an entry. The id of a digest ends in a hash of the password, which is cut off.
@@ -245,10 +257,10 @@ fn name(entry: &ZkAclEntry) -> String {
     format!("{}:{}", entry.scheme, user(entry))
 }
 
-/// Whether a client with these identities may write, as far as this can be checked: certificates and addresses get the
+/// Whether a client with these identities has these permissions, as far as this can be checked: certificates and addresses get the
 /// benefit of the doubt.
-fn may_write(acl: &ZkAcl, known: &[(&str, &str)]) -> bool {
-    writers(acl).any(|entry| match entry.scheme.as_ref() {
+fn is_permitted(acl: &ZkAcl, permissions: ZkPermissions, known: &[(&str, &str)]) -> bool {
+    list_holders(acl, permissions).any(|entry| match entry.scheme.as_ref() {
         scheme @ ("sasl" | "digest") => known.contains(&(scheme, user(entry))),
         _ => true,
     })
@@ -256,8 +268,8 @@ fn may_write(acl: &ZkAcl, known: &[(&str, &str)]) -> bool {
 
 /// Whether this is a list as brokers set it with `zookeeper.set.acl`.
 fn is_secure_acl(acl: &ZkAcl) -> bool {
-    writers(acl).any(|entry| matches!(entry.scheme.as_ref(), "sasl" | "x509"))
-        && !writers(acl).any(|entry| entry.scheme == "world")
+    list_holders(acl, ZkPermissions::WRITE).any(|entry| matches!(entry.scheme.as_ref(), "sasl" | "x509"))
+        && !list_holders(acl, ZkPermissions::WRITE).any(|entry| entry.scheme == "world")
 }
 
 #[cfg(test)]
@@ -292,6 +304,14 @@ mod tests {
     }
 
     #[test]
+    fn a_parent_needs_more_than_the_permission_to_write() {
+        let acl = ZkAcl::new(vec![entry(ZkPermissions::READ | ZkPermissions::WRITE, "world", "anyone")]);
+        for (path, expected) in [("/brokers/topics", false), ("/brokers/topics/t", false), ("/config/topics/t", true)] {
+            assert_eq!(is_permitted(&acl, find_needed_permissions(path), &[]), expected, "{path}");
+        }
+    }
+
+    #[test]
     fn who_may_write_is_read_from_the_list() {
         let all = |scheme, id| entry(ZkPermissions::ALL, scheme, id);
         let read = entry(ZkPermissions::READ, "world", "anyone");
@@ -308,7 +328,11 @@ mod tests {
             (vec![read], kafka, false, false),
         ] {
             let acl = ZkAcl::new(entries);
-            assert_eq!((may_write(&acl, known), is_secure_acl(&acl)), (writes, owned), "{acl:?} {known:?}");
+            assert_eq!(
+                (is_permitted(&acl, ZkPermissions::WRITE, known), is_secure_acl(&acl)),
+                (writes, owned),
+                "{acl:?} {known:?}"
+            );
         }
     }
 

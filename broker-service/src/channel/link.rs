@@ -177,10 +177,13 @@ impl BrokerLink {
     /// Decoding a response takes up to twenty times its size.
     fn limit_for<R: Request>(&self) -> usize {
         use ApiKey::{
-            Fetch, LeaderAndIsr, Metadata, OffsetForLeaderEpoch, SaslAuthenticate, SaslHandshake, StopReplica,
+            DescribeLogDirs, Fetch, LeaderAndIsr, Metadata, OffsetForLeaderEpoch, SaslAuthenticate, SaslHandshake,
+            StopReplica,
         };
         match ApiKey::try_from(R::KEY) {
-            Ok(Fetch | LeaderAndIsr | Metadata | OffsetForLeaderEpoch | StopReplica) => self.partitions_bytes_max,
+            Ok(DescribeLogDirs | Fetch | LeaderAndIsr | Metadata | OffsetForLeaderEpoch | StopReplica) => {
+                self.partitions_bytes_max
+            }
             Ok(SaslHandshake | SaslAuthenticate) => SASL_RESPONSE_BYTES_MAX,
             _ => SMALL_RESPONSE_BYTES_MAX,
         }
@@ -282,5 +285,7 @@ mod tests {
         assert!(is_too_large(announcing().ask(&settings, 1, NodeId(1)).await.unwrap_err()));
         let topics = MetadataRequest::default();
         assert!(!is_too_large(announcing().ask(&topics, VERSION, NodeId(1)).await.unwrap_err()));
+        let replicas = kafka_protocol::messages::DescribeLogDirsRequest::default();
+        assert!(!is_too_large(announcing().ask(&replicas, 2, NodeId(1)).await.unwrap_err()));
     }
 }

@@ -27,7 +27,7 @@ const PATH_BYTES_MAX: usize = 100;
 /// socket before its mode is set.
 const FOLDER_PREFIX: &str = ".control-";
 /// The prefix of the folder below the temporary one.
-const TEMP_FOLDER_PREFIX: &str = "xtask-control-";
+const TEMP_FOLDER_PREFIX: &str = "zk2kraft-control-";
 /// A longer pointer file is ignored.
 const POINTER_BYTES_MAX: u64 = 4096;
 

@@ -33,9 +33,11 @@ impl BrokerConfig {
     fn find_listeners(&self) -> (String, Option<String>) {
         let (kept, port) = (self.without_zookeeper(), self.get("port").unwrap_or("9092"));
         let listeners = kept.get("listeners").map(str::to_owned);
-        let by_name = self
-            .get("advertised.host.name")
-            .map(|host| format!("PLAINTEXT://{host}:{}", self.get("advertised.port").unwrap_or(port)));
+        let (advertised_host, advertised_port) = (self.get("advertised.host.name"), self.get("advertised.port"));
+        let by_name = advertised_host.or(advertised_port).map(|_| {
+            let host = advertised_host.or(self.get("host.name")).unwrap_or_default();
+            format!("PLAINTEXT://{host}:{}", advertised_port.unwrap_or(port))
+        });
         (
             listeners.unwrap_or_else(|| format!("PLAINTEXT://{}:{port}", self.get("host.name").unwrap_or_default())),
             kept.get("advertised.listeners").map(str::to_owned).or(by_name),
@@ -102,6 +104,12 @@ mod tests {
                 "{files:?}"
             );
         }
+    }
+
+    #[test]
+    fn an_advertised_port_counts_without_an_advertised_host() {
+        let config = BrokerConfig::parse("host.name=h\nadvertised.port=1").unwrap();
+        assert_eq!(config.find_listeners().1.as_deref(), Some("PLAINTEXT://h:1"));
     }
 
     #[test]

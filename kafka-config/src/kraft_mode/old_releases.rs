@@ -19,7 +19,7 @@ impl BrokerConfig {
             }
         };
         if release <= BrokerRelease::V2_8 {
-            const COMMENT: &str = "As before: Kafka 2 has made this of the settings for a host name and a port.";
+            const COMMENT: &str = "As before: Kafka 2 derived this from host.name and port, or their advertised forms.";
             let (host, port) = (written("host.name"), written("port"));
             let address = |host: Option<&str>, port: Option<&str>| {
                 format!("PLAINTEXT://{}:{}", host.unwrap_or_default(), port.unwrap_or("9092"))

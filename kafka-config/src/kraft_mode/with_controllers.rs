@@ -119,8 +119,7 @@ fn build_broker_jaas_config(config: &str, may_be_a_broker: impl Fn(&str) -> bool
     let user = user.or_else(|| users().find(|(name, _)| is_own(name))).or_else(|| users().next());
     let (name, password) =
         user.ok_or_else(|| ConfigError::new("it has no user_NAME, so no client could authenticate"))?;
-    let quoted = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"");
-    let (module, name, password) = (jaas::PLAIN_MODULE, quoted(name), quoted(password));
+    let (module, name, password) = (jaas::PLAIN_MODULE, jaas::escape(name), jaas::escape(password));
     Ok(format!("{module} required username=\"{name}\" password=\"{password}\";"))
 }
 

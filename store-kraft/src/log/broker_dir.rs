@@ -63,7 +63,7 @@ impl BrokerDir {
     /// Inspects a log directory.
     ///
     /// # Errors
-    /// `Unavailable`: it can't be read. `Invalid`: a `meta.properties` or `partition.metadata` is malformed.
+    /// `Unavailable`: it can't be read. `Corrupt`: a `meta.properties` or `partition.metadata` is malformed.
     pub fn inspect(path: &Path) -> Result<Self> {
         let (properties, held_by) =
             (MetaProperties::read_versioned(&path.join(META_PROPERTIES))?, DirectoryLock::held_by(path)?);

@@ -46,7 +46,7 @@ pub enum DirectoryOccupancy {
 /// Checks what a directory contains.
 ///
 /// # Errors
-/// `Unavailable`: it can't be read. `Invalid`: its `meta.properties` is malformed.
+/// `Unavailable`: it can't be read. `Corrupt`: its `meta.properties` is malformed.
 pub fn occupancy(dir: &Path) -> Result<DirectoryOccupancy> {
     if let Some(properties) = MetaProperties::read(&dir.join(META_PROPERTIES))? {
         return Ok(DirectoryOccupancy::Formatted(properties));

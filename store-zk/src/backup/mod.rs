@@ -73,7 +73,7 @@ pub struct BackupZnode {
 /// Leaves out the data, because it may contain credentials.
 impl std::fmt::Debug for BackupZnode {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "KeptZnode {{ {} bytes, version {} }}", self.data.len(), self.version)
+        write!(f, "BackupZnode {{ {} bytes, version {} }}", self.data.len(), self.version)
     }
 }
 

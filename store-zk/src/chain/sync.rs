@@ -80,8 +80,8 @@ fn refuse_disputed(partitions: &[String]) -> Error {
 }
 
 impl ChainActor {
-    /// Makes ZooKeeper equal to `image`. The queue must be empty. `base` is the last image that ZooKeeper had
-    /// before a controller that is overruled, if that is known.
+    /// Makes ZooKeeper equal to `image`. The queue must be empty. If another controller has written to ZooKeeper and is
+    /// now overruled, `base` is what ZooKeeper held before that, if it is known.
     pub(super) async fn full_sync(
         &mut self,
         image: &MetadataImage,
@@ -149,6 +149,8 @@ impl ChainActor {
         Err(error)
     }
 
+    /// Compares and writes each entity once. What ZooKeeper has and the log lacks is not overwritten, but reported as ahead: the caller
+    /// appends it to the log and syncs again. Only a sync that finds nothing of that kind is marked as done.
     async fn attempt(
         &mut self,
         image: &MetadataImage,
@@ -156,14 +158,14 @@ impl ChainActor {
         sync: &mut SyncProgress,
     ) -> std::result::Result<(), SyncFailure> {
         let mut context = self.context(self.brokers.get());
-        let repairs = self.is_restored() && self.options.restore.is_repair_requested.load(Ordering::Relaxed);
-        if repairs {
+        let is_repair = self.is_restored() && self.options.restore.is_repair_requested.load(Ordering::Relaxed);
+        if is_repair {
             context.settings = SettingsAuthority::FromTheLog;
         }
         let projector = ImageProjector::new(image, &context);
         let reader = self.reader();
-        let (mut compared, mut warnings, mut left_out) = (0, Vec::new(), HashSet::new());
-        let (mut ahead, mut disputed) = (Vec::new(), Vec::new());
+        let (mut compared, mut warnings, mut oversized) = (0, Vec::new(), HashSet::new());
+        let (mut records_to_import, mut disputed) = (Vec::new(), Vec::new());
         let import = self.import_context(image);
         sync.report.unrepresentable = projector.unrepresentable();
 
@@ -174,11 +176,11 @@ impl ChainActor {
         // From here on the marker says that only another sync can follow.
         self.follow_up = ClaimFollowUp::FullSync;
         let position = self.window.confirmed().marker.position;
-        let was_copied = self.chain().is_some_and(|chain| chain.sync == SyncState::Copied)
+        let is_copy_current = self.chain().is_some_and(|chain| chain.sync == SyncState::Copied)
             && (!self.is_to_be_copied || self.options.loaded.load(Ordering::Relaxed));
-        let sync_state = if was_copied { SyncState::Copied } else { self.owed_sync_state() };
-        let running = self.marker(sync_state, position, None, 0, context.notify);
-        self.write_multi(running.clone(), Vec::new(), sync).await?;
+        let sync_state = if is_copy_current { SyncState::Copied } else { self.owed_sync_state() };
+        let running_marker = self.marker(sync_state, position, None, 0, context.notify);
+        self.write_multi(running_marker.clone(), Vec::new(), sync).await?;
         let mut pending = PendingOps::default();
         for kind in EntityKind::ALL.into_iter().filter(|kind| kind.is_written_under(context.settings)) {
             let entities = list_entities(&reader, &projector, kind).await.map_err(|error| self.retry_or_stop(error))?;
@@ -187,7 +189,7 @@ impl ChainActor {
                 let mut actual = actual.map_err(|error| self.retry_or_stop(error))?;
                 for entity in &chunk {
                     let actual = actual.remove(entity).unwrap_or_default();
-                    if was_copied && context.settings == SettingsAuthority::FromTheLog {
+                    if is_copy_current && context.settings == SettingsAuthority::FromTheLog {
                         let (from, to) = (expected_settings(&projector, entity), only_settings(&actual));
                         // A topic that the log lacks is being deleted, or was created by a broker that did not check
                         // which controller is active.
@@ -204,7 +206,7 @@ impl ChainActor {
                         }));
                         if !records.is_empty() {
                             tracing::warn!(%entity, "it was changed in ZooKeeper after it was copied: adding the change to the log");
-                            ahead.extend(records);
+                            records_to_import.extend(records);
                             continue;
                         }
                     }
@@ -222,7 +224,7 @@ impl ChainActor {
                     }
                     if !newer.records.is_empty() {
                         tracing::warn!(%entity, "another controller has changed it in ZooKeeper: adding that to the log");
-                        ahead.extend(newer.records);
+                        records_to_import.extend(newer.records);
                         continue;
                     }
                     compared += plan.compared;
@@ -230,7 +232,7 @@ impl ChainActor {
                     sync.report.unrepresentable.extend(plan.unrepresentable);
                     if plan.ops.iter().any(|planned| self.is_oversize(planned)) {
                         sync.report.unrepresentable.push(self.too_large(entity));
-                        left_out.insert(entity.clone());
+                        oversized.insert(entity.clone());
                         continue;
                     }
                     if *entity == ProjectedEntity::ProducerIds {
@@ -240,28 +242,28 @@ impl ChainActor {
                     }
                     if let Some(next_producer_id) = plan.next_producer_id {
                         tracing::warn!(%next_producer_id, "more producer ids were handed out through ZooKeeper than the log knew of: continuing from there");
-                        ahead.push(VersionedRecord::new(
+                        records_to_import.push(VersionedRecord::new(
                             ProducerIdsRecord { next_producer_id, ..Default::default() },
                             0,
                         ));
                     }
                     sync.report.written += plan.written;
                     sync.report.deleted += plan.deleted;
-                    self.write(&running, &mut pending, plan.ops, sync).await?;
+                    self.write(&running_marker, &mut pending, plan.ops, sync).await?;
                 }
             }
         }
-        self.write_pending(&running, &mut pending, sync).await?;
-        self.oversized_entities = left_out;
+        self.write_pending(&running_marker, &mut pending, sync).await?;
+        self.oversized_entities = oversized;
         self.publish_oversized_entities();
         if !disputed.is_empty() {
             self.flush().await?;
             return Err(SyncFailure::Stop(refuse_disputed(&disputed)));
         }
-        if ahead.is_empty() {
+        if records_to_import.is_empty() {
             let mut done = self.marker(self.sync_state(), image.position(), None, 0, false);
             if let Some(chain) = done.chain.as_mut() {
-                chain.restored &= !repairs;
+                chain.restored &= !is_repair;
             }
             // Unless the log has a range of its own, it continues after the last block, so that must still be the last.
             let last_block =
@@ -270,7 +272,7 @@ impl ChainActor {
             self.write_multi(done, unchanged.into_iter().collect(), sync).await?;
         }
         self.flush().await?;
-        (sync.report.compared, sync.report.warnings, sync.report.ahead) = (compared, warnings, ahead);
+        (sync.report.compared, sync.report.warnings, sync.report.ahead) = (compared, warnings, records_to_import);
         Ok(())
     }
 

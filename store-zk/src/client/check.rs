@@ -18,8 +18,9 @@ fn is_name(name: &str) -> bool {
     !name.is_empty() && name != "." && name != ".." && !name.chars().any(is_excluded)
 }
 
+/// ZooKeeper checks UTF-16, in which everything above U+FFFF consists of surrogates.
 fn is_excluded(c: char) -> bool {
-    matches!(u32::from(c), 0..=0x1f | 0x7f..=0x9f | 0xd800..=0xf8ff | 0xfff0..=0xffff)
+    matches!(u32::from(c), 0..=0x1f | 0x7f..=0x9f | 0xd800..=0xf8ff | 0xfff0..)
 }
 
 /// Why an op must not be sent.
@@ -55,7 +56,21 @@ mod tests {
         for path in ["/", "/a", "/a/b", "/a.b/..c", "/a b", "/é/…", "/consumers"] {
             assert!(is_path(path), "{path}");
         }
-        for path in ["", "a", "//", "/a/", "/a//b", "/.", "/a/..", "/a/./b", "/\0", "/a\n", "/\u{7f}", "/\u{f000}"] {
+        for path in [
+            "",
+            "a",
+            "//",
+            "/a/",
+            "/a//b",
+            "/.",
+            "/a/..",
+            "/a/./b",
+            "/\0",
+            "/a\n",
+            "/\u{7f}",
+            "/\u{f000}",
+            "/\u{1f600}",
+        ] {
             assert!(!is_path(path), "{path:?}");
         }
     }

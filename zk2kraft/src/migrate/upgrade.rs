@@ -6,6 +6,7 @@ use controller::failure::Failure;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use kafka_config::Properties;
 use metadata_core::id::NodeId;
+use std::collections::BTreeSet;
 use tokio::time::{Instant, sleep};
 
 use super::{ClusterMigration, POLL_INTERVAL};
@@ -35,9 +36,9 @@ fn list_old_brokers(facts: &ClusterFacts) -> Vec<NodeId> {
 /// Why no broker can be stopped now. Those in `restarted` must be back with the new release.
 fn find_obstacles(facts: &ClusterFacts, restarted: &[NodeId]) -> Vec<String> {
     let brokers = &facts.brokers;
-    let silent = brokers.running.iter().chain(restarted).filter(|id| !brokers.protocols.contains_key(id));
-    let mut reasons: Vec<_> = silent.map(|id| format!("broker {id} does not answer")).collect();
-    reasons.dedup();
+    let silent: BTreeSet<_> =
+        brokers.running.iter().chain(restarted).filter(|id| !brokers.protocols.contains_key(id)).collect();
+    let mut reasons: Vec<_> = silent.iter().map(|id| format!("broker {id} does not answer")).collect();
     let unchanged = list_old_brokers(facts).into_iter().filter(|id| restarted.contains(id));
     reasons.extend(unchanged.map(|id| format!("broker {id} still runs its old release")));
     reasons.extend(

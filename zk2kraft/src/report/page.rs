@@ -97,7 +97,9 @@ fn verdict(report: &MigrationReport, begun: Option<&MigrationAccount>) -> Markup
 /// How far a migration is, in a sentence.
 fn progress(migration: &MigrationAccount) -> String {
     let at = |what: fn(TimelineEventKind) -> bool| {
-        migration.find_last_event_ms(what).map(|at| format!(" {}", format_utc(at, MINUTES))).unwrap_or_default()
+        migration
+            .find_last_event_ms(what)
+            .map_or_else(|| " an unknown time".to_owned(), |at| format!(" {}", format_utc(at, MINUTES)))
     };
     let brokers = |ids: &[i32]| {
         let brokers: Vec<FindingSubject> = ids.iter().map(|id| NodeId(*id).into()).collect();

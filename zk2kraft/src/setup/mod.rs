@@ -1,7 +1,7 @@
 //! `zk2kraft.toml` and the folder of secrets beside it: all that the operator has to know of a migration (`docs/reference/cli/init.md`).
 //!
 //! - `migration_file` is that file, and `controller_file` derives each controller's own from it;
-//! - `broker_machine` reads how a broker is configured, and `draft` concludes what the controllers need. `certificates` makes theirs;
+//! - `broker_machine` reads how a broker is configured, and `draft` derives the controllers' settings. `certificates` creates their TLS certificates;
 //! - `folder` keeps all this on disk, and `migration_setup` has the [`MigrationSetup`] that other verbs work with.
 
 mod addresses;
