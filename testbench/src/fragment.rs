@@ -148,7 +148,8 @@ impl GeneratedFragment {
 /// The first table in the documentation of a source file, where it is next to the code that it describes.
 fn table_of(root: &Path, source: &str) -> Result<String, String> {
     let text = read(root, source)?;
-    let lines = text.lines().map(|line| line.trim_start_matches(['/', '!', ' ']));
+    let lines =
+        text.lines().map(|line| line.strip_prefix("//!").or(line.strip_prefix("///")).unwrap_or_default().trim());
     let is_row = |line: &&str| line.starts_with("| ");
     let rows = lines.skip_while(|line| !is_row(line)).take_while(is_row);
     let table: String = rows.flat_map(|row| [row, "\n"]).collect();
@@ -197,7 +198,7 @@ mod tests {
         fs::write(folder.path().join("a.rs"), "//! Text.\n//!\n//! | a |\n//! | - |\n//! More.\n\n//! | no |\n")
             .unwrap();
         assert_eq!(table_of(folder.path(), "a.rs").unwrap(), "| a |\n| - |\n");
-        fs::write(folder.path().join("b.rs"), "//! Text.\n").unwrap();
+        fs::write(folder.path().join("b.rs"), "//! Text.\n| Self::Pattern\n").unwrap();
         assert!(table_of(folder.path(), "b.rs").unwrap_err().contains("b.rs"));
         assert!(table_of(folder.path(), "c.rs").unwrap_err().contains("c.rs"));
     }

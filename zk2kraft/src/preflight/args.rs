@@ -1,9 +1,10 @@
 //! The flags that say what to check, and the check itself.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use broker_service::channel::ChannelSecurity;
-use checks::{BrokerFile, ControllerFacts, Finding, MigrationProcedure, check_all};
+use checks::{BrokerFile, Code, ControllerFacts, Finding, MigrationProcedure, check_all};
 use controller::failure::Failure;
 use controller::{describe_controllers, read_client_security};
 use kafka_config::BrokerConfig;
@@ -129,7 +130,9 @@ impl CheckArgs {
         if let Some(setup) = &self.zookeeper.setup {
             add_machines(setup, &self.way.read_security(&self.zookeeper)?, &mut cluster.facts).await?;
         }
-        Ok(CheckResults { findings: check_all(&cluster.facts), zookeeper, cluster })
+        let has_file = self.zookeeper.setup.is_some() || self.zookeeper.zookeeper_config.is_some();
+        let (findings, deferred) = defer_file_findings(check_all(&cluster.facts), has_file);
+        Ok(CheckResults { zookeeper, cluster, findings, deferred })
     }
 
     /// Only what ZooKeeper and the brokers say.
@@ -167,16 +170,50 @@ impl CheckArgs {
     }
 }
 
+/// Findings that only say what the controllers' file lacks, and that `init` writes into it.
+const WRITTEN_BY_INIT: [Code; 7] = [
+    Code::AuthorizerMissing,
+    Code::ControlPlaneListener,
+    Code::ControllerListenerOpen,
+    Code::ListenerMismatch,
+    Code::SettingDiffers,
+    Code::SettingUnverified,
+    Code::ZnodesOpen,
+];
+
+/// Without a controllers' file, nearly every cluster would be blocked by what that file lacks. Returns the other findings, and the codes
+/// of those.
+fn defer_file_findings(findings: Vec<Finding>, has_file: bool) -> (Vec<Finding>, BTreeSet<&'static str>) {
+    let (kept, deferred): (_, Vec<_>) =
+        findings.into_iter().partition(|it| has_file || !WRITTEN_BY_INIT.contains(&it.code));
+    (kept, deferred.iter().map(|it| it.code.name()).collect())
+}
+
 /// What was looked at, and what was found.
 pub(crate) struct CheckResults {
     pub(crate) zookeeper: ZooKeeperTarget,
     pub(crate) cluster: ZooKeeperCluster,
     pub(crate) findings: Vec<Finding>,
+    /// What can't be judged until there is a controllers' file.
+    pub(crate) deferred: BTreeSet<&'static str>,
 }
 
 impl CheckResults {
     /// Whether it takes minutes to read every znode with its access list, as a backup and a rehearsal do.
     pub(crate) fn is_large(&self) -> bool {
         self.cluster.facts.image.as_ref().is_some_and(|image| image.topics().partition_count() > PARTITIONS_READ_MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_the_controllers_file_lacks_is_a_finding_only_if_there_is_one() {
+        let all =
+            [Code::SettingDiffers, Code::BrokersDisagree].map(|code| Finding::new(code, NodeId(1), "cause", "remedy"));
+        assert_eq!(defer_file_findings(all.to_vec(), true), (all.to_vec(), BTreeSet::new()));
+        assert_eq!(defer_file_findings(all.to_vec(), false), (all[1..].to_vec(), ["SETTING_DIFFERS"].into()));
     }
 }

@@ -21,7 +21,7 @@ pub(crate) struct CheckSummary {
 }
 
 impl CheckSummary {
-    pub(crate) fn of(CheckResults { cluster, findings, .. }: &CheckResults) -> Self {
+    pub(crate) fn of(CheckResults { cluster, findings, deferred, .. }: &CheckResults) -> Self {
         let (mut groups, seen, facts) = (group_findings(findings), &cluster.summary, &cluster.facts);
         let blockers = findings.iter().filter(|finding| finding.severity == Severity::Blocker).count();
         let partitions =
@@ -39,7 +39,13 @@ impl CheckSummary {
                 None => summarize_by_severity(&groups),
             }
         );
-        let lines = format_finding_groups(&groups);
+        let mut lines = format_finding_groups(&groups);
+        if !deferred.is_empty() {
+            lines.push(format!(
+                "not judged yet: {}. That depends on the controllers' file, which `zk2kraft init` writes; run `check` again then",
+                deferred.iter().copied().collect::<Vec<_>>().join(", ")
+            ));
+        }
         groups.retain(|group| group.code.severity() != Severity::Note);
         Self { lines, lines_without_notes: format_finding_groups(&groups), summary, blockers }
     }

@@ -66,7 +66,8 @@ async fn check(args: &CheckVerbArgs, shell: &Shell) -> VerbResult {
         .field("partitions", cluster.facts.image.as_ref().map(|image| image.topics().partition_count()))
         .field("blockers", verdict.blockers)
         .field("unasked_brokers", cluster.facts.brokers.query_failures.len())
-        .field("findings", &examined.findings);
+        .field("findings", &examined.findings)
+        .field("deferred", &examined.deferred);
     if let Some(output) = output {
         let rehearses = args.rehearse.unwrap_or(!examined.is_large()) && verdict.blockers == 0;
         let report = build_pre_migration_report(&args.checks, &args.night, &examined, rehearses, shell).await?;

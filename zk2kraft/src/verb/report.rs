@@ -135,7 +135,7 @@ pub(super) async fn build_pre_migration_report(
     rehearses: bool,
     shell: &Shell,
 ) -> Result<MigrationReport, Failure> {
-    let CheckResults { zookeeper, cluster, findings } = examined;
+    let CheckResults { zookeeper, cluster, findings, .. } = examined;
     let choices = OperatorChoices {
         file: checks.zookeeper.setup.as_ref().map(|it| it.file.clone()),
         migration_mode: checks.migration_mode(),
