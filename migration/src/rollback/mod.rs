@@ -24,10 +24,10 @@
 //!
 //! // What was found, what would be deleted, and which brokers should be restarted. Nothing is written.
 //! let plan = plan_rollback(&ports).await?;
-//! println!("{}: {:?}, {:?}", plan.stage.name(), plan.deleted, plan.partitions.named);
+//! println!("{}: {:?}, {:?}", plan.stage.name(), plan.deleted, plan.partitions.mismatch_examples);
 //!
 //! let done = roll_back(&ports, Some(&handle), RollbackOptions::default()).await?;
-//! println!("controller now: {:?}, not well: {:?}", done.elected, done.troubles());
+//! println!("controller now: {:?}, not well: {:?}", done.elected, done.describe_problems());
 //! # Ok(())
 //! # }
 //! ```

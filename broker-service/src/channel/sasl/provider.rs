@@ -196,7 +196,7 @@ mod tests {
             (200, "hunter2", "no access_token"),
             (302, "", "Refused"),
             (401, r#"{"error":"invalid_client","error_description":"hunter2"}"#, "invalid_client"),
-            (503, "[]", "Passing"),
+            (503, "[]", "Transient"),
         ] {
             let outcome = match parse_token_response(StatusCode::from_u16(status).unwrap(), body.as_bytes(), UNIX_EPOCH)
             {
