@@ -1,7 +1,7 @@
 //! Moves partitions to other brokers (KIP-455, `ReplicationControlManager.alterPartitionReassignments`).
 //!
 //! A partition has its old and its new replicas until all target replicas are in sync; the change of the ISR that
-//! completes this also removes the others ([`PartitionChangeBuilder`]). If all are in sync already, there is nothing to wait
+//! completes this also removes the others (`PartitionChangeBuilder`). If all are in sync already, there is nothing to wait
 //! for.
 
 use std::collections::BTreeMap;

@@ -125,7 +125,7 @@ pub(crate) fn create(
 /// # Errors
 /// As for [`create`]; DELEGATION_TOKEN_NOT_FOUND: no token has this secret. DELEGATION_TOKEN_EXPIRED.
 /// DELEGATION_TOKEN_OWNER_MISMATCH: the requester is neither the owner nor a renewer.
-pub fn renew(
+pub(crate) fn renew(
     image: &MetadataImage,
     settings: Option<&TokenSettings>,
     now: TimestampMs,
@@ -147,7 +147,7 @@ pub fn renew(
 ///
 /// # Errors
 /// As for [`renew`], but an expired token can still be removed at once.
-pub fn expire(
+pub(crate) fn expire(
     image: &MetadataImage,
     settings: Option<&TokenSettings>,
     now: TimestampMs,
