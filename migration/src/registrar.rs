@@ -1,6 +1,6 @@
 //! The registrar: writes the registrations of brokers into the log while this controller leads.
 //!
-//! What to write is decided by [`broker_registry::registrations`], from the image, the brokers in `/brokers/ids`, and
+//! What to write is decided by [`broker_registry::plan_registrations`], from the image, the brokers in `/brokers/ids`, and
 //! their requests. This module only writes it. A broker epoch is the offset of its record, so every append expects the
 //! log's end; if the end has moved, everything is decided again. Nothing is remembered: if the outcome of a
 //! registration is unknown, it is looked up in the image before anything else is written.

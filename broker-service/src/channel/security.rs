@@ -184,7 +184,7 @@ impl ChannelSecurity {
         };
         #[cfg(not(feature = "tls"))]
         if protocol.tls {
-            return Err(ChannelError::passing(lacks(
+            return Err(ChannelError::transient(lacks(
                 protocol,
                 &crate::not_compiled_in("TLS towards brokers").to_string(),
             )));

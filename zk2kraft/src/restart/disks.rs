@@ -39,7 +39,7 @@ impl BrokerDisks {
         Ok(Self::of(&dirs.iter().map(look).collect::<Result<Vec<_>, Error>>()?))
     }
 
-    /// Like [`Self::inspect`], for directories that were already read.
+    /// Summarizes directories that were already read.
     pub fn of(dirs: &[BrokerDir]) -> Self {
         let used = dirs.iter().find_map(|dir| Some((dir.path.clone(), dir.properties.as_ref()?.1.node_id)));
         let (used, broker) = used.unzip();
