@@ -3,22 +3,26 @@
 //!
 //! - [`Controller`] is a running one, started with [`ControllerOptions`]. [`inspect_cluster`] and [`DataDir`] come before
 //!   it, so that nothing is written before it is certain that the ZooKeeper belongs to a Kafka cluster;
-//! - [`control`] is how other processes talk to a running controller, and [`change`] has the changes that they can ask
+//! - `control` is how other processes talk to a running controller, and [`change`] has the changes that they can ask
 //!   for;
-//! - [`audit`] records which operator asked for which step;
+//! - `audit` records which operator asked for which step;
 //! - [`MonitoringServer`] answers Prometheus and health checks;
-//! - [`roll`] finds which broker may be restarted into KRaft mode;
+//! - `roll` finds which broker may be restarted into KRaft mode;
 //! - [`hand_over`] hands a cluster over to Apache Kafka's own controllers;
 //! - [`LogOnDisk`] reads the directory while no process holds it;
 //! - [`failure`] is how all of it reports what went wrong.
 //!
 //! It prints nothing, and knows no command line: where an operator has to ask for something, it names a [`failure::OperatorAction`].
+//!
+//! Modules without a link serve only the program and its tests, and are left out of this documentation.
 
+#[doc(hidden)]
 pub mod audit;
 pub mod change;
 mod changes;
 mod compare;
 mod configure;
+#[doc(hidden)]
 pub mod control;
 mod directory;
 mod end_conditions;
@@ -33,6 +37,7 @@ mod quorum;
 mod random_changes;
 mod replica_counter;
 mod report;
+#[doc(hidden)]
 pub mod roll;
 mod rollback;
 mod settings;
@@ -40,38 +45,46 @@ mod startup;
 mod takeover;
 mod zookeeper_store;
 
-pub use self::compare::{ComparisonDetail, ComparisonTarget, compare};
-pub use self::configure::{describe_controller, describe_controllers, read_client_security};
-pub use self::directory::at_rest::LogAtRest;
-pub use self::directory::data_dir::{DataDir, DirectoryHold, create_private_dir, describe_holder, not_running};
-pub use self::directory::on_disk::{LogOnDisk, PARTITION_DIR, is_torn_end};
-pub use self::directory::random_ids::{generate_bytes, generate_uuid};
+pub use self::compare::ComparisonDetail;
+pub use self::directory::data_dir::{DataDir, DirectoryHold};
+pub use self::directory::on_disk::LogOnDisk;
 pub use self::interceptor::PortInterceptor;
 pub use self::options::{BrokerServiceOptions, ControllerOptions};
 pub use self::process::{Controller, GoReport, HandOverOptions, HandOverReport, MonitoringServer, roll_back_on_disk};
-pub use self::quorum::{MemberReport, QuorumReport, SILENT_MS};
+pub use self::quorum::{MemberReport, QuorumReport};
 #[cfg(feature = "test-requests")]
 pub use self::random_changes::random_changes_min_version;
 pub use self::report::health::HealthReport;
 pub use self::report::measured_store::CopyTimes;
 pub use self::report::modes::BrokerModes;
-pub use self::report::refusal::{explain_stop, reasons_of};
 pub use self::report::served_brokers::ServedReport;
-pub use self::report::state_names::NOT_RUNNING;
 pub use self::report::tool_requests::IgnoredRequestReport;
 pub use self::report::{
     BrokerReport, ClaimReport, ControllerReport, CopyReport, DifferenceReport, FamilyReport, FinalizeChecks,
-    FinalizeReport, GateReport, HeldBackReport, StatusReport, SyncedReport, UnreadyReport, VerifyReport, counted,
-    peak_resident_bytes, peak_resident_bytes_of,
+    FinalizeReport, GateReport, HeldBackReport, StatusReport, SyncedReport, UnreadyReport, VerifyReport,
 };
-pub use self::rollback::next_migration::set_aside;
 pub use self::rollback::report::{RollbackReport, RollbackStep};
-pub use self::rollback::seal::{ROLLBACK_FILE, RollbackSeal};
-pub use self::rollback::{
-    RollbackOrder, ShutdownReason, check_nothing_to_roll_back, describe_rollback_seal, roll_back_for_others,
-};
-pub use self::startup::inspection::{ClusterSummary, inspect_cluster, inspect_cluster_if_reachable};
-pub use self::startup::secret::secret_of;
-pub use self::startup::start::{gather_start_facts, refuse_start};
+pub use self::rollback::{RollbackOrder, ShutdownReason};
+pub use self::startup::inspection::{ClusterSummary, inspect_cluster};
 pub use self::takeover::GoOrder;
-pub use self::zookeeper_store::{check_topic_config, zk_store};
+// What the program needs beyond that.
+#[doc(hidden)]
+pub use self::{
+    compare::{ComparisonTarget, compare},
+    configure::{describe_controller, describe_controllers, read_client_security},
+    directory::at_rest::LogAtRest,
+    directory::data_dir::{create_private_dir, describe_holder, not_running},
+    directory::on_disk::{PARTITION_DIR, is_torn_end},
+    directory::random_ids::{generate_bytes, generate_uuid},
+    quorum::SILENT_MS,
+    report::refusal::{explain_stop, reasons_of},
+    report::state_names::NOT_RUNNING,
+    report::{counted, peak_resident_bytes, peak_resident_bytes_of},
+    rollback::next_migration::set_aside,
+    rollback::seal::{ROLLBACK_FILE, RollbackSeal},
+    rollback::{check_nothing_to_roll_back, describe_rollback_seal, roll_back_for_others},
+    startup::inspection::inspect_cluster_if_reachable,
+    startup::secret::secret_of,
+    startup::start::{gather_start_facts, refuse_start},
+    zookeeper_store::{check_topic_config, zk_store},
+};

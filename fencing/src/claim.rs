@@ -373,11 +373,11 @@ pub fn decide_claim(
     let controller = controller_step(facts.controller, own)?;
     check_newest_leader(writer, own)?;
     let ours = check_governed_by_us(facts, controller_epoch, own, voters);
-    let is_resumed = facts.marker.as_ref().is_some_and(|marker| marker.sync == SyncState::Overruling);
+    let is_overruling_unfinished = facts.marker.as_ref().is_some_and(|marker| marker.sync == SyncState::Overruling);
     let overrules = match expected {
         ExpectedContent::Nothing => false,
-        ExpectedContent::Log(_) => ours.map(|()| is_resumed)?,
-        ExpectedContent::LogOverruling(_) => ours.is_err() || is_resumed,
+        ExpectedContent::Log(_) => ours.map(|()| is_overruling_unfinished)?,
+        ExpectedContent::LogOverruling(_) => ours.is_err() || is_overruling_unfinished,
     };
     let (next, position) = match (expected, &facts.marker) {
         (ExpectedContent::Nothing, None) => (ClaimFollowUp::Copy, Position::START),

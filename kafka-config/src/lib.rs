@@ -1,31 +1,37 @@
 //! What Kafka's configuration means. No other crate interprets it.
 //!
 //! - [`Properties`]: reads and writes Java's property files; [`load`] also follows references to config providers;
-//! - [`definitions`]: every setting of topics and brokers, with its type, default and allowed values, as printed by
+//! - `definitions`: every setting of topics and brokers, with its type, default and allowed values, as printed by
 //!   Kafka's own classes;
-//! - [`BrokerConfig`]: a broker's file; [`QuorumVoters`], [`SecurityProtocol`], [`jaas`]: the formats of single settings;
+//! - [`BrokerConfig`]: a broker's file; [`QuorumVoters`], [`SecurityProtocol`], `jaas`: the formats of single settings;
 //! - [`BrokerRelease`], [`ProtocolVersion`]: how old a broker is;
 //! - [`controller_config`]: the file from which a controller is started;
 //! - [`differences`]: whether a running broker was started with its file;
 //! - [`cluster_settings`]: the settings that controllers must share with the brokers;
 //! - [`kraft_mode`]: how a broker's settings change when it leaves ZooKeeper;
-//! - [`private_file`]: writes configurations so that only their owner can read them, because they may contain
+//! - `private_file`: writes configurations so that only their owner can read them, because they may contain
 //!   passwords.
 //!
 //! Settings for a single subject are read by the crate that needs them: `store_zk::client::config` reads those for
 //! ZooKeeper, `broker_service::settings` those for serving brokers and clients.
+//!
+//! Modules without a link serve only the program and its tests, and are left out of this documentation.
 
 pub mod address_limits;
 mod broker_config;
 mod broker_release;
 pub mod cluster_settings;
+#[doc(hidden)]
 pub mod container;
 pub mod controller_config;
+#[doc(hidden)]
 pub mod definitions;
 mod error;
+#[doc(hidden)]
 pub mod jaas;
 pub mod kraft_mode;
 mod passwords;
+#[doc(hidden)]
 pub mod private_file;
 mod properties;
 mod providers;

@@ -1,12 +1,12 @@
 //! A Kafka cluster's metadata in ZooKeeper, as a [`MetadataStore`](metadata_core::store::MetadataStore).
 //!
 //! - [`znode`]: every family of Kafka's znodes, read and written in Kafka's formats.
-//! - [`import`]: converts znodes to records. [`project`]: converts an image, or a change of it, to operations on
-//!   znodes. [`compare`]: decides which differences matter. All three are pure.
+//! - [`import`]: converts znodes to records. `project`: converts an image, or a change of it, to operations on
+//!   znodes. `compare`: decides which differences matter. All three are pure.
 //! - `chain`: the protocol for writing changes to ZooKeeper; whatever crashes, ZooKeeper holds a prefix of them.
 //! - [`client`]: the interface to ZooKeeper, one small trait; [`fake`]: a ZooKeeper in memory; `testkit` (feature):
 //!   real servers and faults.
-//! - [`backup`]: Kafka's part of a ZooKeeper as a file. [`access_lists`]: which clients may write there.
+//! - `backup`: Kafka's part of a ZooKeeper as a file. `access_lists`: which clients may write there.
 //! - `rollback`: the rollback, in one multi ([`ControllerRole`](metadata_core::rollback::ControllerRole)).
 //! - [`ZkStore`] combines them; [`ZkBrokerIds`] watches `/brokers/ids`.
 //!
@@ -31,16 +31,22 @@
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! Modules without a link serve only the program and its tests, and are left out of this documentation.
 
+#[doc(hidden)]
 pub mod access_lists;
+#[doc(hidden)]
 pub mod backup;
 mod broker_ids;
 mod chain;
 pub mod client;
+#[doc(hidden)]
 pub mod compare;
 mod error;
 pub mod fake;
 pub mod import;
+#[doc(hidden)]
 pub mod project;
 mod read;
 mod restore_detection;

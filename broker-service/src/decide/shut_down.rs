@@ -28,8 +28,8 @@ pub(crate) fn shut_down(
         ..BrokerRegistrationChangeRecord::default()
     };
     // A fenced broker leads no partitions.
-    let known = registered.in_controlled_shutdown || registered.fenced;
-    Ok(ControllerResult { records: if known { Vec::new() } else { vec![goes.into()] }, answer: () })
+    let needs_no_record = registered.in_controlled_shutdown || registered.fenced;
+    Ok(ControllerResult { records: if needs_no_record { Vec::new() } else { vec![goes.into()] }, answer: () })
 }
 
 /// The partitions that the broker leads.
