@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::ops::Range;
 
 use parking_lot::Mutex;
+use socket2::{Domain, Socket, Type};
 
 /// The first port to try. Linux takes ports for outgoing connections from 32768 on.
 const PORT_MIN: u16 = 12_000;
@@ -49,25 +50,25 @@ fn listen(port: u16) -> Option<(u16, TcpListener)> {
     Some((port, TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()?))
 }
 
-/// A loopback port that is free now, below the range that is used for outgoing connections, because a server that was
-/// killed must find its port free when it restarts.
+/// Binds without listening. A child that another thread starts meanwhile has a copy of the socket for a moment, and a copy that listens
+/// would keep the caller from binding the port.
+fn is_free(port: u16) -> bool {
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port)).into();
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None);
+    socket.and_then(|socket| socket.set_reuse_address(true).and_then(|()| socket.bind(&address))).is_ok()
+}
+
+/// A loopback port that is free now, and differs from those of recent calls. It is below the range that is used for outgoing
+/// connections, because a server that was killed must find its port free when it restarts.
 ///
 /// # Errors
 /// Too many ports are in use.
 pub fn free_port() -> io::Result<u16> {
-    take_port().map(|(port, _)| port)
-}
-
-/// Like [`free_port`], but the returned listener holds the port, so that no other process can take it.
-///
-/// # Errors
-/// As [`free_port`].
-pub fn take_port() -> io::Result<(u16, TcpListener)> {
     static RESERVATION: Mutex<PortReservation> = Mutex::new(PortReservation { locks: VecDeque::new(), unused: 0..0 });
     let mut reservation = RESERVATION.lock();
     for _ in 0..BLOCK_COUNT {
-        if let Some(taken) = reservation.unused.find_map(listen) {
-            return Ok(taken);
+        if let Some(port) = reservation.unused.find(|port| is_free(*port)) {
+            return Ok(port);
         }
         if reservation.reserve_block().is_none() {
             break;
@@ -78,7 +79,29 @@ pub fn take_port() -> io::Result<(u16, TcpListener)> {
 
 #[cfg(test)]
 mod tests {
+    use std::process::Command;
+    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::thread;
+
     use super::*;
+
+    #[test]
+    fn a_free_port_can_be_bound_while_other_threads_start_processes() {
+        let is_done = AtomicBool::new(false);
+        let taken = thread::scope(|scope| {
+            for _ in 0..4 {
+                scope.spawn(|| {
+                    while !is_done.load(Ordering::Relaxed) {
+                        Command::new("true").status().unwrap();
+                    }
+                });
+            }
+            let taken = (0..1_000).filter(|_| free_port().ok().and_then(listen).is_none()).count();
+            is_done.store(true, Ordering::Relaxed);
+            taken
+        });
+        assert_eq!(taken, 0);
+    }
 
     #[test]
     fn two_reservations_that_start_at_the_same_block_share_no_port() {

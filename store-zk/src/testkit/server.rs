@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 use std::{fs, io};
 
-use local_process::{ChildProcess, take_port};
+use local_process::{ChildProcess, free_port};
 use tempfile::TempDir;
 use thiserror::Error;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -164,9 +164,7 @@ async fn find_program(release: ZooKeeperRelease) -> Result<(), ServerError> {
 
 /// Four ports that are free now.
 fn free_ports() -> io::Result<ServerPorts> {
-    // All ports are held until the last one is found, so that they differ.
-    let [client, secure, peer, election] = [take_port()?, take_port()?, take_port()?, take_port()?];
-    Ok(ServerPorts { client: client.0, secure: secure.0, peer: peer.0, election: election.0 })
+    Ok(ServerPorts { client: free_port()?, secure: free_port()?, peer: free_port()?, election: free_port()? })
 }
 
 impl ZkServer {

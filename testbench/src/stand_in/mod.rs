@@ -44,7 +44,7 @@ use broker_service::network::TcpTransport;
 use controller::failure::Failure;
 use kafka_protocol::messages::{ApiKey, BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;
-use local_process::take_port;
+use local_process::free_port;
 use metadata_core::image::MetadataImage;
 use parking_lot::{Mutex, MutexGuard};
 use store_zk::client::ZkConnector;
@@ -139,8 +139,8 @@ impl StandIns {
         let world = Arc::<StandInWorld>::default();
         let broker = |id| {
             // Reserved, so that a restarted broker finds its port free.
-            let port = take_port().map_err(|error| Failure::failed("there is no free port").because(&error))?;
-            let address = BrokerAddress { host: StrBytes::from_static_str("127.0.0.1"), port: port.0.into() };
+            let port = free_port().map_err(|error| Failure::failed("there is no free port").because(&error))?;
+            let address = BrokerAddress { host: StrBytes::from_static_str("127.0.0.1"), port: port.into() };
             let metadata = MetadataCache::new(&cluster_id, LISTENER, known.clone());
             let memory = Mutex::new(BrokerMemory::new(id, metadata, &topics));
             Ok(Arc::new(StandInBroker { id, address, memory, read: AtomicI64::default(), world: Arc::clone(&world) }))
