@@ -210,9 +210,14 @@ impl SuiteReport {
 /// How many lines of a failed test's output are shown.
 const EXCERPT_LINES: usize = 60;
 
-/// The end of a long output, because the failure is printed last.
+/// The end of a long output, because the failure is printed last. Backtraces are left out, because they would displace its message.
 fn excerpt(output: &str) -> Vec<String> {
-    let lines: Vec<&str> = output.trim().lines().collect();
+    let mut is_in_backtrace = false;
+    let is_shown = |line: &&str| {
+        is_in_backtrace = *line == "stack backtrace:" || is_in_backtrace && line.starts_with("  ");
+        !is_in_backtrace
+    };
+    let lines: Vec<&str> = output.trim().lines().filter(is_shown).collect();
     let left_out = lines.len().saturating_sub(EXCERPT_LINES);
     let head = (left_out > 0).then(|| format!("({left_out} lines left out)"));
     head.into_iter().chain(lines.into_iter().skip(left_out).map(str::to_owned)).collect()
@@ -300,5 +305,11 @@ mod tests {
         let long: Vec<String> = (0..100).map(|i| i.to_string()).collect();
         let shown = excerpt(&long.join("\n"));
         assert_eq!((shown[0].as_str(), shown[1].as_str(), shown.len()), ("(40 lines left out)", "40", 61));
+    }
+
+    #[test]
+    fn a_backtrace_does_not_displace_the_message() {
+        let frames = "   0: poll\n             at a.rs:1\n".repeat(EXCERPT_LINES);
+        assert_eq!(excerpt(&format!("why\nstack backtrace:\n{frames}then\n  this")), ["why", "then", "  this"]);
     }
 }
