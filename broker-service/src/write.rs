@@ -14,7 +14,7 @@ use metadata_core::record::{MetadataRecord, VersionedRecord, ZkMigrationState};
 use metadata_core::store::TransactionPart;
 use migration::gate::{Gate, GateError, WriteClass};
 use migration::{LeaderAuthority, MigrationHandle, MigrationStatus};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 
 use crate::decide::{ControllerResult, versioned};
 use crate::error::{ApiError, KafkaError};
@@ -36,6 +36,9 @@ pub struct WriteLocks {
     settings: Arc<Mutex<()>>,
     /// Set while nothing may be written: from the start of a rollback or a hand-over, unless it certainly failed.
     pub closed: Arc<AtomicBool>,
+    /// True while the role may have to go back to brokers that don't work with this controller. They would not delete their replicas, which
+    /// would prevent that, so clients can't delete topics.
+    pub deletions_paused: watch::Sender<bool>,
     /// The number of unclean elections that were written: each may have lost messages.
     pub unclean_elections: Arc<AtomicU64>,
 }
@@ -149,6 +152,16 @@ impl MetadataWriter {
     /// be the controller in ZooKeeper.
     pub(crate) async fn check_leads(&self) -> Result<LeaderAndEpoch, KafkaError> {
         Ok(self.check_leadership().await?)
+    }
+
+    /// Waits for the end of [`WriteLocks::deletions_paused`].
+    ///
+    /// # Errors
+    /// NOT_CONTROLLER, which makes the client try again, if that takes longer than `limit`.
+    pub(crate) async fn wait_until_deletions_allowed(&self, limit: Duration) -> Result<(), KafkaError> {
+        let mut paused = self.locks.deletions_paused.subscribe();
+        let waited = tokio::time::timeout(limit, paused.wait_for(|is_paused| !is_paused)).await;
+        waited.map(drop).map_err(|_| KafkaError::NotController)
     }
 
     async fn check_leadership(&self) -> Result<LeaderAndEpoch, MetadataWriteError> {

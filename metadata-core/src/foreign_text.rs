@@ -14,6 +14,15 @@ pub const SECURITY_LOG: &str = "security";
 /// The most bytes of an [`excerpt`]: more than any valid topic name has.
 const EXCERPT_BYTES_MAX: usize = 300;
 
+/// The first `named_max` items of a list that has `count` in all: "a, b and 7 more".
+pub fn abbreviate_list(items: impl IntoIterator<Item: Display>, named_max: usize, count: usize) -> String {
+    let named: Vec<_> = items.into_iter().take(named_max).map(|it| it.to_string()).collect();
+    match count.saturating_sub(named.len()) {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    }
+}
+
 /// The beginning of a text whose length a client chooses, for a line of the log.
 pub fn excerpt(text: &str) -> &str {
     text.get(..text.floor_char_boundary(EXCERPT_BYTES_MAX)).unwrap_or_default()

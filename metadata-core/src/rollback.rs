@@ -266,6 +266,12 @@ pub trait RollbackKeeper: Send + Sync {
     /// The record can't be read.
     async fn read_progress(&self) -> Result<RollbackProgress>;
 
+    /// The brokers that were left out of the takeover, and have not worked with this controller since. The log may have no trace of them,
+    /// although their disks still have replicas. The default is none.
+    fn list_absent_brokers(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
+
     /// Stores a copy of what the plan removes, and the fact that a rollback has begun. From then on no controller may
     /// start on this log until the rollback is finished or [abandoned](Self::abandon), because one whose log is in
     /// state PRE_MIGRATION would claim again.

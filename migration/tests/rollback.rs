@@ -256,26 +256,25 @@ async fn no_broker_in_kraft_mode_is_left_behind() {
     }
 }
 
-/// The broker had the only replica of a deleted topic. The brokers 1 and 2 are in `/brokers/ids`.
+/// The broker had the only replica of a deleted topic. The brokers 1 and 2 are in `/brokers/ids`. A refusal is given by the numbers of
+/// brokers that it names, and of those that it calls silent.
 #[tokio::test(start_paused = true)]
-async fn without_a_controller_a_broker_that_may_have_missed_a_deletion_is_found_in_the_log() {
-    let despite =
-        |despite_brokers, despite_leftovers| RollbackOptions { despite_brokers, despite_leftovers, ..options() };
-    for (what, id, fenced, options, expected) in [
-        ("it has run all the time", 2, false, options(), Ok(0)),
-        ("it is down", 3, true, options(), Err(1)),
-        ("it has died since the controller stopped", 3, false, options(), Err(1)),
-        ("it has returned since the controller stopped", 2, true, options(), Err(1)),
-        ("the operator overrides that", 3, true, despite(true, false), Ok(1)),
-        ("the rollback is automatic", 3, true, despite(false, true), Ok(1)),
+async fn without_a_controller_no_broker_is_trusted_to_have_deleted_its_replica() {
+    let register = |fenced, is_migrating_zk_broker| {
+        Some(RegisterBrokerRecord { fenced, is_migrating_zk_broker, ..Default::default() })
+    };
+    for (what, id, registered, despite_brokers, expected) in [
+        ("it has run all the time", 2, register(false, true), false, Err((1, 1))),
+        ("it is down", 3, register(true, true), false, Err((1, 0))),
+        ("it has returned since the controller stopped", 2, register(true, true), false, Err((1, 0))),
+        ("it has left KRaft mode since the controller stopped", 2, register(false, false), false, Err((1, 1))),
+        ("it may just have died in KRaft mode", 3, register(false, false), false, Err((1, 1))),
+        ("no broker was ever registered", 3, None, false, Err((1, 0))),
+        ("the operator overrides that", 3, register(true, true), true, Ok(1)),
     ] {
         let (broker_id, topic_id) = (NodeId(id), TopicId(Uuid::from_u64_pair(1, 1)));
         let (replicas, isr) = (vec![broker_id], vec![broker_id]);
-        let copy = vec![
-            VersionedRecord::new(
-                RegisterBrokerRecord { broker_id, fenced, is_migrating_zk_broker: true, ..Default::default() },
-                2,
-            ),
+        let mut copy = vec![
             VersionedRecord::new(TopicRecord { name: "t".to_owned(), topic_id, ..Default::default() }, 0),
             VersionedRecord::new(
                 PartitionRecord { topic_id, replicas, isr, leader: broker_id, ..Default::default() },
@@ -283,6 +282,7 @@ async fn without_a_controller_a_broker_that_may_have_missed_a_deletion_is_found_
             ),
             VersionedRecord::new(ZkMigrationState::Migration.to_record(), 0),
         ];
+        copy.extend(registered.map(|it| VersionedRecord::new(RegisterBrokerRecord { broker_id, ..it }, 2)));
         let log = MemLog::new();
         let epoch = log.elect(NodeId(3000)).epoch;
         for records in [copy, vec![VersionedRecord::new(RemoveTopicRecord { topic_id, ..Default::default() }, 0)]] {
@@ -290,8 +290,10 @@ async fn without_a_controller_a_broker_that_may_have_missed_a_deletion_is_found_
             log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }).await.unwrap();
         }
         let ports = RollbackPorts { log: Arc::new(log), ..ports(&Script::new(&[Answer::Done], 0)) };
-        let found = roll_back(&ports, None, options).await.map(|done| done.leftover_replicas.len());
-        assert_eq!(found.map_err(|error| read_objections(&error).leftover_replicas.len()), expected, "{what}");
+        let result = roll_back(&ports, None, RollbackOptions { despite_brokers, ..options() }).await;
+        let count = |it: &RollbackObjections| (it.leftover_replicas.len(), it.silent_brokers.len());
+        let found = result.map(|done| done.leftover_replicas.len()).map_err(|error| count(&read_objections(&error)));
+        assert_eq!(found, expected, "{what}");
     }
 }
 

@@ -8,6 +8,7 @@ use migration::propagate::{HostedTopics, RequestReceiver};
 
 use super::connection::connect;
 use super::error::ChannelError;
+use super::link::BrokerLink;
 use super::probe::PROBE_TIMEOUT;
 use super::security::ChannelSecurity;
 
@@ -23,19 +24,28 @@ pub(super) async fn list_topics(
     read_topics(&link.ask(&DescribeLogDirsRequest::default().with_topics(None), VERSION, NodeId::NONE).await?)
 }
 
+/// Checks that the broker would answer [`list_topics`]. The response to this request has only its directories.
+pub(super) async fn check_describe_right(link: &mut BrokerLink, own: NodeId) -> Result<(), ChannelError> {
+    let request = DescribeLogDirsRequest::default().with_topics(Some(Vec::new()));
+    read_topics(&link.ask(&request, VERSION, own).await?).map(drop)
+}
+
 /// A directory that is offline has an error, and lists nothing. A broker that refuses lists no directory at all
 /// (`KafkaApis.handleDescribeLogDirsRequest`).
 fn read_topics(response: &DescribeLogDirsResponse) -> Result<HostedTopics, ChannelError> {
     if response.results.is_empty() {
         return Err(ChannelError::Transient(
-            "the controllers' user needs the right Describe on the cluster".to_owned(),
+            "the controllers' user lacks Describe on the cluster: with kafka-acls.sh, allow that, and remove any ACL that denies it".to_owned(),
         ));
     }
-    let topics = response.results.iter().flat_map(|directory| &directory.topics);
-    Ok(HostedTopics {
-        names: topics.filter(|it| !it.partitions.is_empty()).map(|it| it.name.to_string()).collect(),
-        has_offline_directory: response.results.iter().any(|directory| directory.error_code != 0),
-    })
+    let has_offline_directory = response.results.iter().any(|directory| directory.error_code != 0);
+    let mut hosted = HostedTopics { has_offline_directory, ..HostedTopics::default() };
+    for topic in response.results.iter().flat_map(|directory| &directory.topics).filter(|it| !it.partitions.is_empty())
+    {
+        let numbers = topic.partitions.iter().map(|it| it.partition_index);
+        hosted.partitions.entry(topic.name.to_string()).or_default().extend(numbers);
+    }
+    Ok(hosted)
 }
 
 #[cfg(test)]
@@ -49,18 +59,21 @@ mod tests {
 
     #[test]
     fn a_broker_that_lists_no_directory_has_refused() {
-        let topic = |name, count| {
-            let partitions = vec![DescribeLogDirsPartition::default(); count];
+        let topic = |name, numbers: &[i32]| {
+            let partitions =
+                numbers.iter().map(|it| DescribeLogDirsPartition::default().with_partition_index(*it)).collect();
             DescribeLogDirsTopic::default().with_name(topic_name(name)).with_partitions(partitions)
         };
         let read = |directories: Vec<Vec<DescribeLogDirsTopic>>| {
             let results = directories.into_iter().map(|it| DescribeLogDirsResult::default().with_topics(it));
-            read_topics(&DescribeLogDirsResponse::default().with_results(results.collect())).ok().map(|it| it.names)
+            read_topics(&DescribeLogDirsResponse::default().with_results(results.collect()))
+                .ok()
+                .map(|it| it.partitions)
         };
         assert_eq!(read(vec![]), None);
         assert_eq!(read(vec![vec![]]), Some([].into()));
-        let two = read(vec![vec![topic("a", 1), topic("elsewhere", 0)], vec![topic("b", 2)]]);
-        assert_eq!(two, Some(["a", "b"].map(str::to_owned).into()));
+        let two = read(vec![vec![topic("a", &[0]), topic("elsewhere", &[])], vec![topic("a", &[2])]]);
+        assert_eq!(two, Some([("a".to_owned(), [0, 2].into())].into()));
         for (code, is_offline) in [(0, false), (56, true)] {
             let results =
                 vec![DescribeLogDirsResult::default(), DescribeLogDirsResult::default().with_error_code(code)];

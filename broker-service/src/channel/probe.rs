@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use super::connection::{connect, send_empty_stop_replica};
 use super::describe::{SettingsDenied, read_settings};
 use super::error::{ChannelError, RetryBackoff};
+use super::hosted_topics::check_describe_right;
 use super::keys::AUTHORIZER;
 use super::link::BrokerLink;
 use super::release::check_release;
@@ -198,16 +199,20 @@ async fn check_broker(
     let in_migration_mode = receiver.mode != ControllerMode::ZooKeeper;
     let rules = rules.as_ref().ok_or_else(|| "this controller has no rules for the settings of brokers".to_owned())?;
     let settings = read_settings(link, own, receiver.id).await?;
-    let needs_right = settings.as_ref().is_ok_and(|it| it.get(AUTHORIZER).is_some() && !it.takes_producer_ids_itself());
+    let has_authorizer = settings.as_ref().is_ok_and(|it| it.get(AUTHORIZER).is_some());
+    let asks_for_producer_ids = settings.as_ref().is_ok_and(|it| !it.takes_producer_ids_itself());
     let reasons = rules.find_objections(receiver, settings);
     if !reasons.is_empty() {
         // It has accepted the controller, and may be restarted with other settings at any moment.
         return Err(ChannelError::Transient(reasons.join(", and ")));
     }
+    if has_authorizer {
+        check_describe_right(link, own).await?;
+    }
     if in_migration_mode {
         return Ok(());
     }
-    if needs_right {
+    if has_authorizer && asks_for_producer_ids {
         check_idempotent_write(link, own).await?;
     }
     match release.highest_metadata_version().zip(*metadata) {
@@ -228,7 +233,7 @@ async fn check_idempotent_write(link: &mut BrokerLink, own: NodeId) -> Result<()
         == ResponseError::ClusterAuthorizationFailed.code()
     {
         return Err(ChannelError::Transient(
-            "the controllers' user lacks IdempotentWrite on the cluster: allow that with kafka-acls.sh".to_owned(),
+            "the controllers' user lacks IdempotentWrite on the cluster: with kafka-acls.sh, allow that, and remove any ACL that denies it".to_owned(),
         ));
     }
     Ok(())
@@ -239,7 +244,8 @@ mod tests {
     use bytes::{Bytes, BytesMut};
     use kafka_protocol::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsResult};
     use kafka_protocol::messages::{
-        DescribeConfigsResponse, InitProducerIdResponse, RequestHeader, ResponseHeader, StopReplicaResponse,
+        DescribeConfigsResponse, DescribeLogDirsResponse, InitProducerIdResponse, RequestHeader, ResponseHeader,
+        StopReplicaResponse,
     };
     use kafka_protocol::protocol::{Decodable as _, Encodable as _};
     use metadata_core::image::ListenerEndpoint;
@@ -253,8 +259,13 @@ mod tests {
     use crate::channel::release::tests::api_versions_of;
     use crate::convert::text;
 
-    /// A broker that accepts StopReplica, refuses InitProducerId, and responds to DescribeConfigs like this.
     async fn broker(described: DescribeConfigsResult) -> RequestReceiver {
+        start_broker(described, true).await
+    }
+
+    /// A broker that accepts StopReplica, refuses InitProducerId, and responds to DescribeConfigs like this.
+    async fn start_broker(described: DescribeConfigsResult, lists_directories: bool) -> RequestReceiver {
+        const DESCRIBE_LOG_DIRS: i16 = 35;
         const STOP_REPLICA: i16 = 5;
         const API_VERSIONS: i16 = 18;
         const INIT_PRODUCER_ID: i16 = 22;
@@ -268,13 +279,19 @@ mod tests {
                 let header = RequestHeader::decode(&mut Bytes::from(bytes), 1).unwrap();
                 let (mut body, key) = (BytesMut::new(), header.request_api_key);
                 let answer = ResponseHeader::default().with_correlation_id(header.correlation_id);
-                answer.encode(&mut body, i16::from([STOP_REPLICA, INIT_PRODUCER_ID].contains(&key))).unwrap();
+                answer
+                    .encode(&mut body, i16::from([STOP_REPLICA, INIT_PRODUCER_ID, DESCRIBE_LOG_DIRS].contains(&key)))
+                    .unwrap();
                 if key == STOP_REPLICA {
                     StopReplicaResponse::default().encode(&mut body, header.request_api_version).unwrap();
                 } else if key == INIT_PRODUCER_ID {
                     let refusal = InitProducerIdResponse::default()
                         .with_error_code(ResponseError::ClusterAuthorizationFailed.code());
                     refusal.encode(&mut body, header.request_api_version).unwrap();
+                } else if key == DESCRIBE_LOG_DIRS {
+                    let directories = vec![Default::default(); usize::from(lists_directories)];
+                    let answer = DescribeLogDirsResponse::default().with_results(directories);
+                    answer.encode(&mut body, header.request_api_version).unwrap();
                 } else if key == API_VERSIONS {
                     api_versions_of(BrokerRelease::V3_7).encode(&mut body, 0).unwrap();
                 } else {
@@ -342,6 +359,7 @@ mod tests {
             .configs
             .push(DescribeConfigsResourceResult::default().with_name(text(AUTHORIZER)).with_value(Some(text("a.B"))));
         for (described, has_rules, why) in [
+            (guarded.clone(), true, Some("lacks Describe on")),
             (guarded, true, Some("IdempotentWrite")),
             (with("3.9-IV0"), true, None),
             (with("3.9-IV0"), false, Some("no rules")),
@@ -351,7 +369,8 @@ mod tests {
             let channel = TcpBrokerChannel::new(ChannelSecurity::default());
             let channel =
                 if has_rules { channel.with_settings_rules(Arc::new(OnlyVersion("3.9-IV0"))) } else { channel };
-            let results = channel.probe(&[broker(described).await], NodeId(3000)).await;
+            let broker = start_broker(described, why == Some("IdempotentWrite")).await;
+            let results = channel.probe(&[broker], NodeId(3000)).await;
             match (&results[&NodeId(1)], why) {
                 (ProbeResult::Passed, None) => {}
                 (ProbeResult::Failed(reason), Some(why)) if reason.contains(why) => {}

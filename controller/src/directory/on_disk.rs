@@ -5,11 +5,12 @@
 
 use std::fs;
 use std::io::{Read as _, Seek as _, SeekFrom};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use metadata_core::id::{KRaftLeaderEpoch, Offset, Position, TimestampMs};
 use metadata_core::image::{ImageLoader, MetadataDelta, MetadataImage};
 use metadata_core::leadership::LogExtent;
+use metadata_core::log::LogBatch;
 use metadata_core::record::{ControlRecord, VersionedRecord};
 use store_kraft::batch::RecordBatch;
 use store_kraft::log::{DumpItem, DumpedBatch, FileDamage, LogDump, RecordContent, SnapshotId};
@@ -32,6 +33,7 @@ pub struct LogOnDisk {
     pub damage: Option<FileDamage>,
     /// Each epoch with the offset of its first record (inclusive), as far as the log goes back.
     epochs: Vec<(KRaftLeaderEpoch, Offset)>,
+    partition_dir: PathBuf,
 }
 
 impl LogOnDisk {
@@ -91,7 +93,34 @@ impl LogOnDisk {
                     ));
             }
         };
-        Ok(Self { image, end, damage, epochs })
+        Ok(Self { image, end, damage, epochs, partition_dir: dir })
+    }
+
+    /// Whether the log still has its first batch.
+    pub(crate) fn begins_at_zero(&self) -> bool {
+        self.epochs.first().is_some_and(|(_, first)| *first == Offset::ZERO)
+    }
+
+    /// Reads the segments again, for their batches up to [`Self::end`].
+    pub(crate) async fn read_batches(&self) -> Result<Vec<LogBatch>, Failure> {
+        let (dir, end) = (self.partition_dir.clone(), self.end.end_offset);
+        run_blocking("the log was not read", move || {
+            let mut batches = Vec::new();
+            for item in LogDump::open(&dir)? {
+                match item? {
+                    DumpItem::Batch(batch) if batch.header.end_offset() <= end => batches.push(LogBatch {
+                        base_offset: batch.header.base_offset,
+                        end_offset: batch.header.end_offset(),
+                        epoch: batch.header.epoch,
+                        timestamp: batch.header.timestamp,
+                        records: decode_metadata(&batch)?.into(),
+                    }),
+                    _ => break,
+                }
+            }
+            Ok(batches)
+        })
+        .await
     }
 
     /// The log's epochs and its end.

@@ -129,7 +129,7 @@ async fn report_finished_rollback(
     let quorum = Arc::new(FixedQuorum::new(data_dir.quorum().identity(), voters()));
     let store = Arc::new(zk_store(options.connector, &options.settings, quorum, version, None));
     let ports = RollbackPorts {
-        log: Arc::new(LogAtRest(log)),
+        log: Arc::new(LogAtRest::from(log)),
         role: Arc::<ZkStore>::clone(&store),
         keeper: Arc::new(SealKeeper::new(&data_dir.path, voters())),
     };

@@ -26,6 +26,7 @@ use crate::report::{
 };
 use crate::settings::list_controller_differences;
 use crate::takeover::StoredOrder;
+use crate::takeover::TakeoverVerdict;
 
 impl Controller {
     /// The age of the first record that ZooKeeper lacks, in milliseconds: 0 if it lacks none, `None` if that is not
@@ -247,6 +248,12 @@ impl Controller {
         if self.log.quorum().leader == Some(self.data_dir.node_id) {
             let blocker = self.handle.deleted_topics().find_creation_blocker();
             warnings.extend(blocker.map(|blocker| format!("no topic can be created: {blocker}")));
+            if let Some(TakeoverVerdict::RollbackFailed { why, .. }) =
+                self.takeover.as_ref().and_then(|it| it.borrow().clone())
+            {
+                warnings
+                    .push(format!("the role can't go back to the brokers, which is tried again: {}", why.join("; ")));
+            }
         }
         warnings
     }

@@ -15,6 +15,7 @@ use async_trait::async_trait;
 use broker_service::write::WriteLocks;
 use metadata_core::brokers::AssignedReplicas as _;
 use metadata_core::error::{Error, ErrorKind, WriteOutcome};
+use metadata_core::id::NodeId;
 use metadata_core::metadata_version::MetadataVersion;
 use metadata_core::record::ZkMigrationState;
 use metadata_core::rollback::{ControllerRole as _, RollbackKeeper, RollbackPlan, RollbackProgress, RollbackStage};
@@ -35,6 +36,7 @@ use crate::quorum::wait_until_leading;
 use crate::rollback::late_topics::{has_brokers_without_migration_settings, repair_late_topics};
 use crate::rollback::report::{RollbackReport, RollbackTarget};
 use crate::rollback::seal::{RollbackSeal, SealKeeper};
+use crate::takeover::StoredOrder;
 use crate::takeover::proof::proof_topic_names;
 use crate::zookeeper_store::zk_store;
 
@@ -56,8 +58,6 @@ pub(crate) struct RollbackJob {
     handle: Option<MigrationHandle>,
     target: RollbackTarget,
     order: RollbackOrder,
-    /// See [`RollbackOptions::despite_leftovers`].
-    despite_leftovers: bool,
 }
 
 impl RollbackJob {
@@ -68,7 +68,7 @@ impl RollbackJob {
         place: RollbackTarget,
         order: RollbackOrder,
     ) -> Self {
-        Self { ports, store, handle: None, target: place, order, despite_leftovers: false }
+        Self { ports, store, handle: None, target: place, order }
     }
 
     pub(crate) fn new(
@@ -92,17 +92,12 @@ impl RollbackJob {
             Some(interceptor) => interceptor.rollback(ports),
             None => ports,
         };
-        Self { ports, store, handle, target: place, order, despite_leftovers: false }
+        Self { ports, store, handle, target: place, order }
     }
 
     fn options(&self) -> RollbackOptions {
         let RollbackOrder { election_max, despite_brokers, .. } = self.order;
-        RollbackOptions {
-            election_max,
-            despite_brokers,
-            despite_leftovers: self.despite_leftovers,
-            ..RollbackOptions::default()
-        }
+        RollbackOptions { election_max, despite_brokers, ..RollbackOptions::default() }
     }
 
     /// The plan, if dual-write must pause for it: only a controller can finish a batch that is half written.
@@ -123,7 +118,7 @@ impl RollbackJob {
             // Now, because the partition states that the controller writes would look newer than a restart.
             return check_rollback(&self.ports, None, &plan, self.options())
                 .await
-                .map(|()| None)
+                .map(|_| None)
                 .map_err(explain_rollback_error);
         }
         self.run().await.map(Some)
@@ -142,9 +137,8 @@ impl RollbackJob {
             let plan = plan_rollback(&self.ports).await.map_err(explain_rollback_error)?;
             let governance = self.ports.role.read_active_controller().await.map_err(explain_rollback_error)?;
             let report = RollbackReport::planned(self.target, state, &plan, &governance, &brokers);
-            let objections = find_objections(&self.ports, self.handle.as_ref(), &plan, RollbackOptions::default())
-                .await
-                .map_err(explain_rollback_error)?;
+            let objections =
+                find_objections(&self.ports, self.handle.as_ref(), &plan).await.map_err(explain_rollback_error)?;
             return Ok(report.with_objections(objections));
         }
         let done =
@@ -256,7 +250,6 @@ impl RollbackContext {
         let handle = acts.then(|| self.handle.clone());
         let place = self.connector.describe();
         let work = RollbackJob::new(log, store, handle, &self.data_dir, place, order, self.interceptor.as_ref());
-        let work = RollbackJob { despite_leftovers: is_automatic, ..work };
         let (over, status, log) = (self.outcome.clone(), self.handle.watch(), Arc::clone(&self.log));
         let this = self.clone();
         self.turns.closed.fetch_or(!order.dry_run, Ordering::SeqCst);
@@ -310,6 +303,10 @@ impl RollbackKeeper for QuorumKeeper {
             // Another leader has abandoned what this one began.
             _ => RollbackProgress::NotBegun,
         })
+    }
+
+    fn list_absent_brokers(&self) -> Vec<NodeId> {
+        StoredOrder::uncompared_brokers(&*self.log).into_iter().map(NodeId).collect()
     }
 
     async fn begin(&self, plan: &RollbackPlan) -> metadata_core::error::Result<()> {

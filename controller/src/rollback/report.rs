@@ -110,8 +110,8 @@ impl RollbackReport {
         let brokers: Vec<_> = self.leftover_replicas.keys().copied().collect();
         (!brokers.is_empty()).then(|| {
             format!(
-                "brokers {} may still have replicas of deleted topics. Before such a name is used again, stop each of them, and move \
-                 the directories of partitions that are not assigned to it out of its log.dirs",
+                "brokers {} may still have replicas of deleted topics. Before such a name is used again, look in the log.dirs of \
+                 each for partitions that are not assigned to it, and move their directories away while it is stopped",
                 list(&brokers)
             )
         })

@@ -124,7 +124,12 @@ impl TakeoverContext {
             let epoch = self.wait_for_leader_epoch().await;
             // Once the migration is finalized there is nothing to give back.
             let is_finalized = self.log.image().zk_migration_state() == ZkMigrationState::PostMigration;
-            let (epoch, order) = match epoch.zip(StoredOrder::of(&*self.log).filter(|_| !is_finalized)) {
+            let standing = StoredOrder::of(&*self.log).filter(|_| !is_finalized);
+            // Followers do this too, so that it holds from the moment at which one is elected.
+            let is_trial_proved = last.as_ref().is_some_and(|it: &OrderProgress| it.proved.is_some());
+            let is_unproved = standing.as_ref().is_some_and(|it| !it.proved) && !is_trial_proved;
+            self.rollback_context.turns.deletions_paused.send_replace(is_unproved);
+            let (epoch, order) = match epoch.zip(standing) {
                 Some((epoch, standing)) if !standing.proved => (epoch, standing.order),
                 done => {
                     if last.take().is_some()
@@ -281,8 +286,7 @@ impl TakeoverContext {
         let order = RollbackOrder { dry_run: false, election_max: ELECTED_WITHIN, despite_brokers: false };
         match self.rollback_context.run_automatic(order).await {
             Ok(report) => {
-                let troubles = report.describe_leftovers().into_iter().chain(report.troubles).collect();
-                let rolled_back = TakeoverRollback { controller: report.elected, troubles };
+                let rolled_back = TakeoverRollback { controller: report.elected, troubles: report.troubles };
                 self.verdict.send_replace(Some(TakeoverVerdict::RolledBack { lacks, rolled_back }));
                 true
             }

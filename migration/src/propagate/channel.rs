@@ -53,8 +53,8 @@ pub enum EnqueueOutcome {
 /// What a broker has on its disks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HostedTopics {
-    /// The topics with a replica in a log directory that works.
-    pub names: BTreeSet<String>,
+    /// The numbers of the partitions with a replica in a log directory that works, by topic.
+    pub partitions: BTreeMap<String, BTreeSet<i32>>,
     /// Whether some log directory has failed, so that its replicas are unknown.
     pub has_offline_directory: bool,
 }

@@ -94,6 +94,8 @@ struct DeletionState {
     strays: StrayReplicas,
     /// Whether `by_name` may lack deletions.
     has_gap: bool,
+    /// Every broker that has had a replica in some image of the migration. It may have kept that, even if it is unregistered by now.
+    hosts: BTreeSet<NodeId>,
 }
 
 /// The deletions of a migration, without those of the controllers' own topics.
@@ -102,10 +104,8 @@ pub(crate) struct DeletionSummary {
     pub(crate) names: BTreeSet<String>,
     /// Whether other topics may have been deleted too.
     pub(crate) has_gap: bool,
-    /// The brokers that had a replica of one of them when it was deleted.
+    /// The brokers that have had a replica of any topic, as far as that is known.
     pub(crate) hosts: BTreeSet<NodeId>,
-    /// The brokers in ZooKeeper mode that are not known to have answered all of them.
-    pub(crate) behind: BTreeSet<NodeId>,
 }
 
 #[derive(Debug)]
@@ -117,7 +117,7 @@ struct TopicDeletion {
     replicas: BTreeSet<NodeId>,
 }
 
-pub(super) fn is_migrating(image: &MetadataImage) -> bool {
+pub(crate) fn is_migrating(image: &MetadataImage) -> bool {
     image.zk_migration_state() == ZkMigrationState::Migration
 }
 
@@ -129,12 +129,20 @@ impl DeletionState {
     fn follow(&mut self, image: &MetadataImage, unsent_until: Option<Offset>) {
         let before = std::mem::replace(&mut self.last_image, image.clone());
         if !is_migrating(image) {
-            (self.strays, self.has_gap) = (StrayReplicas::default(), false);
+            (self.strays, self.has_gap, self.hosts) = (StrayReplicas::default(), false, BTreeSet::new());
+        } else {
+            self.hosts.extend(image.topics().tally().brokers());
         }
         if !is_migrating(image) || !is_migrating(&before) {
             self.by_name.clear();
             self.newest = None;
             return;
+        }
+        // A broker that has been down since the takeover is not registered, so `note_gap` has not seen it.
+        let is_new = |id: &NodeId| self.has_gap && before.cluster().broker(*id).is_none();
+        let in_zookeeper_mode = image.cluster().brokers().filter(|(_, it)| it.is_migrating_zk_broker).map(|(id, _)| id);
+        for id in in_zookeeper_mode.filter(is_new).collect::<Vec<_>>() {
+            self.strays.suspect(id, image.position().end_offset, true);
         }
         for item in before.topics().names().diff(image.topics().names()) {
             let DiffItem::Remove(id, name) = item else { continue };
@@ -175,14 +183,11 @@ impl DeletionState {
     }
 
     fn summarize(&self) -> DeletionSummary {
-        let deletions = || self.by_name.iter().filter(|(name, _)| !name.starts_with(PROOF_TOPIC_PREFIX));
-        let newest = deletions().map(|(_, it)| it.end_offset).max();
-        let suspects = self.last_image.cluster().brokers().map(|(id, _)| id).filter(|id| self.strays.is_suspect(*id));
+        let names = self.by_name.keys().filter(|name| !name.starts_with(PROOF_TOPIC_PREFIX));
         DeletionSummary {
-            names: deletions().map(|(name, _)| name.to_string()).collect(),
+            names: names.map(ToString::to_string).collect(),
             has_gap: self.has_gap,
-            hosts: deletions().flat_map(|(_, it)| it.replicas.iter().copied()).collect(),
-            behind: newest.into_iter().flat_map(|it| self.list_brokers_behind(it)).chain(suspects).collect(),
+            hosts: self.hosts.clone(),
         }
     }
 
@@ -442,17 +447,15 @@ mod tests {
     }
 
     #[test]
-    fn the_summary_names_the_topics_their_brokers_and_those_that_have_not_answered() {
+    fn the_summary_names_the_topics_and_their_brokers() {
         let ids = |ids: &[i32]| ids.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
         let (deleted, image) = before_deletion(&[2, 3]);
         assert!(deleted.summarize(&image).is_none(), "the deletion is not known yet");
         deleted.follow(&image, None);
-        deleted.confirm([(NodeId(1), Offset(20))]);
-        let DeletionSummary { names, has_gap, hosts, behind } = deleted.summarize(&image).unwrap();
-        assert_eq!((names, has_gap, hosts, behind), (list(&["t"]), false, ids(&[2, 3]), ids(&[3])));
+        let DeletionSummary { names, has_gap, hosts } = deleted.summarize(&image).unwrap();
+        assert_eq!((names, has_gap, hosts), (list(&["t"]), false, ids(&[2, 3])));
         deleted.note_gap(&image);
-        let summary = deleted.summarize(&image).unwrap();
-        assert_eq!((summary.has_gap, summary.behind), (true, ids(&[1, 3])));
+        assert!(deleted.summarize(&image).unwrap().has_gap);
     }
 
     fn list(names: &[&str]) -> BTreeSet<String> {
@@ -471,6 +474,19 @@ mod tests {
             ..Default::default()
         }
         .into()
+    }
+
+    #[test]
+    fn a_broker_that_first_registers_after_a_gap_is_asked_too() {
+        for has_gap in [false, true] {
+            let (deleted, image) = before_deletion(&[1, 2]);
+            if has_gap {
+                deleted.note_gap(&image);
+            }
+            deleted.follow(&image, None);
+            deleted.follow(&apply(&image, &[unfence(9)], 30), None);
+            assert_eq!(deleted.may_have_stray_replicas(NodeId(9)), has_gap);
+        }
     }
 
     #[test]

@@ -48,7 +48,7 @@ async fn is_own_step(log: &dyn MetadataLog, seen: &MetadataImage, image: &Metada
     seen.position().epoch == epoch && log.wait_for_leadership(None).await.is_ok_and(|it| it.active && it.epoch == epoch)
 }
 
-/// Follows each step of the log up to the last deletion before `image`.
+/// Follows each step of the log up to the last deletion of replicas before `image`.
 async fn replay_deletions(
     log: &dyn MetadataLog,
     image: &MetadataImage,
@@ -62,8 +62,7 @@ async fn replay_deletions(
             deleted_topics.note_gap(image);
         }
     }
-    let is_deletion =
-        |batch: &LogBatch| batch.records.iter().any(|it| matches!(it.record, MetadataRecord::RemoveTopic(_)));
+    let is_deletion = |batch: &LogBatch| batch.records.iter().any(|it| may_remove_replicas(&it.record));
     let mut last_deletion = None;
     visit_batches(log, first.position().end_offset, end, |batch| {
         last_deletion = Some(batch.end_offset).filter(|_| is_deletion(batch)).or(last_deletion);
@@ -79,6 +78,14 @@ async fn replay_deletions(
         Ok(())
     })
     .await
+}
+
+/// A replica that was moved away from an absent broker is as dangerous as any other, once its topic is deleted and created again.
+fn may_remove_replicas(record: &MetadataRecord) -> bool {
+    match record {
+        MetadataRecord::PartitionChange(change) => change.replicas.is_some(),
+        other => matches!(other, MetadataRecord::RemoveTopic(_)),
+    }
 }
 
 /// An image from before the last [`RECORDS_MAX`] records, or else about the oldest that the log still has.

@@ -51,8 +51,8 @@ mod request;
 mod stray_replicas;
 
 pub use channel::{BrokerChannel, EnqueueOutcome, HostedTopics, QueueProgress, RequestReceiver};
-pub(crate) use deleted_topics::DeletionSummary;
 pub use deleted_topics::{DeletedTopics, PROOF_TOPIC_PREFIX, TopicCreationError};
+pub(crate) use deleted_topics::{DeletionSummary, is_migrating};
 pub(crate) use departures::ReplicaDepartures;
 pub(crate) use history::follow_history;
 pub use inherited::InheritedProgress;

@@ -123,8 +123,11 @@ pub(crate) async fn find_stray_replicas(deleted_topics: &DeletedTopics, channel:
     loop {
         let due = deleted_topics.wait_for_suspects(listener, &[]).await;
         let asking = due.iter().map(async |(broker, until)| {
-            let topics =
-                channel.list_topics(broker).await.map(|it| it.names).map_err(|error| crate::failure::chain(&error));
+            let topics = channel
+                .list_topics(broker)
+                .await
+                .map(|it| it.partitions.into_keys().collect())
+                .map_err(|error| crate::failure::chain(&error));
             let has_answered = topics.is_ok();
             deleted_topics.note_topics((broker.id, *until), topics);
             has_answered

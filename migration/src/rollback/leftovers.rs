@@ -6,109 +6,94 @@
 //!
 //! | a broker | may have a replica of |
 //! | --- | --- |
-//! | lists its topics | the deleted ones among them |
+//! | lists its topics | the deleted ones among them, unless the log has given it all those partitions again |
 //! | lists them, but a log directory is offline | any deleted topic |
-//! | runs and can't be asked, but has answered every deletion | none |
-//! | runs in KRaft mode | none for now: it prevents a rollback anyway |
-//! | any other that is registered, has replicas, or had one of a deleted topic | any deleted topic |
+//! | is down, or can't be asked | any deleted topic |
 //!
-//! A topic is left out if the log has given that broker a replica under the same name again.
+//! That covers every broker that is registered, has had a replica during the migration, or was left out of the takeover.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use broker_registry::watched_czxid;
 use futures::future::join_all;
-use metadata_core::error::Result;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
-use metadata_core::record::ZkMigrationState;
-use metadata_core::rollback::BrokerRestart;
+use metadata_core::log::MetadataLog;
 use tokio::time::{Instant, sleep};
 
 use super::{PAUSE, RollbackPorts};
+use crate::failure::chain;
 use crate::propagate::{
-    BrokerChannel, DeletedTopics, DeletionSummary, HostedTopics, PROOF_TOPIC_PREFIX, ReplicaDepartures, follow_history,
-    in_zookeeper_mode, is_running,
+    DeletedTopics, DeletionSummary, HostedTopics, PROOF_TOPIC_PREFIX, ReplicaDepartures, follow_history,
+    in_zookeeper_mode, is_migrating, is_running,
 };
 use crate::runner::MigrationHandle;
 
-/// How long a running broker may take to delete a replica.
-const DELETED_WITHIN: Duration = Duration::from_secs(10);
+/// How long running brokers get to answer the last deletion. It is short, because a controller writes nothing during a rollback.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 
 /// For each broker that may still have replicas of deleted topics, the names of those topics; none if they are unknown.
 pub type LeftoverReplicas = BTreeMap<NodeId, BTreeSet<String>>;
 
-/// What is known of the brokers that run. One that has answered every deletion and can't be asked counts as listing nothing.
-type BrokerInventories = BTreeMap<NodeId, HostedTopics>;
+/// What each running broker in ZooKeeper mode has listed, or why it has not.
+type BrokerInventories = BTreeMap<NodeId, Result<HostedTopics, String>>;
 
-/// `restarts` are those of the plan, and matter only if the brokers can't be asked.
+/// Returns the replicas that may be left, and why the running brokers among their hosts have not listed their topics.
 pub(super) async fn find_leftovers(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,
-    restarts: &[BrokerRestart],
-) -> Result<LeftoverReplicas> {
-    let image = ports.log.image();
-    // If no broker is registered, this is a rehearsal on a copy of ZooKeeper.
-    if image.zk_migration_state() != ZkMigrationState::Migration || image.cluster().brokers().next().is_none() {
-        return Ok(LeftoverReplicas::new());
+) -> (LeftoverReplicas, BTreeMap<NodeId, String>) {
+    let log = &*ports.log;
+    if !is_migrating(&log.image()) {
+        return Default::default();
     }
-    if let Some((deleted, (channel, listener))) =
-        handle.and_then(|it| Some((it.deleted_topics(), it.channel.as_ref()?)))
-    {
-        let deadline = Instant::now() + DELETED_WITHIN;
-        loop {
-            let (image, is_last) = (ports.log.image(), Instant::now() >= deadline);
-            match deleted.summarize(&image) {
-                Some(deletions) => {
-                    let inventories = ask_brokers(&**channel, listener, &deletions, &image).await;
-                    let leftovers = list_leftovers(&deletions, &ports.log.image(), &inventories);
-                    if is_last || leftovers.keys().all(|id| !is_running(&image, *id)) {
-                        return Ok(leftovers);
-                    }
-                }
-                None if is_last => break,
-                None => {}
-            }
-            sleep(PAUSE).await;
-        }
-    }
-    read_leftovers(ports, restarts).await
-}
-
-async fn ask_brokers(
-    channel: &dyn BrokerChannel,
-    listener: &str,
-    deletions: &DeletionSummary,
-    image: &MetadataImage,
-) -> BrokerInventories {
-    if deletions.names.is_empty() && !deletions.has_gap {
-        return BrokerInventories::new();
-    }
-    let running = in_zookeeper_mode(image, listener).filter(|(broker, _)| is_running(image, broker.id));
-    let asking = running.map(async |(broker, _)| {
-        let hosted = channel.list_topics(&broker).await.inspect_err(|error| {
-            tracing::debug!(broker = %broker.id, %error, "a broker has not listed its topics");
-        });
-        let has_answered = !deletions.behind.contains(&broker.id);
-        Some((broker.id, hosted.ok().or_else(|| has_answered.then(HostedTopics::default))?))
-    });
-    join_all(asking).await.into_iter().flatten().collect()
-}
-
-/// Without a controller that serves the brokers, only the log can tell. It does not say who has answered. A broker has if it still runs as
-/// it did then, unless the controller stopped at the very moment of a deletion.
-async fn read_leftovers(ports: &RollbackPorts, restarts: &[BrokerRestart]) -> Result<LeftoverReplicas> {
-    let (deleted, image) = (DeletedTopics::default(), ports.log.image());
-    follow_history(&*ports.log, &image, &mut ReplicaDepartures::default(), &deleted).await;
-    let deletions =
-        deleted.summarize(&image).unwrap_or(DeletionSummary { has_gap: true, ..DeletionSummary::default() });
-    let was_served = |id: &NodeId| {
-        let served_run = image.cluster().broker(*id).and_then(|it| watched_czxid(it.incarnation_id));
-        is_running(&image, *id) && restarts.iter().all(|it| it.id != *id || Some(it.czxid) == served_run)
+    let serving = handle.filter(|it| it.channel.is_some());
+    let deletions = match serving {
+        Some(handle) => wait_for_answers(log, handle.deleted_topics()).await,
+        None => None,
     };
-    let served = ports.role.read_active_controller().await?.brokers.into_iter().filter(was_served);
-    Ok(list_leftovers(&deletions, &image, &served.map(|id| (id, HostedTopics::default())).collect()))
+    let mut deletions = match deletions {
+        Some(deletions) => deletions,
+        None => read_deletions(log).await,
+    };
+    if deletions.names.is_empty() && !deletions.has_gap {
+        return Default::default();
+    }
+    deletions.hosts.extend(ports.keeper.list_absent_brokers());
+    let inventories = ask_brokers(serving, &log.image()).await;
+    let leftovers = list_leftovers(&deletions, &log.image(), &inventories);
+    let silent = inventories.into_iter().filter_map(|(id, hosted)| Some((id, hosted.err()?)));
+    let silent = silent.filter(|(id, _)| leftovers.contains_key(id)).collect();
+    (leftovers, silent)
+}
+
+/// The deletions that the migration has followed; `None` if it stays behind the log.
+async fn wait_for_answers(log: &dyn MetadataLog, deleted: &DeletedTopics) -> Option<DeletionSummary> {
+    let (image, deadline) = (log.image(), Instant::now() + ANSWERED_WITHIN);
+    loop {
+        let deletions = deleted.summarize(&image);
+        let is_settled = |it: &DeletionSummary| it.names.is_empty() || !deleted.awaits_answers();
+        if deletions.as_ref().is_some_and(is_settled) || Instant::now() >= deadline {
+            return deletions;
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+async fn read_deletions(log: &dyn MetadataLog) -> DeletionSummary {
+    let (deleted, image) = (DeletedTopics::default(), log.image());
+    follow_history(log, &image, &mut ReplicaDepartures::default(), &deleted).await;
+    deleted.summarize(&image).unwrap_or(DeletionSummary { has_gap: true, ..DeletionSummary::default() })
+}
+
+async fn ask_brokers(handle: Option<&MigrationHandle>, image: &MetadataImage) -> BrokerInventories {
+    let Some((channel, listener)) = handle.and_then(|it| it.channel.as_ref()) else {
+        let running = image.cluster().brokers().filter(|(id, _)| is_running(image, *id));
+        return running.map(|(id, _)| (id, Err("no controller that serves brokers is running".to_owned()))).collect();
+    };
+    let running = in_zookeeper_mode(image, listener).filter(|(broker, _)| is_running(image, broker.id));
+    let asking = running.map(async |(it, _)| (it.id, channel.list_topics(&it).await.map_err(|error| chain(&error))));
+    join_all(asking).await.into_iter().collect()
 }
 
 fn list_leftovers(
@@ -117,22 +102,27 @@ fn list_leftovers(
     inventories: &BrokerInventories,
 ) -> LeftoverReplicas {
     let (cluster, topics) = (image.cluster(), image.topics());
-    let known =
-        cluster.brokers().map(|(id, _)| id).chain(topics.tally().brokers()).chain(deletions.hosts.iter().copied());
-    let runs_in_kraft_mode = |id| cluster.broker(id).is_some_and(|it| !it.is_migrating_zk_broker && !it.fenced);
-    let leftovers = known.filter(|id| !runs_in_kraft_mode(*id)).filter_map(|broker| {
-        let is_assigned = |name: &String| {
-            topics.id(name).is_some_and(|id| topics.partitions(id).any(|(_, it)| it.replicas.contains(&broker)))
+    let mut known = deletions.hosts.clone();
+    known.extend(cluster.brokers().map(|(id, _)| id).chain(topics.tally().brokers()));
+    let leftovers = known.into_iter().filter_map(|broker| {
+        let are_assigned = |name: &str, numbers: &BTreeSet<i32>| {
+            let partitions = topics.id(name).into_iter().flat_map(|id| topics.partitions(id));
+            let assigned =
+                partitions.filter(|(number, it)| numbers.contains(&number.0) && it.replicas.contains(&broker));
+            assigned.count() == numbers.len()
         };
         let was_deleted = |name: &String| {
             deletions.names.contains(name) || deletions.has_gap && !name.starts_with(PROOF_TOPIC_PREFIX)
         };
-        let candidates = match inventories.get(&broker) {
-            Some(HostedTopics { names, has_offline_directory: false }) => names,
+        let names: BTreeSet<_> = match inventories.get(&broker) {
+            Some(Ok(HostedTopics { partitions, has_offline_directory: false })) => {
+                let left =
+                    partitions.iter().filter(|(name, numbers)| was_deleted(name) && !are_assigned(name, numbers));
+                left.map(|(name, _)| name.clone()).collect()
+            }
             _ if deletions.has_gap => return Some((broker, BTreeSet::new())),
-            _ => &deletions.names,
+            _ => deletions.names.clone(),
         };
-        let names: BTreeSet<_> = candidates.iter().filter(|it| was_deleted(it) && !is_assigned(it)).cloned().collect();
         (!names.is_empty()).then_some((broker, names))
     });
     leftovers.collect()
@@ -171,21 +161,25 @@ mod tests {
     #[test]
     fn a_broker_is_named_unless_it_has_shown_that_it_has_no_such_replica() {
         let (running, down) = (Some((true, false)), Some((true, true)));
-        let listed =
-            |names: &[&str], has_offline_directory| Some(HostedTopics { names: to_set(names), has_offline_directory });
-        let (all, unknown) = (Some(&["a", "b"][..]), Some(&[][..]));
+        let listed = |names: &[&str], has_offline_directory| {
+            let partitions = names.iter().map(|it| ((*it).to_owned(), [0].into())).collect();
+            Some(Ok(HostedTopics { partitions, has_offline_directory }))
+        };
+        let (all, unknown) = (Some(&["a", "again", "b"][..]), Some(&[][..]));
+        let partitions = [("again".to_owned(), [0, 1].into())].into();
+        let one_more = Some(Ok(HostedTopics { partitions, has_offline_directory: false }));
         let older = ["orphan", "again", "__zk2kraft_proof_1"];
         for (what, registration, hosted, has_gap, expected) in [
             ("it has deleted them", running, listed(&["again"], false), false, None),
             ("it has kept one", running, listed(&["a", "again"], false), false, Some(&["a"][..])),
+            ("it has kept a partition that the new topic lacks", running, one_more, false, Some(&["again"])),
             ("a directory from before the migration", running, listed(&older, false), false, None),
             ("the same, but it may be from since", running, listed(&older, false), true, Some(&["orphan"])),
             ("a disk has failed", running, listed(&[], true), false, all),
-            ("it has not answered", running, None, false, all),
+            ("it has not answered", running, Some(Err("timeout".to_owned())), false, all),
             ("it is down", down, None, false, all),
             ("it is down, and there is a gap", down, None, true, unknown),
             ("it has been down since the takeover", None, None, false, all),
-            ("it runs in KRaft mode", Some((false, false)), None, true, None),
             ("it has died in KRaft mode", Some((false, true)), None, false, all),
         ] {
             let deletions = DeletionSummary { names: to_set(&["a", "b", "again"]), has_gap, ..Default::default() };
@@ -198,7 +192,7 @@ mod tests {
     #[test]
     fn a_broker_is_named_that_is_known_only_from_the_deleted_topic() {
         let deletions = DeletionSummary { names: to_set(&["a"]), hosts: [NodeId(7)].into(), ..Default::default() };
-        let inventories = [(NodeId(1), HostedTopics::default())].into();
+        let inventories = [(NodeId(1), Ok(HostedTopics::default()))].into();
         let found = list_leftovers(&deletions, &build_image(Some((true, false))), &inventories);
         assert_eq!(found, [(NodeId(7), to_set(&["a"]))].into());
     }

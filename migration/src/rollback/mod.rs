@@ -49,7 +49,6 @@ use metadata_core::rollback::{ControllerRole, OwnLogState, RollbackKeeper, Rollb
 use tokio::time::{Instant, sleep, timeout};
 
 pub use self::leftovers::LeftoverReplicas;
-use self::leftovers::find_leftovers;
 pub use self::objections::{RollbackObjections, find_objections};
 use crate::driver::{DriverState, LogFinding};
 use crate::runner::{DualWritePause, MigrationHandle};
@@ -80,20 +79,12 @@ pub struct RollbackOptions {
     pub election_max: Duration,
     /// Overrides all [`RollbackObjections`].
     pub despite_brokers: bool,
-    /// Overrides only [`RollbackObjections::leftover_replicas`], for a rollback that no operator has ordered: brokers that don't work
-    /// with this controller would never delete those replicas, and need their own controller back.
-    pub despite_leftovers: bool,
 }
 
 impl Default for RollbackOptions {
     /// A minute for the pause, half a minute for the election, and no broker left behind.
     fn default() -> Self {
-        Self {
-            drain_max: Duration::from_secs(60),
-            election_max: Duration::from_secs(30),
-            despite_brokers: false,
-            despite_leftovers: false,
-        }
+        Self { drain_max: Duration::from_secs(60), election_max: Duration::from_secs(30), despite_brokers: false }
     }
 }
 
@@ -155,7 +146,7 @@ pub async fn plan_rollback(ports: &RollbackPorts) -> Result<RollbackPlan> {
     plan_with_retries(ports, &ports.log.image(), None).await
 }
 
-/// Checks that a plan would harm no broker, and writes nothing.
+/// Checks that a plan would harm no broker, and writes nothing. Returns the objections that `options` override.
 ///
 /// # Errors
 /// `Unsupported`, with [`RollbackObjections`] as its source. Those of [`find_objections`].
@@ -164,13 +155,10 @@ pub async fn check_rollback(
     handle: Option<&MigrationHandle>,
     plan: &RollbackPlan,
     options: RollbackOptions,
-) -> Result<()> {
-    if options.despite_brokers {
-        return Ok(());
-    }
-    let objections = find_objections(ports, handle, plan, options).await?;
-    if objections == RollbackObjections::default() {
-        return Ok(());
+) -> Result<RollbackObjections> {
+    let objections = find_objections(ports, handle, plan).await?;
+    if options.despite_brokers || objections == RollbackObjections::default() {
+        return Ok(objections);
     }
     Err(Error::not_applied(ErrorKind::Unsupported, "a rollback could cost messages now").with_source(objections))
 }
@@ -206,11 +194,8 @@ pub async fn roll_back(
             ),
         ));
     }
-    let leftover_replicas = match options.despite_brokers || options.despite_leftovers {
-        true => find_leftovers(ports, handle, &[]).await?,
-        false => LeftoverReplicas::new(),
-    };
-    let CompletedRollback { plan, wrote, since, held } = return_role(ports, handle, options, &image).await?;
+    let (CheckedPlan { plan, held, leftover_replicas }, wrote) = return_role(ports, handle, options, &image).await?;
+    let since = Instant::now();
     ports.keeper.seal(&plan).await?;
     if let Some(handle) = handle {
         stop(handle).await;
@@ -250,56 +235,57 @@ async fn plan_once(ports: &RollbackPorts, image: &MetadataImage, drained: Option
     ports.role.plan_rollback(&own, image).await
 }
 
-/// The role was given back.
-struct CompletedRollback {
+/// A plan that can be carried out now.
+struct CheckedPlan {
     plan: RollbackPlan,
-    wrote: bool,
-    /// Since when no controller of ours has held the role, as far as this call knows.
-    since: Instant,
-    /// Keeps dual-write paused until the migration is stopped.
+    /// Keeps the plan valid, by pausing dual-write until the migration is stopped.
     held: Option<DualWritePause>,
+    /// What the operator has chosen to leave behind.
+    leftover_replicas: LeftoverReplicas,
 }
 
-/// Pauses dual-write, plans and writes, until the role is given back.
+/// Pauses dual-write, plans and writes, until the role is given back. Also returns whether this call wrote to ZooKeeper.
 async fn return_role(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,
     options: RollbackOptions,
     image: &MetadataImage,
-) -> Result<CompletedRollback> {
+) -> Result<(CheckedPlan, bool)> {
     let mut last: Option<(RollbackPlan, Error)> = None;
+    // Only the first attempt finds them, because the others see a rollback that has begun.
+    let mut leftover_replicas = LeftoverReplicas::new();
     for attempt in 0..ATTEMPTS_MAX {
         if attempt > 0 {
             sleep(PAUSE).await;
         }
-        let (held, planned) = match drain_and_plan(ports, handle, options, image).await {
-            Ok(planned) => planned,
-            // The outcome of the write is still unknown, and there is no answer yet.
-            Err(error) if last.is_some() && error.kind() == ErrorKind::Unavailable => continue,
-            Err(error) => {
-                // A previous attempt began the rollback, and certainly wrote nothing.
-                if attempt > 0 && last.is_none() {
-                    ports.keeper.abandon().await?;
+        let CheckedPlan { plan, held, leftover_replicas: found } =
+            match drain_and_plan(ports, handle, options, image).await {
+                Ok(planned) => planned,
+                // The outcome of the write is still unknown, and there is no answer yet.
+                Err(error) if last.is_some() && error.kind() == ErrorKind::Unavailable => continue,
+                Err(error) => {
+                    // A previous attempt began the rollback, and certainly wrote nothing.
+                    if attempt > 0 && last.is_none() {
+                        ports.keeper.abandon().await?;
+                    }
+                    return Err(error);
                 }
-                return Err(error);
-            }
-        };
-        if !planned.has_writes() {
+            };
+        leftover_replicas.extend(found);
+        if !plan.has_writes() {
             // A write without an answer was applied, or everything was done before.
-            return Ok(match last {
-                Some((tried, _)) => CompletedRollback { plan: tried, wrote: true, since: Instant::now(), held },
-                None => CompletedRollback { plan: planned, wrote: false, since: Instant::now(), held },
-            });
+            let (plan, wrote) = last.map_or((plan, false), |(tried, _)| (tried, true));
+            return Ok((CheckedPlan { plan, held, leftover_replicas }, wrote));
         }
-        ports.keeper.begin(&planned).await?;
-        let error = match ports.role.roll_back(&planned).await {
-            Ok(()) => return Ok(CompletedRollback { plan: planned, wrote: true, since: Instant::now(), held }),
+        ports.keeper.begin(&plan).await?;
+        let error = match ports.role.roll_back(&plan).await {
+            Ok(()) => return Ok((CheckedPlan { plan, held, leftover_replicas }, true)),
             Err(error) => error,
         };
         drop(held);
         let may_have_happened = error.outcome() == WriteOutcome::Unknown || last.is_some();
         if may_have_happened {
-            last = Some((planned, error));
+            last = Some((plan, error));
         } else if error.kind() != ErrorKind::Conflict {
             ports.keeper.abandon().await?;
             return Err(error);
@@ -320,23 +306,24 @@ async fn return_role(
     })
 }
 
-/// A plan that can be carried out now, and the guard that keeps it valid. If ZooKeeper holds what was copied,
-/// dual-write must pause first.
+/// If ZooKeeper holds what was copied, dual-write must pause first. The brokers are checked before that, so that a refusal pauses nothing,
+/// and again afterwards, because a topic may have been deleted in between.
 async fn drain_and_plan(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,
     options: RollbackOptions,
     image: &MetadataImage,
-) -> Result<(Option<DualWritePause>, RollbackPlan)> {
-    let found = plan_with_retries(ports, image, None).await?;
-    check_rollback(ports, handle, &found, options).await?;
-    let Some(handle) = handle.filter(|_| found.must_drain(image.zk_migration_state())) else {
-        return Ok((None, found));
+) -> Result<CheckedPlan> {
+    let check = async |plan, held| {
+        let overridden = check_rollback(ports, handle, &plan, options).await?;
+        Ok(CheckedPlan { plan, held, leftover_replicas: overridden.leftover_replicas })
+    };
+    let found: CheckedPlan = check(plan_with_retries(ports, image, None).await?, None).await?;
+    let Some(handle) = handle.filter(|_| found.plan.must_drain(image.zk_migration_state())) else {
+        return Ok(found);
     };
     let held = pause_dual_write(ports, handle, options.drain_max).await?;
-    let planned = plan_with_retries(ports, &held.image, Some(held.image.position())).await?;
-    check_rollback(ports, Some(handle), &planned, options).await?;
-    Ok((Some(held), planned))
+    check(plan_with_retries(ports, &held.image, Some(held.image.position())).await?, Some(held)).await
 }
 
 /// Pauses dual-write, retrying within the limit until it is reached.

@@ -1,16 +1,18 @@
 //! The brokers that stand in the way of a rollback, because the controller that is elected afterwards does not know what we know.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use broker_registry::{BrokerSessions, RunState};
 use metadata_core::brokers::BrokerIncarnation;
 use metadata_core::error::Result;
+use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::NodeId;
 use metadata_core::image::{BrokerRegistration, MetadataImage};
 use metadata_core::rollback::{BrokerRestart, RollbackPlan, RollbackProgress};
 
+use super::RollbackPorts;
 use super::leftovers::{LeftoverReplicas, find_leftovers};
-use super::{RollbackOptions, RollbackPorts};
 use crate::runner::MigrationHandle;
 
 /// How many topics a reason names for one broker.
@@ -29,6 +31,8 @@ pub struct RollbackObjections {
     pub unseen_restarts: Vec<NodeId>,
     /// Replicas of deleted topics. The next controller would never delete them, and would give their names to new topics.
     pub leftover_replicas: LeftoverReplicas,
+    /// Those of `leftover_replicas` that were running when last seen, but have not listed their topics, each with the reason.
+    pub silent_brokers: BTreeMap<NodeId, String>,
 }
 
 impl RollbackObjections {
@@ -48,10 +52,9 @@ impl RollbackObjections {
                  wait until they run; if their processes have certainly ended, roll back despite the brokers"
             )
         });
-        let keepers = self.leftover_replicas.iter().map(|(id, topics)| match join(topics.iter().take(NAMED_MAX)) {
-            Some(named) if topics.len() > NAMED_MAX => format!("{id} ({named}, and others)"),
-            Some(named) => format!("{id} ({named})"),
-            None => id.to_string(),
+        let keepers = self.leftover_replicas.iter().map(|(id, topics)| match topics.len() {
+            0 => id.to_string(),
+            count => format!("{id} ({})", abbreviate_list(topics, NAMED_MAX, count)),
         });
         let leftovers = join(keepers).map(|keepers| {
             format!(
@@ -61,7 +64,14 @@ impl RollbackObjections {
                  are not assigned to it out of its log.dirs"
             )
         });
-        [restarted, in_kraft_mode, leftovers].into_iter().flatten().collect()
+        let silent = join(self.silent_brokers.keys()).zip(self.silent_brokers.values().next()).map(|(ids, reason)| {
+            format!(
+                "these of them are named only because they have not listed their replicas: {ids} ({reason}). If that can't be \
+                 mended, ask them with kafka-log-dirs.sh. One that reports no error, and only partitions that are assigned to it, \
+                 need not be stopped"
+            )
+        });
+        [restarted, in_kraft_mode, leftovers, silent].into_iter().flatten().collect()
     }
 }
 
@@ -78,8 +88,8 @@ fn join(items: impl IntoIterator<Item: fmt::Display>) -> Option<String> {
     (!items.is_empty()).then(|| items.join(", "))
 }
 
-/// Finds what stands in the way of `plan`, and writes nothing. `handle` belongs to the migration over the same log, if one runs. It may
-/// take ten seconds, if a running broker has yet to delete a replica.
+/// Finds what stands in the way of `plan`, and writes nothing. `handle` belongs to the migration over the same log, if one runs. If a topic
+/// was deleted, it waits up to five seconds for the brokers to answer that, and then asks each for its topics.
 ///
 /// # Errors
 /// Those of [`read_active_controller`](metadata_core::rollback::ControllerRole::read_active_controller) and
@@ -88,32 +98,27 @@ pub async fn find_objections(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,
     plan: &RollbackPlan,
-    options: RollbackOptions,
 ) -> Result<RollbackObjections> {
     // A rollback that is already finished is only reported again.
     if !plan.has_writes() {
         return Ok(RollbackObjections::default());
     }
-    let list_restarts = |is_unseen: &dyn Fn(&BrokerRestart) -> bool| {
-        plan.restarts.iter().filter(|it| it.shares_older_isr || is_unseen(it)).map(|it| it.id).collect()
-    };
     // An interrupted rollback has checked the log already, and nothing has been written since.
     if ports.keeper.read_progress().await? == RollbackProgress::Begun {
-        return Ok(RollbackObjections { unseen_restarts: list_restarts(&|_| false), ..RollbackObjections::default() });
+        let unseen_restarts = plan.restarts.iter().filter(|it| it.shares_older_isr).map(|it| it.id).collect();
+        return Ok(RollbackObjections { unseen_restarts, ..RollbackObjections::default() });
     }
-    let leftover_replicas = match options.despite_leftovers {
-        true => LeftoverReplicas::new(),
-        false => find_leftovers(ports, handle, &plan.restarts).await?,
-    };
+    let (leftover_replicas, silent_brokers) = find_leftovers(ports, handle).await;
     let image = ports.log.image();
     let sessions = handle.map(MigrationHandle::broker_sessions).unwrap_or_default();
-    let unseen_restarts = list_restarts(&|restart| is_unseen_by_log(restart, &image, &sessions));
+    let is_unseen = |it: &&BrokerRestart| it.shares_older_isr || is_unseen_by_log(it, &image, &sessions);
+    let unseen_restarts = plan.restarts.iter().filter(is_unseen).map(|it| it.id).collect();
     let mut in_kraft_mode = list_brokers_in_kraft_mode(&image);
     if !in_kraft_mode.is_empty() {
         let in_zookeeper = ports.role.read_active_controller().await?.brokers;
         in_kraft_mode.retain(|id| !in_zookeeper.contains(id));
     }
-    Ok(RollbackObjections { in_kraft_mode, unseen_restarts, leftover_replicas })
+    Ok(RollbackObjections { in_kraft_mode, unseen_restarts, leftover_replicas, silent_brokers })
 }
 
 fn list_brokers_in_kraft_mode(image: &MetadataImage) -> Vec<NodeId> {

@@ -24,6 +24,13 @@ async fn roll_back(cluster: &Cluster, more: &[&str]) -> Ended {
     cluster.ask("rollback", &flags).await
 }
 
+/// For a cluster in which topics were deleted: it has no brokers that could say that their replicas are gone.
+async fn roll_back_despite_deletions(cluster: &Cluster) -> Ended {
+    let refused = roll_back(cluster, &[]).await;
+    assert!(refused.code == Some(3) && refused.stdout.contains("replicas of deleted topics"), "{refused:#?}");
+    roll_back(cluster, &["--despite-brokers"]).await
+}
+
 fn assert_done(ended: &Ended, stage: &str, wrote: bool) {
     assert_eq!(ended.code, Some(0), "{ended:#?}");
     let found = ["stage", "rolled_back", "wrote", "dry_run"].map(|field| &ended.object[field]);
@@ -111,7 +118,7 @@ async fn a_running_controller_goes_back_from_dual_write_and_ends() {
     assert!(planned.object["steps"].as_array().unwrap().len() >= 4, "{planned:#?}");
     assert!(!cluster.file("data").join(ROLLBACK_FILE).exists(), "a plan closes nothing");
 
-    let ended = roll_back(&cluster, &[]).await;
+    let ended = roll_back_despite_deletions(&cluster).await;
     assert_done(&ended, "MIGRATING", true);
     let removed = ["/migration", "/controller/zk2kraft", "/controller"].map(Value::from).to_vec();
     assert_eq!(ended.object["removed"], Value::from(removed), "{ended:#?}");
@@ -141,7 +148,7 @@ async fn a_stopped_and_a_killed_controller_are_rolled_back_without_them() {
         } else {
             drop(running.stop().await)
         }
-        assert_done(&roll_back(&cluster, &[]).await, "MIGRATING", true);
+        assert_done(&roll_back_despite_deletions(&cluster).await, "MIGRATING", true);
         ends_well(&cluster).await;
     }
 }

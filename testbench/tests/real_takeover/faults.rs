@@ -6,12 +6,13 @@ use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use futures::{FutureExt as _, StreamExt as _, stream};
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey::{
     self, AllocateProducerIds, AlterPartition, ApiVersions, DescribeConfigs, InitProducerId, LeaderAndIsr, Metadata,
     StopReplica, UpdateMetadata,
 };
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
-use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
+use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 use serde_json::json;
@@ -142,6 +143,27 @@ async fn a_broker_that_does_not_do_its_part_is_named_with_it_and_the_takeover_is
     let failed: Vec<_> = all.iter().filter(|(_, created)| created.is_none()).map(|(fault, _)| fault).collect();
     assert!(failed.is_empty(), "{} of {}: {failed:#?}", failed.len(), all.len());
     assert!(all.iter().any(|(_, created)| *created > Some(0)), "nothing was changed meanwhile");
+}
+
+/// The broker would keep its replicas, so the role could not go back.
+#[tokio::test]
+async fn no_topic_is_deleted_while_a_broker_has_not_done_its_part() {
+    let old = OldCluster::start(6, 0).await;
+    old.brokers.set_fault(FAULTY, Some(FaultTrigger { request: LeaderAndIsr, how: Ignored }));
+    let topics = old.cluster.session().await.get_children("/brokers/topics").await.unwrap().names;
+    let names = topics.iter().map(|name| TopicName(StrBytes::from_string(name.clone()))).collect();
+    let request = DeleteTopicsRequest::default().with_topic_names(names).with_timeout_ms(5_000);
+    let _controller = old.controller().await;
+    let deleting = async {
+        let status = async || old.cluster.get("status", &[]).await;
+        until("the role is taken", async || status().await["driver_state"] == "DUAL_WRITE").await;
+        KafkaConnection::open(&old.controller_at).await?.ask(&request, 5).await
+    };
+    let (ended, answer) = tokio::join!(old.cluster.ask("go", &["--within", "15"]), deleting);
+    let codes: Vec<_> = answer.unwrap().responses.iter().map(|it| it.error_code).collect();
+    assert_eq!(codes, vec![ResponseError::NotController.code(); topics.len()]);
+    assert!(ended.object["rolled_back_to"].is_number(), "{ended:#?}");
+    is_taken_back(&old, &topics).await;
 }
 
 #[tokio::test]

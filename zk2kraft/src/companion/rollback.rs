@@ -43,7 +43,7 @@ pub async fn roll_back(
     }
     let store = Arc::new(store(dir, &log.image, zookeeper));
     let ports = RollbackPorts {
-        log: Arc::new(LogAtRest(log)),
+        log: Arc::new(LogAtRest::from(log)),
         role: Arc::clone(&store) as _,
         keeper: Arc::new(DiscardingKeeper),
     };

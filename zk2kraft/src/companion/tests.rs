@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
+use controller::change::MetadataChange;
 use controller::control::ProgressReporter;
 use controller::failure::ExitStatus;
 use controller::{ComparisonDetail, Controller, ControllerOptions, DataDir, RollbackOrder, inspect_cluster};
@@ -65,6 +66,15 @@ mod on_files {
 
     #[tokio::test]
     async fn a_migration_by_kafkas_controllers_is_compared_and_taken_back() {
+        compare_and_roll_back(None).await;
+    }
+
+    #[tokio::test]
+    async fn a_topic_that_kafkas_controllers_have_deleted_prevents_the_rollback() {
+        compare_and_roll_back(Some(MetadataChange::DeleteTopic { name: "orders".to_owned() })).await;
+    }
+
+    async fn compare_and_roll_back(deletion: Option<MetadataChange>) {
         let file = repository().join(CAPTURED);
         let server = FakeZooKeeper::holding(&ZkBackup::parse(&fs::read_to_string(&file).unwrap()).unwrap());
         let connector: Arc<dyn ZkConnector> = Arc::new(server.connector().as_superuser());
@@ -83,6 +93,10 @@ mod on_files {
         options.unserved_brokers = true;
         let controller = Controller::start(options, data_dir).await.unwrap();
         wait_until_in_step(&controller).await.unwrap();
+        if let Some(deletion) = &deletion {
+            controller.change(deletion).await.unwrap();
+            wait_until_in_step(&controller).await.unwrap();
+        }
         controller.stop().await.unwrap();
 
         let kafkas = folder.path().join("kafkas");
@@ -110,6 +124,11 @@ mod on_files {
         assert!(refused.reasons().iter().any(|reason| reason == topic), "{refused}");
         server.foreign(vec![ZkOp::set_data(topic, before, None)]).unwrap();
 
+        if deletion.is_some() {
+            let refused = roll_back(&dir, &zookeeper, order, &reporter).await.unwrap_err();
+            assert!(refused.reasons().iter().any(|reason| reason.contains("(orders)")), "{refused:#?}");
+        }
+        let order = RollbackOrder { despite_brokers: deletion.is_some(), ..order };
         let done = roll_back(&dir, &zookeeper, order, &reporter).await.unwrap();
         assert_eq!(
             (done.stage.name(), done.elected.is_some(), done.troubles.len()),

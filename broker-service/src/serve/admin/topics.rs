@@ -1,6 +1,7 @@
 //! Creates, extends and deletes topics.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use kafka_config::definitions::InheritedConfigs;
 use kafka_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
@@ -26,6 +27,9 @@ use crate::decide::mutation_quota::MutationCharge;
 use crate::decide::{ControllerResult, delete_topics};
 use crate::error::{ApiError, KafkaError};
 use crate::wire::RequestCaller;
+
+/// How long a deletion waits for a takeover to be proved, which usually takes a few seconds. Clients wait 30 seconds for a response.
+const DELETION_WAIT_MAX: Duration = Duration::from_secs(10);
 
 impl AdminService {
     pub(in crate::serve) async fn create_topics(
@@ -132,6 +136,9 @@ impl AdminService {
         let may = |operation, name: &str| every || self.authorize(caller, AclAction::on_topic(operation, name));
         let asked = TopicsToDelete::of(request, &image, may);
         let ids: Vec<TopicId> = asked.found.keys().copied().collect();
+        if !ids.is_empty() {
+            self.writer.wait_until_deletions_allowed(DELETION_WAIT_MAX).await?;
+        }
         let quota = self.mutations.request(&image, caller, version >= 5);
         let decide = |fitness: &ClusterFitness<'_>, charge: MutationCharge<'_>| {
             delete_topics::delete_topics(fitness.image, &ids, charge)

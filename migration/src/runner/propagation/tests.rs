@@ -90,7 +90,8 @@ impl BrokerChannel for RecordedChannel {
     }
 
     async fn list_topics(&self, _: &RequestReceiver) -> Result<HostedTopics> {
-        Ok(HostedTopics { names: self.topics.lock().clone(), has_offline_directory: false })
+        let partitions = self.topics.lock().iter().map(|name| (name.clone(), [0].into())).collect();
+        Ok(HostedTopics { partitions, has_offline_directory: false })
     }
 
     async fn close(&self, receiver: NodeId) -> Result<()> {

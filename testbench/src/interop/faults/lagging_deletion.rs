@@ -6,7 +6,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use controller::failure::Failure;
-use kafka_protocol::messages::{DeleteTopicsRequest, UnregisterBrokerRequest};
+use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, DeleteTopicsRequest, UnregisterBrokerRequest};
 use serde_json::{Map, json};
 use store_zk::client::{ZkAcl, ZkOp};
 use store_zk::znode::path;
@@ -34,6 +35,9 @@ const CONFIGS_PER_BROKER: usize = 20;
 
 /// How often the leading controller is restarted until a certain one of the two others has won.
 const ELECTIONS_MAX: usize = 20;
+
+/// Long enough for two deletions, and for a session to end.
+const TRIAL_SECONDS: &str = "15";
 
 /// Much longer than a broker's topic takes to reach clients otherwise.
 const WATCHED_FOR: Duration = Duration::from_secs(2);
@@ -91,7 +95,7 @@ pub(super) async fn run_with_long_log(run: &ScenarioRun) -> Result<(), Failure> 
     if answer.is_ok() {
         cluster.client.write(1, SINGLE, 0, 100).await?;
     }
-    check_rollback_refused(run, &cluster).await?;
+    require_rollback_refused(run, &cluster).await?;
     cluster.move_to_kraft_mode(0, &[]).await?;
     create_again(&cluster).await
 }
@@ -194,31 +198,73 @@ pub(super) async fn run_with_postponed_topic(run: &ScenarioRun) -> Result<(), Fa
 /// The brokers' own controller would never send the deletion, so the rollback must wait for that broker.
 pub(super) async fn run_with_rollback(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = delete_behind_leader(run, with_short_sessions(2)).await?;
-    let mut is_refused = check_rollback_refused(run, &cluster).await?;
-    if is_refused {
-        run.step("the controller is stopped");
-        cluster.controllers.kill();
-        is_refused = check_rollback_refused(run, &cluster).await?;
-    }
+    require_rollback_refused(run, &cluster).await?;
+    run.step("the controller is stopped");
+    cluster.controllers.kill();
+    require_rollback_refused(run, &cluster).await?;
     run.step("the leader goes on");
     cluster.brokers[0].signal("CONT")?;
-    if is_refused {
-        wait_until("it is back", async || cluster.zookeeper.has(&cluster.brokers[0].znode()).await).await?;
-        is_refused = check_rollback_refused(run, &cluster).await?;
-    }
-    if is_refused {
-        restart_controllers(&mut cluster).await?;
-        cluster.wait_until_in_sync().await?;
-        cluster.operator.require(&["rollback"]).await?;
-    }
+    wait_until("it is back", async || cluster.zookeeper.has(&cluster.brokers[0].znode()).await).await?;
+    require_rollback_refused(run, &cluster).await?;
+    restart_controllers(&mut cluster).await?;
+    cluster.wait_until_in_sync().await?;
+    cluster.operator.require(&["rollback"]).await?;
     check_old_replica_goes(run, &cluster).await;
     create_again(&cluster).await
 }
 
-/// The same for a broker that can't be started before the rollback: the other half of the refusal's advice.
+/// The same at the end of a trial, where no operator has ordered the rollback.
+pub(super) async fn run_with_trial(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, with_short_sessions(2)).await?;
+    cluster.fill_topic(SINGLE, &[&[0]], 50).await?;
+    cluster.start_controllers().await?;
+    let trial = cluster.operator.spawn(&["go", "--trial", TRIAL_SECONDS])?;
+    wait_until("the role is taken", async || cluster.is_dual_writing().await).await?;
+    // A deletion waits until the takeover is proved.
+    cluster.client.create_topic(1, "probe", &[&[1]]).await?;
+    delete(&cluster, &["probe"]).await?;
+    pause_leader_and_delete(run, &mut cluster, &[SINGLE]).await?;
+    cluster.client.forget_topic(SINGLE);
+    let output = trial.finish().await?;
+    let is_refused = output.was_refused() && output.to_string().contains("replicas of deleted topics: 0 (");
+    run.check("the trial does not end, and names the broker", is_refused, &output);
+    let warnings = cluster.operator.read_status().await["warnings"].to_string();
+    run.check("`status` says so", warnings.contains("the role can't go back"), &warnings);
+    run.step("the leader goes on");
+    cluster.brokers[0].signal("CONT")?;
+    wait_until("the role has gone back", async || cluster.is_governed_by_broker().await).await?;
+    check_old_replica_goes(run, &cluster).await;
+    create_again(&cluster).await
+}
+
+/// The broker has been down since before the takeover, and the log has no trace of it once its replica is reassigned.
+pub(super) async fn run_with_drained_broker(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, with_short_sessions(2)).await?;
+    cluster.fill_topic(SINGLE, &[&[1, 0]], 50).await?;
+    cluster.brokers[0].stop().await?;
+    cluster.start_controllers().await?;
+    cluster.operator.require(&["go", "--without-broker", "0"]).await?;
+    run.step("its replica is reassigned, the controller is restarted, and the topic is deleted");
+    let partition = ReassignablePartition::default().with_replicas(Some(vec![1.into()]));
+    let topic = ReassignableTopic::default().with_name(topic_name(SINGLE)).with_partitions(vec![partition]);
+    let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
+    let answer = cluster.client.ask_controller(1, &request, 0).await.map_err(Failure::failed)?;
+    let mut partitions = answer.responses.iter().flat_map(|it| &it.partitions);
+    check_code(partitions.next().map_or(answer.error_code, |it| it.error_code)).map_err(Failure::failed)?;
+    restart_controllers(&mut cluster).await?;
+    delete(&cluster, &[SINGLE]).await?;
+    cluster.client.forget_topic(SINGLE);
+    require_rollback_refused(run, &cluster).await?;
+    cluster.brokers[0].start().await?;
+    check_old_replica_goes(run, &cluster).await;
+    cluster.operator.require(&["rollback"]).await?;
+    create_again(&cluster).await
+}
+
+/// The broker can't be started before the rollback: the other half of the refusal's advice.
 pub(super) async fn run_with_forced_rollback(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = delete_behind_leader(run, with_short_sessions(2)).await?;
-    check_rollback_refused(run, &cluster).await?;
+    require_rollback_refused(run, &cluster).await?;
     run.step("it is rolled back despite the broker, whose replica is removed by hand");
     cluster.brokers[0].kill(&cluster.zookeeper).await?;
     let output = cluster.operator.require(&["rollback", "--despite-brokers", "--json"]).await?.object();
@@ -233,12 +279,15 @@ pub(super) async fn run_with_forced_rollback(run: &ScenarioRun) -> Result<(), Fa
 /// The broker answers the deletion, but its replica is on a disk that has failed, and later returns.
 pub(super) async fn run_with_failed_disk(run: &ScenarioRun) -> Result<(), Failure> {
     let (mut cluster, disk) = delete_from_failed_disk(run).await?;
-    let is_refused = check_rollback_refused(run, &cluster).await?;
+    require_rollback_refused(run, &cluster).await?;
+    run.step("the controller is stopped, so that the broker can't be asked");
+    cluster.controllers.kill();
+    require_rollback_refused(run, &cluster).await?;
+    restart_controllers(&mut cluster).await?;
     restore_disk(run, &mut cluster, &disk).await?;
+    // The new run of the broker is sent the deletion again.
     check_old_replica_goes(run, &cluster).await;
-    if is_refused {
-        cluster.operator.require(&["rollback"]).await?;
-    }
+    cluster.operator.require(&["rollback"]).await?;
     create_again(&cluster).await
 }
 
@@ -281,11 +330,11 @@ async fn restore_disk(run: &ScenarioRun, cluster: &mut TestCluster<'_>, disk: &s
     cluster.brokers[0].start().await
 }
 
-async fn check_rollback_refused(run: &ScenarioRun, cluster: &TestCluster<'_>) -> Result<bool, Failure> {
+async fn require_rollback_refused(run: &ScenarioRun, cluster: &TestCluster<'_>) -> Result<(), Failure> {
     let output = cluster.operator.run(&["rollback", "--zookeeper", &cluster.zookeeper.server.address()]).await?;
     let is_refused = output.to_string().contains(&format!("replicas of deleted topics: 0 ({SINGLE})"));
     run.check("`rollback` is refused, and names the broker and the topic", is_refused, &output);
-    Ok(is_refused)
+    if output.succeeded() { Err(Failure::failed("the role has gone back")) } else { Ok(()) }
 }
 
 fn has_old_replica(cluster: &TestCluster<'_>) -> bool {

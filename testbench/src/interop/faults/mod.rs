@@ -187,6 +187,12 @@ const SCENARIOS: &[FaultScenario] = &[
         labels: &[],
         run: |run| Box::pin(lagging_deletion::run_with_forced_rollback(run)),
     },
+    FaultScenario { name: "trial-deletion", labels: &[], run: |run| Box::pin(lagging_deletion::run_with_trial(run)) },
+    FaultScenario {
+        name: "drained-broker",
+        labels: &[],
+        run: |run| Box::pin(lagging_deletion::run_with_drained_broker(run)),
+    },
     FaultScenario { name: "deleted-user", labels: &[], run: |run| Box::pin(deleted_user::run(run)) },
     FaultScenario {
         name: "user-deleted-later",
