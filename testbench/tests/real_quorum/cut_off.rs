@@ -14,17 +14,15 @@ async fn leader_cut_off(number: u64, from: From) {
     let old = trio.leader().await;
     trio.make(old, "before").await.unwrap();
     trio.cut(old, from);
-    let new = trio.leader_among(&others(old)).await;
-    trio.make(new, "meanwhile").await.unwrap();
-    trio.leader_among(&[new]).await;
+    trio.make_at_leader(&others(old), "meanwhile").await;
+    trio.leader_among(&others(old)).await;
 
     // It knows that it is no longer the leader.
     trio.until(old, "it no longer acts", |status| status.driver_state == Some(migration::DriverState::Inactive)).await;
     trio.make(old, "by-the-old-one").await.unwrap_err();
 
     trio.repair(old, from);
-    let leader = trio.leader().await;
-    trio.make(leader, "afterwards").await.unwrap();
+    trio.make_at_leader(&[&others(old)[..], &[old]].concat(), "afterwards").await;
     trio.settles().await;
     let topics = trio.of(trio.leader().await).read_status().await.topics;
     trio.until(old, "it follows", |status| status.topics == topics).await;

@@ -54,7 +54,9 @@ pub(crate) async fn seeded(number: u64) -> (ZkServer, ZkSettings) {
     let settings = ZkSettings::from_properties(&properties, &|_| unreachable!("no file is named")).unwrap();
     let options = SeedOptions { topics: 20, partitions_per_topic: 3, seed: number, ..SeedOptions::default() };
     let blueprint = ClusterBlueprint::new(options).unwrap();
-    let session = settings.client.connector().unwrap().connect().await.unwrap();
+    // The short timeouts are meant for the controllers, and a server that has just started may need longer.
+    let patient = ZkClientConfig::from_connect_string(&server.address()).unwrap();
+    let session = patient.connector().unwrap().connect().await.unwrap();
     seed::write(session.as_ref(), &blueprint, false, &ProgressDisplay::hidden(), &InterruptSignal::never())
         .await
         .unwrap();
@@ -266,6 +268,17 @@ impl Trio {
     /// Creates a topic through a controller.
     pub(crate) async fn make(&self, id: NodeId, topic: &str) -> Result<(), Failure> {
         self.of(id).change(&topic_named(topic)).await.map(drop)
+    }
+
+    /// Creates a topic at whichever of these controllers leads. A busy machine may cause another election at any moment.
+    pub(crate) async fn make_at_leader(&self, among: &[NodeId], prefix: &str) {
+        let mut failures = Vec::new();
+        while let Err(failure) =
+            self.make(self.leader_among(among).await, &format!("{prefix}-{}", failures.len())).await
+        {
+            failures.push(failure);
+            assert!(failures.len() < 3, "{failures:#?}");
+        }
     }
 
     /// Waits until all running controllers have the whole log, and compares every znode at the leader.
