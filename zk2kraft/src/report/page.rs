@@ -44,6 +44,9 @@ pub fn page(report: &MigrationReport) -> String {
         } @else {
             h2 { "Findings" }
             (render_findings(findings))
+            @if !report.deferred.is_empty() {
+                p { "Not judged yet, because there is no controllers' file: " (report.deferred.join(", ")) "." }
+            }
             @if let Some(runbook) = &report.plan { (steps(runbook)) }
             @if let Some(rehearsal) = rehearsal { (render_rehearsal(rehearsal)) }
         }

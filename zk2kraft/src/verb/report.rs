@@ -135,7 +135,7 @@ pub(super) async fn build_pre_migration_report(
     rehearses: bool,
     shell: &Shell,
 ) -> Result<MigrationReport, Failure> {
-    let CheckResults { zookeeper, cluster, findings, .. } = examined;
+    let CheckResults { zookeeper, cluster, findings, deferred } = examined;
     let choices = OperatorChoices {
         file: checks.zookeeper.setup.as_ref().map(|it| it.file.clone()),
         migration_mode: checks.migration_mode(),
@@ -147,6 +147,7 @@ pub(super) async fn build_pre_migration_report(
         zookeeper: Some(zookeeper.connector.describe()),
         plan: Some(Runbook::of(&RunbookFacts::of(&cluster.facts, choices))),
         findings: findings.clone(),
+        deferred: deferred.iter().copied().collect(),
         ..begin_report(checks, night)
     };
     // What can't be copied can't be rehearsed either.
