@@ -18,6 +18,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
+use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::NodeId;
 use metadata_core::image::{MetadataImage, TopicPartition};
 use tokio::time::Instant;
@@ -60,11 +61,7 @@ impl PartitionNames {
 
 impl fmt::Display for PartitionNames {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.first.join(", "))?;
-        match self.count - self.first.len() {
-            0 => Ok(()),
-            more => write!(f, " and {more} more"),
-        }
+        f.write_str(&abbreviate_list(&self.first, Self::NAMED_MAX, self.count))
     }
 }
 

@@ -33,6 +33,7 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{FetchRequest, FetchResponse, LeaderAndIsrResponse, MetadataRequest, MetadataResponse};
 use metadata_core::brokers::{AssignedTopic, AssignedTopics};
+use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::{NodeId, PartitionId, TopicId};
 use migration::propagate::LeaderAndIsrRequest;
 use tokio::sync::OnceCell;
@@ -261,10 +262,8 @@ impl TopicIdMismatches {
 
 /// Topics or partitions with their topic ids; only the first ones are named.
 pub(super) fn format_topic_list(topics: impl Iterator<Item = (impl fmt::Display, TopicId)>) -> String {
-    let mut names: Vec<_> = topics.map(|(name, id)| format!("{name} ({id})")).collect();
-    let more = names.len().saturating_sub(NAMED_MAX);
-    names.truncate(NAMED_MAX);
-    if more > 0 { format!("{} and {more} more", names.join(", ")) } else { names.join(", ") }
+    let names: Vec<_> = topics.map(|(name, id)| format!("{name} ({id})")).collect();
+    abbreviate_list(&names, NAMED_MAX, names.len())
 }
 
 /// The topics for which the broker refuses requests because its replicas belong to others, and what to do: half a

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use broker_service::decide::authorize::AclAuthorizer;
 use checks::{CheckStage, ClusterFacts, Severity, check};
+use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
@@ -90,12 +91,10 @@ fn check_brokers(image: &MetadataImage, judgement: &mut HandOverVerdict) {
 }
 
 /// "a, b and 7 more are"; `None` for an empty list.
-fn list_with_verb(mut all: Vec<String>) -> Option<String> {
+fn list_with_verb(all: Vec<String>) -> Option<String> {
     let count = all.len();
-    all.truncate(NAMED_MAX);
-    let more = if count > NAMED_MAX { format!(" and {} more", count - NAMED_MAX) } else { String::new() };
     let verb = if count == 1 { "is" } else { "are" };
-    (count > 0).then(|| format!("{}{more} {verb}", all.join(", ")))
+    (count > 0).then(|| format!("{} {verb}", abbreviate_list(all, NAMED_MAX, count)))
 }
 
 fn check_configs(image: &MetadataImage, release: KafkaRelease, judgement: &mut HandOverVerdict) {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checks::{MinInSync, without_spare_replica};
+use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::{NodeId, PartitionId};
 use metadata_core::image::{MetadataImage, TopicPartition};
 use serde::{Deserialize, Serialize};
@@ -292,11 +293,7 @@ impl BlockingPartitions {
 
 /// Some of the partitions, and how many more there are.
 pub(super) fn format_partition_sample(partitions: &[String], count: usize) -> String {
-    let named = partitions.iter().take(NAMED_MAX).cloned().collect::<Vec<_>>().join(", ");
-    match count.saturating_sub(NAMED_MAX.min(partitions.len())) {
-        0 => named,
-        more => format!("{named} and {more} more"),
-    }
+    abbreviate_list(partitions, NAMED_MAX, count)
 }
 
 impl UnavailablePartitions {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use metadata_core::id::NodeId;
 
 use super::QuorumAddresses;
+use super::old_releases::derive_listeners;
 use crate::controller_config::keys::{BROKER_SESSION, METADATA_LOG_DIR};
 use crate::{BrokerConfig, Properties, QuorumVoters, split_address};
 
@@ -31,16 +32,11 @@ impl BrokerConfig {
 
     /// `listeners` and `advertised.listeners`. Before Kafka 3.0 a host and a port could stand for each.
     fn find_listeners(&self) -> (String, Option<String>) {
-        let (kept, port) = (self.without_zookeeper(), self.get("port").unwrap_or("9092"));
-        let listeners = kept.get("listeners").map(str::to_owned);
-        let (advertised_host, advertised_port) = (self.get("advertised.host.name"), self.get("advertised.port"));
-        let by_name = advertised_host.or(advertised_port).map(|_| {
-            let host = advertised_host.or(self.get("host.name")).unwrap_or_default();
-            format!("PLAINTEXT://{host}:{}", advertised_port.unwrap_or(port))
-        });
+        let (kept, (listener, advertised)) = (self.without_zookeeper(), derive_listeners(|key| self.get(key)));
+        let listeners = kept.get("listeners").map(str::to_owned).or(listener);
         (
-            listeners.unwrap_or_else(|| format!("PLAINTEXT://{}:{port}", self.get("host.name").unwrap_or_default())),
-            kept.get("advertised.listeners").map(str::to_owned).or(by_name),
+            listeners.unwrap_or_else(|| "PLAINTEXT://:9092".to_owned()),
+            kept.get("advertised.listeners").map(str::to_owned).or(advertised),
         )
     }
 

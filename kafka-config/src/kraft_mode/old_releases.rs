@@ -9,6 +9,18 @@ const PRODUCER_EXPIRATION: &str = "producer.id.expiration.ms";
 /// Kafka's default for `transactional.id.expiration.ms`.
 const SEVEN_DAYS_MS: &str = "604800000";
 
+/// What Kafka 2 derives from `host.name` and `port` for `listeners`, and from their advertised forms for `advertised.listeners`; `None` if
+/// neither of the two is set.
+pub(super) fn derive_listeners<'a>(get: impl Fn(&str) -> Option<&'a str>) -> (Option<String>, Option<String>) {
+    let derive = |prefix: &str| {
+        let (host, port) = (get(&format!("{prefix}host.name")), get(&format!("{prefix}port")));
+        host.or(port)?;
+        let (host, port) = (host.or(get("host.name")).unwrap_or_default(), port.or(get("port")).unwrap_or("9092"));
+        Some(format!("PLAINTEXT://{host}:{port}"))
+    };
+    (derive(""), derive("advertised."))
+}
+
 impl BrokerConfig {
     /// Adds to `new` the lines with which a newer release behaves as `release` has with this file.
     pub fn keep_behaviour_of(&self, release: BrokerRelease, new: &mut Properties) {
@@ -20,17 +32,9 @@ impl BrokerConfig {
         };
         if release <= BrokerRelease::V2_8 {
             const COMMENT: &str = "As before: Kafka 2 derived this from host.name and port, or their advertised forms.";
-            let (host, port) = (written("host.name"), written("port"));
-            let address = |host: Option<&str>, port: Option<&str>| {
-                format!("PLAINTEXT://{}:{}", host.unwrap_or_default(), port.unwrap_or("9092"))
-            };
-            if host.or(port).is_some() {
-                keep("listeners", address(host, port), COMMENT);
-            }
-            let (advertised_host, advertised_port) = (written("advertised.host.name"), written("advertised.port"));
-            if advertised_host.or(advertised_port).is_some() {
-                keep("advertised.listeners", address(advertised_host.or(host), advertised_port.or(port)), COMMENT);
-            }
+            let (listener, advertised) = derive_listeners(written);
+            listener.into_iter().for_each(|it| keep("listeners", it, COMMENT));
+            advertised.into_iter().for_each(|it| keep("advertised.listeners", it, COMMENT));
         }
         if release < BrokerRelease::V3_4 {
             let time = written("transactional.id.expiration.ms").unwrap_or(SEVEN_DAYS_MS).to_owned();

@@ -17,6 +17,7 @@
 
 use std::collections::BTreeSet;
 
+use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::{PartitionId, ZkVersion};
 
 use super::{BackupZnode, ZkBackup};
@@ -124,7 +125,7 @@ impl ZkBackup {
         if !access.is_empty() {
             restoration.warnings.push(format!(
                 "logins, rights or tokens from the backup are valid again, including any that were revoked since then: {}",
-                abbreviate_list(access)
+                name_some(&access)
             ));
         }
         restoration
@@ -258,13 +259,13 @@ fn losses(name: &str, kept: &BackupZnode, present: &BackupZnode) -> Vec<String> 
     if !gone.is_empty() {
         losses.push(format!(
             "topic {name} loses the partitions that were added since the backup, with their messages: {}",
-            abbreviate_list(gone)
+            name_some(&gone)
         ));
     }
     if !moved.is_empty() {
         losses.push(format!(
             "topic {name} moves back to former brokers, which may have none of its messages, for partitions: {}",
-            abbreviate_list(moved)
+            name_some(&moved)
         ));
     }
     losses
@@ -280,12 +281,8 @@ fn gives_access(path: &str, kept: &BackupZnode) -> bool {
     }
 }
 
-/// "a, b and 7 more".
-fn abbreviate_list(mut all: Vec<String>) -> String {
-    let more = all.len().saturating_sub(NAMED_MAX);
-    all.truncate(NAMED_MAX);
-    let named = all.join(", ");
-    if more > 0 { format!("{named} and {more} more") } else { named }
+fn name_some(all: &[String]) -> String {
+    abbreviate_list(all, NAMED_MAX, all.len())
 }
 
 impl RestorePlan {

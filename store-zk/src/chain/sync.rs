@@ -23,7 +23,7 @@ use super::newer_states::{ImportScope, NewerPartitions, compare_topic};
 use super::shared_settings::{expected_settings, only_settings};
 use super::window::MultiFailure;
 use crate::client::{UnknownCause, ZkOp};
-use crate::import::derived_topic_id;
+use crate::import::{ImportContext, derived_topic_id};
 use crate::project::{EntityKind, ImageProjector, PlannedOp, ProjectedEntity, SettingsAuthority, SyncPlan, plan_sync};
 use crate::read::BulkReader;
 use crate::znode::marker::MigrationMarker;
@@ -65,6 +65,26 @@ struct SyncProgress {
 struct PendingOps {
     ops: Vec<ZkOp>,
     bytes: usize,
+}
+
+/// The records for settings that were changed in ZooKeeper after they were copied. A change that the log can't hold gets a warning.
+fn diff_since_copy(
+    projector: &ImageProjector<'_>,
+    entity: &ProjectedEntity,
+    actual: &BTreeMap<String, Znode>,
+    image: &MetadataImage,
+    import: &ImportContext,
+    warnings: &mut Vec<String>,
+) -> Vec<VersionedRecord> {
+    let (from, to) = (expected_settings(projector, entity), only_settings(actual));
+    // A topic that the log lacks is being deleted, or was created by a broker that did not check which controller is active.
+    if from.is_empty() && matches!(entity, ProjectedEntity::Topic(_)) {
+        return Vec::new();
+    }
+    let ForeignChange { records, held_back } = held_back::diff_foreign_change(&from, &to, &from, image, import);
+    let describe = |it| format!("{entity} was changed after it was copied, and is reset to the log's content: {it}");
+    warnings.extend(held_back.values().flat_map(|held| &held.problems).map(describe));
+    records
 }
 
 fn refuse_disputed(partitions: &[String]) -> Error {
@@ -173,14 +193,7 @@ impl ChainActor {
         if !self.options.overrules {
             self.check_deletions(&reader, image).await.map_err(|error| self.retry_or_stop(error))?;
         }
-        // From here on the marker says that only another sync can follow.
-        self.follow_up = ClaimFollowUp::FullSync;
-        let position = self.window.confirmed().marker.position;
-        let is_copy_current = self.chain().is_some_and(|chain| chain.sync == SyncState::Copied)
-            && (!self.is_to_be_copied || self.options.loaded.load(Ordering::Relaxed));
-        let sync_state = if is_copy_current { SyncState::Copied } else { self.owed_sync_state() };
-        let running_marker = self.marker(sync_state, position, None, 0, context.notify);
-        self.write_multi(running_marker.clone(), Vec::new(), sync).await?;
+        let (running_marker, is_copy_current) = self.mark_syncing(context.notify, sync).await?;
         let mut pending = PendingOps::default();
         for kind in EntityKind::ALL.into_iter().filter(|kind| kind.is_written_under(context.settings)) {
             let entities = list_entities(&reader, &projector, kind).await.map_err(|error| self.retry_or_stop(error))?;
@@ -190,20 +203,7 @@ impl ChainActor {
                 for entity in &chunk {
                     let actual = actual.remove(entity).unwrap_or_default();
                     if is_copy_current && context.settings == SettingsAuthority::FromTheLog {
-                        let (from, to) = (expected_settings(&projector, entity), only_settings(&actual));
-                        // A topic that the log lacks is being deleted, or was created by a broker that did not check
-                        // which controller is active.
-                        let is_gone = from.is_empty() && matches!(entity, ProjectedEntity::Topic(_));
-                        let ForeignChange { records, held_back } = match is_gone {
-                            true => ForeignChange::default(),
-                            false => held_back::diff_foreign_change(&from, &to, &from, image, &import),
-                        };
-                        let problems = held_back.values().flat_map(|held| &held.problems);
-                        warnings.extend(problems.map(|problem| {
-                            format!(
-                                "{entity} was changed after it was copied, and is reset to the log's content: {problem}"
-                            )
-                        }));
+                        let records = diff_since_copy(&projector, entity, &actual, image, &import, &mut warnings);
                         if !records.is_empty() {
                             tracing::warn!(%entity, "it was changed in ZooKeeper after it was copied: adding the change to the log");
                             records_to_import.extend(records);
@@ -261,19 +261,43 @@ impl ChainActor {
             return Err(SyncFailure::Stop(refuse_disputed(&disputed)));
         }
         if records_to_import.is_empty() {
-            let mut done = self.marker(self.sync_state(), image.position(), None, 0, false);
-            if let Some(chain) = done.chain.as_mut() {
-                chain.restored &= !is_repair;
-            }
-            // Unless the log has a range of its own, it continues after the last block, so that must still be the last.
-            let last_block =
-                self.producer_ids_version.filter(|_| ReservedRange::containing(image.producer_id()).is_none());
-            let unchanged = last_block.map(|version| ZkOp::check(path::PRODUCER_IDS, version));
-            self.write_multi(done, unchanged.into_iter().collect(), sync).await?;
+            self.mark_synced(image, is_repair, sync).await?;
         }
         self.flush().await?;
         (sync.report.compared, sync.report.warnings, sync.report.ahead) = (compared, warnings, records_to_import);
         Ok(())
+    }
+
+    /// Writes a marker after which only another sync can follow. Returns it, and whether the copy is still current.
+    async fn mark_syncing(
+        &mut self,
+        notify: bool,
+        sync: &mut SyncProgress,
+    ) -> std::result::Result<(MigrationMarker, bool), SyncFailure> {
+        self.follow_up = ClaimFollowUp::FullSync;
+        let position = self.window.confirmed().marker.position;
+        let is_copy_current = self.chain().is_some_and(|chain| chain.sync == SyncState::Copied)
+            && (!self.is_to_be_copied || self.options.loaded.load(Ordering::Relaxed));
+        let sync_state = if is_copy_current { SyncState::Copied } else { self.owed_sync_state() };
+        let running_marker = self.marker(sync_state, position, None, 0, notify);
+        self.write_multi(running_marker.clone(), Vec::new(), sync).await?;
+        Ok((running_marker, is_copy_current))
+    }
+
+    async fn mark_synced(
+        &mut self,
+        image: &MetadataImage,
+        is_repair: bool,
+        sync: &mut SyncProgress,
+    ) -> std::result::Result<(), SyncFailure> {
+        let mut done = self.marker(self.sync_state(), image.position(), None, 0, false);
+        if let Some(chain) = done.chain.as_mut() {
+            chain.restored &= !is_repair;
+        }
+        // Unless the log has a range of its own, it continues after the last block, so that must still be the last.
+        let last_block = self.producer_ids_version.filter(|_| ReservedRange::containing(image.producer_id()).is_none());
+        let unchanged = last_block.map(|version| ZkOp::check(path::PRODUCER_IDS, version));
+        self.write_multi(done, unchanged.into_iter().collect(), sync).await
     }
 
     /// What the log must take over of an entity before its `plan` may be carried out.
