@@ -130,7 +130,7 @@ impl ChannelSecurity {
         &'a self,
         endpoint: &'a ListenerEndpoint,
     ) -> std::result::Result<ConnectionSecurity<'a>, ChannelError> {
-        let (encrypted, protocol) = self.encrypted_towards(endpoint, true)?;
+        let (encrypted, protocol) = self.choose_encryption(endpoint, true)?;
         match (protocol.sasl, &self.sasl) {
             (true, None) => Err(ChannelError::transient(lacks(protocol, "no user is configured"))),
             (true, Some(_)) if self.logs_in_only_over_tls && !protocol.tls => Err(ChannelError::transient(lacks(
@@ -151,7 +151,7 @@ impl ChannelSecurity {
         &self,
         endpoint: &ListenerEndpoint,
     ) -> std::result::Result<Box<dyn ConnectionStream>, ChannelError> {
-        let (security, _) = self.encrypted_towards(endpoint, false)?;
+        let (security, _) = self.choose_encryption(endpoint, false)?;
         let connecting = timeout(SECURED_WITHIN, security.open_encrypted());
         let limit = SECURED_WITHIN.as_secs();
         let connected = connecting
@@ -162,7 +162,7 @@ impl ChannelSecurity {
 
     /// The credentials for a connection to `endpoint`, without SASL. Our certificate is shown if a SASL user takes
     /// precedence over it, or if the caller allows it.
-    fn encrypted_towards<'a>(
+    fn choose_encryption<'a>(
         &'a self,
         endpoint: &'a ListenerEndpoint,
         #[cfg_attr(not(feature = "tls"), expect(unused_variables, reason = "there is no certificate to show"))]

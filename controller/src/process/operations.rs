@@ -149,7 +149,7 @@ impl Controller {
                     zookeeper: self.connector.describe(),
                     compared,
                     modes: BrokerModes::of(&image),
-                    out_of_step: self.quorum().describe_silent_members(),
+                    silent_controllers: self.quorum().describe_silent_members(),
                 };
                 Ok(FinalizeReport { end_offset: image.position().end_offset.0, already, checked: Some(checked) })
             }

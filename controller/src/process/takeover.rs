@@ -44,7 +44,7 @@ pub struct GoReport {
     /// can't create, grow or delete topics.
     pub without_controller: BTreeSet<String>,
     /// Controllers that don't respond, a sentence for each.
-    pub out_of_step: Vec<String>,
+    pub silent_controllers: Vec<String>,
     /// After a trial, the broker that is the controller in ZooKeeper again.
     pub rolled_back_to: Option<i32>,
     /// The oldest release among the brokers, if brokers in KRaft mode need the Java agent because of it.
@@ -184,12 +184,12 @@ impl Controller {
         let brokers = self.watch().borrow().brokers.keys().map(|id| id.0).filter(|id| !without.contains(id)).collect();
         let left_out = without.iter().copied().collect();
         let without_controller = listeners_without_controller(&self.log.image(), &self.relay_listeners);
-        let out_of_step = self.quorum().describe_silent_members();
+        let silent_controllers = self.quorum().describe_silent_members();
         GoReport {
             brokers,
             left_out,
             without_controller,
-            out_of_step,
+            silent_controllers,
             rolled_back_to: None,
             old_release: self.old_release(),
         }

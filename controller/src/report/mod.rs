@@ -204,7 +204,7 @@ pub struct FinalizeChecks {
     /// The brokers.
     pub modes: BrokerModes,
     /// Controllers that don't respond, a sentence for each.
-    pub out_of_step: Vec<String>,
+    pub silent_controllers: Vec<String>,
 }
 
 /// The gate before the log: how far ZooKeeper may be behind, and which changes wait for it.

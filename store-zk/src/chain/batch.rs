@@ -8,7 +8,7 @@ use metadata_core::store::MetadataBatch;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use crate::client::ZkOp;
-use crate::project::{PlannedOp, ProjectedEntity, ReplacementOps, ZnodeLifetime, ZnodeOp};
+use crate::project::{PlannedOp, ProjectedEntity, OpReplacement, ZnodeLifetime, ZnodeOp};
 
 /// The maximum number of our ops in one multi. More does not improve throughput.
 pub(super) const OPS_PER_MULTI_MAX: usize = 100;
@@ -35,7 +35,7 @@ pub(super) struct BatchPlan {
     pub(super) ops: Vec<PlannedOp>,
     pub(super) notify: bool,
     /// Ops that were planned again because another client wrote there, by index.
-    pub(super) replanned: BTreeMap<u32, ReplacementOps>,
+    pub(super) replanned: BTreeMap<u32, OpReplacement>,
     /// Entities that were left out of ZooKeeper and now fit again. Before the first multi is sent, their ops are
     /// replaced by ops that write them completely.
     pub(super) to_repair: Vec<ProjectedEntity>,
@@ -85,7 +85,7 @@ impl QueuedBatch {
 
 impl BatchPlan {
     /// `withheld` contains the ops that must not be sent from the start.
-    pub(super) fn new(ops: Vec<PlannedOp>, notify: bool, withheld: BTreeMap<u32, ReplacementOps>) -> Self {
+    pub(super) fn new(ops: Vec<PlannedOp>, notify: bool, withheld: BTreeMap<u32, OpReplacement>) -> Self {
         Self { ops, notify, replanned: withheld, to_repair: Vec::new(), repaired: false }
     }
 
@@ -114,7 +114,7 @@ impl BatchPlan {
         &self,
         from: u32,
         room: usize,
-        chroot: usize,
+        chroot_bytes: usize,
         left_out: &HashSet<ProjectedEntity>,
     ) -> MultiSlice {
         let mut cut = MultiSlice { ops: Vec::new(), indices: Vec::new(), next_op: from, last: false };
@@ -124,7 +124,7 @@ impl BatchPlan {
                 cut.next_op = index + 1;
                 continue;
             };
-            let size = op.wire_size(chroot);
+            let size = op.wire_size(chroot_bytes);
             if !cut.ops.is_empty() && (cut.ops.len() >= OPS_PER_MULTI_MAX || bytes + size > room) {
                 return cut;
             }
@@ -142,9 +142,9 @@ impl BatchPlan {
             return None;
         }
         match self.replanned.get(&index) {
-            Some(ReplacementOps::Instead(op)) => Some(zk_op(op)),
-            Some(ReplacementOps::Nothing) => None,
-            Some(ReplacementOps::FullSync) | None => Some(zk_op(&planned.op)),
+            Some(OpReplacement::Instead(op)) => Some(zk_op(op)),
+            Some(OpReplacement::Nothing) => None,
+            Some(OpReplacement::FullSync) | None => Some(zk_op(&planned.op)),
         }
     }
 }
@@ -217,8 +217,8 @@ mod tests {
     #[test]
     fn a_replanned_op_stands_under_its_old_index() {
         let mut plan = planned(&[10; 3]);
-        plan.replanned.insert(0, ReplacementOps::Nothing);
-        plan.replanned.insert(1, ReplacementOps::Instead(ZnodeOp::Delete { path: "/other".into() }));
+        plan.replanned.insert(0, OpReplacement::Nothing);
+        plan.replanned.insert(1, OpReplacement::Instead(ZnodeOp::Delete { path: "/other".into() }));
         let cut = plan.next_slice(0, 1000, 0, &HashSet::new());
         assert_eq!(cut.indices, [1, 2]);
         assert_eq!(cut.ops.first().map(|op| op.path()), Some("/other"));
@@ -227,7 +227,7 @@ mod tests {
     #[test]
     fn what_is_withheld_stays_withheld_when_an_entity_before_it_is_made_whole() {
         let mut plan = planned(&[10; 4]);
-        plan.replanned.insert(2, ReplacementOps::Nothing);
+        plan.replanned.insert(2, OpReplacement::Nothing);
         let whole = planned(&[10; 1]).ops;
         plan.repair(&[ProjectedEntity::Token("t1".into())], whole);
         let kept: Vec<_> = plan.ops.iter().map(|op| op.entity.clone()).collect();

@@ -25,7 +25,7 @@ use super::window::{
 };
 use crate::client::{NodeData, SessionState, UnknownCause, ZkCode, ZkError, ZkSession};
 use crate::error::{connect_error, zk_error};
-use crate::project::{PathState, ReplacementOps, ZnodeOp};
+use crate::project::{PathState, OpReplacement, ZnodeOp};
 use crate::znode::access::access_for;
 use crate::znode::path::{self, ZnodeKind};
 use crate::znode::topic::TopicZnode;
@@ -110,7 +110,7 @@ impl ChainActor {
         }
         if self.shared_settings.is_some() && self.is_part_of_brokers_topic(op).await {
             if let Some(plan) = self.queue.front_mut().and_then(|queued| queued.plan.as_mut()) {
-                plan.replanned.insert(index, ReplacementOps::Nothing);
+                plan.replanned.insert(index, OpReplacement::Nothing);
             }
             return;
         }
@@ -138,7 +138,7 @@ impl ChainActor {
     pub(super) async fn replan_op(&mut self, index: u32, op: &ZnodeOp) {
         match self.read_path_state(op).await {
             Ok(found) => match op.replan(found, access_for(op.path(), self.options.secure)) {
-                ReplacementOps::FullSync => self.repair_by_sync(false).await,
+                OpReplacement::FullSync => self.repair_by_sync(false).await,
                 replanned => {
                     if let Some(plan) = self.queue.front_mut().and_then(|queued| queued.plan.as_mut()) {
                         plan.replanned.insert(index, replanned);

@@ -64,7 +64,7 @@ use metadata_core::producer_ids::ReservedRange;
 use metadata_core::store::UnrepresentableEntity;
 
 pub use entity::{EntityKind, ProjectedEntity};
-pub use op::{PathState, PlannedOp, ReplacementOps, ZnodeLifetime, ZnodeOp};
+pub use op::{PathState, PlannedOp, OpReplacement, ZnodeLifetime, ZnodeOp};
 pub use projector::ImageProjector;
 pub use sync::{SyncPlan, plan_sync};
 
@@ -145,10 +145,10 @@ pub struct ProjectionPlan {
 
 impl ProjectionPlan {
     /// The indices of the operations that must not be sent, each with nothing as its replacement.
-    pub fn withheld_ops(&self) -> BTreeMap<u32, ReplacementOps> {
+    pub fn withheld_ops(&self) -> BTreeMap<u32, OpReplacement> {
         let ops = (0u32..).zip(&self.ops);
         ops.filter(|(_, op)| self.withheld.contains(&op.entity))
-            .map(|(index, _)| (index, ReplacementOps::Nothing))
+            .map(|(index, _)| (index, OpReplacement::Nothing))
             .collect()
     }
 }

@@ -103,7 +103,7 @@ pub struct PathState {
 
 /// What to do instead of an operation that was refused because another client had written there.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ReplacementOps {
+pub enum OpReplacement {
     /// Send this operation, which has the intended effect.
     Instead(ZnodeOp),
     /// Do nothing, because the effect is already there.
@@ -116,22 +116,22 @@ impl ZnodeOp {
     /// Returns how to get the same effect in the present state. This is one table of Kafka's rules for results ("exists
     /// is fine", "no node is fine", "set, else create"): a leftover node doesn't prevent the creation of a topic, a
     /// missing state is created, and deleting a missing node succeeds.
-    pub(crate) fn replan(&self, found: PathState, access: ZnodeAccess) -> ReplacementOps {
+    pub(crate) fn replan(&self, found: PathState, access: ZnodeAccess) -> OpReplacement {
         match self {
-            Self::Create { .. } | Self::Set { .. } if !found.parent_exists => ReplacementOps::FullSync,
-            Self::Create { mode: ZnodeLifetime::PersistentSequential, .. } => ReplacementOps::Instead(self.clone()),
+            Self::Create { .. } | Self::Set { .. } if !found.parent_exists => OpReplacement::FullSync,
+            Self::Create { mode: ZnodeLifetime::PersistentSequential, .. } => OpReplacement::Instead(self.clone()),
             Self::Create { path, data, .. } if found.exists => {
-                ReplacementOps::Instead(Self::Set { path: Arc::clone(path), data: data.clone() })
+                OpReplacement::Instead(Self::Set { path: Arc::clone(path), data: data.clone() })
             }
-            Self::Set { path, data } if !found.exists => ReplacementOps::Instead(Self::Create {
+            Self::Set { path, data } if !found.exists => OpReplacement::Instead(Self::Create {
                 path: Arc::clone(path),
                 data: data.clone(),
                 mode: ZnodeLifetime::Persistent,
                 access,
             }),
-            Self::Delete { .. } if !found.exists => ReplacementOps::Nothing,
-            Self::Delete { .. } if found.has_children => ReplacementOps::FullSync,
-            Self::Create { .. } | Self::Set { .. } | Self::Delete { .. } => ReplacementOps::Instead(self.clone()),
+            Self::Delete { .. } if !found.exists => OpReplacement::Nothing,
+            Self::Delete { .. } if found.has_children => OpReplacement::FullSync,
+            Self::Create { .. } | Self::Set { .. } | Self::Delete { .. } => OpReplacement::Instead(self.clone()),
         }
     }
 }
@@ -167,17 +167,17 @@ mod tests {
         let parent = PathState { has_children: true, ..HERE };
         let cases = [
             // L13: a leftover config node doesn't prevent the creation of its topic.
-            (create(), HERE, ReplacementOps::Instead(set())),
-            (create(), GONE, ReplacementOps::Instead(create())),
-            (create(), orphan, ReplacementOps::FullSync),
+            (create(), HERE, OpReplacement::Instead(set())),
+            (create(), GONE, OpReplacement::Instead(create())),
+            (create(), orphan, OpReplacement::FullSync),
             // L7: a missing node that should exist is created.
-            (set(), GONE, ReplacementOps::Instead(create())),
-            (set(), HERE, ReplacementOps::Instead(set())),
-            (set(), orphan, ReplacementOps::FullSync),
+            (set(), GONE, OpReplacement::Instead(create())),
+            (set(), HERE, OpReplacement::Instead(set())),
+            (set(), orphan, OpReplacement::FullSync),
             // L14: a node that should be deleted and is already gone needs nothing.
-            (delete(), GONE, ReplacementOps::Nothing),
-            (delete(), HERE, ReplacementOps::Instead(delete())),
-            (delete(), parent, ReplacementOps::FullSync),
+            (delete(), GONE, OpReplacement::Nothing),
+            (delete(), HERE, OpReplacement::Instead(delete())),
+            (delete(), parent, OpReplacement::FullSync),
         ];
         for (op, found, expected) in cases {
             assert_eq!(op.replan(found, ZnodeAccess::Open), expected, "{op:?} {found:?}");

@@ -71,7 +71,8 @@ const VECTOR: &str = "initializationVector";
 const TAG_LENGTH: &str = "authenticationTagLength";
 
 const SALT_BYTES: usize = 256;
-const IV_BYTES: usize = 16;
+const BLOCK_BYTES: usize = 16;
+const IV_BYTES: usize = BLOCK_BYTES;
 
 /// The only length of the initialization vector that Kafka uses with GCM, and the length of its tag in bits.
 const GCM_IV_BYTES: usize = 12;
@@ -145,7 +146,7 @@ pub fn encode(password: &str, path: &str, key: &str, secret: &PasswordSecret) ->
     let PasswordEncoding { key_factory, mode, key_length, iterations } = secret.encoding;
     let derived = derive_salt_and_iv(password, path, key, secret);
     let (salt, rest) = derived.split_at(SALT_BYTES);
-    let mut block: CipherBlock = [0; IV_BYTES];
+    let mut block: CipherBlock = [0; BLOCK_BYTES];
     block.iter_mut().zip(rest).for_each(|(target, byte)| *target = *byte);
     let job = EncryptionScheme { key_factory, mode, salt, iterations, secret: secret.secret.as_bytes(), block };
     let encrypted = match key_length {
@@ -421,7 +422,7 @@ enum CipherMode {
     Gcm,
 }
 
-type CipherBlock = [u8; IV_BYTES];
+type CipherBlock = [u8; BLOCK_BYTES];
 
 impl CipherMode {
     const ALL: [Self; 6] = [
@@ -504,7 +505,7 @@ impl CipherMode {
     {
         let mut register = vector;
         let mut result = Vec::with_capacity(text.len());
-        for chunk in text.chunks(IV_BYTES) {
+        for chunk in text.chunks(BLOCK_BYTES) {
             let mut block = register.into();
             cipher.encrypt_block(&mut block);
             let stream: CipherBlock = block.into();
@@ -532,7 +533,7 @@ enum CipherDirection {
 
 /// Adds PKCS#5 padding to a text: one to sixteen bytes, each of which contains their number.
 fn pad(plain: &[u8]) -> Vec<u8> {
-    let padding = IV_BYTES - plain.len() % IV_BYTES;
+    let padding = BLOCK_BYTES - plain.len() % BLOCK_BYTES;
     let byte = u8::try_from(padding).unwrap_or_default();
     plain.iter().copied().chain(std::iter::repeat_n(byte, padding)).collect()
 }

@@ -11,7 +11,7 @@ use metadata_core::image::{MetadataDelta, MetadataImage, ScramCredential, ScramK
 use metadata_core::record::*;
 use metadata_core::uuid::Uuid;
 use store_zk::project::{
-    ImageProjector, PADDING_MAX, ProjectedEntity, ProjectionContext, ProjectionPlan, ReplacementOps, SettingsAuthority,
+    ImageProjector, PADDING_MAX, ProjectedEntity, ProjectionContext, ProjectionPlan, OpReplacement, SettingsAuthority,
     ZnodeLifetime, ZnodeOp, project,
 };
 use store_zk::znode::access::ZnodeAccess;
@@ -359,7 +359,7 @@ fn without_a_secret_a_config_with_passwords_is_withheld_and_reported() {
     // Its operations keep their indices.
     assert_eq!(verbs(&plan), ["create /config/brokers/1", "create /config/brokers/2"]);
     assert_eq!(plan.withheld, BTreeSet::from([ProjectedEntity::BrokerConfig("1".into())]));
-    assert_eq!(plan.withheld_ops(), BTreeMap::from([(0, ReplacementOps::Nothing)]));
+    assert_eq!(plan.withheld_ops(), BTreeMap::from([(0, OpReplacement::Nothing)]));
     assert_eq!(plan.unrepresentable.len(), 1);
     assert_eq!(plan.unrepresentable[0].entity, "config of broker 1");
     assert!(plan.unrepresentable[0].reason.contains("ssl.key.password"), "{:?}", plan.unrepresentable);

@@ -49,7 +49,7 @@ pub(crate) fn describe_warnings(report: &GoReport) -> impl Iterator<Item = Strin
         format!("beside {release}, brokers in KRaft mode need a Java agent until the migration is finalized: see docs/guides/old-releases.md")
     });
     report
-        .out_of_step
+        .silent_controllers
         .iter()
         .cloned()
         .chain(left_out)

@@ -11,11 +11,11 @@ use crate::wording::describe_modes;
 
 /// What an operator should see before the point of no return.
 pub(crate) fn describe_finalization(checked: &FinalizeChecks) -> Vec<String> {
-    let FinalizeChecks { cluster_id, zookeeper, compared, modes, out_of_step } = checked;
+    let FinalizeChecks { cluster_id, zookeeper, compared, modes, silent_controllers } = checked;
     let mut lines = vec![format!("The migration of cluster {cluster_id} can be finalized:")];
     lines.extend(describe_modes(modes).map(|brokers| format!("  {brokers}")));
     lines.push(format!("  {compared} znodes were compared with the log, and none differs"));
-    lines.extend(out_of_step.iter().map(|why| format!("  WARNING: {why}")));
+    lines.extend(silent_controllers.iter().map(|why| format!("  WARNING: {why}")));
     lines.push(format!("Afterwards ZooKeeper at {zookeeper} is no longer written to, and you can't roll back."));
     lines
 }

@@ -27,9 +27,9 @@ pub struct TimelineEvent {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimelineEventKind {
     /// The first controller was elected.
-    FirstLeaderElected,
+    FirstElection,
     /// Another controller was elected, in this epoch.
-    NewLeaderElected(KRaftLeaderEpoch),
+    LaterElection(KRaftLeaderEpoch),
     /// A broker registered in ZooKeeper mode.
     InZooKeeperMode(NodeId),
     /// A broker registered in KRaft mode.
@@ -58,8 +58,8 @@ impl TimelineEventKind {
 impl fmt::Display for TimelineEventKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::FirstLeaderElected => f.write_str("the first controller was elected"),
-            Self::NewLeaderElected(epoch) => write!(f, "another controller was elected, in epoch {epoch}"),
+            Self::FirstElection => f.write_str("the first controller was elected"),
+            Self::LaterElection(epoch) => write!(f, "another controller was elected, in epoch {epoch}"),
             Self::InZooKeeperMode(id) | Self::InKraftMode(id) => {
                 write!(f, "broker {id} {}", self.registered().map_or("", |(_, mode)| mode))
             }
@@ -169,9 +169,9 @@ impl TimelineBuilder {
         self.epoch = Some(epoch);
         self.leaders += 1;
         let what = if self.leaders == 1 {
-            TimelineEventKind::FirstLeaderElected
+            TimelineEventKind::FirstElection
         } else {
-            TimelineEventKind::NewLeaderElected(epoch)
+            TimelineEventKind::LaterElection(epoch)
         };
         self.add_event(at, offset, what);
     }
@@ -265,7 +265,7 @@ mod tests {
     fn brokers_that_do_the_same_one_after_the_other_are_one_line() {
         let old = |id| TimelineEventKind::InZooKeeperMode(NodeId(id));
         let new = |id| TimelineEventKind::InKraftMode(NodeId(id));
-        let another = TimelineEventKind::NewLeaderElected(KRaftLeaderEpoch(2));
+        let another = TimelineEventKind::LaterElection(KRaftLeaderEpoch(2));
         let all = [
             old(1),
             old(2),
