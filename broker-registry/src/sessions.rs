@@ -208,7 +208,7 @@ impl BrokerSessions {
     }
 
     /// The ids of all brokers that have been heard.
-    pub fn ids(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn ids(&self) -> impl Iterator<Item = NodeId> {
         self.sessions.keys().chain(self.refused.keys()).copied()
     }
 }

@@ -40,7 +40,7 @@ pub struct ClusterContext<'a> {
 
 impl<'a> ClusterContext<'a> {
     /// The full view, with these sessions.
-    pub fn with_sessions(self, sessions: &'a BrokerSessions) -> ClusterView<'a> {
+    pub(crate) fn with_sessions(self, sessions: &'a BrokerSessions) -> ClusterView<'a> {
         let Self { image, watched, settings } = self;
         ClusterView { image, watched, sessions, settings }
     }

@@ -30,7 +30,7 @@ use crate::shared_settings;
 
 /// Records that are merged into one batch for ZooKeeper when the log is ahead. Larger batches fill the multi requests
 /// better, and ZooKeeper catches up with this many records in a moment.
-pub const RECORDS_PER_BATCH: usize = 500;
+pub(crate) const RECORDS_PER_BATCH: usize = 500;
 
 /// How often the claim is confirmed while there is nothing to write: a deposed controller must not believe that it is
 /// the active one until the next change.

@@ -20,7 +20,7 @@ impl FixedVoters {
     }
 
     /// A quorum of one.
-    pub fn sole(id: NodeId, announcement: ControllerAnnouncement) -> Self {
+    pub(crate) fn sole(id: NodeId, announcement: ControllerAnnouncement) -> Self {
         Self::new([(id, announcement)])
     }
 }

@@ -46,7 +46,7 @@ impl RegistrationRequest {
 
     /// The `metadata.version` range that the broker supports. A broker that does not send one supports only the first
     /// version (Kafka: `ClusterControlManager.registerBroker`).
-    pub fn metadata_versions(&self) -> Option<MetadataVersionRange> {
+    pub(crate) fn metadata_versions(&self) -> Option<MetadataVersionRange> {
         match self.features.get(MetadataVersion::FEATURE_NAME) {
             Some(range) => MetadataVersionRange::of_levels(range.min, range.max),
             None => Some(MetadataVersionRange::only(MetadataVersion::LOWEST)),

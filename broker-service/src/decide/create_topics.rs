@@ -56,7 +56,7 @@ impl Default for TopicDefaults {
 
 impl TopicDefaults {
     /// The configs of a topic without its own.
-    pub fn inherited<'a>(&'a self, image: &'a MetadataImage) -> InheritedConfigs<'a> {
+    pub(crate) fn inherited<'a>(&'a self, image: &'a MetadataImage) -> InheritedConfigs<'a> {
         InheritedConfigs::of(image, self.controller, &self.configs)
     }
 }

@@ -249,7 +249,7 @@ pub(super) fn revives_uncleanly(now: &PartitionRegistration, change: &PartitionC
 }
 
 /// The change that is due in one partition, whose current state is `now`.
-pub fn decide_election(
+pub(crate) fn decide_election(
     fitness: &ClusterFitness<'_>,
     unclean: bool,
     place: TopicPartition,

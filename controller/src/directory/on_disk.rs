@@ -124,7 +124,7 @@ impl LogOnDisk {
     }
 
     /// The log's epochs and its end.
-    pub fn extent(&self) -> LogExtent {
+    pub(crate) fn extent(&self) -> LogExtent {
         LogExtent { epochs: self.epochs.clone(), end_offset: self.end.end_offset, ..LogExtent::default() }
     }
 }

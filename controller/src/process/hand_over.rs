@@ -171,7 +171,7 @@ impl Controller {
     ///
     /// # Errors
     /// No hand-over is under way, or the quorum can't decide now.
-    pub async fn call_off_hand_over(&self) -> Result<(), Failure> {
+    pub(crate) async fn call_off_hand_over(&self) -> Result<(), Failure> {
         wait_until_leading(&*self.log).await?;
         if self.log.seal() != Some(QuorumSeal::HandOverBegun) {
             return Err(Failure::failed("no hand-over is under way")

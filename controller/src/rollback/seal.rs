@@ -113,7 +113,7 @@ impl RollbackSeal {
     }
 
     /// The seal in a sentence.
-    pub fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         match self.done_ms {
             Some(done) => format!("rolled back at {}; a new migration needs a new data directory", utc(done)),
             None => format!("a rollback was begun at {} and may not be finished", utc(self.begun_ms)),

@@ -125,7 +125,7 @@ impl ConfigDefs {
     }
 
     /// All configs, ordered by name.
-    pub fn iter(&self) -> impl Iterator<Item = &ConfigDef> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &ConfigDef> {
         self.by_name.values()
     }
 

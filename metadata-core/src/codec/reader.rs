@@ -110,7 +110,7 @@ impl<'a> SliceReader<'a> {
     ///
     /// # Errors
     /// `Truncated`.
-    pub fn i32(&mut self) -> Result<i32, DecodeError> {
+    pub(crate) fn i32(&mut self) -> Result<i32, DecodeError> {
         Ok(i32::from_be_bytes(self.read_array()?))
     }
 
@@ -118,7 +118,7 @@ impl<'a> SliceReader<'a> {
     ///
     /// # Errors
     /// `Truncated`.
-    pub fn i64(&mut self) -> Result<i64, DecodeError> {
+    pub(crate) fn i64(&mut self) -> Result<i64, DecodeError> {
         Ok(i64::from_be_bytes(self.read_array()?))
     }
 
@@ -126,7 +126,7 @@ impl<'a> SliceReader<'a> {
     ///
     /// # Errors
     /// `Truncated`.
-    pub fn u16(&mut self) -> Result<u16, DecodeError> {
+    pub(crate) fn u16(&mut self) -> Result<u16, DecodeError> {
         Ok(u16::from_be_bytes(self.read_array()?))
     }
 
@@ -142,7 +142,7 @@ impl<'a> SliceReader<'a> {
     ///
     /// # Errors
     /// `Truncated`.
-    pub fn f64(&mut self) -> Result<f64, DecodeError> {
+    pub(crate) fn f64(&mut self) -> Result<f64, DecodeError> {
         Ok(f64::from_be_bytes(self.read_array()?))
     }
 
@@ -243,7 +243,7 @@ impl<'a> SliceReader<'a> {
     ///
     /// # Errors
     /// As [`Self::compact_length_not_null`] and [`Self::take`].
-    pub fn compact_bytes(&mut self) -> Result<&'a [u8], DecodeError> {
+    pub(crate) fn compact_bytes(&mut self) -> Result<&'a [u8], DecodeError> {
         let length = self.compact_length_not_null()?;
         self.take(length)
     }

@@ -105,7 +105,7 @@ impl PeerSummary {
     }
 
     /// Nothing is known about the other voters.
-    pub fn unknown() -> Self {
+    pub(crate) fn unknown() -> Self {
         let disagreeing = vec!["the announcements of the other controllers are not available".to_owned()];
         Self { flags: PeerFlags::Mixed, disagreeing }
     }

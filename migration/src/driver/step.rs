@@ -104,7 +104,7 @@ impl MigrationDriver {
     /// Takes an answer, or news about the leader. Returns the orders, to be carried out in sequence.
     ///
     /// An answer to an order of another epoch changes nothing, and neither does an event without a row in the table.
-    pub fn step(&mut self, answer: DriverAnswer) -> Vec<DriverOrder> {
+    pub(crate) fn step(&mut self, answer: DriverAnswer) -> Vec<DriverOrder> {
         if !self.is_current(&answer) {
             return Vec::new();
         }

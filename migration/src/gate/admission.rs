@@ -146,13 +146,13 @@ pub struct DivergenceBudget {
 impl DivergenceBudget {
     /// Five of the largest possible appends (10,000 records each), so that a single large request never closes the
     /// gate, and ZooKeeper catches up within seconds.
-    pub const LAG_RECORDS_MAX: u64 = 50_000;
+    pub(crate) const LAG_RECORDS_MAX: u64 = 50_000;
     /// One minute. The restart of a ZooKeeper server, or an election in the ensemble, takes less, so it delays no
     /// write.
-    pub const LAG_MS_MAX: u64 = 60_000;
+    pub(crate) const LAG_MS_MAX: u64 = 60_000;
 
     /// Whether a lag is within both bounds.
-    pub fn allows(&self, lag: ZooKeeperLag) -> bool {
+    pub(crate) fn allows(&self, lag: ZooKeeperLag) -> bool {
         lag.records <= self.lag_records_max && lag.ms <= self.lag_ms_max
     }
 }

@@ -28,7 +28,7 @@ pub struct LagMeter {
 impl LagMeter {
     /// The lag at `now`, when the log ends at `log_end` and ZooKeeper is at `zookeeper_at` (both exclusive); `None` if
     /// the latter is unknown. `now` must never go back.
-    pub fn observe(&mut self, log_end: Offset, zookeeper_at: Option<Offset>, now: Duration) -> Option<ZooKeeperLag> {
+    pub(crate) fn observe(&mut self, log_end: Offset, zookeeper_at: Option<Offset>, now: Duration) -> Option<ZooKeeperLag> {
         self.mark(log_end, now);
         let at = zookeeper_at?;
         while self.marks.front().is_some_and(|(end, _)| *end <= at) {

@@ -190,7 +190,7 @@ impl MetadataPropagator {
 
     /// The first requests of a new active controller, which announce it. Brokers that know topics get them before the
     /// rest is planned; the others would report to clients that there are no topics. Empty from the second call on.
-    pub fn greet(&mut self, image: &MetadataImage) -> Vec<ChannelOrder> {
+    pub(crate) fn greet(&mut self, image: &MetadataImage) -> Vec<ChannelOrder> {
         self.departures.follow(image);
         let Some(mut before) = self.inherited_progress.take() else { return Vec::new() };
         let builder = RequestBuilder::new(self.controller, &self.listener, &self.relay_endpoints, image);

@@ -130,7 +130,7 @@ fn list_leftovers(
 
 #[cfg(test)]
 mod tests {
-    use metadata_core::id::{Position, TimestampMs, TopicId};
+    use metadata_core::id::{PartitionId, Position, TimestampMs, TopicId};
     use metadata_core::image::MetadataDelta;
     use metadata_core::record::{MetadataRecord, PartitionRecord, RegisterBrokerRecord, TopicRecord};
     use metadata_core::uuid::Uuid;
@@ -142,7 +142,7 @@ mod tests {
         let (topic_id, replicas) = (TopicId(Uuid::from_u64_pair(1, 1)), vec![NodeId(1)]);
         let mut records: Vec<MetadataRecord> = vec![
             TopicRecord { name: "again".to_owned(), topic_id, ..Default::default() }.into(),
-            PartitionRecord { topic_id, isr: replicas.clone(), replicas, leader: NodeId::NONE, ..Default::default() }
+            PartitionRecord { topic_id, partition_id: PartitionId(0), isr: replicas.clone(), replicas, leader: NodeId::NONE, ..Default::default() }
                 .into(),
         ];
         records.extend(registration.map(|(is_migrating_zk_broker, fenced)| {

@@ -107,7 +107,7 @@ impl MetaProperties {
     ///
     /// # Errors
     /// `Invalid` names both owners.
-    pub fn check_owner(&self, path: &Path, node_id: NodeId, cluster_id: &str) -> Result<()> {
+    pub(crate) fn check_owner(&self, path: &Path, node_id: NodeId, cluster_id: &str) -> Result<()> {
         let refuse = |what: &str, found: &dyn std::fmt::Display, wanted: &dyn std::fmt::Display| {
             let path = path.display();
             let message = format!(

@@ -24,7 +24,7 @@ impl ProducerIdBlock {
     /// The block that makes `next` the first id that is not handed out yet: it ends right before `next`. So no ids are
     /// skipped after a rollback, and reading the block gives `next` again. (Kafka writes the block that *starts* at
     /// `next` and so skips up to 1000 ids.) `None` if no id was handed out.
-    pub fn ending_before(next: ProducerId) -> Option<Self> {
+    pub(crate) fn ending_before(next: ProducerId) -> Option<Self> {
         (next.0 > 0).then(|| Self { broker: None, first: (next.0 - BLOCK_SIZE).max(0), last: next.0 - 1 })
     }
 

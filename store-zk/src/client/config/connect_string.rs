@@ -42,7 +42,7 @@ pub struct ConnectString {
 
 impl ConnectString {
     /// The servers, at least one.
-    pub fn servers(&self) -> &[ServerAddress] {
+    pub(crate) fn servers(&self) -> &[ServerAddress] {
         &self.servers
     }
 
