@@ -5,10 +5,12 @@
 //!
 //! - [`PresenceTracker`] follows what the port reports and names each change.
 //! - [`check_registration`] judges registration requests, by Kafka's rules and a few that Kafka lacks.
-//! - [`plan_registrations`] decides what the active controller writes about brokers; `migration::registrar` writes it.
-//! - [`RunState`] says whether a registration still belongs to the process that runs.
+//! - `plan_registrations` decides what the active controller writes about brokers; `migration::registrar` writes it.
+//! - `RunState` says whether a registration still belongs to the process that runs.
 //! - [`assess`] judges whether the migration may continue: which brokers are present, registered or missing, and why
-//!   it waits. [`unready_controllers`] does the same for the controllers.
+//!   it waits. `unready_controllers` does the same for the controllers.
+//!
+//! Names without a link serve only our own crates, and are left out of this documentation.
 
 mod controllers;
 mod facts;

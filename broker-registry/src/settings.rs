@@ -30,6 +30,7 @@ pub struct OperatorsSettings {
 }
 
 /// Kafka's default of `reserved.broker.max.id`.
+#[doc(hidden)]
 pub const RESERVED_BROKER_MAX_ID: NodeId = NodeId(1000);
 
 impl OperatorsSettings {
@@ -57,7 +58,7 @@ pub struct RegistrySettings {
     /// Which brokers in ZooKeeper mode are registered in the log.
     pub register_by: RegistrationMethod,
     /// Whether this controller elects leaders. Then a new run of a broker is not registered before the previous one has
-    /// lost its partitions ([`has_run_ended`](crate::has_run_ended)), because it may have lost messages.
+    /// lost its partitions (`has_run_ended`), because it may have lost messages.
     pub elects_leaders: bool,
     /// Whether our quorum may have taken the controller role in ZooKeeper, so that no broker reacts to restarts any more.
     pub holds_role: bool,

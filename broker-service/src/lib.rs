@@ -29,6 +29,7 @@ mod convert;
 pub mod decide;
 mod error;
 #[cfg(feature = "fuzzing")]
+#[doc(hidden)]
 pub mod fuzzing;
 #[cfg(test)]
 mod golden;

@@ -1,7 +1,9 @@
 //! The rules that judge a cluster, and the controllers that are to take it over.
 //!
-//! They are pure functions from [`ClusterFacts`] to [`Finding`]s, in one table. [`check_all`] runs all of them, weeks before the migration.
-//! Each later step runs those of its [`CheckStage`] with [`check`], so it can't refuse anything that was not announced.
+//! They are pure functions from `ClusterFacts` to `Finding`s, in one table. `check_all` runs all of them, weeks before the migration.
+//! Each later step runs those of its `CheckStage` with `check`, so it can't refuse anything that was not announced.
+//!
+//! The rules serve the program and `controller`, so only the types that a controller's options name are documented.
 //!
 //! ```
 //! use checks::{Code, ClusterFacts, CheckStage, check, check_all};
@@ -18,11 +20,14 @@ mod finding;
 mod rules;
 mod spare_replicas;
 
-pub use self::facts::{
-    BrokerFacts, BrokerFile, BrokerMode, ClusterFacts, ControllerFacts, ControllerRoleHolder, LogDirectoryFacts,
-    LoggingFile, MachineFacts, MachineFault, MarkerState, MigrationProcedure, MigrationTraces, MissingFact,
-    RequestCount, RequestCounts, ZooKeeperFacts,
+pub use self::facts::{ControllerFacts, MigrationProcedure, MissingFact};
+#[doc(hidden)]
+pub use self::{
+    facts::{
+        BrokerFacts, BrokerFile, BrokerMode, ClusterFacts, ControllerRoleHolder, LogDirectoryFacts, LoggingFile,
+        MachineFacts, MachineFault, MarkerState, MigrationTraces, RequestCount, RequestCounts, ZooKeeperFacts,
+    },
+    finding::{Code, Finding, FindingGroup, FindingSubject, Severity, group_findings, summarize_subjects},
+    rules::{CheckStage, HOW_TO_RESTORE, OLDEST_VERSIONS, check, check_all},
+    spare_replicas::{MinInSync, without_spare_replica},
 };
-pub use self::finding::{Code, Finding, FindingGroup, FindingSubject, Severity, group_findings, summarize_subjects};
-pub use self::rules::{CheckStage, HOW_TO_RESTORE, OLDEST_VERSIONS, check, check_all};
-pub use self::spare_replicas::{MinInSync, without_spare_replica};

@@ -9,7 +9,7 @@
 //! - [`MonitoringServer`] answers Prometheus and health checks;
 //! - `roll` finds which broker may be restarted into KRaft mode;
 //! - [`hand_over`] hands a cluster over to Apache Kafka's own controllers;
-//! - [`LogOnDisk`] reads the directory while no process holds it;
+//! - `LogOnDisk` reads the directory while no process holds it;
 //! - [`failure`] is how all of it reports what went wrong.
 //!
 //! It prints nothing, and knows no command line: where an operator has to ask for something, it names a [`failure::OperatorAction`].
@@ -29,6 +29,7 @@ mod end_conditions;
 pub mod failure;
 pub mod hand_over;
 mod interceptor;
+#[doc(hidden)]
 pub mod monitoring;
 mod options;
 mod process;
@@ -46,6 +47,7 @@ mod takeover;
 mod zookeeper_store;
 
 pub use self::compare::ComparisonDetail;
+pub use self::control::{ChangeReport, ProgressReporter, RequestProgress};
 pub use self::directory::data_dir::{DataDir, DirectoryHold};
 pub use self::directory::on_disk::LogOnDisk;
 pub use self::interceptor::PortInterceptor;
@@ -63,6 +65,7 @@ pub use self::report::{
     BrokerReport, ClaimReport, ControllerReport, CopyReport, DifferenceReport, FamilyReport, FinalizeChecks,
     FinalizeReport, GateReport, HeldBackReport, StatusReport, SyncedReport, UnreadyReport, VerifyReport,
 };
+pub use self::roll::{RestartBaseline, RollQuestion, RollReport, RollStage};
 pub use self::rollback::report::{RollbackReport, RollbackStep};
 pub use self::rollback::{RollbackOrder, ShutdownReason};
 pub use self::startup::inspection::{ClusterSummary, inspect_cluster};

@@ -26,6 +26,7 @@ const IN_FLIGHT_MAX: usize = 256;
 const REPORT_EVERY: u64 = 50;
 
 /// The lowest metadata version at which random changes can be made: they contain delegation tokens.
+#[doc(hidden)]
 pub const fn random_changes_min_version() -> MetadataVersion {
     MetadataVersion::V3_6_IV2
 }

@@ -6,9 +6,9 @@
 //! - [`BrokerConfig`]: a broker's file; [`QuorumVoters`], [`SecurityProtocol`], `jaas`: the formats of single settings;
 //! - [`BrokerRelease`], [`ProtocolVersion`]: how old a broker is;
 //! - [`controller_config`]: the file from which a controller is started;
-//! - [`differences`]: whether a running broker was started with its file;
+//! - `differences`: whether a running broker was started with its file;
 //! - [`cluster_settings`]: the settings that controllers must share with the brokers;
-//! - [`kraft_mode`]: how a broker's settings change when it leaves ZooKeeper;
+//! - `kraft_mode`: how a broker's settings change when it leaves ZooKeeper;
 //! - `private_file`: writes configurations so that only their owner can read them, because they may contain
 //!   passwords.
 //!
@@ -29,6 +29,7 @@ pub mod definitions;
 mod error;
 #[doc(hidden)]
 pub mod jaas;
+#[doc(hidden)]
 pub mod kraft_mode;
 mod passwords;
 #[doc(hidden)]
@@ -41,7 +42,9 @@ mod voters;
 
 pub use self::broker_config::BrokerConfig;
 pub use self::broker_release::{BrokerRelease, OldestRelease, ProtocolVersion};
+pub use self::definitions::RemoteStorage;
 pub use self::error::ConfigError;
+pub use self::kraft_mode::TargetRelease;
 pub use self::passwords::{is_password_key, is_secret};
 pub use self::properties::Properties;
 pub use self::providers::{ReferencedFiles, ResolvedConfig, list_files, list_variables, load, resolve};

@@ -1,7 +1,7 @@
 //! The copy: all of ZooKeeper into the log, in one metadata transaction (KIP-866, KIP-868).
 //!
 //! Begin, batches, End with MIGRATION. Batches are appended while the next ones are read, a few in flight at a time, so
-//! that memory stays bounded by [`APPENDS_IN_FLIGHT_MAX`] batches however large the cluster is. Before End, a barrier
+//! that memory stays bounded by `APPENDS_IN_FLIGHT_MAX` batches however large the cluster is. Before End, a barrier
 //! confirms that the ZooKeeper claim still holds: if a broker had become controller in the meantime, the records read
 //! could mix two states of the metadata.
 
@@ -20,6 +20,7 @@ use metadata_core::store::{MetadataStore, RecordSink, StoreWriter, TransactionPa
 use tokio::sync::watch;
 
 /// The most appends that may be unanswered while the next records are read.
+#[doc(hidden)]
 pub const APPENDS_IN_FLIGHT_MAX: usize = 4;
 
 /// Kafka's name for the transaction; operators look for it in dumps.
@@ -42,6 +43,7 @@ pub struct CopyProgress {
 /// Returns the error that stopped the copy. The transaction is then not ended, so none of it is or ever will be
 /// visible: the next Begin, or the next leader, discards it. The outcome is `Unknown` only if the answer to End never
 /// came.
+#[doc(hidden)]
 pub async fn copy(
     log: &dyn MetadataLog,
     zookeeper: &dyn MetadataStore,
@@ -78,6 +80,7 @@ pub async fn copy(
 ///
 /// # Errors
 /// What the copy would fail with; `Invalid` lists everything that can't be copied.
+#[doc(hidden)]
 pub async fn rehearse(zookeeper: &dyn MetadataStore) -> Result<()> {
     zookeeper.load(&mut DiscardingSink).await.map(drop)
 }

@@ -3,6 +3,7 @@
 use std::error::Error;
 
 /// An error and all its causes, without repetitions, separated by colons.
+#[doc(hidden)]
 pub fn chain(error: &(dyn Error + 'static)) -> String {
     let mut text = error.to_string();
     let mut source = error.source();

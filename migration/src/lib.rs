@@ -50,6 +50,7 @@ mod ports;
 pub mod propagate;
 #[doc(hidden)]
 pub mod registrar;
+#[doc(hidden)]
 pub mod resignation;
 pub mod rollback;
 mod runner;
@@ -66,6 +67,7 @@ pub use failure::chain as error_chain;
 pub use fixed_voters::FixedVoters;
 pub use metadata_type::{MetadataType, NodeKind};
 pub use ports::MigrationPorts;
+pub use registrar::RegistrarReport;
 pub use runner::{DualWritePause, Migration, MigrationHandle, MigrationOptions, PRODUCER_IDS_LEFT_OUT, RetryPolicy};
 pub use status::{MigrationStatus, WaitCause, WaitReasons};
 pub use {async_trait::async_trait, fencing, metadata_core};

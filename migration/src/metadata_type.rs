@@ -6,6 +6,7 @@ use metadata_core::record::ZkMigrationState;
 
 /// The kind of node that reports the metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[doc(hidden)]
 pub enum NodeKind {
     /// A broker in ZooKeeper mode, whether or not it is configured for the migration.
     ZkBroker,
@@ -22,6 +23,7 @@ impl NodeKind {
 
 /// Where the metadata is stored, with Kafka's numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[doc(hidden)]
 pub enum MetadataType {
     /// 1: in ZooKeeper.
     ZooKeeper,

@@ -39,8 +39,8 @@
 //!
 //! # Modules
 //!
-//! - [`batch`]: builds and reads Kafka's record batches.
-//! - [`log`]: the files of a controller's `metadata.log.dir`, and [`log::LogDump`] to inspect them.
+//! - `batch`: builds and reads Kafka's record batches.
+//! - [`log`]: the files of a controller's `metadata.log.dir`, and `log::LogDump` to inspect them.
 //! - `raftlog`: Raft's own log. `sidecar`: connects the two logs.
 //! - `fetch`: what brokers get from the log.
 //! - `peer`: communication between controllers.
@@ -50,6 +50,7 @@
 //! - `supervision`: tasks that must not fail unnoticed. `own_threads`: the threads that only Raft uses.
 //! - `codec`: the only module that uses bincode. `disk`: all writes.
 
+#[doc(hidden)]
 pub mod batch;
 mod cache;
 mod codec;
@@ -57,6 +58,7 @@ mod disk;
 mod fetch;
 mod format;
 #[cfg(feature = "fuzzing")]
+#[doc(hidden)]
 pub mod fuzzing;
 mod health;
 mod kraft_log;

@@ -53,6 +53,7 @@ mod restore_detection;
 mod rollback;
 mod store;
 #[cfg(feature = "testkit")]
+#[doc(hidden)]
 pub mod testkit;
 mod tool_requests;
 mod verify;
@@ -60,6 +61,7 @@ pub mod znode;
 
 pub use broker_ids::ZkBrokerIds;
 pub use chain::ControllerZnodeRegistration;
+pub use project::SettingsAuthority;
 pub use read::{ReadCounters, ReadTotals};
 pub use restore_detection::RestoredZooKeeper;
 pub use store::{ZkStore, ZkStoreOptions};

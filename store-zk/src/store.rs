@@ -46,15 +46,15 @@ pub struct ZkStoreOptions {
     pub metadata_version: MetadataVersion,
     /// `password.encoder.secret` of the brokers.
     pub secret: Option<PasswordSecret>,
-    /// Whether a load gives an id to topics without one instead of refusing them: see [`ZnodeImporter::with_topic_ids_of`].
+    /// Whether a load gives an id to topics without one instead of refusing them: see `ZnodeImporter::with_topic_ids_of`.
     /// Only valid while no broker runs.
     pub derives_topic_ids: bool,
-    /// Ids of topics without an id in their znode: see [`ZnodeImporter::with_known_topic_ids`].
+    /// Ids of topics without an id in their znode: see `ZnodeImporter::with_known_topic_ids`.
     pub known_topic_ids: Arc<BTreeMap<String, TopicId>>,
-    /// Which values of topic configs brokers refuse: see [`ZnodeImporter::with_topic_configs_checked_by`]. By default
+    /// Which values of topic configs brokers refuse: see `ZnodeImporter::with_topic_configs_checked_by`. By default
     /// nothing is checked.
     pub check_topic_config: TopicConfigCheck,
-    /// `delete.topic.enable`: see [`ZnodeImporter::with_topics_deleted`].
+    /// `delete.topic.enable`: see `ZnodeImporter::with_topics_deleted`.
     pub delete_topics: bool,
     /// Whether brokers keep writing settings themselves after the claim, as brokers without migration settings do,
     /// because they take the claiming controller for one of them. Then ZooKeeper decides the order of changes, and

@@ -17,6 +17,7 @@ use super::settings::BrokerSettings;
 const WHOLE_CLUSTER_BYTES_MAX: usize = 256 << 20;
 
 /// A dedicated connection to a broker, for requests that any client could send.
+#[doc(hidden)]
 pub struct BrokerConnection {
     link: BrokerLink,
     own: NodeId,
@@ -103,6 +104,7 @@ impl BrokerConnection {
 ///
 /// # Errors
 /// As [`BrokerConnection::open`] and [`BrokerConnection::ask`].
+#[doc(hidden)]
 pub async fn ask_broker<R>(
     endpoint: &ListenerEndpoint,
     security: &ChannelSecurity,

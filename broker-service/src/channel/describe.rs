@@ -127,6 +127,7 @@ pub(crate) async fn verify_broker_id(
 ///
 /// # Errors
 /// The broker can't be reached at this address: the reason.
+#[doc(hidden)]
 pub async fn describe_broker(
     address: &BrokerListener,
     id: NodeId,
@@ -144,6 +145,7 @@ pub async fn describe_broker(
 ///
 /// # Errors
 /// As [`describe_broker`].
+#[doc(hidden)]
 pub async fn describe_broker_at(
     endpoint: &ListenerEndpoint,
     id: NodeId,
@@ -163,6 +165,7 @@ async fn limit_time<T>(asking: impl Future<Output = Result<T, ChannelError>>) ->
 ///
 /// # Errors
 /// The broker can't be reached, or does not return them: the reason.
+#[doc(hidden)]
 pub async fn read_start_settings(
     endpoint: &ListenerEndpoint,
     id: NodeId,

@@ -21,6 +21,7 @@ use crate::convert::{broker, topic_name};
 const VERSION: i16 = 4;
 
 /// A topic's name, and the number of a partition.
+#[doc(hidden)]
 pub type PartitionName = (Arc<str>, PartitionId);
 
 /// The end offsets (exclusive) of these epochs at the broker at `endpoint`. A partition is missing from the result if
@@ -28,6 +29,7 @@ pub type PartitionName = (Arc<str>, PartitionId);
 ///
 /// # Errors
 /// As [`ask_broker`].
+#[doc(hidden)]
 pub async fn read_end_offsets(
     endpoint: &ListenerEndpoint,
     security: &ChannelSecurity,

@@ -88,6 +88,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(300);
 
 /// How long to leave a broker alone that has refused this many requests in a row. The pause grows from 5 s to 5 min, because repeated
 /// logins with wrong credentials may lock an account.
+#[doc(hidden)]
 pub fn pause_after_refusals(count: u32) -> Duration {
     REFUSED_PAUSE.saturating_mul(2_u32.saturating_pow(count.saturating_sub(1))).min(PAUSE_MAX)
 }

@@ -26,6 +26,7 @@ const NO_MECHANISM: &str = "NONE";
 
 /// How a listener answers a client that does not authenticate.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct ListenerAnswer {
     /// Its certificate (DER), if it uses TLS.
     pub certificate: Option<Vec<u8>>,
@@ -61,6 +62,7 @@ impl ListenerAnswer {
 }
 
 /// Tries the listener at this address.
+#[doc(hidden)]
 pub async fn try_listener(network: &dyn NetworkTransport, endpoint: &ListenerEndpoint) -> ListenerAnswer {
     let mut answer = ListenerAnswer::default();
     let late = |_| Err(ChannelError::Transient(format!("it did not answer within {} s", ANSWERED_WITHIN.as_secs())));

@@ -100,6 +100,7 @@ pub(super) fn check_release(release: BrokerRelease, oldest: &OldestRelease) -> R
 
 /// Asks a broker at this address which requests it supports, which needs no authentication. `None` if it does not
 /// answer, for example because the listener uses TLS. No other request is sent.
+#[doc(hidden)]
 pub async fn ask_for_release(address: &BrokerListener) -> Option<BrokerRelease> {
     let port = u16::try_from(address.port).ok()?;
     let endpoint = ListenerEndpoint { host: address.host.clone()?, port, security_protocol: 0 };

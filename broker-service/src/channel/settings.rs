@@ -14,6 +14,7 @@ use self::keys::{
 };
 
 /// The keys that [`BrokerSettings`] keeps.
+#[doc(hidden)]
 pub mod keys {
     /// The protocol between brokers.
     pub const PROTOCOL_VERSION: &str = "inter.broker.protocol.version";
@@ -83,6 +84,7 @@ const RELEVANT_KEYS: [&str; 21] = [
 ];
 
 /// The authorizers whose entries a controller can apply: Kafka's own.
+#[doc(hidden)]
 pub const KNOWN_AUTHORIZERS: [&str; 3] = [
     "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "kafka.security.authorizer.AclAuthorizer",
@@ -127,7 +129,7 @@ impl BrokerSettings {
         Self { effective, cluster: ClusterSettings::of_file(given), static_address_limits, release: None }
     }
 
-    /// The value of one of the [`keys`]; `None` if it is absent or empty.
+    /// The value of one of the `keys`; `None` if it is absent or empty.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.effective.get(key).map(String::as_str)
     }
@@ -257,11 +259,13 @@ impl BrokerSettings {
 }
 
 /// Whether `HOST:PORT` is an address of the loopback interface.
+#[doc(hidden)]
 pub fn is_loopback(address: &str) -> bool {
     address.starts_with("localhost:") || address.parse().is_ok_and(|it: std::net::SocketAddr| it.ip().is_loopback())
 }
 
 /// The key of a setting for the listener with this name alone.
+#[doc(hidden)]
 pub fn key_at(listener: &str, setting: &str) -> String {
     format!("listener.name.{}.{setting}", listener.to_lowercase())
 }

@@ -27,6 +27,7 @@ pub(crate) mod shut_down;
 pub(crate) mod testkit;
 pub mod tokens;
 pub(crate) mod topic_name;
+#[doc(hidden)]
 pub mod trigger_alter_partition;
 pub(crate) mod unregister;
 

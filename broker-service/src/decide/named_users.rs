@@ -14,6 +14,7 @@ use super::authorize::{AclAction, Operation, ResourceType};
 use crate::principal::KafkaPrincipal;
 
 /// The type of a principal that has only the name of its login, because a principal builder might have given it another.
+#[doc(hidden)]
 pub const LOGIN: &str = "Login";
 
 /// The topics that a broker in KRaft mode creates in its own name.

@@ -47,6 +47,7 @@ const DISKS_CHECKED_EVERY: Duration = Duration::from_millis(250);
 type ZooKeeperPresence = watch::Receiver<Option<BTreeMap<NodeId, BrokerPresence>>>;
 
 /// The brokers in the image that are alive in ZooKeeper mode.
+#[doc(hidden)]
 pub fn live_zk_mode_brokers(migration: &MigrationHandle, image: &MetadataImage) -> BTreeSet<NodeId> {
     let ended = migration.ended_broker_runs(image);
     let there = migration.brokers_in_zookeeper();

@@ -45,6 +45,7 @@ pub fn channel_security(file: &Path) -> Result<ChannelSecurity, ConfigError> {
 ///
 /// # Errors
 /// The key, and why its value can't be used; or a file can't be read.
+#[doc(hidden)]
 pub fn client_security(client: &Properties) -> Result<ChannelSecurity, ConfigError> {
     ClientSettings::of(client)?.security()
 }
@@ -54,6 +55,7 @@ pub fn client_security(client: &Properties) -> Result<ChannelSecurity, ConfigErr
 ///
 /// # Errors
 /// The key, and why its value can't be used.
+#[doc(hidden)]
 pub fn inter_controller_security(file: &Properties) -> Result<(SecurityProtocol, ChannelSecurity), ConfigError> {
     let (protocol, client) = client_settings_among_controllers(file)?;
     Ok((protocol, client_security(&client)?))
@@ -63,6 +65,7 @@ pub fn inter_controller_security(file: &Properties) -> Result<(SecurityProtocol,
 ///
 /// # Errors
 /// The file has no protocol for the controllers' listener.
+#[doc(hidden)]
 pub fn client_settings_among_controllers(file: &Properties) -> Result<(SecurityProtocol, Properties), ConfigError> {
     let names = file.get("controller.listener.names").unwrap_or_default();
     let listener = names.split(',').next().unwrap_or_default().trim();

@@ -53,6 +53,7 @@ pub(super) fn service(file: &Properties, listener: &str) -> Result<Option<Kerber
 }
 
 /// The listeners for which a file has a keytab, by name in upper case.
+#[doc(hidden)]
 pub fn kerberos_listeners(file: &Properties) -> BTreeMap<String, KerberosService> {
     let mut all = BTreeMap::new();
     for listener in

@@ -41,6 +41,7 @@ pub struct BrokersListener {
 ///
 /// # Errors
 /// The key, and why its value can't be used.
+#[doc(hidden)]
 pub fn listener_files(properties: &Properties, listener: &str) -> Result<Option<ListenerFiles>, ConfigError> {
     let settings = BrokersListener::read(properties, listener)?;
     let Some(protocol) = settings.protocol.filter(|protocol| protocol.tls) else { return Ok(None) };

@@ -36,6 +36,7 @@ const IGNORED_KEYS: [(&str, &str); 7] = [
 ];
 
 /// The settings in a file that have no effect here, each with the reason.
+#[doc(hidden)]
 pub fn find_ignored_settings<'a>(get: impl Fn(&str) -> Option<&'a str>) -> Vec<(&'static str, &'static str)> {
     IGNORED_KEYS.into_iter().filter(|(key, _)| get(key).is_some_and(|value| !value.trim().is_empty())).collect()
 }

@@ -1,6 +1,6 @@
 //! Changes to the metadata that an operator asks for on the command line.
 //!
-//! [`decide`] translates them for [`broker_service::decide`], so that the same rules apply as for Kafka's own tools.
+//! `decide` translates them for [`broker_service::decide`], so that the same rules apply as for Kafka's own tools.
 
 mod acl;
 mod quota;
@@ -160,6 +160,7 @@ impl MetadataChange {
 
 /// What a decision is based on.
 #[derive(Debug, Clone, Copy)]
+#[doc(hidden)]
 pub struct ChangeContext<'a> {
     /// The present metadata, and which brokers may lead.
     pub fitness: ClusterFitness<'a>,
@@ -174,6 +175,7 @@ pub struct ChangeContext<'a> {
 
 /// Decides which records `change` takes, and describes the change in a sentence without secrets. `check_topic_name` refuses the
 /// names that brokers still have.
+#[doc(hidden)]
 pub fn decide(
     change: &MetadataChange,
     context: &ChangeContext<'_>,

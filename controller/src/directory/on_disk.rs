@@ -24,6 +24,7 @@ const TAIL_BYTES_MAX: u64 = 16 << 20;
 
 /// A log as it was read.
 #[derive(Debug, Clone)]
+#[doc(hidden)]
 pub struct LogOnDisk {
     /// The image at the end, or at the position that was asked for.
     pub image: MetadataImage,

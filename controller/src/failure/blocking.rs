@@ -6,6 +6,7 @@ use super::Failure;
 ///
 /// # Errors
 /// The error of the work, or `unfinished` with the reason if it panicked.
+#[doc(hidden)]
 pub async fn run_blocking<T: Send + 'static>(
     unfinished: &str,
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,

@@ -10,6 +10,7 @@ use super::Failure;
 ///
 /// # Errors
 /// Blocked, if anything was found.
+#[doc(hidden)]
 pub fn refuse(found: &[Finding], what: &str) -> Result<(), Failure> {
     if found.is_empty() {
         return Ok(());

@@ -22,6 +22,7 @@ pub use self::remedy::{NextStep, OperatorAction};
 pub type FailureFields = serde_json::Map<String, serde_json::Value>;
 
 /// The next step when ZooKeeper refuses the credentials.
+#[doc(hidden)]
 pub const CHECK_CREDENTIALS: &str = "check the credentials for ZooKeeper in the configuration file: they must be the brokers'; if the \
                                      brokers use a keytab, see docs/guides/kerberos.md";
 
@@ -189,6 +190,7 @@ impl fmt::Display for Failure {
 }
 
 /// An error and its causes in words, nearest first. A cause that the error before it already quotes is left out.
+#[doc(hidden)]
 pub fn describe_error_chain(error: &(dyn StdError + 'static)) -> Vec<String> {
     let mut words: Vec<String> = Vec::new();
     let mut next = Some(error);
@@ -203,6 +205,7 @@ pub fn describe_error_chain(error: &(dyn StdError + 'static)) -> Vec<String> {
 }
 
 /// The failure of a read from ZooKeeper.
+#[doc(hidden)]
 pub fn zookeeper_read_failure(error: metadata_core::error::Error) -> Failure {
     let step = match error.kind() {
         metadata_core::error::ErrorKind::Unauthorized => CHECK_CREDENTIALS,

@@ -24,6 +24,7 @@ const METADATA_VERSION: i16 = 12;
 
 /// The cluster after a hand-over.
 #[derive(Debug, Clone, PartialEq, Serialize)]
+#[doc(hidden)]
 pub struct HandOverOutcome {
     /// The id of Kafka's controller that leads.
     pub leader: i32,
@@ -96,6 +97,7 @@ impl HandOverBaseline {
 /// # Errors
 /// This does not happen `within` that time, or the metadata is not what was handed over. The failure names what is
 /// missing.
+#[doc(hidden)]
 pub async fn confirm_hand_over(
     directory: &Path,
     security: &ChannelSecurity,

@@ -15,6 +15,7 @@ use crate::failure::{Failure, OperatorAction};
 use crate::{DirectoryHold, LogOnDisk, audit};
 
 /// The folder for our own files after a hand-over.
+#[doc(hidden)]
 pub const SET_ASIDE_DIR: &str = "before-hand-over";
 
 /// The file that holds the `HandOverRecord`.
@@ -26,6 +27,7 @@ const CACHE: &str = "cache";
 
 /// The state of the log when it was handed over.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(hidden)]
 pub struct HandOverRecord {
     /// End of the log (exclusive).
     pub end_offset: i64,

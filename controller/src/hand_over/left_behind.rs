@@ -78,6 +78,7 @@ pub(super) enum KafkasLog {
 ///
 /// # Errors
 /// Blocked, with what answers instead; or the configuration for Kafka's controller can't be read.
+#[doc(hidden)]
 pub async fn check_left_behind(data_dir: &DataDir) -> Result<(), Failure> {
     if HandOverRecord::is_handed_over(&data_dir.path) {
         return Ok(());

@@ -2,12 +2,12 @@
 //!
 //! - [`SuccessorConfig`] is the configuration with which Kafka starts in a controller's place. It is written at every start
 //!   of our controller, so that it exists when it is needed, even if the disk is full by then;
-//! - [`assess_hand_over`] finds what stands in the way, and what an operator should know;
-//! - [`HandOverRecord`] is a data directory that was handed over: our own files are set aside in it, and it can be taken
+//! - `assess_hand_over` finds what stands in the way, and what an operator should know;
+//! - `HandOverRecord` is a data directory that was handed over: our own files are set aside in it, and it can be taken
 //!   back until Kafka has started;
-//! - [`HandedOverDirectories`] finds which directories are handed over, and what is to be done about the rest;
-//! - [`check_left_behind`] decides whether one that was left behind can be handed over as well;
-//! - [`confirm_hand_over`] waits for Kafka's controllers, and checks that the cluster is unchanged.
+//! - `HandedOverDirectories` finds which directories are handed over, and what is to be done about the rest;
+//! - `check_left_behind` decides whether one that was left behind can be handed over as well;
+//! - `confirm_hand_over` waits for Kafka's controllers, and checks that the cluster is unchanged.
 //!
 //! The quorum's seal ([`crate::Controller::hand_over`]) makes every directory complete before it is handed over.
 

@@ -22,6 +22,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// The directories on this machine, by owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct HandedOverDirectories {
     /// Directories that are Apache Kafka's.
     pub handed_over: Vec<PathBuf>,

@@ -16,6 +16,7 @@ use super::successor::SuccessorConfig;
 const NAMED_MAX: usize = 5;
 
 /// What the judgement is based on.
+#[doc(hidden)]
 pub struct HandOverFacts<'a> {
     /// All metadata.
     pub image: &'a MetadataImage,
@@ -31,6 +32,7 @@ pub struct HandOverFacts<'a> {
 
 /// The blockers and notes for a hand-over.
 #[derive(Debug, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct HandOverVerdict {
     /// What stands in the way, each with what to do.
     pub blockers: Vec<String>,
@@ -39,6 +41,7 @@ pub struct HandOverVerdict {
 }
 
 /// Finds all blockers and notes at once. Pure.
+#[doc(hidden)]
 pub fn assess_hand_over(hand_over_facts: &HandOverFacts<'_>) -> HandOverVerdict {
     let HandOverFacts { image, release, .. } = hand_over_facts;
     let mut judgement = HandOverVerdict::default();

@@ -20,6 +20,7 @@ use metadata_core::id::NodeId;
 use crate::failure::Failure;
 
 /// The name of Kafka's configuration file in the controller's directory.
+#[doc(hidden)]
 pub const KAFKA_PROPERTIES: &str = "kafka.properties";
 
 /// The Kafka controller that replaces one of ours.

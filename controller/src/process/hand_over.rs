@@ -56,7 +56,7 @@ pub struct HandOverReport {
 impl Controller {
     /// Hands the log over, or only checks whether it could. Afterwards this controller and all that it reaches stop,
     /// and hand their directories over. First it waits until the clients that scrape the metrics have seen the finalization, for
-    /// [`SCRAPE_EXPECTED_WITHIN`](crate::monitoring::SCRAPE_EXPECTED_WITHIN) at most.
+    /// `SCRAPE_EXPECTED_WITHIN` at most.
     ///
     /// # Errors
     /// Blocked, with every reason, and nothing was changed. Failed: the hand-over was begun, and the cluster has no

@@ -54,6 +54,7 @@ impl Controller {
     /// # Errors
     /// The first change that failed.
     #[cfg(feature = "test-requests")]
+    #[doc(hidden)]
     pub async fn make_random_changes(
         &self,
         count: u64,

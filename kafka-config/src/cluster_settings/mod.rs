@@ -4,9 +4,9 @@
 //! KRaft controllers have a file of their own. A setting that is missing there silently falls back to Kafka's default:
 //! for example, new topics get a single replica.
 //!
-//! - [`SettingOwner`] and [`roles`]: which process acts on each broker setting of Kafka 3.9;
+//! - `SettingOwner` and `roles`: which process acts on each broker setting of Kafka 3.9;
 //! - [`ClusterSettings`]: the values of one broker or controller;
-//! - [`compare`]: where the controllers differ from the brokers, and how to fix that.
+//! - `compare`: where the controllers differ from the brokers, and how to fix that.
 //!
 //! `docs/reference/settings.md` explains this to operators.
 

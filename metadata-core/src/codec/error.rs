@@ -40,7 +40,7 @@ pub enum DecodeReason {
     /// A text that is not UTF-8. Kafka would replace the bad bytes, so reading the record would change it.
     #[error("the text is not UTF-8")]
     InvalidUtf8,
-    /// A text longer than [`STRING_BYTES_MAX`].
+    /// A text longer than `STRING_BYTES_MAX`.
     #[error("the text has {length} bytes, at most {STRING_BYTES_MAX} are allowed")]
     StringTooLong {
         /// Length in bytes.
@@ -139,7 +139,7 @@ pub enum EncodeReason {
         /// The record's version.
         version: i16,
     },
-    /// A text longer than [`STRING_BYTES_MAX`].
+    /// A text longer than `STRING_BYTES_MAX`.
     #[error("the text has {length} bytes, at most {STRING_BYTES_MAX} can be written")]
     StringTooLong {
         /// Length in bytes.

@@ -23,4 +23,5 @@ pub use writer::{
 
 /// Longest string in bytes of UTF-8, inclusive. Kafka's generated classes refuse longer ones in both directions, in the
 /// compact form too (`MessageDataGenerator.java`).
+#[doc(hidden)]
 pub const STRING_BYTES_MAX: usize = 0x7fff;

@@ -7,6 +7,7 @@ use crate::uuid::Uuid;
 
 /// A position in a slice. Every method either returns the value and moves past it, or reports what is wrong and where.
 #[derive(Clone)]
+#[doc(hidden)]
 pub struct SliceReader<'a> {
     rest: &'a [u8],
     offset: usize,

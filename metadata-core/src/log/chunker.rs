@@ -9,9 +9,11 @@ use crate::record::{MetadataRecord, VersionedRecord};
 
 /// How many records are gathered into one append; records that belong together may exceed it. (Kafka's own soft minimum
 /// is 200; larger appends cost nothing here.)
+#[doc(hidden)]
 pub const RECORDS_PER_APPEND: usize = 2_000;
 
 /// How many encoded bytes are gathered into one append, as far below the log's limit as [`RECORDS_PER_APPEND`] is.
+#[doc(hidden)]
 pub const BYTES_PER_APPEND: usize = 2 << 20;
 
 /// The most encoded bytes of records that belong together: the 8 MiB of Kafka's batches
@@ -38,7 +40,7 @@ pub struct AppendChunker {
 
 impl AppendChunker {
     /// Records that were decided on together, in as few appends as possible; none if there are no records. Those with SCRAM
-    /// credentials are transactions: see [`isolate_credentials`].
+    /// credentials are transactions: see `isolate_credentials`.
     ///
     /// # Errors
     /// `Invalid`: one of them can't be written into any log.

@@ -30,6 +30,7 @@ impl CredentialChange {
 }
 
 /// The records of one append, as a transaction if they change a credential. [`AppendChunker`](super::AppendChunker) leaves room for that.
+#[doc(hidden)]
 pub fn isolate_credentials(records: Vec<VersionedRecord>) -> Vec<VersionedRecord> {
     if records.iter().any(|record| CredentialChange::of(record).is_some()) {
         in_transaction("SCRAM credentials", records)
@@ -39,6 +40,7 @@ pub fn isolate_credentials(records: Vec<VersionedRecord>) -> Vec<VersionedRecord
 }
 
 /// The records as a whole transaction, for one append, which makes brokers apply what came before.
+#[doc(hidden)]
 pub fn in_transaction(name: &str, records: Vec<VersionedRecord>) -> Vec<VersionedRecord> {
     let begin = BeginTransactionRecord { name: Some(name.to_owned()), ..Default::default() };
     let (begin, end) = (VersionedRecord::new(begin, 0), VersionedRecord::new(EndTransactionRecord::default(), 0));

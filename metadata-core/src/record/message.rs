@@ -46,6 +46,7 @@ pub(super) fn decode_body<T: WireField>(
 /// Gives a record its name, its versions and its body.
 macro_rules! message {
     ($record:ident, $lowest:literal..=$highest:literal) => {
+        #[doc(hidden)]
         impl $record {
             /// Kafka's name of the record.
             pub const NAME: &'static str = stringify!($record);
@@ -121,6 +122,7 @@ macro_rules! message_enum {
             ///
             /// # Errors
             /// The version does not exist, or lacks a field that is not at its default; a text is too long.
+            #[doc(hidden)]
             pub fn encode_body(&self, version: i16, out: &mut Vec<u8>) -> Result<(), crate::codec::EncodeError> {
                 match self {
                     $(Self::$variant(record) => record.encode_body(version, out),)*

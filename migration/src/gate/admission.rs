@@ -286,6 +286,7 @@ pub fn admission(seen: GateObservation, class: WriteClass, budget: DivergenceBud
 }
 
 /// The table as documents print it.
+#[doc(hidden)]
 pub fn as_markdown() -> String {
     let mut text = String::from("| write |");
     text.extend(LogPhase::ALL.iter().map(|phase| format!(" {phase} |")));

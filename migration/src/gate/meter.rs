@@ -20,6 +20,7 @@ const MARKS_MAX: usize = 1024;
 /// The result is never less than the true lag that this process could observe, and at most 100 ms more until 1024 ends
 /// are remembered.
 #[derive(Debug, Clone, Default)]
+#[doc(hidden)]
 pub struct LagMeter {
     /// Ends of the log (exclusive), each with the moment when the records before it were there; both ascending.
     marks: VecDeque<(Offset, Duration)>,
@@ -28,7 +29,12 @@ pub struct LagMeter {
 impl LagMeter {
     /// The lag at `now`, when the log ends at `log_end` and ZooKeeper is at `zookeeper_at` (both exclusive); `None` if
     /// the latter is unknown. `now` must never go back.
-    pub(crate) fn observe(&mut self, log_end: Offset, zookeeper_at: Option<Offset>, now: Duration) -> Option<ZooKeeperLag> {
+    pub(crate) fn observe(
+        &mut self,
+        log_end: Offset,
+        zookeeper_at: Option<Offset>,
+        now: Duration,
+    ) -> Option<ZooKeeperLag> {
         self.mark(log_end, now);
         let at = zookeeper_at?;
         while self.marks.front().is_some_and(|(end, _)| *end <= at) {

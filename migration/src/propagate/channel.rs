@@ -64,7 +64,7 @@ pub struct HostedTopics {
 /// Nothing here is durable: queued requests are lost with the channel. The next active controller then sends each
 /// broker everything (KIP-866), or only what it lacks if it is known how much the broker has [`taken`](Self::taken). A
 /// stopped channel stays stopped; with a new one, every broker is sent everything, by
-/// [`MetadataPropagator::note_claim`](super::MetadataPropagator::note_claim). Nothing here waits for a broker: a slow one must not hold up
+/// `MetadataPropagator::note_claim`. Nothing here waits for a broker: a slow one must not hold up
 /// the others, nor the controller.
 ///
 /// A [`StopReplicaRequest`](super::StopReplicaRequest) identifies topics by name on the wire, and a broker may have

@@ -30,6 +30,7 @@ const NAMES_MAX: usize = 100_000;
 
 /// The name prefix of the topics with which a controller tests a broker. The rest comes from the topic's id, so that no name is used
 /// twice, and a directory that stays on a broker is never taken for a replica.
+#[doc(hidden)]
 pub const PROOF_TOPIC_PREFIX: &str = "__zk2kraft_proof_";
 
 /// Why a topic can't be created now, although the log has none of its name. The text continues "the topic can't be created:".

@@ -21,6 +21,7 @@ pub(super) const RECORDS_MAX: i64 = 200_000;
 
 /// See the module. By default nothing is known, and brokers are sent everything.
 #[derive(Debug, Default)]
+#[doc(hidden)]
 pub struct InheritedProgress {
     acknowledged_offsets: BTreeMap<NodeId, (BrokerEpoch, Offset)>,
     pub(super) brokers: BTreeMap<NodeId, (BrokerEpoch, MetadataImage)>,

@@ -22,6 +22,7 @@ use super::request::{
 
 /// An order for the channel. Orders for one broker must be carried out in sequence.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum ChannelOrder {
     /// Open an empty queue for this broker.
     Open(RequestReceiver),
@@ -36,6 +37,7 @@ pub enum ChannelOrder {
 
 /// What was done for an image.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct PropagationReport {
     /// Brokers that are sent anything at all.
     pub receivers: usize,
@@ -78,6 +80,7 @@ struct ReceiverGroup {
 /// An order that was not reported as [`note_delivered`](Self::note_delivered) counts as lost, so its broker is sent everything
 /// with the next image. No broker is left behind, whatever fails or is dropped in between.
 #[derive(Debug)]
+#[doc(hidden)]
 pub struct MetadataPropagator {
     controller: ActingController,
     listener: String,

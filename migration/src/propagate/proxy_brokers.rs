@@ -10,6 +10,7 @@ fn rank(broker: &BrokerRegistration) -> (bool, bool) {
 }
 
 /// The best suited brokers on this listener, by id, with their addresses.
+#[doc(hidden)]
 pub fn deputies<'a>(image: &'a MetadataImage, listener: &str) -> Vec<(NodeId, &'a ListenerEndpoint)> {
     let there = || {
         let live = image.cluster().brokers().filter(|(_, broker)| !broker.fenced);

@@ -142,8 +142,15 @@ mod tests {
         let (topic_id, replicas) = (TopicId(Uuid::from_u64_pair(1, 1)), vec![NodeId(1)]);
         let mut records: Vec<MetadataRecord> = vec![
             TopicRecord { name: "again".to_owned(), topic_id, ..Default::default() }.into(),
-            PartitionRecord { topic_id, partition_id: PartitionId(0), isr: replicas.clone(), replicas, leader: NodeId::NONE, ..Default::default() }
-                .into(),
+            PartitionRecord {
+                topic_id,
+                partition_id: PartitionId(0),
+                isr: replicas.clone(),
+                replicas,
+                leader: NodeId::NONE,
+                ..Default::default()
+            }
+            .into(),
         ];
         records.extend(registration.map(|(is_migrating_zk_broker, fenced)| {
             RegisterBrokerRecord { broker_id: NodeId(1), is_migrating_zk_broker, fenced, ..Default::default() }.into()

@@ -312,14 +312,14 @@ impl MigrationHandle {
     }
 
     /// The brokers whose registration in `image` is of a run that is known to be over
-    /// ([`broker_registry::has_run_ended`]). A controller that serves brokers must take them out of every leadership and
+    /// (`broker_registry::has_run_ended`). A controller that serves brokers must take them out of every leadership and
     /// ISR once they are fenced: their next run is not registered before.
     pub fn ended_broker_runs(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
         self.registry.brokers_where(image, broker_registry::has_run_ended)
     }
 
     /// The brokers that are unfenced in `image`, but may have been restarted since they were registered
-    /// ([`broker_registry::is_unheard`]).
+    /// (`broker_registry::is_unheard`).
     pub fn unheard_brokers(&self, image: &MetadataImage) -> BTreeSet<NodeId> {
         self.registry.brokers_where(image, broker_registry::is_unheard)
     }

@@ -45,7 +45,7 @@ const FINALIZE_AFTER: Duration = Duration::from_secs(60);
 #[non_exhaustive]
 pub struct MigrationOptions {
     /// This controller's own flag, `zookeeper.metadata.migration.enable`. The decision table defines its effect
-    /// ([`crate::driver::decide`]): entering needs the flag on every controller, leaving needs it on none.
+    /// (`crate::driver::decide`): entering needs the flag on every controller, leaving needs it on none.
     pub migration_enable: bool,
     /// The id of the cluster that the quorum was formatted for. Brokers of another cluster are kept out.
     pub cluster_id: String,
@@ -75,7 +75,7 @@ pub struct MigrationOptions {
     /// within an hour of the start.
     pub overrule_zk_governed: bool,
     /// How long a leader may be cut off from ZooKeeper before it resigns, if another voter reaches ZooKeeper: see
-    /// [`should_resign`](crate::resignation::should_resign).
+    /// `should_resign`.
     pub resign_after: Duration,
     /// How long to wait, after no controller has the flag any more, before the migration is finalized. A request by
     /// [`MigrationHandle::finalize`](crate::MigrationHandle::finalize) does not wait.

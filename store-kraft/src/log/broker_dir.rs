@@ -16,6 +16,7 @@ use super::properties::{MetaProperties, MetaPropertiesVersion};
 use crate::disk::{DiskContext, FileSystem};
 
 /// The name under which `meta.properties` of version 0 is kept.
+#[doc(hidden)]
 pub const BACKUP: &str = "meta.properties.zk-backup";
 
 /// Kafka's name for the file with the topic's id.
@@ -26,6 +27,7 @@ const INACTIVE_LOG_SUFFIXES: [&str; 3] = ["-delete", "-future", "-stray"];
 
 /// The content of a log directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct BrokerDir {
     /// The directory's path.
     pub path: PathBuf,
@@ -43,6 +45,7 @@ pub struct BrokerDir {
 
 /// The directory of one replica.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct ReplicaDir {
     /// The topic's name.
     pub topic: String,
@@ -118,6 +121,7 @@ impl BrokerDir {
 }
 
 /// Whether a directory `__cluster_metadata-0` exists, and is known to be a metadata log. On ZooKeeper a user's topic may have that name.
+#[doc(hidden)]
 pub fn is_metadata_log(directory: &Path) -> bool {
     let is_segment = |file: &fs::DirEntry| file.path().extension().is_some_and(|it| it == "log");
     match (read_topic_id(&directory.join(PARTITION_METADATA)), fs::read_dir(directory)) {
@@ -165,6 +169,7 @@ fn read_topic_id(path: &Path) -> Result<Option<TopicId>> {
 ///
 /// # Errors
 /// `Unavailable`: it can't be written.
+#[doc(hidden)]
 pub fn write_topic_id(dir: &Path, replica: &str, topic_id: TopicId) -> Result<()> {
     let text = format!("version: 0\ntopic_id: {topic_id}");
     Ok(FileSystem::default().replace(&dir.join(replica).join(PARTITION_METADATA), text.as_bytes())?)
@@ -177,6 +182,7 @@ pub fn write_topic_id(dir: &Path, replica: &str, topic_id: TopicId) -> Result<()
 /// # Errors
 /// `Unavailable`: a process uses the directory, or it can't be written. `Invalid`: it belongs to another broker, or it
 /// was used but has no `meta.properties`.
+#[doc(hidden)]
 pub fn convert(dir: &Path, node_id: NodeId, cluster_id: &str, directory_id: DirectoryId) -> Result<()> {
     let disk = FileSystem::default();
     let path = dir.join(META_PROPERTIES);

@@ -21,6 +21,7 @@ use crate::disk::{DiskContext, FileSystem};
 ///
 /// # Errors
 /// `Unavailable`: it can't be read.
+#[doc(hidden)]
 pub fn is_metadata_log_used(dir: &Path) -> Result<bool> {
     let layout = DirectoryLayout::new(dir);
     let files = match fs::read_dir(layout.partition()) {
@@ -43,6 +44,7 @@ pub fn is_metadata_log_used(dir: &Path) -> Result<bool> {
 ///
 /// # Errors
 /// `Invalid`: it was used. `Unavailable`: it can't be removed.
+#[doc(hidden)]
 pub fn remove_metadata_log(dir: &Path) -> Result<()> {
     remove_unused_log(dir, &DirectoryLock::take(dir)?)
 }
@@ -61,6 +63,7 @@ fn remove_unused_log(dir: &Path, _: &DirectoryLock) -> Result<()> {
 ///
 /// # Errors
 /// As [`remove_metadata_log`] and [`write_full_directory`](super::write_full_directory).
+#[doc(hidden)]
 pub fn write_metadata_log(dir: &Path, image: &MetadataImage) -> Result<()> {
     let (version, lock) = (check_image(image)?, DirectoryLock::take(dir)?);
     remove_unused_log(dir, &lock)?;
@@ -71,6 +74,7 @@ pub fn write_metadata_log(dir: &Path, image: &MetadataImage) -> Result<()> {
 ///
 /// # Errors
 /// `Unavailable`: it can't be renamed.
+#[doc(hidden)]
 pub fn restore_meta_properties(dir: &Path) -> Result<()> {
     let (backup, _lock) = (dir.join(BACKUP), DirectoryLock::take(dir)?);
     if backup.try_exists().context("look for", &backup)? {
@@ -83,6 +87,7 @@ pub fn restore_meta_properties(dir: &Path) -> Result<()> {
 ///
 /// # Errors
 /// `Unavailable`: the file can't be removed.
+#[doc(hidden)]
 pub fn remove_topic_id(dir: &Path, replica: &str) -> Result<()> {
     let _lock = DirectoryLock::take(dir)?;
     let (disk, replica) = (FileSystem::default(), dir.join(replica));

@@ -21,6 +21,7 @@ use crate::batch::{BatchHeader, BatchRecord, RecordBatch};
 /// Damage is returned as an item. The boundaries of what follows it in the same file are unknown, so the dump continues
 /// with the next file.
 #[derive(Debug)]
+#[doc(hidden)]
 pub struct LogDump {
     files: VecDeque<PathBuf>,
     current: Option<(BatchReader, BatchSequence)>,
@@ -30,6 +31,7 @@ pub struct LogDump {
 
 /// An item of a dump.
 #[derive(Debug)]
+#[doc(hidden)]
 pub enum DumpItem {
     /// A valid batch.
     Batch(DumpedBatch),
@@ -39,6 +41,7 @@ pub enum DumpItem {
 
 /// A batch with its records.
 #[derive(Debug)]
+#[doc(hidden)]
 pub struct DumpedBatch {
     /// The file that contains it.
     pub file: PathBuf,
@@ -52,6 +55,7 @@ pub struct DumpedBatch {
 
 /// A record of a batch.
 #[derive(Debug)]
+#[doc(hidden)]
 pub struct DumpedRecord {
     /// The record's offset, or its number in the file in the case of a snapshot.
     pub offset: Offset,
@@ -63,6 +67,7 @@ pub struct DumpedRecord {
 
 /// Why a record can't be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[doc(hidden)]
 pub enum UnreadableRecord {
     /// Its type or version is unknown, because a newer Kafka wrote it.
     #[error("unknown {0}: a newer Kafka may have written it")]
@@ -74,6 +79,7 @@ pub enum UnreadableRecord {
 
 /// A record from a newer Kafka, identified by Kafka's numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[doc(hidden)]
 pub enum UnknownRecord {
     /// A metadata record.
     Metadata(RecordKind),
@@ -92,6 +98,7 @@ impl fmt::Display for UnknownRecord {
 
 /// The content of a record's value.
 #[derive(Debug)]
+#[doc(hidden)]
 pub enum RecordContent {
     /// Raft's own record.
     Control(ControlRecord),

@@ -32,6 +32,7 @@ const BEGUN: &str = "meta.properties.begun";
 
 /// What a directory contains before it is written.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub enum DirectoryOccupancy {
     /// Nothing: the directory is empty or does not exist.
     Free,
@@ -47,6 +48,7 @@ pub enum DirectoryOccupancy {
 ///
 /// # Errors
 /// `Unavailable`: it can't be read. `Corrupt`: its `meta.properties` is malformed.
+#[doc(hidden)]
 pub fn occupancy(dir: &Path) -> Result<DirectoryOccupancy> {
     if let Some(properties) = MetaProperties::read(&dir.join(META_PROPERTIES))? {
         return Ok(DirectoryOccupancy::Formatted(properties));
@@ -62,6 +64,7 @@ pub fn occupancy(dir: &Path) -> Result<DirectoryOccupancy> {
 }
 
 /// The files that [`write_full_directory`] writes for an image at `position`, relative to the directory.
+#[doc(hidden)]
 pub fn list_full_directory_files(position: Position) -> Vec<PathBuf> {
     let partition = Path::new(PARTITION_DIR);
     vec![
@@ -80,6 +83,7 @@ pub fn list_full_directory_files(position: Position) -> Vec<PathBuf> {
 /// `Invalid`: the directory is not free, the image's position is that of an empty log, or its metadata version can't
 /// represent it. `Unavailable`: it can't be written, or another process uses it. `Corrupt`: what was read back differs
 /// from what was written.
+#[doc(hidden)]
 pub fn write_full_directory(dir: &Path, properties: &MetaProperties, image: &MetadataImage) -> Result<()> {
     write_on(&FileSystem::default(), dir, properties, image)
 }

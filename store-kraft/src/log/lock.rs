@@ -16,6 +16,7 @@ use crate::disk::DiskContext;
 /// Held while this process uses the data directory. The operating system releases it when the process ends for any
 /// reason.
 #[derive(Debug)]
+#[doc(hidden)]
 pub struct DirectoryLock {
     file: File,
 }

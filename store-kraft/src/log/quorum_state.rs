@@ -67,6 +67,7 @@ impl QuorumState {
 /// The content of a `quorum-state` in either of Kafka's versions: 0 while the voters are in the configuration, 1 once
 /// they are in the log (KIP-853).
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct FoundQuorumState {
     /// Kafka's `data_version`.
     pub version: i16,

@@ -8,7 +8,7 @@ use metadata_core::store::MetadataBatch;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use crate::client::ZkOp;
-use crate::project::{PlannedOp, ProjectedEntity, OpReplacement, ZnodeLifetime, ZnodeOp};
+use crate::project::{OpReplacement, PlannedOp, ProjectedEntity, ZnodeLifetime, ZnodeOp};
 
 /// The maximum number of our ops in one multi. More does not improve throughput.
 pub(super) const OPS_PER_MULTI_MAX: usize = 100;

@@ -25,7 +25,7 @@ use super::window::{
 };
 use crate::client::{NodeData, SessionState, UnknownCause, ZkCode, ZkError, ZkSession};
 use crate::error::{connect_error, zk_error};
-use crate::project::{PathState, OpReplacement, ZnodeOp};
+use crate::project::{OpReplacement, PathState, ZnodeOp};
 use crate::znode::access::access_for;
 use crate::znode::path::{self, ZnodeKind};
 use crate::znode::topic::TopicZnode;

@@ -11,10 +11,12 @@ use super::node::{NodeData, Stat};
 
 /// The size of a multi request without its ops, in bytes: the request header (xid, type) and the closing multi header.
 /// The length prefix of the frame doesn't count towards the server's limit.
+#[doc(hidden)]
 pub const MULTI_FRAME_OVERHEAD: usize = 8 + MULTI_HEADER;
 
 /// The largest request that is safe with a server's default `jute.maxbuffer` of 1 048 575 bytes: 1 MiB minus 4 KiB. If
 /// a request is larger, the server closes the connection.
+#[doc(hidden)]
 pub const REQUEST_SIZE_MAX_DEFAULT: usize = (1 << 20) - (4 << 10);
 
 /// Type, done flag and error code before each op of a multi.
@@ -110,7 +112,7 @@ impl ZkOp {
     }
 
     /// How many bytes the op adds to a multi's request frame, including header, path and ACL, if the chroot has
-    /// `chroot_length` bytes. The frame's size is the sum over the ops plus [`MULTI_FRAME_OVERHEAD`].
+    /// `chroot_length` bytes. The frame's size is the sum over the ops plus `MULTI_FRAME_OVERHEAD`.
     pub fn wire_size(&self, chroot_length: usize) -> usize {
         let path = INT + chroot_length + self.path().len();
         let body = match self {

@@ -103,6 +103,7 @@ impl FakeZooKeeper {
 
     /// Creates a server with these znodes, including versions and access lists. Ephemeral ones belong to a session that
     /// never ends.
+    #[doc(hidden)]
     pub fn holding(backup: &ZkBackup) -> Self {
         let zookeeper = Self::new();
         zookeeper.lock().tree.hold(&backup.znodes);

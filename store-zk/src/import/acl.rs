@@ -14,6 +14,7 @@ const NO_ENTRIES: &str = r#"{"version":1,"acls":[]}"#;
 
 /// The id of an imported entry. ZooKeeper has none and Kafka generates a random one; this one is derived from the
 /// content (name-based, SHA-256, in the layout of RFC 9562's version 8), so that another import gives the same records.
+#[doc(hidden)]
 pub fn acl_id(entry: &AccessControlEntry) -> AclId {
     let mut hash = Sha256::new();
     let pattern = &entry.pattern;

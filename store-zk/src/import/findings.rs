@@ -8,6 +8,7 @@ use super::remedy::ImportRemedy;
 use crate::znode::path::ZnodeKind;
 
 /// How many problems, and how many warnings, are kept with their text; all of them are counted.
+#[doc(hidden)]
 pub const PROBLEMS_KEPT_MAX: usize = 1000;
 
 /// Something that must be repaired in ZooKeeper before the import can succeed.
@@ -62,6 +63,7 @@ impl fmt::Display for ImportWarning {
 
 /// Problems and warnings, in the order in which they were found.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct ImportFindings {
     problems: Vec<ImportProblem>,
     problem_count: u64,
@@ -131,6 +133,7 @@ impl ImportFindings {
 
 /// ZooKeeper contains something that can't be imported. The text is a heading, and a line for each problem.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[doc(hidden)]
 pub struct ImportError {
     /// The first problems, at most [`PROBLEMS_KEPT_MAX`].
     pub problems: Vec<ImportProblem>,

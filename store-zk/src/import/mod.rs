@@ -1,12 +1,12 @@
 //! Converts ZooKeeper's content to metadata records. The conversion is pure, total and deterministic: the same znodes
 //! always give the same records.
 //!
-//! A [`ZnodeImporter`] takes one topic, one config node or one credential at a time, in the order of Kafka's own migration
+//! A `ZnodeImporter` takes one topic, one config node or one credential at a time, in the order of Kafka's own migration
 //! (`ZkMigrationClient.readAllMetadata`), and returns its records, so memory is bounded by the largest topic.
-//! [`import_tree`] shows the order, and imports trees that are small enough to be held in memory.
+//! `import_tree` shows the order, and imports trees that are small enough to be held in memory.
 //!
 //! The import doesn't stop at the first error. Malformed data gives no records and is recorded as an [`ImportProblem`]; valid
-//! data that deserves an operator's attention is recorded as an [`ImportWarning`]. [`ZnodeImporter::finish`] refuses the whole
+//! data that deserves an operator's attention is recorded as an [`ImportWarning`]. `ZnodeImporter::finish` refuses the whole
 //! import if there was any problem. It lists all of them with their remedies, so that one dry run is enough to prepare
 //! a cluster.
 //!
@@ -20,7 +20,7 @@
 //! | password configs and no `password.encoder.secret` | copies the encrypted text as if it were the password | problem |
 //! | a password in another cipher than the controller is configured with | the process exits | copied |
 //! | SCRAM or tokens below the metadata version that supports them | writes records that snapshots leave out | problem |
-//! | ids of access control entries | random | derived from content ([`acl_id`]) |
+//! | ids of access control entries | random | derived from content (`acl_id`) |
 //! | a partition without its state | starts again at leader epoch 0 with all replicas in sync | problem |
 //! | credentials on the node of the default user | become those of a user called `<default>` | problem |
 //! | a name that Kafka would encode differently | copied under its decoded name | problem |
@@ -75,6 +75,7 @@ pub type TopicConfigCheck = fn(name: &str, value: &str) -> Result<(), ConfigErro
 
 /// The context of an import.
 #[derive(Debug, Clone)]
+#[doc(hidden)]
 pub struct ImportContext {
     /// `password.encoder.secret` of the brokers, if there is one.
     pub secret: Option<PasswordSecret>,
@@ -106,7 +107,7 @@ impl ImportManifest {
 pub struct ImportResult {
     /// What was imported.
     pub manifest: ImportManifest,
-    /// What an operator should know. At most [`PROBLEMS_KEPT_MAX`], see [`Self::warning_count`].
+    /// What an operator should know. At most `PROBLEMS_KEPT_MAX`, see [`Self::warning_count`].
     pub warnings: Vec<ImportWarning>,
     /// How many warnings there were.
     pub warning_count: u64,
@@ -114,6 +115,7 @@ pub struct ImportResult {
 
 /// Turns znodes into records, see the [module](self).
 #[derive(Debug)]
+#[doc(hidden)]
 pub struct ZnodeImporter {
     context: ImportContext,
     findings: ImportFindings,

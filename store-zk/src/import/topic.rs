@@ -20,6 +20,7 @@ const NAME_MAX: usize = 249;
 
 /// The znodes of one topic.
 #[derive(Debug, Clone, Copy)]
+#[doc(hidden)]
 pub struct TopicZnodes<'a> {
     /// The topic's name.
     pub name: &'a str,
@@ -183,6 +184,7 @@ impl ZnodeImporter {
 
 /// The id for a topic that has none: always the same for the same cluster and name. It is never a reserved id, and its
 /// text never begins with a dash.
+#[doc(hidden)]
 pub fn derived_topic_id(cluster_id: &str, name: &str) -> TopicId {
     let mut hash = Sha256::new();
     for text in ["store-zk topic without an id", cluster_id, name] {

@@ -11,6 +11,7 @@ use crate::znode::topic::TopicZnode;
 use crate::znode::{Znode, path};
 
 /// A tree of znodes that can be read without waiting.
+#[doc(hidden)]
 pub trait ZnodeTree {
     /// The znode at a path.
     fn get(&self, path: &str) -> Option<&Znode>;
@@ -38,6 +39,7 @@ impl ZnodeTree for BTreeMap<String, Znode> {
 ///
 /// # Errors
 /// There was at least one problem.
+#[doc(hidden)]
 pub fn import_tree(
     tree: &(impl ZnodeTree + ?Sized),
     context: ImportContext,

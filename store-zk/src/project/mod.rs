@@ -64,7 +64,7 @@ use metadata_core::producer_ids::ReservedRange;
 use metadata_core::store::UnrepresentableEntity;
 
 pub use entity::{EntityKind, ProjectedEntity};
-pub use op::{PathState, PlannedOp, OpReplacement, ZnodeLifetime, ZnodeOp};
+pub use op::{OpReplacement, PathState, PlannedOp, ZnodeLifetime, ZnodeOp};
 pub use projector::ImageProjector;
 pub use sync::{SyncPlan, plan_sync};
 

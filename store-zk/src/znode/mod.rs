@@ -7,25 +7,40 @@
 //!
 //! There is no IO here, only conversions between paths, bytes and values.
 
+#[doc(hidden)]
 pub mod access;
+#[doc(hidden)]
 pub mod acl;
 mod base64;
+#[doc(hidden)]
 pub mod broker;
 pub mod cluster;
+#[doc(hidden)]
 pub mod config;
+#[doc(hidden)]
 pub mod controller;
 mod error;
 mod json;
+#[doc(hidden)]
 pub mod marker;
+#[doc(hidden)]
 pub mod name;
+#[doc(hidden)]
 pub mod notification;
+#[doc(hidden)]
 pub mod partition;
 pub mod password;
+#[doc(hidden)]
 pub mod path;
+#[doc(hidden)]
 pub mod producer_ids;
+#[doc(hidden)]
 pub mod quota;
+#[doc(hidden)]
 pub mod scram;
+#[doc(hidden)]
 pub mod token;
+#[doc(hidden)]
 pub mod topic;
 
 use std::fmt;

@@ -142,6 +142,7 @@ impl PasswordEncoding {
 }
 
 /// Encrypts a password. `path` and `key` are where it will be stored; they only make the salt differ between places.
+#[doc(hidden)]
 pub fn encode(password: &str, path: &str, key: &str, secret: &PasswordSecret) -> String {
     let PasswordEncoding { key_factory, mode, key_length, iterations } = secret.encoding;
     let derived = derive_salt_and_iv(password, path, key, secret);
@@ -216,6 +217,7 @@ fn utf16_len(text: &str) -> usize {
 /// # Errors
 /// A parameter is missing or unknown, or the password was encrypted with another secret. The message contains no part
 /// of the text.
+#[doc(hidden)]
 pub fn decode(encoded: &str, secret: &PasswordSecret) -> Result<String, MalformedData> {
     CipherParameters::parse(encoded)?.decode(secret)
 }

@@ -11,7 +11,7 @@ use metadata_core::image::{MetadataDelta, MetadataImage, ScramCredential, ScramK
 use metadata_core::record::*;
 use metadata_core::uuid::Uuid;
 use store_zk::project::{
-    ImageProjector, PADDING_MAX, ProjectedEntity, ProjectionContext, ProjectionPlan, OpReplacement, SettingsAuthority,
+    ImageProjector, OpReplacement, PADDING_MAX, ProjectedEntity, ProjectionContext, ProjectionPlan, SettingsAuthority,
     ZnodeLifetime, ZnodeOp, project,
 };
 use store_zk::znode::access::ZnodeAccess;

@@ -168,11 +168,8 @@ impl TimelineBuilder {
         }
         self.epoch = Some(epoch);
         self.leaders += 1;
-        let what = if self.leaders == 1 {
-            TimelineEventKind::FirstElection
-        } else {
-            TimelineEventKind::LaterElection(epoch)
-        };
+        let what =
+            if self.leaders == 1 { TimelineEventKind::FirstElection } else { TimelineEventKind::LaterElection(epoch) };
         self.add_event(at, offset, what);
     }
 

@@ -85,7 +85,8 @@ fn describe_report(report: &GoReport, trial: Option<u64>) -> VerbOutcome {
     let outcome = warnings
         .fold(outcome, VerbOutcome::add_line)
         .add_line("Restart each broker once, into KRaft mode: `zk2kraft step roll` does it for all of them.");
-    let outcome = report.silent_controllers.iter().fold(outcome, |outcome, why| outcome.add_line(format!("WARNING: {why}")));
+    let outcome =
+        report.silent_controllers.iter().fold(outcome, |outcome, why| outcome.add_line(format!("WARNING: {why}")));
     match report.without_controller.iter().map(String::as_str).collect::<Vec<_>>().join(", ") {
         listeners if listeners.is_empty() => outcome,
         listeners => outcome.add_line(format!(

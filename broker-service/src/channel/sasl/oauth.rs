@@ -12,6 +12,7 @@ use crate::Secret;
 use crate::channel::ChannelError;
 
 /// Kafka's name of the mechanism.
+#[doc(hidden)]
 pub const OAUTHBEARER: &str = "OAUTHBEARER";
 
 /// Where tokens come from: Kafka's `sasl.oauthbearer.token.endpoint.url`.
