@@ -1,6 +1,6 @@
 //! A Kafka cluster's metadata in ZooKeeper, as a [`MetadataStore`](metadata_core::store::MetadataStore).
 //!
-//! - [`znode`]: every family of Kafka's znodes, read and written in Kafka's formats.
+//! - [`znode`]: Kafka's formats of znodes. Users need only the cluster id, encrypted passwords, and the errors.
 //! - [`import`]: converts znodes to records. `project`: converts an image, or a change of it, to operations on
 //!   znodes. `compare`: decides which differences matter. All three are pure.
 //! - `chain`: the protocol for writing changes to ZooKeeper; whatever crashes, ZooKeeper holds a prefix of them.

@@ -9,7 +9,8 @@
 //! - `check_left_behind` decides whether one that was left behind can be handed over as well;
 //! - `confirm_hand_over` waits for Kafka's controllers, and checks that the cluster is unchanged.
 //!
-//! The quorum's seal ([`crate::Controller::hand_over`]) makes every directory complete before it is handed over.
+//! The quorum's seal ([`crate::Controller::hand_over`]) makes every directory complete before it is handed over. Names without a link
+//! serve only the program, and are left out of this documentation.
 
 mod ask_controllers;
 mod confirmation;

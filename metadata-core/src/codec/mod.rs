@@ -1,5 +1,5 @@
 //! Kafka's binary primitives: integers, variable-length integers, compact strings and arrays, tag sections. Pure bytes;
-//! this module knows no records.
+//! this module knows no records. Users need only its errors, and the unknown tags that records keep.
 //!
 //! Everything is big-endian. The reader is as strict as Kafka's generated classes or stricter, checks every length
 //! against what is left before it allocates, and never panics, whatever the bytes. Source: Kafka's `Readable`,

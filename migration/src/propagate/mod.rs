@@ -2,7 +2,7 @@
 //!
 //! A broker in ZooKeeper mode does not read the metadata log; its controller sends it the metadata. So a controller
 //! that takes the role over from ZooKeeper has to send the same three requests as the ZooKeeper-mode controller did.
-//! `MetadataPropagator` remembers what each broker was sent, and plans from images; the port [`BrokerChannel`] sends.
+//! The migration remembers what each broker was sent, and plans from images; the port [`BrokerChannel`] sends.
 //!
 //! | what happened | UpdateMetadata | LeaderAndIsr | StopReplica |
 //! | --- | --- | --- | --- |

@@ -1,13 +1,12 @@
 //! Converts ZooKeeper's content to metadata records. The conversion is pure, total and deterministic: the same znodes
 //! always give the same records.
 //!
-//! A `ZnodeImporter` takes one topic, one config node or one credential at a time, in the order of Kafka's own migration
+//! [`ZkStore`](crate::ZkStore) runs it when it loads. It takes one topic, one config node or one credential at a time, in the order of Kafka's own migration
 //! (`ZkMigrationClient.readAllMetadata`), and returns its records, so memory is bounded by the largest topic.
-//! `import_tree` shows the order, and imports trees that are small enough to be held in memory.
 //!
 //! The import doesn't stop at the first error. Malformed data gives no records and is recorded as an [`ImportProblem`]; valid
-//! data that deserves an operator's attention is recorded as an [`ImportWarning`]. `ZnodeImporter::finish` refuses the whole
-//! import if there was any problem. It lists all of them with their remedies, so that one dry run is enough to prepare
+//! data that deserves an operator's attention is recorded as an [`ImportWarning`]. The whole import is refused
+//! if there was any problem. The error lists all of them with their remedies, so that one dry run is enough to prepare
 //! a cluster.
 //!
 //! Where Kafka behaves differently:

@@ -5,7 +5,8 @@
 //! JSON: where Kafka treats malformed data as missing, they report which znode is malformed and why. Unknown keys are
 //! ignored, as everywhere in Kafka. Encoders write Kafka's keys in a fixed order, so equal content gives equal bytes.
 //!
-//! There is no IO here, only conversions between paths, bytes and values.
+//! There is no IO here, only conversions between paths, bytes and values. Most families serve only our own crates, and are left out of
+//! this documentation.
 
 #[doc(hidden)]
 pub mod access;

@@ -95,7 +95,8 @@ mod on_files {
         wait_until_in_step(&controller).await.unwrap();
         if let Some(deletion) = &deletion {
             controller.change(deletion).await.unwrap();
-            wait_until_in_step(&controller).await.unwrap();
+            // A comparison waits until ZooKeeper has the change.
+            controller.verify(SHOWING, &ProgressReporter::new().0).await.unwrap();
         }
         controller.stop().await.unwrap();
 
