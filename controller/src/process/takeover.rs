@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use broker_registry::{ClaimReadiness, UnreadyReason};
 use kafka_config::BrokerRelease;
+use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
 use migration::{DriverState, MigrationStatus};
 use serde::{Deserialize, Serialize};
+use store_zk::ToolRequest;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Controller;
@@ -21,6 +23,9 @@ use crate::takeover::{GoOrder, StoredOrder, TakeoverVerdict, proof};
 
 /// How often the state is checked.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// How many pending deletions a refusal names.
+const NAMED_MAX: usize = 10;
 
 /// How long a dry run waits for a controller that has only just started to look at the brokers.
 const CHECKED_WITHIN: Duration = Duration::from_secs(10);
@@ -89,6 +94,7 @@ impl Controller {
         let mut standing = self.build_stored_order(order.clone());
         if self.is_proved() {
             standing.old_release = self.check_settings_for_go().await?;
+            self.wait_for_pending_deletions().await?;
         }
         let is_trial = order.trial_seconds.is_some();
         // The verdict on an earlier order does not answer this one.
@@ -159,10 +165,34 @@ impl Controller {
             let now = status.borrow();
             return Err(add_leave_out_advice(refused(obstacles(&now, without)), &now));
         }
+        self.wait_for_pending_deletions().await?;
         migration::copy::rehearse(self.store.as_ref()).await.map_err(|error| refused(describe_error_chain(&error)))?;
         let listeners =
             status.borrow().brokers.values().flat_map(|it| it.endpoints.keys().cloned()).collect::<BTreeSet<_>>();
         Ok(GoReport { without_controller: &listeners - &self.relay_listeners, old_release, ..self.report(without) })
+    }
+
+    /// Waits for the brokers' controller to finish the deletions that it has begun. Only it knows which brokers still have replicas.
+    async fn wait_for_pending_deletions(&self) -> Result<(), Failure> {
+        if !self.rules.admin.delete_topics {
+            return Ok(());
+        }
+        let deadline = Instant::now() + CHECKED_WITHIN;
+        let mut pending = self.store.read_admin_requests().await?;
+        pending.retain(|it| matches!(it, ToolRequest::DeleteTopic(_)));
+        while !pending.is_empty() && Instant::now() < deadline {
+            sleep(LOOK_EVERY).await;
+            let now: BTreeSet<_> = self.store.read_admin_requests().await?.into_iter().collect();
+            pending.retain(|it| now.contains(it));
+        }
+        if pending.is_empty() {
+            return Ok(());
+        }
+        let znodes = abbreviate_list(pending.iter().map(ToolRequest::path), NAMED_MAX, pending.len());
+        Err(Failure::blocked("the brokers can't be taken over while topics are being deleted")
+            .why(format!("a broker that is down, or has a failed disk, may still have their replicas: {znodes}"))
+            .next("start or repair that broker, then run the same command again")
+            .next("or delete these znodes, and delete the topics again after the takeover"))
     }
 
     /// An order that replaces the one in the log.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::NodeId;
 use metadata_core::record::ZkMigrationState;
 use metadata_core::rollback::{ActiveZkController, RollbackPlan, RollbackStage};
@@ -10,6 +11,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::report::state_names;
 use crate::rollback::seal::ROLLBACK_FILE;
+
+/// How many deleted topics a sentence names.
+const TOPICS_NAMED_MAX: usize = 20;
 
 /// The cluster that is rolled back, and where its metadata is.
 #[derive(Debug, Clone)]
@@ -108,11 +112,15 @@ impl RollbackReport {
     /// What to do about [`Self::leftover_replicas`] after the rollback, if there are any.
     pub fn describe_leftovers(&self) -> Option<String> {
         let brokers: Vec<_> = self.leftover_replicas.keys().copied().collect();
+        let topics: BTreeSet<_> = self.leftover_replicas.values().flatten().collect();
+        let such_as =
+            topics.first().map(|_| format!(" ({})", abbreviate_list(&topics, TOPICS_NAMED_MAX, topics.len())));
         (!brokers.is_empty()).then(|| {
             format!(
-                "brokers {} may still have replicas of deleted topics. Before such a name is used again, look in the log.dirs of \
-                 each for partitions that are not assigned to it, and move their directories away while it is stopped",
-                list(&brokers)
+                "brokers {} may still have replicas of deleted topics{}. Before such a name is used again, look in the log.dirs of \
+                 each for partitions that ZooKeeper does not assign to it, and move their directories away while it is stopped",
+                list(&brokers),
+                such_as.unwrap_or_default()
             )
         })
     }

@@ -61,14 +61,14 @@ impl RollbackObjections {
                 "these brokers may still have replicas of deleted topics: {keepers}. A new topic with such a name would lose \
                  messages there. Start the controllers and brokers that are down, and try again. If a broker stays down or is still \
                  named, stop it, and roll back despite the brokers; before it starts again, move the directories of partitions that \
-                 are not assigned to it out of its log.dirs"
+                 ZooKeeper does not assign to it out of its log.dirs"
             )
         });
         let silent = join(self.silent_brokers.keys()).zip(self.silent_brokers.values().next()).map(|(ids, reason)| {
             format!(
                 "these of them are named only because they have not listed their replicas: {ids} ({reason}). If that can't be \
-                 mended, ask them with kafka-log-dirs.sh. One that reports no error, and only partitions that are assigned to it, \
-                 need not be stopped"
+                 mended, ask them with kafka-log-dirs.sh, and give it their ids. One that reports no error, and only partitions that \
+                 ZooKeeper assigns to it, can keep running while you roll back despite the brokers"
             )
         });
         [restarted, in_kraft_mode, leftovers, silent].into_iter().flatten().collect()

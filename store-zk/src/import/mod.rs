@@ -269,7 +269,7 @@ impl ZnodeImporter {
             return marked.into_iter().collect();
         }
         for topic in marked {
-            let reason = "delete.topic.enable is false: the topic is copied, and this request is ignored: delete it";
+            let reason = "the topic is copied, and this request is ignored: delete it";
             self.findings.warn(path::pending_deletion(&topic), reason);
         }
         BTreeSet::new()
@@ -279,7 +279,9 @@ impl ZnodeImporter {
     /// the deletion.
     pub fn note_pending_deletion(&mut self, topic: &str) {
         self.manifest.pending_deletions += 1;
-        self.findings.warn(path::pending_deletion(topic), "the topic is being deleted and is not copied");
+        let reason =
+            "the topic is being deleted and is not copied; a takeover without migration settings needs it to be gone";
+        self.findings.warn(path::pending_deletion(topic), reason);
     }
 
     /// Records which directories below `parent`, which holds access control entries, are not `known`. Their content is

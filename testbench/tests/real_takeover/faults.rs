@@ -16,7 +16,7 @@ use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, TopicNa
 use kafka_protocol::protocol::StrBytes;
 use parking_lot::Mutex;
 use serde_json::json;
-use store_zk::client::ZkOp;
+use store_zk::client::{ZkAcl, ZkOp};
 use testbench::kafka::KafkaConnection;
 use testbench::stand_in::FaultBehaviour::{self, Feigned, Ignored, Refused};
 use testbench::stand_in::FaultTrigger;
@@ -164,6 +164,27 @@ async fn no_topic_is_deleted_while_a_broker_has_not_done_its_part() {
     assert_eq!(codes, vec![ResponseError::NotController.code(); topics.len()]);
     assert!(ended.object["rolled_back_to"].is_number(), "{ended:#?}");
     is_taken_back(&old, &topics).await;
+}
+
+/// The brokers would keep its replicas, and nothing would hold its name.
+#[tokio::test]
+async fn a_topic_that_is_marked_for_deletion_just_before_the_claim_is_copied() {
+    let old = OldCluster::start(7, 0).await;
+    old.brokers.set_fault(FAULTY, Some(FaultTrigger { request: ApiVersions, how: Refused }));
+    let session = old.cluster.session().await;
+    let topics = session.get_children("/brokers/topics").await.unwrap().names;
+    let mark = format!("/admin/delete_topics/{}", topics.iter().max().unwrap());
+    let _controller = old.controller().await;
+    let status = async || old.cluster.get("status", &[]).await;
+    let marking = async {
+        until("the order stands", async || status().await["taking_over"] == true).await;
+        session.multi(vec![ZkOp::create(&*mark, "", ZkAcl::world_all())]).await.unwrap();
+        old.brokers.set_fault(FAULTY, None);
+    };
+    tokio::join!(old.cluster.get("go", &[]), marking);
+    let there = session.get_children("/brokers/topics").await.unwrap().names;
+    assert!(topics.iter().all(|name| there.contains(name)), "{there:?}");
+    until("the request is named", async || status().await["ignored_requests"][0]["path"] == *mark).await;
 }
 
 #[tokio::test]

@@ -33,7 +33,7 @@ const GROWTH: [(usize, usize); 3] = [(28, 200), (52, 3), (20, 200)];
 const ABSENT_BROKERS: Range<i32> = 100..300;
 const CONFIGS_PER_BROKER: usize = 20;
 
-/// How often the leading controller is restarted until a certain one of the two others has won.
+/// How often the leading controller is paused until a certain one of the two others has won.
 const ELECTIONS_MAX: usize = 20;
 
 /// Long enough for two deletions, and for a session to end.
@@ -132,18 +132,27 @@ pub(super) async fn run_with_informed_standby(run: &ScenarioRun) -> Result<(), F
     let is_deleted = holds_within(WATCHED_FOR, async || !has_old_replica(&cluster)).await;
     run.check("a controller with a gap leaves the replica", !is_deleted, format_args!("deleted: {is_deleted}"));
     run.step("the third controller takes over");
+    let mut paused = None;
     for _ in 0..ELECTIONS_MAX {
-        let mut leader = None;
+        let mut leader = informed;
         wait_until("a controller leads", async || {
-            leader = cluster.find_leading_controller().await;
-            leader.is_some() && cluster.is_dual_writing().await
+            for id in cluster.controllers.voters.0.keys().filter(|id| Some(**id) != paused) {
+                if cluster.read_status_of(id.0).await["driver_state"] == "DUAL_WRITE" {
+                    leader = *id;
+                    return true;
+                }
+            }
+            false
         })
         .await?;
-        if leader == Some(informed) {
+        paused.map_or(Ok(()), |id| cluster.controllers.signal(id, "CONT"))?;
+        if leader == informed {
             check_old_replica_goes(run, &cluster).await;
             return create_again(&cluster).await;
         }
-        cluster.controllers.restart(|id| Some(id) == leader)?;
+        // One that is restarted instead may be back before the others notice.
+        cluster.controllers.signal(leader, "STOP")?;
+        paused = Some(leader);
     }
     Err(Failure::failed(format!("controller {informed} has lost {ELECTIONS_MAX} elections")))
 }
@@ -258,6 +267,30 @@ pub(super) async fn run_with_drained_broker(run: &ScenarioRun) -> Result<(), Fai
     cluster.brokers[0].start().await?;
     check_old_replica_goes(run, &cluster).await;
     cluster.operator.require(&["rollback"]).await?;
+    create_again(&cluster).await
+}
+
+/// The brokers' own controller has begun the deletion, and waits for a broker that is down. Follows the refusal's second advice.
+pub(super) async fn run_with_pending_deletion(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, with_short_sessions(2)).await?;
+    cluster.fill_topic(SINGLE, &[&[1, 0]], 50).await?;
+    cluster.brokers[0].stop().await?;
+    run.step("the topic is marked for deletion");
+    let mark = path::pending_deletion(SINGLE);
+    cluster.zookeeper.write(vec![ZkOp::create(&*mark, "", ZkAcl::world_all())]).await?;
+    cluster.client.forget_topic(SINGLE);
+    cluster.start_controllers().await?;
+    let go = ["go", "--without-broker", "0"];
+    let output = cluster.operator.run(&go).await?;
+    run.check("`go` is refused, and names the znode", output.was_refused() && output.text.contains(&mark), &output);
+    if output.was_refused() {
+        cluster.zookeeper.write(vec![ZkOp::delete(&*mark, None)]).await?;
+        cluster.operator.require(&go).await?;
+        delete(&cluster, &[SINGLE]).await?;
+    }
+    require_rollback_refused(run, &cluster).await?;
+    cluster.brokers[0].start().await?;
+    check_old_replica_goes(run, &cluster).await;
     create_again(&cluster).await
 }
 

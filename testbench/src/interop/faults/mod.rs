@@ -193,6 +193,11 @@ const SCENARIOS: &[FaultScenario] = &[
         labels: &[],
         run: |run| Box::pin(lagging_deletion::run_with_drained_broker(run)),
     },
+    FaultScenario {
+        name: "pending-deletion",
+        labels: &[],
+        run: |run| Box::pin(lagging_deletion::run_with_pending_deletion(run)),
+    },
     FaultScenario { name: "deleted-user", labels: &[], run: |run| Box::pin(deleted_user::run(run)) },
     FaultScenario {
         name: "user-deleted-later",
