@@ -218,12 +218,10 @@ impl KafkaControllers {
                 (newest, end) = (other, its_end);
             }
         }
-        // No controller can ask the brokers about the topics that this run has deleted. They were all running then.
-        let plan =
-            companion::roll_back(&newest, &zookeeper, RollbackOrder { dry_run: true, ..order }, &reporter).await?;
-        let has_other_objections = !plan.in_kraft_mode.is_empty() || !plan.unseen_restarts.is_empty();
-        let despite_brokers = plan.leftover_replicas.values().any(|it| !it.is_empty()) && !has_other_objections;
-        let order = RollbackOrder { despite_brokers, ..order };
+        // Without a controller, neither the restarts nor the deletions of this run can be checked. No machine was down, and no disk has failed.
+        let plan = RollbackOrder { dry_run: true, ..order };
+        let plan = companion::roll_back(&newest, &zookeeper, plan, &reporter).await?;
+        let order = RollbackOrder { despite_brokers: plan.in_kraft_mode.is_empty(), ..order };
         let report = companion::roll_back(&newest, &zookeeper, order, &reporter).await?;
         match report.elected {
             Some(_) if report.troubles.is_empty() => Ok(()),
