@@ -11,9 +11,8 @@
 mod cargo;
 mod ci;
 mod codegen;
-// The only code that is shared with our crates: a file without any dependencies.
+// The only code that is shared with our crates: a link to a file without any dependencies. `cargo package` follows links.
 #[expect(unreachable_pub, reason = "it is public where it comes from")]
-#[path = "../../zk2kraft/src/cli/columns.rs"]
 mod columns;
 mod dist;
 mod fuzz;

@@ -1,0 +1,1 @@
+../../zk2kraft/src/cli/columns.rs
