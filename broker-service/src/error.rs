@@ -90,7 +90,7 @@ errors! {
     InconsistentTopicId = 103, "INCONSISTENT_TOPIC_ID";
     InconsistentClusterId = 104, "INCONSISTENT_CLUSTER_ID";
     IneligibleReplica = 107, "INELIGIBLE_REPLICA";
-    LaterElection = 108, "NEW_LEADER_ELECTED";
+    NewLeaderElected = 108, "NEW_LEADER_ELECTED";
     MismatchedEndpointType = 114, "MISMATCHED_ENDPOINT_TYPE";
     UnsupportedEndpointType = 115, "UNSUPPORTED_ENDPOINT_TYPE";
     InvalidRegistration = 119, "INVALID_REGISTRATION";

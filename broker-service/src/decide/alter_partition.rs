@@ -81,7 +81,7 @@ pub(crate) fn alter_partitions(
             let Some(record) = change.build() else { return Ok((now.clone(), None)) };
             let then = now.merge(&record).map_err(|_| KafkaError::UnknownServerError)?;
             // A reassignment has finished and removed the leader.
-            let error = (then.leader != now.leader).then_some(KafkaError::LaterElection);
+            let error = (then.leader != now.leader).then_some(KafkaError::NewLeaderElected);
             Ok((then, Some((record, error))))
         })();
         let outcome = outcome.and_then(|(then, record)| {
@@ -102,7 +102,7 @@ pub(crate) fn alter_partitions(
 fn map_error_for_version(error: KafkaError, version: i16) -> KafkaError {
     match error {
         KafkaError::IneligibleReplica if version < 2 => KafkaError::OperationNotAttempted,
-        KafkaError::LaterElection if version < 2 => KafkaError::FencedLeaderEpoch,
+        KafkaError::NewLeaderElected if version < 2 => KafkaError::FencedLeaderEpoch,
         KafkaError::UnknownTopicId if version < 2 => KafkaError::UnknownTopicOrPartition,
         error => error,
     }

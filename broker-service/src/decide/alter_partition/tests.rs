@@ -153,7 +153,7 @@ fn a_reassignment_that_takes_the_leader_away_is_written_and_told() {
     let image = then(&cluster(), &[moved.into()]);
     let base = IsrChange { partition_epoch: PartitionEpoch(9), ..wanted(&[(1, 1), (2, 2), (3, 3)]) };
     let decided = decided(&image, 1, &[(place(0), base)]);
-    assert_eq!(decided.answer[0].1, Err(KafkaError::LaterElection));
+    assert_eq!(decided.answer[0].1, Err(KafkaError::NewLeaderElected));
     let then = found(&then(&image, &decided.records), 0);
     assert_eq!((&then.replicas[..], then.leader), (&ids(&[2, 3])[..], Some(NodeId(2))));
 }

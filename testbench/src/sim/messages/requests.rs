@@ -286,7 +286,7 @@ fn apply_answer(run: &mut BrokerRun, request: &AlterPartitionRequest, answer: &A
                 | E::FencedLeaderEpoch
                 | E::InvalidUpdateVersion
                 | E::InvalidRequest
-                | E::LaterElection,
+                | E::NewLeaderElected,
             ) => leadership.proposal.iter_mut().for_each(|proposal| proposal.is_outdated = true),
             Some(_) => {}
         }
