@@ -270,15 +270,19 @@ impl Trio {
         self.of(id).change(&topic_named(topic)).await.map(drop)
     }
 
-    /// Creates a topic at whichever of these controllers leads. A busy machine may cause another election at any moment.
+    /// Creates a topic at whichever of these controllers leads. A busy machine may cause another election at any moment, and only that
+    /// excuses a failure.
     pub(crate) async fn make_at_leader(&self, among: &[NodeId], prefix: &str) {
-        let mut failures = Vec::new();
-        while let Err(failure) =
-            self.make(self.leader_among(among).await, &format!("{prefix}-{}", failures.len())).await
-        {
-            failures.push(failure);
-            assert!(failures.len() < 3, "{failures:#?}");
+        let find_leader = async || {
+            let leader = self.leader_among(among).await;
+            (leader, self.of(leader).read_status().await.quorum.unwrap().epoch)
+        };
+        for _ in 0..3 {
+            let (leader, epoch) = find_leader().await;
+            let Err(failure) = self.make(leader, &format!("{prefix}-{epoch}")).await else { return };
+            assert_ne!(find_leader().await.1, epoch, "{failure:#?}");
         }
+        panic!("the leader keeps changing: {:#?}", self.words().await);
     }
 
     /// Waits until all running controllers have the whole log, and compares every znode at the leader.

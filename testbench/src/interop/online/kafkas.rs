@@ -218,10 +218,20 @@ impl KafkaControllers {
                 (newest, end) = (other, its_end);
             }
         }
-        // Without a controller, neither the restarts nor the deletions of this run can be checked. No machine was down, and no disk has failed.
-        let plan = RollbackOrder { dry_run: true, ..order };
-        let plan = companion::roll_back(&newest, &zookeeper, plan, &reporter).await?;
-        let order = RollbackOrder { despite_brokers: plan.in_kraft_mode.is_empty(), ..order };
+        // Without a controller, neither the restarts nor the deletions of this run can be checked, and the refusal must name both.
+        let plan =
+            companion::roll_back(&newest, &zookeeper, RollbackOrder { dry_run: true, ..order }, &reporter).await?;
+        let unforced = companion::roll_back(&newest, &zookeeper, order, &reporter).await;
+        let is_refused = unforced.is_err_and(|failure| failure.exit() == ExitStatus::Blocked);
+        let names_all = plan.unseen_restarts == plan.alive && plan.leftover_replicas.keys().eq(&plan.alive);
+        if !is_refused || !names_all || !plan.in_kraft_mode.is_empty() {
+            return Err(Failure::damaged(
+                "the rollback was not refused for the brokers' restarts and the deleted topics",
+            )
+            .why(format!("{plan:?}")));
+        }
+        // No machine was down, and no disk has failed.
+        let order = RollbackOrder { despite_brokers: true, ..order };
         let report = companion::roll_back(&newest, &zookeeper, order, &reporter).await?;
         match report.elected {
             Some(_) if report.troubles.is_empty() => Ok(()),
