@@ -7,20 +7,32 @@ use metadata_core::image::MetadataImage;
 use metadata_core::leadership::LogExtent;
 use metadata_core::log::{AppendRequest, LeaderAndEpoch, LogBatch, MetadataLog};
 use metadata_core::store::WriteReceipt;
-use tokio::sync::OnceCell;
+use parking_lot::Mutex;
 
-use crate::directory::on_disk::LogOnDisk;
+use crate::directory::on_disk::{BatchCursor, LogOnDisk};
+use crate::failure::{Failure, run_blocking};
 
 /// The log of controllers that have stopped.
 pub struct LogAtRest {
     log: LogOnDisk,
-    /// Only a search for deleted topics needs them.
-    batches: OnceCell<Vec<LogBatch>>,
+    /// Where the last read has ended, which is usually where the next one begins.
+    cursor: Mutex<Option<BatchCursor>>,
 }
 
 impl From<LogOnDisk> for LogAtRest {
     fn from(log: LogOnDisk) -> Self {
-        Self { log, batches: OnceCell::new() }
+        Self { log, cursor: Mutex::default() }
+    }
+}
+
+impl LogAtRest {
+    async fn read_batches(&self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>, Failure> {
+        let last = self.cursor.lock().take().filter(|it| it.next <= from);
+        let mut cursor = last.map_or_else(|| self.log.open_cursor(), Ok)?;
+        let reading = move || Ok((cursor.read_batches(from, records_max)?, cursor));
+        let (batches, cursor) = run_blocking("the log was not read", reading).await?;
+        *self.cursor.lock() = Some(cursor);
+        Ok(batches)
     }
 }
 
@@ -51,14 +63,12 @@ impl MetadataLog for LogAtRest {
     }
 
     async fn read(&self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>> {
-        let batches = self.batches.get_or_try_init(|| self.log.read_batches()).await;
+        let batches = self.read_batches(from, records_max).await;
         let batches = batches.map_err(|failure| Error::not_applied(ErrorKind::Corrupt, failure.to_string()))?;
-        let rest = &batches[batches.partition_point(|it| it.base_offset < from)..];
-        if from < self.log.end.end_offset && rest.first().is_none_or(|it| it.base_offset != from) {
+        if from < self.log.end.end_offset && batches.first().is_none_or(|it| it.base_offset != from) {
             return Err(Error::not_applied(ErrorKind::Conflict, format!("the log has no batch at offset {from}")));
         }
-        let until = from.0.saturating_add(records_max.max(1).try_into().unwrap_or(i64::MAX));
-        Ok(rest.iter().take_while(|it| it.base_offset.0 < until).cloned().collect())
+        Ok(batches)
     }
 
     async fn read_image_at_most(&self, _end_offset: Offset) -> Result<Option<MetadataImage>> {

@@ -102,31 +102,44 @@ impl LogOnDisk {
         self.epochs.first().is_some_and(|(_, first)| *first == Offset::ZERO)
     }
 
-    /// Reads the segments again, for their batches up to [`Self::end`].
-    pub(crate) async fn read_batches(&self) -> Result<Vec<LogBatch>, Failure> {
-        let (dir, end) = (self.partition_dir.clone(), self.end.end_offset);
-        run_blocking("the log was not read", move || {
-            let mut batches = Vec::new();
-            for item in LogDump::open(&dir)? {
-                match item? {
-                    DumpItem::Batch(batch) if batch.header.end_offset() <= end => batches.push(LogBatch {
-                        base_offset: batch.header.base_offset,
-                        end_offset: batch.header.end_offset(),
-                        epoch: batch.header.epoch,
-                        timestamp: batch.header.timestamp,
-                        records: decode_metadata(&batch)?.into(),
-                    }),
-                    _ => break,
-                }
-            }
-            Ok(batches)
-        })
-        .await
+    /// Opens the segments again, at their first batch.
+    pub(crate) fn open_cursor(&self) -> Result<BatchCursor, Failure> {
+        Ok(BatchCursor { dump: LogDump::open(&self.partition_dir)?, next: Offset::ZERO, end: self.end.end_offset })
     }
 
     /// The log's epochs and its end.
     pub(crate) fn extent(&self) -> LogExtent {
         LogExtent { epochs: self.epochs.clone(), end_offset: self.end.end_offset, ..LogExtent::default() }
+    }
+}
+
+/// Reads the batches of a [`LogOnDisk`] forwards, and keeps none of them.
+pub(crate) struct BatchCursor {
+    dump: LogDump,
+    /// The batches before this offset have been passed.
+    pub(crate) next: Offset,
+    end: Offset,
+}
+
+impl BatchCursor {
+    /// The batches from `from` (inclusive) on, until they have `records_max` records, or the log ends. Blocks on the disk.
+    pub(crate) fn read_batches(&mut self, from: Offset, records_max: usize) -> Result<Vec<LogBatch>, Failure> {
+        let until = Offset(from.0.saturating_add(records_max.max(1).try_into().unwrap_or(i64::MAX))).min(self.end);
+        let mut batches = Vec::new();
+        while self.next < until {
+            let Some(DumpItem::Batch(batch)) = self.dump.next().transpose()? else { break };
+            self.next = batch.header.end_offset();
+            if batch.header.base_offset >= from {
+                batches.push(LogBatch {
+                    base_offset: batch.header.base_offset,
+                    end_offset: self.next,
+                    epoch: batch.header.epoch,
+                    timestamp: batch.header.timestamp,
+                    records: decode_metadata(&batch)?.into(),
+                });
+            }
+        }
+        Ok(batches)
     }
 }
 
@@ -250,6 +263,8 @@ mod tests {
         log.take_snapshot().await.unwrap();
         change(&log, 3, 40).await;
         let newest = log.image();
+        let content = |read: Vec<LogBatch>| read.into_iter().map(|it| (it.base_offset, it.records)).collect::<Vec<_>>();
+        let batches = content(log.read(Offset::ZERO, usize::MAX).await.unwrap());
         log.shutdown().await.unwrap();
 
         let found = LogOnDisk::read(&dir, None).unwrap();
@@ -259,6 +274,16 @@ mod tests {
         let found = LogOnDisk::read(&dir, Some(earlier.position().end_offset)).unwrap();
         assert!(found.image.same_metadata(&earlier) && found.image.position() == earlier.position());
         assert_eq!(found.end, newest.position());
+
+        // Forwards, with a leap, and back again.
+        let (at_rest, middle) = (crate::LogAtRest::from(found), earlier.position().end_offset);
+        let first = at_rest.read(Offset::ZERO, 1).await.unwrap();
+        assert_eq!(first.len(), 1);
+        for from in [first[0].end_offset, Offset::ZERO, middle, newest.position().end_offset] {
+            let expected = batches.iter().filter(|it| it.0 >= from).take(1).cloned().collect::<Vec<_>>();
+            assert_eq!(content(at_rest.read(from, 1).await.unwrap()), expected, "{from}");
+        }
+        assert_eq!(content(at_rest.read(Offset::ZERO, usize::MAX).await.unwrap()), batches);
 
         let past = newest.position().end_offset.plus(1);
         assert!(LogOnDisk::read(&dir, Some(past)).unwrap_err().to_string().contains("there is no image"));
