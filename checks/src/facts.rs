@@ -174,6 +174,8 @@ pub struct ZooKeeperFacts {
     pub problems: Vec<ImportProblem>,
     /// What can't be copied exactly as it is.
     pub warnings: Vec<ImportWarning>,
+    /// The topics that the brokers' controller has been deleting for longer than that takes; only looked for before a takeover.
+    pub stuck_deletions: BTreeSet<String>,
     /// Znodes that are not Kafka's, which means that other programs use this ZooKeeper.
     pub foreign_znodes: Vec<String>,
     /// The names of the znodes beside the cluster's chroot. They may belong to other clusters.

@@ -108,6 +108,8 @@ codes! {
         "a KRaft controller is already active in this cluster";
     BrokerAbsent = "BROKER_ABSENT", Blocker,
         "a broker has replicas and is not running: the migration would wait for it forever";
+    DeletionStuck = "DELETION_STUCK", Blocker,
+        "the brokers' controller can't finish deleting a topic, and only it knows which brokers still have replicas";
     Orphaned = "ORPHANED", Blocker,
         "a broker's registration, or the controller's role, belongs to no session, because it came with a backup or a \
          copy";

@@ -63,6 +63,7 @@ const RULES: &[(CheckRule, &[CheckStage])] = {
         (plugins::missing_broker_users, &[FirstStart, Takeover]),
         (zookeeper::ownerless_registrations, &[Launch]),
         (zookeeper::access_lists, &[FirstStart, Takeover]),
+        (zookeeper::stuck_deletions, &[Takeover]),
         (zookeeper::open_broker_list, &[]),
         (zookeeper::migration_traces, &[]),
         (zookeeper::odd_registrations, &[]),

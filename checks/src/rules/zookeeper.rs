@@ -79,6 +79,15 @@ pub(super) fn open_broker_list(facts: &ClusterFacts) -> Vec<Finding> {
     (facts.zookeeper.access_lists.anyone_may_register && has_logins).then(finding).into_iter().collect()
 }
 
+pub(super) fn stuck_deletions(facts: &ClusterFacts) -> Vec<Finding> {
+    let cause =
+        "the topic is still being deleted, so a broker that is down, or has a failed disk, may have a replica of it";
+    let remedy = "start or repair that broker; or delete the znode, and delete the topic again after the takeover";
+    let marks =
+        facts.zookeeper.stuck_deletions.iter().map(|topic| FindingSubject::Znode(path::pending_deletion(topic)));
+    marks.map(|mark| Finding::new(Code::DeletionStuck, mark, cause, remedy)).collect()
+}
+
 pub(super) fn migration_traces(facts: &ClusterFacts) -> Vec<Finding> {
     let MigrationTraces { role, marker } = &facts.zookeeper.traces;
     let controller = FindingSubject::Znode(path::CONTROLLER.to_owned());

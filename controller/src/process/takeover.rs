@@ -4,28 +4,25 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use broker_registry::{ClaimReadiness, UnreadyReason};
+use checks::{CheckStage, ClusterFacts, check};
 use kafka_config::BrokerRelease;
-use metadata_core::foreign_text::abbreviate_list;
 use metadata_core::id::NodeId;
 use metadata_core::image::MetadataImage;
 use metadata_core::record::ZkMigrationState;
 use migration::{DriverState, MigrationStatus};
 use serde::{Deserialize, Serialize};
-use store_zk::ToolRequest;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Controller;
-use crate::failure::{Failure, OperatorAction, describe_error_chain};
+use crate::failure::{Failure, OperatorAction, describe_error_chain, refuse};
 use crate::quorum::wait_until_active;
 use crate::report::refusal::reasons_of;
+use crate::takeover::deletions::{find_stuck_deletions, list_marked_topics};
 use crate::takeover::one_restart::not_taken_over_by_go;
 use crate::takeover::{GoOrder, StoredOrder, TakeoverVerdict, proof};
 
 /// How often the state is checked.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-
-/// How many pending deletions a refusal names.
-const NAMED_MAX: usize = 10;
 
 /// How long a dry run waits for a controller that has only just started to look at the brokers.
 const CHECKED_WITHIN: Duration = Duration::from_secs(10);
@@ -50,6 +47,8 @@ pub struct GoReport {
     pub without_controller: BTreeSet<String>,
     /// Controllers that don't respond, a sentence for each.
     pub silent_controllers: Vec<String>,
+    /// Topics that were copied although they are marked for deletion in ZooKeeper. Some of their replicas may be empty.
+    pub marked_for_deletion: BTreeSet<String>,
     /// After a trial, the broker that is the controller in ZooKeeper again.
     pub rolled_back_to: Option<i32>,
     /// The oldest release among the brokers, if brokers in KRaft mode need the Java agent because of it.
@@ -94,7 +93,7 @@ impl Controller {
         let mut standing = self.build_stored_order(order.clone());
         if self.is_proved() {
             standing.old_release = self.check_settings_for_go().await?;
-            self.wait_for_pending_deletions().await?;
+            self.check_deletions().await?;
         }
         let is_trial = order.trial_seconds.is_some();
         // The verdict on an earlier order does not answer this one.
@@ -103,14 +102,14 @@ impl Controller {
         ordered.map_err(|failure| failure.while_doing("the brokers are not taken over"))?;
         let mut status = self.watch();
         let mut taken_over = None;
-        loop {
+        let report = loop {
             tokio::select! {
                 biased;
                 ended = verdict.wait_for(Option::is_some) => {
                     let ended = ended.ok().and_then(|ended| ended.clone()).ok_or_else(stopped)?;
                     let earlier = taken_over.filter(|_| ended != TakeoverVerdict::Proved);
                     let report = earlier.unwrap_or_else(|| self.report(&self.left_out()));
-                    return report_verdict(ended, is_trial, report, &status.borrow());
+                    break report_verdict(ended, is_trial, report, &status.borrow())?;
                 }
                 // Once the migration has ended, only the verdict is left to wait for.
                 Ok(()) = status.changed() => {}
@@ -130,7 +129,8 @@ impl Controller {
             if state == DriverState::DualWrite {
                 taken_over = Some(self.report(&self.left_out()));
             }
-        }
+        };
+        Ok(if is_trial { report } else { self.add_marked_topics(report).await })
     }
 
     /// Checks everything that [`Self::go`] checks before its first write if it leaves out the brokers in `without`, and
@@ -165,34 +165,24 @@ impl Controller {
             let now = status.borrow();
             return Err(add_leave_out_advice(refused(obstacles(&now, without)), &now));
         }
-        self.wait_for_pending_deletions().await?;
+        self.check_deletions().await?;
         migration::copy::rehearse(self.store.as_ref()).await.map_err(|error| refused(describe_error_chain(&error)))?;
         let listeners =
             status.borrow().brokers.values().flat_map(|it| it.endpoints.keys().cloned()).collect::<BTreeSet<_>>();
         Ok(GoReport { without_controller: &listeners - &self.relay_listeners, old_release, ..self.report(without) })
     }
 
-    /// Waits for the brokers' controller to finish the deletions that it has begun. Only it knows which brokers still have replicas.
-    async fn wait_for_pending_deletions(&self) -> Result<(), Failure> {
-        if !self.rules.admin.delete_topics {
-            return Ok(());
+    async fn check_deletions(&self) -> Result<(), Failure> {
+        let mut facts = ClusterFacts::default();
+        if self.rules.admin.delete_topics {
+            facts.zookeeper.stuck_deletions = find_stuck_deletions(&self.store).await?;
         }
-        let deadline = Instant::now() + CHECKED_WITHIN;
-        let mut pending = self.store.read_admin_requests().await?;
-        pending.retain(|it| matches!(it, ToolRequest::DeleteTopic(_)));
-        while !pending.is_empty() && Instant::now() < deadline {
-            sleep(LOOK_EVERY).await;
-            let now: BTreeSet<_> = self.store.read_admin_requests().await?.into_iter().collect();
-            pending.retain(|it| now.contains(it));
-        }
-        if pending.is_empty() {
-            return Ok(());
-        }
-        let znodes = abbreviate_list(pending.iter().map(ToolRequest::path), NAMED_MAX, pending.len());
-        Err(Failure::blocked("the brokers can't be taken over while topics are being deleted")
-            .why(format!("a broker that is down, or has a failed disk, may still have their replicas: {znodes}"))
-            .next("start or repair that broker, then run the same command again")
-            .next("or delete these znodes, and delete the topics again after the takeover"))
+        refuse(&check(CheckStage::Takeover, &facts), "the brokers can't be taken over while topics are being deleted")
+    }
+
+    /// Adds the topics that have come back. If they can't be read now, the status names them later.
+    async fn add_marked_topics(&self, report: GoReport) -> GoReport {
+        GoReport { marked_for_deletion: list_marked_topics(&self.store).await.unwrap_or_default(), ..report }
     }
 
     /// An order that replaces the one in the log.
@@ -220,6 +210,7 @@ impl Controller {
             left_out,
             without_controller,
             silent_controllers,
+            marked_for_deletion: BTreeSet::new(),
             rolled_back_to: None,
             old_release: self.old_release(),
         }
@@ -242,7 +233,7 @@ impl Controller {
             }
             let lacks = self.describe_missing_proof(order);
             if lacks.is_empty() && self.watch().borrow().state == DriverState::DualWrite {
-                return Ok(self.report(&order.without));
+                return Ok(self.add_marked_topics(self.report(&order.without)).await);
             }
             if Instant::now() >= deadline {
                 return Err(Failure::blocked("the brokers have already been taken over, but not everything works now")

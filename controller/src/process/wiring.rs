@@ -186,8 +186,7 @@ impl ControllerBuilder {
             store_options(settings, Arc::<dyn QuorumLog>::clone(&self.log), *metadata_version, *deletions_share_max);
         // Brokers without migration settings write to ZooKeeper without asking a controller.
         options.brokers_write = self.takes_over();
-        // They would also keep the replicas of a topic that the copy leaves out. `go` waits for deletions, so this only keeps a topic that
-        // is marked at the last moment, and its client is not told that it is gone.
+        // They would also keep the replicas of a topic that the copy leaves out: see `takeover::deletions`.
         options.delete_topics &= !self.takes_over();
         options.registration = ControllerZnodeRegistration {
             relays: self.among_brokers().map(BrokerPresenceOptions::endpoints).unwrap_or_default(),

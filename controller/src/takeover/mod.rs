@@ -5,6 +5,7 @@
 //! nor whether the operator is still connected: a leader that is elected in between starts the proof from the
 //! beginning.
 
+pub(crate) mod deletions;
 pub(crate) mod one_restart;
 pub(crate) mod proof;
 

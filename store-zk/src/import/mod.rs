@@ -279,9 +279,7 @@ impl ZnodeImporter {
     /// the deletion.
     pub fn note_pending_deletion(&mut self, topic: &str) {
         self.manifest.pending_deletions += 1;
-        let reason =
-            "the topic is being deleted and is not copied; a takeover without migration settings needs it to be gone";
-        self.findings.warn(path::pending_deletion(topic), reason);
+        self.findings.warn(path::pending_deletion(topic), "the topic is being deleted and is not copied");
     }
 
     /// Records which directories below `parent`, which holds access control entries, are not `known`. Their content is

@@ -276,7 +276,7 @@ async fn a_topic_that_is_deleted_while_it_is_read_is_left_out_whole() {
     };
     let pending = create("/admin/delete_topics/a", "");
     let deleted = "/brokers/topics/a: the topic was deleted while ZooKeeper was read, and is not copied";
-    let leaving = "/admin/delete_topics/a: the topic is being deleted and is not copied; a takeover without migration settings needs it to be gone";
+    let leaving = "/admin/delete_topics/a: the topic is being deleted and is not copied";
     // The path that is about to be read, what another client does before that, and the warnings.
     let cases = [
         ("/brokers/topics/a", whole(), deleted),

@@ -8,9 +8,9 @@ use std::time::Duration;
 use broker_service::channel::{
     BrokerSettings, ChannelError, ChannelSecurity, SettingsDenied, ask_for_release, describe_broker,
 };
-use checks::{BrokerFile, ClusterFacts, ControllerFacts, MarkerState};
+use checks::{BrokerFile, ClusterFacts, ControllerFacts, ControllerRoleHolder, MarkerState, MigrationProcedure};
 use controller::failure::{CHECK_CREDENTIALS, Failure};
-use controller::{ClusterSummary, check_topic_config, gather_start_facts, inspect_cluster};
+use controller::{ClusterSummary, check_topic_config, find_stuck_deletions, gather_start_facts, inspect_cluster};
 use fencing::QuorumIdentity;
 use futures::future::join_all;
 use kafka_config::kraft_mode::{PROTOCOL_MAP, needed_at_start};
@@ -185,6 +185,11 @@ async fn import_metadata(
     options.delete_topics = zookeeper.settings.delete_topics;
     options.secret = zookeeper.settings.password_encoder.as_ref().map(PasswordEncoderSettings::password_secret);
     let store = ZkStore::new(Arc::clone(&zookeeper.connector), options);
+    let is_before_takeover = facts.controllers.procedure == MigrationProcedure::OneRestart
+        && matches!(facts.zookeeper.traces.role, Some(ControllerRoleHolder::Broker(_)));
+    if is_before_takeover && zookeeper.settings.delete_topics {
+        facts.zookeeper.stuck_deletions = find_stuck_deletions(&store).await.map_err(explain_read_error)?;
+    }
     let mut records = Vec::new();
     (facts.image, facts.zookeeper.problems) = match store.load(&mut records).await {
         // Nothing can be loaded without the position in `/migration`, and there is a finding on that already.

@@ -116,6 +116,7 @@ async fn each_planted_defect_is_named_by_its_code_and_a_healthy_cluster_by_none(
             Code::DynamicProtocolMap,
             vec![("/config/brokers/1", config(r#""listener.security.protocol.map":"PLAINTEXT:PLAINTEXT""#))],
         ),
+        (Code::DeletionStuck, vec![("/admin/delete_topics/audit-log", String::new())]),
         (Code::OldConsumers, vec![("/consumers/billing", String::new())]),
         (Code::ZookeeperShared, vec![("/solr", String::new())]),
         (Code::PartitionOffline, planted(topic("[0]", still), state(-1, "[0]"), config(""))),

@@ -82,7 +82,13 @@ fn describe_report(report: &GoReport, trial: Option<u64>) -> VerbOutcome {
     let outcome = VerbOutcome::done().add_line(format!(
         "DUAL_WRITE: {proved} {work} with the new controllers, and every change goes to ZooKeeper as well"
     ));
+    let marked = report.marked_for_deletion.iter().map(|topic| {
+        format!(
+            "WARNING: topic {topic} was copied, although it is marked for deletion: `zk2kraft status` says what to do"
+        )
+    });
     let outcome = warnings
+        .chain(marked)
         .fold(outcome, VerbOutcome::add_line)
         .add_line("Restart each broker once, into KRaft mode: `zk2kraft step roll` does it for all of them.");
     let outcome =

@@ -1,0 +1,43 @@
+//! Deletions that the brokers' own controller has begun. Only it knows which brokers still have replicas, so a takeover lets it finish.
+//!
+//! | a topic is marked for deletion | then |
+//! | --- | --- |
+//! | before the order, and is gone within seconds | the takeover begins |
+//! | before the order, and stays | the takeover is refused |
+//! | between the order and the claim, and is not gone by then | the topic is copied, and the mark is named as an ignored request |
+//!
+//! No check can rule out the last row, because ZooKeeper can't make the claim depend on the children of a znode.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use metadata_core::error::Result;
+use store_zk::{ToolRequest, ZkStore};
+use tokio::time::{Instant, sleep};
+
+/// How long a deletion may take. It needs one answer from each broker with a replica.
+const DELETED_WITHIN: Duration = Duration::from_secs(10);
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// The topics that are marked for deletion now, and still are ten seconds later. Returns as soon as none is left.
+///
+/// # Errors
+/// Those of [`ZkStore::read_admin_requests`].
+pub async fn find_stuck_deletions(store: &ZkStore) -> Result<BTreeSet<String>> {
+    let deadline = Instant::now() + DELETED_WITHIN;
+    let mut stuck = list_marked_topics(store).await?;
+    while !stuck.is_empty() && Instant::now() < deadline {
+        sleep(LOOK_EVERY).await;
+        stuck = &stuck & &list_marked_topics(store).await?;
+    }
+    Ok(stuck)
+}
+
+pub(crate) async fn list_marked_topics(store: &ZkStore) -> Result<BTreeSet<String>> {
+    let topics = store.read_admin_requests().await?.into_iter().filter_map(|request| match request {
+        ToolRequest::DeleteTopic(topic) => Some(topic),
+        _ => None,
+    });
+    Ok(topics.collect())
+}
