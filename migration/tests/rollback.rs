@@ -289,12 +289,30 @@ async fn without_a_controller_no_broker_is_trusted_to_have_deleted_its_replica()
             let expected = Some(log.end().await.unwrap().end_offset);
             log.append(AppendRequest { epoch, expected, txn: TransactionPart::None, records }).await.unwrap();
         }
-        let ports = RollbackPorts { log: Arc::new(log), ..ports(&Script::new(&[Answer::Done], 0)) };
+        let script = Script::new(&[Answer::Done], 0);
+        let ports = RollbackPorts { log: Arc::new(log), ..ports(&script) };
         let result = roll_back(&ports, None, RollbackOptions { despite_brokers, ..options() }).await;
         let count = |it: &RollbackObjections| (it.leftover_replicas.len(), it.silent_brokers.len());
         let found = result.map(|done| done.leftover_replicas.len()).map_err(|error| count(&read_objections(&error)));
         assert_eq!(found, expected, "{what}");
+        // An earlier call was interrupted before its write, or after its seal.
+        for progress in ["begin", "seal"] {
+            script.tell(progress);
+            let resumed = roll_back(&ports, None, options()).await.unwrap();
+            assert!(
+                resumed.was_begun_before && resumed.leftover_replicas.contains_key(&broker_id),
+                "{what}: {progress}"
+            );
+        }
     }
+}
+
+#[test]
+fn each_silent_broker_is_named_with_its_own_reason() {
+    let mut objections = RollbackObjections::default();
+    objections.silent_brokers =
+        [(1, "timeout"), (2, "denied"), (3, "timeout")].map(|(id, why)| (NodeId(id), why.to_owned())).into();
+    assert!(objections.to_string().contains(": 2 (denied), 1, 3 (timeout)."), "{objections}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -54,6 +54,7 @@ impl From<&ToolRequest> for IgnoredRequestReport {
         };
         let (removal, action) = match request {
             ToolRequest::AddPartitions { .. } => ("otherwise restore the znode", Some(OperatorAction::Mend)),
+            ToolRequest::DeleteTopic(_) => ("in either case delete the znode", None),
             _ => ("in either case delete the znode, or a broker would carry it out after a rollback", None),
         };
         Self {

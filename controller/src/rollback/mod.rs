@@ -118,7 +118,7 @@ impl RollbackJob {
             // Now, because the partition states that the controller writes would look newer than a restart.
             return check_rollback(&self.ports, None, &plan, self.options())
                 .await
-                .map(|_| None)
+                .map(|()| None)
                 .map_err(explain_rollback_error);
         }
         self.run().await.map(Some)

@@ -77,7 +77,7 @@ pub struct RollbackReport {
     pub versions_below: u64,
     /// The first of these partitions, a sentence for each.
     pub restart: Vec<String>,
-    /// Topics that a tool has marked for deletion: the brokers' controller deletes them.
+    /// Topics that were marked for deletion and stay, because their marks were, or are to be, removed.
     #[serde(default)]
     pub marked_for_deletion: Vec<String>,
     /// Brokers in `/brokers/ids`.
@@ -92,6 +92,9 @@ pub struct RollbackReport {
     /// Brokers that may still have replicas of deleted topics, with their names if those are known.
     #[serde(default)]
     pub leftover_replicas: BTreeMap<i32, BTreeSet<String>>,
+    /// Whether an earlier run had begun or finished the rollback. Replicas are then only left if that run overrode the objections.
+    #[serde(default)]
+    pub was_begun_before: bool,
     /// Empty topics that were created to prove a broker, and that the rollback has left in ZooKeeper.
     #[serde(default)]
     pub leftover_topics: Vec<String>,
@@ -115,12 +118,25 @@ impl RollbackReport {
         let topics: BTreeSet<_> = self.leftover_replicas.values().flatten().collect();
         let such_as =
             topics.first().map(|_| format!(" ({})", abbreviate_list(&topics, TOPICS_NAMED_MAX, topics.len())));
+        let condition = if self.was_begun_before { "if this rollback was begun despite the brokers, " } else { "" };
         (!brokers.is_empty()).then(|| {
             format!(
-                "brokers {} may still have replicas of deleted topics{}. Before such a name is used again, look in the log.dirs of \
+                "{condition}brokers {} may still have replicas of deleted topics{}. Before such a name is used again, look in the log.dirs of \
                  each for partitions that ZooKeeper does not assign to it, and move their directories away while it is stopped",
                 list(&brokers),
                 such_as.unwrap_or_default()
+            )
+        })
+    }
+
+    /// Why the topics of [`Self::marked_for_deletion`] stay, if there are any.
+    pub fn describe_kept_topics(&self) -> Option<String> {
+        let topics = &self.marked_for_deletion;
+        (!topics.is_empty()).then(|| {
+            format!(
+                "these topics stay, and lose their marks for deletion, because clients may have written to them since: {}. Delete them \
+                 again if that is wanted",
+                abbreviate_list(topics, TOPICS_NAMED_MAX, topics.len())
             )
         })
     }
@@ -196,6 +212,7 @@ impl RollbackReport {
             migrating_anew: done.other_kraft_controller.map(|id| id.0),
             election_seconds: done.elected.map(|_| done.waited.as_secs_f64()),
             troubles: done.describe_problems(),
+            was_begun_before: done.was_begun_before,
             leftover_replicas: by_number(done.leftover_replicas.clone()),
             ..Self::of(place, state, &done.plan)
         };

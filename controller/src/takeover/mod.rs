@@ -287,7 +287,9 @@ impl TakeoverContext {
         let order = RollbackOrder { dry_run: false, election_max: ELECTED_WITHIN, despite_brokers: false };
         match self.rollback_context.run_automatic(order).await {
             Ok(report) => {
-                let rolled_back = TakeoverRollback { controller: report.elected, troubles: report.troubles };
+                // The operator expects a trial to change nothing.
+                let troubles = report.describe_kept_topics().into_iter().chain(report.troubles).collect();
+                let rolled_back = TakeoverRollback { controller: report.elected, troubles };
                 self.verdict.send_replace(Some(TakeoverVerdict::RolledBack { lacks, rolled_back }));
                 true
             }

@@ -49,6 +49,7 @@ use metadata_core::rollback::{ControllerRole, OwnLogState, RollbackKeeper, Rollb
 use tokio::time::{Instant, sleep, timeout};
 
 pub use self::leftovers::LeftoverReplicas;
+use self::leftovers::find_leftovers;
 pub use self::objections::{RollbackObjections, find_objections};
 use crate::driver::{DriverState, LogFinding};
 use crate::runner::{DualWritePause, MigrationHandle};
@@ -108,7 +109,9 @@ pub struct RollbackOutcome {
     pub other_kraft_controller: Option<NodeId>,
     /// How long it took from the write until the new controller was seen, or how long none was.
     pub waited: Duration,
-    /// The replicas of deleted topics that the rollback left behind. Only an operator can remove them now.
+    /// Whether an earlier call had begun or finished this rollback. It is not known whether that one overrode objections.
+    pub was_begun_before: bool,
+    /// The replicas of deleted topics that the rollback may have left behind. Only an operator can remove them now.
     pub leftover_replicas: LeftoverReplicas,
 }
 
@@ -146,7 +149,7 @@ pub async fn plan_rollback(ports: &RollbackPorts) -> Result<RollbackPlan> {
     plan_with_retries(ports, &ports.log.image(), None).await
 }
 
-/// Checks that a plan would harm no broker, and writes nothing. Returns the objections that `options` override.
+/// Checks that a plan would harm no broker, unless `options` override that. Writes nothing.
 ///
 /// # Errors
 /// `Unsupported`, with [`RollbackObjections`] as its source. Those of [`find_objections`].
@@ -155,10 +158,13 @@ pub async fn check_rollback(
     handle: Option<&MigrationHandle>,
     plan: &RollbackPlan,
     options: RollbackOptions,
-) -> Result<RollbackObjections> {
+) -> Result<()> {
+    if options.despite_brokers {
+        return Ok(());
+    }
     let objections = find_objections(ports, handle, plan).await?;
-    if options.despite_brokers || objections == RollbackObjections::default() {
-        return Ok(objections);
+    if objections == RollbackObjections::default() {
+        return Ok(());
     }
     Err(Error::not_applied(ErrorKind::Unsupported, "a rollback could cost messages now").with_source(objections))
 }
@@ -194,14 +200,21 @@ pub async fn roll_back(
             ),
         ));
     }
-    let (CheckedPlan { plan, held, leftover_replicas }, wrote) = return_role(ports, handle, options, &image).await?;
+    let was_begun_before = ports.keeper.read_progress().await? != RollbackProgress::NotBegun;
+    let may_leave_replicas = options.despite_brokers || was_begun_before;
+    let ReturnedRole { plan, held, wrote, leftover_replicas } =
+        return_role(ports, handle, options, &image, may_leave_replicas).await?;
     let since = Instant::now();
     ports.keeper.seal(&plan).await?;
     if let Some(handle) = handle {
         stop(handle).await;
     }
     drop(held);
-    Ok(RollbackOutcome { leftover_replicas, ..verify_election(ports, plan, wrote, since, options).await? })
+    Ok(RollbackOutcome {
+        was_begun_before,
+        leftover_replicas,
+        ..verify_election(ports, plan, wrote, since, options).await?
+    })
 }
 
 /// Makes a plan. While a migration runs, ZooKeeper may get records between the look at the log and the look at the
@@ -235,51 +248,53 @@ async fn plan_once(ports: &RollbackPorts, image: &MetadataImage, drained: Option
     ports.role.plan_rollback(&own, image).await
 }
 
-/// A plan that can be carried out now.
-struct CheckedPlan {
+/// The role is with the brokers, and the log is not sealed yet.
+struct ReturnedRole {
     plan: RollbackPlan,
-    /// Keeps the plan valid, by pausing dual-write until the migration is stopped.
+    /// Pauses dual-write until the migration is stopped.
     held: Option<DualWritePause>,
-    /// What the operator has chosen to leave behind.
+    /// Whether this call wrote to ZooKeeper.
+    wrote: bool,
     leftover_replicas: LeftoverReplicas,
 }
 
-/// Pauses dual-write, plans and writes, until the role is given back. Also returns whether this call wrote to ZooKeeper.
+/// Pauses dual-write, plans and writes, until the role is given back. Unless it `may_leave_replicas`, the check has shown that none is left.
 async fn return_role(
     ports: &RollbackPorts,
     handle: Option<&MigrationHandle>,
     options: RollbackOptions,
     image: &MetadataImage,
-) -> Result<(CheckedPlan, bool)> {
+    may_leave_replicas: bool,
+) -> Result<ReturnedRole> {
     let mut last: Option<(RollbackPlan, Error)> = None;
-    // Only the first attempt finds them, because the others see a rollback that has begun.
     let mut leftover_replicas = LeftoverReplicas::new();
     for attempt in 0..ATTEMPTS_MAX {
         if attempt > 0 {
             sleep(PAUSE).await;
         }
-        let CheckedPlan { plan, held, leftover_replicas: found } =
-            match drain_and_plan(ports, handle, options, image).await {
-                Ok(planned) => planned,
-                // The outcome of the write is still unknown, and there is no answer yet.
-                Err(error) if last.is_some() && error.kind() == ErrorKind::Unavailable => continue,
-                Err(error) => {
-                    // A previous attempt began the rollback, and certainly wrote nothing.
-                    if attempt > 0 && last.is_none() {
-                        ports.keeper.abandon().await?;
-                    }
-                    return Err(error);
+        let (plan, held) = match drain_and_plan(ports, handle, options, image).await {
+            Ok(planned) => planned,
+            // The outcome of the write is still unknown, and there is no answer yet.
+            Err(error) if last.is_some() && error.kind() == ErrorKind::Unavailable => continue,
+            Err(error) => {
+                // A previous attempt began the rollback, and certainly wrote nothing.
+                if attempt > 0 && last.is_none() {
+                    ports.keeper.abandon().await?;
                 }
-            };
-        leftover_replicas.extend(found);
+                return Err(error);
+            }
+        };
+        if attempt == 0 && may_leave_replicas {
+            (leftover_replicas, _) = find_leftovers(ports, handle).await;
+        }
         if !plan.has_writes() {
             // A write without an answer was applied, or everything was done before.
             let (plan, wrote) = last.map_or((plan, false), |(tried, _)| (tried, true));
-            return Ok((CheckedPlan { plan, held, leftover_replicas }, wrote));
+            return Ok(ReturnedRole { plan, held, wrote, leftover_replicas });
         }
         ports.keeper.begin(&plan).await?;
         let error = match ports.role.roll_back(&plan).await {
-            Ok(()) => return Ok((CheckedPlan { plan, held, leftover_replicas }, true)),
+            Ok(()) => return Ok(ReturnedRole { plan, held, wrote: true, leftover_replicas }),
             Err(error) => error,
         };
         drop(held);
@@ -313,17 +328,16 @@ async fn drain_and_plan(
     handle: Option<&MigrationHandle>,
     options: RollbackOptions,
     image: &MetadataImage,
-) -> Result<CheckedPlan> {
-    let check = async |plan, held| {
-        let overridden = check_rollback(ports, handle, &plan, options).await?;
-        Ok(CheckedPlan { plan, held, leftover_replicas: overridden.leftover_replicas })
-    };
-    let found: CheckedPlan = check(plan_with_retries(ports, image, None).await?, None).await?;
-    let Some(handle) = handle.filter(|_| found.plan.must_drain(image.zk_migration_state())) else {
-        return Ok(found);
+) -> Result<(RollbackPlan, Option<DualWritePause>)> {
+    let plan = plan_with_retries(ports, image, None).await?;
+    check_rollback(ports, handle, &plan, options).await?;
+    let Some(handle) = handle.filter(|_| plan.must_drain(image.zk_migration_state())) else {
+        return Ok((plan, None));
     };
     let held = pause_dual_write(ports, handle, options.drain_max).await?;
-    check(plan_with_retries(ports, &held.image, Some(held.image.position())).await?, Some(held)).await
+    let plan = plan_with_retries(ports, &held.image, Some(held.image.position())).await?;
+    check_rollback(ports, Some(handle), &plan, options).await?;
+    Ok((plan, Some(held)))
 }
 
 /// Pauses dual-write, retrying within the limit until it is reached.
@@ -397,6 +411,7 @@ async fn verify_election(
                     wrote,
                     partition_epoch_max,
                     waited,
+                    was_begun_before: false,
                     leftover_replicas: LeftoverReplicas::new(),
                 });
             }

@@ -64,9 +64,12 @@ impl RollbackObjections {
                  ZooKeeper does not assign to it out of its log.dirs"
             )
         });
-        let silent = join(self.silent_brokers.keys()).zip(self.silent_brokers.values().next()).map(|(ids, reason)| {
+        let mut by_reason: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        self.silent_brokers.iter().for_each(|(id, reason)| by_reason.entry(reason).or_default().push(id));
+        let silent = by_reason.into_iter().filter_map(|(reason, ids)| Some(format!("{} ({reason})", join(ids)?)));
+        let silent = join(silent).map(|silent| {
             format!(
-                "these of them are named only because they have not listed their replicas: {ids} ({reason}). If that can't be \
+                "these of them are named only because they have not listed their replicas: {silent}. If that can't be \
                  mended, ask them with kafka-log-dirs.sh, and give it their ids. One that reports no error, and only partitions that \
                  ZooKeeper assigns to it, can keep running while you roll back despite the brokers"
             )

@@ -27,6 +27,7 @@ use self::restarts::{list_registered_controllers, read_registrations};
 use crate::chain::claim::{ClaimZnodes, observe, read_claim_znodes};
 use crate::client::{NodeData, ZkCode, ZkError, ZkOp, ZkSession};
 use crate::error::zk_error;
+use crate::read::BulkReader;
 use crate::restore_detection::RestoredZooKeeper;
 use crate::store::ZkStore;
 use crate::znode::controller::encode_epoch;
@@ -68,19 +69,34 @@ async fn read_behind_barrier(session: &Arc<dyn ZkSession>) -> Result<ObservedZno
     ))
 }
 
+fn back_up_znode(path: &str, NodeData { data, stat }: &NodeData) -> ZnodeBackup {
+    ZnodeBackup {
+        path: path.to_owned(),
+        data: data.to_vec(),
+        zk_version: stat.version,
+        czxid: stat.czxid,
+        mzxid: stat.mzxid,
+        ctime_ms: stat.ctime_ms,
+        mtime_ms: stat.mtime_ms,
+        ephemeral_owner: stat.ephemeral_owner,
+    }
+}
+
+/// The marks for deletion of the topics in `image`, by topic.
+async fn read_deletion_marks(reader: &BulkReader, image: &MetadataImage) -> Result<BTreeMap<String, ZnodeBackup>> {
+    let mut topics = reader.children(path::PENDING_DELETIONS).await?;
+    topics.retain(|name| image.topics().id(name).is_some());
+    let znodes = reader.nodes_with_stats(topics.iter().map(|name| path::pending_deletion(name)).collect()).await?;
+    let marks = topics.into_iter().zip(znodes).filter_map(|(name, znode)| {
+        let mark = back_up_znode(&path::pending_deletion(&name), &znode?);
+        Some((name, mark))
+    });
+    Ok(marks.collect())
+}
+
 impl ObservedZnodes {
     fn znode_backup(&self, path: &str) -> Option<ZnodeBackup> {
-        let NodeData { data, stat } = self.raw.get(path)?;
-        Some(ZnodeBackup {
-            path: path.to_owned(),
-            data: data.to_vec(),
-            zk_version: stat.version,
-            czxid: stat.czxid,
-            mzxid: stat.mzxid,
-            ctime_ms: stat.ctime_ms,
-            mtime_ms: stat.mtime_ms,
-            ephemeral_owner: stat.ephemeral_owner,
-        })
+        self.raw.get(path).map(|znode| back_up_znode(path, znode))
     }
 
     /// The transaction that created the marker; `None` unless that was the first claim.
@@ -144,7 +160,7 @@ impl ControllerRole for ZkStore {
         session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before the rollback", error))?;
         let reader = self.open_reader().await?;
         let (partitions, isrs) = survey_partitions(&reader, image).await?;
-        let marked_for_deletion = reader.children(path::PENDING_DELETIONS).await?;
+        let marks = read_deletion_marks(&reader, image).await?;
         let found = read_behind_barrier(&session).await?;
         let (quorum, voters) = (self.options().quorum.identity(), self.options().quorum.voters());
         let facts = found.observed.to_facts();
@@ -159,7 +175,13 @@ impl ControllerRole for ZkStore {
             // Nothing keeps the brokers from electing a controller, so a refusal would protect nothing.
             None => Vec::new(),
         };
-        Ok(RollbackPlan { restarts, marked_for_deletion, ..found.plan(decision, partitions) })
+        let mut plan = RollbackPlan { restarts, ..found.plan(decision, partitions) };
+        // In the other stages no client was served, or the marks are those of another controller.
+        if matches!(plan.stage, RollbackStage::Migrating | RollbackStage::ControllerLeft) {
+            plan.marked_for_deletion = marks.keys().cloned().collect();
+            plan.deleted.extend(marks.into_values());
+        }
+        Ok(plan)
     }
 
     async fn roll_back(&self, plan: &RollbackPlan) -> Result<()> {

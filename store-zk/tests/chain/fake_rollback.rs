@@ -330,14 +330,23 @@ async fn a_broker_that_returns_while_the_states_are_read_is_named() {
     assert_eq!(named(&planned), [broker]);
 }
 
-/// Our controllers ignore such a mark. The next one in ZooKeeper mode doesn't, perhaps weeks later.
+/// Our controllers ignore such a mark. The next one in ZooKeeper mode would delete the messages of weeks.
 #[tokio::test]
-async fn topics_that_a_tool_has_marked_for_deletion_are_named() {
+async fn topics_that_were_served_lose_their_marks_for_deletion() {
     let (zookeeper, zk_store) = cluster().await;
     let story = Story::new(132, 12);
     let mut writer = story.begin(&zk_store, 1).await;
     story.tell(&mut *writer).await.expect("the story");
     assert_eq!(plan(&zk_store, &story, 1, true).await.marked_for_deletion, [] as [String; 0]);
-    zookeeper.foreign(vec![create("/admin/delete_topics/old", "")]).expect("a tool's mark");
-    assert_eq!(plan(&zk_store, &story, 1, true).await.marked_for_deletion, ["old"]);
+    let tree = zookeeper.dump();
+    let served = tree.keys().find_map(|path| path.strip_prefix("/brokers/topics/")).expect("a topic");
+    let marks = [served, "unknown"].map(|topic| format!("/admin/delete_topics/{topic}"));
+    zookeeper.foreign(marks.iter().map(|mark| create(mark, "")).collect()).expect("a tool's marks");
+    let planned = plan(&zk_store, &story, 1, true).await;
+    assert_eq!(planned.marked_for_deletion, [served]);
+    zk_store.roll_back(&planned).await.expect("given back");
+    assert_eq!(marks.each_ref().map(|mark| zookeeper.dump().contains_key(mark)), [false, true]);
+
+    zookeeper.foreign(vec![create(&marks[0], "")]).expect("a request to the brokers' controller");
+    assert!(!plan(&zk_store, &story, 1, true).await.has_writes());
 }

@@ -265,7 +265,13 @@ impl ClusterMigration<'_> {
         let sealed = self.hosts_where(survey, |it| it.data_dir == DataDirState::RolledBack);
         let Some(host) = sealed.first() else { return Ok(()) };
         host.stop().await?;
-        host.run_verb(shell_command!("rollback --zookeeper-config {}", host.own_file())).await.map(drop)
+        let object = host.run_verb(shell_command!("rollback --zookeeper-config {}", host.own_file())).await?;
+        let report: RollbackReport = serde_json::from_value(object).map_err(|error| {
+            Failure::failed(format!("the report of the rollback on {} can't be read", host.host())).because(&error)
+        })?;
+        // This is the last chance, because the logs are about to be removed.
+        report.describe_leftovers().into_iter().for_each(|line| self.shell.print_line(line));
+        Ok(())
     }
 
     /// ZooKeeper is asked once the controllers have stopped, because until then one could still take over.

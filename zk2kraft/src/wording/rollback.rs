@@ -17,8 +17,15 @@ pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {
     }
     if report.versions_above + report.versions_below > 0 {
         lines.push(format!(
-            "{} of {} partitions have a znode version above their partition epoch, {} below it:",
-            report.versions_above, report.partition_states, report.versions_below
+            "{} of {} partitions have a znode version above their partition epoch, {} below it{}:",
+            report.versions_above,
+            report.partition_states,
+            report.versions_below,
+            if report.stage == RollbackStage::RolledBack {
+                "; ignore those that have had an election since the rollback"
+            } else {
+                ""
+            }
         ));
         lines.extend(report.restart.iter().map(|partition| format!("  {partition}")));
         let named = report.restart.len() as u64;
@@ -27,13 +34,7 @@ pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {
             lines.push(format!("  and {} more", all - named));
         }
     }
-    if !report.marked_for_deletion.is_empty() {
-        lines.push(format!(
-            "the brokers' controller will delete these topics, because a tool has marked them in \
-                 /admin/delete_topics: {}; to keep a topic, delete its mark",
-            report.marked_for_deletion.join(", ")
-        ));
-    }
+    lines.extend(report.describe_kept_topics());
     if !report.in_kraft_mode.is_empty() {
         lines.push(format!(
                 "refused for now: brokers {} run in KRaft mode; restart them in ZooKeeper mode first, with the release and the file that they had before",

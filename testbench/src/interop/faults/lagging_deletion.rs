@@ -294,6 +294,49 @@ pub(super) async fn run_with_pending_deletion(run: &ScenarioRun) -> Result<(), F
     create_again(&cluster).await
 }
 
+/// The brokers' own controller begins two deletions while the order waits for broker 2, and can't finish them because broker 0 is down. One
+/// topic is deleted and created again, and the other is used as it is, with an emptied replica and an old one. Both marks are left in ZooKeeper.
+pub(super) async fn run_with_deletion_after_order(run: &ScenarioRun) -> Result<(), Failure> {
+    let used = TOPICS[0];
+    let mut cluster = TestCluster::start(run, with_short_sessions(3)).await?;
+    cluster.fill_topic("kept", &[&[1, 2]], 50).await?;
+    for topic in [SINGLE, used] {
+        cluster.fill_topic(topic, &[&[1, 0]], 50).await?;
+    }
+    cluster.brokers[0].stop().await?;
+    cluster.brokers[2].stop().await?;
+    cluster.start_controllers().await?;
+    let go = cluster.operator.spawn(&["go", "--without-broker", "0", "--json"])?;
+    wait_until("the order stands", async || cluster.operator.read_status().await["taking_over"] == true).await?;
+    run.step("the topics are deleted");
+    delete(&cluster, &[SINGLE, used]).await?;
+    for topic in [SINGLE, used] {
+        cluster.client.forget_topic(topic);
+        let is_emptied = async || cluster.brokers[1].find_replica_dir(&format!("{topic}-0")).is_err();
+        wait_until("the running broker has deleted its replica", is_emptied).await?;
+    }
+    cluster.brokers[2].start().await?;
+    let output = go.finish().await?;
+    run.check("`go` names them", output.object()["marked_for_deletion"] == json!([used, SINGLE]), &output);
+    if cluster.client.try_create_topic(1, used, &[&[1, 0]]).await.is_ok() {
+        run.step("the name was given to a new topic");
+    } else {
+        delete(&cluster, &[SINGLE]).await?;
+    }
+    cluster.client.write(1, used, 0, 100).await?;
+    cluster.brokers[0].start().await?;
+    check_old_replica_goes(run, &cluster).await;
+    create_again(&cluster).await?;
+    run.step("the broker with the old replica leads");
+    cluster.brokers[1].stop().await?;
+    cluster.brokers[1].start().await?;
+    cluster.check_works().await?;
+    cluster.operator.require(&["rollback"]).await?;
+    let is_idle = async || cluster.zookeeper.list_children("/admin/delete_topics").await.is_ok_and(|it| it.is_empty());
+    wait_until("no deletion is under way", is_idle).await?;
+    cluster.check_works().await
+}
+
 /// The broker can't be started before the rollback: the other half of the refusal's advice.
 pub(super) async fn run_with_forced_rollback(run: &ScenarioRun) -> Result<(), Failure> {
     let mut cluster = delete_behind_leader(run, with_short_sessions(2)).await?;
@@ -303,6 +346,10 @@ pub(super) async fn run_with_forced_rollback(run: &ScenarioRun) -> Result<(), Fa
     let output = cluster.operator.require(&["rollback", "--despite-brokers", "--json"]).await?.object();
     let named = &output["leftover_replicas"];
     run.check("its report names the replica", *named == json!({ "0": [SINGLE] }), named);
+    let zookeeper = cluster.zookeeper.server.address();
+    let again = cluster.operator.require(&["rollback", "--zookeeper", &zookeeper, "--json"]).await?.object();
+    let named = &again["leftover_replicas"];
+    run.check("so does a second run, in case that report was lost", named["0"] == json!([SINGLE]), named);
     let replica = cluster.brokers[0].find_replica_dir(&format!("{SINGLE}-0"))?;
     std::fs::remove_dir_all(&replica).map_err(Failure::unwritten(&replica))?;
     cluster.brokers[0].start().await?;

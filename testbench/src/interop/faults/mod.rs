@@ -198,6 +198,11 @@ const SCENARIOS: &[FaultScenario] = &[
         labels: &[],
         run: |run| Box::pin(lagging_deletion::run_with_pending_deletion(run)),
     },
+    FaultScenario {
+        name: "late-deletion",
+        labels: &[],
+        run: |run| Box::pin(lagging_deletion::run_with_deletion_after_order(run)),
+    },
     FaultScenario { name: "deleted-user", labels: &[], run: |run| Box::pin(deleted_user::run(run)) },
     FaultScenario {
         name: "user-deleted-later",
