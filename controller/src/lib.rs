@@ -89,6 +89,6 @@ pub use self::{
     startup::inspection::inspect_cluster_if_reachable,
     startup::secret::secret_of,
     startup::start::{gather_start_facts, refuse_start},
-    takeover::deletions::find_stuck_deletions,
+    takeover::deletions::{describe_kept_topics, find_stuck_deletions},
     zookeeper_store::{check_topic_config, zk_store},
 };

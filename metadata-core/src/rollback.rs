@@ -168,7 +168,7 @@ pub struct RollbackPlan {
     /// The brokers that have registered in ZooKeeper since our first claim, or all of them if ZooKeeper no longer shows when
     /// that was. Empty unless the plan removes our `/controller`.
     pub restarts: Vec<BrokerRestart>,
-    /// Topics that are marked for deletion in ZooKeeper, and were served all the same. Their marks are among `deleted`, because the next
+    /// Topics that are marked for deletion in ZooKeeper, and were served all the same. Their marks are removed first, because the next
     /// controller would delete what clients have written since, even if that is a new topic with the same name.
     pub marked_for_deletion: Vec<String>,
 }

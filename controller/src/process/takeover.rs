@@ -17,7 +17,7 @@ use super::Controller;
 use crate::failure::{Failure, OperatorAction, describe_error_chain, refuse};
 use crate::quorum::wait_until_active;
 use crate::report::refusal::reasons_of;
-use crate::takeover::deletions::{find_stuck_deletions, list_marked_topics};
+use crate::takeover::deletions::{describe_kept_topics, find_stuck_deletions, list_marked_topics};
 use crate::takeover::one_restart::not_taken_over_by_go;
 use crate::takeover::{GoOrder, StoredOrder, TakeoverVerdict, proof};
 
@@ -47,7 +47,8 @@ pub struct GoReport {
     pub without_controller: BTreeSet<String>,
     /// Controllers that don't respond, a sentence for each.
     pub silent_controllers: Vec<String>,
-    /// Topics that were copied although they are marked for deletion in ZooKeeper. Some of their replicas may be empty.
+    /// Topics that were copied although they are marked for deletion in ZooKeeper. Some of their replicas may be empty. After a
+    /// trial they have lost their marks.
     pub marked_for_deletion: BTreeSet<String>,
     /// After a trial, the broker that is the controller in ZooKeeper again.
     pub rolled_back_to: Option<i32>,
@@ -182,7 +183,10 @@ impl Controller {
 
     /// Adds the topics that have come back. If they can't be read now, the status names them later.
     async fn add_marked_topics(&self, report: GoReport) -> GoReport {
-        GoReport { marked_for_deletion: list_marked_topics(&self.store).await.unwrap_or_default(), ..report }
+        let (mut marked_for_deletion, image) =
+            (list_marked_topics(&self.store).await.unwrap_or_default(), self.log.image());
+        marked_for_deletion.retain(|topic| image.topics().id(topic).is_some());
+        GoReport { marked_for_deletion, ..report }
     }
 
     /// An order that replaces the one in the log.
@@ -329,7 +333,8 @@ fn report_verdict(
         TakeoverVerdict::RolledBack { lacks, rolled_back }
             if is_trial && lacks.is_empty() && rolled_back.troubles.is_empty() =>
         {
-            Ok(GoReport { rolled_back_to: rolled_back.controller, ..report })
+            let marked_for_deletion = rolled_back.marked_for_deletion.into_iter().collect();
+            Ok(GoReport { rolled_back_to: rolled_back.controller, marked_for_deletion, ..report })
         }
         TakeoverVerdict::RolledBack { lacks, rolled_back } => {
             let what = match &lacks[..] {
@@ -344,6 +349,7 @@ fn report_verdict(
                 .field("rolled_back_to", rolled_back.controller)
                 .whys(lacks)
                 .whys(rolled_back.troubles)
+                .whys(describe_kept_topics(rolled_back.marked_for_deletion.iter()))
                 .next(match is_trial {
                     true => "fix these problems, then run the same command again",
                     false => {

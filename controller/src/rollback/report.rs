@@ -129,18 +129,6 @@ impl RollbackReport {
         })
     }
 
-    /// Why the topics of [`Self::marked_for_deletion`] stay, if there are any.
-    pub fn describe_kept_topics(&self) -> Option<String> {
-        let topics = &self.marked_for_deletion;
-        (!topics.is_empty()).then(|| {
-            format!(
-                "these topics stay, and lose their marks for deletion, because clients may have written to them since: {}. Delete them \
-                 again if that is wanted",
-                abbreviate_list(topics, TOPICS_NAMED_MAX, topics.len())
-            )
-        })
-    }
-
     fn of(place: RollbackTarget, state: ZkMigrationState, plan: &RollbackPlan) -> Self {
         let partitions = &plan.partitions;
         let kept_in = place.data_dir.as_ref().map(|dir| format!("{dir}/{ROLLBACK_FILE}"));

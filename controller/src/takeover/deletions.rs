@@ -6,12 +6,13 @@
 //! | before the order, and stays | the takeover is refused |
 //! | between the order and the claim, and is not gone by then | the topic is copied, and the mark is named as an ignored request |
 //!
-//! No check can rule out the last row, because ZooKeeper can't make the claim depend on the children of a znode.
+//! No check can rule out the last row, because a client may delete a topic at any moment. A rollback removes such a mark.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use metadata_core::error::Result;
+use metadata_core::foreign_text::abbreviate_list;
 use store_zk::{ToolRequest, ZkStore};
 use tokio::time::{Instant, sleep};
 
@@ -19,6 +20,9 @@ use tokio::time::{Instant, sleep};
 const DELETED_WITHIN: Duration = Duration::from_secs(10);
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// How many topics a sentence names.
+const NAMED_MAX: usize = 20;
 
 /// The topics that are marked for deletion now, and still are ten seconds later. Returns as soon as none is left.
 ///
@@ -32,6 +36,18 @@ pub async fn find_stuck_deletions(store: &ZkStore) -> Result<BTreeSet<String>> {
         stuck = &stuck & &list_marked_topics(store).await?;
     }
     Ok(stuck)
+}
+
+/// What to tell the operator about the topics whose marks a rollback removes, if there are any.
+pub fn describe_kept_topics<'a>(topics: impl ExactSizeIterator<Item = &'a String>) -> Option<String> {
+    let count = topics.len();
+    (count > 0).then(|| {
+        format!(
+            "these topics stay and lose their marks for deletion, because clients may have written to them since: {}. Delete them again \
+             if that is wanted",
+            abbreviate_list(topics, NAMED_MAX, count)
+        )
+    })
 }
 
 pub(crate) async fn list_marked_topics(store: &ZkStore) -> Result<BTreeSet<String>> {

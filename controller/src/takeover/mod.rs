@@ -31,6 +31,7 @@ use self::step::{
 };
 use crate::failure::Failure;
 use crate::report::refusal::reasons_of;
+use crate::rollback::report::RollbackReport;
 use crate::rollback::{RollbackContext, RollbackOrder};
 
 /// How often it is checked what brokers have shown.
@@ -64,6 +65,8 @@ pub(crate) struct TakeoverRollback {
     pub(crate) controller: Option<i32>,
     /// What needs attention.
     pub(crate) troubles: Vec<String>,
+    /// See [`RollbackReport::marked_for_deletion`].
+    pub(crate) marked_for_deletion: Vec<String>,
 }
 
 /// Everything that a takeover needs.
@@ -287,9 +290,8 @@ impl TakeoverContext {
         let order = RollbackOrder { dry_run: false, election_max: ELECTED_WITHIN, despite_brokers: false };
         match self.rollback_context.run_automatic(order).await {
             Ok(report) => {
-                // The operator expects a trial to change nothing.
-                let troubles = report.describe_kept_topics().into_iter().chain(report.troubles).collect();
-                let rolled_back = TakeoverRollback { controller: report.elected, troubles };
+                let RollbackReport { elected: controller, troubles, marked_for_deletion, .. } = report;
+                let rolled_back = TakeoverRollback { controller, troubles, marked_for_deletion };
                 self.verdict.send_replace(Some(TakeoverVerdict::RolledBack { lacks, rolled_back }));
                 true
             }

@@ -2,10 +2,12 @@
 //! is allowed; this module reads the facts and writes the result in one multi.
 //!
 //! The multi sets `/controller_epoch` at the version that was read, deletes `/migration` at its version, and deletes
-//! `/controller` with its child. So ZooKeeper has either all of it or nothing, whatever crashes. Multis of the chain
+//! `/controller` with its child, and the controllers' entries in `/brokers/ids`.
+//! So ZooKeeper has either all of it or nothing, whatever crashes. Multis of the chain
 //! that are still in transit check a version that no longer exists, and an election that comes first changes that
 //! version and fails the multi.
 
+mod deletion_marks;
 mod misplaced_topics;
 mod partitions;
 mod restarts;
@@ -22,12 +24,12 @@ use metadata_core::rollback::{
     ActiveZkController, ControllerRole, OwnLogState, PartitionSurvey, RollbackPlan, RollbackStage, ZnodeBackup,
 };
 
+use self::deletion_marks::remove_marks;
 use self::partitions::survey_partitions;
 use self::restarts::{list_registered_controllers, read_registrations};
 use crate::chain::claim::{ClaimZnodes, observe, read_claim_znodes};
 use crate::client::{NodeData, ZkCode, ZkError, ZkOp, ZkSession};
 use crate::error::zk_error;
-use crate::read::BulkReader;
 use crate::restore_detection::RestoredZooKeeper;
 use crate::store::ZkStore;
 use crate::znode::controller::encode_epoch;
@@ -69,34 +71,19 @@ async fn read_behind_barrier(session: &Arc<dyn ZkSession>) -> Result<ObservedZno
     ))
 }
 
-fn back_up_znode(path: &str, NodeData { data, stat }: &NodeData) -> ZnodeBackup {
-    ZnodeBackup {
-        path: path.to_owned(),
-        data: data.to_vec(),
-        zk_version: stat.version,
-        czxid: stat.czxid,
-        mzxid: stat.mzxid,
-        ctime_ms: stat.ctime_ms,
-        mtime_ms: stat.mtime_ms,
-        ephemeral_owner: stat.ephemeral_owner,
-    }
-}
-
-/// The marks for deletion of the topics in `image`, by topic.
-async fn read_deletion_marks(reader: &BulkReader, image: &MetadataImage) -> Result<BTreeMap<String, ZnodeBackup>> {
-    let mut topics = reader.children(path::PENDING_DELETIONS).await?;
-    topics.retain(|name| image.topics().id(name).is_some());
-    let znodes = reader.nodes_with_stats(topics.iter().map(|name| path::pending_deletion(name)).collect()).await?;
-    let marks = topics.into_iter().zip(znodes).filter_map(|(name, znode)| {
-        let mark = back_up_znode(&path::pending_deletion(&name), &znode?);
-        Some((name, mark))
-    });
-    Ok(marks.collect())
-}
-
 impl ObservedZnodes {
     fn znode_backup(&self, path: &str) -> Option<ZnodeBackup> {
-        self.raw.get(path).map(|znode| back_up_znode(path, znode))
+        let NodeData { data, stat } = self.raw.get(path)?;
+        Some(ZnodeBackup {
+            path: path.to_owned(),
+            data: data.to_vec(),
+            zk_version: stat.version,
+            czxid: stat.czxid,
+            mzxid: stat.mzxid,
+            ctime_ms: stat.ctime_ms,
+            mtime_ms: stat.mtime_ms,
+            ephemeral_owner: stat.ephemeral_owner,
+        })
     }
 
     /// The transaction that created the marker; `None` unless that was the first claim.
@@ -160,7 +147,7 @@ impl ControllerRole for ZkStore {
         session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before the rollback", error))?;
         let reader = self.open_reader().await?;
         let (partitions, isrs) = survey_partitions(&reader, image).await?;
-        let marks = read_deletion_marks(&reader, image).await?;
+        let mut marked_for_deletion = reader.children(path::PENDING_DELETIONS).await?;
         let found = read_behind_barrier(&session).await?;
         let (quorum, voters) = (self.options().quorum.identity(), self.options().quorum.voters());
         let facts = found.observed.to_facts();
@@ -175,13 +162,10 @@ impl ControllerRole for ZkStore {
             // Nothing keeps the brokers from electing a controller, so a refusal would protect nothing.
             None => Vec::new(),
         };
-        let mut plan = RollbackPlan { restarts, ..found.plan(decision, partitions) };
-        // In the other stages no client was served, or the marks are those of another controller.
-        if matches!(plan.stage, RollbackStage::Migrating | RollbackStage::ControllerLeft) {
-            plan.marked_for_deletion = marks.keys().cloned().collect();
-            plan.deleted.extend(marks.into_values());
-        }
-        Ok(plan)
+        // In the other stages no client was served, or the marks are requests to another controller.
+        let was_served = matches!(decision.stage, RollbackStage::Migrating | RollbackStage::ControllerLeft);
+        marked_for_deletion.retain(|topic| was_served && image.topics().id(topic).is_some());
+        Ok(RollbackPlan { restarts, marked_for_deletion, ..found.plan(decision, partitions) })
     }
 
     async fn roll_back(&self, plan: &RollbackPlan) -> Result<()> {
@@ -195,15 +179,16 @@ impl ControllerRole for ZkStore {
             return Ok(());
         }
         let session = self.ensure_session().await?;
-        // Not in the same multi, because they may go with their sessions at any moment. A claim that creates another fails that multi.
-        for id in list_registered_controllers(&self.open_reader().await?).await? {
-            let unclaimed = plan.epoch_zk_version.map(|version| ZkOp::check(path::CONTROLLER_EPOCH, version));
-            match session.multi(unclaimed.into_iter().chain([ZkOp::delete(path::broker(id), None)]).collect()).await {
-                Ok(_) | Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => {}
-                Err(error) => return Err(zk_error("deletion of a controller's entry in /brokers/ids", error)),
-            }
-        }
-        session.multi(ops(plan)).await.map(drop).map_err(|error| zk_error("the multi that gives the role back", error))
+        remove_marks(&*session, plan).await?;
+        // The controllers' entries in `/brokers/ids` go only together with the role, because brokers of 2.8 need them for a controlled
+        // shutdown. If one goes with its session just now, that is a conflict like any other.
+        let entries = list_registered_controllers(&self.open_reader().await?).await?;
+        let ops = ops(plan).into_iter().chain(entries.into_iter().map(|id| ZkOp::delete(path::broker(id), None)));
+        session
+            .multi(ops.collect())
+            .await
+            .map(drop)
+            .map_err(|error| zk_error("the multi that gives the role back", error))
     }
 
     async fn read_active_controller(&self) -> Result<ActiveZkController> {

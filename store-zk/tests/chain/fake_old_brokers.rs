@@ -9,7 +9,7 @@ use metadata_core::leadership::{ExpectedContent, LogExtent};
 use metadata_core::producer_ids::ReservedRange;
 use metadata_core::rollback::ControllerRole;
 use metadata_core::store::MetadataStore;
-use store_zk::client::ZkOp;
+use store_zk::client::{ZkAcl, ZkOp};
 use store_zk::fake::{FakeZooKeeper, InjectedFault};
 use store_zk::znode::path;
 use store_zk::znode::producer_ids::ProducerIdBlock;
@@ -71,7 +71,12 @@ async fn the_controller_is_in_the_list_of_brokers_only_for_kafka_2_8_and_never_a
         let _successor = store.claim(&leader(8), &story.log()).await.expect("a second claim");
         assert_eq!(zookeeper.node(&own).is_some(), is_listed, "{release}");
         assert!(!store.read_active_controller().await.expect("a look").brokers.contains(&leader(7).id));
-        store.roll_back(&plan(&store, &story, 8, true).await).await.expect("a rollback");
+        let (planned, obstacle) = (plan(&store, &story, 8, true).await, "/migration/obstacle");
+        zookeeper.foreign(vec![ZkOp::create(obstacle, "", ZkAcl::world_all())]).expect("a znode below the marker");
+        store.roll_back(&planned).await.expect_err("the marker can't be deleted");
+        assert_eq!(zookeeper.node(&own).is_some(), is_listed, "{release}: after a rollback that has failed");
+        zookeeper.foreign(vec![ZkOp::delete(obstacle, None)]).expect("its removal");
+        store.roll_back(&planned).await.expect("a rollback");
         assert_eq!(zookeeper.node(&own), None, "{release}");
     }
 }

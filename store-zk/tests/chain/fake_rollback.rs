@@ -344,6 +344,11 @@ async fn topics_that_were_served_lose_their_marks_for_deletion() {
     zookeeper.foreign(marks.iter().map(|mark| create(mark, "")).collect()).expect("a tool's marks");
     let planned = plan(&zk_store, &story, 1, true).await;
     assert_eq!(planned.marked_for_deletion, [served]);
+    let below = format!("{}/below", marks[0]);
+    zookeeper.foreign(vec![create(&below, "")]).expect("a znode below a mark");
+    let error = zk_store.roll_back(&planned).await.unwrap_err();
+    assert!(error.kind() == ErrorKind::Invalid && error.to_string().contains(&marks[0]), "{error}");
+    zookeeper.foreign(vec![ZkOp::delete(below, None)]).expect("the advice");
     zk_store.roll_back(&planned).await.expect("given back");
     assert_eq!(marks.each_ref().map(|mark| zookeeper.dump().contains_key(mark)), [false, true]);
 

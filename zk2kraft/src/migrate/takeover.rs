@@ -81,6 +81,9 @@ impl ClusterMigration<'_> {
                     "{} worked with the new controllers, and have their own one again",
                     counted(report.brokers.len(), "broker")
                 ));
+                if let Some(kept) = controller::describe_kept_topics(report.marked_for_deletion.iter()) {
+                    self.shell.print_line(format_args!("WARNING: {kept}"));
+                }
             }
             // After a trial they begin with new logs, and after a takeover that has failed they stop.
             let started = self.start_controllers().await;

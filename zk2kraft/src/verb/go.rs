@@ -1,7 +1,7 @@
 //! `zk2kraft step go`: takes over brokers that run without migration settings.
 
 use controller::control::ControlRequest;
-use controller::{GoOrder, GoReport};
+use controller::{GoOrder, GoReport, describe_kept_topics};
 
 use crate::cli::{Shell, VerbOutcome, VerbResult};
 use crate::fleet::{ControllersArgs, describe_warnings};
@@ -75,7 +75,8 @@ fn describe_report(report: &GoReport, trial: Option<u64>) -> VerbOutcome {
         let controller =
             report.rolled_back_to.map_or_else(String::new, |id| format!(": broker {id} is the controller"));
         let outcome = VerbOutcome::done().add_line(format!("{proved} worked with the new controllers for {seconds} s"));
-        return warnings.fold(outcome, VerbOutcome::add_line)
+        let kept = describe_kept_topics(report.marked_for_deletion.iter()).map(|why| format!("WARNING: {why}"));
+        return warnings.chain(kept).fold(outcome, VerbOutcome::add_line)
             .add_line(format!("They have their own controller again{controller}. To take them over for good, run `zk2kraft step go` without --trial."));
     }
     let work = if report.brokers.len() > 1 { "work" } else { "works" };

@@ -1,6 +1,6 @@
 //! A rollback.
 
-use controller::RollbackReport;
+use controller::{RollbackReport, describe_kept_topics};
 use metadata_core::rollback::RollbackStage;
 use metadata_core::shell_command;
 
@@ -34,7 +34,7 @@ pub fn describe_rollback(report: &RollbackReport) -> Vec<String> {
             lines.push(format!("  and {} more", all - named));
         }
     }
-    lines.extend(report.describe_kept_topics());
+    lines.extend(describe_kept_topics(report.marked_for_deletion.iter()));
     if !report.in_kraft_mode.is_empty() {
         lines.push(format!(
                 "refused for now: brokers {} run in KRaft mode; restart them in ZooKeeper mode first, with the release and the file that they had before",
