@@ -186,8 +186,8 @@ impl ControllerBuilder {
             store_options(settings, Arc::<dyn QuorumLog>::clone(&self.log), *metadata_version, *deletions_share_max);
         // Brokers without migration settings write to ZooKeeper without asking a controller.
         options.brokers_write = self.takes_over();
-        // They would also keep the replicas of a topic that the copy leaves out: see `takeover::deletions`.
-        options.delete_topics &= !self.takes_over();
+        // A broker that is down would keep its replicas of a topic that the copy leaves out: see `takeover::deletions`.
+        options.delete_topics &= self.options.brokers.is_none();
         options.registration = ControllerZnodeRegistration {
             relays: self.among_brokers().map(BrokerPresenceOptions::endpoints).unwrap_or_default(),
             oldest_release: self.oldest_release(),

@@ -7,6 +7,7 @@
 //! | between the order and the claim, and is not gone by then | the topic is copied, and the mark is named as an ignored request |
 //!
 //! No check can rule out the last row, because a client may delete a topic at any moment. A rollback removes such a mark.
+//! Brokers with migration settings need no order: the claim waits for every broker with a replica, also of a marked topic.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

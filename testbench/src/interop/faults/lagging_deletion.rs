@@ -294,6 +294,36 @@ pub(super) async fn run_with_pending_deletion(run: &ScenarioRun) -> Result<(), F
     create_again(&cluster).await
 }
 
+/// The same with migration settings, and the broker that is down has no other replica. Kafka's controllers would not wait for it.
+pub(super) async fn run_in_migration_mode(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::prepare(run, with_short_sessions(2)).await?;
+    cluster.use_migration_settings();
+    cluster.start_brokers().await?;
+    cluster.fill_topic("kept", &[&[1]], 50).await?;
+    cluster.fill_topic(SINGLE, &[&[1, 0]], 50).await?;
+    cluster.brokers[0].kill(&cluster.zookeeper).await?;
+    run.step("the topic is marked for deletion");
+    cluster.zookeeper.write(vec![ZkOp::create(path::pending_deletion(SINGLE), "", ZkAcl::world_all())]).await?;
+    cluster.client.forget_topic(SINGLE);
+    cluster.start_controllers().await?;
+    let is_claimed = holds_within(WATCHED_FOR * 8, async || cluster.is_dual_writing().await).await;
+    run.check("the controllers wait for that broker", !is_claimed, &cluster.operator.read_status().await["reason"]);
+    if !is_claimed {
+        cluster.brokers[0].start().await?;
+        wait_until("the controllers have taken over", async || cluster.is_dual_writing().await).await?;
+        if cluster.zookeeper.has(&path::topic(SINGLE)).await {
+            run.step("the claim came before the end of the deletion, which is repeated");
+            delete(&cluster, &[SINGLE]).await?;
+        }
+    }
+    cluster.operator.require(&["rollback"]).await?;
+    if is_claimed {
+        cluster.brokers[0].start().await?;
+    }
+    check_old_replica_goes(run, &cluster).await;
+    create_again(&cluster).await
+}
+
 /// The brokers' own controller begins two deletions while the order waits for broker 2, and can't finish them because broker 0 is down. One
 /// topic is deleted and created again, and the other is used as it is, with an emptied replica and an old one. Both marks are left in ZooKeeper.
 pub(super) async fn run_with_deletion_after_order(run: &ScenarioRun) -> Result<(), Failure> {

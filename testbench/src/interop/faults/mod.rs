@@ -203,6 +203,11 @@ const SCENARIOS: &[FaultScenario] = &[
         labels: &[],
         run: |run| Box::pin(lagging_deletion::run_with_deletion_after_order(run)),
     },
+    FaultScenario {
+        name: "awaited-deletion",
+        labels: &[],
+        run: |run| Box::pin(lagging_deletion::run_in_migration_mode(run)),
+    },
     FaultScenario { name: "deleted-user", labels: &[], run: |run| Box::pin(deleted_user::run(run)) },
     FaultScenario {
         name: "user-deleted-later",
