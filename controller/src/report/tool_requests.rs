@@ -54,7 +54,9 @@ impl From<&ToolRequest> for IgnoredRequestReport {
         };
         let (removal, action) = match request {
             ToolRequest::AddPartitions { .. } => ("otherwise restore the znode", Some(OperatorAction::Mend)),
-            ToolRequest::DeleteTopic(_) => ("in either case delete the znode", None),
+            ToolRequest::DeleteTopic(_) => {
+                ("in either case delete the znode, or a broker would carry it out after a rollback by hand", None)
+            }
             _ => ("in either case delete the znode, or a broker would carry it out after a rollback", None),
         };
         Self {
