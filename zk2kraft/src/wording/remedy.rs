@@ -32,8 +32,8 @@ fn find_usage(action: &OperatorAction) -> ActionUsage {
         OperatorAction::HandOverLeftBehind(path) => run_on("step hand-over --left-behind --data-dir", path),
         OperatorAction::RollBack => run("rollback"),
         OperatorAction::RollBackWith(path) => run_on("rollback --data-dir", path),
-        OperatorAction::RollBackDespiteBrokers => run("rollback --despite-brokers"),
-        OperatorAction::PlanRollback => run("rollback --dry-run"),
+        OperatorAction::RollBackDespiteBrokers => ActionUsage::Add("--despite-brokers", &["rollback"]),
+        OperatorAction::PlanRollback => ActionUsage::Add("--dry-run", &["rollback"]),
         OperatorAction::AcceptLoss => ActionUsage::Add("--despite-loss", &["migrate", "step roll", "step next"]),
         OperatorAction::SkipBrokers => {
             ActionUsage::Add("--despite-brokers", &["migrate", "step finalize", "step hand-over"])
