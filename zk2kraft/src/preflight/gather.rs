@@ -186,7 +186,7 @@ async fn import_metadata(
     options.secret = zookeeper.settings.password_encoder.as_ref().map(PasswordEncoderSettings::password_secret);
     let store = ZkStore::new(Arc::clone(&zookeeper.connector), options);
     let is_before_takeover = !matches!(facts.controllers.procedure, MigrationProcedure::Unserved { .. })
-        && matches!(facts.zookeeper.traces.role, Some(ControllerRoleHolder::Broker(_)));
+        && matches!(facts.zookeeper.traces.role, None | Some(ControllerRoleHolder::Broker(_)));
     if is_before_takeover && zookeeper.settings.delete_topics {
         facts.zookeeper.stuck_deletions = find_stuck_deletions(&store).await.map_err(explain_read_error)?;
     }
