@@ -22,7 +22,7 @@ use crate::kafka::{
 use crate::local_quorum::{LocalQuorum, LocalQuorumSpec, MemberProcess};
 use crate::seed::PASSWORD_ENCODER_SECRET;
 use crate::stand_in::StandIns;
-use crate::subprocess::{find_own_program, run_to_success, this_program};
+use crate::subprocess::{find_tested_program, run_to_success, this_program};
 
 /// The controllers' ids, well above those of the brokers.
 pub(super) const IDS: [i32; 3] = [3000, 3001, 3002];
@@ -59,6 +59,7 @@ impl FleetControllers {
     /// brokers.
     pub(super) async fn start(
         whose: ControllerKind,
+        program: Option<&Path>,
         zookeeper: &ZooKeeperTarget,
         folder: &Path,
         brokers: &StandIns,
@@ -66,12 +67,17 @@ impl FleetControllers {
         let ports = reserve_ports()?;
         brokers.connect_to_controllers(voters(&ports).0.into_iter().map(|(id, at)| (id.0, at)).collect());
         match whose {
-            ControllerKind::Ours => Self::start_ours(zookeeper, folder, voters(&ports)),
+            ControllerKind::Ours => Self::start_ours(program, zookeeper, folder, voters(&ports)),
             ControllerKind::Kafkas => Self::start_kafkas(zookeeper, folder, brokers.cluster_id(), ports).await,
         }
     }
 
-    fn start_ours(zookeeper: &ZooKeeperTarget, folder: &Path, for_brokers: QuorumVoters) -> Result<Self, Failure> {
+    fn start_ours(
+        program: Option<&Path>,
+        zookeeper: &ZooKeeperTarget,
+        folder: &Path,
+        for_brokers: QuorumVoters,
+    ) -> Result<Self, Failure> {
         // The seed has access control entries, which the stand-ins ignore.
         let settings = Properties::new()
             .with("zookeeper.connect", zookeeper.connector.describe())
@@ -80,7 +86,7 @@ impl FleetControllers {
         let among_brokers = voters(&reserve_ports()?);
         let folder = folder.join("controllers");
         let controllers = LocalQuorum::start(LocalQuorumSpec {
-            program: find_own_program()?,
+            program: find_tested_program(program)?,
             folder: folder.clone(),
             ids: IDS.map(NodeId).into(),
             settings: settings.with(&keys::relay("PLAINTEXT"), &among_brokers),

@@ -101,6 +101,10 @@ pub(crate) struct FleetArgs {
     /// Restart at most N brokers, and don't finalize [default: restart all]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) restarts: Option<u32>,
+
+    /// The build of zk2kraft that runs our controllers, such as an installed one [default: this program]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) program: Option<PathBuf>,
 }
 
 /// Runs the whole migration for each cluster size and each kind of controllers.
@@ -162,7 +166,8 @@ async fn migrate_one(
     let report = FleetReport::of(whose, brokers, seeded.partitions);
     let count = i32::try_from(brokers).unwrap_or(i32::MAX);
     let brokers = StandIns::start(zookeeper.connector.clone(), count, 0).await?;
-    let controllers = FleetControllers::start(whose, &zookeeper, folder.path(), &brokers).await?;
+    let controllers =
+        FleetControllers::start(whose, args.program.as_deref(), &zookeeper, folder.path(), &brokers).await?;
     let mut journey = FleetMigration { brokers, controllers, report, shell, patience: PATIENCE_AT_FIRST };
     let went = journey.go_all_the_way(args.hold, args.restarts.map(|count| count as usize)).await;
     journey.controllers.stop().await;
