@@ -204,6 +204,7 @@ fn is_written(path: &str) -> bool {
         | ZnodeKind::ClusterId
         | ZnodeKind::BrokerId(_)
         | ZnodeKind::ConfigChange
+        | ZnodeKind::IgnoredDeletion(_)
         | ZnodeKind::Reassignment
         | ZnodeKind::PreferredElection
         | ZnodeKind::IsrChange

@@ -4,19 +4,23 @@
 //! They are not carried out, because ZooKeeper only follows the log, and these tools stop working for good with the
 //! migration. They stay in ZooKeeper and are reported, so that the operator learns which tool has to be replaced.
 
+use std::collections::BTreeSet;
+
 use metadata_core::brokers::{AssignedTopic, AssignedTopics as _};
 use metadata_core::error::Result;
 use metadata_core::image::MetadataImage;
 
 use crate::ZkStore;
 use crate::read::BulkReader;
-use crate::znode::path;
+use crate::znode::path::{self, ZnodeKind};
 
 /// What a tool has asked the controller in ZooKeeper to do.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ToolRequest {
     /// Delete the topic with this name (Kafka's event `TopicDeletion`).
     DeleteTopic(String),
+    /// The same, after the active controller has renamed the znode so that no later controller carries it out.
+    IgnoredDeletion(String),
     /// Move replicas (`ZkPartitionReassignment`).
     ReassignPartitions,
     /// Elect preferred leaders (`ReplicaLeaderElection`).
@@ -35,6 +39,7 @@ impl ToolRequest {
     pub fn path(&self) -> String {
         match self {
             Self::DeleteTopic(topic) => path::pending_deletion(topic),
+            Self::IgnoredDeletion(topic) => path::ignored_deletion(topic),
             Self::ReassignPartitions => path::REASSIGNMENTS.to_owned(),
             Self::ElectPreferredLeaders => path::PREFERRED_ELECTION.to_owned(),
             Self::AddPartitions { topic, .. } => path::topic(topic),
@@ -49,6 +54,19 @@ impl ZkStore {
     /// `Unavailable`, `Unauthorized`.
     pub async fn read_admin_requests(&self) -> Result<Vec<ToolRequest>> {
         read_admin_requests(&self.open_reader().await?).await
+    }
+
+    /// The topics that `image` has although their deletion was requested in ZooKeeper.
+    ///
+    /// # Errors
+    /// `Unavailable`, `Unauthorized`.
+    pub async fn list_undeleted_topics(&self, image: &MetadataImage) -> Result<BTreeSet<String>> {
+        let topics =
+            read_deletions(&self.open_reader().await?).await?.into_iter().filter_map(|request| match request {
+                ToolRequest::DeleteTopic(topic) | ToolRequest::IgnoredDeletion(topic) => Some(topic),
+                _ => None,
+            });
+        Ok(topics.filter(|topic| image.topics().id(topic).is_some()).collect())
     }
 
     /// The topics whose znodes list more partitions than the log has. This reads the znode of every topic.
@@ -66,12 +84,20 @@ impl ZkStore {
 }
 
 pub(crate) async fn read_admin_requests(reader: &BulkReader) -> Result<Vec<ToolRequest>> {
-    let deletions = reader.children(path::PENDING_DELETIONS).await?.into_iter().map(ToolRequest::DeleteTopic);
+    let deletions = read_deletions(reader).await?.into_iter();
     let single = [ToolRequest::ReassignPartitions, ToolRequest::ElectPreferredLeaders];
     let znodes = reader.nodes(single.iter().map(ToolRequest::path).collect()).await?;
     Ok(deletions
         .chain(single.into_iter().zip(znodes).filter_map(|(request, znode)| znode.and(Some(request))))
         .collect())
+}
+
+async fn read_deletions(reader: &BulkReader) -> Result<Vec<ToolRequest>> {
+    let to_request = |name: String| match ZnodeKind::of(&path::pending_deletion(&name)) {
+        ZnodeKind::IgnoredDeletion(topic) => ToolRequest::IgnoredDeletion(topic.to_owned()),
+        _ => ToolRequest::DeleteTopic(name),
+    };
+    Ok(reader.children(path::PENDING_DELETIONS).await?.into_iter().map(to_request).collect())
 }
 
 fn added_partitions(topics: Vec<AssignedTopic>, image: &MetadataImage) -> Vec<ToolRequest> {

@@ -17,7 +17,7 @@ use super::Controller;
 use crate::failure::{Failure, OperatorAction, describe_error_chain, refuse};
 use crate::quorum::wait_until_active;
 use crate::report::refusal::reasons_of;
-use crate::takeover::deletions::{describe_kept_topics, find_stuck_deletions, list_marked_topics};
+use crate::takeover::deletions::{describe_kept_topics, find_stuck_deletions};
 use crate::takeover::one_restart::not_taken_over_by_go;
 use crate::takeover::{GoOrder, StoredOrder, TakeoverVerdict, proof};
 
@@ -183,9 +183,7 @@ impl Controller {
 
     /// Adds the topics that have come back. If they can't be read now, the status names them later.
     async fn add_marked_topics(&self, report: GoReport) -> GoReport {
-        let (mut marked_for_deletion, image) =
-            (list_marked_topics(&self.store).await.unwrap_or_default(), self.log.image());
-        marked_for_deletion.retain(|topic| image.topics().id(topic).is_some());
+        let marked_for_deletion = self.store.list_undeleted_topics(&self.log.image()).await.unwrap_or_default();
         GoReport { marked_for_deletion, ..report }
     }
 

@@ -36,7 +36,7 @@ pub struct IgnoredRequestReport {
 impl From<&ToolRequest> for IgnoredRequestReport {
     fn from(request: &ToolRequest) -> Self {
         let (wish, command) = match request {
-            ToolRequest::DeleteTopic(topic) => {
+            ToolRequest::DeleteTopic(topic) | ToolRequest::IgnoredDeletion(topic) => {
                 (format!("to delete topic {topic}"), shell_command!("kafka-topics.sh --delete --topic {}", topic))
             }
             ToolRequest::ReassignPartitions => (
@@ -54,6 +54,7 @@ impl From<&ToolRequest> for IgnoredRequestReport {
         };
         let (removal, action) = match request {
             ToolRequest::AddPartitions { .. } => ("otherwise restore the znode", Some(OperatorAction::Mend)),
+            ToolRequest::IgnoredDeletion(_) => ("in either case delete the znode", None),
             ToolRequest::DeleteTopic(_) => {
                 ("in either case delete the znode, or a broker would carry it out after a rollback by hand", None)
             }

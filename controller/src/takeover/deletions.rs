@@ -4,9 +4,9 @@
 //! | --- | --- |
 //! | before the order, and is gone within seconds | the takeover begins |
 //! | before the order, and stays | the takeover is refused |
-//! | between the order and the claim, and is not gone by then | the topic is copied, and the mark is named as an ignored request |
+//! | between the order and the claim, and is not gone by then | the topic is copied, and the mark becomes an ignored request |
 //!
-//! No check can rule out the last row, because a client may delete a topic at any moment. A rollback removes such a mark.
+//! No check can rule out the last row, because a client may delete a topic at any moment.
 //! Brokers with migration settings need no order: the claim waits for every broker with a replica, also of a marked topic.
 
 use std::collections::BTreeSet;
@@ -51,7 +51,7 @@ pub fn describe_kept_topics<'a>(topics: impl ExactSizeIterator<Item = &'a String
     })
 }
 
-pub(crate) async fn list_marked_topics(store: &ZkStore) -> Result<BTreeSet<String>> {
+async fn list_marked_topics(store: &ZkStore) -> Result<BTreeSet<String>> {
     let topics = store.read_admin_requests().await?.into_iter().filter_map(|request| match request {
         ToolRequest::DeleteTopic(topic) => Some(topic),
         _ => None,

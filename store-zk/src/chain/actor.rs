@@ -16,6 +16,7 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, mpsc, oneshot};
 use super::batch::{BatchPlan, MULTI_SIZE_MAX, MultiSlice, QueuedBatch};
 use super::brokers_present::BrokerPresenceWatch;
 use super::claim::{HeldClaim, RoleClaimant};
+use super::deletion_marks::DeletionMarkWatch;
 use super::left_out::RepairOutcome;
 use super::notifications::SWEEP_EVERY;
 use super::shared_settings::SharedSettingsState;
@@ -86,6 +87,8 @@ pub(super) struct ChainActor {
     pub(super) queue: VecDeque<QueuedBatch>,
     pub(super) cursor: OpCursor,
     pub(super) brokers: BrokerPresenceWatch,
+    /// Runs only while ZooKeeper is in sync, because a full sync needs the marks of the topics that a copy has left out.
+    pub(super) deletion_marks: Option<DeletionMarkWatch>,
     /// Entities with something too large to be sent, so that ZooKeeper has an older state of them or nothing. While
     /// there are any, the marker says that a sync is running, because a successor doesn't know about them.
     pub(super) oversized_entities: HashSet<ProjectedEntity>,
@@ -142,6 +145,7 @@ pub(crate) fn start(
         is_to_be_copied: held.next == ClaimFollowUp::Copy,
         expected,
         brokers: BrokerPresenceWatch::watch(Arc::clone(&session)),
+        deletion_marks: None,
         window: MultiWindow::new(session, held.zk.epoch_zk_version, confirmed),
         queue: VecDeque::new(),
         cursor: OpCursor { batch: 0, op: 0 },
@@ -164,6 +168,7 @@ impl ChainActor {
         loop {
             self.publish();
             self.issue().await;
+            self.watch_deletion_marks();
             tokio::select! {
                 biased;
                 answer = self.window.wait_for_answer() => self.handle_answer(answer).await,
@@ -185,6 +190,19 @@ impl ChainActor {
         if self.stopped.is_none() {
             self.options.restore.publish(self.is_restored());
         }
+    }
+
+    fn watch_deletion_marks(&mut self) {
+        let running = self.deletion_marks.take();
+        let start = || {
+            DeletionMarkWatch::start(Arc::clone(self.window.session()), self.zk.epoch_zk_version, self.options.secure)
+        };
+        self.deletion_marks = self.is_in_sync().then(|| running.unwrap_or_else(start));
+    }
+
+    /// Whether the chain runs, and owes no full sync.
+    pub(super) fn is_in_sync(&self) -> bool {
+        self.stopped.is_none() && self.follow_up == ClaimFollowUp::Resume
     }
 
     /// Whether ZooKeeper went back in time, so that its settings must not be taken over.
@@ -557,6 +575,7 @@ impl ChainActor {
     /// Watches for writes by other clients, over a new connection.
     pub(super) fn watch(&mut self, session: &Arc<dyn ZkSession>) {
         self.brokers = BrokerPresenceWatch::watch(Arc::clone(session));
+        self.deletion_marks = None;
         if let Some(shared) = &mut self.shared_settings {
             shared.restart_watches(session);
         }

@@ -11,6 +11,7 @@
 //!   [`held_back`]: what the log can't hold; [`first_configs`]: those of a new topic that a broker has emptied by accident.
 //! - [`producer_ids`]: producer ids that others hand out meanwhile; [`registration`]: the controller in `/brokers/ids`.
 //! - [`newer_states`]: leaders and ISRs that another controller has written; [`guard`]: the child of `/controller`.
+//! - [`deletion_marks`]: requests to delete a topic, which no later controller may carry out.
 //! - [`writer`]: the chain's handle, which implements [`StoreWriter`](metadata_core::store::StoreWriter).
 //!
 //! The rules, and the experiments behind each of them, are in `docs/design/write-chain.md`.
@@ -20,6 +21,7 @@ mod batch;
 mod brokers_present;
 mod change;
 pub(crate) mod claim;
+mod deletion_marks;
 mod difference;
 mod edit;
 mod first_configs;

@@ -4,8 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use metadata_core::leadership::ClaimFollowUp;
-
 use super::actor::ChainActor;
 use super::batch::OPS_PER_MULTI_MAX;
 use crate::client::{ReadOutcome, ZkCode, ZkError, ZkOp, ZkRead};
@@ -27,7 +25,7 @@ impl ChainActor {
     pub(super) async fn sweep_notifications(&mut self) {
         for root in ROOTS {
             // Checked for each root, because a write that has failed may have ended in a new claim.
-            if self.stopped.is_some() || self.follow_up != ClaimFollowUp::Resume || !self.queue.is_empty() {
+            if !self.is_in_sync() || !self.queue.is_empty() {
                 return;
             }
             let expired = match self.list_expired_below(root).await {

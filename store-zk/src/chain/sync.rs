@@ -111,6 +111,7 @@ impl ChainActor {
             return Err(self.stop_error());
         }
         self.note_log_reaches(image, self.window.confirmed().marker.position);
+        self.deletion_marks = None;
         let mut sync = SyncProgress::default();
         match self.retry_sync(image, base, &mut sync).await {
             Ok(()) => {

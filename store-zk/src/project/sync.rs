@@ -86,8 +86,8 @@ pub fn plan_sync(
     SyncPlan { ops: plan.ops, unrepresentable: plan.unrepresentable, warnings: plan.warnings, ..sync.plan }
 }
 
-/// The path of a tool's request to delete this topic, if the log keeps the topic. The request stays, because it is
-/// reported for as long as it exists ([`ToolRequest`](crate::ToolRequest)).
+/// The path of a tool's request to delete this topic, if the log keeps the topic. A sync leaves it, because the chain
+/// renames it afterwards, so that it is reported ([`ToolRequest`](crate::ToolRequest)).
 fn request_to_delete(
     entity: &ProjectedEntity,
     expected: &[ExpectedZnode],

@@ -1,5 +1,5 @@
 //! Removes the marks in `/admin/delete_topics` that the brokers' controller must not carry out: see
-//! [`RollbackPlan::marked_for_deletion`].
+//! [`RollbackPlan::marked_for_deletion`]. Most have been renamed and are harmless, but not those that came while no controller ran.
 
 use futures::future::try_join_all;
 use metadata_core::error::{Error, ErrorKind, Result};
@@ -9,24 +9,21 @@ use crate::client::{ZkCode, ZkError, ZkOp, ZkSession};
 use crate::error::zk_error;
 use crate::znode::path;
 
-const IN_FLIGHT_MAX: usize = 200;
+const TOPICS_IN_FLIGHT_MAX: usize = 100;
 
 /// Each mark has a request of its own, because thousands of them would not fit into the multi that gives the role back. If that multi fails
 /// afterwards, the topics merely stay, as they did with their marks.
 pub(super) async fn remove_marks(session: &dyn ZkSession, plan: &RollbackPlan) -> Result<()> {
-    for topics in plan.marked_for_deletion.chunks(IN_FLIGHT_MAX) {
+    for topics in plan.marked_for_deletion.chunks(TOPICS_IN_FLIGHT_MAX) {
         // An automatic rollback has no other way to say it.
-        tracing::warn!(
-            ?topics,
-            "these topics stay and lose their marks for deletion, because clients may have written to them since"
-        );
-        try_join_all(topics.iter().map(|topic| remove_mark(session, plan, topic))).await?;
+        tracing::warn!(?topics, "the requests to delete these topics are dropped");
+        let marks = topics.iter().flat_map(|topic| [path::pending_deletion(topic), path::ignored_deletion(topic)]);
+        try_join_all(marks.map(|mark| remove_mark(session, plan, mark))).await?;
     }
     Ok(())
 }
 
-async fn remove_mark(session: &dyn ZkSession, plan: &RollbackPlan, topic: &str) -> Result<()> {
-    let mark = path::pending_deletion(topic);
+async fn remove_mark(session: &dyn ZkSession, plan: &RollbackPlan, mark: String) -> Result<()> {
     let is_still_ours = plan.epoch_zk_version.map(|version| ZkOp::check(path::CONTROLLER_EPOCH, version));
     match session.multi(is_still_ours.into_iter().chain([ZkOp::delete(&*mark, None)]).collect()).await {
         Ok(_) | Err(ZkError::Definite { code: ZkCode::NoNode, .. }) => Ok(()),

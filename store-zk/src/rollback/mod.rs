@@ -147,7 +147,7 @@ impl ControllerRole for ZkStore {
         session.sync(path::TOPICS).await.map_err(|error| zk_error("sync before the rollback", error))?;
         let reader = self.open_reader().await?;
         let (partitions, isrs) = survey_partitions(&reader, image).await?;
-        let mut marked_for_deletion = reader.children(path::PENDING_DELETIONS).await?;
+        let undeleted = self.list_undeleted_topics(image).await?;
         let found = read_behind_barrier(&session).await?;
         let (quorum, voters) = (self.options().quorum.identity(), self.options().quorum.voters());
         let facts = found.observed.to_facts();
@@ -164,7 +164,7 @@ impl ControllerRole for ZkStore {
         };
         // In the other stages no client was served, or the marks are requests to another controller.
         let was_served = matches!(decision.stage, RollbackStage::Migrating | RollbackStage::ControllerLeft);
-        marked_for_deletion.retain(|topic| was_served && image.topics().id(topic).is_some());
+        let marked_for_deletion = if was_served { undeleted.into_iter().collect() } else { Vec::new() };
         Ok(RollbackPlan { restarts, marked_for_deletion, ..found.plan(decision, partitions) })
     }
 

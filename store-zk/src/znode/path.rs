@@ -36,6 +36,8 @@ pub(crate) const CLIENTS: &str = "/config/clients";
 pub const IPS: &str = "/config/ips";
 /// The parent of the topics that are being deleted.
 pub(crate) const PENDING_DELETIONS: &str = "/admin/delete_topics";
+/// Ends the name of a request there that is not carried out. Kafka allows no colon in the name of a topic.
+const IGNORED_SUFFIX: &str = ":ignored";
 /// A reassignment that an old tool has requested. Kafka deletes it when all of it is done.
 pub const REASSIGNMENTS: &str = "/admin/reassign_partitions";
 /// An election of preferred leaders that an old tool has requested.
@@ -131,6 +133,11 @@ pub fn topic_config(topic: &str) -> String {
 /// `/admin/delete_topics/T`.
 pub fn pending_deletion(topic: &str) -> String {
     format!("{PENDING_DELETIONS}/{topic}")
+}
+
+/// `/admin/delete_topics/T:ignored`.
+pub fn ignored_deletion(topic: &str) -> String {
+    format!("{PENDING_DELETIONS}/{topic}{IGNORED_SUFFIX}")
 }
 
 /// `/config/brokers/N`; `znode` is the id or [`DEFAULT`](super::name::DEFAULT).
@@ -273,6 +280,8 @@ pub enum ZnodeKind<'p> {
     ConfigChange,
     /// `/admin/delete_topics/T`.
     PendingDeletion(&'p str),
+    /// `/admin/delete_topics/T:ignored`: such a request, renamed so that no controller carries it out.
+    IgnoredDeletion(&'p str),
     /// `/admin/reassign_partitions`: a request of an old tool. Reassignments in progress are in the topics.
     Reassignment,
     /// `/admin/preferred_replica_election`: a request of an old tool.
@@ -337,7 +346,9 @@ impl<'p> ZnodeKind<'p> {
             ["cluster", "id"] => Self::ClusterId,
             ["admin", "reassign_partitions"] => Self::Reassignment,
             ["admin", "preferred_replica_election"] => Self::PreferredElection,
-            ["admin", "delete_topics", topic] => Self::PendingDeletion(topic),
+            ["admin", "delete_topics", name] => {
+                name.strip_suffix(IGNORED_SUFFIX).map_or(Self::PendingDeletion(name), Self::IgnoredDeletion)
+            }
             ["brokers", "ids", id] => Self::BrokerId(id),
             ["brokers", "topics", ref topic @ ..] => Self::of_topic(topic),
             ["config", "topics", topic] => Self::TopicConfig(topic),
@@ -424,7 +435,7 @@ impl<'p> ZnodeKind<'p> {
             Self::Ip(_) => ZnodeFamily::Ips,
             Self::ConfigChange | Self::AclChange | Self::TokenChange => ZnodeFamily::Notifications,
             Self::PendingDeletion(_) => ZnodeFamily::PendingDeletions,
-            Self::Reassignment | Self::PreferredElection => ZnodeFamily::AdminRequests,
+            Self::IgnoredDeletion(_) | Self::Reassignment | Self::PreferredElection => ZnodeFamily::AdminRequests,
             Self::IsrChange | Self::LogDirEvent => ZnodeFamily::BrokerEvents,
             Self::ProducerIds => ZnodeFamily::ProducerIds,
             Self::Acl(..) => ZnodeFamily::Acls,
@@ -576,6 +587,7 @@ mod tests {
             ("/config/changes/config_change_0000000001", ConfigChange),
             ("/config/client-metrics", Unknown),
             ("/admin/delete_topics/t", PendingDeletion("t")),
+            ("/admin/delete_topics/t:ignored", IgnoredDeletion("t")),
             ("/admin/reassign_partitions", Reassignment),
             ("/admin/preferred_replica_election", PreferredElection),
             ("/isr_change_notification/isr_change_0000000001", IsrChange),

@@ -1,17 +1,32 @@
 //! Requests that old tools leave in ZooKeeper, on the in-memory one.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use metadata_core::brokers::{AssignedReplicas as _, AssignedTopics as _};
 use metadata_core::id::{NodeId, PartitionId};
 use metadata_core::projection::StoreProjection as _;
 use store_zk::client::ZkOp;
+use store_zk::fake::{FakeZooKeeper, InjectedFault};
+use store_zk::znode::path;
 use store_zk::{ToolRequest, ZkStore};
 
 use crate::fake_ahead::{copied, create, used};
 use crate::story::options;
 
-#[tokio::test]
+/// The names in `/admin/delete_topics`, once the chain has nothing left to do. The clock must be paused.
+async fn list_marks(zookeeper: &FakeZooKeeper) -> Vec<String> {
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    zookeeper.dump().keys().filter_map(|path| path.strip_prefix("/admin/delete_topics/")).map(str::to_owned).collect()
+}
+
+fn mark(zookeeper: &FakeZooKeeper, names: &[impl AsRef<str>]) {
+    for name in names {
+        zookeeper.foreign(vec![create(&path::pending_deletion(name.as_ref()), "")]).expect("a mark");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn where_deletions_are_forbidden_a_marked_topic_stays() {
     for delete_topics in [true, false] {
         let (zookeeper, _) = used().await;
@@ -39,13 +54,14 @@ async fn where_deletions_are_forbidden_a_marked_topic_stays() {
             tree.contains_key("/brokers/topics/marked"),
         );
         assert_eq!(found, (!delete_topics, !delete_topics, !delete_topics));
-        assert_eq!(tree.contains_key(mark), !delete_topics, "a request goes only when it is carried out");
+        let left = Vec::from_iter((!delete_topics).then_some("marked:ignored"));
+        assert_eq!(list_marks(&zookeeper).await, left, "a request goes only when it is carried out");
         let told = store.last_import().expect("an import").warnings.iter().any(|warning| warning.path == mark);
         assert!(told, "delete_topics {delete_topics}");
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn requests_that_come_after_the_copy_are_reported_and_outlast_a_sync() {
     let (zookeeper, _) = used().await;
     let topic = r#"{"version":3,"topic_id":"BQIDBAUGBwieN3m5f0p8FQ","partitions":{"0":[7]}}"#;
@@ -61,7 +77,7 @@ async fn requests_that_come_after_the_copy_are_reported_and_outlast_a_sync() {
     assert_eq!(store.read_admin_requests().await.expect("the requests"), []);
     assert_eq!(store.find_added_partitions(|| image.clone()).await.expect("the topics"), []);
 
-    let requests =
+    let mut requests =
         [ToolRequest::DeleteTopic("kept".into()), ToolRequest::ReassignPartitions, ToolRequest::ElectPreferredLeaders];
     zookeeper.foreign(requests.iter().map(|request| create(&request.path(), "")).collect()).expect("the requests");
     let without_id = r#"{"version":1,"partitions":{"0":[7],"1":[7]}}"#;
@@ -69,9 +85,53 @@ async fn requests_that_come_after_the_copy_are_reported_and_outlast_a_sync() {
     let added = ToolRequest::AddPartitions { topic: "grown".into(), partitions: 2 };
     assert_eq!(store.find_added_partitions(|| image.clone()).await.expect("the topics"), [added]);
 
+    assert_eq!(list_marks(&zookeeper).await, ["kept:ignored"]);
+    requests[0] = ToolRequest::IgnoredDeletion("kept".into());
     writer.full_sync(&image).await.expect("another sync");
     assert_eq!(store.read_admin_requests().await.expect("the requests"), requests);
     let comparison = store.compare(&image, 10).await.expect("a comparison");
     assert_eq!(comparison.ignored_requests, requests.map(|request| request.path()));
     assert_eq!(comparison.differences, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn marks_are_renamed_whether_or_not_the_answer_comes() {
+    for fault in [None, Some(InjectedFault::DropRequest), Some(InjectedFault::LoseReply)] {
+        for (written, left) in [
+            (&["a", "b"][..], &["a:ignored", "b:ignored"][..]),
+            (&["a", "a:ignored"], &["a:ignored"]),
+            (&["a", "a/below", "b"], &["a", "a/below", "b:ignored"]),
+        ] {
+            let (zookeeper, store) = used().await;
+            let (image, mut writer) = copied(&store).await;
+            writer.full_sync(&image).await.expect("the sync");
+            mark(&zookeeper, written);
+            fault.into_iter().for_each(|fault| zookeeper.fail_multi(0, fault));
+            list_marks(&zookeeper).await;
+            assert_eq!(writer.barrier().await.expect("the chain goes on"), image.position());
+            assert_eq!(list_marks(&zookeeper).await, left, "{fault:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn thousands_of_marks_that_come_between_two_sessions_are_renamed() {
+    let (zookeeper, store) = used().await;
+    let (image, mut writer) = copied(&store).await;
+    writer.full_sync(&image).await.expect("the sync");
+    zookeeper.sessions().into_iter().for_each(|session| zookeeper.expire(session));
+    let topics: Vec<_> = (0..4000).map(|number| format!("{number:0249}")).collect();
+    mark(&zookeeper, &topics);
+    writer.barrier().await.expect("a new session");
+    assert!(list_marks(&zookeeper).await.into_iter().eq(topics.iter().map(|topic| format!("{topic}:ignored"))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deposed_controller_leaves_the_marks_to_its_successor() {
+    let (zookeeper, store) = used().await;
+    let (image, mut writer) = copied(&store).await;
+    writer.full_sync(&image).await.expect("the sync");
+    zookeeper.foreign(vec![ZkOp::set_data(path::CONTROLLER_EPOCH, "99", None)]).expect("an election");
+    mark(&zookeeper, &["a"]);
+    assert_eq!(list_marks(&zookeeper).await, ["a"]);
 }

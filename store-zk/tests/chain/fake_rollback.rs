@@ -330,7 +330,7 @@ async fn a_broker_that_returns_while_the_states_are_read_is_named() {
     assert_eq!(named(&planned), [broker]);
 }
 
-/// Our controllers ignore such a mark. The next one in ZooKeeper mode would delete the messages of weeks.
+/// No controller runs that would rename the marks.
 #[tokio::test]
 async fn topics_that_were_served_lose_their_marks_for_deletion() {
     let (zookeeper, zk_store) = cluster().await;
@@ -338,9 +338,10 @@ async fn topics_that_were_served_lose_their_marks_for_deletion() {
     let mut writer = story.begin(&zk_store, 1).await;
     story.tell(&mut *writer).await.expect("the story");
     assert_eq!(plan(&zk_store, &story, 1, true).await.marked_for_deletion, [] as [String; 0]);
+    drop(writer);
     let tree = zookeeper.dump();
     let served = tree.keys().find_map(|path| path.strip_prefix("/brokers/topics/")).expect("a topic");
-    let marks = [served, "unknown"].map(|topic| format!("/admin/delete_topics/{topic}"));
+    let marks = [path::pending_deletion(served), path::ignored_deletion(served), path::pending_deletion("unknown")];
     zookeeper.foreign(marks.iter().map(|mark| create(mark, "")).collect()).expect("a tool's marks");
     let planned = plan(&zk_store, &story, 1, true).await;
     assert_eq!(planned.marked_for_deletion, [served]);
@@ -350,8 +351,21 @@ async fn topics_that_were_served_lose_their_marks_for_deletion() {
     assert!(error.kind() == ErrorKind::Invalid && error.to_string().contains(&marks[0]), "{error}");
     zookeeper.foreign(vec![ZkOp::delete(below, None)]).expect("the advice");
     zk_store.roll_back(&planned).await.expect("given back");
-    assert_eq!(marks.each_ref().map(|mark| zookeeper.dump().contains_key(mark)), [false, true]);
+    assert_eq!(marks.each_ref().map(|mark| zookeeper.dump().contains_key(mark)), [false, false, true]);
 
     zookeeper.foreign(vec![create(&marks[0], "")]).expect("a request to the brokers' controller");
     assert!(!plan(&zk_store, &story, 1, true).await.has_writes());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tool_that_keeps_marking_topics_does_not_prevent_a_rollback() {
+    let (zookeeper, zk_store) = cluster().await;
+    let story = Story::new(132, 12);
+    let mut writer = story.begin(&zk_store, 1).await;
+    story.tell(&mut *writer).await.expect("the story");
+    let planned = plan(&zk_store, &story, 1, true).await;
+    zookeeper.foreign(vec![create(&path::pending_deletion("late"), "")]).expect("a tool's mark");
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    assert!(zookeeper.node(&path::ignored_deletion("late")).is_some());
+    zk_store.roll_back(&planned).await.expect("given back");
 }

@@ -289,11 +289,19 @@ async fn a_topic_that_a_broker_creates_is_told_and_its_id_kept() {
 
 #[tokio::test(start_paused = true)]
 async fn a_topic_that_is_being_deleted_is_not_taken_for_a_new_one() {
-    let mut governed = Governed::new().await;
+    let (zookeeper, _) = used().await;
     let data = r#"{"version":3,"topic_id":"AQIDBAUGBwieN3m5f0p8Fg","partitions":{"0":[1]}}"#;
-    let ops = vec![create("/brokers/topics/old", data), create("/admin/delete_topics/old", "")];
-    governed.zookeeper.foreign(ops).expect("the topic, and its deletion");
-    assert_eq!(governed.lacking(true).await, []);
+    let ops = || vec![create("/brokers/topics/old", data), create("/admin/delete_topics/old", "")];
+    zookeeper.foreign(ops()).expect("the topic, and its deletion");
+    let store = ZkStore::new(Arc::new(zookeeper.connector()), options_with(|it| it.brokers_write = true));
+    let (image, writer) = copied(&store).await;
+    assert_eq!(Governed { zookeeper, store, image, writer }.lacking(true).await, []);
+
+    // Once ZooKeeper is in sync, no deletion is under way: a tool has created the topic, and its second request is ignored.
+    let mut governed = Governed::new().await;
+    governed.zookeeper.foreign(ops()).expect("a tool's two requests");
+    while governed.is_noticed().await {}
+    assert_ne!(governed.lacking(true).await, []);
 }
 
 /// A broker reads a config, changes it and writes it back, at any moment of a change that comes from the log.

@@ -54,7 +54,7 @@ async fn dual_writing_reads_nothing() {
 }
 
 #[tokio::test]
-async fn only_brokers_and_their_failed_disks_are_watched() {
+async fn only_brokers_failed_disks_and_marks_for_deletion_are_watched() {
     let (zookeeper, store) = cluster().await;
     let broker = || ZkOp::create("/brokers/ids/1", "{}", ZkAcl::world_all());
     let reports = ZkOp::create("/log_dir_event_notification", "", ZkAcl::world_all());
@@ -70,7 +70,7 @@ async fn only_brokers_and_their_failed_disks_are_watched() {
     watched.extend(zookeeper.watched());
     assert!(watched.contains("/brokers/ids") && watched.contains("/brokers/ids/1"), "{watched:?}");
     let others: Vec<_> = watched.iter().filter(|path| !path.starts_with("/brokers/ids")).collect();
-    assert_eq!(others, ["/log_dir_event_notification"]);
+    assert_eq!(others, ["/admin/delete_topics", "/log_dir_event_notification"]);
 }
 
 /// The tree as bytes and versions, after the story was written.

@@ -258,7 +258,7 @@ impl TwinCluster<'_> {
             }
             TwinRequest::DeleteTopic { topic } => {
                 let path = format!("/admin/delete_topics/{topic}");
-                (vec![create(&path, Value::Null)], Some(path))
+                (vec![create(&path, Value::Null)], Some(format!("{path}:ignored")))
             }
             TwinRequest::Reassign { topic, partition, replicas } => {
                 let (path, moved) = (

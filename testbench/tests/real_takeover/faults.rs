@@ -184,7 +184,8 @@ async fn a_topic_that_is_marked_for_deletion_just_before_the_claim_is_copied() {
     tokio::join!(old.cluster.get("go", &[]), marking);
     let there = session.get_children("/brokers/topics").await.unwrap().names;
     assert!(topics.iter().all(|name| there.contains(name)), "{there:?}");
-    until("the request is named", async || status().await["ignored_requests"][0]["path"] == *mark).await;
+    let renamed = format!("{mark}:ignored");
+    until("the request is named", async || status().await["ignored_requests"][0]["path"] == *renamed).await;
 }
 
 #[tokio::test]

@@ -208,6 +208,11 @@ const SCENARIOS: &[FaultScenario] = &[
         labels: &[],
         run: |run| Box::pin(lagging_deletion::run_in_migration_mode(run)),
     },
+    FaultScenario {
+        name: "ignored-deletion",
+        labels: &[],
+        run: |run| Box::pin(old_tools::run_with_rollback_by_hand(run)),
+    },
     FaultScenario { name: "deleted-user", labels: &[], run: |run| Box::pin(deleted_user::run(run)) },
     FaultScenario {
         name: "user-deleted-later",

@@ -7,9 +7,10 @@ use controller::failure::Failure;
 use serde_json::{Value, json};
 use store_zk::client::{ZkAcl, ZkOp};
 
-use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within};
+use crate::harness::{ClusterSetup, REACTION_MAX, ScenarioRun, TestCluster, holds_within, wait_until};
 
 const DELETION: &str = "/admin/delete_topics/doomed";
+const IGNORED_DELETION: &str = "/admin/delete_topics/doomed:ignored";
 const REASSIGNMENT: &str = "/admin/reassign_partitions";
 const ELECTION: &str = "/admin/preferred_replica_election";
 const GROWN: &str = "/brokers/topics/grown";
@@ -45,7 +46,7 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     let written = cluster.client.write(0, "created", 0, 100).await;
     let seen = written.as_ref().map_or_else(ToString::to_string, |()| "100 acknowledged".to_owned());
     run.check("the new topic takes writes", written.is_ok(), seen);
-    let all = [DELETION, ELECTION, REASSIGNMENT, GROWN];
+    let all = [IGNORED_DELETION, ELECTION, REASSIGNMENT, GROWN];
     check_ignored(run, &cluster, "`status` names every other request as ignored", &all).await;
     let after = cluster.client.read_metadata(0).await.map_err(Failure::failed)?.partitions;
     let changed: Vec<_> = after.iter().filter(|it| it.topic != "created" && !before.contains(it)).collect();
@@ -56,11 +57,33 @@ pub(super) async fn run(run: &ScenarioRun) -> Result<(), Failure> {
     run.check("`finalize` refuses, and names them", names_them, &finalize);
 
     run.step("the operator withdraws the requests, as `status` advises");
-    cluster.zookeeper.write([DELETION, ELECTION, REASSIGNMENT].map(|path| ZkOp::delete(path, None)).into()).await?;
+    cluster
+        .zookeeper
+        .write([IGNORED_DELETION, ELECTION, REASSIGNMENT].map(|path| ZkOp::delete(path, None)).into())
+        .await?;
     cluster.operator.require(&["verify", "--mend"]).await?;
     check_ignored(run, &cluster, "`status` no longer names them", &[]).await;
     let finalize = cluster.operator.run(&FINALIZE).await?;
     run.check("`finalize` no longer refuses", finalize.succeeded(), &finalize);
+    cluster.check_works().await
+}
+
+/// The role goes back without `rollback`, as in "Without a data directory" of `docs/guides/going-back.md`.
+pub(super) async fn run_with_rollback_by_hand(run: &ScenarioRun) -> Result<(), Failure> {
+    let mut cluster = TestCluster::start(run, ClusterSetup::brokers(2)).await?;
+    cluster.fill_topic("doomed", &[&[0, 1]], 100).await?;
+    cluster.take_over().await?;
+    run.step("an old tool deletes the topic, and clients go on writing to it");
+    cluster.zookeeper.write(vec![ZkOp::create(DELETION, "", ZkAcl::world_all())]).await?;
+    check_ignored(run, &cluster, "`status` names the request as ignored", &[IGNORED_DELETION]).await;
+    cluster.client.write(0, "doomed", 0, 100).await?;
+
+    run.step("the controller is lost, and its znodes are deleted");
+    cluster.controllers.kill();
+    cluster.zookeeper.write(vec![ZkOp::delete("/migration", None)]).await?;
+    cluster.zookeeper.delete_controller().await?;
+    let is_idle = async || cluster.zookeeper.list_children("/admin/delete_topics").await.is_ok_and(|it| it.is_empty());
+    wait_until("the brokers' controller has removed the request", is_idle).await?;
     cluster.check_works().await
 }
 
