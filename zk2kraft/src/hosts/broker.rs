@@ -16,7 +16,9 @@ use metadata_core::id::NodeId;
 use metadata_core::shell_command;
 use store_kraft::log::BrokerDir;
 
-use super::broker_service::{DROP_IN, find_obstacle, find_overridden_keys, find_start_script, make_drop_in};
+use super::broker_service::{
+    DROP_IN, find_obstacle, find_overridden_keys, find_release_folder, find_start_script, make_drop_in,
+};
 use super::counters::{BrokerCounters, read_metrics};
 use super::inspection::{add_report, describe_failure, load_classes, try_ports, validate_config_command};
 use super::log_listing::read_log_directory;
@@ -390,7 +392,10 @@ impl<'a> BrokerHost<'a> {
     /// The machine can't be reached, or a command fails.
     pub(crate) async fn return_to_zookeeper_mode(&self) -> Result<(), Failure> {
         let call = shell_command!("return_to_zookeeper_mode {}{}", self.metadata_log(), self.quote_log_dirs());
-        let script = self.script_with_commands(self.file.commands.start_old_broker.as_ref()).then(call);
+        let interim = self.file.brokers.interim_release.clone().filter(|_| self.is_upgrade_begun);
+        let old_release = interim.or_else(|| find_release_folder(&self.unit)).unwrap_or_default();
+        let script = self.script_with_commands(self.file.commands.start_old_broker.as_ref());
+        let script = script.with("old_release", old_release).then(call);
         self.found.machine.run_to_end(&script).await.map(drop).map_err(|failure| {
             failure
                 .while_doing(format!("broker {} was not returned to ZooKeeper mode", self.id))
@@ -465,12 +470,18 @@ mod on_files {
 
     #[tokio::test]
     async fn only_an_old_release_is_not_returned_to_beside_a_replica_that_was_set_aside() {
-        for (replica, agent, is_refused) in
-            [("a-0.ID-stray", ".", true), ("a-0.ID-stray", "none", false), ("stray-0", ".", false)]
-        {
+        for (replica, release, is_refused) in [
+            ("a-0.ID-stray", "2.8.2", true),
+            ("a-0.ID-stray", "3.5.2", true),
+            ("a-0.ID-stray", "unknown", true),
+            ("a-0.ID-stray", "3.6.0", false),
+            ("stray-0", "2.8.2", false),
+        ] {
             let folder = tempfile::tempdir().unwrap();
             fs::create_dir(folder.path().join(replica)).unwrap();
-            let script = ShellScript::new(FUNCTIONS).with("agent", folder.path().join(agent));
+            fs::create_dir(folder.path().join("libs")).unwrap();
+            fs::write(folder.path().join(format!("libs/kafka_2.13-{release}.jar")), "").unwrap();
+            let script = ShellScript::new(FUNCTIONS).with("old_release", folder.path());
             let ran = RemoteMachine::new("env", "b1")
                 .unwrap()
                 .run(&script.then(shell_command!("refuse_strays {}", folder.path())))
@@ -478,7 +489,7 @@ mod on_files {
             assert_eq!(
                 ran.is_err_and(|failure| failure.reasons().concat().contains(replica)),
                 is_refused,
-                "{replica}, {agent}"
+                "{replica}, {release}"
             );
         }
     }

@@ -186,11 +186,12 @@ restart_in_kraft_mode() {
     run_command "$start"
 }
 
-# A release that needs the agent does not start beside a replica that KRaft mode has set aside. The arguments are the log directories.
+# A release before 3.6 does not start beside a replica that KRaft mode has set aside. $old_release is the folder of the release to
+# return to, or empty if that is not known. The arguments are the log directories.
 refuse_strays() {
-    [ -d "$agent" ] || return 0
+    if [ -n "${old_release:-}" ] && ls "$old_release"/libs/kafka_2.*-3.[6-9].*.jar >/dev/null 2>&1; then return 0; fi
     strays=$(find "$@" -mindepth 1 -maxdepth 1 -name '*-stray' 2>/dev/null || true)
-    [ -z "$strays" ] || fail "its old release would not start beside replicas that were set aside, so move these out of log.dirs first:" $strays
+    [ -z "$strays" ] || fail "its old release may be before 3.6, which does not start beside replicas that were set aside, so move these out of log.dirs first:" $strays
 }
 
 # KRaft mode has given each of these log directories an id. Releases before 3.7 don't start unless all have the same meta.properties.

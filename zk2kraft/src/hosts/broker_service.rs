@@ -47,13 +47,19 @@ pub(crate) fn find_start_script(unit: &str) -> Option<(String, String)> {
     Some((command, script))
 }
 
+/// The folder of the release that a service starts without our drop-ins, if its command shows that.
+pub(super) fn find_release_folder(unit: &str) -> Option<String> {
+    let (_, script) = find_start_script(unit)?;
+    script.strip_suffix("/bin/kafka-server-start.sh").filter(|home| home.starts_with('/')).map(str::to_owned)
+}
+
 /// The drop-in that has a service start the release in this folder.
 pub(super) fn make_drop_in(unit: &str, release: &str) -> Option<String> {
     let (command, script) = find_start_script(unit)?;
     let command = command.replace(&script, &format!("{release}/bin/kafka-server-start.sh"));
     // Java does not start if it can't write its logs, which by default are in the release's folder.
     let has_log_dir = values_of(&read_lines(unit), "Environment").any(|it| it.contains("LOG_DIR="));
-    let home = script.strip_suffix("/bin/kafka-server-start.sh").filter(|home| !has_log_dir && home.starts_with('/'));
+    let home = find_release_folder(unit).filter(|_| !has_log_dir);
     let logs = home.map(|home| format!("Environment=LOG_DIR={home}/logs\n")).unwrap_or_default();
     Some(format!("# The release that the broker runs.\n[Service]\n{logs}ExecStart=\nExecStart={command}\n"))
 }
