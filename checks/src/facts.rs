@@ -459,7 +459,7 @@ pub enum MachineFault {
 }
 
 /// Why something about a cluster could not be found out, for example "the broker is not running".
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize, thiserror::Error)]
 #[error("{0}")]
 pub struct MissingFact(String);
 

@@ -93,7 +93,7 @@ impl Controller {
         let path = self.data_dir.path.join(KAFKA_PROPERTIES);
         let accepted = self.successor.as_ref().map(|it| it.accepted.text()).unwrap_or_default();
         let controller = run_blocking("the controller's configuration was not read", move || {
-            Ok(kafka_config::load(&path).map(|file| file.text() + &accepted).map_err(|error| error.to_string()))
+            Ok(kafka_config::load(&path).map(|file| file.text() + &accepted).map_err(checks::MissingFact::new))
         });
         Ok(restarts.record_baseline(&self.log.image(), id, controller.await?, self.old_release()).await)
     }

@@ -10,6 +10,7 @@ use broker_service::channel::{
     ChannelError, ChannelSecurity, ListenerAnswer, PartitionName, read_end_offsets, read_start_settings, try_listener,
 };
 use broker_service::network::NetworkTransport;
+use checks::MissingFact;
 use futures::future::join_all;
 use kafka_config::BrokerRelease;
 use kafka_config::kraft_mode::needed_at_start;
@@ -49,10 +50,10 @@ pub struct RestartBaseline {
     /// Dynamic configs that a broker in KRaft mode must have in its file, passwords included.
     pub needed_at_start: BTreeMap<String, String>,
     /// The settings with which the broker was started, without secrets; or why they are not known.
-    pub started_with: Result<BTreeMap<String, Option<String>>, String>,
+    pub started_with: Result<BTreeMap<String, Option<String>>, MissingFact>,
     /// The configuration with which the controller would continue as Apache Kafka's. It shows how brokers in KRaft mode
     /// reach the controllers. Or why it can't be read.
-    pub controller: Result<String, String>,
+    pub controller: Result<String, MissingFact>,
     /// Listeners and end offsets that can't be compared after the restart, because there is no answer now: a sentence
     /// for each.
     pub silent: Vec<String>,
@@ -273,7 +274,7 @@ impl RestartTracker {
         &self,
         image: &MetadataImage,
         id: NodeId,
-        controller: Result<String, String>,
+        controller: Result<String, MissingFact>,
         old_release: Option<BrokerRelease>,
     ) -> RestartBaseline {
         let needed_at_start = needed_at_start(image, id);
@@ -285,7 +286,7 @@ impl RestartTracker {
         let registered = image.cluster().broker(id);
         let endpoint = registered.and_then(|broker| broker.endpoints.get(&self.inter_broker_listener));
         let Some(broker) = registered.filter(|broker| !broker.fenced) else {
-            let started_with = Err("the broker is not running".to_owned());
+            let started_with = Err(MissingFact::new("the broker is not running"));
             return RestartBaseline {
                 needed_at_start,
                 started_with,
@@ -316,10 +317,8 @@ impl RestartTracker {
             }
         }
         let started_with = match endpoint {
-            Some(endpoint) => {
-                read_start_settings(endpoint, id, &self.security).await.map_err(|error| error.to_string())
-            }
-            None => Err(format!("it has no listener {}", self.inter_broker_listener)),
+            Some(endpoint) => read_start_settings(endpoint, id, &self.security).await.map_err(MissingFact::new),
+            None => Err(MissingFact::new(format!("it has no listener {}", self.inter_broker_listener))),
         };
         RestartBaseline { needed_at_start, started_with, controller, silent, old_release, replicas_to_check }
     }

@@ -23,7 +23,7 @@ use tokio::sync::watch;
 
 use super::channel::RequestReceiver;
 use super::plan::{in_zookeeper_mode, is_running};
-use super::stray_replicas::StrayReplicas;
+use super::stray_replicas::{ListingError, StrayReplicas};
 
 /// How many names are remembered. Beyond that the older half is forgotten, and brokers that have not answered it are asked.
 const NAMES_MAX: usize = 100_000;
@@ -277,7 +277,7 @@ impl DeletedTopics {
     }
 
     /// Takes the topics that a broker of [`Self::wait_for_suspects`] has, or why it has not listed them.
-    pub(super) fn note_topics(&self, suspect: (NodeId, Offset), topics: Result<BTreeSet<String>, String>) {
+    pub(super) fn note_topics(&self, suspect: (NodeId, Offset), topics: Result<BTreeSet<String>, ListingError>) {
         self.0.send_if_modified(|it| it.strays.note_answer(suspect, topics, &it.last_image));
     }
 
@@ -504,7 +504,7 @@ mod tests {
 
         deleted.confirm([(NodeId(1), Offset(20))]);
         assert_eq!((deleted.awaits_answers(), list_due(&deleted)), (false, vec![1]));
-        deleted.note_topics((NodeId(1), Offset(20)), Err("refused".into()));
+        deleted.note_topics((NodeId(1), Offset(20)), Err(ListingError::Failed("refused".into())));
         deleted.note_topics((NodeId(1), Offset(10)), Ok(list(&[])));
         assert_eq!(check("u"), unknown("refused"), "a list from before the gap does not count");
 
@@ -514,7 +514,7 @@ mod tests {
         deleted.follow(&apply(&image, &[&[unfence(3)][..], &topic("known", NEW, 0)].concat(), 30), None);
         deleted.confirm([(NodeId(3), Offset(30))]);
         deleted.note_topics((NodeId(3), Offset(20)), Ok(list(&["known"])));
-        deleted.note_topics((NodeId(1), Offset(20)), Err("it is busy".into()));
+        deleted.note_topics((NodeId(1), Offset(20)), Err(ListingError::Failed("it is busy".into())));
         assert_eq!((check("t"), check("u")), (Err(TopicCreationError::StrayReplica(NodeId(1))), Ok(())));
         assert_eq!(deleted.find_creation_blocker(), None);
 

@@ -64,4 +64,4 @@ pub use request::{
     LiveLeader, RequestStamp, RequestType, StopReplicaPartition, StopReplicaRequest, TopicStates,
     UpdateMetadataPartition, UpdateMetadataRequest,
 };
-pub(crate) use stray_replicas::find_stray_replicas;
+pub(crate) use stray_replicas::{ListingError, find_stray_replicas};

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
+use metadata_core::error::Error;
 use metadata_core::id::{NodeId, Offset};
 use metadata_core::image::MetadataImage;
 
@@ -27,6 +28,23 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// The same for one that has stray replicas. They usually stay for days, and each answer lists all its partitions.
 const REFRESH_PAUSE: Duration = Duration::from_secs(60);
 
+/// Why a broker has not listed its topics.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ListingError {
+    #[error("it has not answered yet")]
+    Pending,
+    #[error("no controller that serves brokers is running")]
+    NoChannel,
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<Error> for ListingError {
+    fn from(error: Error) -> Self {
+        Self::Failed(crate::failure::chain(&error))
+    }
+}
+
 /// The brokers that may have replicas of deleted topics, without being sent the deletion.
 #[derive(Debug, Default)]
 pub(super) struct StrayReplicas(BTreeMap<NodeId, BrokerInventory>);
@@ -38,7 +56,7 @@ struct BrokerInventory {
     /// Whether their topics are unknown too, so that it may have a replica under any name.
     has_unknown_topics: bool,
     /// The names of its stray replicas, or why they are not known.
-    strays: Result<BTreeSet<String>, String>,
+    strays: Result<BTreeSet<String>, ListingError>,
 }
 
 impl StrayReplicas {
@@ -48,7 +66,7 @@ impl StrayReplicas {
         let inventory = BrokerInventory {
             until: earlier.as_ref().map_or(until, |it| it.until.max(until)),
             has_unknown_topics: has_unknown_topics || earlier.is_some_and(|it| it.has_unknown_topics),
-            strays: Err("it has not answered yet".to_owned()),
+            strays: Err(ListingError::Pending),
         };
         self.0.insert(broker, inventory);
     }
@@ -74,7 +92,7 @@ impl StrayReplicas {
     pub(super) fn note_answer(
         &mut self,
         (broker, until): (NodeId, Offset),
-        topics: Result<BTreeSet<String>, String>,
+        topics: Result<BTreeSet<String>, ListingError>,
         image: &MetadataImage,
     ) -> bool {
         let Some(inventory) = self.0.get_mut(&broker).filter(|it| it.until == until) else { return false };
@@ -93,7 +111,9 @@ impl StrayReplicas {
                 let (count, example) = (names.len(), names.first());
                 tracing::warn!(%broker, count, example, "a broker has replicas of topics that don't exist; their names stay taken");
             }
-            Err(reason) => tracing::warn!(%broker, reason, "no topic can be created until a broker has listed its own"),
+            Err(reason) => {
+                tracing::warn!(%broker, %reason, "no topic can be created until a broker has listed its own")
+            }
         }
         inventory.strays = strays;
         true
@@ -103,7 +123,7 @@ impl StrayReplicas {
     pub(super) fn find_creation_blocker(&self, image: &MetadataImage) -> Option<TopicCreationError> {
         self.list_suspects(image).find_map(|(broker, inventory)| match &inventory.strays {
             Err(reason) if is_running(image, broker) => {
-                Some(TopicCreationError::TopicsUnknown { broker, reason: reason.clone() })
+                Some(TopicCreationError::TopicsUnknown { broker, reason: reason.to_string() })
             }
             Err(_) if inventory.has_unknown_topics => Some(TopicCreationError::BrokerAbsent(broker)),
             Ok(_) | Err(_) => None,
@@ -127,7 +147,7 @@ pub(crate) async fn find_stray_replicas(deleted_topics: &DeletedTopics, channel:
                 .list_topics(broker)
                 .await
                 .map(|it| it.partitions.into_keys().collect())
-                .map_err(|error| crate::failure::chain(&error));
+                .map_err(ListingError::from);
             let has_answered = topics.is_ok();
             deleted_topics.note_topics((broker.id, *until), topics);
             has_answered

@@ -22,9 +22,8 @@ use metadata_core::log::MetadataLog;
 use tokio::time::{Instant, sleep};
 
 use super::{PAUSE, RollbackPorts};
-use crate::failure::chain;
 use crate::propagate::{
-    DeletedTopics, DeletionSummary, HostedTopics, PROOF_TOPIC_PREFIX, ReplicaDepartures, follow_history,
+    DeletedTopics, DeletionSummary, HostedTopics, ListingError, PROOF_TOPIC_PREFIX, ReplicaDepartures, follow_history,
     in_zookeeper_mode, is_migrating, is_running,
 };
 use crate::runner::MigrationHandle;
@@ -36,7 +35,7 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 pub type LeftoverReplicas = BTreeMap<NodeId, BTreeSet<String>>;
 
 /// What each running broker in ZooKeeper mode has listed, or why it has not.
-type BrokerInventories = BTreeMap<NodeId, Result<HostedTopics, String>>;
+type BrokerInventories = BTreeMap<NodeId, Result<HostedTopics, ListingError>>;
 
 /// Returns the replicas that may be left, and why the running brokers among their hosts have not listed their topics.
 pub(super) async fn find_leftovers(
@@ -62,7 +61,7 @@ pub(super) async fn find_leftovers(
     deletions.hosts.extend(ports.keeper.list_absent_brokers());
     let inventories = ask_brokers(serving, &log.image()).await;
     let leftovers = list_leftovers(&deletions, &log.image(), &inventories);
-    let silent = inventories.into_iter().filter_map(|(id, hosted)| Some((id, hosted.err()?)));
+    let silent = inventories.into_iter().filter_map(|(id, hosted)| Some((id, hosted.err()?.to_string())));
     let silent = silent.filter(|(id, _)| leftovers.contains_key(id)).collect();
     (leftovers, silent)
 }
@@ -89,10 +88,10 @@ async fn read_deletions(log: &dyn MetadataLog) -> DeletionSummary {
 async fn ask_brokers(handle: Option<&MigrationHandle>, image: &MetadataImage) -> BrokerInventories {
     let Some((channel, listener)) = handle.and_then(|it| it.channel.as_ref()) else {
         let running = image.cluster().brokers().filter(|(id, _)| is_running(image, *id));
-        return running.map(|(id, _)| (id, Err("no controller that serves brokers is running".to_owned()))).collect();
+        return running.map(|(id, _)| (id, Err(ListingError::NoChannel))).collect();
     };
     let running = in_zookeeper_mode(image, listener).filter(|(broker, _)| is_running(image, broker.id));
-    let asking = running.map(async |(it, _)| (it.id, channel.list_topics(&it).await.map_err(|error| chain(&error))));
+    let asking = running.map(async |(it, _)| (it.id, channel.list_topics(&it).await.map_err(ListingError::from)));
     join_all(asking).await.into_iter().collect()
 }
 
@@ -183,7 +182,7 @@ mod tests {
             ("a directory from before the migration", running, listed(&older, false), false, None),
             ("the same, but it may be from since", running, listed(&older, false), true, Some(&["orphan"])),
             ("a disk has failed", running, listed(&[], true), false, all),
-            ("it has not answered", running, Some(Err("timeout".to_owned())), false, all),
+            ("it has not answered", running, Some(Err(ListingError::Failed("timeout".to_owned()))), false, all),
             ("it is down", down, None, false, all),
             ("it is down, and there is a gap", down, None, true, unknown),
             ("it has been down since the takeover", None, None, false, all),

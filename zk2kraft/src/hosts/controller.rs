@@ -357,8 +357,9 @@ impl<'a> ControllerHost<'a> {
         let ask = shell_command!(
             "run_kafka_tool \"$user\" kafka-storage.sh \"$(base64 <\"$data/kafka.properties\")\" 'info --config'"
         );
-        match parse_storage_tool_output(&self.call(ask).await?.text("kafka")) {
-            Ok(None) => {
+        let refusal = parse_storage_tool_output(&self.call(ask).await?.text("kafka"));
+        match refusal.unwrap_or_else(|error| Some(error.to_string())) {
+            None => {
                 // The rules of an authorizer may have changed since `check`.
                 let file = self.call(shell_command!("emit file <\"$data/kafka.properties\"")).await?;
                 let fault = self.try_plugins(&Properties::from_latin1(file.bytes("file").unwrap_or_default())?).await;
@@ -367,11 +368,9 @@ impl<'a> ControllerHost<'a> {
                 found.retain(|it| it.severity == Severity::Blocker);
                 refuse(&found, &format!("Kafka's controller would not work on {}", self.host()))
             }
-            Ok(Some(why)) | Err(why) => {
-                Err(Failure::blocked(format!("Kafka's controller would not start on {}", self.host()))
-                    .why(why)
-                    .next(format!("fix that there, or in {FILE_NAME}, then run the same command again")))
-            }
+            Some(why) => Err(Failure::blocked(format!("Kafka's controller would not start on {}", self.host()))
+                .why(why)
+                .next(format!("fix that there, or in {FILE_NAME}, then run the same command again"))),
         }
     }
 

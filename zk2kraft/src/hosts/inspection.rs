@@ -74,7 +74,7 @@ pub(super) fn add_report(
     }
     match parse_storage_tool_output(&output.text("kafka")) {
         Ok(refusal) => facts.faults.extend(refusal.map(MachineFault::ConfigRefused)),
-        Err(why) => return facts.faults.push(MachineFault::ReleaseDoesNotRun(why)),
+        Err(why) => return facts.faults.push(MachineFault::ReleaseDoesNotRun(why.to_string())),
     }
     add_unloaded_classes(&mut facts.faults, output, classes);
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
+use checks::MissingFact;
 use controller::failure::Failure;
 use kafka_config::Properties;
 use kafka_config::private_file::write_private;
@@ -50,14 +51,14 @@ pub async fn validate_config_with_kafka(release: &Path, config: &Properties) -> 
     let output = output.await.map_err(|_| unasked(format!("no answer within {} s", ANSWERED_WITHIN.as_secs())))?;
     let output = output.map_err(|error| unasked(format!("{}: {error}", java.display())))?;
     let text = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    parse_storage_tool_output(&text).map_err(unasked)
+    parse_storage_tool_output(&text).map_err(|error| unasked(error.to_string()))
 }
 
 /// What Kafka's output says: `None` if it accepts the configuration.
 ///
 /// # Errors
 /// The output is not that of the tool: its last line.
-pub(crate) fn parse_storage_tool_output(text: &str) -> Result<Option<String>, String> {
+pub(crate) fn parse_storage_tool_output(text: &str) -> Result<Option<String>, MissingFact> {
     // It prints directories once it has accepted the configuration, and their problems, which are not the file's.
     if ["Found log director", "Found metadata", "Found problem"].iter().any(|line| text.contains(line)) {
         return Ok(None);
@@ -69,6 +70,6 @@ pub(crate) fn parse_storage_tool_output(text: &str) -> Result<Option<String>, St
     });
     refusal.map(Some).ok_or_else(|| {
         let line = text.lines().find(|line| line.contains("UnsupportedClassVersionError")).or(text.lines().last());
-        line.unwrap_or("it printed nothing").trim().to_owned()
+        MissingFact::new(line.unwrap_or("it printed nothing").trim())
     })
 }

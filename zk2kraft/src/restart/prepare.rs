@@ -114,7 +114,8 @@ pub(crate) async fn prepare(
     check_disks_can_be_watched(id, old, before, checks.log_dirs, disks.broker == Some(id))?;
     let failed = |why: String| Failure::failed(format!("no configuration can be made for broker {id}")).why(why);
     let controller = before.controller.clone().map_err(|why| {
-        failed(why).next("the controller writes this file when it serves brokers: set listeners in its file")
+        failed(why.to_string())
+            .next("the controller writes this file when it serves brokers: set listeners in its file")
     })?;
     let controller = Properties::parse(&controller).map_err(|error| failed(error.to_string()))?;
     let found = check_restart(id, old, &before.needed_at_start, &controller);
@@ -171,7 +172,7 @@ mod on_files {
         ] {
             let before = RestartBaseline {
                 needed_at_start: [].into(),
-                started_with: Err(String::new()),
+                started_with: Err(::checks::MissingFact::new("")),
                 controller: Ok("controller.quorum.voters=9@c:1\ncontroller.listener.names=CONTROLLER\nlistener.security.protocol.map=CONTROLLER:PLAINTEXT".to_owned()),
                 silent: Vec::new(),
                 old_release: Some(BrokerRelease::V2_8),
