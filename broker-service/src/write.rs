@@ -564,7 +564,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_client_that_waits_for_zookeeper_hears_at_once_that_another_leads() {
         let (log, _, _) = led().await;
-        let lag = Some(migration::gate::ZooKeeperLag { records: u64::MAX, ms: 0 });
+        let lag = Some(migration::gate::StoreLag { records: u64::MAX, ms: 0 });
         let phase = migration::gate::LogPhase::Migration;
         let gate = Gate::new(migration::gate::GateObservation { phase, lag }, DivergenceBudget::default());
         let writer = MetadataWriter::new(Arc::new(log.clone()), gate.clone(), WriteLocks::default());

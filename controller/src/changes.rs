@@ -149,7 +149,7 @@ pub(crate) mod tests {
     use metadata_core::metadata_version::MetadataVersion;
     use metadata_core::record::{FeatureLevelRecord, VersionedRecord, ZkMigrationState};
     use metadata_core::store::TransactionPart;
-    use migration::gate::{DivergenceBudget, Gate, GateObservation, LogPhase, ZooKeeperLag};
+    use migration::gate::{DivergenceBudget, Gate, GateObservation, LogPhase, StoreLag};
 
     use super::*;
     use crate::change::QuotaOwner;
@@ -173,7 +173,7 @@ pub(crate) mod tests {
 
     /// A gate before this log, with ZooKeeper `records` records behind it.
     pub(crate) fn gate(log: &MemLog, records: u64) -> Gate {
-        let lag = Some(ZooKeeperLag { records, ms: 0 });
+        let lag = Some(StoreLag { records, ms: 0 });
         let seen = GateObservation { phase: LogPhase::of(&log.image()), lag };
         Gate::new(seen, DivergenceBudget { lag_records_max: 100, lag_ms_max: 1000 })
     }

@@ -195,7 +195,7 @@ mod tests {
     use metadata_core::contract::MemLog;
     use metadata_core::id::NodeId;
     use metadata_core::record::{MetadataRecord, ZkMigrationState};
-    use migration::gate::{GateObservation, LogPhase, ZooKeeperLag};
+    use migration::gate::{GateObservation, LogPhase, StoreLag};
 
     use super::*;
     use crate::changes::tests::{create, gate, log, make_past};
@@ -266,7 +266,7 @@ mod tests {
         let log = log(ZkMigrationState::Migration, MetadataVersion::V3_9_IV0).await;
         make_past(&gate(&log, 0), &log, &create("orders")).await.unwrap();
         let entrance = entrance(&log, 0);
-        let lag = |records| GateObservation { phase: LogPhase::Migration, lag: Some(ZooKeeperLag { records, ms: 0 }) };
+        let lag = |records| GateObservation { phase: LogPhase::Migration, lag: Some(StoreLag { records, ms: 0 }) };
         let (reporter, mut reports) = ProgressReporter::new();
         let (made, ()) = tokio::join!(make_random(&log, &entrance, 1000, 1, &reporter), async {
             // Some are made; then ZooKeeper is too far behind.

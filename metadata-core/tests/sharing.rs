@@ -75,12 +75,12 @@ fn the_difference_of_two_images_is_what_changed() {
 
 /// A value that counts how often it is compared.
 #[derive(Clone)]
-struct Counted {
+struct CountingValue {
     value: i32,
     visits: Arc<AtomicUsize>,
 }
 
-impl PartialEq for Counted {
+impl PartialEq for CountingValue {
     fn eq(&self, other: &Self) -> bool {
         self.visits.fetch_add(1, Ordering::Relaxed);
         self.value == other.value
@@ -91,8 +91,8 @@ impl PartialEq for Counted {
 #[test]
 fn a_difference_looks_at_little_more_than_what_changed() {
     let visits = Arc::new(AtomicUsize::new(0));
-    let counted = |value| Counted { value, visits: Arc::clone(&visits) };
-    let before: OrdMap<i32, Counted> = (0..PARTITIONS).map(|key| (key, counted(0))).collect();
+    let counted = |value| CountingValue { value, visits: Arc::clone(&visits) };
+    let before: OrdMap<i32, CountingValue> = (0..PARTITIONS).map(|key| (key, counted(0))).collect();
     let after = before.update(PARTITIONS / 2, counted(1));
     assert_eq!(before.diff(&after).count(), 1);
     let of_diff = visits.swap(0, Ordering::Relaxed);

@@ -81,8 +81,8 @@ pub async fn copy(
 /// # Errors
 /// What the copy would fail with; `Invalid` lists everything that can't be copied.
 #[doc(hidden)]
-pub async fn rehearse(zookeeper: &dyn MetadataStore) -> Result<()> {
-    zookeeper.load(&mut DiscardingSink).await.map(drop)
+pub async fn rehearse(store: &dyn MetadataStore) -> Result<()> {
+    store.load(&mut DiscardingSink).await.map(drop)
 }
 
 /// Accepts what the log would accept, and discards it.

@@ -51,8 +51,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 pub use admission::{
-    DivergenceBudget, GateObservation, GateRefusal, GateVerdict, LogPhase, WaitReason, WriteClass, ZooKeeperLag,
-    admission, as_markdown,
+    DivergenceBudget, GateObservation, GateRefusal, GateVerdict, LogPhase, StoreLag, WaitReason, WriteClass, admission,
+    as_markdown,
 };
 pub use error::GateError;
 pub use meter::LagMeter;
@@ -88,7 +88,7 @@ pub struct GateStatus {
     /// The phase of the migration, according to the log.
     pub phase: LogPhase,
     /// How far ZooKeeper is behind; `None` while that is unknown.
-    pub lag: Option<ZooKeeperLag>,
+    pub lag: Option<StoreLag>,
     /// How far ZooKeeper may be behind.
     pub budget: DivergenceBudget,
     /// How long administrative writes have had to wait, in milliseconds; `None` while they need not.
@@ -280,19 +280,19 @@ impl Gate {
     /// # Errors
     /// The log's error, or `Unavailable` when the migration is gone. The gate keeps its last verdict.
     pub async fn follow(&self, status: watch::Receiver<MigrationStatus>, log: Arc<dyn MetadataLog>) -> Error {
-        self.follow_position(status, |status| status.zookeeper_at, log).await
+        self.follow_position(status, |status| status.store_position, log).await
     }
 
     async fn follow_position<S>(
         &self,
         mut status: watch::Receiver<S>,
-        zookeeper_at: impl Fn(&S) -> Option<Position>,
+        store_position: impl Fn(&S) -> Option<Position>,
         log: Arc<dyn MetadataLog>,
     ) -> Error {
         let mut meter = LagMeter::default();
         loop {
             // ZooKeeper's position is read first, so the lag may come out slightly too large, but never too small.
-            let at = zookeeper_at(&status.borrow_and_update()).map(|position| position.end_offset);
+            let at = store_position(&status.borrow_and_update()).map(|position| position.end_offset);
             let image = log.image();
             let log_end = image.position().end_offset;
             let lag = meter.observe(log_end, at, self.shared.now());

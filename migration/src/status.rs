@@ -33,8 +33,8 @@ pub struct MigrationStatus {
     pub log_state: ZkMigrationState,
     /// End of the committed log (exclusive).
     pub log_end: Position,
-    /// ZooKeeper's last known position: as of the last claim, sync or acknowledged batch of this process.
-    pub zookeeper_at: Option<Position>,
+    /// The store's last known position: as of the last claim, sync or acknowledged batch of this process.
+    pub store_position: Option<Position>,
     /// This controller's leadership, while it leads.
     pub leadership: Option<KraftLeadership>,
     /// Whether the leader may serve brokers. It is always assumed unless the log is in state MIGRATION.
@@ -146,7 +146,7 @@ impl MigrationStatus {
             decision: None,
             log_state: image.zk_migration_state(),
             log_end: image.position(),
-            zookeeper_at: None,
+            store_position: None,
             leadership: None,
             authority: LeaderAuthority::Unchecked,
             claimed: None,
@@ -175,7 +175,7 @@ impl MigrationStatus {
     pub fn lag_records(&self) -> Option<i64> {
         let behind = |position: Position| (self.log_end.end_offset.0 - position.end_offset.0).max(0);
         let knows = self.leadership.is_some() && self.log_state == ZkMigrationState::Migration;
-        self.zookeeper_at.filter(|_| knows).map(behind)
+        self.store_position.filter(|_| knows).map(behind)
     }
 }
 
@@ -191,7 +191,7 @@ mod tests {
         let at = |end_offset| Position { end_offset: Offset(end_offset), epoch: KRaftLeaderEpoch(1) };
         let leadership = Some(KraftLeadership { id: NodeId(1), epoch: KRaftLeaderEpoch(1) });
         let mut status = MigrationStatus::first(&MetadataImage::empty(), Instant::now());
-        (status.log_state, status.log_end, status.zookeeper_at) = (ZkMigrationState::Migration, at(9), Some(at(4)));
+        (status.log_state, status.log_end, status.store_position) = (ZkMigrationState::Migration, at(9), Some(at(4)));
         for (leadership, lag) in [(leadership, Some(5)), (None, None)] {
             status.leadership = leadership;
             assert_eq!(status.lag_records(), lag);

@@ -275,7 +275,7 @@ async fn finalization_is_refused_with_every_reason_and_dual_writing_goes_on() {
     let done = handle.finalize(despite_brokers).await.expect("an answer");
     assert!(matches!(done, FinalizationOutcome::Done(_)), "{done:?}");
     // Nothing would show when broker 4 leaves ZooKeeper, and it could never register in KRaft mode.
-    let mut present = handle.brokers_in_zookeeper();
+    let mut present = handle.watch_live_brokers();
     let is_forgotten =
         tokio::time::timeout(std::time::Duration::from_secs(60), present.wait_for(Option::is_none)).await.is_ok();
     assert!(is_forgotten, "broker 4 still counts as alive in ZooKeeper");

@@ -228,7 +228,7 @@ async fn create_topic(log: &ApplicationLog, name: &str) -> Result<Position> {
 async fn wait_until_in_step(handle: &MigrationHandle, end: Position) -> std::result::Result<(), Box<dyn StdError>> {
     let mut status = handle.watch();
     let reached = status.wait_for(|status| {
-        let has_all = status.zookeeper_at.is_some_and(|at| at.end_offset >= end.end_offset);
+        let has_all = status.store_position.is_some_and(|at| at.end_offset >= end.end_offset);
         (status.state == DriverState::DualWrite && has_all) || status.reason.is_some()
     });
     let reached = reached.await?.clone();

@@ -140,7 +140,7 @@ impl InMemoryCluster {
         let mut status = self.find_leader()?.handle.watch();
         let reached = status.wait_for(|status| {
             let at = Some(self.log.image().position());
-            status.state == DriverState::DualWrite && status.dual_write.confirmed && status.zookeeper_at == at
+            status.state == DriverState::DualWrite && status.dual_write.confirmed && status.store_position == at
         });
         if tokio::time::timeout(10 * A_WHILE, reached).await.is_err() {
             let why = format!("{:?}", self.find_leader()?.handle.watch().borrow().clone());

@@ -19,7 +19,7 @@ use store_kraft::{KraftLog, KraftLogOptions, SEGMENT_BYTES_MIN};
 use testbench::kafka::dump_comparison::{DumpSummary, TYPES_OF_OURS, differences, kafkas, ours};
 use testbench::kafka::{KafkaInstallation, TestedRelease};
 
-use self::harness::{Cluster, Running, xtask};
+use self::harness::{Cluster, RunningController, xtask};
 
 async fn kafka() -> KafkaInstallation {
     tokio::task::spawn_blocking(|| KafkaInstallation::find(TestedRelease::V3_9, &|line| eprintln!("{line}")).unwrap())
@@ -87,7 +87,7 @@ async fn grow(cluster: &Cluster) {
 async fn kafka_reads_every_file_of_a_migrated_cluster_as_we_do() {
     let kafka = kafka().await;
     let cluster = Cluster::seeded(70).await;
-    let running = Running::start(&cluster).await;
+    let running = RunningController::start(&cluster).await;
     cluster.get("change", &["random", "--count", "2000", "--seed", "70"]).await;
     assert_eq!(running.stop().await.code, Some(0));
     grow(&cluster).await;
@@ -112,7 +112,7 @@ async fn kafka_reads_every_file_of_a_migrated_cluster_as_we_do() {
 async fn kafka_reads_what_a_killed_controller_had_committed() {
     let kafka = kafka().await;
     let cluster = Cluster::seeded(71).await;
-    let running = Running::start(&cluster).await;
+    let running = RunningController::start(&cluster).await;
     let made = cluster.get("change", &["random", "--count", "500", "--seed", "71"]).await;
     // Kill it while more changes are on their way. They fail with it.
     let (_, ()) = tokio::join!(cluster.ask("change", &["random", "--count", "50000"]), async {

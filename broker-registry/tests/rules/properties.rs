@@ -14,7 +14,7 @@ use crate::common::*;
 
 /// An event in a broker's life.
 #[derive(Debug, Clone)]
-enum Happening {
+enum LifeEvent {
     Comes { id: i32, czxid: i64 },
     Goes(i32),
     Malforms(i32),
@@ -26,42 +26,42 @@ enum Happening {
     Writes,
 }
 
-fn happening() -> impl Strategy<Value = Happening> {
+fn happening() -> impl Strategy<Value = LifeEvent> {
     let id = 1..=3;
     prop_oneof![
-        4 => (id.clone(), 1i64..5).prop_map(|(id, czxid)| Happening::Comes { id, czxid }),
-        2 => id.clone().prop_map(Happening::Goes),
-        1 => id.clone().prop_map(Happening::Malforms),
-        1 => Just(Happening::Blinds),
-        3 => (id.clone(), 1u64..4, any::<bool>()).prop_map(|(id, number, zk)| Happening::Asks { id, number, zk }),
-        4 => (id.clone(), any::<bool>()).prop_map(|(id, want_fence)| Happening::Beats { id, want_fence }),
-        2 => id.prop_map(Happening::Expires),
-        1 => Just(Happening::FailsOver),
-        3 => Just(Happening::Writes),
+        4 => (id.clone(), 1i64..5).prop_map(|(id, czxid)| LifeEvent::Comes { id, czxid }),
+        2 => id.clone().prop_map(LifeEvent::Goes),
+        1 => id.clone().prop_map(LifeEvent::Malforms),
+        1 => Just(LifeEvent::Blinds),
+        3 => (id.clone(), 1u64..4, any::<bool>()).prop_map(|(id, number, zk)| LifeEvent::Asks { id, number, zk }),
+        4 => (id.clone(), any::<bool>()).prop_map(|(id, want_fence)| LifeEvent::Beats { id, want_fence }),
+        2 => id.prop_map(LifeEvent::Expires),
+        1 => Just(LifeEvent::FailsOver),
+        3 => Just(LifeEvent::Writes),
     ]
 }
 
-fn happens(world: &mut World, happening: &Happening) {
+fn happens(world: &mut World, happening: &LifeEvent) {
     match happening {
-        Happening::Comes { id, czxid } => world.come(*id, *czxid),
-        Happening::Goes(id) => world.go(*id),
-        Happening::Malforms(id) => {
+        LifeEvent::Comes { id, czxid } => world.come(*id, *czxid),
+        LifeEvent::Goes(id) => world.go(*id),
+        LifeEvent::Malforms(id) => {
             world.watch(*id, BrokerPresence { malformed: Some("odd".into()), ..BrokerPresence::in_zookeeper(0) });
         }
-        Happening::Blinds => world.watched = None,
-        Happening::Asks { id, number, zk: true } => {
+        LifeEvent::Blinds => world.watched = None,
+        LifeEvent::Asks { id, number, zk: true } => {
             let level = world.image.metadata_version_or_lowest().level();
             drop(world.ask(RegistrationRequest { features: features(level), ..zk_request(*id, *number) }));
         }
-        Happening::Asks { id, number, zk: false } => drop(world.ask(kraft_request(*id, *number))),
-        Happening::Beats { id, want_fence } => {
+        LifeEvent::Asks { id, number, zk: false } => drop(world.ask(kraft_request(*id, *number))),
+        LifeEvent::Beats { id, want_fence } => {
             if let Some(it) = world.image.cluster().broker(NodeId(*id)) {
                 let _ = world.beat(*id, BrokerHeartbeat { want_fence: *want_fence, ..heartbeat(it.epoch) });
             }
         }
-        Happening::Expires(id) => world.sessions.expire(NodeId(*id)),
-        Happening::FailsOver => world.sessions = BrokerSessions::new(),
-        Happening::Writes => drop(world.settle_once()),
+        LifeEvent::Expires(id) => world.sessions.expire(NodeId(*id)),
+        LifeEvent::FailsOver => world.sessions = BrokerSessions::new(),
+        LifeEvent::Writes => drop(world.settle_once()),
     }
 }
 
@@ -119,7 +119,7 @@ proptest! {
     fn epochs_of_a_broker_are_its_registrations_own(happenings in proptest::collection::vec(happening(), 0..40)) {
         let mut world = World::at(MetadataVersion::V3_9_IV0, ZkMigrationState::Migration);
         let mut seen: BTreeMap<NodeId, (BrokerEpoch, IncarnationId)> = BTreeMap::new();
-        for it in happenings.iter().flat_map(|it| [it.clone(), Happening::Writes]) {
+        for it in happenings.iter().flat_map(|it| [it.clone(), LifeEvent::Writes]) {
             happens(&mut world, &it);
             for (id, now) in world.image.cluster().brokers() {
                 if let Some(czxid) = watched_czxid(now.incarnation_id) {

@@ -185,7 +185,7 @@ impl BrokerService {
         writer: MetadataWriter,
         options: ServeOptions,
     ) -> Self {
-        let watched = migration.brokers_in_zookeeper();
+        let watched = migration.watch_live_brokers();
         let in_zookeeper = Arc::new(move || watched.borrow().iter().flat_map(|it| it.keys().copied()).collect());
         let admission = Arc::new(BrokerAdmission::new(
             Arc::clone(&options.uncompared),
@@ -286,7 +286,7 @@ impl BrokerService {
         if image.zk_migration_state() != ZkMigrationState::Migration {
             return None;
         }
-        let alive = self.migration.brokers_in_zookeeper().borrow().clone()?;
+        let alive = self.migration.watch_live_brokers().borrow().clone()?;
         let mut deliveries = self.options.deliveries.snapshot();
         let left_out = (self.options.left_out)();
         let mut evidence_for = |id: NodeId, presence: &BrokerPresence| {

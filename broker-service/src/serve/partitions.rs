@@ -50,7 +50,7 @@ type ZooKeeperPresence = watch::Receiver<Option<BTreeMap<NodeId, BrokerPresence>
 #[doc(hidden)]
 pub fn live_zk_mode_brokers(migration: &MigrationHandle, image: &MetadataImage) -> BTreeSet<NodeId> {
     let ended = migration.ended_broker_runs(image);
-    let there = migration.brokers_in_zookeeper();
+    let there = migration.watch_live_brokers();
     let there = there.borrow();
     let there = there.as_ref().map(|there| there.keys().copied());
     alive_in_zookeeper(image, there, |id| ended.contains(&id))
@@ -140,7 +140,7 @@ impl PartitionService {
     /// Elects leaders whenever brokers change, or configs that may allow an unclean election, and also periodically, while
     /// this controller leads. Runs until the log has stopped.
     pub(super) async fn watch(&self) {
-        let mut zk_presence = self.migration.brokers_in_zookeeper();
+        let mut zk_presence = self.migration.watch_live_brokers();
         let mut elections = Mutex::<ElectionScanner>::default();
         let mut last_periodic_look = tokio::time::Instant::now();
         while let Ok(now) = self.log.wait_for_leadership(None).await {

@@ -60,7 +60,7 @@ impl Login {
 
 /// An event at a broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Seen {
+pub(crate) enum BrokerEvent {
     Connected,
     #[cfg(feature = "tls")]
     NotSecured,
@@ -82,7 +82,7 @@ pub(crate) enum Speaks {
 pub(crate) struct Broker {
     port: u16,
     pub(crate) login: Arc<Mutex<Option<Login>>>,
-    seen: mpsc::UnboundedReceiver<Seen>,
+    seen: mpsc::UnboundedReceiver<BrokerEvent>,
     _serving: JoinSet<()>,
 }
 
@@ -115,11 +115,11 @@ impl Broker {
     }
 
     /// The next event.
-    pub(crate) async fn next(&mut self) -> Seen {
+    pub(crate) async fn next(&mut self) -> BrokerEvent {
         timeout(PATIENCE, self.seen.recv()).await.expect("no event in time").unwrap()
     }
 
-    pub(crate) async fn sees<const N: usize>(&mut self, expected: [Seen; N]) {
+    pub(crate) async fn sees<const N: usize>(&mut self, expected: [BrokerEvent; N]) {
         for (at, expected) in expected.into_iter().enumerate() {
             assert_eq!(self.next().await, expected, "{at}");
         }
@@ -174,23 +174,23 @@ fn request(epoch: i64, topics: u64) -> BrokerRequest {
     })
 }
 
-async fn serve(tcp: TcpStream, speaks: Speaks, login: Option<Login>, told: mpsc::UnboundedSender<Seen>) {
-    told.send(Seen::Connected).unwrap();
+async fn serve(tcp: TcpStream, speaks: Speaks, login: Option<Login>, told: mpsc::UnboundedSender<BrokerEvent>) {
+    told.send(BrokerEvent::Connected).unwrap();
     match speaks {
         Speaks::Plaintext => converse(tcp, login, &told).await,
         #[cfg(feature = "tls")]
         Speaks::Tls(acceptor) => match acceptor.accept(tcp).await {
             Ok(stream) => converse(stream, login, &told).await,
-            Err(_) => told.send(Seen::NotSecured).unwrap(),
+            Err(_) => told.send(BrokerEvent::NotSecured).unwrap(),
         },
     }
-    told.send(Seen::Ended).unwrap();
+    told.send(BrokerEvent::Ended).unwrap();
 }
 
 async fn converse(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     login: Option<Login>,
-    told: &mpsc::UnboundedSender<Seen>,
+    told: &mpsc::UnboundedSender<BrokerEvent>,
 ) {
     let mut known = login.is_none();
     let mut scram = None;
@@ -204,7 +204,7 @@ async fn converse(
                 let answer = SaslHandshakeResponse::default().with_error_code(code).with_mechanisms(mechanisms);
                 send(&mut stream, &answer, id, version).await;
                 if code != 0 {
-                    told.send(Seen::Refused).unwrap();
+                    told.send(BrokerEvent::Refused).unwrap();
                     return;
                 }
             }
@@ -214,13 +214,13 @@ async fn converse(
                     Step::GoOn(bytes) => SaslAuthenticateResponse::default().with_auth_bytes(bytes.into()),
                     Step::Known(bytes) => {
                         known = true;
-                        told.send(Seen::LoggedIn).unwrap();
+                        told.send(BrokerEvent::LoggedIn).unwrap();
                         SaslAuthenticateResponse::default()
                             .with_auth_bytes(bytes.into())
                             .with_session_lifetime_ms(login.lifetime_ms)
                     }
                     Step::Unknown => {
-                        told.send(Seen::Refused).unwrap();
+                        told.send(BrokerEvent::Refused).unwrap();
                         SaslAuthenticateResponse::default()
                             .with_error_code(58)
                             .with_error_message(Some(StrBytes::from_static_str("no\nsuch user")))
@@ -238,7 +238,7 @@ async fn converse(
             }
             (6, _) if known => {
                 let request = UpdateMetadataRequest::decode(&mut body, version).unwrap();
-                told.send(Seen::Told(request.broker_epoch)).unwrap();
+                told.send(BrokerEvent::Told(request.broker_epoch)).unwrap();
                 send(&mut stream, &UpdateMetadataResponse::default(), id, version).await;
             }
             (key, _) => panic!("request {key} comes too early, or not at all"),

@@ -2,7 +2,7 @@
 
 use broker_service::channel::{BrokerFiles, ChannelSecurity, IdentityFiles, SaslMechanism};
 
-use crate::broker::{Broker, Login, PASSWORD, Seen, Speaks, channel, channel_with, credentials};
+use crate::broker::{Broker, BrokerEvent, Login, PASSWORD, Speaks, channel, channel_with, credentials};
 use crate::certificates::{acceptor, file};
 
 const SSL: i16 = 1;
@@ -19,7 +19,7 @@ async fn a_broker_is_told_over_tls_and_shown_a_certificate_if_it_wants_one() {
     for (demanding, shown) in [(false, None), (false, Some("ours-here")), (true, Some("ours-here"))] {
         let mut broker = Broker::start(Speaks::Tls(acceptor("ours-here", demanding)), None).await;
         let _channel = channel(&broker, SSL, security("ours-ca", shown, true)).await;
-        broker.sees([Seen::Connected, Seen::Told(1)]).await;
+        broker.sees([BrokerEvent::Connected, BrokerEvent::Told(1)]).await;
     }
 }
 
@@ -29,7 +29,7 @@ async fn tls_and_sasl_go_together() {
         let mut broker = Broker::start(Speaks::Tls(acceptor("ours-here", false)), Some(Login::by(mechanism))).await;
         let security = security("ours-ca", None, true).with_sasl(credentials(mechanism, PASSWORD));
         let _channel = channel(&broker, SASL_SSL, security).await;
-        broker.sees([Seen::Connected, Seen::LoggedIn, Seen::Told(1)]).await;
+        broker.sees([BrokerEvent::Connected, BrokerEvent::LoggedIn, BrokerEvent::Told(1)]).await;
     }
 }
 
@@ -46,7 +46,7 @@ async fn whoever_is_not_the_broker_is_told_nothing() {
         let mut broker = Broker::start(Speaks::Tls(acceptor(shown_by_broker, false)), None).await;
         let security = security(authorities, None, verify_host).with_sasl(credentials(SaslMechanism::Plain, PASSWORD));
         let _channel = channel(&broker, SSL, security).await;
-        broker.sees([Seen::Connected, Seen::NotSecured, Seen::Ended]).await;
+        broker.sees([BrokerEvent::Connected, BrokerEvent::NotSecured, BrokerEvent::Ended]).await;
         broker.is_left_alone().await;
     }
 }
@@ -55,7 +55,7 @@ async fn whoever_is_not_the_broker_is_told_nothing() {
 async fn a_certificate_for_another_host_will_do_if_the_host_is_not_verified() {
     let mut broker = Broker::start(Speaks::Tls(acceptor("ours-elsewhere", false)), None).await;
     let _channel = channel(&broker, SSL, security("ours-ca", None, false)).await;
-    broker.sees([Seen::Connected, Seen::Told(1)]).await;
+    broker.sees([BrokerEvent::Connected, BrokerEvent::Told(1)]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -64,7 +64,7 @@ async fn a_broker_that_does_not_accept_our_certificate_is_left_alone_for_a_while
     for (shown, topics) in [(None, 0), (Some("stranger-here"), 0), (None, 40_000), (Some("stranger-here"), 40_000)] {
         let mut broker = Broker::start(Speaks::Tls(acceptor("ours-here", true)), None).await;
         let _channel = channel_with(&broker, SSL, security("ours-ca", shown, true), topics).await;
-        broker.sees([Seen::Connected, Seen::NotSecured, Seen::Ended]).await;
+        broker.sees([BrokerEvent::Connected, BrokerEvent::NotSecured, BrokerEvent::Ended]).await;
         broker.is_left_alone().await;
     }
 }

@@ -40,12 +40,12 @@ impl RequestHandler for Witness {
     }
 }
 
-struct Listening {
+struct TestListener {
     port: ListenerPort,
     asked: mpsc::UnboundedReceiver<String>,
 }
 
-impl Listening {
+impl TestListener {
     async fn start(clients: ClientCertificates, limits: ListenerLimits) -> Self {
         let (told, asked) = mpsc::unbounded_channel();
         let (certificate, key) = (file("ours-here"), file("ours-here"));
@@ -107,7 +107,7 @@ async fn a_broker_goes_by_the_subject_of_its_certificate() {
         (ClientCertificates::NotAsked, Some("User:ANONYMOUS"), Some("User:ANONYMOUS")),
     ] {
         let told = format!("{clients:?}");
-        let mut listening = Listening::start(clients.clone(), ListenerLimits::default()).await;
+        let mut listening = TestListener::start(clients.clone(), ListenerLimits::default()).await;
         assert_eq!(listening.principal_of(None).await.as_deref(), without, "{told}");
         assert_eq!(listening.principal_of(Some("ours-here")).await.as_deref(), with, "{told}");
         // An untrusted certificate is worse than none.
@@ -119,7 +119,7 @@ async fn a_broker_goes_by_the_subject_of_its_certificate() {
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_does_not_get_through_the_handshake_is_cut_off_and_nobody_else_notices() {
     let clients = ClientCertificates::Required(file("ours-ca"));
-    let mut listening = Listening::start(clients, ListenerLimits::default()).await;
+    let mut listening = TestListener::start(clients, ListenerLimits::default()).await;
     let mut bystander = secured(listening.address(), Some("ours-here")).await.unwrap();
     assert!(ask(&mut bystander).await);
     let silent = TcpStream::connect(listening.address()).await.unwrap();
@@ -140,7 +140,7 @@ async fn whoever_does_not_get_through_the_handshake_is_cut_off_and_nobody_else_n
 #[tokio::test(flavor = "multi_thread")]
 async fn a_handshake_that_is_under_way_counts_as_a_connection() {
     let limits = ListenerLimits { connections_max: 2, ..ListenerLimits::default() };
-    let mut listening = Listening::start(ClientCertificates::NotAsked, limits).await;
+    let mut listening = TestListener::start(ClientCertificates::NotAsked, limits).await;
     let silent = TcpStream::connect(listening.address()).await.unwrap();
     let mut open = secured(listening.address(), None).await.unwrap();
     assert!(ask(&mut open).await);

@@ -19,7 +19,7 @@ use store_kraft::batch::RecordBatch;
 use uuid::Uuid as KafkaUuid;
 
 use crate::client::Client;
-use crate::served::{CLUSTER, Served};
+use crate::test_controller::{CLUSTER, TestController};
 
 const TOPIC: TopicId = TopicId(Uuid::from_u64_pair(7, 1));
 const METADATA_TOPIC: KafkaUuid = KafkaUuid::from_u64_pair(0, 1);
@@ -67,7 +67,7 @@ pub(crate) fn fetch(replica: i32, leader_epoch: i32, offset: i64, last_epoch: i3
 }
 
 /// Registers a broker, and has it unfenced. Returns its epoch.
-pub(crate) async fn joined(served: &Served, client: &mut Client, id: i32) -> i64 {
+pub(crate) async fn joined(served: &TestController, client: &mut Client, id: i32) -> i64 {
     let registered = client.ask(&registration(id, 1), 4).await;
     assert_eq!(registered.error_code, 0);
     let end = served.log.image().position().end_offset.0;
@@ -78,7 +78,7 @@ pub(crate) async fn joined(served: &Served, client: &mut Client, id: i32) -> i64
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_registers_reads_the_log_and_is_let_in() {
-    let served = Served::start().await;
+    let served = TestController::start().await;
     let mut client = served.client().await;
     let versions = client.ask(&ApiVersionsRequest::default(), 4).await;
     assert!(versions.api_keys.iter().any(|api| api.api_key == 62 && api.max_version == 4));
@@ -127,7 +127,7 @@ async fn a_broker_registers_reads_the_log_and_is_let_in() {
 }
 
 /// Makes the log longer than one response can hold.
-async fn grown(served: &Served) {
+async fn grown(served: &TestController) {
     let config = |number: i32| {
         let (resource_type, name) = (ConfigResourceType::Broker.code(), format!("a.{number}"));
         VersionedRecord::new(
@@ -151,7 +151,7 @@ struct Follower {
 }
 
 impl Follower {
-    async fn of(served: &Served, id: i32) -> Self {
+    async fn of(served: &TestController, id: i32) -> Self {
         let leader_epoch = served.log.wait_for_leadership(None).await.unwrap().epoch.0;
         Self { id, leader_epoch, offset: 0, last_epoch: 0, high_watermark: None }
     }
@@ -208,7 +208,7 @@ impl Follower {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_that_starts_takes_no_part_of_the_log_for_all_of_it() {
-    let served = Served::start().await;
+    let served = TestController::start().await;
     let mut client = served.client().await;
     grown(&served).await;
     topic(&served).await;
@@ -229,7 +229,7 @@ async fn a_broker_that_starts_takes_no_part_of_the_log_for_all_of_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_that_begins_with_a_snapshot_knows_all_that_was_there_when_it_began() {
-    let served = Served::start().await;
+    let served = TestController::start().await;
     let mut clients = [served.client().await, served.client().await];
     let old = served.log.take_snapshot().await.unwrap().end_offset.0;
     topic(&served).await;
@@ -260,7 +260,7 @@ async fn a_broker_that_begins_with_a_snapshot_knows_all_that_was_there_when_it_b
 
 #[tokio::test(flavor = "multi_thread")]
 async fn blocks_of_producer_ids_do_not_meet() {
-    let served = Served::start().await;
+    let served = TestController::start().await;
     let mut client = served.client().await;
     let epoch = joined(&served, &mut client, 1).await;
     let ask = AllocateProducerIdsRequest::default().with_broker_id(BrokerId(1)).with_broker_epoch(epoch);
@@ -273,11 +273,11 @@ async fn blocks_of_producer_ids_do_not_meet() {
 }
 
 /// A topic whose only partition is on 1 and 2, led by 1.
-async fn topic(served: &Served) {
+async fn topic(served: &TestController) {
     topic_led_by(served, NodeId(1)).await;
 }
 
-async fn topic_led_by(served: &Served, leader: NodeId) {
+async fn topic_led_by(served: &TestController, leader: NodeId) {
     let topic = TopicRecord { name: "orders".into(), topic_id: TOPIC, ..Default::default() };
     let partition = PartitionRecord {
         topic_id: TOPIC,
@@ -294,7 +294,7 @@ async fn topic_led_by(served: &Served, leader: NodeId) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_that_falls_silent_leads_no_more_and_comes_back() {
-    let served = Served::start().await;
+    let served = TestController::start().await;
     let mut clients = [served.client().await, served.client().await];
     let first = joined(&served, &mut clients[0], 1).await;
     let second = joined(&served, &mut clients[1], 2).await;
@@ -340,7 +340,7 @@ async fn a_broker_that_falls_silent_leads_no_more_and_comes_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_that_shuts_down_hands_over_first_and_one_that_is_unregistered_is_gone() {
-    let served = Served::start().await;
+    let served = TestController::start().await;
     let mut client = served.client().await;
     let epoch = joined(&served, &mut client, 1).await;
     let other = joined(&served, &mut client, 2).await;
@@ -379,7 +379,8 @@ async fn a_broker_that_shuts_down_hands_over_first_and_one_that_is_unregistered_
 #[tokio::test(flavor = "multi_thread")]
 async fn preferred_leaders_lead_again_by_themselves() {
     let balance = Some(std::time::Duration::from_millis(100));
-    let served = Served::start_with(AdminOptions { leader_balance_every: balance, ..AdminOptions::default() }).await;
+    let served =
+        TestController::start_with(AdminOptions { leader_balance_every: balance, ..AdminOptions::default() }).await;
     let mut client = served.client().await;
     joined(&served, &mut client, 1).await;
     joined(&served, &mut client, 2).await;
@@ -393,7 +394,7 @@ async fn preferred_leaders_lead_again_by_themselves() {
 /// Brokers no longer come and go, but a config now allows what was not allowed when the last one stopped.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_partition_without_a_leader_is_looked_at_again_when_its_config_allows_more() {
-    let served = Served::start().await;
+    let served = TestController::start().await;
     let mut client = served.client().await;
     joined(&served, &mut client, 1).await;
     let topic = TopicRecord { name: "orders".into(), topic_id: TOPIC, ..Default::default() };

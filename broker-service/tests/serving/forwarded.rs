@@ -18,7 +18,7 @@ use metadata_core::log::MetadataLog as _;
 
 use crate::brokers::joined;
 use crate::client::Client;
-use crate::served::Served;
+use crate::test_controller::TestController;
 
 fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
@@ -63,13 +63,13 @@ pub(crate) fn topic(name: &str, partitions: i32) -> CreateTopicsRequest {
     CreateTopicsRequest::default().with_topics(vec![topic.with_replication_factor(1)])
 }
 
-pub(crate) async fn with_an_authorizer() -> Served {
+pub(crate) async fn with_an_authorizer() -> TestController {
     let authorizer = AclAuthorizer {
         super_users: [KafkaPrincipal::user("admin"), KafkaPrincipal::anonymous()].into(),
         ..AclAuthorizer::default()
     };
     let tokens = Some(TokenSettings::new(*b"key"));
-    Served::start_with(AdminOptions { authorizer: Some(authorizer), tokens, ..AdminOptions::default() }).await
+    TestController::start_with(AdminOptions { authorizer: Some(authorizer), tokens, ..AdminOptions::default() }).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -177,7 +177,8 @@ async fn a_token_is_made_for_who_asks_and_not_for_nobody() {
 #[tokio::test(flavor = "multi_thread")]
 async fn who_may_not_act_for_the_cluster_forwards_nothing_and_registers_nothing() {
     let authorizer = AclAuthorizer { super_users: [KafkaPrincipal::user("admin")].into(), ..AclAuthorizer::default() };
-    let served = Served::start_with(AdminOptions { authorizer: Some(authorizer), ..AdminOptions::default() }).await;
+    let served =
+        TestController::start_with(AdminOptions { authorizer: Some(authorizer), ..AdminOptions::default() }).await;
     let mut client = served.client().await;
     // A direct client is anonymous, whatever it claims about its own clients.
     assert_eq!(forward(&mut client, "admin", &topic("orders", 1), 7).await.unwrap_err(), 31);
@@ -213,7 +214,7 @@ async fn what_can_not_be_read_is_answered_and_the_connection_lives() {
 #[tokio::test(flavor = "multi_thread")]
 async fn before_the_copy_whoever_forwards_a_change_is_told_to_look_for_the_controller() {
     const NOT_CONTROLLER: i16 = 41;
-    let served = Served::start_before_the_copy().await;
+    let served = TestController::start_before_the_copy().await;
     let mut client = served.client().await;
     assert_eq!(forward(&mut client, "alice", &topic("orders", 1), 7).await, Err(NOT_CONTROLLER));
     let configs = IncrementalAlterConfigsRequest::default();

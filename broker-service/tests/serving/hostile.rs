@@ -16,11 +16,11 @@ use tokio::io::AsyncWriteExt as _;
 use crate::brokers::{fetch, joined, registration};
 use crate::client::Client;
 use crate::logins::{guarded, guarded_by_foreign_authorizer, logged_in};
-use crate::served::Served;
+use crate::test_controller::TestController;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_no_request_ends_its_connection_alone() {
-    let served = Served::start().await;
+    let served = TestController::start().await;
     let mut bystander = served.client().await;
     let long = u32::MAX.to_be_bytes().to_vec();
     let half = [0, 0, 1, 0, 7].to_vec();
@@ -51,7 +51,7 @@ async fn what_is_no_request_ends_its_connection_alone() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_newer_client_learns_which_versions_there_are() {
-    let served = Served::start().await;
+    let served = TestController::start().await;
     let mut client = served.client().await;
     // ApiVersions in version 9, whose body is unknown.
     client.raw(&[0, 18, 0, 9, 0, 0, 0, 5, 0xff, 0xff, 1, 2, 3]).await;
@@ -64,7 +64,7 @@ async fn a_newer_client_learns_which_versions_there_are() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_does_not_fit_is_told_by_kafkas_code() {
-    let served = Served::start().await;
+    let served = TestController::start().await;
     let mut client = served.client().await;
     let elsewhere = registration(1, 1).with_cluster_id(StrBytes::from_static_str("another"));
     assert_eq!(client.ask(&elsewhere, 4).await.error_code, 104);
@@ -97,7 +97,7 @@ async fn who_does_not_fit_is_told_by_kafkas_code() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_flood_of_strangers_is_bounded_and_keeps_no_broker_out() {
-    let served = Served::start().await;
+    let served = TestController::start().await;
     let mut broker = served.client().await;
     let epoch = joined(&served, &mut broker, 1).await;
     let mut flood = Vec::new();
@@ -138,7 +138,7 @@ async fn no_request_of_a_user_without_rights_reaches_the_log() {
     assert_mallory_changes_nothing(guarded_by_foreign_authorizer().await).await;
 }
 
-async fn assert_mallory_changes_nothing(served: Served) {
+async fn assert_mallory_changes_nothing(served: TestController) {
     // Its session would expire meanwhile, so it stays fenced.
     assert_eq!(logged_in(&served, "broker").await.ask(&registration(1, 1), 4).await.error_code, 0);
     let before = served.log.image().position();
@@ -157,7 +157,7 @@ async fn assert_mallory_changes_nothing(served: Served) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_host_that_the_brokers_ban_gets_no_answer_to_any_request() {
     let brokers_address_limits = AddressLimits::read("", |key| (key == PER_IP_OVERRIDES).then_some("127.0.0.1:0"));
-    let served = Served::start_with(AdminOptions { brokers_address_limits, ..AdminOptions::default() }).await;
+    let served = TestController::start_with(AdminOptions { brokers_address_limits, ..AdminOptions::default() }).await;
     for api in APIS {
         let mut client = served.client().await;
         client.raw(&golden_frames(api)[0]).await;
@@ -168,7 +168,7 @@ async fn a_host_that_the_brokers_ban_gets_no_answer_to_any_request() {
 /// The address may be the second one of a broker, which must go on working, and be able to forward the end of the ban.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_host_that_a_dynamic_config_bans_can_only_log_in_and_send_what_brokers_send() {
-    let served = Served::start().await;
+    let served = TestController::start().await;
     let ban = ConfigRecord {
         resource_type: ConfigResourceType::Broker.code(),
         name: PER_IP_OVERRIDES.into(),

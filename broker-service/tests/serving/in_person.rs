@@ -9,7 +9,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::brokers::joined;
 use crate::forwarded::{forward, topic, with_an_authorizer};
 use crate::logins::{guarded, logged_in};
-use crate::served::OWN;
+use crate::test_controller::OWN;
 
 const CONTROLLERS: i8 = 2;
 

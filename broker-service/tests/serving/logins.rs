@@ -11,12 +11,12 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::brokers::{fetch, registration};
 use crate::client::Client;
-use crate::served::Served;
+use crate::test_controller::TestController;
 
 /// `broker` is a super user, `mallory` has no permissions.
-pub(crate) async fn guarded() -> Served {
+pub(crate) async fn guarded() -> TestController {
     let super_users = [KafkaPrincipal::user("broker")].into();
-    Served::start_guarded(
+    TestController::start_guarded(
         list_users(),
         AclAuthorizer { super_users, ..AclAuthorizer::default() },
         NamedUsers::default(),
@@ -25,10 +25,10 @@ pub(crate) async fn guarded() -> Served {
 }
 
 /// The same with an authorizer of the brokers' own, beside settings with which Kafka's would allow `mallory` everything.
-pub(crate) async fn guarded_by_foreign_authorizer() -> Served {
+pub(crate) async fn guarded_by_foreign_authorizer() -> TestController {
     let [admins, super_users] = ["broker", "mallory"].map(|name| [KafkaPrincipal::user(name)].into());
     let named_users = NamedUsers { has_foreign_authorizer: true, admins, ..NamedUsers::default() };
-    Served::start_guarded(
+    TestController::start_guarded(
         list_users(),
         AclAuthorizer { super_users, allow_everyone_if_no_acl_found: true },
         named_users,
@@ -48,7 +48,7 @@ async fn authenticate(client: &mut Client, message: &str) -> SaslAuthenticateRes
     client.ask(&SaslAuthenticateRequest::default().with_auth_bytes(message.to_owned().into()), 2).await
 }
 
-pub(crate) async fn logged_in(served: &Served, user: &str) -> Client {
+pub(crate) async fn logged_in(served: &TestController, user: &str) -> Client {
     let mut client = served.client().await;
     let versions = client.ask(&ApiVersionsRequest::default(), 3).await;
     // Without these, Kafka's clients would use a protocol that is older than both.

@@ -17,4 +17,4 @@ mod in_person;
 #[cfg(test)]
 mod logins;
 #[cfg(test)]
-mod served;
+mod test_controller;

@@ -34,7 +34,7 @@ impl Controller {
     async fn measure_lag_ms(&self, status: &MigrationStatus) -> Option<i64> {
         let from = match status.lag_records()? {
             0 => return Some(0),
-            _ => status.zookeeper_at?.end_offset,
+            _ => status.store_position?.end_offset,
         };
         let first = self.log.read(from, 1).await.ok()?.first()?.timestamp;
         Some(age(first, SystemTime::now()))
@@ -188,8 +188,7 @@ impl Controller {
             state: status.state,
             is_copied: status.log_state != ZkMigrationState::PreMigration,
             is_held_up: status.reason.is_some(),
-            cannot_read_broker_ids: status.leadership.is_some()
-                && self.handle.brokers_in_zookeeper().borrow().is_none(),
+            cannot_read_broker_ids: status.leadership.is_some() && self.handle.watch_live_brokers().borrow().is_none(),
             holds_role: status.holds_role,
             has_order: self.log.standing_order().is_some(),
         };
@@ -203,7 +202,7 @@ impl Controller {
             leader: quorum.leader.map(|leader| leader.0),
             epoch: quorum.epoch.0,
             log_end_offset: log_end.end_offset.0,
-            zookeeper_end_offset: status.zookeeper_at.map(|position| position.end_offset.0),
+            zookeeper_end_offset: status.store_position.map(|position| position.end_offset.0),
             lag_records: status.lag_records(),
             sync_seconds: sync.as_secs_f64(),
         }

@@ -116,16 +116,16 @@ impl fmt::Display for LogPhase {
     }
 }
 
-/// How far ZooKeeper is behind the log.
+/// How far the store is behind the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default)]
-pub struct ZooKeeperLag {
+pub struct StoreLag {
     /// Records that ZooKeeper lacks.
     pub records: u64,
     /// How long the oldest of them has been in the log, in milliseconds; 0 when there is none.
     pub ms: u64,
 }
 
-impl fmt::Display for ZooKeeperLag {
+impl fmt::Display for StoreLag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} records and {} ms", self.records, self.ms)
     }
@@ -152,7 +152,7 @@ impl DivergenceBudget {
     pub(crate) const LAG_MS_MAX: u64 = 60_000;
 
     /// Whether a lag is within both bounds.
-    pub(crate) fn allows(&self, lag: ZooKeeperLag) -> bool {
+    pub(crate) fn allows(&self, lag: StoreLag) -> bool {
         lag.records <= self.lag_records_max && lag.ms <= self.lag_ms_max
     }
 }
@@ -176,7 +176,7 @@ pub struct GateObservation {
     pub phase: LogPhase,
     /// How far ZooKeeper is behind; `None` while that is unknown, for example after an election until ZooKeeper is
     /// claimed.
-    pub lag: Option<ZooKeeperLag>,
+    pub lag: Option<StoreLag>,
 }
 
 /// The verdict on a write.
@@ -194,7 +194,7 @@ pub enum GateVerdict {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WaitReason {
     /// ZooKeeper is further behind than allowed.
-    OverBudget(ZooKeeperLag),
+    OverBudget(StoreLag),
     /// ZooKeeper's position is unknown, so it may be any distance behind.
     LagUnknown,
 }

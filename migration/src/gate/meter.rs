@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use metadata_core::id::Offset;
 
-use super::admission::{
-    DivergenceBudget, GateObservation, GateVerdict, WaitReason, WriteClass, ZooKeeperLag, admission,
-};
+use super::admission::{DivergenceBudget, GateObservation, GateVerdict, StoreLag, WaitReason, WriteClass, admission};
 
 /// Ends of the log that are seen closer together than this count as one.
 const MARKS_APART: Duration = Duration::from_millis(100);
@@ -27,22 +25,22 @@ pub struct LagMeter {
 }
 
 impl LagMeter {
-    /// The lag at `now`, when the log ends at `log_end` and ZooKeeper is at `zookeeper_at` (both exclusive); `None` if
+    /// The lag at `now`, when the log ends at `log_end` and ZooKeeper is at `store_position` (both exclusive); `None` if
     /// the latter is unknown. `now` must never go back.
     pub(crate) fn observe(
         &mut self,
         log_end: Offset,
-        zookeeper_at: Option<Offset>,
+        store_position: Option<Offset>,
         now: Duration,
-    ) -> Option<ZooKeeperLag> {
+    ) -> Option<StoreLag> {
         self.mark(log_end, now);
-        let at = zookeeper_at?;
+        let at = store_position?;
         while self.marks.front().is_some_and(|(end, _)| *end <= at) {
             self.marks.pop_front();
         }
         let oldest = self.marks.front().map_or(now, |(_, seen)| *seen);
         let records = u64::try_from(log_end.0.saturating_sub(at.0)).unwrap_or(0);
-        Some(ZooKeeperLag { records, ms: millis(now.saturating_sub(oldest)) })
+        Some(StoreLag { records, ms: millis(now.saturating_sub(oldest)) })
     }
 
     #[cfg(test)]
@@ -74,7 +72,7 @@ pub(super) struct LagAlarm {
 #[derive(Debug, Clone, Copy)]
 struct ClosedPeriod {
     since: Duration,
-    worst: ZooKeeperLag,
+    worst: StoreLag,
     raised: bool,
 }
 
@@ -82,11 +80,11 @@ struct ClosedPeriod {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum AlarmEvent {
     /// The budget is exceeded.
-    Exceeded(ZooKeeperLag),
+    Exceeded(StoreLag),
     /// ZooKeeper's position has been unknown for this long.
     LagUnknown(Duration),
     /// The gate is open again: how long it was closed, and the largest lag meanwhile.
-    Reopened { after: Duration, worst: ZooKeeperLag },
+    Reopened { after: Duration, worst: StoreLag },
 }
 
 impl LagAlarm {
@@ -109,10 +107,9 @@ impl LagAlarm {
             let closed = self.closed.take().filter(|closed| closed.raised)?;
             return Some(AlarmEvent::Reopened { after: now.saturating_sub(closed.since), worst: closed.worst });
         };
-        let closed =
-            self.closed.get_or_insert(ClosedPeriod { since: now, worst: ZooKeeperLag::default(), raised: false });
+        let closed = self.closed.get_or_insert(ClosedPeriod { since: now, worst: StoreLag::default(), raised: false });
         let lag = seen.lag.unwrap_or_default();
-        closed.worst = ZooKeeperLag { records: closed.worst.records.max(lag.records), ms: closed.worst.ms.max(lag.ms) };
+        closed.worst = StoreLag { records: closed.worst.records.max(lag.records), ms: closed.worst.ms.max(lag.ms) };
         let lasted = now.saturating_sub(closed.since);
         let news = match reason {
             WaitReason::OverBudget(lag) => AlarmEvent::Exceeded(lag),

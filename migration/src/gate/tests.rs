@@ -18,11 +18,11 @@ use proptest::prelude::*;
 use super::*;
 
 const BUDGET: DivergenceBudget = DivergenceBudget { lag_records_max: 100, lag_ms_max: 1000 };
-const WITHIN: ZooKeeperLag = ZooKeeperLag { records: 100, ms: 1000 };
-const OVER: ZooKeeperLag = ZooKeeperLag { records: 101, ms: 0 };
+const WITHIN: StoreLag = StoreLag { records: 100, ms: 1000 };
+const OVER: StoreLag = StoreLag { records: 101, ms: 0 };
 const LONG: Duration = Duration::from_secs(3600);
 
-fn dual_writing(lag: ZooKeeperLag) -> GateObservation {
+fn dual_writing(lag: StoreLag) -> GateObservation {
     GateObservation { phase: LogPhase::Migration, lag: Some(lag) }
 }
 
@@ -52,8 +52,7 @@ fn the_table_is_this_one() {
 
 #[test]
 fn only_administrative_writes_in_migration_ever_wait() {
-    let lags =
-        [None, Some(ZooKeeperLag::default()), Some(WITHIN), Some(OVER), Some(ZooKeeperLag { records: 1, ms: 1001 })];
+    let lags = [None, Some(StoreLag::default()), Some(WITHIN), Some(OVER), Some(StoreLag { records: 1, ms: 1001 })];
     for phase in LogPhase::ALL {
         for class in WriteClass::ALL {
             for lag in lags {
@@ -73,7 +72,7 @@ fn only_administrative_writes_in_migration_ever_wait() {
 #[test]
 fn both_bounds_are_inclusive() {
     for (records, ms, holds) in [(100, 1000, true), (101, 1000, false), (100, 1001, false), (0, 0, true)] {
-        assert_eq!(BUDGET.allows(ZooKeeperLag { records, ms }), holds, "{records} {ms}");
+        assert_eq!(BUDGET.allows(StoreLag { records, ms }), holds, "{records} {ms}");
     }
 }
 
@@ -145,7 +144,7 @@ async fn what_waits_is_let_through_when_zookeeper_has_come_close_and_is_counted(
     assert_eq!((status.waiting, status.waited, status.zookeeper_blocking_kraft_ms), (1, 1, 2000));
     assert_eq!(status.closed_ms, Some(2000));
     // Still too far behind: nothing changes, and no other write is held up.
-    gate.update(dual_writing(ZooKeeperLag { records: 5000, ms: 4000 }));
+    gate.update(dual_writing(StoreLag { records: 5000, ms: 4000 }));
     for class in WriteClass::ALL.into_iter().filter(|class| !MAY_WAIT.contains(class)) {
         if class != WriteClass::MetadataVersion {
             assert_eq!(gate.pass(class, Duration::ZERO).await.unwrap().waited(), Duration::ZERO, "{class:?}");
@@ -197,9 +196,9 @@ async fn a_phase_without_room_for_it_ends_the_wait() {
 
 /// A waker that records whether it was woken: a waiter that was not woken is not polled again, as in any executor.
 #[derive(Default)]
-struct Woken(AtomicBool);
+struct WakeFlag(AtomicBool);
 
-impl Wake for Woken {
+impl Wake for WakeFlag {
     fn wake(self: Arc<Self>) {
         self.0.store(true, Ordering::SeqCst);
     }
@@ -208,7 +207,7 @@ impl Wake for Woken {
 type Pass = Pin<Box<dyn Future<Output = Result<GatePass, GateError>>>>;
 
 #[derive(Debug, Clone)]
-enum Happening {
+enum GateEvent {
     Update(Option<(u64, u64)>),
     Comes,
     /// The waiter with this number is polled if it was woken.
@@ -216,12 +215,12 @@ enum Happening {
     Leaves(usize),
 }
 
-fn happening() -> impl Strategy<Value = Happening> {
+fn happening() -> impl Strategy<Value = GateEvent> {
     prop_oneof![
-        2 => proptest::option::of((90..110u64, 900..1100u64)).prop_map(Happening::Update),
-        1 => Just(Happening::Comes),
-        3 => (0..8usize).prop_map(Happening::RunsIfWoken),
-        1 => (0..8usize).prop_map(Happening::Leaves),
+        2 => proptest::option::of((90..110u64, 900..1100u64)).prop_map(GateEvent::Update),
+        1 => Just(GateEvent::Comes),
+        3 => (0..8usize).prop_map(GateEvent::RunsIfWoken),
+        1 => (0..8usize).prop_map(GateEvent::Leaves),
     ]
 }
 
@@ -231,33 +230,33 @@ proptest! {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         let _entered = runtime.enter();
         let gate = Gate::new(dual_writing(OVER), BUDGET);
-        let mut waiting: Vec<(Pass, Arc<Woken>)> = Vec::new();
-        let poll = |(pass, woken): &mut (Pass, Arc<Woken>)| {
+        let mut waiting: Vec<(Pass, Arc<WakeFlag>)> = Vec::new();
+        let poll = |(pass, woken): &mut (Pass, Arc<WakeFlag>)| {
             woken.0.swap(false, Ordering::SeqCst)
                 && pass.as_mut().poll(&mut Context::from_waker(&Waker::from(Arc::clone(woken)))).is_ready()
         };
-        let open = Happening::Update(Some((0, 0)));
+        let open = GateEvent::Update(Some((0, 0)));
         for happening in happenings.into_iter().chain([open]) {
             match happening {
-                Happening::Update(lag) => {
-                    let lag = lag.map(|(records, ms)| ZooKeeperLag { records, ms });
+                GateEvent::Update(lag) => {
+                    let lag = lag.map(|(records, ms)| StoreLag { records, ms });
                     gate.update(GateObservation { phase: LogPhase::Migration, lag });
                 }
-                Happening::Comes => {
+                GateEvent::Comes => {
                     let gate = gate.clone();
                     let pass: Pass = Box::pin(async move { gate.pass(WriteClass::Administrative, LONG).await });
-                    let mut waiter = (pass, Arc::new(Woken(AtomicBool::new(true))));
+                    let mut waiter = (pass, Arc::new(WakeFlag(AtomicBool::new(true))));
                     if !poll(&mut waiter) {
                         waiting.push(waiter);
                     }
                 }
-                Happening::RunsIfWoken(at) if at < waiting.len() => {
+                GateEvent::RunsIfWoken(at) if at < waiting.len() => {
                     if poll(&mut waiting[at]) {
                         drop(waiting.remove(at));
                     }
                 }
-                Happening::Leaves(at) if at < waiting.len() => drop(waiting.remove(at)),
-                Happening::RunsIfWoken(_) | Happening::Leaves(_) => {}
+                GateEvent::Leaves(at) if at < waiting.len() => drop(waiting.remove(at)),
+                GateEvent::RunsIfWoken(_) | GateEvent::Leaves(_) => {}
             }
             prop_assert_eq!(gate.status().waiting, waiting.len() as u64);
         }
@@ -306,15 +305,15 @@ async fn many_at_once_all_come_through() {
 #[test]
 fn the_alarm_rings_once_and_tells_when_it_is_over() {
     let at = Duration::from_millis;
-    let lag = |records, ms| dual_writing(ZooKeeperLag { records, ms });
+    let lag = |records, ms| dual_writing(StoreLag { records, ms });
     let unknown = in_phase(LogPhase::Migration);
     let mut alarm = LagAlarm::default();
     let story = [
         (0, lag(100, 0), None),
-        (10, lag(500, 20), Some(AlarmEvent::Exceeded(ZooKeeperLag { records: 500, ms: 20 }))),
+        (10, lag(500, 20), Some(AlarmEvent::Exceeded(StoreLag { records: 500, ms: 20 }))),
         (20, lag(900, 30), None),
         (30, lag(700, 40), None),
-        (40, lag(100, 10), Some(AlarmEvent::Reopened { after: at(30), worst: ZooKeeperLag { records: 900, ms: 40 } })),
+        (40, lag(100, 10), Some(AlarmEvent::Reopened { after: at(30), worst: StoreLag { records: 900, ms: 40 } })),
         (50, lag(0, 0), None),
         // An election: the position is unknown for less than a lag may last.
         (60, unknown, None),
@@ -327,7 +326,7 @@ fn the_alarm_rings_once_and_tells_when_it_is_over() {
         (
             9001,
             in_phase(LogPhase::PostMigration),
-            Some(AlarmEvent::Reopened { after: at(7001), worst: ZooKeeperLag::default() }),
+            Some(AlarmEvent::Reopened { after: at(7001), worst: StoreLag::default() }),
         ),
         (9002, in_phase(LogPhase::PostMigration), None),
     ];
@@ -348,10 +347,10 @@ fn a_position_that_is_not_known_is_no_news_while_nobody_waits_for_it() {
 #[test]
 fn the_lag_in_time_is_that_of_the_oldest_record_that_zookeeper_lacks() {
     let mut meter = LagMeter::default();
-    let mut look = |log_end, zookeeper_at: Option<i64>, now| {
-        meter.observe(Offset(log_end), zookeeper_at.map(Offset), Duration::from_millis(now))
+    let mut look = |log_end, store_position: Option<i64>, now| {
+        meter.observe(Offset(log_end), store_position.map(Offset), Duration::from_millis(now))
     };
-    let lag = |records, ms| Some(ZooKeeperLag { records, ms });
+    let lag = |records, ms| Some(StoreLag { records, ms });
     assert_eq!(look(10, Some(10), 0), lag(0, 0));
     assert_eq!(look(12, Some(10), 500), lag(2, 0));
     assert_eq!(look(20, Some(10), 1500), lag(10, 1000));
@@ -472,7 +471,7 @@ async fn a_followed_migration_closes_and_opens_the_gate() {
     sleep(Duration::from_secs(61)).await;
     let late = pass(0).await.unwrap_err();
     assert!(
-        matches!(late, GateError::TimedOut { reason: WaitReason::OverBudget(ZooKeeperLag { records: 2, .. }), .. }),
+        matches!(late, GateError::TimedOut { reason: WaitReason::OverBudget(StoreLag { records: 2, .. }), .. }),
         "{late}"
     );
     let (passed, ()) = tokio::join!(pass(3600), async {

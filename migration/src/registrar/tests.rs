@@ -38,14 +38,14 @@ enum Trouble {
 }
 
 /// A log with failures, which counts the calls.
-struct Troubled {
+struct FaultyLog {
     log: MemLog,
     troubles: Mutex<Vec<Trouble>>,
     appends: Mutex<Vec<Vec<VersionedRecord>>>,
 }
 
 #[async_trait]
-impl MetadataLog for Troubled {
+impl MetadataLog for FaultyLog {
     async fn wait_for_leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
         self.log.wait_for_leadership(known).await
     }
@@ -113,7 +113,7 @@ fn topic(number: u64) -> VersionedRecord {
 
 /// A cluster whose registrar can be started and stopped.
 struct Cluster {
-    log: Arc<Troubled>,
+    log: Arc<FaultyLog>,
     leadership: KraftLeadership,
     watched: watch::Sender<Option<BTreeMap<NodeId, BrokerPresence>>>,
     sessions: watch::Sender<BrokerSessions>,
@@ -134,7 +134,7 @@ impl Cluster {
             vec![VersionedRecord::new(level, 0), VersionedRecord::new(ZkMigrationState::PreMigration.to_record(), 0)];
         log.append(at(leader.epoch, log.image().position().end_offset, bootstrap)).await.unwrap();
         Self {
-            log: Arc::new(Troubled { log, troubles: Mutex::default(), appends: Mutex::default() }),
+            log: Arc::new(FaultyLog { log, troubles: Mutex::default(), appends: Mutex::default() }),
             leadership: KraftLeadership { id: NODE, epoch: leader.epoch },
             watched: watch::Sender::new(Some(BTreeMap::new())),
             sessions: watch::Sender::new(BrokerSessions::new()),

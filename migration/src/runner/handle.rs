@@ -307,7 +307,7 @@ impl MigrationHandle {
     }
 
     /// The brokers in `/brokers/ids`, to read or to wait on; `None` while they are unknown.
-    pub fn brokers_in_zookeeper(&self) -> watch::Receiver<Option<BTreeMap<NodeId, BrokerPresence>>> {
+    pub fn watch_live_brokers(&self) -> watch::Receiver<Option<BTreeMap<NodeId, BrokerPresence>>> {
         self.registry.present()
     }
 

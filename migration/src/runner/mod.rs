@@ -96,7 +96,7 @@ pub struct Migration {
     /// Sends requests to brokers in ZooKeeper mode, if there is a channel.
     propagation: Option<PropagationHandle>,
     assessment: Option<ReadinessAssessment>,
-    zookeeper_at: Option<Position>,
+    store_position: Option<Position>,
     sync: Option<metadata_core::store::SyncReport>,
     to_writer: Option<mpsc::Sender<DualWriteRequest>>,
     turns: mpsc::Sender<TurnRequest>,
@@ -197,7 +197,7 @@ impl Migration {
             registrar: None,
             propagation: telling,
             assessment: None,
-            zookeeper_at: None,
+            store_position: None,
             sync: None,
             to_writer: None,
             turns: turn_sender,
@@ -453,11 +453,11 @@ impl Migration {
         match event {
             DriverEvent::Synced(report) => {
                 self.sync = Some(report.clone());
-                self.zookeeper_at = self.shared.acknowledged.position();
+                self.store_position = self.shared.acknowledged.position();
             }
             // If the copy follows the claim, ZooKeeper was never written to, so it has no position.
             DriverEvent::Claimed(claimed) if claimed.position.last().is_some() => {
-                self.zookeeper_at = Some(claimed.position)
+                self.store_position = Some(claimed.position)
             }
             DriverEvent::BrokersJudged(_) | DriverEvent::Rehearsed => self.assess(),
             DriverEvent::LeadershipGained(leadership) => {
@@ -483,7 +483,7 @@ impl Migration {
         if self.driver.state != DriverState::DualWrite {
             return None;
         }
-        self.zookeeper_at = Some(progress.acknowledged);
+        self.store_position = Some(progress.acknowledged);
         let news = progress.confirmed && self.driver.failure_kind.is_some();
         news.then(|| DriverAnswer { epoch: self.driver.epoch(), event: DriverEvent::InStep })
     }
@@ -675,7 +675,7 @@ impl Migration {
             status.decision = self.driver.decision;
             status.log_state = image.zk_migration_state();
             status.log_end = image.position();
-            status.zookeeper_at = self.zookeeper_at;
+            status.store_position = self.store_position;
             status.leadership = self.driver.leadership;
             status.holds_role = holds_role;
             status.claimed = self.driver.claimed;

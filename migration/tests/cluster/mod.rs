@@ -59,10 +59,10 @@ impl AssignedReplicas for NoReplicas {
 }
 
 /// What the voters announce.
-pub(crate) struct Announced(watch::Receiver<BTreeMap<NodeId, Option<ControllerAnnouncement>>>, Arc<Calls>);
+pub(crate) struct FakeVoters(watch::Receiver<BTreeMap<NodeId, Option<ControllerAnnouncement>>>, Arc<Calls>);
 
 #[async_trait]
-impl ControllerWatch for Announced {
+impl ControllerWatch for FakeVoters {
     async fn next_announcements(&mut self) -> Result<BTreeMap<NodeId, Option<ControllerAnnouncement>>> {
         if self.0.changed().await.is_err() {
             std::future::pending::<()>().await;
@@ -175,9 +175,9 @@ impl Cluster {
         options.service = service;
         let log = Arc::new(ports::Log(self.log.clone(), Arc::clone(&self.calls)));
         let store = Arc::new(ports::Store(self.store.clone(), Arc::clone(&self.calls)));
-        let projection = Arc::new(ports::Compared(self.store.clone(), Arc::clone(&self.calls)));
+        let projection = Arc::new(ports::FakeProjection(self.store.clone(), Arc::clone(&self.calls)));
         let (migration, handle) = MigrationBuilder::new(options, log, store, projection)
-            .voters(Box::new(Announced(voters, Arc::clone(&self.calls))))
+            .voters(Box::new(FakeVoters(voters, Arc::clone(&self.calls))))
             .brokers(Box::new(Brokers(broker_ids)), Arc::new(NoReplicas))
             .channel(self.channel.clone().map(|channel| channel as Arc<dyn BrokerChannel>))
             .finalization_check(self.finalization_check.clone())
@@ -233,7 +233,7 @@ impl Cluster {
     pub(crate) async fn in_step(&self, handle: &MigrationHandle) {
         let log = self.log.clone();
         let caught_up = move |status: &migration::MigrationStatus| {
-            status.state == DriverState::DualWrite && status.zookeeper_at == Some(log.image().position())
+            status.state == DriverState::DualWrite && status.store_position == Some(log.image().position())
         };
         reach(handle, caught_up).await;
         let held = handle.hold().await.expect("dual writing stands still");

@@ -320,10 +320,10 @@ fn as_of_memory(mut claimed: ClaimGrant) -> ClaimGrant {
 }
 
 /// Compares the store with an image, as one entity.
-pub(crate) struct Compared(pub(crate) MemStore, pub(crate) Arc<Calls>);
+pub(crate) struct FakeProjection(pub(crate) MemStore, pub(crate) Arc<Calls>);
 
 #[async_trait]
-impl StoreProjection for Compared {
+impl StoreProjection for FakeProjection {
     async fn compare(&self, image: &MetadataImage, differences_max: usize) -> Result<StoreComparison> {
         self.1.pass("compare").await;
         let mut comparison = self.0.compare(image, differences_max).await?;

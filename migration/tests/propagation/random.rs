@@ -197,7 +197,7 @@ async fn telling_changes_leads_where_telling_everything_leads() {
 }
 
 #[derive(Debug, Clone)]
-enum Happening {
+enum ClusterEvent {
     /// This many changes, sent at once.
     Changes(usize),
     /// Some requests arrive at a broker.
@@ -207,22 +207,22 @@ enum Happening {
     /// Another claim of ZooKeeper.
     Claimed,
     /// The other controllers learn what brokers have taken.
-    Announced,
+    FakeVoters,
     /// Another controller takes over, with that knowledge.
     Succeeded,
     /// Busy brokers are sent what they lack.
     Resumed,
 }
 
-fn happening() -> impl Strategy<Value = Happening> {
+fn happening() -> impl Strategy<Value = ClusterEvent> {
     prop_oneof![
-        6 => (1..4usize).prop_map(Happening::Changes),
-        6 => (1..7i32, 1..6usize).prop_map(|(id, count)| Happening::Arrive(id, count)),
-        1 => any::<bool>().prop_map(Happening::Stopped),
-        1 => Just(Happening::Claimed),
-        2 => Just(Happening::Announced),
-        1 => Just(Happening::Succeeded),
-        1 => Just(Happening::Resumed),
+        6 => (1..4usize).prop_map(ClusterEvent::Changes),
+        6 => (1..7i32, 1..6usize).prop_map(|(id, count)| ClusterEvent::Arrive(id, count)),
+        1 => any::<bool>().prop_map(ClusterEvent::Stopped),
+        1 => Just(ClusterEvent::Claimed),
+        2 => Just(ClusterEvent::FakeVoters),
+        1 => Just(ClusterEvent::Succeeded),
+        1 => Just(ClusterEvent::Resumed),
     ]
 }
 
@@ -245,7 +245,7 @@ proptest! {
             cluster.becomes(&image);
             for happening in happenings {
                 match happening {
-                    Happening::Changes(count) => {
+                    ClusterEvent::Changes(count) => {
                         for _ in 0..count {
                             image = apply(&image, &changes.next(&image));
                             images.push(image.clone());
@@ -254,21 +254,21 @@ proptest! {
                         // This may fail; then the next call makes up for it.
                         drop(propagator.propagate(&cluster, &image).await);
                     }
-                    Happening::Arrive(id, count) => cluster.deliver(NodeId(id), count),
-                    Happening::Stopped(stopped) => {
+                    ClusterEvent::Arrive(id, count) => cluster.deliver(NodeId(id), count),
+                    ClusterEvent::Stopped(stopped) => {
                         cluster.stop(stopped);
                         drop(propagator.propagate(&cluster, &image).await);
                     }
-                    Happening::Resumed => propagator.resume(),
-                    Happening::Announced => announced = propagator.accepted_offsets(&cluster.taken()),
-                    Happening::Succeeded => {
+                    ClusterEvent::Resumed => propagator.resume(),
+                    ClusterEvent::FakeVoters => announced = propagator.accepted_offsets(&cluster.taken()),
+                    ClusterEvent::Succeeded => {
                         claims += 1;
                         cluster.dies();
                         let mut before = InheritedProgress::of(announced.clone());
                         images.iter().for_each(|image| before.follow(image));
                         propagator = MetadataPropagator::new(controller(claims), "PLAINTEXT").with_inherited_progress(before);
                     }
-                    Happening::Claimed => {
+                    ClusterEvent::Claimed => {
                         claims += 1;
                         propagator.note_claim(controller(claims));
                     }

@@ -17,16 +17,16 @@ use store_kraft::KraftLog;
 use crate::common::*;
 
 /// A log that is stopped and started to elect its only voter again, as a program that embeds it would see it.
-struct Restarting(RwLock<Arc<KraftLog>>);
+struct RestartingLog(RwLock<Arc<KraftLog>>);
 
-impl Restarting {
+impl RestartingLog {
     fn now(&self) -> Arc<KraftLog> {
         Arc::clone(&self.0.read())
     }
 }
 
 #[async_trait]
-impl MetadataLog for Restarting {
+impl MetadataLog for RestartingLog {
     async fn wait_for_leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
         self.now().wait_for_leadership(known).await
     }
@@ -66,13 +66,13 @@ impl MetadataLog for Restarting {
 
 struct Harness {
     dir: tempfile::TempDir,
-    log: Arc<Restarting>,
+    log: Arc<RestartingLog>,
 }
 
 impl Harness {
     async fn start() -> Self {
         let dir = formatted();
-        let log = Arc::new(Restarting(RwLock::new(Arc::new(open(dir.path()).await))));
+        let log = Arc::new(RestartingLog(RwLock::new(Arc::new(open(dir.path()).await))));
         Self { dir, log }
     }
 }
@@ -99,13 +99,13 @@ impl StoreHarness for Harness {
 contract_tests!(kraft_log, async { Harness::start().await });
 
 /// The log before its first election, because an open log has a leader at once.
-struct Unopened {
+struct UnopenedLog {
     dir: tempfile::TempDir,
-    log: Option<Arc<Restarting>>,
+    log: Option<Arc<RestartingLog>>,
 }
 
 #[async_trait]
-impl LogHarness for Unopened {
+impl LogHarness for UnopenedLog {
     async fn log(&mut self) -> Arc<dyn MetadataLog> {
         Arc::clone(self.log.as_ref().expect("a leader is elected first")) as Arc<dyn MetadataLog>
     }
@@ -116,9 +116,9 @@ impl LogHarness for Unopened {
         }
         let log = open(self.dir.path()).await;
         let leader = log.wait_for_leadership(None).await.unwrap();
-        self.log = Some(Arc::new(Restarting(RwLock::new(Arc::new(log)))));
+        self.log = Some(Arc::new(RestartingLog(RwLock::new(Arc::new(log)))));
         leader
     }
 }
 
-log_contract_tests!(kraft_log_as_a_log, async { Unopened { dir: formatted(), log: None } });
+log_contract_tests!(kraft_log_as_a_log, async { UnopenedLog { dir: formatted(), log: None } });

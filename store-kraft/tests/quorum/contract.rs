@@ -17,16 +17,16 @@ use store_kraft::KraftLog;
 use crate::quorum::Quorum;
 
 /// The current leader, as seen by a client that follows it.
-struct Leading(RwLock<Arc<KraftLog>>);
+struct CurrentLeader(RwLock<Arc<KraftLog>>);
 
-impl Leading {
+impl CurrentLeader {
     fn now(&self) -> Arc<KraftLog> {
         Arc::clone(&self.0.read())
     }
 }
 
 #[async_trait]
-impl MetadataLog for Leading {
+impl MetadataLog for CurrentLeader {
     async fn wait_for_leadership(&self, known: Option<LeaderAndEpoch>) -> Result<LeaderAndEpoch> {
         self.now().wait_for_leadership(known).await
     }
@@ -66,13 +66,13 @@ impl MetadataLog for Leading {
 
 struct Harness {
     quorum: Quorum,
-    leading: Arc<Leading>,
+    leading: Arc<CurrentLeader>,
 }
 
 impl Harness {
     async fn start() -> Self {
         let quorum = Quorum::of_three().await;
-        let leading = Arc::new(Leading(RwLock::new(quorum.leader().await.0)));
+        let leading = Arc::new(CurrentLeader(RwLock::new(quorum.leader().await.0)));
         Self { quorum, leading }
     }
 
@@ -106,10 +106,10 @@ impl StoreHarness for Harness {
 contract_tests!(quorum_of_three, async { Harness::start().await });
 
 /// A quorum that elects its first leader only when the test case needs one.
-struct Unled(Option<Harness>);
+struct LeaderlessQuorum(Option<Harness>);
 
 #[async_trait]
-impl LogHarness for Unled {
+impl LogHarness for LeaderlessQuorum {
     async fn log(&mut self) -> Arc<dyn MetadataLog> {
         let harness = self.0.as_ref().expect("a leader is elected first");
         Arc::clone(&harness.leading) as Arc<dyn MetadataLog>
@@ -128,4 +128,4 @@ impl LogHarness for Unled {
     }
 }
 
-log_contract_tests!(quorum_of_three_as_a_log, async { Unled(None) });
+log_contract_tests!(quorum_of_three_as_a_log, async { LeaderlessQuorum(None) });

@@ -22,14 +22,14 @@ use crate::records::{batch, config, remove_topic, topic};
 use crate::story::{leader, options_with};
 
 /// A cluster that was copied, with an active controller of ours and brokers that write settings.
-struct Governed {
+struct GovernedCluster {
     zookeeper: FakeZooKeeper,
     store: ZkStore,
     image: MetadataImage,
     writer: Box<dyn StoreWriter>,
 }
 
-impl Governed {
+impl GovernedCluster {
     async fn new() -> Self {
         let (zookeeper, _) = used().await;
         let options = options_with(|it| it.brokers_write = true);
@@ -181,7 +181,7 @@ fn writes() -> Vec<(&'static str, ZkOp, ZkOp, usize)> {
 #[tokio::test(start_paused = true)]
 async fn what_a_broker_writes_and_tells_the_others_is_told() {
     for (what, write, tell, records) in writes() {
-        let mut governed = Governed::new().await;
+        let mut governed = GovernedCluster::new().await;
         governed.zookeeper.foreign(vec![write]).expect("the write");
         governed.zookeeper.foreign(vec![tell]).expect("the notification");
         assert!(governed.is_noticed().await);
@@ -197,7 +197,7 @@ async fn what_a_broker_writes_and_tells_the_others_is_told() {
 #[tokio::test(start_paused = true)]
 async fn what_nobody_was_told_of_is_found_by_whoever_looks_at_everything_and_by_the_next_leader() {
     for (what, write, _, records) in writes() {
-        let mut governed = Governed::new().await;
+        let mut governed = GovernedCluster::new().await;
         governed.zookeeper.foreign(vec![write]).expect("the write");
         assert_eq!(governed.lacking(false).await, [], "{what}");
         assert_eq!(governed.lacking(true).await.len(), records, "{what}");
@@ -213,7 +213,7 @@ async fn what_nobody_was_told_of_is_found_by_whoever_looks_at_everything_and_by_
 
 #[tokio::test(start_paused = true)]
 async fn a_right_that_is_revoked_and_granted_again_gets_another_id() {
-    let (mut governed, mut ids) = (Governed::new().await, Vec::new());
+    let (mut governed, mut ids) = (GovernedCluster::new().await, Vec::new());
     for entries in [ACL, r#"{"version":1,"acls":[]}"#, ACL] {
         governed.zookeeper.foreign(vec![set("/kafka-acl/Topic/t", entries)]).expect("the broker's write");
         ids.extend(governed.taken_over().await.into_iter().filter_map(|it| match it.record {
@@ -225,8 +225,8 @@ async fn a_right_that_is_revoked_and_granted_again_gets_another_id() {
 }
 
 /// Creates the topics `new` and `other` with a config. A broker then empties that of `new`, without a notification.
-async fn emptied() -> Governed {
-    let mut governed = Governed::new().await;
+async fn emptied() -> GovernedCluster {
+    let mut governed = GovernedCluster::new().await;
     for (id, name) in [(7, "new"), (8, "other")] {
         governed.write([topic(id, name, 1), vec![config(2, name, "retention.ms", Some("-1"))]].concat()).await;
     }
@@ -238,7 +238,8 @@ async fn emptied() -> Governed {
 async fn emptied_configs_are_found_and_put_back_with_a_notification_whichever_request_is_lost() {
     for fault in [None, Some(InjectedFault::DropRequest), Some(InjectedFault::LoseReply)] {
         let mut governed = emptied().await;
-        let notifications = |it: &Governed| it.zookeeper.node("/config/changes").expect("it exists").stat.num_children;
+        let notifications =
+            |it: &GovernedCluster| it.zookeeper.node("/config/changes").expect("it exists").stat.num_children;
         let before = notifications(&governed);
         let mut empty = governed.find_empty_configs().await;
         assert_eq!(empty.iter().map(|it| &*it.topic).collect::<Vec<_>>(), ["new"]);
@@ -270,7 +271,7 @@ async fn a_topic_that_a_broker_creates_is_told_and_its_id_kept() {
     let with_id = r#"{"version":3,"topic_id":"AQIDBAUGBwieN3m5f0p8Fg","partitions":{"0":[1,2],"1":[2,1]}}"#;
     let without = r#"{"version":1,"partitions":{"0":[1,2],"1":[2,1]}}"#;
     for (data, id) in [(with_id, Some("AQIDBAUGBwieN3m5f0p8Fg")), (without, None)] {
-        let mut governed = Governed::new().await;
+        let mut governed = GovernedCluster::new().await;
         let configs = configs(&[("cleanup.policy", "compact")]);
         governed.zookeeper.foreign(vec![create("/config/topics/new", &configs)]).expect("its configs");
         assert_eq!(governed.lacking(true).await, [], "configs of no topic");
@@ -295,10 +296,10 @@ async fn a_topic_that_is_being_deleted_is_not_taken_for_a_new_one() {
     zookeeper.foreign(ops()).expect("the topic, and its deletion");
     let store = ZkStore::new(Arc::new(zookeeper.connector()), options_with(|it| it.brokers_write = true));
     let (image, writer) = copied(&store).await;
-    assert_eq!(Governed { zookeeper, store, image, writer }.lacking(true).await, []);
+    assert_eq!(GovernedCluster { zookeeper, store, image, writer }.lacking(true).await, []);
 
     // Once ZooKeeper is in sync, no deletion is under way: a tool has created the topic, and its second request is ignored.
-    let mut governed = Governed::new().await;
+    let mut governed = GovernedCluster::new().await;
     governed.zookeeper.foreign(ops()).expect("a tool's two requests");
     while governed.is_noticed().await {}
     assert_ne!(governed.lacking(true).await, []);
@@ -308,7 +309,7 @@ async fn a_topic_that_is_being_deleted_is_not_taken_for_a_new_one() {
 #[tokio::test(start_paused = true)]
 async fn of_two_changes_at_the_same_moment_both_are_kept() {
     for carried_out_before in 0.. {
-        let mut governed = Governed::new().await;
+        let mut governed = GovernedCluster::new().await;
         let zookeeper = governed.zookeeper.clone();
         let session = chain_session(&zookeeper);
         zookeeper.hold(session);
@@ -351,7 +352,7 @@ async fn of_two_changes_at_the_same_moment_both_are_kept() {
 /// A broker may create the same thing as the log.
 #[tokio::test(start_paused = true)]
 async fn a_topic_that_both_create_is_the_log_s() {
-    let mut governed = Governed::new().await;
+    let mut governed = GovernedCluster::new().await;
     let data = r#"{"version":3,"topic_id":"AQIDBAUGBwieN3m5f0p8Fg","partitions":{"0":[1]}}"#;
     let ops = vec![create("/config/topics/both", &configs(&[])), create("/brokers/topics/both", data)];
     governed.zookeeper.foreign(ops).expect("a broker's topic");
@@ -365,7 +366,7 @@ async fn a_topic_that_both_create_is_the_log_s() {
 
 #[tokio::test(start_paused = true)]
 async fn what_is_asked_for_elsewhere_is_refused() {
-    let mut governed = Governed::new().await;
+    let mut governed = GovernedCluster::new().await;
     let elsewhere = batch(&governed.image, vec![config(2, "t", "segment.bytes", Some("5"))]).after;
     let settings = governed.writer.shared_settings().expect("brokers write");
     for refused in
@@ -377,7 +378,7 @@ async fn what_is_asked_for_elsewhere_is_refused() {
 
 const LIST: &str = "leader.replication.throttled.replicas";
 
-fn data(governed: &Governed, path: &str) -> String {
+fn data(governed: &GovernedCluster, path: &str) -> String {
     let znode = governed.zookeeper.node(path).expect("it is there");
     String::from_utf8_lossy(&znode.data).into_owned()
 }
@@ -396,7 +397,7 @@ fn not_for_a_log() -> Vec<(&'static str, String, &'static str)> {
 #[tokio::test(start_paused = true)]
 async fn what_no_log_can_hold_stays_as_it_is_while_all_else_goes_on_and_is_told_until_it_is_mended() {
     for (path, written, reason) in not_for_a_log() {
-        let mut governed = Governed::new().await;
+        let mut governed = GovernedCluster::new().await;
         governed.zookeeper.foreign(vec![create("/brokers/ids/1", "{}")]).expect("a broker in ZooKeeper mode");
         let before = data(&governed, path);
         governed.zookeeper.foreign(vec![set(path, &written)]).expect("a broker's write");
@@ -426,7 +427,7 @@ async fn what_no_log_can_hold_stays_as_it_is_while_all_else_goes_on_and_is_told_
 #[tokio::test(start_paused = true)]
 async fn the_other_configs_of_a_znode_go_on_both_ways_beside_one_that_is_held_back() {
     let long = "0:1,".repeat(8_250);
-    let mut governed = Governed::new().await;
+    let mut governed = GovernedCluster::new().await;
     let theirs = configs(&[("retention.ms", "2"), (LIST, &long)]);
     governed.zookeeper.foreign(vec![set("/config/topics/t", &theirs)]).expect("a broker's write");
     let [taken] = &governed.taken_over().await[..] else { panic!("one change") };
@@ -444,7 +445,7 @@ async fn the_other_configs_of_a_znode_go_on_both_ways_beside_one_that_is_held_ba
 
 #[tokio::test(start_paused = true)]
 async fn a_topic_that_a_broker_creates_is_taken_over_without_the_config_that_no_log_can_hold() {
-    let mut governed = Governed::new().await;
+    let mut governed = GovernedCluster::new().await;
     let theirs = configs(&[("cleanup.policy", "compact"), (LIST, &"0:1,".repeat(8_250))]);
     let topic = r#"{"version":3,"topic_id":"AQIDBAUGBwieN3m5f0p8Fg","partitions":{"0":[1,2]}}"#;
     let ops = vec![create("/config/topics/new", &theirs), create("/brokers/topics/new", topic)];
@@ -472,7 +473,7 @@ async fn a_topic_that_a_broker_creates_is_taken_over_without_the_config_that_no_
 /// While no controller runs, brokers may change more than fits into one append.
 #[tokio::test(start_paused = true)]
 async fn thousands_of_changes_are_told_at_once() {
-    let mut governed = Governed::new().await;
+    let mut governed = GovernedCluster::new().await;
     let quotas = (0..10_050)
         .map(|number| create(&format!("/config/clients/c{number}"), &configs(&[("producer_byte_rate", "1000.0")])));
     governed.zookeeper.foreign(quotas.collect()).expect("the brokers' writes");
@@ -483,7 +484,7 @@ async fn thousands_of_changes_are_told_at_once() {
 /// A broker that has read a znode before, and checks `/controller` as Kafka does from 3.7 on, doesn't write it back.
 #[tokio::test(start_paused = true)]
 async fn a_change_keeps_brokers_from_writing_back_what_they_had_read() {
-    let mut governed = Governed::new().await;
+    let mut governed = GovernedCluster::new().await;
     let read = governed.zookeeper.node("/controller").expect("a controller").stat.version;
     governed.change(vec![config(2, "t", "segment.bytes", Some("5"))]).await;
     let late = vec![ZkOp::check("/controller", read), set("/config/topics/t", &configs(&[("retention.ms", "2")]))];

@@ -80,13 +80,13 @@ const ENSEMBLES_MAX: usize = 3;
 
 /// What one server has of the chain: the marker's version, and the nodes.
 #[derive(Debug, PartialEq)]
-struct Shown {
+struct ServerView {
     server: String,
     version: i32,
     nodes: usize,
 }
 
-async fn shown_by(server: &ZkServer) -> Shown {
+async fn shown_by(server: &ZkServer) -> ServerView {
     let patient = ZkClientConfig { connection_timeout: PATIENCE, ..config(&server.address()) };
     let s = connect(&ZooKeeperConnector::new(patient)).await;
     let barrier = s.multi(vec![ZkOp::check("/", ZkVersion(0))]);
@@ -94,10 +94,10 @@ async fn shown_by(server: &ZkServer) -> Shown {
     barrier.await.unwrap();
     let (version, nodes) = (marker.await.unwrap().stat.version.0, nodes.await.unwrap().names.len());
     s.close().await.unwrap();
-    Shown { server: server.address(), version, nodes }
+    ServerView { server: server.address(), version, nodes }
 }
 
-async fn shown_by_all(ensemble: &ZkEnsemble) -> Vec<Shown> {
+async fn shown_by_all(ensemble: &ZkEnsemble) -> Vec<ServerView> {
     let mut all = Vec::new();
     for server in ensemble.servers().iter().filter(|server| server.pid().is_some()) {
         all.push(shown_by(server).await);

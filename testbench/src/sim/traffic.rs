@@ -288,10 +288,10 @@ impl SimWorld {
         let beliefs: Vec<_> = self
             .nodes
             .iter()
-            .filter_map(|(id, node)| Some((*id, node.handle.watch().borrow().zookeeper_at?)))
+            .filter_map(|(id, node)| Some((*id, node.handle.watch().borrow().store_position?)))
             .collect();
-        for (node, zookeeper_at) in beliefs {
-            let step = BeliefStep { node, zookeeper_at, furthest };
+        for (node, store_position) in beliefs {
+            let step = BeliefStep { node, store_position, furthest };
             self.check_invariants(|rule| rule.check_belief(&step));
         }
     }

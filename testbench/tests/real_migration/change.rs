@@ -2,12 +2,12 @@
 
 use std::fs;
 
-use super::harness::{Cluster, Running, xtask};
+use super::harness::{Cluster, RunningController, xtask};
 
 #[tokio::test]
 async fn changes_of_every_kind_arrive_in_zookeeper() {
     let cluster = Cluster::seeded(40).await;
-    let _running = Running::start(&cluster).await;
+    let _running = RunningController::start(&cluster).await;
     let password = cluster.path("password");
     fs::write(&password, "hunter2\n").unwrap();
     let long = "listener.name.external.ssl.key.password=hunter2";
@@ -50,7 +50,7 @@ async fn changes_of_every_kind_arrive_in_zookeeper() {
 #[tokio::test]
 async fn random_changes_are_fast_to_make_and_exact_to_compare() {
     let cluster = Cluster::seeded(41).await;
-    let _running = Running::start(&cluster).await;
+    let _running = RunningController::start(&cluster).await;
     let before = cluster.get("status", &[]).await["log_end_offset"].as_i64().unwrap();
     let made = cluster.get("change", &["random", "--count", "2000", "--seed", "3"]).await;
     assert_eq!(made["changes"], 2000);
@@ -63,7 +63,7 @@ async fn random_changes_are_fast_to_make_and_exact_to_compare() {
 #[tokio::test]
 async fn a_change_that_breaks_a_rule_is_refused_with_the_reason() {
     let cluster = Cluster::seeded(42).await;
-    let _running = Running::start(&cluster).await;
+    let _running = RunningController::start(&cluster).await;
     let before = cluster.get("status", &[]).await["log_end_offset"].clone();
     for (line, expected) in [
         ("topic delete absent", "there is no topic \"absent\""),

@@ -9,7 +9,7 @@ use store_zk::testkit::server::ZkServer;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
-use super::harness::{Cluster, Running, xtask};
+use super::harness::{Cluster, RunningController, xtask};
 
 /// Every znode of Kafka, with the last transaction that wrote it.
 async fn written_by(session: &dyn ZkSession) -> BTreeMap<String, i64> {
@@ -32,7 +32,7 @@ fn reasons(object: &Value) -> String {
 #[tokio::test]
 async fn it_is_refused_with_every_reason_then_done_and_zookeeper_is_written_no_more() {
     let cluster = Cluster::seeded(31).await;
-    let running = Running::start(&cluster).await;
+    let running = RunningController::start(&cluster).await;
     cluster.get("change", &["random", "--count", "50", "--seed", "3"]).await;
 
     // Brokers have replicas, but none is registered in KRaft mode.
@@ -89,7 +89,7 @@ async fn at_a_terminal_only_a_typed_yes_finalizes() {
         return println!("case terminal: not run, it needs `script` of util-linux");
     }
     let cluster = Cluster::seeded(33).await;
-    let _running = Running::start(&cluster).await;
+    let _running = RunningController::start(&cluster).await;
     let finalize = format!(
         "'{}' step finalize --despite-brokers --data-dir '{}'",
         env!("CARGO_BIN_EXE_testbench"),
@@ -112,7 +112,7 @@ async fn at_a_terminal_only_a_typed_yes_finalizes() {
 #[tokio::test]
 async fn without_a_process_it_catches_up_first_and_then_zookeeper_may_be_switched_off() {
     let (cluster, server): (Cluster, ZkServer) = Cluster::seeded_on_its_own(32).await;
-    let running = Running::start(&cluster).await;
+    let running = RunningController::start(&cluster).await;
     cluster.get("change", &["random", "--count", "20", "--seed", "3"]).await;
     running.kill().await;
     let config = cluster.path("kafka.properties");
@@ -122,7 +122,7 @@ async fn without_a_process_it_catches_up_first_and_then_zookeeper_may_be_switche
     assert_eq!((&status["migration_state"], &status["zookeeper_may_go"]), (&"POST_MIGRATION".into(), &true.into()));
 
     drop(server);
-    let running = Running::start_finalized(&cluster).await;
+    let running = RunningController::start_finalized(&cluster).await;
     let made = cluster.get("change", &["topic", "create", "after", "--partitions", "1"]).await;
     assert_eq!(made["changes"], 1);
     let status = cluster.get("status", &[]).await;

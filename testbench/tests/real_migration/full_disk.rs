@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use super::harness::{Cluster, Ended};
+use super::harness::{Cluster, FinishedRun};
 
 /// Ways to get a private mount namespace for a small disk: as root, or as root of a user namespace.
 const WAYS: [&[&str]; 2] = [&["--mount"], &["--user", "--map-root-user", "--mount"]];
@@ -39,7 +39,7 @@ async fn a_full_disk_ends_migrate_with_the_file_and_the_remedy() {
         [env!("CARGO_BIN_EXE_testbench"), "step"].into_iter().chain(arguments.iter().map(String::as_str)).collect();
     let mut command = on_a_small_disk(way, "64k", &disk, &migrate);
     let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
-    let ended = Ended::from(output);
+    let ended = FinishedRun::from(output);
     assert_eq!((ended.code, &ended.object["exit_code"]), (Some(1), &1.into()), "{ended:#?}");
     let error = ended.object["error"].as_str().unwrap();
     for part in [data_dir.as_str(), "No space left on device", "make room"] {

@@ -40,7 +40,7 @@ pub(crate) struct Cluster {
 
 /// The result of a run of the binary.
 #[derive(Debug)]
-pub(crate) struct Ended {
+pub(crate) struct FinishedRun {
     pub(crate) code: Option<i32>,
     /// The last line on stdout, if it is JSON.
     pub(crate) object: Value,
@@ -48,7 +48,7 @@ pub(crate) struct Ended {
     pub(crate) stderr: String,
 }
 
-impl From<Output> for Ended {
+impl From<Output> for FinishedRun {
     fn from(output: Output) -> Self {
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
         let (stdout, stderr) = (text(output.stdout), text(output.stderr));
@@ -63,7 +63,7 @@ pub(crate) async fn place() -> String {
 }
 
 /// Runs `cargo xtask` to its end, outside the async runtime.
-pub(crate) async fn xtask(arguments: &[&str]) -> Ended {
+pub(crate) async fn xtask(arguments: &[&str]) -> FinishedRun {
     let arguments = testbench::typed(arguments);
     let run = move || Command::new(env!("CARGO_BIN_EXE_testbench")).args(arguments).output().unwrap();
     tokio::task::spawn_blocking(run).await.unwrap().into()
@@ -157,12 +157,12 @@ impl Cluster {
     }
 
     /// Runs a controller to its end.
-    pub(crate) async fn migrate(&self, more: &[&str]) -> Ended {
+    pub(crate) async fn migrate(&self, more: &[&str]) -> FinishedRun {
         xtask(&self.controller_arguments(more).iter().map(String::as_str).collect::<Vec<_>>()).await
     }
 
     /// Runs a verb on the data directory, with `--json`.
-    pub(crate) async fn ask(&self, verb: &str, more: &[&str]) -> Ended {
+    pub(crate) async fn ask(&self, verb: &str, more: &[&str]) -> FinishedRun {
         let data_dir = self.data_dir();
         let flags = [verb, "--json"].into_iter().chain(more.iter().copied()).chain(["--data-dir", &data_dir]);
         xtask(&flags.collect::<Vec<_>>()).await
@@ -177,12 +177,12 @@ impl Cluster {
 }
 
 /// A controller in the background. Dropping it kills it, so that a failed test leaves nothing behind.
-pub(crate) struct Running<'a> {
+pub(crate) struct RunningController<'a> {
     cluster: &'a Cluster,
     child: Child,
 }
 
-impl<'a> Running<'a> {
+impl<'a> RunningController<'a> {
     /// Starts it, and waits until it is in DUAL_WRITE.
     pub(crate) async fn start(cluster: &'a Cluster) -> Self {
         Self::start_with(cluster, &[]).await
@@ -237,22 +237,22 @@ impl<'a> Running<'a> {
     }
 
     /// Stops it, and returns its final output.
-    pub(crate) async fn stop(self) -> Ended {
+    pub(crate) async fn stop(self) -> FinishedRun {
         self.signal("-TERM");
         self.ends().await
     }
 
     /// Waits until it ends for another reason, and returns its final output.
-    pub(crate) async fn ends(mut self) -> Ended {
+    pub(crate) async fn ends(mut self) -> FinishedRun {
         let child = std::mem::replace(&mut self.child, Command::new("true").spawn().unwrap());
         let output = tokio::task::spawn_blocking(move || child.wait_with_output().unwrap()).await.unwrap();
-        let mut ended = Ended::from(output);
+        let mut ended = FinishedRun::from(output);
         ended.stderr = fs::read_to_string(self.cluster.file("migrate.log")).unwrap();
         ended
     }
 }
 
-impl Drop for Running<'_> {
+impl Drop for RunningController<'_> {
     fn drop(&mut self) {
         // Both fail only if it has already ended.
         drop(self.child.kill());

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::Value;
 use testbench::files::copy_folder;
 
-use super::harness::{Cluster, Running, xtask};
+use super::harness::{Cluster, RunningController, xtask};
 
 #[tokio::test]
 async fn until_dual_write_ends_when_zookeeper_has_everything() {
@@ -62,7 +62,7 @@ async fn until_dual_write_ends_when_zookeeper_has_everything() {
 #[tokio::test]
 async fn a_killed_controller_goes_on_where_it_was() {
     let cluster = Cluster::seeded(2).await;
-    let running = Running::start(&cluster).await;
+    let running = RunningController::start(&cluster).await;
     cluster.get("change", &["random", "--count", "300", "--seed", "5"]).await;
     running.kill().await;
 
@@ -70,7 +70,7 @@ async fn a_killed_controller_goes_on_where_it_was() {
     let status = cluster.get("status", &[]).await;
     assert_eq!((&status["driver_state"], &status["process"]), (&"NOT_RUNNING".into(), &Value::Null));
 
-    let running = Running::start(&cluster).await;
+    let running = RunningController::start(&cluster).await;
     let status = cluster.get("status", &[]).await;
     assert!(status["copy"].is_null(), "nothing is copied twice: {status}");
     assert!(status["sync"].is_null(), "and nothing is synced again: {status}");
@@ -86,7 +86,7 @@ async fn a_killed_controller_goes_on_where_it_was() {
 #[tokio::test]
 async fn status_names_the_brokers_that_nobody_serves() {
     let cluster = Cluster::seeded(3).await;
-    let _running = Running::start(&cluster).await;
+    let _running = RunningController::start(&cluster).await;
     assert_eq!(cluster.get("status", &[]).await["unserved_brokers"], serde_json::json!([]));
     // They start during dual-write.
     let brokers = cluster.hold_brokers().await;
@@ -111,7 +111,7 @@ async fn a_data_directory_restored_from_an_old_copy_is_damaged_data() {
     assert_eq!(cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await.code, Some(0));
     let (data, old) = (cluster.file("data"), cluster.file("old"));
     copy_folder(&data, &old).unwrap();
-    let running = Running::start(&cluster).await;
+    let running = RunningController::start(&cluster).await;
     cluster.get("change", &["random", "--count", "50"]).await;
     assert_eq!(cluster.get("verify", &[]).await["divergent"], 0);
     running.stop().await;
@@ -197,7 +197,7 @@ async fn damage_in_the_log_is_said_with_its_place() {
 #[tokio::test]
 async fn the_log_goes_on_while_zookeeper_is_away() {
     let (cluster, mut server) = Cluster::seeded_on_its_own(7).await;
-    let running = Running::start(&cluster).await;
+    let running = RunningController::start(&cluster).await;
     let before = cluster.session().await.get_data("/migration").await.unwrap();
     server.kill();
     // Changes only concern the quorum.
@@ -228,9 +228,9 @@ async fn catches_up(cluster: &Cluster) {
 #[tokio::test]
 async fn a_controller_starts_while_zookeeper_is_away_and_goes_on_when_it_is_back() {
     let (cluster, mut server) = Cluster::seeded_on_its_own(8).await;
-    Running::start(&cluster).await.kill().await;
+    RunningController::start(&cluster).await.kill().await;
     server.kill();
-    let running = Running::start_without_zookeeper(&cluster).await;
+    let running = RunningController::start_without_zookeeper(&cluster).await;
     server.restart().await.unwrap();
     catches_up(&cluster).await;
     assert_eq!(running.stop().await.code, Some(0));

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::sleep;
 
-use super::harness::{Cluster, Running};
+use super::harness::{Cluster, RunningController};
 
 /// Sends a request, and returns the status line and the body.
 async fn asked(address: &str, request: &str) -> (String, String) {
@@ -39,7 +39,8 @@ fn metrics_address(cluster: &Cluster) -> String {
 async fn dashboards_for_kafka_find_their_metrics_and_the_log_is_json() {
     let cluster = Cluster::seeded(44).await;
     let running =
-        Running::start_with(&cluster, &["zk2kraft.metrics.listener=127.0.0.1:0", "--log-format", "json"]).await;
+        RunningController::start_with(&cluster, &["zk2kraft.metrics.listener=127.0.0.1:0", "--log-format", "json"])
+            .await;
     let log = fs::read_to_string(cluster.file("migrate.log")).unwrap();
     let lines: Vec<Value> = log.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert!(lines.iter().all(|line| line["timestamp"].is_string() && line["level"].is_string()), "{log}");
@@ -75,7 +76,7 @@ async fn dashboards_for_kafka_find_their_metrics_and_the_log_is_json() {
 #[tokio::test]
 async fn a_hand_over_waits_until_the_scraper_has_seen_the_finalization_and_can_be_interrupted_meanwhile() {
     let cluster = Cluster::seeded(45).await;
-    let _running = Running::start_with(&cluster, &["zk2kraft.metrics.listener=127.0.0.1:0"]).await;
+    let _running = RunningController::start_with(&cluster, &["zk2kraft.metrics.listener=127.0.0.1:0"]).await;
     let address = metrics_address(&cluster);
     let scrape = async || values(&asked(&address, "GET /metrics").await.1)["zk2kraft_metadata_type"];
     assert_eq!(scrape().await, 3.0);

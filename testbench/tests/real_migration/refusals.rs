@@ -7,10 +7,10 @@ use metadata_core::id::ZkVersion;
 use store_zk::client::config::ZkClientConfig;
 use store_zk::client::{ZkAcl, ZkOp, ZkSession};
 
-use super::harness::{Cluster, Ended, Running, owner, place, xtask};
+use super::harness::{Cluster, FinishedRun, RunningController, owner, place, xtask};
 
 /// A failure contains what failed, why, and the next step, as text and as JSON.
-fn assert_refused(ended: &Ended, code: i32, expected: &[&str]) {
+fn assert_refused(ended: &FinishedRun, code: i32, expected: &[&str]) {
     assert_eq!(ended.code, Some(code), "{ended:#?}");
     assert_eq!((&ended.object["ok"], &ended.object["exit_code"]), (&false.into(), &code.into()), "{ended:#?}");
     assert!(!ended.object["next"].as_array().unwrap().is_empty(), "{ended:#?}");
@@ -137,7 +137,7 @@ async fn a_zookeeper_that_another_log_has_claimed_is_refused_and_its_advice_work
 #[tokio::test]
 async fn a_directory_that_a_process_holds_is_left_to_it() {
     let cluster = Cluster::seeded(26).await;
-    let running = Running::start(&cluster).await;
+    let running = RunningController::start(&cluster).await;
     let second = cluster.migrate(&["--unserved-brokers"]).await;
     assert_refused(&second, 3, &["is in use by process"]);
     // The first one did not notice anything.
@@ -245,12 +245,12 @@ async fn a_controller_that_could_not_write_the_passwords_does_not_go_on() {
 #[tokio::test]
 async fn a_wrong_secret_is_found_before_a_zookeeper_that_was_away_is_claimed() {
     let (cluster, mut server) = Cluster::seeded_on_its_own(9).await;
-    Running::start(&cluster).await.kill().await;
+    RunningController::start(&cluster).await.kill().await;
     let before = claim_znodes(cluster.session().await.as_ref()).await;
     server.kill();
     let another = format!("zookeeper.connect={}\npassword.encoder.secret=another\n", cluster.place);
     fs::write(cluster.file("kafka.properties"), another).unwrap();
-    let running = Running::start_without_zookeeper(&cluster).await;
+    let running = RunningController::start_without_zookeeper(&cluster).await;
     server.restart().await.unwrap();
     assert_refused(&running.ends().await, 3, &["encrypted with another secret", "/config/brokers/"]);
     assert_eq!(claim_znodes(cluster.session().await.as_ref()).await, before, "ZooKeeper was written");

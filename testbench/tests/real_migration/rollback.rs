@@ -14,24 +14,24 @@ use store_kraft::{KraftLog, KraftLogOptions};
 use store_zk::client::{CreateMode, ZkAcl, ZkOp};
 use zk2kraft::cli::ZooKeeperArgs;
 
-use super::harness::{Cluster, Ended, Running, xtask};
+use super::harness::{Cluster, FinishedRun, RunningController, xtask};
 
 const VERSION: MetadataVersion = MetadataVersion::V3_9_IV0;
 
-async fn roll_back(cluster: &Cluster, more: &[&str]) -> Ended {
+async fn roll_back(cluster: &Cluster, more: &[&str]) -> FinishedRun {
     let config = cluster.path("kafka.properties");
     let flags: Vec<&str> = ["--zookeeper-config", &config].into_iter().chain(more.iter().copied()).collect();
     cluster.ask("rollback", &flags).await
 }
 
 /// For a cluster in which topics were deleted: it has no brokers that could say that their replicas are gone.
-async fn roll_back_despite_deletions(cluster: &Cluster) -> Ended {
+async fn roll_back_despite_deletions(cluster: &Cluster) -> FinishedRun {
     let refused = roll_back(cluster, &[]).await;
     assert!(refused.code == Some(3) && refused.stdout.contains("replicas of deleted topics"), "{refused:#?}");
     roll_back(cluster, &["--despite-brokers"]).await
 }
 
-fn assert_done(ended: &Ended, stage: &str, wrote: bool) {
+fn assert_done(ended: &FinishedRun, stage: &str, wrote: bool) {
     assert_eq!(ended.code, Some(0), "{ended:#?}");
     let found = ["stage", "rolled_back", "wrote", "dry_run"].map(|field| &ended.object[field]);
     assert_eq!(found, [&Value::from(stage), &true.into(), &wrote.into(), &false.into()], "{ended:#?}");
@@ -109,7 +109,7 @@ async fn claimed_and_nothing_copied(cluster: &Cluster) {
 #[tokio::test]
 async fn a_running_controller_goes_back_from_dual_write_and_ends() {
     let cluster = Cluster::seeded(90).await;
-    let running = Running::start(&cluster).await;
+    let running = RunningController::start(&cluster).await;
     cluster.get("change", &["random", "--count", "60", "--seed", "4"]).await;
     let session = cluster.session().await;
     let before = session.get_data("/migration").await.unwrap();
@@ -141,7 +141,7 @@ async fn a_running_controller_goes_back_from_dual_write_and_ends() {
 async fn a_stopped_and_a_killed_controller_are_rolled_back_without_them() {
     for (number, kill) in [(91, false), (92, true)] {
         let cluster = Cluster::seeded(number).await;
-        let running = Running::start(&cluster).await;
+        let running = RunningController::start(&cluster).await;
         cluster.get("change", &["random", "--count", "200", "--seed", "5"]).await;
         if kill {
             running.kill().await
@@ -183,7 +183,7 @@ async fn provisioned_and_claimed_controllers_are_rolled_back() {
 async fn a_rollback_that_was_interrupted_anywhere_is_finished_by_the_next() {
     // Killed before the multi: the copy is kept, and ZooKeeper is unchanged.
     let cluster = Cluster::seeded(95).await;
-    Running::start(&cluster).await.kill().await;
+    RunningController::start(&cluster).await.kill().await;
     let begun = r#"{"version":1,"begun_ms":1000,"done_ms":null,"stage":"MIGRATING","raised_to":null,"voters":[3000],"kept":[]}"#;
     let file = cluster.file("data").join(ROLLBACK_FILE);
     fs::write(&file, begun).unwrap();
@@ -229,7 +229,7 @@ async fn a_rollback_killed_at_any_moment_is_finished_by_the_next() {
 #[tokio::test]
 async fn a_marker_that_somebody_forgot_goes_and_the_governing_broker_stays() {
     let cluster = Cluster::seeded(97).await;
-    drop(Running::start(&cluster).await.stop().await);
+    drop(RunningController::start(&cluster).await.stop().await);
     let session = cluster.session().await;
     let epoch = session.get_data("/controller_epoch").await.unwrap();
     let raised = String::from_utf8_lossy(&epoch.data).parse::<i32>().unwrap() + 1;
@@ -257,7 +257,7 @@ async fn a_marker_that_somebody_forgot_goes_and_the_governing_broker_stays() {
 #[tokio::test]
 async fn what_must_not_be_rolled_back_is_refused_with_its_reason() {
     let cluster = Cluster::seeded(98).await;
-    drop(Running::start(&cluster).await.stop().await);
+    drop(RunningController::start(&cluster).await.stop().await);
     // The migration belongs to another log.
     let session = cluster.session().await;
     let ours = session.get_data("/migration").await.unwrap();
@@ -289,7 +289,7 @@ async fn what_must_not_be_rolled_back_is_refused_with_its_reason() {
 #[tokio::test]
 async fn live_brokers_that_elect_nobody_are_told_of_and_the_next_run_sees_the_election() {
     let cluster = Cluster::seeded(99).await;
-    drop(Running::start(&cluster).await.stop().await);
+    drop(RunningController::start(&cluster).await.stop().await);
     // They keep their registrations, but none of them can be elected.
     let brokers = cluster.hold_brokers().await;
     let refused = roll_back(&cluster, &[]).await;
@@ -321,7 +321,7 @@ async fn live_brokers_that_elect_nobody_are_told_of_and_the_next_run_sees_the_el
 #[tokio::test]
 async fn with_a_lost_directory_nothing_is_deleted_and_the_advice_leads_to_a_new_migration() {
     let cluster = Cluster::seeded(59).await;
-    let running = Running::start(&cluster).await;
+    let running = RunningController::start(&cluster).await;
     running.kill().await;
     fs::remove_dir_all(cluster.file("data")).unwrap();
     let session = cluster.session().await;

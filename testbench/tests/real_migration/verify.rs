@@ -3,9 +3,9 @@
 use serde_json::Value;
 use store_zk::client::{ZkAcl, ZkOp};
 
-use super::harness::{Cluster, Ended, Running};
+use super::harness::{Cluster, FinishedRun, RunningController};
 
-fn difference<'a>(ended: &'a Ended, path: &str) -> &'a Value {
+fn difference<'a>(ended: &'a FinishedRun, path: &str) -> &'a Value {
     let differences = ended.object["differences"].as_array().unwrap();
     differences.iter().find(|it| it["path"] == path).unwrap_or_else(|| panic!("{path}: {ended:#?}"))
 }
@@ -13,7 +13,7 @@ fn difference<'a>(ended: &'a Ended, path: &str) -> &'a Value {
 #[tokio::test]
 async fn what_a_stranger_wrote_is_found_and_shown_without_secrets() {
     let cluster = Cluster::seeded(60).await;
-    let running = Running::start(&cluster).await;
+    let running = RunningController::start(&cluster).await;
     cluster.get("change", &["topic", "create", "orders", "--replication-factor", "2"]).await;
     assert_eq!(cluster.get("verify", &[]).await["divergent"], 0);
 
@@ -70,7 +70,7 @@ async fn what_a_stranger_wrote_is_found_and_shown_without_secrets() {
     assert!(alone.stderr.contains("verify --mend"), "{alone:#?}");
     let alone = cluster.ask("verify", &["--mend"]).await;
     assert_eq!(alone.code, Some(1), "no other controller may write: {alone:#?}");
-    let running = Running::start(&cluster).await;
+    let running = RunningController::start(&cluster).await;
     let mended = cluster.ask("verify", &["--mend"]).await;
     assert_eq!((mended.code, &mended.object["divergent"]), (Some(0), &0.into()), "{mended:#?}");
     assert!(mended.stderr.contains("mended: ") && !mended.stderr.contains(&stored_key), "{mended:#?}");

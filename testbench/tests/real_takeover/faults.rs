@@ -22,7 +22,7 @@ use testbench::stand_in::FaultBehaviour::{self, Feigned, Ignored, Refused};
 use testbench::stand_in::FaultTrigger;
 use tokio::time::sleep;
 
-use super::harness::Ended;
+use super::harness::FinishedRun;
 use super::old_cluster::{OldCluster, until};
 
 /// The broker that misbehaves.
@@ -69,7 +69,7 @@ fn is_asked_before(request: ApiKey) -> bool {
 }
 
 /// Runs `go` while a client creates topics. Returns the result, and the acknowledged topics.
-async fn go(old: &OldCluster, flags: &[&str]) -> (Ended, Vec<String>) {
+async fn go(old: &OldCluster, flags: &[&str]) -> (FinishedRun, Vec<String>) {
     let acknowledged = Mutex::new(Vec::new());
     let ended = tokio::select! {
         ended = old.cluster.ask("go", flags) => ended,

@@ -11,7 +11,7 @@ use testbench::seed::SeedOptions;
 use testbench::stand_in::StandIns;
 use tokio::time::{sleep, timeout};
 
-use super::harness::{Cluster, Running, place};
+use super::harness::{Cluster, RunningController, place};
 
 /// The number of brokers; their ids are 1 to 3.
 pub(crate) const BROKERS: i32 = 3;
@@ -51,15 +51,15 @@ impl OldCluster {
     }
 
     /// Starts the controller, and waits until it waits for `go`.
-    pub(crate) async fn controller(&self) -> Running<'_> {
+    pub(crate) async fn controller(&self) -> RunningController<'_> {
         self.controller_that(|status| status["driver_state"] == "WAIT_FOR_BROKERS").await
     }
 
     /// Starts the controller, and waits until its `status` meets the condition.
-    pub(crate) async fn controller_that(&self, is_so: impl Fn(&Value) -> bool) -> Running<'_> {
+    pub(crate) async fn controller_that(&self, is_so: impl Fn(&Value) -> bool) -> RunningController<'_> {
         let listener = format!("listeners=CONTROLLER://127.0.0.1:{}", free_port().unwrap());
         let relay = format!("zk2kraft.relay.plaintext={CONTROLLER}@{}", self.controller_at);
-        Running::start_until(&self.cluster, &[&listener, &relay], is_so).await
+        RunningController::start_until(&self.cluster, &[&listener, &relay], is_so).await
     }
 
     /// Waits until every broker names the new controller, and sends it all requests that brokers send to controllers.

@@ -20,12 +20,12 @@ use crate::cli::ZooKeeperTarget;
 const HEALTHY: &str = include_str!("../../../store-zk/testdata/captured/kafka-3.9.2.jsonl");
 
 /// A ZooKeeper with what a real cluster wrote.
-struct Planted {
+struct CapturedCluster {
     zookeeper: ZooKeeperTarget,
     server: FakeZooKeeper,
 }
 
-impl Planted {
+impl CapturedCluster {
     fn healthy() -> Self {
         let backup = ZkBackup::parse(HEALTHY).unwrap();
         let server = FakeZooKeeper::holding(&backup);
@@ -76,7 +76,7 @@ const OF_HEALTHY: [Code; 8] = [
 
 #[tokio::test(start_paused = true)]
 async fn each_planted_defect_is_named_by_its_code_and_a_healthy_cluster_by_none() {
-    let healthy = Planted::healthy();
+    let healthy = CapturedCluster::healthy();
     let found = healthy.found("node.id=0").await;
     assert!(codes(&found).is_subset(&OF_HEALTHY.into()), "{found:#?}");
 
@@ -138,7 +138,7 @@ async fn each_planted_defect_is_named_by_its_code_and_a_healthy_cluster_by_none(
         (Code::Unsupported, planted(topic("[0]", still), state(0, "[0]"), config(r#""team":"billing""#))),
     ];
     for (code, defect) in rows {
-        let cluster = Planted::healthy();
+        let cluster = CapturedCluster::healthy();
         let make = defect.into_iter().map(|(path, data)| ZkOp::create(path, data, ZkAcl::world_all()));
         cluster.server.foreign(make.collect()).unwrap();
         let found = cluster.found("node.id=0").await;
@@ -148,7 +148,7 @@ async fn each_planted_defect_is_named_by_its_code_and_a_healthy_cluster_by_none(
             "{found:#?}"
         );
     }
-    let governed = Planted::healthy();
+    let governed = CapturedCluster::healthy();
     governed.server.foreign(vec![ZkOp::set_data("/controller", kraft, None)]).unwrap();
     assert!(codes(&governed.found("node.id=0").await).contains(&Code::MigrationUnderWay));
 }
@@ -172,7 +172,7 @@ async fn what_others_ran_into_is_found() {
             ("/config/topics/t", format!(r#"{{"version":1,"config":{{{config}}}}}"#)),
         ]
     };
-    let healthy = Planted::healthy().found("node.id=0").await;
+    let healthy = CapturedCluster::healthy().found("node.id=0").await;
     for (case, planted, code) in [
         (
             "an ACL for a name with a slash",
@@ -198,7 +198,7 @@ async fn what_others_ran_into_is_found() {
             Code::NotCopied,
         ),
     ] {
-        let cluster = Planted::healthy();
+        let cluster = CapturedCluster::healthy();
         let make = planted.into_iter().map(|(path, data)| ZkOp::create(path, data, ZkAcl::world_all()));
         cluster.server.foreign(make.collect()).unwrap();
         let found = cluster.found("node.id=0").await;
@@ -209,7 +209,7 @@ async fn what_others_ran_into_is_found() {
 
 #[tokio::test(start_paused = true)]
 async fn the_metadata_version_must_suit_every_broker() {
-    let mut facts = Planted::healthy().facts(Some("log.dirs=/nowhere/a,/nowhere/b")).await;
+    let mut facts = CapturedCluster::healthy().facts(Some("log.dirs=/nowhere/a,/nowhere/b")).await;
     use kafka_config::BrokerRelease::{V2_1, V3_5, V3_9};
     let fits = "3.7-IV3";
     facts.brokers.releases = [(NodeId(0), V3_5), (NodeId(1), V2_1), (NodeId(2), V3_9)].into();
@@ -223,7 +223,7 @@ async fn the_metadata_version_must_suit_every_broker() {
 
 #[tokio::test(start_paused = true)]
 async fn a_message_format_without_leader_epochs_holds_restarts_back_while_a_broker_obeys_it() {
-    let cluster = Planted::healthy();
+    let cluster = CapturedCluster::healthy();
     let config = br#"{"version":1,"config":{"message.format.version":"0.10.2"}}"#;
     cluster.server.foreign(vec![ZkOp::set_data("/config/topics/audit-log", config.to_vec(), None)]).unwrap();
     let mut facts = cluster.facts(None).await;
@@ -238,7 +238,7 @@ async fn a_message_format_without_leader_epochs_holds_restarts_back_while_a_brok
 #[tokio::test(start_paused = true)]
 async fn settings_of_brokers_are_looked_at_too() {
     let file = "broker.id=1\nnum.io.threads=many\ncreate.topic.policy.class.name=a.Policy\nconnections.max.idle.ms=1\nzookeeper.connect=z\nauthorizer.class.name=a.Own\n";
-    let found = Planted::healthy().found(file).await;
+    let found = CapturedCluster::healthy().found(file).await;
     for code in [
         Code::PluginNotLoaded,
         Code::SettingIgnored,
@@ -258,7 +258,8 @@ async fn a_new_disk_is_named_before_the_restart() {
     let (old, new) = (data.path().join("old"), data.path().join("new"));
     std::fs::create_dir(&old).unwrap();
     std::fs::write(old.join("meta.properties"), "version=0\nbroker.id=1\ncluster.id=p-qf8ihWRSyLB4e9oPMLgA\n").unwrap();
-    let found = Planted::healthy().found(&format!("broker.id=1\nlog.dirs={},{}\n", old.display(), new.display())).await;
+    let found =
+        CapturedCluster::healthy().found(&format!("broker.id=1\nlog.dirs={},{}\n", old.display(), new.display())).await;
     let named = |it: &&Finding| it.code == Code::LogDirectory && it.remedy.contains(new.to_str().unwrap());
     assert!(found.iter().any(|it| named(&it)), "{found:#?}");
 }
@@ -281,7 +282,7 @@ const UNFIT: [(&str, Code); 9] = [
 
 #[tokio::test(start_paused = true)]
 async fn a_broker_that_go_refuses_is_a_blocker_by_its_file_and_by_its_own_word() {
-    let healthy = Planted::healthy().facts(None).await;
+    let healthy = CapturedCluster::healthy().facts(None).await;
     for (settings, code) in UNFIT {
         // With this map, every listener is PLAINTEXT.
         let mut facts = ClusterFacts {
@@ -317,7 +318,7 @@ async fn a_broker_that_go_refuses_is_a_blocker_by_its_file_and_by_its_own_word()
 
 #[tokio::test(start_paused = true)]
 async fn who_may_not_write_is_told_who_may() {
-    let cluster = Planted::healthy();
+    let cluster = CapturedCluster::healthy();
     let entry = |permissions, scheme: &'static str, id: &'static str| ZkAclEntry {
         permissions,
         scheme: scheme.into(),
@@ -431,7 +432,7 @@ mod on_files {
 
     #[tokio::test]
     async fn directories_of_a_broker_are_held_against_the_metadata() {
-        let cluster = Planted::healthy();
+        let cluster = CapturedCluster::healthy();
         let found =
             gather(&cluster.zookeeper, &controllers(""), Vec::new(), &ChannelSecurity::default()).await.unwrap();
         let image = found.facts.image.as_ref().unwrap();

@@ -51,8 +51,8 @@ pub(super) async fn kill_leader(fleet: &mut LocalQuorum, round: u32) -> Result<M
         poll(fleet).await.healths.into_iter().map(|(id, health)| (id, health.sync_seconds)).collect();
     let random = ControlRequest::Random { count: CHANGES, seed: u64::from(round) };
     let made: ChangeReport = ask_controller(fleet, killed, &random).await?;
-    let zookeeper_at = look_at(fleet, killed).await.and_then(|health| health.zookeeper_end_offset);
-    let records_behind = zookeeper_at.map_or(0, |at| (made.last_offset + 1 - at).max(0));
+    let store_position = look_at(fleet, killed).await.and_then(|health| health.zookeeper_end_offset);
+    let records_behind = store_position.map_or(0, |at| (made.last_offset + 1 - at).max(0));
 
     let at = Instant::now();
     fleet.kill(killed);

@@ -16,12 +16,12 @@ impl SimInvariant for NoUnfoundedBelief {
     }
 
     fn check_belief(&mut self, step: &BeliefStep) -> InvariantResult {
-        if step.zookeeper_at <= step.furthest {
+        if step.store_position <= step.furthest {
             return Ok(());
         }
         Err(format!(
             "node {} reports that ZooKeeper is at {}, but the marker was never beyond {}",
-            step.node, step.zookeeper_at, step.furthest
+            step.node, step.store_position, step.furthest
         ))
     }
 }

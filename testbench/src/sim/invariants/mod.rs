@@ -47,7 +47,7 @@ pub(super) enum ComparisonCause {
 pub(super) struct BeliefStep {
     pub(super) node: metadata_core::id::NodeId,
     /// The position that it believes ZooKeeper has.
-    pub(super) zookeeper_at: Position,
+    pub(super) store_position: Position,
     /// The highest position that ZooKeeper's marker ever had.
     pub(super) furthest: Position,
 }

@@ -54,7 +54,7 @@ impl AssignedReplicas for NoBrokers {
 }
 
 /// A running controller, see the module.
-pub(crate) struct Served {
+pub(crate) struct TestController {
     pub(crate) log: Arc<KraftLog>,
     pub(crate) address: SocketAddr,
     gate: Gate,
@@ -63,7 +63,7 @@ pub(crate) struct Served {
     _dir: tempfile::TempDir,
 }
 
-impl Served {
+impl TestController {
     pub(crate) async fn start() -> Self {
         Self::start_with(AdminOptions::default()).await
     }
