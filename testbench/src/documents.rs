@@ -184,6 +184,18 @@ fn every_link_leads_to_a_file_and_to_a_heading_that_exist() {
     assert_eq!(broken, Vec::<String>::new());
 }
 
+/// mdBook copies only `docs`, so such a link would work in the repository alone.
+#[test]
+fn no_link_leaves_the_book() {
+    let docs = repository_root().join("docs");
+    for (document, text) in documents() {
+        let Ok(page) = Path::new(&document).strip_prefix(&docs) else { continue };
+        for link in links(&text) {
+            assert!(link.matches("../").count() < page.iter().count(), "{document}: {link}");
+        }
+    }
+}
+
 #[test]
 fn every_page_is_in_the_table_of_contents() {
     let docs = repository_root().join("docs");

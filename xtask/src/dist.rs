@@ -25,7 +25,7 @@ const DOCUMENTS_AT: &str = "usr/share/doc/zk2kraft";
 
 /// The documents, and what they link to. They keep their paths, so that the links work, and so do messages such as "see
 /// docs/guides/kerberos.md".
-const DOCUMENTS: [&str; 8] = [
+const DOCUMENTS: [&str; 9] = [
     "README.md",
     "ARCHITECTURE.md",
     "CHANGELOG.md",
@@ -33,6 +33,7 @@ const DOCUMENTS: [&str; 8] = [
     "LICENSE",
     "SECURITY.md",
     "docs",
+    "zk2kraft/agent",
     "zk2kraft/package",
 ];
 
