@@ -289,20 +289,17 @@ async fn a_topic_that_a_broker_creates_is_told_and_its_id_kept() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_topic_that_is_being_deleted_is_not_taken_for_a_new_one() {
-    let (zookeeper, _) = used().await;
-    let data = r#"{"version":3,"topic_id":"AQIDBAUGBwieN3m5f0p8Fg","partitions":{"0":[1]}}"#;
-    let ops = || vec![create("/brokers/topics/old", data), create("/admin/delete_topics/old", "")];
-    zookeeper.foreign(ops()).expect("the topic, and its deletion");
-    let store = ZkStore::new(Arc::new(zookeeper.connector()), options_with(|it| it.brokers_write = true));
-    let (image, writer) = copied(&store).await;
-    assert_eq!(GovernedCluster { zookeeper, store, image, writer }.lacking(true).await, []);
-
-    // Once ZooKeeper is in sync, no deletion is under way: a tool has created the topic, and its second request is ignored.
-    let mut governed = GovernedCluster::new().await;
-    governed.zookeeper.foreign(ops()).expect("a tool's two requests");
-    while governed.is_noticed().await {}
-    assert_ne!(governed.lacking(true).await, []);
+async fn a_topic_is_not_taken_for_a_new_one_as_long_as_it_has_its_mark() {
+    for keeps_mark in [true, false] {
+        let mut governed = GovernedCluster::new().await;
+        let data = r#"{"version":3,"topic_id":"AQIDBAUGBwieN3m5f0p8Fg","partitions":{"0":[1]}}"#;
+        let mut ops = vec![create("/brokers/topics/old", data), create("/admin/delete_topics/old", "")];
+        // A mark with a child can't be renamed.
+        ops.extend(keeps_mark.then(|| create("/admin/delete_topics/old/child", "")));
+        governed.zookeeper.foreign(ops).expect("the topic, and its deletion");
+        while governed.is_noticed().await {}
+        assert_eq!(governed.lacking(true).await.is_empty(), keeps_mark);
+    }
 }
 
 /// A broker reads a config, changes it and writes it back, at any moment of a change that comes from the log.
