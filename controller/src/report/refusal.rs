@@ -40,7 +40,7 @@ pub fn explain_stop(status: &MigrationStatus) -> Option<Failure> {
                 .next(
                     "if no broker runs in KRaft mode, you can stay with ZooKeeper instead: stop all controllers, delete \
                      /migration, and `deleteall /controller` if it names one of them; a new migration needs new data \
-                     directories. If partitions have had two leaders, save them first. If topics were deleted, look for their \
+                     directories. If partitions have had two leaders, follow docs/design/claim.md. If topics were deleted, look for their \
                      replicas as docs/guides/going-back.md describes",
                 ),
         ),

@@ -13,7 +13,8 @@
 //! If our controllers were cut off from ZooKeeper, they may have gone on with a partition while the other controller,
 //! which did not know that, gave it to a replica that had dropped out. Each side may then have acknowledged messages that
 //! the other lacks, and nothing in the metadata says which. Such a partition is *disputed* ([`is_disputed`]), and a sync
-//! stops at it unless the operator accepts the loss. Then the log goes on only if its ISR is the larger one.
+//! stops at it unless the operator accepts the loss. Then the log goes on only if its ISR is the larger one. Both sides may
+//! have written in the same leader epoch, and then no follower sees that its log differs, so the operator must have the replicas copied again.
 //!
 //! A partition that both have gets epochs above those of both, because some brokers know the one side, some the other,
 //! and each ignores what is not newer than its own.
@@ -133,11 +134,15 @@ fn is_disputed(
     let is_within = |some: &[NodeId], all: &[NodeId]| some.iter().all(|id| all.contains(id));
     let is_same =
         found.leader.known() == own.leader && is_within(&found.isr, &own.isr) && is_within(&own.isr, &found.isr);
+    let base = base.and_then(|base| base.topics().partition(found.topic_id, found.partition_id));
+    // The same end proves nothing if ZooKeeper has had time for another leader on the way.
+    let direct_epoch = base.map_or(own.leader_epoch.0, |base| base.leader_epoch.0.saturating_add(1));
+    let is_same = is_same && found.leader_epoch.0 <= direct_epoch;
     // The other controller considers brokers in KRaft mode dead, so none of them has led on its orders.
     if has_dropped_out || is_same || is_in_kraft_mode(theirs, image) {
         return has_dropped_out;
     }
-    match base.and_then(|base| base.topics().partition(found.topic_id, found.partition_id)) {
+    match base {
         Some(base) => {
             // A replica that has joined the ISR changes nothing about who has the messages.
             let has_log_moved = own.leader_epoch != base.leader_epoch || !is_within(&base.isr, &own.isr);

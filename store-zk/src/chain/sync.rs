@@ -91,9 +91,9 @@ fn refuse_disputed(partitions: &[String]) -> Error {
     let some = partitions.iter().take(5).cloned().collect::<Vec<_>>().join(", ");
     let message = format!(
         "partitions may have had two leaders, and each may have acknowledged messages that the other lacks ({} in all, each \
-         named in a warning): {some}. Going on can truncate one side. Stop their producers, save the messages of both \
-         leaders as \"If /controller was deleted\" in docs/design/claim.md describes, then overrule ZooKeeper and \
-         accept the loss, as it says. That page also shows the way back to ZooKeeper",
+         named in a warning): {some}. Going on can truncate one side. Stop their producers, save the messages of all \
+         replicas as \"If /controller was deleted\" in docs/design/claim.md describes, then overrule ZooKeeper, \
+         accept the loss, and have the replicas copied again, as it says. That page also shows the way back to ZooKeeper",
         partitions.len()
     );
     Error::not_applied(ErrorKind::Invalid, message)
@@ -216,7 +216,8 @@ impl ChainActor {
                         self.newer_partitions(entity, &plan, &actual, image, base).map_err(SyncFailure::Stop)?;
                     for partition in &newer.disputed {
                         tracing::warn!(
-                            "{partition} may have had two leaders: going on can truncate the messages of one"
+                            "{partition} may have had two leaders: going on can truncate the messages of one, and its replicas may differ \
+                             until they are copied again (docs/design/claim.md)"
                         );
                     }
                     if !newer.disputed.is_empty() && !self.options.accepts_loss {

@@ -9,12 +9,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bytes::{Bytes, BytesMut};
 use controller::failure::Failure;
 use kafka_protocol::ResponseError;
+use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    BrokerId, CreateTopicsRequest, FetchRequest, MetadataRequest, ProduceRequest, TopicName,
+    AlterPartitionReassignmentsRequest, BrokerId, CreateTopicsRequest, FetchRequest, MetadataRequest, ProduceRequest,
+    TopicName,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
 use kafka_protocol::records::{
@@ -180,6 +182,17 @@ impl TrackingClient {
         })
         .await;
         written.map_err(|reason| Failure::failed(format!("{topic}-{partition} takes no writes")).why(reason))
+    }
+
+    /// Begins to move the first partition of a topic to these replicas.
+    pub(crate) async fn reassign(&self, via: i32, topic: &str, replicas: &[i32]) -> Result<(), Failure> {
+        let partition =
+            ReassignablePartition::default().with_replicas(Some(replicas.iter().copied().map(BrokerId).collect()));
+        let topic = ReassignableTopic::default().with_name(topic_name(topic)).with_partitions(vec![partition]);
+        let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
+        let answer = self.ask_controller(via, &request, 0).await.map_err(Failure::failed)?;
+        let mut partitions = answer.responses.iter().flat_map(|it| &it.partitions);
+        check_code(partitions.next().map_or(answer.error_code, |it| it.error_code)).map_err(Failure::failed)
     }
 
     /// Produces the messages in these copies of a partition's directory that the partition lacks. Returns how many.

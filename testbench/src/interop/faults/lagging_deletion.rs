@@ -6,8 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use controller::failure::Failure;
-use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
-use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, DeleteTopicsRequest, UnregisterBrokerRequest};
+use kafka_protocol::messages::{DeleteTopicsRequest, UnregisterBrokerRequest};
 use serde_json::{Map, json};
 use store_zk::client::{ZkAcl, ZkOp};
 use store_zk::znode::path;
@@ -254,12 +253,7 @@ pub(super) async fn run_with_drained_broker(run: &ScenarioRun) -> Result<(), Fai
     cluster.start_controllers().await?;
     cluster.operator.require(&["go", "--without-broker", "0"]).await?;
     run.step("its replica is reassigned, the controller is restarted, and the topic is deleted");
-    let partition = ReassignablePartition::default().with_replicas(Some(vec![1.into()]));
-    let topic = ReassignableTopic::default().with_name(topic_name(SINGLE)).with_partitions(vec![partition]);
-    let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
-    let answer = cluster.client.ask_controller(1, &request, 0).await.map_err(Failure::failed)?;
-    let mut partitions = answer.responses.iter().flat_map(|it| &it.partitions);
-    check_code(partitions.next().map_or(answer.error_code, |it| it.error_code)).map_err(Failure::failed)?;
+    cluster.client.reassign(1, SINGLE, &[1]).await?;
     restart_controllers(&mut cluster).await?;
     delete(&cluster, &[SINGLE]).await?;
     cluster.client.forget_topic(SINGLE);

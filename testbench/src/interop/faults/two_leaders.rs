@@ -64,6 +64,44 @@ pub(super) async fn run_with_twin_topics(run: &ScenarioRun) -> Result<(), Failur
     overrule(run, &mut cluster, "every partition of orders").await
 }
 
+/// Each side raises the leader epoch once, so the follower finds nothing to truncate.
+pub(super) async fn run_with_same_epoch(run: &ScenarioRun) -> Result<(), Failure> {
+    let setup = ClusterSetup::brokers(2).setting("auto.leader.rebalance.enable", "false");
+    let mut cluster = TestCluster::start(run, setup).await?;
+    cluster.fill_topic("orders", &[&[0, 1]], 100).await?;
+    cluster.take_over().await?;
+    cluster.move_to_kraft_mode(0, &[]).await?;
+    cluster.operator.require(&["verify"]).await?;
+
+    run.step("the controller loses ZooKeeper, and broker 1, which leads, stops");
+    cluster.controllers.link.cut();
+    cluster.brokers[1].stop().await?;
+    cluster.client.write(0, "orders", 0, 20).await?;
+
+    run.step("deleteall /controller; broker 1 starts, and leads too");
+    cluster.controllers.kill();
+    cluster.zookeeper.delete_controller().await?;
+    cluster.brokers[1].start().await?;
+    wait_until("broker 1 leads", async || read_leader(&cluster).await == Some(1)).await?;
+    cluster.client.write(1, "orders", 0, 20).await?;
+    cluster.controllers.link.heal();
+    let read_last_epoch = |id: usize| {
+        let file = cluster.brokers[id].find_replica_dir("orders-0").ok()?.join("leader-epoch-checkpoint");
+        std::fs::read_to_string(file).ok()?.lines().last().map(str::to_owned)
+    };
+    let epochs = [0, 1].map(read_last_epoch);
+    run.check(
+        "both have written in the same epoch",
+        epochs[0].is_some() && epochs[0] == epochs[1],
+        format_args!("{epochs:?}"),
+    );
+
+    overrule(run, &mut cluster, "orders-0 (broker 0 in the log, broker 1 in ZooKeeper)").await?;
+    run.step("the broker of the other side leads");
+    cluster.elect_preferred_leader("orders", 0).await?;
+    cluster.check_works().await
+}
+
 /// Follows the advice for `orders-0`, of which brokers 0 and 1 each have messages that the other lacks.
 async fn overrule(run: &ScenarioRun, cluster: &mut TestCluster<'_>, named_as: &str) -> Result<(), Failure> {
     run.step("the controller starts with --overrule-zk-governed");
@@ -87,9 +125,24 @@ async fn overrule(run: &ScenarioRun, cluster: &mut TestCluster<'_>, named_as: &s
     wait_until("the controller writes to ZooKeeper again", async || cluster.is_dual_writing().await).await?;
     cluster.wait_until_in_sync().await?;
     cluster.client.write(1, "orders", 0, 1).await?;
+    copy_replicas_again(cluster).await?;
     let again = cluster.client.produce_again(1, "orders", 0, &copies).await.map_err(failed("nothing was recovered"))?;
     run.check("the refusal was not a false alarm", again > 0, format_args!("{again} messages were only in the copies"));
     cluster.check_works().await
+}
+
+/// Assigns `orders-0` to its leader alone, and then as before.
+async fn copy_replicas_again(cluster: &TestCluster<'_>) -> Result<(), Failure> {
+    let before = cluster.client.read_partition(1, "orders", 0).await.map_err(Failure::failed)?;
+    for replicas in [before.leader.as_slice(), &before.replicas] {
+        cluster.client.reassign(1, "orders", replicas).await?;
+        wait_until("exactly these brokers have a replica", async || {
+            let mut brokers = (0..).zip(&cluster.brokers);
+            brokers.all(|(id, broker)| broker.find_replica_dir("orders-0").is_ok() == replicas.contains(&id))
+        })
+        .await?;
+    }
+    cluster.wait_until_in_sync().await
 }
 
 /// Starts the controller with these flags, and returns its exit code; none if it goes on.
