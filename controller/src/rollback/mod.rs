@@ -426,7 +426,7 @@ pub async fn roll_back_for_others(
 /// Checks ZooKeeper for a data directory that does not exist: there must be no trace of a migration.
 ///
 /// # Errors
-/// Blocked: there is a migration marker or a KRaft controller.
+/// Blocked: there is a migration marker or a KRaft controller, or the controller's epoch is too low.
 pub async fn check_nothing_to_roll_back(
     options: &ControllerOptions,
     cluster_id: &str,
@@ -435,13 +435,20 @@ pub async fn check_nothing_to_roll_back(
     let absent = DataDir { path: path.to_owned(), ..DataDir::placeholder(cluster_id) };
     let version = MetadataVersion::LATEST_PRODUCTION;
     let store = zk_store(Arc::clone(&options.connector), &options.settings, absent.quorum(), version, None);
+    // The partitions come first, because an election in between would put their epochs above the controller's.
+    let partitions = store.read_partition_epoch_max().await.map_err(explain_rollback_error)?;
     let governance = store.read_active_controller().await.map_err(explain_rollback_error)?;
     let mut traces = Vec::new();
     if governance.marker {
         traces.push("/migration is there: a migration was begun with another data directory".to_owned());
     }
-    if let Some((id, Some(epoch))) = governance.controller {
-        traces.push(format!("/controller belongs to KRaft controller {id} with epoch {epoch}"));
+    if let Some((id, Some(_))) = governance.controller {
+        traces.push(format!("/controller belongs to KRaft controller {id}"));
+    }
+    if partitions > governance.epoch {
+        traces.push(
+            "/controller_epoch is below the epoch of a partition, so no controller can serve that one".to_owned(),
+        );
     }
     if traces.is_empty() {
         let place = RollbackTarget {
@@ -451,7 +458,6 @@ pub async fn check_nothing_to_roll_back(
         };
         return Ok(RollbackReport::nothing(place, &governance));
     }
-    let partitions = store.read_partition_epoch_max().await.map_err(explain_rollback_error)?;
     let kraft = governance.controller.and_then(|(_, epoch)| epoch);
     let raised = fencing::choose_rollback_epoch(governance.epoch.max(partitions), kraft);
     let raised = raised.map_err(|refusal| explain_rollback_error(refusal.into()))?.0;
@@ -459,7 +465,7 @@ pub async fn check_nothing_to_roll_back(
         .whys(traces)
         .next("name the data directory of the controller that took over")
         .next(format!(
-            "only if the directories are lost: follow \"Without a data directory\" in docs/guides/going-back.md, with epoch {raised}"
+            "only if the directories are lost: follow \"Without a data directory\" in docs/guides/going-back.md, with `set /controller_epoch {raised}`"
         ))
         .field("epoch_raised", raised))
 }

@@ -44,8 +44,8 @@ pub fn describe_kept_topics<'a>(topics: impl ExactSizeIterator<Item = &'a String
     let count = topics.len();
     (count > 0).then(|| {
         format!(
-            "these topics stay and lose their marks for deletion, because clients may have written to them since: {}. Delete them again \
-             if that is wanted",
+            "these topics lose their marks for deletion, because clients may have written to them since: {}. They stay unless a tool \
+             repeats its request, or you delete them",
             abbreviate_list(topics, NAMED_MAX, count)
         )
     })

@@ -336,12 +336,15 @@ async fn with_a_lost_directory_nothing_is_deleted_and_the_advice_leads_to_a_new_
     assert_eq!((refused.code, &refused.object["epoch_raised"]), (Some(3), &901.into()), "{refused:#?}");
     let epoch = session.get_data("/controller_epoch").await.unwrap().stat.version;
     let by_hand = vec![
-        ZkOp::set_data("/controller_epoch", "901", epoch),
+        ZkOp::set_data("/controller_epoch", "1", epoch),
         ZkOp::delete("/migration", None),
         ZkOp::delete("/controller/zk2kraft", None),
         ZkOp::delete("/controller", None),
     ];
     session.multi(by_hand).await.unwrap();
+    let mistyped = roll_back(&cluster, &[]).await;
+    assert_eq!((mistyped.code, &mistyped.object["epoch_raised"]), (Some(3), &901.into()), "{mistyped:#?}");
+    session.multi(vec![ZkOp::set_data("/controller_epoch", "901", None)]).await.unwrap();
     assert_eq!(roll_back(&cluster, &[]).await.code, Some(0));
     let again = cluster.migrate(&["--unserved-brokers", "--until", "dual-write"]).await;
     assert_eq!(again.code, Some(0), "{again:#?}");

@@ -1,6 +1,7 @@
 //! A copy, and a comparison of ZooKeeper with the log.
 
 use controller::{CopyReport, FamilyReport, VerifyReport};
+use metadata_core::foreign_text::abbreviate_list;
 
 use crate::wording::counted;
 
@@ -51,7 +52,10 @@ pub fn describe_comparison(report: &VerifyReport) -> Vec<String> {
         lines.push(format!("and {} more", report.total.divergent - listed));
     }
     lines.extend(report.unknown.iter().map(|path| format!("not recognized, so not compared: {path}")));
-    lines.extend(report.ignored_requests.iter().map(|path| format!("a tool's request that is ignored: {path}")));
+    if !report.ignored_requests.is_empty() {
+        let paths = abbreviate_list(report.ignored_requests.iter(), 10, report.ignored_requests.len());
+        lines.push(format!("requests of tools that are ignored: {paths}"));
+    }
     lines.extend(report.unrepresentable.iter().map(|what| format!("ZooKeeper can't hold {what}")));
     lines
 }
