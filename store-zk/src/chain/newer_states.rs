@@ -137,7 +137,9 @@ fn is_disputed(
     let base = base.and_then(|base| base.topics().partition(found.topic_id, found.partition_id));
     // The same end proves nothing if ZooKeeper has had time for another leader on the way.
     let direct_epoch = base.map_or(own.leader_epoch.0, |base| base.leader_epoch.0.saturating_add(1));
-    let is_same = is_same && found.leader_epoch.0 <= direct_epoch;
+    // An earlier pass of this sync leaves the log one epoch above what it has taken over.
+    let is_taken_over = own.leader_epoch.0 == found.leader_epoch.0.saturating_add(1);
+    let is_same = is_same && (found.leader_epoch.0 <= direct_epoch || is_taken_over);
     // The other controller considers brokers in KRaft mode dead, so none of them has led on its orders.
     if has_dropped_out || is_same || is_in_kraft_mode(theirs, image) {
         return has_dropped_out;

@@ -166,6 +166,7 @@ async fn a_partition_that_has_had_two_leaders_stops_the_sync_and_is_left_alone()
         ("the same leader and ISR, after other leaders", 1, &[], true, state(2, 4, "2,3"), Some(2)),
         ("the same without a base", 1, &[], false, state(2, 4, "2,3"), Some(2)),
         ("the same change on both sides", 1, &[], true, state(2, 2, "2,3"), None),
+        ("the log has taken that state over", 4, &[], true, state(2, 4, "2,3"), None),
         ("no leader, because all are in KRaft mode", 1, &[2, 3], true, state(-1, 4, "3"), None),
         ("only ZooKeeper has changed", 0, &[2], true, state(3, 4, "1,3"), None),
         ("the same without a base", 0, &[2], false, state(3, 4, "1,3"), None),
