@@ -154,6 +154,16 @@ impl MetadataWriter {
         Ok(self.check_leadership().await?)
     }
 
+    /// Has the quorum confirm that this controller still leads as in `led`. A decision without records needs that if its answer is
+    /// final, because a leader that was paused learns only from the quorum that it has been replaced.
+    ///
+    /// # Errors
+    /// NOT_CONTROLLER.
+    pub(crate) async fn confirm_leadership(&self, led: LeaderAndEpoch) -> Result<(), KafkaError> {
+        self.log.end().await.map_err(|_| KafkaError::NotController)?;
+        if self.check_leads().await?.epoch == led.epoch { Ok(()) } else { Err(KafkaError::NotController) }
+    }
+
     /// Waits for the end of [`WriteLocks::deletions_paused`].
     ///
     /// # Errors

@@ -100,7 +100,17 @@ impl PartitionService {
             let fitness = ClusterFitness { image, in_zookeeper: Some(&there) };
             alter_partitions(&fitness, id, epoch, &convert_isr_changes(request, version, image)?, version)
         };
-        match self.writer.write(WriteClass::LeaderAndIsr, decide).await {
+        let outcomes = async {
+            let led = self.writer.check_leads().await?;
+            let outcomes = self.writer.write(WriteClass::LeaderAndIsr, decide).await?;
+            // A broker that is told that its topic is unknown never asks again (`Partition.handleAlterPartitionError`), and the topic may
+            // be one that our successor has created.
+            if outcomes.iter().any(|(_, outcome)| outcome.is_err()) {
+                self.writer.confirm_leadership(led).await?;
+            }
+            Ok::<_, KafkaError>(outcomes)
+        };
+        match outcomes.await {
             Ok(outcomes) => response.with_topics(build_isr_change_results(request, outcomes)),
             Err(error) => response.with_error_code(error.code()),
         }

@@ -60,7 +60,7 @@ const FAULTS: [(FaultKind, &str, usize); 15] = [
     (FaultKind::OneWayCut, "one-way cuts", 2),
     (FaultKind::StartedByHand, "brokers started by hand", 1),
     (FaultKind::KilledLeader, "killed leaders", 3),
-    (FaultKind::PausedLeader, "paused leaders", 2),
+    (FaultKind::PausedLeader, PAUSED_LEADERS, 2),
     (FaultKind::KilledQuorum, "killed quorums", 1),
     (FaultKind::LostZooKeeper, "controllers without ZooKeeper", 2),
     (FaultKind::DeletedController, "delete /controller", 1),
@@ -68,6 +68,7 @@ const FAULTS: [(FaultKind, &str, usize); 15] = [
     (FaultKind::RestoredZooKeeper, "backups of ZooKeeper", 1),
 ];
 
+const PAUSED_LEADERS: &str = "paused leaders";
 const REWRITTEN_ID: &str = "rewritten topic ids";
 pub(super) const SECOND_MIGRATION: &str = "second migrations";
 const RESTORE: &str = "restores of ZooKeeper";
@@ -126,7 +127,14 @@ impl FaultInjector {
         }
         let share = random.pick([20, 40, 100]);
         let chosen = FAULTS.into_iter().filter(|_| random.draw_chance(share));
-        let repertoire = chosen.flat_map(|(fault, name, weight)| std::iter::repeat_n((fault, name), weight)).collect();
+        let mut repertoire: Vec<_> =
+            chosen.flat_map(|(fault, name, weight)| std::iter::repeat_n((fault, name), weight)).collect();
+        // With protocol 2.8 each new leader creates a topic for its proof, about which brokers ask the paused one. A draw hardly ever
+        // pauses leaders often enough for that.
+        if seed % 20 == 11 {
+            cluster.has_old_protocol = true;
+            repertoire.fill((FaultKind::PausedLeader, PAUSED_LEADERS));
+        }
         Self {
             repertoire,
             next: now + draw_seconds(&mut random, 3, 30),
