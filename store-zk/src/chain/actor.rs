@@ -18,6 +18,7 @@ use super::brokers_present::BrokerPresenceWatch;
 use super::claim::{HeldClaim, RoleClaimant};
 use super::deletion_marks::DeletionMarkWatch;
 use super::left_out::RepairOutcome;
+use super::newer_states::SettledPartitions;
 use super::notifications::SWEEP_EVERY;
 use super::shared_settings::SharedSettingsState;
 use super::window::{ConfirmedState, MultiFailure, MultiWindow};
@@ -92,6 +93,7 @@ pub(super) struct ChainActor {
     /// Entities with something too large to be sent, so that ZooKeeper has an older state of them or nothing. While
     /// there are any, the marker says that a sync is running, because a successor doesn't know about them.
     pub(super) oversized_entities: HashSet<ProjectedEntity>,
+    pub(super) settled_partitions: SettledPartitions,
     /// The version of the producer id block that our next one replaces, if it is known.
     pub(super) producer_ids_version: Option<ZkVersion>,
     /// The settings that brokers write too, if they do.
@@ -150,6 +152,7 @@ pub(crate) fn start(
         queue: VecDeque::new(),
         cursor: OpCursor { batch: 0, op: 0 },
         oversized_entities: HashSet::new(),
+        settled_partitions: SettledPartitions::default(),
         producer_ids_version: None,
         shared_settings: shared,
         connection_losses: 0,
@@ -590,6 +593,7 @@ impl ChainActor {
         self.follow_up = ClaimFollowUp::Resume;
         self.refusing = false;
         self.options.overrules = false;
+        self.settled_partitions = SettledPartitions::default();
         // A batch that a predecessor had begun no longer counts: the next batch starts at its first op.
         let producer_ids = self.producer_ids_version;
         self.rewind();

@@ -7,8 +7,8 @@
 //! | the same leader epoch, with another leader, or with another ISR in a later version | overwritten | taken over |
 //! | a lower leader epoch | overwritten | overwritten |
 //! | a topic or partition that the log lacks | deleted | taken over, unless it is marked for deletion |
-//! | a topic with another id | replaced | taken over, unless it is the older one; disputed if both sides have created it |
-//! | the same after a restore from a backup | replaced | replaced; disputed unless it is known to be the older one |
+//! | a topic with another id | replaced | taken over, unless it is the older one; disputed if the log's is a new one |
+//! | the same after a restore from a backup | replaced | replaced, and disputed |
 //!
 //! If our controllers were cut off from ZooKeeper, they may have gone on with a partition while the other controller,
 //! which did not know that, gave it to a replica that had dropped out. Each side may then have acknowledged messages that
@@ -19,15 +19,17 @@
 //! A partition that both have gets epochs above those of both, because some brokers know the one side, some the other,
 //! and each ignores what is not newer than its own.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
-use metadata_core::id::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, TopicId};
+use metadata_core::id::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, PartitionId, TopicId, ZkControllerEpoch};
 use metadata_core::image::{MetadataImage, PartitionRegistration};
 use metadata_core::record::{MetadataRecord, PartitionRecord, VersionedRecord};
 
 use super::held_back::ZnodesByPath;
 use crate::import::{ImportContext, ImportError, TopicZnodes, ZnodeImporter};
+use crate::znode::Znode;
+use crate::znode::partition::PartitionState;
 use crate::znode::path::{self, ZnodeKind};
 
 /// How much of ZooKeeper's content counts: the columns of the table above.
@@ -38,7 +40,40 @@ pub(super) enum ImportScope<'a> {
         is_restored: bool,
         /// The last image that both sides had, if it is known.
         base: Option<&'a MetadataImage>,
+        settled: &'a SettledPartitions,
     },
+}
+
+/// What earlier passes of a sync have decided. The next pass finds these partitions changed on both sides, and the metadata alone
+/// can't tell that from two histories with the same end.
+#[derive(Default)]
+pub(super) struct SettledPartitions {
+    /// Those that were handed to the log, each with the leader epoch that it got.
+    imported: HashSet<(TopicId, PartitionId, LeaderEpoch)>,
+    /// Each state that the sync has written has one of these. A new session has a new one.
+    claim_epochs: HashSet<ZkControllerEpoch>,
+}
+
+impl SettledPartitions {
+    pub(super) fn note_claim(&mut self, epoch: ZkControllerEpoch) {
+        self.claim_epochs.insert(epoch);
+    }
+
+    pub(super) fn note_imported(&mut self, records: &[VersionedRecord]) {
+        self.imported.extend(records.iter().filter_map(|record| match &record.record {
+            MetadataRecord::Partition(it) => Some((it.topic_id, it.partition_id, it.leader_epoch)),
+            _ => None,
+        }));
+    }
+}
+
+/// Whether a partition of this topic has got a new leader epoch since `base`. It can then be disputed although ZooKeeper equals the log.
+pub(super) fn has_new_leader_epochs(name: &str, image: &MetadataImage, base: &MetadataImage) -> bool {
+    let Some(topic_id) = image.topics().id(name) else { return false };
+    image.topics().partitions(topic_id).any(|(partition, own)| {
+        own.leader_epoch
+            != base.topics().partition(topic_id, partition).map_or(LeaderEpoch(0), |base| base.leader_epoch)
+    })
 }
 
 /// Another controller's changes to a topic.
@@ -72,13 +107,15 @@ pub(super) fn compare_topic(
             ImportScope::Overruling { base, .. } => base.and_then(|base| base.topics().id(name)),
             ImportScope::HigherLeaderEpochs => None,
         };
-        // Unless it is the topic that both sides had, or it is being deleted, brokers may have messages for it.
-        let is_new = overrules && !znodes.contains_key(&path::pending_deletion(name));
-        let is_new = is_new && (own_id.is_none() || base_id != Some(topic_id));
+        // Unless it is being deleted, the other controller has had brokers serve it, even if the log had replaced it before.
+        let was_served = overrules && !znodes.contains_key(&path::pending_deletion(name));
+        let is_new = was_served && (own_id.is_none() || base_id != Some(topic_id));
         // After a restore the log's topic stays, because ZooKeeper's may be an older one from the backup.
         let is_restored = matches!(scope, ImportScope::Overruling { is_restored: true, .. });
-        if is_new && own_id.is_some() && (own_id != base_id || is_restored) {
-            newer.disputed.push(format!("every partition of {name} (both sides have created a topic of that name)"));
+        if was_served && own_id.is_some() && (own_id != base_id || is_restored) {
+            newer
+                .disputed
+                .push(format!("every partition of {name} (the two sides have different topics of that name)"));
         }
         if is_new && (own_id.is_none() || !is_restored) {
             let removal = own_id.into_iter().flat_map(|topic_id| image.topic_removal(topic_id));
@@ -94,7 +131,10 @@ pub(super) fn compare_topic(
             newer.records.extend(overrules.then(|| VersionedRecord::new(found, record.version)));
             continue;
         };
-        if let Some((ours, theirs)) = leaders(&found, own).filter(|_| is_disputed(&found, own, image, scope)) {
+        if is_disputed(&found, own, image, scope)
+            && !is_settled(&found, own, znodes.get(&path::partition_state(name, found.partition_id)), scope)
+            && let Some((ours, theirs)) = leaders(&found, own)
+        {
             let partition = found.partition_id;
             newer.disputed.push(format!("{name}-{partition} (broker {ours} in the log, broker {theirs} in ZooKeeper)"));
         }
@@ -114,12 +154,26 @@ fn leaders(found: &PartitionRecord, own: &PartitionRegistration) -> Option<(Node
     own.leader.or(own.isr.first().copied()).zip(found.leader.known().or(found.isr.first().copied()))
 }
 
-/// Whether either side may have acknowledged messages that the other lacks. That is so in two cases:
+/// Whether this sync has already decided on the partition: the log has taken ZooKeeper's state over, or the znode `state` was overwritten.
+fn is_settled(
+    found: &PartitionRecord,
+    own: &PartitionRegistration,
+    state: Option<&Znode>,
+    scope: ImportScope<'_>,
+) -> bool {
+    let ImportScope::Overruling { settled, .. } = scope else { return false };
+    let state = state.and_then(|znode| PartitionState::decode(znode.content()?).ok());
+    settled.imported.contains(&(found.topic_id, found.partition_id, own.leader_epoch))
+        && has_same_leader_and_isr(found, own)
+        || state.is_some_and(|state| settled.claim_epochs.contains(&state.controller_epoch))
+}
+
+/// Whether either side may have acknowledged messages that the other lacks.
 ///
-/// - ZooKeeper's leader is not in the log's ISR, and a broker in KRaft mode is, which has not followed the other
-///   controller and so still has its messages.
-/// - Both sides have changed the partition since the base. ZooKeeper shows only the last of its leaders, so it proves
-///   nothing that this one is in the log's ISR: it may have truncated its messages as the follower of an earlier one.
+/// That is always so if ZooKeeper's leader is not in the log's ISR, and a broker in KRaft mode is, which has not followed the other
+/// controller. After overruling it is assumed unless there is proof of the contrary. An unchanged znode is no proof, because a new
+/// controller puts the old state into force without writing it. Nor is a leader from the log's ISR: ZooKeeper shows only the last
+/// one, which may have truncated its messages as the follower of an earlier one.
 fn is_disputed(
     found: &PartitionRecord,
     own: &PartitionRegistration,
@@ -131,29 +185,39 @@ fn is_disputed(
     let ImportScope::Overruling { base, .. } = scope else {
         return has_dropped_out && found.leader_epoch > own.leader_epoch;
     };
-    let is_within = |some: &[NodeId], all: &[NodeId]| some.iter().all(|id| all.contains(id));
-    let is_same =
-        found.leader.known() == own.leader && is_within(&found.isr, &own.isr) && is_within(&own.isr, &found.isr);
-    let base = base.and_then(|base| base.topics().partition(found.topic_id, found.partition_id));
-    // The same end proves nothing if ZooKeeper has had time for another leader on the way.
-    let direct_epoch = base.map_or(own.leader_epoch.0, |base| base.leader_epoch.0.saturating_add(1));
-    // An earlier pass of this sync leaves the log one epoch above what it has taken over.
-    let is_taken_over = own.leader_epoch.0 == found.leader_epoch.0.saturating_add(1);
-    let is_same = is_same && (found.leader_epoch.0 <= direct_epoch || is_taken_over);
     // The other controller considers brokers in KRaft mode dead, so none of them has led on its orders.
-    if has_dropped_out || is_same || is_in_kraft_mode(theirs, image) {
-        return has_dropped_out;
-    }
-    match base {
-        Some(base) => {
-            // A replica that has joined the ISR changes nothing about who has the messages.
-            let has_log_moved = own.leader_epoch != base.leader_epoch || !is_within(&base.isr, &own.isr);
-            let has_zookeeper_moved = found.leader_epoch != base.leader_epoch || !is_within(&base.isr, &found.isr);
-            has_log_moved && has_zookeeper_moved
-        }
-        // Without a base, only a complete ISR in an older epoch shows that the log has not moved.
-        None => !is_within(&own.replicas, &own.isr) || own.leader_epoch >= found.leader_epoch,
-    }
+    let was_offline = is_in_kraft_mode(theirs, image) && own.isr.contains(&theirs);
+    has_dropped_out || !(was_offline || has_one_history(found, own, base))
+}
+
+/// Whether one side only continues the other, or both have done the same.
+fn has_one_history(found: &PartitionRecord, own: &PartitionRegistration, base: Option<&MetadataImage>) -> bool {
+    let is_same = has_same_leader_and_isr(found, own);
+    let Some(base) = base else {
+        // Whichever replica the other controller has elected had all of the log's messages.
+        let were_all_in_sync = is_within(&own.replicas, &own.isr) && is_within(&found.replicas, &own.isr);
+        return is_same && found.leader_epoch == own.leader_epoch
+            || were_all_in_sync && found.leader_epoch > own.leader_epoch;
+    };
+    let Some(base) = base.topics().partition(found.topic_id, found.partition_id) else {
+        return is_same && found.leader_epoch == LeaderEpoch(0);
+    };
+    // A replica that has joined the ISR takes no message from the others.
+    let is_unmoved = |epoch, isr: &[NodeId]| epoch == base.leader_epoch && is_within(&base.isr, isr);
+    let continues_log = is_unmoved(own.leader_epoch, &own.isr) && is_newer(found, own, true);
+    let continues_zookeeper = is_unmoved(found.leader_epoch, &found.isr)
+        && found.leader.known().is_none_or(|leader| own.leader == Some(leader) && is_within(&own.isr, &found.isr));
+    // With a higher epoch ZooKeeper has had time for another leader on the way.
+    let is_same_change = is_same && found.leader_epoch.0 <= base.leader_epoch.0.saturating_add(1);
+    continues_log || continues_zookeeper || is_same_change
+}
+
+fn has_same_leader_and_isr(found: &PartitionRecord, own: &PartitionRegistration) -> bool {
+    found.leader.known() == own.leader && is_within(&found.isr, &own.isr) && is_within(&own.isr, &found.isr)
+}
+
+fn is_within(some: &[NodeId], all: &[NodeId]) -> bool {
+    some.iter().all(|id| all.contains(id))
 }
 
 fn is_in_kraft_mode(broker: NodeId, image: &MetadataImage) -> bool {

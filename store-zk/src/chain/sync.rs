@@ -19,7 +19,7 @@ use metadata_core::store::SyncReport;
 use super::actor::{ChainActor, MultiContent};
 use super::batch::{OPS_PER_MULTI_MAX, zk_op};
 use super::held_back::{self, ForeignChange};
-use super::newer_states::{ImportScope, NewerPartitions, compare_topic};
+use super::newer_states::{ImportScope, NewerPartitions, compare_topic, has_new_leader_epochs};
 use super::shared_settings::{expected_settings, only_settings};
 use super::window::MultiFailure;
 use crate::client::{UnknownCause, ZkOp};
@@ -119,6 +119,8 @@ impl ChainActor {
                 sync.report.unrepresentable.dedup();
                 if sync.report.ahead.is_empty() {
                     self.note_synced();
+                } else {
+                    self.settled_partitions.note_imported(&sync.report.ahead);
                 }
                 Ok(sync.report)
             }
@@ -136,6 +138,7 @@ impl ChainActor {
     ) -> Result<()> {
         let mut lost = 0;
         for _ in 0..ATTEMPTS_MAX {
+            self.settled_partitions.note_claim(self.zk.epoch);
             match self.attempt(image, base, sync).await {
                 Ok(()) => return Ok(()),
                 Err(SyncFailure::Stop(error)) => return Err(error),
@@ -313,11 +316,12 @@ impl ChainActor {
     ) -> Result<NewerPartitions> {
         let overrules = self.options.overrules;
         let ProjectedEntity::Topic(name) = entity else { return Ok(NewerPartitions::default()) };
-        if !plan.has_newer_state && (!overrules || plan.ops.is_empty()) {
+        let is_changed = || !plan.ops.is_empty() || base.is_some_and(|base| has_new_leader_epochs(name, image, base));
+        if !(plan.has_newer_state || overrules && is_changed()) {
             return Ok(NewerPartitions::default());
         }
         let scope = if overrules {
-            ImportScope::Overruling { is_restored: self.is_restored(), base }
+            ImportScope::Overruling { is_restored: self.is_restored(), base, settled: &self.settled_partitions }
         } else {
             ImportScope::HigherLeaderEpochs
         };

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use metadata_core::error::ErrorKind;
-use metadata_core::id::{KRaftLeaderEpoch, NodeId, Offset, PartitionId};
+use metadata_core::id::{KRaftLeaderEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch, PartitionId};
 use metadata_core::image::MetadataImage;
 use metadata_core::leadership::{ClaimFollowUp, ExpectedContent, LogExtent};
 use metadata_core::projection::StoreProjection;
-use metadata_core::record::{PartitionChangeRecord, RegisterBrokerRecord, RemoveTopicRecord, VersionedRecord};
+use metadata_core::record::{
+    PartitionChangeRecord, PartitionRecord, RegisterBrokerRecord, RemoveTopicRecord, VersionedRecord,
+};
 use metadata_core::store::{MetadataStore, StoreWriter};
 use store_zk::ZkStore;
 use store_zk::client::{ZkCode, ZkError, ZkOp};
@@ -132,7 +134,6 @@ async fn overruling_keeps_the_leaders_and_isrs_that_brokers_have_followed() {
         ("no leader", state(-1, 2, "2"), (-1, 3, 3, vec![2])),
         ("a smaller ISR", state(2, 1, "2"), (2, 2, 3, vec![2])),
         ("another leader in the same epoch", state(3, 1, "3"), (3, 2, 3, vec![3])),
-        ("an older leader", state(1, 0, "1,2,3"), (2, 1, 1, vec![1, 2, 3])),
     ] {
         let (zookeeper, store) = used().await;
         let (image, _) = governed(&store).await;
@@ -165,8 +166,10 @@ async fn a_partition_that_has_had_two_leaders_stops_the_sync_and_is_left_alone()
         ("two leaders in ZooKeeper mode", 1, &[], true, state(1, 4, "1"), Some(1)),
         ("the same leader and ISR, after other leaders", 1, &[], true, state(2, 4, "2,3"), Some(2)),
         ("the same without a base", 1, &[], false, state(2, 4, "2,3"), Some(2)),
+        ("a leader from before the common state", 0, &[], true, state(1, 0, "1,2,3"), Some(1)),
         ("the same change on both sides", 1, &[], true, state(2, 2, "2,3"), None),
-        ("the log has taken that state over", 4, &[], true, state(2, 4, "2,3"), None),
+        ("the log is one epoch ahead, as if it had taken that over", 4, &[], true, state(2, 4, "2,3"), Some(2)),
+        ("the same without a base", 4, &[], false, state(2, 4, "2,3"), Some(2)),
         ("no leader, because all are in KRaft mode", 1, &[2, 3], true, state(-1, 4, "3"), None),
         ("only ZooKeeper has changed", 0, &[2], true, state(3, 4, "1,3"), None),
         ("the same without a base", 0, &[2], false, state(3, 4, "1,3"), None),
@@ -192,6 +195,92 @@ async fn a_partition_that_has_had_two_leaders_stops_the_sync_and_is_left_alone()
             assert_eq!(zookeeper.node(STATE).expect("the state").data, found, "{what}");
             let without_permission = store.claim(&leader(epoch + 1), &ExpectedContent::Log(extent(&image))).await;
             assert_eq!(without_permission.map_err(|error| error.kind()), Err(ErrorKind::GovernedElsewhere), "{what}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_partition_is_disputed_unless_it_is_proven_to_have_one_history() {
+    let set = |state: String| vec![ZkOp::set_data(STATE, state, None)];
+    let assignment = format!(r#"{{"version":3,"topic_id":"{}","partitions":{{"0":[1,2,3],"1":[3]}}}}"#, topic_id(1));
+    let added = vec![
+        ZkOp::set_data(path::topic("orders"), assignment, None),
+        create("/brokers/topics/orders/partitions/1", ""),
+        create("/brokers/topics/orders/partitions/1/state", &state(3, 4, "3")),
+    ];
+    let mut unnamed = Vec::new();
+    // Both sides had leader 2 of 1, 2 and 3, in leader epoch 1. In the log, the first of these replicas leads in epoch 2, and all are in sync.
+    for (what, partition, replicas, in_kraft_mode, has_base, ops) in [
+        ("the old leader has left, and the znode is unchanged", 0, &[3][..], &[][..], true, vec![]),
+        ("the old leader follows a replica that ZooKeeper doesn't know", 0, &[4, 2], &[], true, vec![]),
+        ("a replica that ZooKeeper doesn't know counts as in sync", 0, &[2, 4], &[], true, vec![]),
+        ("ZooKeeper waits for a broker in KRaft mode that has left", 0, &[4], &[2], true, set(state(-1, 4, "2"))),
+        ("a reassignment, without a base", 0, &[4], &[], false, set(state(2, 4, "1,2,3"))),
+        ("both sides have added it", 1, &[1], &[], true, added),
+    ] {
+        let (zookeeper, store) = used().await;
+        let base = governed(&store).await.0;
+        let replicas: Vec<_> = replicas.iter().copied().map(NodeId).collect();
+        let own = PartitionRecord {
+            topic_id: topic_id(1),
+            partition_id: PartitionId(partition),
+            leader: replicas[0],
+            isr: replicas.clone(),
+            replicas,
+            leader_epoch: LeaderEpoch(2),
+            partition_epoch: PartitionEpoch(2),
+            ..Default::default()
+        };
+        let image = batch(&shrink_unseen(&base, &[], in_kraft_mode, 0), vec![VersionedRecord::new(own, 0)]).after;
+        delete_controller(&zookeeper);
+        elect_broker(&zookeeper);
+        zookeeper.foreign(ops).expect(what);
+        let claimed = store.claim(&leader(2), &ExpectedContent::LogOverruling(extent(&image))).await.expect(what);
+        let mut writer = store.open_writer(claimed).await.expect("a writer");
+        let synced = writer.overrule(&image, has_base.then_some(&base)).await;
+        if !synced.is_err_and(|refusal| refusal.to_string().contains(&format!("orders-{partition} "))) {
+            unnamed.push(what);
+        }
+    }
+    assert!(unnamed.is_empty(), "{unnamed:#?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_histories_are_disputed_even_if_they_end_in_the_same_state_and_epochs() {
+    let (zookeeper, store) = used().await;
+    let base = governed(&store).await.0;
+    let image = shrink_unseen(&base, &[2, 3], &[], 2);
+    delete_controller(&zookeeper);
+    elect_broker(&zookeeper);
+    let changes = [state(1, 2, "1,3"), state(2, 3, "2,3")].map(|state| ZkOp::set_data(STATE, state, None));
+    zookeeper.foreign(changes.into()).expect("the broker's changes");
+    let claimed = store.claim(&leader(2), &ExpectedContent::LogOverruling(extent(&image))).await.expect("the claim");
+    let mut writer = store.open_writer(claimed).await.expect("a writer");
+    let refusal = writer.overrule(&image, Some(&base)).await.expect_err("broker 1 has led in between");
+    assert!(refusal.to_string().contains("orders-0"), "{refusal}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_sync_does_not_dispute_what_it_has_imported_or_written_itself() {
+    let new_topic = format!(r#"{{"version":3,"topic_id":"{}","partitions":{{"0":[3]}}}}"#, topic_id(2));
+    // Each needs a second pass.
+    for (changes, op, leader_epoch) in
+        [(0, ZkOp::set_data(STATE, state(3, 4, "1,3"), None), 5), (3, create(&path::topic("new"), &new_topic), 4)]
+    {
+        let faults =
+            (0..5).flat_map(|at| [InjectedFault::DropRequest, InjectedFault::LoseReply].map(|it| Some((at, it))));
+        for fault in faults.chain([None]) {
+            let (zookeeper, store) = used().await;
+            let base = governed(&store).await.0;
+            let image = shrink_unseen(&base, &[2, 3], &[], changes);
+            delete_controller(&zookeeper);
+            elect_broker(&zookeeper);
+            zookeeper.foreign(vec![op.clone()]).expect("the broker's change");
+            let claimed =
+                store.claim(&leader(2), &ExpectedContent::LogOverruling(extent(&image))).await.expect("the claim");
+            let mut writer = store.open_writer(claimed).await.expect("a writer");
+            fault.into_iter().for_each(|(at, fault)| zookeeper.fail_multi(at, fault));
+            assert_eq!(orders(&sync(&store, &mut *writer, image, Some(&base)).await).1, leader_epoch, "{fault:?}");
         }
     }
 }
@@ -240,9 +329,9 @@ async fn overruling_keeps_the_topics_and_partitions_that_were_created_meanwhile(
 async fn a_topic_that_the_log_has_created_unseen_is_not_replaced_by_zookeepers_of_the_same_name() {
     let deleted = VersionedRecord::new(RemoveTopicRecord { topic_id: topic_id(1), ..Default::default() }, 0);
     let of_broker = format!(r#"{{"version":3,"topic_id":"{}","partitions":{{"0":[3]}}}}"#, topic_id(3));
-    for (name, records, ops, is_refused) in [
-        ("new", topic(2, "new", 1), vec![create(&path::topic("new"), &of_broker)], true),
-        ("orders", [vec![deleted], topic(2, "orders", 1)].concat(), vec![], false),
+    for (name, records, ops) in [
+        ("new", topic(2, "new", 1), vec![create(&path::topic("new"), &of_broker)]),
+        ("orders", [vec![deleted], topic(2, "orders", 1)].concat(), vec![]),
     ] {
         let (zookeeper, store) = used().await;
         let base = governed(&store).await.0;
@@ -252,10 +341,9 @@ async fn a_topic_that_the_log_has_created_unseen_is_not_replaced_by_zookeepers_o
         zookeeper.foreign(ops).expect("the broker's changes");
         let claimed =
             store.claim(&leader(2), &ExpectedContent::LogOverruling(extent(&image))).await.expect("the claim");
-        match store.open_writer(claimed).await.expect("a writer").overrule(&image, Some(&base)).await {
-            Ok(report) => assert!(!is_refused && report.ahead.is_empty(), "{name}: {report:?}"),
-            Err(error) => assert!(is_refused && error.to_string().contains("every partition of new"), "{error}"),
-        }
+        let mut writer = store.open_writer(claimed).await.expect("a writer");
+        let refusal = writer.overrule(&image, Some(&base)).await.expect_err(name);
+        assert!(refusal.to_string().contains(&format!("every partition of {name}")), "{refusal}");
     }
 }
 
