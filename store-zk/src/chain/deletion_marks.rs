@@ -21,8 +21,9 @@ use crate::znode::path::{self, ZnodeKind};
 /// How many renames are in flight. Each has a multi of its own, so that one that is refused holds up no other.
 const IN_FLIGHT_MAX: usize = 100;
 
-/// A longer name is not a topic's (Kafka: `Topic.MAX_NAME_LENGTH`), and might not fit into a request twice.
-const TOPIC_NAME_LENGTH_MAX: usize = 249;
+/// A longer name is not a topic's, because it can't be a directory's, and it might not fit into a request twice. Kafka's limit of 249 is not
+/// enough here: old brokers accepted longer names, and such topics are migrated.
+const NAME_LENGTH_MAX: usize = 255;
 
 /// Renames marks until it is dropped, or its connection is lost.
 pub(super) struct DeletionMarkWatch(JoinHandle<()>);
@@ -60,7 +61,7 @@ async fn rename_marks(session: Arc<dyn ZkSession>, fence: ZkVersion, secure: boo
 fn plan_renames(names: &[String], fence: ZkVersion, secure: bool) -> Vec<Vec<ZkOp>> {
     let paths: BTreeSet<String> = names.iter().map(|name| path::pending_deletion(name)).collect();
     let plan_rename = |mark: &String| match ZnodeKind::of(mark) {
-        ZnodeKind::PendingDeletion(topic) if topic.len() <= TOPIC_NAME_LENGTH_MAX => {
+        ZnodeKind::PendingDeletion(topic) if topic.len() <= NAME_LENGTH_MAX => {
             let mut ops = vec![ZkOp::check(path::CONTROLLER_EPOCH, fence), ZkOp::delete(mark, None)];
             let ignored = path::ignored_deletion(topic);
             if !paths.contains(&ignored) {

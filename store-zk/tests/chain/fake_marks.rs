@@ -120,7 +120,7 @@ async fn thousands_of_marks_that_come_between_two_sessions_are_renamed() {
     let (image, mut writer) = copied(&store).await;
     writer.full_sync(&image).await.expect("the sync");
     zookeeper.sessions().into_iter().for_each(|session| zookeeper.expire(session));
-    let topics: Vec<_> = (0..4000).map(|number| format!("{number:0249}")).collect();
+    let topics: Vec<_> = (0..4000).map(|number| format!("{number:0253}")).collect();
     mark(&zookeeper, &topics);
     writer.barrier().await.expect("a new session");
     assert!(list_marks(&zookeeper).await.into_iter().eq(topics.iter().map(|topic| format!("{topic}:ignored"))));

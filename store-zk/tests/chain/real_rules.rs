@@ -112,16 +112,53 @@ fn real_a_foreign_write_in_the_middle_is_repaired() {
     });
 }
 
+/// A server, an anonymous session at its root, and the brokers' way to the cluster at `/kafka`.
+async fn start_secured_cluster() -> (ZkServer, Arc<dyn ZkSession>, ZooKeeperConnector) {
+    let kafka = ZkCredentials { user: "kafka".to_owned(), password: Secret::new("a-password") };
+    let server = server_with(ServerOptions { sasl: vec![kafka.clone()], ..ServerOptions::default() }).await;
+    let root = session(&server.address()).await;
+    root.multi(vec![ZkOp::create("/kafka", "", ZkAcl::world_all())]).await.expect("a chroot");
+    let config = ZkClientConfig::from_connect_string(&format!("{}/kafka", server.address())).expect("an address");
+    let identified = ZooKeeperConnector::new(ZkClientConfig { sasl: Some(kafka), ..config });
+    make_cluster(&identified).await;
+    (server, root, identified)
+}
+
+#[test]
+fn real_marks_are_renamed_under_access_lists_and_only_brokers_can_remove_them() {
+    run(async {
+        let (_server, root, identified) = start_secured_cluster().await;
+        let broker = identified.connect().await.expect("a session with an identity");
+        let create = |path: &str| ZkOp::create(path, "", ZkAcl::creator_all_world_read());
+        let store = ZkStore::new(Arc::new(identified), options_with(|it| it.secure = true));
+        // As brokers create them with `zookeeper.set.acl`.
+        for parent in ["/admin", "/admin/delete_topics"] {
+            broker.multi(vec![create(parent)]).await.expect("a parent");
+        }
+        let _writer = Story::new(92, 1).begin(&store, 1).await;
+
+        broker.multi(vec![create("/admin/delete_topics/a")]).await.expect("a tool's mark");
+        let renamed = async {
+            while broker.get_children("/admin/delete_topics").await.expect("the marks").names != ["a:ignored"] {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), renamed).await.expect("the mark is renamed");
+        let ignored = "/admin/delete_topics/a:ignored";
+        for op in [
+            ZkOp::delete(format!("/kafka{ignored}"), None),
+            ZkOp::create(format!("/kafka{ignored}/x"), "", ZkAcl::world_all()),
+        ] {
+            root.multi(vec![op]).await.expect_err("only Kafka's user may");
+        }
+        broker.multi(vec![ZkOp::delete(ignored, None)]).await.expect("the brokers' controller removes it");
+    });
+}
+
 #[test]
 fn real_secrets_are_the_brokers_alone_by_their_full_path() {
     run(async {
-        let kafka = ZkCredentials { user: "kafka".to_owned(), password: Secret::new("a-password") };
-        let server = server_with(ServerOptions { sasl: vec![kafka.clone()], ..ServerOptions::default() }).await;
-        let root = session(&server.address()).await;
-        root.multi(vec![ZkOp::create("/kafka", "", ZkAcl::world_all())]).await.expect("a chroot");
-        let config = ZkClientConfig::from_connect_string(&format!("{}/kafka", server.address())).expect("an address");
-        let identified = ZooKeeperConnector::new(ZkClientConfig { sasl: Some(kafka), ..config });
-        make_cluster(&identified).await;
+        let (_server, root, identified) = start_secured_cluster().await;
         let store = ZkStore::new(Arc::new(identified.clone()), options_with(|it| it.secure = true));
         let story = Story::new(92, 60);
         let mut writer = story.begin(&store, 1).await;
